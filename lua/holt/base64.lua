@@ -3,6 +3,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local options = require("holt.util.options")
 
 local M = {}
 
@@ -37,5 +38,7 @@ function M.decode(text)
   return errors.fail("codec", "the text is not base64: " .. (stray and ("byte %d is not a valid digit"):format(stray)
     or "its length or its padding is wrong"))
 end
+
+options.take_none(M, "holt.base64.", "encode encode_url decode")
 
 return M

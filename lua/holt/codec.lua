@@ -195,4 +195,6 @@ function M.plan(settings)
   return plan
 end
 
+options.take_none(M, "holt.codec.", "protobuf")
+
 return M

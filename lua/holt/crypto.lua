@@ -72,6 +72,7 @@ function Hash:digest(encoding)
   return encode("hash:digest", self.state:digest(), encoding)
 end
 
+options.take_none(Hash, "hash:", "update digest")
 options.check_self(Hash, "hash", "update digest")
 
 ---@param algorithm holt.HashAlgorithm
@@ -97,5 +98,7 @@ function M.random(count, encoding)
   end
   return encode("holt.crypto.random", core.random_bytes(count), encoding)
 end
+
+options.take_none(M, "holt.crypto.", "sha256 sha384 sha512 hash hmac equal random")
 
 return M

@@ -400,6 +400,7 @@ add_timeouts(M, "holt.file.", "open stat list mkdir remove", false)
 add_timeouts(M, "holt.file.", "write append rename", true)
 add_timeouts(File, "file:", "read read_line sync", false)
 add_timeouts(File, "file:", "write", true)
+options.take_none(File, "file:", "seek")
 options.check_self(File, "file", "sync close")
 
 return M

@@ -3,6 +3,7 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local options = require("holt.util.options")
 
 local M = {}
 
@@ -24,5 +25,7 @@ function M.decode(text)
   return errors.fail("codec", "the text is not hex: " .. (stray and ("byte %d is not a valid digit"):format(stray)
     or "it has an odd number of digits"))
 end
+
+options.take_none(M, "holt.hex.", "encode decode")
 
 return M

@@ -10,6 +10,7 @@ local arguments = require("holt.util.arguments")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local nodes = require("holt.script.nodes")
+local options = require("holt.util.options")
 local otlp = require("holt.otlp")
 local reload = require("holt.script.reload")
 local spawn = require("holt.script.spawn")
@@ -45,7 +46,7 @@ local M = {
   all = lazy("holt.script.concurrent", "all"),
   race = lazy("holt.script.concurrent", "race"),
   timeout = lazy("holt.script.concurrent", "timeout"),
-  channel = lazy("holt.script.channel", "new"),
+  channel = options.optionless("holt.channel", lazy("holt.script.channel", "new"), 1),
   require = require("holt.script.loader").require,
   event = core.event,
   null = core.null,
@@ -62,7 +63,7 @@ local M = {
   http = {
     request = lazy("holt.http.client", "request"),
     websocket = lazy("holt.http.websocket_client", "open"),
-    escape = lazy("holt.http.syntax", "escape"),
+    escape = options.optionless("holt.http.escape", lazy("holt.http.syntax", "escape"), 1),
   },
   net = {
     connect = lazy("holt.net", "connect"),
@@ -83,7 +84,10 @@ local M = {
   errors = errors.public,
   stash = require("holt.script.stash"),
 }
-require("holt.util.options").api = M
+options.api = M
+options.take_none(M, "holt.", "mark every started on_stop")
+options.take_none(M.errors, "holt.errors.", "new fail is")
+M.errors.text = options.optionless("holt.errors.text", errors.text, 1)
 setmetatable(M.net, {
   __index = function(_, name)
     return name == "socket" and require("holt.net.socket") or nil
@@ -158,6 +162,8 @@ function M.run(opts)
   end
   return true
 end
+
+options.take_none(M, "holt.", "exit")
 
 if not otlp.is_left_to_command then
   otlp.start()

@@ -3,6 +3,7 @@
 -- @module holt.json
 local core = require("holt.core")
 local errors = require("holt.errors")
+local options = require("holt.util.options")
 local reader = require("holt.util.json_reader")
 
 local M = {}
@@ -104,5 +105,7 @@ function M.decode_values(text)
   end
   return true, values(list, 1, #list)
 end
+
+options.take_none(M, "holt.json.", "array keep_lists encode decode decode_values")
 
 return M

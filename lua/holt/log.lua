@@ -48,4 +48,6 @@ function M.format(format)
   return options.pass(core.log_format, format)
 end
 
+options.take_none(M, "holt.log.", "level format")
+
 return M

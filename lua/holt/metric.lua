@@ -223,6 +223,7 @@ function M.new(name, kind, opts)
   return self
 end
 
+options.take_none(Metric, "metric:", "add set observe get")
 options.check_self(Metric, "metric", "get")
 
 return M

@@ -274,6 +274,7 @@ function M.run(command, opts)
   return result
 end
 
+options.take_none(Child, "child:", "kill")
 options.check_self(Pipe, "pipe", "read read_line lines write close")
 options.check_self(Child, "child", "wait kill close")
 

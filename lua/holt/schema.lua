@@ -340,6 +340,8 @@ function M.load(bytes)
   return finish(handle, root)
 end
 
+options.take_none(Schema, "schema:", "message")
+options.take_none(M, "holt.schema.", "load is_message")
 options.check_self(Schema, "schema", "names describe bytes text")
 
 return setmetatable(M, {

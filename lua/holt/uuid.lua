@@ -1,6 +1,7 @@
 --- `holt.uuid`: UUIDs of versions 4 and 7 (RFC 9562). Chance and time come from the env.
 -- @module holt.uuid
 local core = require("holt.core")
+local options = require("holt.util.options")
 
 local M = {}
 
@@ -34,5 +35,7 @@ function M.v7()
   end
   return text_of(7, last_ms, counter >> COUNTER_BITS - 12, counter << 32 | core.random() >> 32)
 end
+
+options.take_none(M, "holt.uuid.", "v4 v7")
 
 return M

@@ -397,8 +397,8 @@ function Bridge:__tostring()
   return ("holt.bridge (%s)"):format(self.name)
 end
 
-options.check_self(Bridge, "bridge", "close status")
 Bridge.__close = Bridge.close
+options.check_self(Bridge, "bridge", "close status")
 
 --- Options -------------------------------------------------------------------------------------------------------------
 

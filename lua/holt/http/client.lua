@@ -499,4 +499,6 @@ function M.release()
   end
 end
 
+options.take_none(Response, "response:", "json close")
+
 return M

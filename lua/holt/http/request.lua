@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json_reader = require("holt.util.json_reader")
+local options = require("holt.util.options")
 local syntax = require("holt.http.syntax")
 
 local M = {}
@@ -95,5 +96,7 @@ function M.prepare(request, peer, has_keys_in)
   setmetatable(request, meta)
   return path
 end
+
+options.take_none(Request, "request:", "json form")
 
 return M

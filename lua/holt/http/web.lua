@@ -483,4 +483,6 @@ function M.servers(node)
   return servers[node] or {}
 end
 
+options.take_none(Web, "web:", "get post put patch delete any before files events")
+
 return M

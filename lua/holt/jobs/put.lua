@@ -45,11 +45,25 @@ local function warn_once(queue, method, doubt)
   end
 end
 
+local AT_BESIDE_DELAY = "option 'at' is ignored beside 'delay'; give one of them"
+
+---With the safe defaults, raise for `at` beside `delay`.
+---@param method string For the message.
+---@param opts table
+function M.check_start_time(method, opts)
+  if opts.at and opts.delay then
+    options.refuse_ignored(method .. ": " .. AT_BESIDE_DELAY)
+  end
+end
+
 local function doubt_time(queue, method, opts)
-  local doubt = opts.delay and "option 'at' is ignored beside 'delay'; give one of them"
-    or opts.at >= contents.AT_DOUBTFUL and "option 'at' is thousands of years ahead; give seconds since 1970, not milliseconds"
-  if doubt then
-    warn_once(queue, method, doubt)
+  if opts.delay then
+    if options.script_line() then -- A member also puts for its clients, which have their own defaults.
+      M.check_start_time(method, opts)
+    end
+    warn_once(queue, method, AT_BESIDE_DELAY)
+  elseif opts.at >= contents.AT_DOUBTFUL then
+    warn_once(queue, method, "option 'at' is thousands of years ahead; give seconds since 1970, not milliseconds")
   end
 end
 
@@ -93,6 +107,25 @@ end
 local function check_text(method, name, text)
   if #text > TEXT_MAX or text == "" or text:find("\0", 1, true) then
     error(("%s: option '%s' has 1 to %d bytes and no zero byte"):format(method, name, TEXT_MAX), options.script_level())
+  end
+end
+
+---@param item any
+---@return boolean
+local function looks_like_options(item)
+  if type(item) ~= "table" or getmetatable(item) then
+    return false
+  end
+  return PUT_RULES[next(item)] ~= nil and not options.problems(item, PUT_RULES)
+end
+
+---Warn if the last item of a push looks like the options of a put. In `push({ id = "a" }, { id = "b" })` both are meant as items.
+---@param method string For the message.
+---@param previous any The item before the last.
+---@param last any
+function M.doubt_push(method, previous, last)
+  if looks_like_options(last) and not looks_like_options(previous) then
+    options.warn(("%s: it takes no options, so the last table is pushed as an item; for options use put"):format(method))
   end
 end
 

@@ -68,6 +68,8 @@ local function push_in_span(self, list, span)
   return span:pass(push_list(self, list))
 end
 
+Queue.internal.doubt_push = put.doubt_push -- `t:push` calls it.
+
 ---Append items, all in one step unless the handle has `max_batch_bytes`.
 function Queue:push(...)
   local count = select("#", ...)
@@ -80,6 +82,9 @@ function Queue:push(...)
     object.check_value(self, "push", item, "item")
     local ok, err = write(self[1], OP.push, after_initial(self, core.cap_timeout(self.timeout)), nil, item)
     return ok, err
+  end
+  if count > 1 then
+    put.doubt_push("queue:push", select(count - 1, ...))
   end
   local list = {}
   for i = 1, count do

@@ -118,6 +118,7 @@ end
 
 ---Take a handler away; without one all of that name. Whether there was one.
 function Log:off(name, f)
+  options.surplus_options("log:off", f)
   return handlers.remove(self, name, f)
 end
 
@@ -497,6 +498,7 @@ M.closed = for_each(function(log)
   log.events:fire("closed")
 end)
 
+options.take_none(Log, "log:", "off get cursor skip")
 options.check_self(Log, "log", "read drop_place skip register_codec heads stats verify compact known_peers close")
 
 return M

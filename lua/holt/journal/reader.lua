@@ -191,7 +191,10 @@ end
 
 local function new_entries(self)
   local methods = {}
-  function methods.ack(entry)
+  function methods.ack(entry, surplus)
+    if surplus then
+      options.surplus_options("entry:ack", surplus)
+    end
     if not self.cursor then
       error("entry:ack: this entry was read without a cursor", 2)
     end

@@ -130,8 +130,8 @@ function Subscription:close()
   return true
 end
 
-options.check_self(Subscription, "subscription", "close")
 Subscription.__close = Subscription.close
+options.check_self(Subscription, "subscription", "close")
 
 ---@param self holt.OpenMqtt
 ---@param intake table With `pattern` and `deliver`.

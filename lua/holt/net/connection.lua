@@ -254,12 +254,14 @@ function Connection:is_draining()
 end
 
 function Connection:close(abort)
+  options.surplus_options("connection:close", abort)
   self.stream:close(abort == true or self.writing.is_midway)
   if self.group then
     self.group.members[self] = nil
   end
 end
 
+options.take_none(Connection, "connection:", "close")
 options.check_self(Connection, "connection",
   "read read_exactly read_until read_line read_all lines write shutdown start_tls tls peer is_draining close")
 

@@ -46,4 +46,6 @@ function M.listen(address, given, handler)
   return require("holt.net.server").new(address, given, handler)
 end
 
+options.take_none(M, "holt.net.", "listen")
+
 return M

@@ -369,8 +369,8 @@ function Socket:close()
   release(self)
 end
 
-options.check_self(Socket, "socket", "send receive status close")
 Socket.__close = Socket.close
+options.check_self(Socket, "socket", "send receive status close")
 
 function Socket:__tostring()
   return ("holt.udp (%s)"):format(self.peer and "to " .. self.peer or self.address)
@@ -465,5 +465,7 @@ function M.connect(address, given)
   local port, why = open(numeric, true, settings.name or address)
   return port and new(port, { settings = settings, peer = numeric }), why
 end
+
+options.take_none(M, "holt.net.udp.", "listen")
 
 return M

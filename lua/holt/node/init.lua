@@ -114,6 +114,8 @@ function Node:bridge(client, opts)
   return require("holt.connector.bridge").new(self, client, opts)
 end
 
+options.take_none(Node, "node:", "join members leader is_leader role on_leader off listen disconnect is_open peers stats status settings")
+
 -- A method that is not called on a node raises an error with its own name.
 for name, method in pairs(Node) do
   if type(method) == "function" and name ~= "emit" then -- emit has its own check, because it is called too often for a wrapper

@@ -5,10 +5,12 @@ local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local handlers = require("holt.script.handlers")
 local options = require("holt.util.options")
+local tables = require("holt.util.tables")
 
 local M = {}
 
 local ON_RULES = { concurrency = { "integer", min = 1 }, group = { "string" }, own = { "boolean" } }
+local ONCE_RULES = { own = ON_RULES.own }
 local GROUP_MAX = core.constants.limit.name -- bytes
 local GROUP_PATTERN_MAX = core.constants.limit.group_pattern -- bytes
 
@@ -74,9 +76,22 @@ function Node:on(pattern, f, opts)
   return add(self, handler_of("node:on", pattern, f, opts), self)
 end
 
+-- The options that `once` takes. A value that is no table is a surplus argument.
+local function once_options(given)
+  if type(given) ~= "table" then
+    return nil
+  elseif given.group ~= nil then
+    options.ignored("node:once: option 'group' is ignored, so each node gets the event; use node:subscribe, and close it in the handler")
+    given = tables.merged(given)
+    given.group = nil
+  end
+  return options.tolerate("node:once", given, ONCE_RULES)
+end
+
 ---The same, for the next event only.
-function Node:once(pattern, f)
-  return add(self, handler_of("node:once", pattern, f), self)
+function Node:once(pattern, f, opts)
+  local handler = handler_of("node:once", pattern, f, once_options(opts))
+  return add(self, handler, self)
 end
 
 local Subscription = {}
@@ -91,6 +106,7 @@ function Subscription:close()
 end
 
 Subscription.__close = Subscription.close
+options.take_none(Subscription, "subscription:", "close")
 
 function Subscription:__tostring()
   return ("holt.subscription (%s)"):format(self.pattern)

@@ -133,4 +133,6 @@ function Node:call(subject, ...)
   return conclude(self, subject, count, request, began, deadline, ask(self, subject, count, request, deadline))
 end
 
+options.take_none(Service, "service:", "close")
+
 return M

@@ -89,11 +89,42 @@ local function hand_out(handle)
   return handle
 end
 
+---@param kind string
+---@param given table
+local function report_ignored(kind, given)
+  if given.codec and given.value_codec then
+    options.ignored(("node:%s: option 'codec' is ignored beside 'value_codec'; give one of them"):format(kind))
+  end
+  if kind == "queue" and type(given.backoff) == "table" then
+    options.tolerate("node:queue: backoff", given.backoff, BACKOFF_RULES)
+  end
+end
+
+local has_warned_of_choice = setmetatable({}, { __mode = "k" }) ---@type table<holt.Object, true>
+
+---The name alone has given this handle, which is one of several. Call it from `open`.
+---@param handle holt.Object
+local function warn_of_choice(handle)
+  local caller = debug.getinfo(4, "f")
+  if caller and options.is_own(caller.func) then
+    return
+  end
+  has_warned_of_choice[handle] = true
+  local choice = next(handle.given) and "the newest one" or "the one without options"
+  local text = "%s '%s' has handles with different options, and the name alone gives %s; pass the options, or {} for none"
+  options.warn(text:format(handle.kind, handle.name, choice))
+end
+
 local function open(self, kind, name, given)
   check_object(self, kind, name, 3)
-  local own = given == nil and registry.by_name(self, kind, name)
-  if own then
-    return own
+  if given == nil then
+    local own, count = registry.by_name(self, kind, name)
+    if own and count > 1 and not has_warned_of_choice[own] then
+      warn_of_choice(own)
+    end
+    if own then
+      return own
+    end
   end
   local list = registry.open_objects(self, kind, name)
   for i = #list, 1, -1 do
@@ -104,12 +135,10 @@ local function open(self, kind, name, given)
       return hand_out(list[i])
     end
   end
-  local object = classes.of(kind).new(self, name, given, 4)
-  if given and given.codec and given.value_codec then
-    options.warn(("node:%s: option 'codec' is ignored beside 'value_codec'; give one of them"):format(kind))
-  elseif given and type(given.backoff) == "table" then
-    options.tolerate("node:queue: backoff", given.backoff, BACKOFF_RULES)
+  if type(given) == "table" then
+    report_ignored(kind, given)
   end
+  local object = classes.of(kind).new(self, name, given, 4)
   object.given = {}
   for key, value in pairs(given or {}) do -- a copy: the script may change its table
     object.given[key] = (key == "backoff" or key == "per_tenant") and type(value) == "table" and tables.merged(value) or value

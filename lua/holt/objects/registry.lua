@@ -123,17 +123,21 @@ end
 ---@param kind string
 ---@param name string
 ---@return holt.Object|nil
+---@return integer count Of the script's handles with this name, which all differ in their options.
 function M.by_name(node, kind, name)
-  local newest, greatest = nil, 0
+  local plain, newest, greatest, found = nil, nil, 0, 0
   for object, entry in pairs(node.objects_open[kind .. "\0" .. name] or NONE) do
     local number = asked_at(entry)
-    if number and next(object.given) == nil then
-      return object
-    elseif number and number > greatest then
-      newest, greatest = object, number
+    if number then
+      found = found + 1
+      if next(object.given) == nil then
+        plain = object
+      elseif number > greatest then
+        newest, greatest = object, number
+      end
     end
   end
-  return newest
+  return plain or newest, found
 end
 
 ---The handle that the script has asked for first. For an offline map, it is the handle that reads the whole map from the cluster.

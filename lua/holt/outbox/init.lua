@@ -251,7 +251,7 @@ function Outbox:close()
 end
 
 Outbox.__close = Outbox.close
-options.check_self(Outbox, "outbox", "close")
+options.check_self(Outbox, "outbox", "status close")
 
 local OUTBOX = scope.kind({
   name = "bridge",

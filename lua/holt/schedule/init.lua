@@ -525,6 +525,8 @@ local function zone_of(name, level)
   return offset_of or error("node:every: option 'zone': " .. problem, level + 1)
 end
 
+local ZONE_OF_INTERVAL = "option 'zone' has no effect on an interval, which counts from 1970 in UTC; give a text such as \"0 0 * * *\""
+
 -- Warn about what is valid but probably not meant.
 local function warn_of_slips(self, given, is_twice, level)
   local function warn(text)
@@ -544,7 +546,7 @@ local function warn_of_slips(self, given, is_twice, level)
     warn("outside a cluster, option 'missed' does not cover the time that the node is stopped; use a cluster of 1 with a data folder")
   end
   if given.interval and self.offset_of then
-    warn("option 'zone' has no effect on an interval, which counts from 1970 in UTC; give a text such as \"0 0 * * *\"")
+    warn(ZONE_OF_INTERVAL)
   end
 end
 
@@ -627,6 +629,9 @@ function M.new(node, text, given, f, level)
   f = arguments.callable("node:every", f, "a function to run")
   local due = due_of(text, given, level)
   local offset_of = zone_of(given.zone, level)
+  if given.interval and offset_of then
+    options.refuse_ignored("node:every: " .. ZONE_OF_INTERVAL)
+  end
   local has_cluster = node.cluster_settings.has_cluster
   local id = given.id
   if has_cluster and not id then

@@ -230,7 +230,10 @@ end
 ---Whether somebody listens.
 ---@param name string
 ---@return boolean
-function Emitter:has(name)
+function Emitter:has(name, surplus)
+  if surplus then -- A wrapper would slow down each event.
+    options.surplus_options("events:has", surplus)
+  end
   if type(self) ~= "table" then
     error("has is a method: call it with a colon, events:has(…)", 2)
   end
@@ -404,5 +407,7 @@ end
 function Emitter:fire_bounded(bytes, name, ...)
   self:fire_encoded(bytes, name, pass, ...)
 end
+
+options.take_none(Emitter, "events:", "on once off")
 
 return M

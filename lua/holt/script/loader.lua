@@ -101,6 +101,8 @@ function M.require(name, surplus)
     error(("bad argument #1 to 'require' (string expected, got %s)"):format(type(name)), 2)
   elseif type(surplus) == "table" and rawget(surplus, "timeout") then
     options.warn("require: the option 'timeout' is ignored; call require within holt.timeout")
+  elseif surplus ~= nil then
+    options.surplus_options("require", surplus)
   end
   while true do
     local present = package.loaded[name]

@@ -86,14 +86,22 @@ local function each(self, f)
   return results
 end
 
+local TAKES_ONLY_TIMEOUT = { kill = true, stop = true, restart = true }
+
 for _, verb in ipairs({ "kill", "stop", "pause", "resume", "restart", "eval", "emit", "wait_for", "wait_output" }) do
   Group[verb] = function(self, ...)
     local values = table.pack(...)
+    if TAKES_ONLY_TIMEOUT[verb] and type(values[values.n]) == "table" then -- The tasks of `each` do not know the line of the spec.
+      values[values.n] = { timeout = arguments.timeout_option("group:" .. verb, values[values.n]) }
+    end
     return each(self, function(member)
       return member[verb](member, table.unpack(values, 1, values.n))
     end)
   end
 end
+
+Group.pause = options.optionless("group:pause", Group.pause, 1)
+Group.resume = options.optionless("group:resume", Group.resume, 1)
 
 -- --- Links, for nodes and groups --------------------------------------------------------------------------------
 

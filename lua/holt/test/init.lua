@@ -15,6 +15,7 @@ local guard = require("holt.test.guard")
 local incidents = require("holt.test.incidents")
 local leftovers = require("holt.test.leftovers")
 local merged = require("holt.util.tables").merged
+local options = require("holt.util.options")
 local ports = require("holt.test.ports")
 local program = require("holt.test.program")
 local sim = require("holt.test.sim")
@@ -106,6 +107,8 @@ function M.wait_until(what, check, opts)
     return ("waited %s until %s"):format(waiting.seconds(timeout), what)
   end)
 end
+
+options.take_none(M, "test.", "pedantic trace group folder write free_port free_ports program lua real")
 
 -- `test.executable` is the program that nodes and verbs run.
 setmetatable(M, {

@@ -10,6 +10,7 @@ local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
+local options = require("holt.util.options")
 local program = require("holt.test.program")
 local results = require("holt.test.results")
 local semaphore = require("holt.util.semaphore")
@@ -330,5 +331,7 @@ end
 function Node:holt(verb, ...)
   return program.start({ program.holt, verb, "--control=" .. self.control, ... })
 end
+
+options.take_none(Node, "node:", "address")
 
 return M

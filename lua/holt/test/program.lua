@@ -161,6 +161,7 @@ end
 ---@param which? "stdout"|"stderr" Default both.
 ---@return string
 function Program:output(which)
+  options.surplus_options("program:output", which)
   local texts = {}
   for _, line in ipairs(self.lines) do
     if not which or line.which == which then
@@ -397,5 +398,7 @@ function M.stop_after(count, timeout)
     program:wait(timeout or waiting.scaled(30))
   end
 end
+
+options.take_none(Program, "program:", "output is_running close_input describe_end pause resume")
 
 return M

@@ -200,4 +200,6 @@ function M.stop_after(count)
   end
 end
 
+options.take_none(Traces, "traces:", "spans tree")
+
 return M

@@ -205,4 +205,6 @@ function M.parse(text)
   return errors.fail("codec", ("'%s%s' is not a time: %s"):format(quoted, #text > QUOTED_MAX and "..." or "", problem))
 end
 
+options.take_none(M, "holt.time.", "now parse add")
+
 return M

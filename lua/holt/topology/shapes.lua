@@ -115,4 +115,6 @@ function M.tree(names, opts)
   return lists.joined(nodes, clients)
 end
 
+options.take_none(M, "shape.", "chain ring star mesh")
+
 return M

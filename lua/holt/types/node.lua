@@ -154,9 +154,10 @@ function Node:subscribe(pattern, f, options) end
 ---Like `on`, for the next event only.
 ---@param pattern string
 ---@param f function
+---@param options? { own?: boolean } `own` is as for `on`.
 ---@return holt.Node|nil self
 ---@return holt.Error? err limit, closed
-function Node:once(pattern, f) end
+function Node:once(pattern, f, options) end
 
 ---Remove a handler; without `f`, all handlers of that pattern. False if none existed.
 ---A handler with a `group` still handles the events that are on their way to it.

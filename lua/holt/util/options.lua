@@ -1,5 +1,6 @@
 --- Options tables: unknown keys refused by name, with the nearest known one; wrong types say what was expected.
 -- @module holt.util.options
+local core = require("holt.core")
 local lists = require("holt.util.lists")
 local tables = require("holt.util.tables")
 
@@ -140,7 +141,7 @@ local function describe(value, is_hidden)
     return ("the string %q"):format(value)
   elseif (type(value) == "number" or type(value) == "boolean") and not is_hidden then
     return tostring(value)
-  elseif type(value) == "userdata" and value == require("holt.core").null then
+  elseif type(value) == "userdata" and value == core.null then
     return "null"
   end
   return "a " .. type(value)
@@ -298,6 +299,10 @@ function M.pass(f, ...)
   return passed(pcall(f, ...))
 end
 
+local function is_plain_table(value)
+  return type(value) == "table" and getmetatable(value) == nil
+end
+
 local warned = {}
 
 ---Log a warning about a line of the script, once.
@@ -309,7 +314,7 @@ function M.warn(text, place)
   local id = place .. text:match("^%S*[^:;]*") -- without values from the text, which would fill the table
   if not warned[id] then
     warned[id] = true
-    require("holt.core").log("warn", ("%s: %s"):format(place, text))
+    core.log("warn", ("%s: %s"):format(place, text))
   end
 end
 
@@ -322,33 +327,76 @@ function M.surplus(what, value)
   end
 end
 
+---Warn if an argument that a call does not take looks like options. Any other value passes, as the second result of `gsub` must.
+---@param what string The function, for the message.
+---@param value any That argument.
+function M.surplus_options(what, value)
+  if is_plain_table(value) and type(next(value)) == "string" then
+    M.warn(what .. ": it takes no options; the table is ignored", M.script_line())
+  end
+end
+
 -- Wrappers for the usual numbers of parameters, which cost a third of one with `...`.
 local COUNTED = {
-  [3] = function(what, method)
+  [1] = function(what, f, report)
+    return function(a, surplus)
+      if surplus ~= nil then
+        report(what, surplus)
+      end
+      return f(a)
+    end
+  end,
+  [2] = function(what, f, report)
+    return function(a, b, surplus)
+      if surplus ~= nil then
+        report(what, surplus)
+      end
+      return f(a, b)
+    end
+  end,
+  [3] = function(what, f, report)
     return function(a, b, c, surplus)
       if surplus ~= nil then
-        M.surplus(what, surplus)
+        report(what, surplus)
       end
-      return method(a, b, c)
+      return f(a, b, c)
     end
   end,
-  [4] = function(what, method)
+  [4] = function(what, f, report)
     return function(a, b, c, d, surplus)
       if surplus ~= nil then
-        M.surplus(what, surplus)
+        report(what, surplus)
       end
-      return method(a, b, c, d)
+      return f(a, b, c, d)
     end
   end,
-  [5] = function(what, method)
+  [5] = function(what, f, report)
     return function(a, b, c, d, e, surplus)
       if surplus ~= nil then
-        M.surplus(what, surplus)
+        report(what, surplus)
       end
-      return method(a, b, c, d, e)
+      return f(a, b, c, d, e)
     end
   end,
 }
+
+---`f`, with a call of `report(what, value)` for an argument behind the first `count`.
+---@param what string
+---@param f function
+---@param count integer
+---@param report fun(what: string, value: any)
+---@return function
+local function counted(what, f, count, report)
+  if COUNTED[count] then
+    return COUNTED[count](what, f, report)
+  end
+  return function(...)
+    if select("#", ...) > count then
+      report(what, (select(count + 1, ...)))
+    end
+    return f(...)
+  end
+end
 
 ---Make these functions warn of an argument behind those that they declare.
 ---@param class table Of methods.
@@ -357,18 +405,88 @@ function M.count_arguments(class, word)
   for name, method in pairs(class) do
     local of = type(method) == "function" and name:sub(1, 2) ~= "__" and debug.getinfo(method, "u")
     if of and not of.isvararg then
-      local what, count = word .. ":" .. name, of.nparams
-      class[name] = COUNTED[count] and COUNTED[count](what, method) or function(...)
-        if select("#", ...) > count then
-          M.surplus(what, (select(count + 1, ...)))
-        end
-        return method(...)
-      end
+      class[name] = counted(word .. ":" .. name, method, of.nparams, M.surplus)
     end
   end
 end
 
----The options that fit their rules. The others are ignored with a warning: for calls that must go on accepting them.
+---`f`, with a warning of options behind its parameters.
+---@generic F: function
+---@param what string The function, for the message.
+---@param f F
+---@param count? integer The number of its parameters, if it is written in C or with `...`.
+---@return F
+function M.optionless(what, f, count)
+  return counted(what, f, count or core.parameter_count(f), M.surplus_options)
+end
+
+---Make these public functions warn of options, which they do not take. For a class, call it before `check_self`.
+---@param functions table
+---@param prefix string What messages write before a name: "holt.hex." or "log:".
+---@param names string With spaces between them.
+function M.take_none(functions, prefix, names)
+  for name in names:gmatch("%S+") do
+    functions[name] = M.optionless(prefix .. name, functions[name])
+  end
+end
+
+-- The fields that lead from an object to its node, as in `lock.hold.lease.door.node`.
+local OWNERS = { "node", "queue", "emitter", "log", "hold", "lease", "door", "replay", "run", "store" }
+local OWNERS_DEPTH = 4
+
+---The node that an object belongs to, or the node itself.
+---@param value any
+---@param depth integer
+---@return holt.Node|nil
+local function node_of(value, depth)
+  if type(value) ~= "table" or depth < 0 then
+    return nil
+  elseif require("holt.util.safe_defaults").is_node(value) then
+    return value
+  end
+  for _, field in ipairs(OWNERS) do
+    local node = node_of(rawget(value, field), depth - 1)
+    if node then
+      return node
+    end
+  end
+  return nil
+end
+
+---The node of the call that the script is making: that of the first argument of one of holt's functions on the stack.
+---@return holt.Node|nil
+local function node_of_call()
+  for level = 2, math.maxinteger do
+    local frame = debug.getinfo(level, "Sf")
+    if not frame or frame.what ~= "C" and not M.is_own(frame.func) then
+      break
+    end
+    local _, first = debug.getlocal(level, 1)
+    local node = node_of(first, OWNERS_DEPTH)
+    if node then
+      return node
+    end
+  end
+  return nil
+end
+
+---A call is about to ignore an option. With the safe defaults that raises, at the script's line; so call it before any effect.
+---@param text string
+function M.refuse_ignored(text)
+  if require("holt.util.safe_defaults").is_on("options_raise", node_of_call()) then
+    error(text, M.script_level())
+  end
+end
+
+---As `refuse_ignored`, with a warning where that does not raise.
+---@param text string
+function M.ignored(text)
+  M.refuse_ignored(text)
+  M.warn(text)
+end
+
+---The options that fit their rules. The others are ignored with a warning, or raise with the safe defaults.
+---A value that is no plain table may be a surplus argument, and never raises.
 ---@param what string The function, for the message.
 ---@param options any
 ---@param rules table<string, holt.OptionRule>
@@ -384,6 +502,9 @@ function M.tolerate(what, options, rules)
   if not problem then
     return options
   end
+  if is_plain_table(options) then
+    M.refuse_ignored(what .. ": " .. problem)
+  end
   M.warn(("%s: an option is ignored: %s"):format(what, problem))
   local fitting = {}
   for name, rule in pairs(rules) do
@@ -394,13 +515,16 @@ function M.tolerate(what, options, rules)
   return fitting
 end
 
----Make these methods of a class refuse a call with a dot.
+---Make these methods of a class refuse a call with a dot. Those without parameters also warn of options.
 ---@param class table The metatable of its objects.
 ---@param word string What messages call an object.
 ---@param names string The methods, with spaces between them.
 function M.check_self(class, word, names)
   for name in names:gmatch("%S+") do
     local method = class[name]
+    if core.parameter_count(method) == 1 and not debug.getinfo(method, "u").isvararg then
+      method = M.optionless(word .. ":" .. name, method, 1)
+    end
     class[name] = function(self, ...)
       if getmetatable(self) ~= class then
         error(("%s is a method: call it with a colon, %s:%s(…)"):format(name, word, name), 2)

@@ -2,6 +2,7 @@
 -- @module holt.workflow.checks
 local arguments = require("holt.util.arguments")
 local options = require("holt.util.options")
+local puts = require("holt.jobs.put")
 local tables = require("holt.util.tables")
 
 local M = {}
@@ -46,6 +47,7 @@ end
 ---@return holt.StartOptions
 function M.start_options(what, opts, has_timeout)
   opts = options.check(what, opts, has_timeout and START_RULES or TXN_START_RULES)
+  puts.check_start_time(what, opts)
   if opts.key_seed == "" then
     arguments.refuse(what, "option 'key_seed' is empty; give a text that tells this run from all others, such as an invoice number")
   end

@@ -4,6 +4,7 @@
 #include "binding/calls/calls.h"
 #include "binding/events/events.h"
 #include "binding/node/node_impl.h"
+#include "binding/script/language.h"
 #include "dispatch/inbox.h"
 
 static bool is_meant(const struct holt_handling *work, lua_Integer run, bool are_requests) {
@@ -112,6 +113,7 @@ static int l_is_handler(lua_State *L) {
 /* event() -> { id, subject, origin, boot, sequence, age, hops, late } within a handler, { subject, origin,
  * boot, hops, left } within a handler of requests, else nil */
 static int l_event(lua_State *L) {
+  holt__surplus_options(L, 1, "holt.event");
   const struct holt_task *task = holt_task_current(holt_script_of(L));
   if (task != NULL && holt__request_event(L, task)) return 1;
   const struct holt_event *event = task != NULL ? holt_dispatch_event_of(task) : NULL;

@@ -1,4 +1,6 @@
 /* language.c - what the C API of Lua offers, and its standard library lacks or makes costly. */
+#include "binding/script/language.h"
+
 #include "binding/binding.h"
 
 enum { ROOM_MAX = 1 << 16 }; /* A larger table grows as usual. */
@@ -23,6 +25,19 @@ static int l_parameter_count(lua_State *L) {
   lua_getinfo(L, ">u", &info);
   lua_pushinteger(L, info.nparams);
   return 1;
+}
+
+void holt__surplus_options(lua_State *L, int index, const char *what) {
+  if (!lua_istable(L, index)) return;
+  int top = lua_gettop(L);
+  luaL_getsubtable(L, LUA_REGISTRYINDEX, LUA_LOADED_TABLE);
+  if (lua_getfield(L, -1, "holt.util.options") == LUA_TTABLE) {
+    lua_getfield(L, -1, "surplus_options");
+    lua_pushstring(L, what);
+    lua_pushvalue(L, index);
+    lua_call(L, 2, 0);
+  }
+  lua_settop(L, top);
 }
 
 void holt_binding_language(lua_State *L) {

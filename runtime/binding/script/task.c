@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "binding/binding.h"
 #include "binding/script/determinism.h"
+#include "binding/script/language.h"
 #include "binding/script/task.h"
 #include "env/daemon.h"
 #include "script/hooks.h"
@@ -93,6 +94,7 @@ static int sleep_finish(lua_State *L, struct holt_wait *wait) {
 }
 
 static int l_sleep(lua_State *L) {
+  holt__surplus_options(L, 2, "holt.sleep");
   uint64_t delay_ms = holt_lua_check_seconds(L, 1);
   holt_wait_check(L);
   struct waiter *waiter = waiter_new(L, sleep_finish, delay_ms);
@@ -109,6 +111,7 @@ static int l_chore(lua_State *L) {
 }
 
 static int l_now(lua_State *L) {
+  holt__surplus_options(L, 1, "holt.now");
   holt__note_read(L, "clock");
   uint64_t now_ns = holt_env_clock_ns(holt_script_env(holt_script_of(L)));
   lua_pushnumber(L, (lua_Number)now_ns / 1e9);
@@ -384,12 +387,19 @@ static int l_task_cancel(lua_State *L) {
   return cancel_by(L, holt_task_cancel);
 }
 
+/* `__close` is l_task_cancel itself, because its second argument is an error. */
+static int l_task_cancel_method(lua_State *L) {
+  holt__surplus_options(L, 2, "task:cancel");
+  return l_task_cancel(L);
+}
+
 /* force_cancel(task): see holt_task_force_cancel */
 static int l_force_cancel(lua_State *L) {
   return cancel_by(L, holt_task_force_cancel);
 }
 
 static int l_task_status(lua_State *L) {
+  holt__surplus_options(L, 2, "task:status");
   struct lua_task *self = check_task(L);
   const char *status = "running";
   if (self->has_ended) {
@@ -687,7 +697,7 @@ static int l_gate_gc(lua_State *L) {
 /* -------------------------------------------------------------------------------------------------- */
 
 static const luaL_Reg task_methods[] = {
-    {"join", l_task_join}, {"cancel", l_task_cancel}, {"status", l_task_status}, {NULL, NULL}};
+    {"join", l_task_join}, {"cancel", l_task_cancel_method}, {"status", l_task_status}, {NULL, NULL}};
 static const luaL_Reg gate_methods[] = {
     {"wait", l_gate_wait}, {"open", l_gate_open}, {"shut", l_gate_shut}, {NULL, NULL}};
 

@@ -230,7 +230,7 @@ local WRITES = {
 
 -- Fields that holt adds to a handle after the script got it.
 local ADDED = {}
-for name in ([[alone executor failure_limit has_dead has_read_results has_warned_of_range holds last_untold
+for name in ([[alone executor failure_limit has_dead has_read_results holds last_untold
   not_begun office others was_empty watches]]):gmatch("%S+") do
   ADDED[name] = true
 end

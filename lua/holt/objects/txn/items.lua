@@ -92,6 +92,9 @@ end
 ---@param t holt.TxnRun
 function Txn.push(t, handle, ...)
   local queue, items = enter(t, handle, "push"), table.pack(...)
+  if items.n > 1 then
+    handle.internal.doubt_push("t:push", items[items.n - 1], items[items.n])
+  end
   for i = 1, items.n do
     local item = items[i]
     if item == nil then

@@ -37,9 +37,8 @@ function Txn.pairs(t, handle, opts)
   local _, place, first = objects.enter(t, handle, "pairs", objects.COLLECTION)
   if handle.kind ~= "queue" then
     return scans.pairs(t, place, first, range_of(handle, opts))
-  elseif next(options.tolerate("t:pairs", opts, RANGE_NAMES)) and not handle.has_warned_of_range then
-    handle.has_warned_of_range = true
-    core.log("warn", ("t:pairs: queue '%s' ignores 'prefix', 'after' and 'limit'; leave the loop with break"):format(handle.name))
+  elseif next(options.tolerate("t:pairs", opts, RANGE_NAMES)) then
+    options.ignored(("t:pairs: queue '%s' ignores 'prefix', 'after' and 'limit'; leave the loop with break"):format(handle.name))
   end
   return items.pairs(t, handle)
 end

@@ -4,6 +4,7 @@
 local core = require("holt.core")
 local jobs = require("holt.test.sim.jobs")
 local ledger = require("holt.test.sim.ledger")
+local options = require("holt.util.options")
 local show = require("holt.util.show")
 local text_of = require("holt.util.canonical")
 
@@ -230,5 +231,7 @@ function History:check()
   end
   return nil, ("the history of '%s' %s (times in microseconds):\n%s"):format(self.name, VERDICTS[verdict] or "is not that of a queue", why)
 end
+
+options.take_none(History, "history:", "check")
 
 return M

@@ -7,6 +7,7 @@
 --                 inside/ replaces the libraries that reach those services, and answers the operator
 -- @module holt.test.sim
 local callable = require("holt.util.callable")
+local options = require("holt.util.options")
 local search = require("holt.test.sim.search")
 local settings = require("holt.test.sim.settings")
 
@@ -55,4 +56,8 @@ function M.real(name, given, f)
   return define(name, given, f, true)
 end
 
-return setmetatable(M, { __call = function(_, name, given, f) return define(name, given, f, false) end })
+local function simulate(_, name, given, f)
+  return define(name, given, f, false)
+end
+
+return setmetatable(M, { __call = options.optionless("test.sim", simulate) })

@@ -575,6 +575,10 @@ end
 
 -- --- A whole scenario ---------------------------------------------------------------------------------------------
 
+options.take_none(methods, "s:", [[now run at output state address always trace stand_in cut heal delay bytes drop crash pause resume skew
+  set_clock slow_disk heal_disk limit_disk disk_usage copy_disk restore_disk replace add away]])
+methods.random = options.optionless("s:random", methods.random, 3)
+
 local Scenario, RUN = {}, {}
 
 for name, method in pairs(methods) do

@@ -1,9 +1,19 @@
 --- What the stand-ins for MQTT and NATS share: the messages that the spec publishes and sees.
 -- @module holt.test.sim.outside.broker
 local json = require("holt.json")
+local options = require("holt.util.options")
 local waiting = require("holt.test.waiting")
 
 local M = {}
+
+local ANY = { "any" }
+local PUBLISH_RULES = { qos = ANY, retain = ANY, headers = ANY }
+
+---@param given any
+---@return { qos?: integer, retain?: boolean, headers?: table }
+function M.publish_options(given)
+  return options.tolerate("stand_in:publish", given, PUBLISH_RULES)
+end
 
 ---Check what the spec publishes.
 ---@param topic any

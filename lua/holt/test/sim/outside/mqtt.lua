@@ -136,7 +136,7 @@ function M.start(service)
 end
 
 function M.methods.publish(service, topic, payload, given)
-  given = given or {}
+  given = broker.publish_options(given)
   local qos = given.qos or defaults.mqtt_message.qos
   return route(service, { topic = topic, payload = broker.payload_of(topic, payload), qos = qos, retain = given.retain })
 end

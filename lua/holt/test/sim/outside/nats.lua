@@ -5,6 +5,7 @@ local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local mapping = require("holt.connector.mapping")
+local options = require("holt.util.options")
 
 local M = { methods = {}, verbs = {} }
 
@@ -73,13 +74,17 @@ function M.start(service)
 end
 
 function M.methods.publish(service, subject, payload, given)
-  return route(service, { topic = subject, payload = broker.payload_of(subject, payload), headers = given and given.headers })
+  given = broker.publish_options(given)
+  return route(service, { topic = subject, payload = broker.payload_of(subject, payload), headers = given.headers })
 end
 
+local REQUEST_RULES = { timeout = { "any" }, headers = { "any" } }
+
 function M.methods.request(service, subject, payload, given)
+  given = options.tolerate("stand_in:request", given, REQUEST_RULES)
   service.asked = service.asked + 1
-  local run, reply, timeout = service.run, "_INBOX.spec." .. service.asked, given and given.timeout or defaults.nats.timeout
-  local message = { topic = subject, payload = broker.payload_of(subject, payload), reply = reply, headers = given and given.headers }
+  local run, reply, timeout = service.run, "_INBOX.spec." .. service.asked, given.timeout or defaults.nats.timeout
+  local message = { topic = subject, payload = broker.payload_of(subject, payload), reply = reply, headers = given.headers }
   if not route(service, message) then
     return errors.fail("no_responder", ("no subscriber serves '%s'"):format(subject))
   end

@@ -5,6 +5,7 @@ local callable = require("holt.util.callable")
 local calls = require("holt.test.sim.outside.postgres_calls")
 local core = require("holt.core")
 local json = require("holt.json")
+local options = require("holt.util.options")
 local outboxes = require("holt.test.sim.outside.postgres_outbox")
 local waiting = require("holt.test.waiting")
 
@@ -211,5 +212,7 @@ function M.hear(line, sql, values)
     line:send(parts)
   end
 end
+
+options.take_none(M.methods, "stand_in:", "notify commit outbox")
 
 return M

@@ -6,6 +6,7 @@
 local callable = require("holt.util.callable")
 local dice = require("holt.test.sim.dice")
 local lists = require("holt.util.lists")
+local options = require("holt.util.options")
 local parcel = require("holt.test.sim.parcel")
 local urls = require("holt.connector.url")
 local waiting = require("holt.test.waiting")
@@ -200,6 +201,7 @@ function Service:forget(node)
   table.sort(numbers)
   for _, number in ipairs(numbers) do
     self:hear(node, number, "close")
+
   end
 end
 
@@ -272,6 +274,7 @@ function methods.lose(self, what, pattern)
   table.insert(self.losses, { what = what, pattern = pattern or "", spared = 0 })
 end
 
+options.take_none(methods, "stand_in:", "stop start lose")
 local function place_of(name)
   local scheme, host = tostring(name):lower():match("^(%a+):?/?/?(.-)/?$")
   local url = KINDS[scheme] and urls.parse(scheme .. "://" .. host, { [scheme] = 1 })

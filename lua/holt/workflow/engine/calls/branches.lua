@@ -6,6 +6,7 @@ local errors = require("holt.errors")
 local history = require("holt.workflow.engine.calls.history")
 local items = require("holt.workflow.engine.items")
 local options = require("holt.util.options")
+local puts = require("holt.jobs.put")
 local queue_values = require("holt.jobs.option_values")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -44,6 +45,7 @@ local EACH_RULES = {
 ---@return table
 local function check_options(what, opts, rules)
   opts = options.check(what, opts, rules)
+  puts.check_start_time(what, opts)
   if opts.backoff then
     arguments.refuse_if(what, queue_values.problem("", { backoff = opts.backoff }, true))
   end

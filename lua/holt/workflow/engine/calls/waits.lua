@@ -45,7 +45,7 @@ local function names_of(signals)
     checks.name("w:wait", "the name of a signal", list[i])
   end
   if list.timeout or list.at then
-    options.warn("w:wait: options in the list of signals are ignored; pass them as the next argument")
+    options.ignored("w:wait: options in the list of signals are ignored; pass them as the next argument")
   end
   return list
 end
