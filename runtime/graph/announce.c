@@ -4,6 +4,8 @@
  * - A new key is sent at once, as a delta. So is a neighbour that wants everything, and its end.
  * - The key of an ended subscription stays for one or two sweeps: scripts often subscribe again.
  * - Beyond KEYS_MAX keys, all patterns are widened to fewer words until they fit.
+ * - A node that wants all events without a subscription announces "*" and "*.>". Together they match what ">"
+ *   does, and its next boot can tell them from a subscription.
  *
  * Routes:
  * - A change is sent soon: BURST ROUTEs at once, then SPACING_MS apart (MinLSInterval of OSPF).
@@ -118,12 +120,28 @@ static struct holt_set live_keys(struct holt_graph *graph) {
   }
 }
 
+static uint64_t key_of_one_word(void) {
+  return holt_key_of(holt_buf_text("*"), HOLT_KEY_WORDS);
+}
+
+static uint64_t key_of_more_words(void) {
+  return holt_key_of(holt_buf_text("*.>"), HOLT_KEY_WORDS);
+}
+
+static bool announces_all(const struct holt_vertex *vertex) {
+  if (holt_set_find(&vertex->keys, key_of_one_word()) < 0) return false;
+  return holt_set_find(&vertex->keys, key_of_more_words()) >= 0;
+}
+
 static void sweep(struct holt_graph *graph, bool may_linger) {
   struct holt_set keys = live_keys(graph), *lingering = &graph->own.lingering;
   if (graph->own.limits & HOLT_LIMITS_EVENTS) add_key(&keys, HOLT_LIMITS_EVENTS);
   if (graph->own.limits & HOLT_LIMITS_CALLS) add_key(&keys, HOLT_LIMITS_CALLS);
   for (size_t i = 0; i < graph->own.inherited.count; i++) add_key(&keys, graph->own.inherited.items[i]);
-  if (graph->own.wants_all) add_key(&keys, holt_key_of(holt_buf_text(">"), graph->own.depth));
+  if (graph->own.wants_all) {
+    add_key(&keys, key_of_one_word());
+    add_key(&keys, key_of_more_words());
+  }
   bool has_room = lingering->count <= KEYS_MAX && keys.count + lingering->count <= HOLT_KEYS_MAX;
   graph->own.ended = may_linger && has_room ? lingering->count : 0;
   for (size_t i = 0; i < graph->own.ended; i++) add_key(&keys, lingering->items[i]);
@@ -212,15 +230,18 @@ static void count_former(void *arg, void *owner) {
 unsigned holt_graph_former_patterns(const struct holt_graph *graph, struct holt_buf subject) {
   struct former_count search = {.id = graph->self->id};
   holt_key_index_match(&graph->keys, subject, count_former, &search);
-  return search.count;
+  bool wanted_all = search.former != NULL && search.former != graph->self && announces_all(search.former);
+  return wanted_all ? search.count - 1 : search.count; /* One of those two keys matches each subject. */
 }
 
 static void inherit_from(struct holt_graph *graph, const struct holt_vertex *former) {
   struct holt_set *inherited = &graph->own.inherited;
+  bool wanted_all = announces_all(former);
   for (size_t i = 0; i < former->keys.count; i++) {
     uint64_t key = former->keys.items[i];
     if (inherited->count == KEYS_MAX - HOLT_LIMITS_CALLS) return; /* the keys of limits need room too */
     if (key <= HOLT_LIMITS_CALLS || holt_set_find(inherited, key) >= 0) continue;
+    if (wanted_all && (key == key_of_one_word() || key == key_of_more_words())) continue;
     add_key(inherited, key);
     holt_key_index_toggle(&graph->keys, key, graph->self);
   }
@@ -309,7 +330,7 @@ void holt_graph_withdraw(struct holt_graph *graph) {
 
 void holt_graph_close(struct holt_graph *graph, uint64_t now_ms) {
   graph->now_ms = now_ms;
-  holt_graph_want_all(graph, false, now_ms); /* The next boot would take that interest for a subscription. */
+  holt_graph_want_all(graph, false, now_ms); /* Neighbours would keep all events for the next boot. */
   graph->phase = HOLT_PHASE_CLOSED;
   holt__announce_route(graph);
 }
