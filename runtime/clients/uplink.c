@@ -3,6 +3,8 @@
  * - Each connection begins with RESET, a WANT for each subscription, and RESUME.
  * - The member gets every event and call of the client, which knows nothing of other nodes. A member may die
  * with events that it has not passed on, so the next member gets the latest events again.
+ * - A member that closes takes back its acknowledgement of the events that it may not pass on (RELEASED).
+ *   They return to the buffer of the link, so that a member which has restarted takes them as new.
  * - The client gets only events that it wants, so a missing number means nothing. It reports as a gap what
  * its member says was lost, or doubtful (server/takeover.c).
  * - An origin may have restarted since the client last heard it. Its new boot then takes over the doubt.
@@ -39,7 +41,7 @@ struct holt_uplink {
   size_t recent_count, recent_bytes;
   uint64_t told; /* the member knows the subscriptions up to this number */
   uint64_t connections;
-  uint64_t left;                /* its last number when it last moved away from a member that closes */
+  uint64_t given_back_from;     /* the first own event that its closing member has given back; 0: none */
   uint64_t sent;                /* its last number when it last lost a member */
   uint64_t acknowledged;        /* members have taken its events up to this number */
   uint64_t first_ms, up_ms;     /* when it met its first member, and its present one */
@@ -173,8 +175,14 @@ static bool take_out(void *list, const struct holt_msg *msg) {
   return true;
 }
 
-/* The latest own events go ahead of those in the buffer of the link. Returns the number before the buffer. */
-static uint64_t resend(struct holt_uplink *uplink, struct holt_link *link) {
+struct resent {
+  uint64_t before; /* the number before the events that the buffer had */
+  uint64_t count;
+};
+
+/* The latest own events, from the number `from` on, go ahead of those in the buffer of the link. */
+static struct resent resend(struct holt_uplink *uplink, struct holt_link *link, uint64_t from) {
+  uint64_t count = 0;
   struct holt_list buffered;
   holt_list_init(&buffered);
   trim(uplink);
@@ -186,14 +194,35 @@ static uint64_t resend(struct holt_uplink *uplink, struct holt_link *link) {
   HOLT_LIST_EACH(&uplink->recent, node, next) {
     struct holt_msg *msg = HOLT_CONTAINER(node, struct recent, node)->msg;
     bool is_fresh = holt_env_now_ms(uplink->env) - msg->born_ms < uplink->overlay->buffer_timeout_ms / 2;
-    if (msg->tag[1] < first && is_fresh) holt_link_send(link, HOLT_LANE_BUS, msg);
+    if (msg->tag[1] < from || msg->tag[1] >= first || !is_fresh) continue;
+    holt_link_send(link, HOLT_LANE_BUS, msg);
+    count++;
   }
   for (struct holt_list *node; (node = holt_list_shift(&buffered)) != NULL; free(node)) {
     struct holt_msg *msg = HOLT_CONTAINER(node, struct recent, node)->msg;
     holt_link_send(link, HOLT_LANE_BUS, msg);
     holt_msg_release(msg);
   }
-  return first - 1;
+  return (struct resent){.before = first - 1, .count = count};
+}
+
+/* The link to a member that has given events back is down. */
+static void take_back(struct holt_uplink *uplink, struct holt_link *link) {
+  uint64_t passed = uplink->given_back_from - 1;
+  if (passed < uplink->acknowledged) uplink->acknowledged = passed;
+  struct resent resent = resend(uplink, link, passed + 1);
+  if (passed + resent.count >= resent.before) return;
+  struct holt_err why;
+  holt_err_set(&why, HOLT_ECLOSED, "the member has closed, perhaps before it could pass them on");
+  holt_link_report_loss(link, resent.before - passed - resent.count, &why);
+}
+
+static void on_released(struct holt_uplink *uplink, struct holt_reader *in) {
+  uint64_t boot = holt_read_u64(in);
+  holt_read_u64(in); /* The number of the connection concerns members. */
+  uint64_t passed = holt_read_u64(in);
+  if (in->failed || boot != uplink->overlay->boot) return;
+  if (passed <= holt_events_sequence(uplink->events)) uplink->given_back_from = passed + 1;
 }
 
 /* --- Losses ------------------------------------------------------------------------------------------ */
@@ -263,6 +292,7 @@ static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind k
   struct holt_origin *origin = NULL;
   struct holt_wire_range range;
   (void)from;
+  if (kind == HOLT_GOSSIP_RELEASED) on_released(uplink, &in);
   if (kind == HOLT_GOSSIP_GAP) {
     uint64_t count = holt_read_u64(&in);
     if (!in.failed && holt_wire_range_read(&in, &range, NULL) == 1)
@@ -309,11 +339,17 @@ static void stop_calling(void *arg) {
   uplink->takes_calls = false;
 }
 
+static bool has_unconfirmed_events(const struct holt_uplink *uplink) {
+  if (uplink->edge == NULL) return false;
+  if (holt_link_has_events(uplink->edge->link)) return true;
+  return uplink->given_back_from != 0 && uplink->given_back_from <= holt_events_sequence(uplink->events);
+}
+
 bool holt_uplink_needs_member(struct holt_uplink *uplink) {
   struct holt_link *link = link_to(uplink, 0);
   /* The next member would take an event without acknowledgement for a new one. */
-  bool awaits_acknowledgement = uplink->edge != NULL && holt_link_has_events(uplink->edge->link) &&
-                                holt_env_now_ms(uplink->env) < uplink->alone_ms + SETTLE_MS;
+  bool awaits_acknowledgement =
+      has_unconfirmed_events(uplink) && holt_env_now_ms(uplink->env) < uplink->alone_ms + SETTLE_MS;
   return uplink->takes_calls || awaits_acknowledgement ||
          holt_calls_need(uplink->calls, link != NULL ? holt_link_data(link) : NULL);
 }
@@ -341,7 +377,7 @@ static void resume(struct holt_uplink *uplink) {
   holt_write_u8(&body, HOLT_GOSSIP_RESUME);
   holt_write_u64(&body, uplink->connections);
   holt_write_u64(&body, uplink->acknowledged);
-  holt_write_u64(&body, uplink->left > uplink->acknowledged ? uplink->left : uplink->acknowledged);
+  holt_write_u64(&body, uplink->acknowledged); /* Older members read this one. */
   holt_write_u64(&body,
                  away_ms < uplink->overlay->buffer_timeout_ms ? away_ms : uplink->overlay->buffer_timeout_ms);
   holt_write_u64(&body, uplink->former);
@@ -364,13 +400,14 @@ static void greet(struct holt_uplink *uplink, struct holt_edge *edge) {
   if (uplink->connections++ == 0) {
     uplink->first_ms = uplink->lost_ms = holt_env_now_ms(uplink->env);
   } else if (!holt_link_is_resumed(edge->link)) {
-    uint64_t before = resend(uplink, edge->link); /* the buffer may begin with those of the last resend */
+    /* The buffer may begin with the events of the last resend. */
+    uint64_t before = resend(uplink, edge->link, 0).before;
     if (before > uplink->acknowledged) uplink->acknowledged = before;
   }
   uplink->edge = edge;
   uplink->up_ms = holt_env_now_ms(uplink->env);
   uplink->told = 0;
-  holt_edge_say(uplink->edge, HOLT_GOSSIP_RESET, 0);
+  holt_edge_say(uplink->edge, HOLT_GOSSIP_RESET, HOLT_RESET_RELEASES);
   tell_new(uplink);
   resume(uplink);
   uplink->former = holt_link_boot(edge->link);
@@ -389,10 +426,10 @@ static uint64_t find_lost_ms(const struct holt_uplink *uplink, uint64_t now, boo
 static void on_down(struct holt_uplink *uplink, bool is_closing) {
   bool has_moved = holt_links_has_moved(uplink->overlay->links);
   uplink->edge = NULL;
+  uplink->given_back_from = 0;
   uplink->lost_ms = find_lost_ms(uplink, holt_env_now_ms(uplink->env), has_moved || is_closing);
   uplink->sent = holt_events_sequence(uplink->events);
   if (is_closing) uplink->former = 0;
-  if (is_closing && has_moved) uplink->left = uplink->sent;
   stop_calling(uplink);
 }
 
@@ -401,6 +438,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
   if (change == HOLT_EDGE_GREETING) greet(uplink, edge);
   if (edge != uplink->edge) return;
   if (change == HOLT_EDGE_UP) uplink->takes_calls = true;
+  if (change == HOLT_EDGE_DOWN && uplink->given_back_from != 0) take_back(uplink, edge->link);
   if (change == HOLT_EDGE_DOWN) on_down(uplink, !uplink->takes_calls);
   if (change == HOLT_EDGE_LEAVING) on_down(uplink, true);
 }

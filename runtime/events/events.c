@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "events/events_impl.h"
+#include "link/role.h"
 
 /* --- Edges ------------------------------------------------------------------------------------------- */
 
@@ -80,6 +81,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
   case HOLT_EDGE_UP:
     holt__start_link_up(el);
     if (!edge->is_neighbour) break;
+    el->joins_members = holt_link_joins_members(el->link);
     holt__backlog_link_up(el);
     holt_events_merged(edge);
     holt__start_ticking(events);
@@ -113,6 +115,7 @@ static void on_change(void *arg, enum holt_overlay_change change) {
     holt__tree_end(events);
     holt__flush_close(events);
     holt__gates_wake_all(events);
+    holt__parting_begin(events);
   }
 }
 
@@ -122,6 +125,7 @@ static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind k
   bool is_greeted = from->neighbour.state >= HOLT_SYNC_GREETED; /* else it was meant for an earlier boot */
   if ((kind == HOLT_GOSSIP_KEEP || kind == HOLT_GOSSIP_CHECKPOINT) && from->is_neighbour)
     holt__checkpoint_hear(el, kind, &in);
+  if (kind == HOLT_GOSSIP_GAP && from->is_neighbour) holt__parting_hear(el, in);
   if ((kind == HOLT_GOSSIP_CONFIRM || kind == HOLT_GOSSIP_CUT) && is_greeted) holt__tree_hear(el, kind, in);
   if ((kind == HOLT_GOSSIP_FLUSH && (is_greeted || !from->is_neighbour)) ||
       (kind == HOLT_GOSSIP_FLUSHED && is_greeted))
@@ -229,6 +233,7 @@ void holt_events_part(struct holt_events *events) {
   holt__checkpoint_leave(events);
   HOLT_LIST_EACH(&events->links, node, next)
     holt__orphans_give_up(HOLT_CONTAINER(node, struct holt_events_link, node), NULL);
+  holt__parting_end(events);
   holt__start_part(events);
   holt__deliveries_part(events);
   holt_events_tell_gap(events);
@@ -243,6 +248,7 @@ void holt_events_free(struct holt_events *events) {
   holt__flush_close(events);
   holt_events_roll_ended(events, UINT64_MAX); /* This frees the waves that wait for a roll call. */
   holt__start_free(events);
+  holt__census_free(events);
   holt__deliveries_free(events);
   holt__backlog_free(events);
   holt__subs_free(&events->subs);

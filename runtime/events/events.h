@@ -235,7 +235,7 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
 /* Own events take every way to their listeners. Before the first link. */
 void holt_events_without_tree(struct holt_events *events);
 /* Just before the links close: tell the neighbours what was passed over, which would count as lost, and what
- * this node has handled, which its next start would handle again. */
+ * this node has handled, which its next start would handle again. Report what it has not passed on. */
 void holt_events_part(struct holt_events *events);
 /* After holt_overlay_clear. Events still handed out stay valid until their holt_event_done. */
 void holt_events_free(struct holt_events *events);
@@ -307,6 +307,14 @@ struct holt_summaries *holt_events_drops(struct holt_edge *edge);
 void holt_events_unhandled(struct holt_events *events,
                            void (*each)(void *arg, const struct holt_edge *from, const struct holt_msg *msg),
                            void *arg);
+/* The client has moved here, and other members have acknowledged its events up to this number. This node has
+ * to report the later ones if it cannot pass them on. */
+void holt_events_take_over(struct holt_edge *client, uint64_t acknowledged);
+/* The node closes, and has accepted the events of this client up to the number `accepted`. Returns the number
+ * above which the client has to keep its events, because this node may not pass them on (parting.c). */
+uint64_t holt_events_give_back(struct holt_edge *client, uint64_t accepted);
+/* The client does not keep the events that were given back to it. */
+void holt_events_cancel_give_back(struct holt_edge *client);
 uint64_t holt_events_sequence(const struct holt_events *events); /* of the last own event */
 
 /* The steps by which holt_events_hear takes an EVENT: screen, see, accept, then holt_events_tell_gap. */
@@ -346,9 +354,11 @@ struct holt_origin {
   enum holt_origin_state state;
   void *data; /* see holt_origin_data */
   uint64_t first_ms, last_ms;
-  bool knows_us;           /* a summary of its events had this node in its audience */
-  uint64_t carriers;       /* links (by slot) over which something of this origin came */
-  struct holt_hole *holes; /* ascending */
+  uint64_t taken_over_from; /* the first event that this client has brought from another member; 0: none */
+  uint64_t given_back_from; /* the first event that this client has to keep (parting.c); 0: none */
+  bool knows_us;            /* a summary of its events had this node in its audience */
+  uint64_t carriers;        /* links (by slot) over which something of this origin came */
+  struct holt_hole *holes;  /* ascending */
   size_t hole_count, hole_cap;
   struct holt_span *taken; /* ascending: numbers of which a tree has brought all events for this node */
   size_t taken_count;

@@ -6,9 +6,11 @@
  *   last.c        the tick: holes close, and neighbours are told the last numbers
  *   tree.c        this node's tree; with graft.c, see tree.h
  *   flush.c       a round trip through the graph
+ *   parting.c     events of other nodes that a closing node cannot pass on
  *   checkpoint.c  what a node that closes leaves for its next start
  *   backlog.c     what a link carries after an outage, or after its node was forgotten
  *   start.c       events that wait for the first subscriptions
+ *   census.c      how many subscriptions a start has made for each pattern
  *   send.c        an event goes into the buffers of links
  *   subs.c        subscriptions and their groups
  *   event.c       one event between its link, its handlers and the links onward
@@ -142,6 +144,22 @@ struct holt_events_link {
   struct holt_summaries withheld; /* of what the rules of the remote's certificate keep from it */
   struct holt_backlog backlog;
   struct holt_writer checkpoint; /* of the remote's last close */
+  bool joins_members;            /* both ends of its last connection were members */
+  bool was_absent_at_close;      /* it was down when this node began to close */
+};
+
+/* What the warning of parting.c says. */
+struct holt_stranded {
+  uint64_t count;
+  char whom[HOLT_NAME_MAX + 1]; /* the first neighbour that lacks one of these events */
+  bool has_others;
+};
+
+/* See census.c. */
+struct holt_census {
+  struct holt_map counts; /* hash of a pattern -> its number of subscriptions, a uint64_t */
+  bool is_taken;          /* the counts are those of this start, and not of the former */
+  bool has_heard;         /* a neighbour has a checkpoint with counts, which the next one has to replace */
 };
 
 /* See echo.c. */
@@ -226,6 +244,8 @@ struct holt_events {
   struct holt_slow *slow;     /* see report.c; NULL: no receiver ever was */
   struct holt_trace *trace;   /* NULL: steps are not kept */
   struct holt_events_stats stats;
+  struct holt_census census;
+  struct holt_stranded stranded;
 };
 
 static inline struct holt_events_link *holt__link_at(const struct holt_edge *edge) {
@@ -383,6 +403,17 @@ void holt__send_to_taps(struct holt_events *events, struct holt_delivery *e,
 /* As holt_link_room, for an own event. Without `has_turn` it has no room behind emits that wait. */
 int holt__find_room(struct holt_events_link *el, struct holt_buf subject, size_t size, bool has_turn);
 
+/* --- census.c ---------------------------------------------------------------------------------------- */
+
+uint64_t holt__pattern_hash(const struct holt_sub *sub);
+/* A checkpoint says that the former start had `count` subscriptions of this pattern. */
+void holt__census_hear(struct holt_events *events, uint64_t pattern, uint64_t count);
+/* The start is over: its subscriptions replace those of the former start. */
+void holt__census_take(struct holt_events *events);
+/* The patterns that have fewer subscriptions than at the former start. Returned: the caller frees the set. */
+struct holt_set holt__census_lacking(struct holt_events *events);
+void holt__census_free(struct holt_events *events);
+
 /* --- start.c ----------------------------------------------------------------------------------------- */
 
 /* These two need `events->start`. An event has arrived: returns what holt__subs_match does, once these
@@ -412,6 +443,15 @@ void holt__checkpoint_leave(struct holt_events *events);
 void holt__checkpoint_greet(struct holt_events_link *el);
 /* KEEP or CHECKPOINT. */
 void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader *in);
+
+/* --- parting.c --------------------------------------------------------------------------------------- */
+
+/* The node begins to close. */
+void holt__parting_begin(struct holt_events *events);
+/* The links are about to close: report the events of other nodes that are still in their buffers. */
+void holt__parting_end(struct holt_events *events);
+/* `in` is the body of a GAP. */
+void holt__parting_hear(struct holt_events_link *from, struct holt_reader in);
 
 /* --- flush.c ----------------------------------------------------------------------------------------- */
 

@@ -13,12 +13,12 @@
  *   a member that would report one first waits until the other members have told it their topics.
  * - Acknowledgements are cumulative, so one event holds up its link. It is acknowledged once a subscription
  *   gets it or a later event, which the next start would otherwise handle again, or once HOLD_BYTES have
- *   arrived behind it. If the node closes after that, the expected ones are a gap.
+ *   arrived behind it. If the node closes after that, the expected ones are a gap, unless all the
+ *   subscriptions of the former start have had them (census.c).
  * - The kept events exceed their bound: those that a subscription has had are dropped, then the oldest. */
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "base/rand.h"
 #include "events/events_impl.h"
 
 enum {
@@ -70,12 +70,6 @@ static struct holt_wire_event wire_of(const struct holt_delivery *e) {
   int rc = holt_wire_event_read(holt__delivery_body(e), &wire, NULL);
   HOLT_ASSERT(rc == 0);
   return wire;
-}
-
-static uint64_t hash_of(const struct holt_sub *sub) {
-  char room[HOLT_SUBJECT_MAX + 1];
-  struct holt_buf pattern = holt_trie_pattern(&sub->item, room);
-  return holt_hash_bytes(0, pattern.data, pattern.len);
 }
 
 /* --- What is missed ---------------------------------------------------------------------------------- */
@@ -164,7 +158,7 @@ static void note_offer(struct kept *kept, const struct holt_match *match) {
   for (size_t i = 0; i < match->count; i++) {
     const struct holt_offer *membership = match->subs[i]->membership;
     if (membership != NULL) holt_set_append(&kept->groups, membership->group);
-    holt_set_append(&kept->patterns, hash_of(match->subs[i]));
+    holt_set_append(&kept->patterns, holt__pattern_hash(match->subs[i]));
   }
   holt_set_sort(&kept->groups);
   holt_set_sort(&kept->patterns);
@@ -215,7 +209,7 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
 static bool is_new_to(const struct holt_start *start, const struct kept *kept, const struct holt_sub *sub) {
   if (sub->number <= start->offered) return false;
   if (sub->membership != NULL) return holt_set_find(&kept->groups, sub->membership->group) < 0;
-  const uint64_t *ended = holt_map_get(&start->ended, hash_of(sub));
+  const uint64_t *ended = holt_map_get(&start->ended, holt__pattern_hash(sub));
   return ended == NULL || kept->serial > *ended;
 }
 
@@ -270,7 +264,7 @@ static void on_sub(struct holt_events *events, const struct holt_sub *sub, bool 
   if (!has_ended || sub->number > start->offered || start->serial == 0) return;
   uint64_t *serial = holt_alloc(sizeof *serial);
   *serial = start->serial;
-  free(holt_map_set(&start->ended, hash_of(sub), serial));
+  free(holt_map_set(&start->ended, holt__pattern_hash(sub), serial));
 }
 
 /* --- Life -------------------------------------------------------------------------------------------- */
@@ -344,6 +338,7 @@ void holt_events_end_start(struct holt_events *events) {
   if (start == NULL) return;
   catch_up(events);
   if (events->overlay->phase != HOLT_PHASE_OPEN) return; /* the senders keep the rest for the next start */
+  if (!start->is_over) holt__census_take(events);
   set_keeps_all(events, false);
   HOLT_LIST_EACH(&start->kept, node, next)
     if (!is_missed(events, kept_at(node))) drop(start, kept_at(node));
@@ -364,15 +359,24 @@ bool holt_events_has_listened(const struct holt_events *events) {
   return holt__has_listened(events);
 }
 
+static bool is_covered_by_any(const struct kept *kept, const struct holt_set *patterns) {
+  for (size_t i = 0; i < kept->patterns.count; i++)
+    if (holt_set_find(patterns, kept->patterns.items[i]) >= 0) return true;
+  return false;
+}
+
 void holt__start_part(struct holt_events *events) {
   if (events->start == NULL) return;
+  struct holt_set lacking = holt__census_lacking(events);
   holt_timer_stop(&events->start->timer);
   HOLT_LIST_EACH(&events->start->kept, node, next) {
     const struct kept *kept = kept_at(node);
-    if (is_held(kept) || !kept->is_expected || is_served(events, kept)) continue;
+    bool lacks_pattern = kept->is_expected && !is_served(events, kept);
+    if (is_held(kept) || !(lacks_pattern || is_covered_by_any(kept, &lacking))) continue;
     /* Until the script has started, it may be about to set a handler for an event that clients want too. */
     if (!events->start->is_over || is_missed(events, kept)) note_gap(events, kept);
   }
+  holt_set_free(&lacking);
 }
 
 void holt__start_free(struct holt_events *events) {

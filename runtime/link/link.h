@@ -346,6 +346,9 @@ bool holt_link_is_choked(struct holt_link *link, enum holt_lane lane);
 bool holt_link_is_stalled(const struct holt_link *link, enum holt_lane lane);
 /* Drop `msg` for this link instead of sending it: counted, and told to the remote by a notice. */
 void holt_link_drop(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg);
+/* The remote has acknowledged `count` events that are lost all the same. HOLT_PEER_DROPPED reports them to
+ * the peers, with `why` (copied). */
+void holt_link_report_loss(struct holt_link *link, uint64_t count, const struct holt_err *why);
 /* The message with this number has been dealt with; it will be acknowledged with all before it. */
 void holt_link_consume(struct holt_link *link, enum holt_lane lane, uint64_t number);
 /* Go faster than the configuration says, as between members of a cluster: an attempt to connect that takes

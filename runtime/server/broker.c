@@ -43,6 +43,7 @@ static uint64_t call_roll(void *arg) {
 static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind kind, struct holt_reader in) {
   struct holt_broker *broker = arg;
   struct holt_party *party = holt__party_of(from);
+  if (kind == HOLT_GOSSIP_RESET && party->is_client) holt_events_cancel_give_back(from); /* It may close. */
   if (kind == HOLT_GOSSIP_RESET || kind == HOLT_GOSSIP_WANT || kind == HOLT_GOSSIP_UNWANT)
     holt__topics_hear(broker, party, kind, &in);
   else if (kind == HOLT_GOSSIP_HANDOVER || kind == HOLT_GOSSIP_MOVED || kind == HOLT_GOSSIP_RELEASED)
@@ -97,6 +98,7 @@ static void on_change(void *arg, enum holt_overlay_change change) {
   if (change != HOLT_OVERLAY_CLOSING) return;
   broker->closed_ms = holt_env_now_ms(broker->env);
   holt_timer_stop(&broker->sweep);
+  holt__takeover_give_back(broker);
 }
 
 static void sweep(void *arg) {

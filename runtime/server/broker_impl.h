@@ -71,8 +71,9 @@ struct holt_party {
   uint64_t connection;            /* how many the client has had, this one included */
   bool moved;                     /* another member has taken over: events that still come are not accepted */
   bool has_greeted;               /* of a member: it has said RESET on this connection, … */
-  bool releases;                  /* … and that it answers MOVED with RELEASED */
-  uint64_t offered;               /* another member may have had its events up to this number */
+  bool releases;                  /* … and that it knows RELEASED; a client says that too */
+  uint64_t offered;               /* members have acknowledged its events up to this number */
+  uint64_t given_back_from;       /* this closing member has told it to keep its events from this number on */
   uint64_t contested;             /* a member that is lost may have accepted its events up to this number */
   struct holt_takeover *takeover; /* NULL: its events are accepted as they come */
   uint64_t handed_by; /* the boot of the member that last handed events over to it, on this connection */
@@ -186,6 +187,8 @@ void holt__tell_moved(struct holt_broker *broker, const struct holt_party *clien
 /* RELEASED, if the member knows it; `connection` is that of the MOVED, or 0. */
 void holt__tell_released(struct holt_broker *broker, struct holt_party *member, uint64_t boot,
                          uint64_t connection);
+/* This member closes: tell the clients by RELEASED which of their events they have to keep. */
+void holt__takeover_give_back(struct holt_broker *broker);
 /* Another member has accepted the events of the client of this boot up to this number. */
 void holt__takeover_released(struct holt_broker *broker, uint64_t boot, uint64_t accepted);
 

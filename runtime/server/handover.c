@@ -183,6 +183,7 @@ static void on_round_trip(void *arg, int status) {
 
 bool holt_broker_hand_over(struct holt_broker *broker) {
   bool has_pools = false, awaits_clients = owes_events(broker);
+  holt__takeover_give_back(broker);
   HOLT_LIST_EACH(&broker->topics, node, next) {
     const struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
     if (topic->pool == NULL) continue;
@@ -207,6 +208,7 @@ static void keep_for_next_start(void *arg, const struct holt_edge *from, const s
 }
 
 void holt_broker_part(struct holt_broker *broker) {
+  holt__takeover_give_back(broker);
   HOLT_LIST_EACH(&broker->clients, node, next)
     holt__handover_client_down(broker, HOLT_CONTAINER(node, struct holt_party, node));
   holt__recent_expire(broker);

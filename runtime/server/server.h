@@ -43,8 +43,8 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
 /* In place of holt_events_hear, for the edge of a client. */
 void holt_broker_hear(struct holt_broker *broker, struct holt_edge *from,
                       const struct holt_link_message *message);
-/* Call it again and again while the member closes. False: no further event comes for the groups of its
- * clients. */
+/* Call it again and again while the member closes; it tells the clients which of their events are passed on.
+ * False: no further event comes for the groups of its clients. */
 bool holt_broker_hand_over(struct holt_broker *broker);
 /* The links are about to close: pass on what clients and handlers have not acknowledged. */
 void holt_broker_part(struct holt_broker *broker);

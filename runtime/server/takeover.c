@@ -12,6 +12,9 @@
  * - A member that has just started knows no groups of other nodes until its first round trip through the
  *   graph, and cannot choose in them. If groups turn up, the events that it has accepted so far are a gap.
  *
+ * A member that closes may not pass on all that it has acknowledged. It tells each client by RELEASED which
+ * events to keep (events/parting.c): when it begins to close, and whenever that number has risen.
+ *
  * The client may lack events that no member has kept or counted. Then the member says DOUBT
  * (clients/uplink.c):
  *
@@ -76,10 +79,12 @@ static bool on_event(struct holt_broker *broker, struct holt_party *client,
   struct holt_origin *origin = holt_events_screen(broker->events, client->edge, &message, &wire);
   if (origin == NULL || wire.sequence <= intake_of(origin)->accepted || client->moved) return false;
   intake_of(origin)->accepted = wire.sequence;
-  enum holt_seen seen = holt_events_see(broker->events, origin, wire.sequence);
-  if (wire.sequence <= client->offered &&
-      message.age_ms > holt_env_now_ms(broker->env) - broker->overlay->started_ms)
-    seen = HOLT_SEEN_DUPLICATE; /* an earlier start of this member may have handled it */
+  /* An earlier start of this member may have handled such an event. If not, the member that has acknowledged
+   * it keeps it for this one, and that copy must not count as a duplicate. */
+  bool is_from_before = wire.sequence <= client->offered &&
+                        message.age_ms > holt_env_now_ms(broker->env) - broker->overlay->started_ms;
+  enum holt_seen seen = HOLT_SEEN_DUPLICATE;
+  if (!is_from_before) seen = holt_events_see(broker->events, origin, wire.sequence);
   if (seen != HOLT_SEEN_DUPLICATE) {
     if (client->connection > 1 && !broker->knows_groups) intake_of(origin)->unchosen++;
     if (holt_graph_has_groups(broker->overlay->graph)) choose(broker, &wire, &message.body, &chosen);
@@ -161,15 +166,34 @@ void holt__tell_moved(struct holt_broker *broker, const struct holt_party *clien
              holt_buf("", 0));
 }
 
+static void send_released(const struct holt_party *to, uint64_t boot, uint64_t connection, uint64_t number) {
+  uint8_t body[25] = {HOLT_GOSSIP_RELEASED};
+  holt_put_u64(body + 1, boot);
+  holt_put_u64(body + 9, connection);
+  holt_put_u64(body + 17, number);
+  holt_edge_gossip(to->edge, holt_buf(body, sizeof body));
+}
+
 void holt__tell_released(struct holt_broker *broker, struct holt_party *member, uint64_t boot,
                          uint64_t connection) {
   if (!member->releases) return;
   struct holt_origin *origin = holt_events_find_origin(broker->events, boot);
-  uint8_t body[25] = {HOLT_GOSSIP_RELEASED};
-  holt_put_u64(body + 1, boot);
-  holt_put_u64(body + 9, connection);
-  holt_put_u64(body + 17, origin != NULL ? intake_of(origin)->accepted : 0);
-  holt_edge_gossip(member->edge, holt_buf(body, sizeof body));
+  send_released(member, boot, connection, origin != NULL ? intake_of(origin)->accepted : 0);
+}
+
+static void give_back(struct holt_broker *broker, struct holt_party *client) {
+  if (!client->is_live || !client->releases) return;
+  uint64_t boot = holt_link_boot(client->link), accepted = client->offered;
+  struct holt_origin *origin = holt_events_find_origin(broker->events, boot);
+  if (origin != NULL && intake_of(origin)->accepted > accepted) accepted = intake_of(origin)->accepted;
+  uint64_t passed = holt_events_give_back(client->edge, accepted);
+  if (client->given_back_from != passed + 1) send_released(client, boot, 0, passed);
+  client->given_back_from = passed + 1;
+}
+
+void holt__takeover_give_back(struct holt_broker *broker) {
+  HOLT_LIST_EACH(&broker->clients, node, next)
+    give_back(broker, HOLT_CONTAINER(node, struct holt_party, node));
 }
 
 void holt__takeover_released(struct holt_broker *broker, uint64_t boot, uint64_t accepted) {
@@ -218,8 +242,8 @@ static void end_if_answered(struct holt_broker *broker, struct holt_party *party
 
 void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, struct holt_reader in) {
   party->connection = holt_read_u64(&in);
-  holt_read_u64(&in); /* for older members */
   party->offered = holt_read_u64(&in);
+  uint64_t sent = holt_read_u64(&in); /* The last field takes precedence, which older clients lack. */
   uint64_t now = holt_env_now_ms(broker->env), away_ms = holt_read_u64(&in), former = holt_read_u64(&in);
   if (in.failed) return;
   struct holt_buf positions = holt_read_bytes(&in, holt_reader_left(&in) / 16 * 16);
@@ -230,11 +254,14 @@ void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, 
   }
   takeover->absent_ms = now > away_ms ? now - away_ms : 0;
   takeover->former = former;
-  takeover->sent = holt_reader_left(&in) == 8 ? holt_read_u64(&in) : party->offered;
+  takeover->sent = holt_reader_left(&in) == 8 ? holt_read_u64(&in) : sent;
   takeover->positions.len = 0;
   holt_write_bytes(&takeover->positions, positions.data, positions.len);
   party->is_live = true;
+  party->given_back_from = 0;
   if (party->connection > 1) holt_events_note_return(party->edge);
+  if (takeover->sent > party->offered) holt_events_take_over(party->edge, party->offered);
+  if (holt_overlay_is_closed(broker->overlay)) give_back(broker, party);
   holt__recent_replay(broker, party, holt_reader(positions));
   if (party->connection > 1 && holt_graph_has_groups(broker->overlay->graph)) {
     holt__tell_moved(broker, party);

@@ -15,7 +15,6 @@
 #include "server/broker_impl.h"
 
 enum { ENDED_MS = 2000, LOST_MS = 300000, ORPHAN_MS = 5000, WANTS_MAX = 131072, IDLE_MAX = 4096 };
-enum { RESET_RELEASES = 1 }; /* a flag in the RESET of a member: it knows RELEASED */
 
 /* --- Telling -------------------------------------------------------------------------------------- */
 
@@ -39,7 +38,7 @@ static void set_told(struct holt_broker *broker, struct holt_topic *topic, bool 
 
 void holt__topics_greet(struct holt_broker *broker, struct holt_party *party) {
   if (!holt_link_joins_members(party->link)) return;
-  holt_edge_say(party->edge, HOLT_GOSSIP_RESET, RESET_RELEASES);
+  holt_edge_say(party->edge, HOLT_GOSSIP_RESET, HOLT_RESET_RELEASES);
   HOLT_LIST_EACH(&broker->topics, node, next) {
     const struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
     if (topic->is_told) tell(party, topic);
@@ -225,7 +224,7 @@ void holt__topics_hear(struct holt_broker *broker, struct holt_party *party, enu
   if (kind == HOLT_GOSSIP_RESET) {
     holt__topics_drop(broker, party, false);
     party->has_greeted = true;
-    party->releases = (holt_read_u64(in) & RESET_RELEASES) != 0;
+    party->releases = (holt_read_u64(in) & HOLT_RESET_RELEASES) != 0;
   }
   if (kind == HOLT_GOSSIP_WANT) on_want(broker, party, in);
   if (kind == HOLT_GOSSIP_UNWANT)

@@ -151,6 +151,53 @@ describe("a node that starts slowly", function()
     end)
   end
 
+  for case, second in pairs({ ["handler"] = "hear('a')", ["handler with a group"] = "hear('a', { group = 'g' })" }) do
+    it("reports at each stop during its start the events that were yet to reach a second " .. case, function()
+      after_stop(PAIR, "{}", "", function(s)
+        start(s, "hear('a') " .. second)
+        s:run(2)
+        for n = 1, 2 do
+          s:stop("ear")
+          s:eval("source", "emit('a', 1, 3)")
+          start(s, "node.events:on('gap', function(_, count) print('gap of ' .. count) end) hear('a') holt.sleep(8) " .. second)
+          assert.equal("a1, a2, a3", heard(s, 2))
+          s:stop("ear")
+          assert.equal(n, select(2, s:output("ear"):gsub("gap of 3", "")))
+        end
+      end)
+    end)
+  end
+
+  it("warns at a stop during its start of a gap that has no listener yet, and only if a handler is missing", function()
+    after_stop(PAIR, "{}", "", function(s)
+      start(s, "hear('a') hear('a')")
+      s:run(10)
+      for _, top_level in ipairs({ "hear('a') hear('a') holt.sleep(8)", "hear('a') holt.sleep(8)" }) do
+        assert.is_nil(s:output("ear"):find("with a gap"))
+        s:stop("ear")
+        s:eval("source", "emit('a', 1, 3)")
+        start(s, top_level)
+        s:run(2)
+        s:stop("ear")
+      end
+      assert.matches("with a gap of 3 in the events of 'source'", s:output("ear"))
+    end)
+  end)
+
+  for pattern, expected in pairs({ a = "a2", [">"] = "a2, gap source 1" }) do
+    it(("misses only the events of %s after a crash in a start in which a peer had it keep all"):format(pattern), function()
+      after_stop(PAIR, "{ start_timeout = 60 }", "", function(s)
+        start(s, ("hear('%s') holt.sleep(50)"):format(pattern))
+        s:run(15) -- The peer forgets the first start.
+        s:eval("source", "assert(node:ready { peers = 1 })")
+        s:crash("ear")
+        s:eval("source", "emit('b', 1, 1) emit('a', 2, 2)")
+        start(s, "hear_gaps() hear('a') holt.sleep(6)")
+        assert.equal(expected, heard(s))
+      end)
+    end)
+  end
+
   it("handles no event twice if a handler was removed, and its top level always exits", function()
     after_stop(PAIR, "{}", "hear('a') hear('b')", function(s)
       for n = 1, 3 do

@@ -88,7 +88,7 @@ static void start(struct holt_fleet_node *n) {
                                              : 0);
 }
 
-/* A node cannot know that a second handler of a pattern is yet to come. */
+/* A node that crashes leaves no word that a second handler of a pattern was yet to come. */
 static bool repeats_pattern(const struct holt_fleet_node *n) {
   unsigned subjects = n->handlers[0].subjects;
   return subjects != 0 && (subjects == n->handlers[1].subjects || subjects == n->handlers[2].subjects);
@@ -98,7 +98,8 @@ static void restart(struct holt_fleet_node *n, bool is_crash) {
   struct holt_fleet *fleet = n->fleet;
   take_down(n, is_crash);
   start(n);
-  if (!fleet->has_slow_starts || repeats_pattern(n) || draw(fleet, 6) != 0) return;
+  if (!fleet->has_slow_starts || (!fleet->ledger.is_orderly && repeats_pattern(n))) return;
+  if (draw(fleet, 6) != 0) return;
   fleet->ledger.has_broken_start = true;
   holt_sim_run(fleet->sim, draw(fleet, (unsigned)n->pause_max_ms));
   take_down(n, is_crash);

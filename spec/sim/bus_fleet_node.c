@@ -204,13 +204,15 @@ void holt_fleet_start(struct holt_fleet_node *n, uint64_t pause_max_ms) {
   if (n->emits) holt_timer_start(&n->emit_timer, 0);
   holt_timer_init(&n->top_level, n->env, resume_top_level, n);
   n->pause_max_ms = pause_max_ms;
-  if (pause_max_ms > 0) holt_events_begin_start(events_of(n), TOP_LEVEL_MS, KEPT_BYTES);
+  if (fleet->has_slow_starts) holt_events_begin_start(events_of(n), TOP_LEVEL_MS, KEPT_BYTES);
   unsigned dials = n->role == HOLT_FLEET_CLIENT ? fleet->members : count_neighbours(n);
   for (unsigned i = 1; i <= dials; i++) dial(n, n->index + i);
-  if (pause_max_ms == 0)
-    holt_fleet_reload(n);
-  else
+  if (pause_max_ms > 0) {
     pause_top_level(n);
+    return;
+  }
+  holt_fleet_reload(n);
+  holt_events_end_start(events_of(n));
 }
 
 /* Links that are up: those with unacknowledged messages, or else those to members. */

@@ -46,7 +46,7 @@ void holt_ledger_handle(struct holt_ledger *ledger, unsigned life, unsigned hand
     holt_bus_sim_fail(ledger->result, "sentence 3: %s handled event %llu of %s after %llu, not marked late",
                       at->name, number, origin, (unsigned long long)*highest);
   if (event->sequence > *highest) *highest = event->sequence;
-  if (++event->handled[receiver] > 1 && ledger->is_orderly && !ledger->has_broken_start)
+  if (++event->handled[receiver] > 1 && ledger->is_orderly)
     holt_bus_sim_fail(ledger->result, "sentence 2: %s handled event %llu of %s (%llu ms) twice, now at %s",
                       name_of(ledger, receiver), number, origin, (unsigned long long)event->emitted_ms,
                       at->name);

@@ -32,7 +32,7 @@ struct holt_ledger_event {
 struct holt_ledger {
   struct holt_bus_sim_result *result; /* borrowed */
   bool is_orderly;                    /* sentence 2 applies */
-  bool has_broken_start; /* a node was stopped while it started: from then on only sentence 1 does */
+  bool has_broken_start; /* a node was stopped while it started: from then on gaps may report losses */
   struct holt_ledger_life lives[HOLT_LEDGER_LIVES];
   unsigned life_count;
   struct holt_ledger_event *events;

@@ -102,7 +102,19 @@ end
 ---A client was refused, because a live one has its name. Only the fleet takes note of that.
 function tells.namesake() end
 
+-- The node has closed before its script could listen to `gap`.
+local function warn_of_early_gaps(node)
+  local gaps = early_gaps[node] or {}
+  early_gaps[node] = nil
+  for _, origin in ipairs(lists.keys(gaps)) do
+    core.log("warn", ("%s: closed during its start, with a gap of %d in the events of '%s'"):format(node.name, gaps[origin], origin))
+  end
+end
+
 function tells.closed(node)
+  if startup.awaits_top_level(node) then
+    warn_of_early_gaps(node)
+  end
   nodes.open[node] = nil
   safe_defaults.node_closed(node)
   links.watch_keys(node)

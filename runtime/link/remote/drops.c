@@ -30,6 +30,11 @@ void holt_link_drop(struct holt_link *link, enum holt_lane lane, struct holt_msg
   holt_msg_release(msg);
 }
 
+void holt_link_report_loss(struct holt_link *link, uint64_t count, const struct holt_err *why) {
+  link->dropped += count;
+  holt__link_tell(link, &(struct holt_peer_notice){.event = HOLT_PEER_DROPPED, .number = count, .err = *why});
+}
+
 void holt_link_notice(struct holt_link *link) {
   holt__resend_notice(link->resend, false);
   if (link->conn != NULL) holt__conn_wake(link->conn);

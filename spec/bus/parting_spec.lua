@@ -1,0 +1,212 @@
+--- A node that stops cleanly loses no event of another node in silence.
+local test = require("holt.test")
+local topology = require("holt.topology")
+
+-- Nodes whose names begin with "m" or "ear" listen. The argument is the time for which a hook delays the stop.
+local SCRIPT = [[
+  holt = require "holt"
+  node = holt.node(OPTIONS)
+  node.events:on("gap", function(_, count) print("NOTE gap " .. count) end)
+  node.events:on("dropped", function(peer, count, err)
+    if node.name == "source" then print(("NOTE dropped %d %s %s"):format(count, err.code, peer.name)) end
+  end)
+  if node.name:match "^m" or node.name:match "^ear" then
+    node:on("a", function(n) print("NOTE heard " .. n) end)
+  end
+  function emit(subject, from, to, pause)
+    for n = from, to do
+      assert(node:emit(subject, n))
+      holt.sleep(pause or 0)
+    end
+  end
+  function stop_slowly(seconds)
+    holt.on_stop(function() holt.sleep(seconds) end)
+    node:close()
+  end
+]]
+
+local MEMBERS = { "m1", "m2", "m3" }
+
+local function simulate(options, nodes, f)
+  local script = test.write("node.lua", (SCRIPT:gsub("OPTIONS", options)))
+  test.sim("a stop", { seeds = 1, script = script, nodes = nodes }, function(s)
+    s:ready()
+    s:run(3)
+    f(s)
+  end)
+end
+
+local function with_cluster(f)
+  local nodes = topology.mesh({ { name = "source", client = true }, { name = "m", count = 3 } })
+  simulate("{ cluster = { members = 3 }, data = 'data' }", nodes, f)
+end
+
+local function sum(s, name, what)
+  local total = 0
+  for count in s:output(name):gmatch("NOTE " .. what .. " (%d+)") do
+    total = total + tonumber(count)
+  end
+  return total
+end
+
+local function missing(s, name, count)
+  local numbers, output = {}, s:output(name)
+  for n = 1, count do
+    if not output:find("NOTE heard " .. n .. "\n", 1, true) then
+      table.insert(numbers, n)
+    end
+  end
+  return numbers
+end
+
+local function warned(s, name)
+  return tonumber(s:output(name):match("closed with (%d+) events? of other nodes")) or 0
+end
+
+local function member_of_source(s)
+  return s:eval("source", "node:status().cluster.via")
+end
+
+local function others(name)
+  local names = {}
+  for _, member in ipairs(MEMBERS) do
+    if member ~= name then
+      table.insert(names, member)
+    end
+  end
+  return table.unpack(names)
+end
+
+describe("members that stop at once #slow", function()
+  -- The seconds for which the client's member and the two others drain, and the time for which all stay down.
+  for case, times in pairs({
+    ["without delay"] = { 0, 0, 0, down = 1 },
+    ["after slow hooks"] = { 0.5, 0.5, 0.5, down = 1 },
+    ["the client's member first"] = { 0, 0.3, 0.6, down = 1 },
+    ["for a minute"] = { 0.5, 0.5, 0.5, down = 60 },
+  }) do
+    it("leave a client the events that they have not passed on: " .. case, function()
+      with_cluster(function(s)
+        local via = member_of_source(s)
+        s:delay(0.03, MEMBERS, MEMBERS)
+        s:go("source", "emit('a', 1, 150, 0.02)")
+        s:run(0.5)
+        for i, name in ipairs({ via, others(via) }) do
+          s:go(name, "stop_slowly(...)", times[i])
+        end
+        s:run(6)
+        for _, name in ipairs(MEMBERS) do
+          s:stop(name)
+        end
+        s:run(times.down)
+        for _, name in ipairs(MEMBERS) do
+          s:restart(name)
+        end
+        s:run(40)
+        for _, name in ipairs(MEMBERS) do
+          assert.same({}, missing(s, name, 150), name)
+        end
+        assert.equal(0, sum(s, "source", "dropped"))
+      end)
+    end)
+  end
+end)
+
+describe("members that stop at once just after a client's last event", function()
+  it("do not handle it again at their next start", function()
+    with_cluster(function(s)
+      s:eval("source", "emit('a', 1, 1, 0.1)")
+      for _, name in ipairs(MEMBERS) do
+        s:go(name, "node:close()")
+      end
+      s:run(6)
+      for _, name in ipairs(MEMBERS) do
+        s:restart(name)
+      end
+      s:run(10)
+      for _, name in ipairs(MEMBERS) do
+        assert.equal(1, sum(s, name, "heard"), name)
+      end
+    end)
+  end)
+end)
+
+describe("members that stop one after the other", function()
+  it("tell a client which of its events they kept for an absent member", function()
+    with_cluster(function(s)
+      local via = member_of_source(s)
+      local first, second = others(via)
+      s:stop(first)
+      s:eval("source", "emit('a', 1, 4) emit('unwanted', 1, 9)")
+      s:run(1)
+      s:stop(second)
+      assert.equal(0, warned(s, second))
+      s:eval("source", "emit('a', 5, 7)")
+      s:run(1)
+      s:stop(via)
+      s:run(1)
+      assert.equal(7, sum(s, "source", "dropped"))
+      assert.equal(7, warned(s, via))
+    end)
+  end)
+
+  for _, order in ipairs({ MEMBERS, { "m3", "m2", "m1" } }) do
+    it("deliver or report each event of a client that goes on emitting, from " .. order[1] .. " #slow", function()
+      with_cluster(function(s)
+        s:go("source", "emit('a', 1, 300, 0.02)")
+        for _, action in ipairs({ "stop", "restart" }) do
+          for _, name in ipairs(order) do
+            s:run(0.7)
+            s[action](s, name)
+          end
+        end
+        s:run(40)
+        for _, name in ipairs(MEMBERS) do
+          local reported = sum(s, "source", "dropped") + sum(s, name, "gap")
+          assert.is_true(#missing(s, name, 300) <= reported, name .. " misses " .. table.concat(missing(s, name, 300), " "))
+        end
+      end)
+    end)
+  end
+end)
+
+describe("a relay that stops while it keeps events for an absent listener", function()
+  local CHAIN = {
+    "source", { name = "near", connect = { "source" } }, { name = "hub", connect = { "near" } }, { name = "ear", connect = { "hub" } },
+  }
+
+  local function strand_three(s)
+    s:stop("ear")
+    s:eval("source", "emit('a', 1, 3) emit('unwanted', 1, 9)")
+    s:run(1)
+  end
+
+  it("reports them to their origin", function()
+    simulate("{}", CHAIN, function(s)
+      strand_three(s)
+      s:stop("hub")
+      s:run(1)
+      assert.equal("3 closed near", s:output("source"):match("NOTE dropped ([^\n]*)"))
+    end)
+  end)
+
+  it("counts them in a warning when their origin is gone", function()
+    simulate("{}", CHAIN, function(s)
+      strand_three(s)
+      s:stop("source")
+      s:stop("hub")
+      assert.equal(3, warned(s, "hub"))
+    end)
+  end)
+
+  it("reports nothing if the origin keeps them too", function()
+    simulate("{}", topology.mesh({ "source", "hub", "ear" }), function(s)
+      strand_three(s)
+      s:stop("hub")
+      s:restart("ear")
+      s:run(10)
+      assert.same({}, missing(s, "ear", 3))
+      assert.equal(0, sum(s, "source", "dropped") + warned(s, "hub"))
+    end)
+  end)
+end)
