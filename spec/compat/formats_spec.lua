@@ -245,6 +245,13 @@ for _, case in ipairs({ { 6, "snapshot" }, { 6, "log" }, { 7, "snapshot" }, { 7,
       end)
     end
 
+    if format >= 8 then
+      it("has the value of an update that took a turn, with the time to live that it kept", function()
+        assert.equal(21, node:map(place .. "turns"):get("k"))
+        assert.is_true(node:map(place .. "turns"):ttl_of("k") > 9e8)
+      end)
+    end
+
     it("gives one reply for each purged job", function()
       assert.equal(0, node:queue(place .. "purged"):size())
       assert.equal(1000, node:queue(place .. "replies"):size())

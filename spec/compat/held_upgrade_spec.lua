@@ -33,6 +33,9 @@ local TILL = [[
         local id = prefix .. "/" .. rounds
         assert(node:lock("till", { wait = 60 })):close()
         assert(stock:set(id, id))
+        if stock.update then -- Release 0.4 lacks it.
+          assert(node:map("totals"):update("sold", function(count) return (count or 0) + 1 end))
+        end
         assert(node:queue("bills"):put(id))
         assert(node:workflow("orders"):start(id, id))
         assert(sales:emit("Sold", { id = id }))

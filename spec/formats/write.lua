@@ -284,6 +284,25 @@ local function write_pages(place)
   end))
 end
 
+-- A write overtakes the update, which then asks for the key's turn. The entry keeps its time to live.
+local function write_turn(place)
+  if tonumber(arg[1]) < 8 then
+    return
+  end
+  local map = node:map(place .. "turns")
+  assert(map:set("k", 1))
+  local runs = 0
+  local function plus_one(n)
+    runs = runs + 1
+    return n + 1
+  end
+  local writer = holt.go(function() assert(map:set("k", 20, { ttl = 1e9 })) end)
+  local updater = holt.go(function() assert(map:update("k", plus_one, { keep_ttl = true })) end)
+  writer:join()
+  updater:join()
+  assert(runs == 2, runs)
+end
+
 -- An entry of the log sends 256 replies of a purge, so a snapshot that the purge triggers still owes the others.
 local function write_purge(place, snapshot_threshold)
   local queue, replies = node:queue(place .. "purged"), node:queue(place .. "replies")
@@ -321,6 +340,7 @@ local function write_version_5(place, snapshot_threshold)
   write_misfits(place)
   write_owned_jobs(place)
   write_pages(place)
+  write_turn(place)
   write_purge(place, snapshot_threshold)
   node:close()
 end
