@@ -54,9 +54,12 @@ static bool is_neighbour_of(const struct holt_events_link *el, uint64_t boot) {
 
 /* A client that has moved here may have sent an event that had already come from its former member. */
 static bool has_acknowledged_to_client(const struct holt_events *events, const struct holt_wire_event *wire) {
-  if (wire->hops == 1) return true;
   const struct holt_origin *origin = holt_events_find_origin(events, wire->boot);
-  return origin != NULL && origin->taken_over_from != 0 && wire->sequence >= origin->taken_over_from;
+  if (origin == NULL) return false;
+  /* An event that another member has left for its next start has one hop too. */
+  bool has_had_client = (origin->carriers & HOLT_SLOT_SHARED) != 0;
+  if (has_had_client && wire->hops == 1) return true;
+  return origin->taken_over_from != 0 && wire->sequence >= origin->taken_over_from;
 }
 
 /* Whether a node nearer to the origin keeps the event for the same neighbour, or has reported it. */

@@ -105,6 +105,7 @@ describe("members that stop at once #slow", function()
         s:run(40)
         for _, name in ipairs(MEMBERS) do
           assert.same({}, missing(s, name, 150), name)
+          assert.equal(0, warned(s, name), name)
         end
         assert.equal(0, sum(s, "source", "dropped"))
       end)
