@@ -241,11 +241,13 @@ local CHANNELS = scope.kind({
     end
   end,
   close = function(group, reason)
-    if reason ~= "reload" then
+    if reason ~= "reload" and reason ~= "refused" then
       return
     end
     for channel in each_left_behind(group) do
-      retire(group, channel)
+      if reason == "reload" then
+        retire(group, channel)
+      end
       if #channel > 0 then
         local text = "%s: a reload has dropped %d values that were in this channel; to keep them, put it into holt.stash"
         core.log("warn", text:format(channel.place, #channel))
