@@ -339,6 +339,13 @@ describe("a member that restarts slowly", function()
     assert.equal("a1, a2, a3, b1, b2, b3, a4", heard_after("holt.sleep(4) " .. SUBSCRIBE:format("'a', 'b'")))
   end)
 
+  it("does not count a former subscription of its own as a receiver of its notify", function()
+    after_stop(MESH, MEMBERS, SUBSCRIBE:format("'a'"), function(s)
+      start(s, "assert(node:ready()) note(tostring(node:emitter('e'):notify('a', 1))) holt.sleep(1)")
+      assert.equal("false", heard(s))
+    end)
+  end)
+
   it("gets those that it has subscribed to at once, and a gap for the others", function()
     assert.equal("a1, a2, a3, gap source 3, a4", heard_after(SUBSCRIBE:format("'a'") .. "holt.sleep(4)"))
   end)

@@ -293,7 +293,7 @@ function M.notify(self, event, bytes)
   local write_hold <close> = write_order.hold(self.node)
   write_hold:extend(receivers)
   if not has_receivers then
-    return nil, problem
+    return has_receivers, problem
   end
   return true
 end

@@ -20,7 +20,8 @@ local receivers_of = subscriptions.receivers
 ---@return holt.Error? err Of the last node that was left out.
 function M.notify_all(self, receivers, event, bytes)
   local timeout, began, lost = self.timeout, receivers[2] and core.now(), nil
-  for i = 1, #receivers do
+  local count = #receivers
+  for i = 1, count do
     local receiver = receivers[i]
     local _, is_heard, err
     if i > 1 then
@@ -30,7 +31,11 @@ function M.notify_all(self, receivers, event, bytes)
       _, err = receiver.outbox:notify(self, receiver.name, event, bytes, timeout)
     else
       is_heard, err = self.inbox:notify(event, bytes, timeout)
-      self.sent = self.sent + (is_heard and 1 or 0)
+      if is_heard then
+        self.sent = self.sent + 1
+      else
+        count = count - 1 -- A restarted member still has the subscriptions of its former process.
+      end
     end
     if err then
       lost = err
@@ -41,7 +46,7 @@ function M.notify_all(self, receivers, event, bytes)
   if lost then
     return nil, lost
   end
-  return #receivers > 0
+  return count > 0
 end
 
 ---@param self holt.SharedEmitter
