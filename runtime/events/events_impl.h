@@ -425,6 +425,9 @@ void holt__start_link_up(struct holt_events_link *el);
 /* If the node is starting, it attracts and keeps all events until its start ends. */
 void holt__start_keep_all(struct holt_events *events);
 void holt__start_part(struct holt_events *events);
+/* The kept events (borrowed) that no subscription has had, if the node does not know which it expects. */
+void holt__start_each_unclaimed(struct holt_events *events,
+                                void (*each)(void *arg, const struct holt_msg *msg), void *arg);
 void holt__start_free(struct holt_events *events);
 
 /* --- backlog.c --------------------------------------------------------------------------------------- */

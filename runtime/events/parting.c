@@ -177,10 +177,14 @@ static void lower(struct give_back *back, uint64_t number) {
   if (number > back->settled && number < back->from) back->from = number;
 }
 
-static void lower_to_unhandled(void *arg, const struct holt_edge *from, const struct holt_msg *msg) {
+static void lower_to_event(void *arg, const struct holt_msg *msg) {
   struct give_back *back = arg;
-  (void)from;
   if (msg->tag[0] == back->boot) lower(back, msg->tag[1]);
+}
+
+static void lower_to_unhandled(void *arg, const struct holt_edge *from, const struct holt_msg *msg) {
+  (void)from;
+  lower_to_event(arg, msg);
 }
 
 static void lower_to_buffered(void *arg, const struct holt_events_link *el, const struct holt_msg *msg) {
@@ -217,6 +221,7 @@ uint64_t holt_events_give_back(struct holt_edge *client, uint64_t accepted) {
   if (!back.is_first) back.settled = origin->given_back_from - 1;
   if (accepted > back.settled) {
     holt_events_unhandled(events, lower_to_unhandled, &back);
+    holt__start_each_unclaimed(events, lower_to_event, &back);
     each_buffered(events, (struct walk){.each = lower_to_buffered, .arg = &back});
     if (back.is_first) each_buffered(events, (struct walk){.each = add_backlog, .arg = &back});
   }

@@ -15,6 +15,8 @@
  *   gets it or a later event, which the next start would otherwise handle again, or once HOLD_BYTES have
  *   arrived behind it. If the node closes after that, the expected ones are a gap, unless all the
  *   subscriptions of the former start have had them (census.c).
+ * - A member without neighbours cannot know what its former start listened to. If it closes during its
+ *   start, its clients get back the events that no subscription has had (parting.c).
  * - The kept events exceed their bound: those that a subscription has had are dropped, then the oldest. */
 #include <stdlib.h>
 
@@ -377,6 +379,14 @@ void holt__start_part(struct holt_events *events) {
     if (!events->start->is_over || is_missed(events, kept)) note_gap(events, kept);
   }
   holt_set_free(&lacking);
+}
+
+void holt__start_each_unclaimed(struct holt_events *events,
+                                void (*each)(void *arg, const struct holt_msg *msg), void *arg) {
+  if (events->start == NULL || events->start->is_over) return;
+  if (holt_graph_has_former_interest(events->graph)) return;
+  HOLT_LIST_EACH(&events->start->kept, node, next)
+    if (kept_at(node)->patterns.count == 0) each(arg, kept_at(node)->delivery->msg);
 }
 
 void holt__start_free(struct holt_events *events) {

@@ -77,6 +77,27 @@ local function others(name)
   return table.unpack(names)
 end
 
+describe("an only member that stops during its start", function()
+  it("leaves a client the events for a handler that it has not set yet", function()
+    local script = test.write("late.lua", [[
+      holt = require "holt"
+      node = holt.node { cluster = { members = 1 } }
+      holt.sleep(tonumber(arg[1] or 0))
+      node:on("a", function(n) print("NOTE heard " .. n) end)
+    ]])
+    test.sim("a stop in a start", { seeds = 1, script = script, nodes = 1, clients = 1 }, function(s)
+      s:ready()
+      s:stop("n1")
+      s:eval("c1", "for n = 1, 10 do assert(node:emit('a', n)) end")
+      s:restart("n1", { args = { "8" } })
+      s:run(1.5)
+      s:restart("n1", { args = { "0" } })
+      s:run(10)
+      assert.same({}, missing(s, "n1", 10))
+    end)
+  end)
+end)
+
 describe("members that stop at once #slow", function()
   -- The seconds for which the client's member and the two others drain, and the time for which all stay down.
   for case, times in pairs({
