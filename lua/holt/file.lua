@@ -94,6 +94,10 @@ local function run_attempt(attempt, f, ...)
   return f(...)
 end
 
+local function words_of_timeout(what, path, timeout)
+  return ("%s: the disk has not answered for %s within %g s"):format(what, path, timeout)
+end
+
 -- An attempt that is at the disk keeps its permits after the time-out, so a disk that hangs takes no further threads. Later changes of
 -- its files wait for it.
 local function within(what, timeout, f, subject, argument)
@@ -112,7 +116,7 @@ local function within(what, timeout, f, subject, argument)
     return table.unpack(results, 1, results.n)
   end
   local path = type(subject) == "table" and subject.path or subject
-  local text = ("%s: the disk has not answered for %s within %g s"):format(what, path, timeout)
+  local text = words_of_timeout(what, path, timeout)
   if attempt.may_have_changed then
     return errors.fail("unknown", text .. "; the change may still take effect")
   end
@@ -133,8 +137,9 @@ local function change(paths, verb, path, operation, subject, argument)
 end
 
 -- Let functions of one or two parameters take `{ timeout = seconds }` as their last argument.
--- Without `needs_argument`, it may be the second.
-local function add_timeouts(class, prefix, names, needs_argument)
+-- Without `needs_argument`, it may be the second. `run` makes a call that has a timeout; the default is `within`.
+local function add_timeouts(class, prefix, names, needs_argument, run)
+  run = run or within
   for name in names:gmatch("%S+") do
     local f, what = class[name], prefix .. name
     class[name] = function(subject, argument, opts)
@@ -143,7 +148,7 @@ local function add_timeouts(class, prefix, names, needs_argument)
       end
       local timeout = type(opts) == "table" and arguments.timeout_option(what, opts)
       if timeout then
-        return within(what, timeout, f, subject, argument)
+        return run(what, timeout, f, subject, argument)
       end
       return f(subject, argument)
     end
@@ -177,8 +182,40 @@ local function check_mode(self, method, is_reading)
   end
 end
 
-local function read_piece(self, size)
-  local piece, err = call("read", self.path, "read", self.descriptor, nil, self.offset, size)
+---@alias holt.FileReadLimit { what: string, timeout: number, deadline: number }
+
+-- A read takes its bytes in the caller's task, so that a cancel loses none. Only the call to the disk is an attempt.
+local function read_within(what, timeout, read, self, argument)
+  return read(self, argument, { what = what, timeout = timeout, deadline = core.now() + timeout })
+end
+
+---@param limit holt.FileReadLimit
+local function fail_late(self, limit)
+  return errors.fail("timeout", words_of_timeout(limit.what, self.path, limit.timeout))
+end
+
+local function fetch(self, size)
+  local _ <close> = self.fetching:acquire() -- A file whose disk hangs takes one thread, however often its reads time out.
+  return call("read", self.path, "read", self.descriptor, nil, self.offset, size)
+end
+
+---@param limit holt.FileReadLimit
+local function fetch_within(self, size, limit)
+  local piece, err = within(limit.what, math.max(0, limit.deadline - core.now()), fetch, self, size)
+  if not piece and err.code == "timeout" then
+    return fail_late(self, limit)
+  end
+  return piece, err
+end
+
+---@param limit? holt.FileReadLimit
+local function read_piece(self, size, limit)
+  local piece, err
+  if limit then
+    piece, err = fetch_within(self, size, limit)
+  else
+    piece, err = fetch(self, size)
+  end
   if not piece or piece == "" then
     return nil, err
   end
@@ -186,26 +223,31 @@ local function read_piece(self, size)
   return piece
 end
 
-function File:read(most)
+function File:read(most, limit)
   check_mode(self, "read", true)
   most = math.tointeger(most or PIECE)
   if not most or most < 1 then
     error("file:read: expected a number of bytes above 0; holt.file.read reads a whole file", 2)
   end
   core.before_take()
-  local _ <close> = self.turns:acquire()
-  if self.at > #self.buffer then
-    return read_piece(self, math.min(most, PIECE_MAX))
+  local turn <close> = self.turns:acquire(limit and limit.deadline)
+  if not turn then
+    return fail_late(self, limit)
+  elseif self.at > #self.buffer then
+    return read_piece(self, math.min(most, PIECE_MAX), limit)
   end
   local piece = self.buffer:sub(self.at, self.at + math.min(most, PIECE) - 1)
   self.at = self.at + #piece
   return piece
 end
 
-function File:read_line()
+function File:read_line(_, limit)
   check_mode(self, "read_line", true)
   core.before_take()
-  local _ <close> = self.turns:acquire()
+  local turn <close> = self.turns:acquire(limit and limit.deadline)
+  if not turn then
+    return fail_late(self, limit)
+  end
   local parts = {}
   while #parts <= LINE_MAX // PIECE do
     local ends = self.buffer:find("\n", self.at, true)
@@ -221,7 +263,7 @@ function File:read_line()
         self.buffer, self.at = table.concat(parts), 1
       end
     end)
-    local piece, err = read_piece(self, PIECE)
+    local piece, err = read_piece(self, PIECE, limit)
     if err then
       return nil, err
     end
@@ -283,7 +325,7 @@ function M.open(path, mode)
     return nil, err
   end
   return setmetatable({ path = real, mode = mode, size = size, modified = modified, descriptor = descriptor, turns = semaphore.new(1),
-    offset = 0, buffer = "", at = 1, seeks = 0, given_path = path }, File)
+    fetching = semaphore.new(1), offset = 0, buffer = "", at = 1, seeks = 0, given_path = path }, File)
 end
 
 local function read_whole(path, most)
@@ -398,7 +440,8 @@ end
 
 add_timeouts(M, "holt.file.", "open stat list mkdir remove", false)
 add_timeouts(M, "holt.file.", "write append rename", true)
-add_timeouts(File, "file:", "read read_line sync", false)
+add_timeouts(File, "file:", "read read_line", false, read_within)
+add_timeouts(File, "file:", "sync", false)
 add_timeouts(File, "file:", "write", true)
 options.take_none(File, "file:", "seek")
 options.check_self(File, "file", "sync close")

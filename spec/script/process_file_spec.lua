@@ -221,6 +221,23 @@ describe("holt.file", function()
     assert.matches("it is a folder", select(2, file.write(folder, "")).message)
   end)
 
+  for name, read in pairs({
+    read_line = function(input) return input:read_line({ timeout = PATIENCE }) end,
+    read = function(input) return input:read(2, { timeout = PATIENCE }) end,
+  }) do
+    it(("loses nothing if a %s with a timeout loses a race"):format(name), function()
+      local input <close> = assert(file.open(nodes.write("digits", "1\n2\n3\n4\n5\n6\n7\n8\n9\n")))
+      local numbers = { tonumber(input:read_line()) }
+      for turns = 0, 3 do
+        local winner, text = holt.race({ function() return read(input) end, function()
+          for _ = 1, turns do coroutine.yield() end
+        end })
+        numbers[#numbers + 1] = tonumber(winner == 1 and text or input:read_line())
+      end
+      assert.same({ 1, 2, 3, 4, 5 }, numbers)
+    end)
+  end
+
   it("replaces a file as a whole, with its permissions and its links", function()
     local path = nodes.write("secret", "old")
     assert(process.run({ "sh", "-c", 'chmod 640 "$0"; ln -s "$0" "$0.link"', path }).ok)
