@@ -98,7 +98,7 @@ function holt.all(functions, options) end
 ---list, and then in that of their names.
 ---@param functions table<any, function> As for `holt.all`.
 ---@param options? { timeout?: number } At the timeout the functions are canceled. Default: no limit.
----@return any winner The key of that function; nil if it has raised an error, or at the timeout.
+---@return integer|string|nil winner The key of that function.
 ---@return any ... Its results, or the error.
 function holt.race(functions, options) end
 
