@@ -154,6 +154,8 @@ int holt_task_run(struct holt_script *script, const struct holt_job *job, void *
 /* Raise `canceled` in it where it is parked, even if that wait has been answered. A task that is in no wait
  * runs up to its next park or take. The task must not have ended. */
 void holt_task_force_cancel(struct holt_task *task);
+/* Whether a task that is ready to run has been canceled. */
+bool holt_script_has_undelivered_cancel(const struct holt_script *script);
 /* If `canceled` ends this task, its failure has an empty traceback. */
 void holt_task_expect_cancel(struct holt_task *task);
 /* Raise `canceled` in it where it is parked; if that wait has been answered, at the next one. Before its

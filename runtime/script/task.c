@@ -314,6 +314,15 @@ void holt_task_force_cancel(struct holt_task *task) {
   if (task->state == HOLT_TASK_PARKED) holt__task_ready(task);
 }
 
+bool holt_script_has_undelivered_cancel(const struct holt_script *script) {
+  HOLT_LIST_EACH(&script->live, at, next) {
+    const struct holt_task *task = HOLT_CONTAINER(at, struct holt_task, live);
+    bool is_canceled = task->is_cancel_pending || task->is_cancel_forced;
+    if (is_canceled && !holt_list_is_empty(&task->ready)) return true;
+  }
+  return false;
+}
+
 void holt_task_expect_cancel(struct holt_task *task) {
   task->expects_cancel = true;
 }

@@ -66,6 +66,18 @@ for where, subject in pairs({ ["at a member"] = "n2", ["at a client"] = "c1" }) 
       end)
     end)
 
+    it("does not keep another pop from finding the queue empty", function()
+      simulate(function(s, eval)
+        s:delay(0.002)
+        assert.same({ {}, {} }, eval([[
+          local _ <close> = holt.go(function()
+            while true do holt.timeout(0.001, rides.pop, rides) end
+          end)
+          holt.sleep(0.1)
+          return { { select(2, holt.timeout(3, rides.pop, rides)) }, { select(2, holt.timeout(3, rides.pop, rides, { wait = 0.3 })) } }]]))
+      end)
+    end)
+
     it("wakes a pop that waits at another handle", function()
       simulate(function(_, eval)
         assert.same({ 1, true }, eval([[
@@ -111,6 +123,25 @@ for where, subject in pairs({ ["at a member"] = "n2", ["at a client"] = "c1" }) 
       end)
     end
 
+    for how, code in pairs({
+      ["task:cancel"] = "local task = holt.go(rides.pop, rides) coroutine.yield() task:cancel()",
+      ["the cancel of a timeout around it"] = [[
+        local task = holt.go(holt.timeout, 5, rides.pop, rides)
+        coroutine.yield() coroutine.yield() task:cancel()]],
+      ["a race that it has lost with a fence"] = [[
+        local lock = assert(node:lock "dispatch")
+        holt.race { function() return rides:pop { fence = lock.fence } end, function() coroutine.yield() end }]],
+    }) do
+      it("pushes its item again when holt.exit follows " .. how, function()
+        simulate(function(s, eval)
+          s:delay(0.002)
+          eval("fill(rides, 3) holt.go(function() " .. code .. " holt.exit(0) end)")
+          s:run(3)
+          assert.same({ 2, 3, 1 }, s:eval("n1", "return numbers(function() return rides:pop() end)"))
+        end)
+      end)
+    end
+
     it("keeps its item while the cluster is out of reach", function()
       simulate(function(s, eval)
         eval("fill(rides, 1) cancel_in_flight(function() return rides:pop() end) holt.sleep(0.5)")
@@ -145,6 +176,16 @@ for where, subject in pairs({ ["at a member"] = "n2", ["at a client"] = "c1" }) 
             total.count, total.attempts = total.count + 1, total.attempts + job.attempts
             assert(job:ack())
           end]]))
+      end)
+    end)
+
+    it("gives its job back when holt.exit follows task:cancel", function()
+      simulate(function(s, eval)
+        eval([[
+          fill(rides, 1)
+          holt.go(function() local task = holt.go(rides.reserve, rides) coroutine.yield() task:cancel() holt.exit(0) end)]])
+        s:run(3)
+        assert.equal(1, s:eval("n1", "return assert(rides:reserve()).attempts"))
       end)
     end)
 

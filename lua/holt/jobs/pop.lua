@@ -72,13 +72,34 @@ local function undecoded(is_taken, bytes)
   return is_taken, bytes
 end
 
+---A pop with a fence, which a lasting task sends.
+---@class holt.FencedPop
+---@field answered holt.Gate
+---@field results? table What `pcall` has returned.
+---@field is_begun? boolean
+---@field is_withdrawn? boolean
+
 ---@param queue holt.Queue
----@param sender holt.Task
+---@param pop holt.FencedPop
+---@param opts { timeout: number, fence: integer }
+local function send_fenced(queue, pop, opts)
+  if not pop.is_withdrawn then
+    pop.is_begun = true
+    pop.results = table.pack(pcall(object.change, queue, "pop", POP, opts, {}, undecoded))
+    pop.answered:open()
+  end
+end
+
+---@param queue holt.Queue
+---@param pop holt.FencedPop
 ---@return boolean|nil is_taken
 ---@return any bytes_or_error
-local function await_sender(queue, sender)
-  local _, is_taken, found = sender:join()
-  if is_taken == nil and found.outcome then
+local function await_fenced(queue, pop)
+  pop.answered:wait()
+  local has_returned, is_taken, found = table.unpack(pop.results, 1, 3)
+  if not has_returned then
+    return false
+  elseif is_taken == nil and found.outcome then
     return returns.await_outcome(queue.node, found, found.outcome)
   end
   return is_taken, found
@@ -91,19 +112,20 @@ end
 ---@return boolean|nil is_taken
 ---@return any item_or_error
 local function pop_fenced(queue, timeout, fence)
-  local sender = core.go_quiet(object.change, queue, "pop", POP, { timeout = timeout, fence = fence }, {}, undecoded)
+  local pop = { answered = core.gate() } ---@type holt.FencedPop
+  core.go_lasting(send_fenced, queue, pop, { timeout = timeout, fence = fence })
   local task = returns.begin_pop(queue)
   local _ <close> = defer(function() returns.end_take(queue, task) end)
   local if_canceled <close> = defer(function()
-    if sender:status() == "new" then
-      sender:cancel()
-    else
-      returns.expect_item(queue, function() return await_sender(queue, sender) end)
+    pop.is_withdrawn = true
+    if pop.is_begun then
+      returns.expect_item(queue, function() return await_fenced(queue, pop) end)
     end
   end)
-  local has_returned, is_taken, found = sender:join()
+  pop.answered:wait()
   core.raise_if_canceled()
   if_canceled:dismiss()
+  local has_returned, is_taken, found = table.unpack(pop.results, 1, 3)
   if not has_returned then
     error(is_taken, 0)
   end
@@ -164,6 +186,17 @@ local function has_kept_item(queue, fence)
 end
 
 ---@param queue holt.Queue
+---@param timeout number
+---@return boolean|nil is_taken
+---@return any item_or_error
+local function pop_kept(queue, timeout)
+  if not scope.admit(queue.node) then
+    return false
+  end
+  return returns.take_item(queue, timeout)
+end
+
+---@param queue holt.Queue
 ---@param deadline? number Without one it does not wait for an item.
 ---@param timeout number
 ---@param fence? integer
@@ -221,14 +254,19 @@ function M.pop(self, opts)
     deadline = core.now() + opts.wait
   end
   local is_taken, found = false, nil ---@type boolean|nil, any
-  repeat
-    if has_kept_item(self, fence) and scope.admit(self.node) then
-      is_taken, found = returns.take_item(self, timeout)
+  if has_kept_item(self, fence) then
+    is_taken, found = pop_kept(self, timeout)
+  end
+  while is_taken == false do
+    is_taken, found = pop_from_cluster(self, deadline, timeout, fence)
+    if is_taken ~= false or not has_kept_item(self, fence) then
+      break
     end
-    if is_taken == false then
-      is_taken, found = pop_from_cluster(self, deadline, timeout, fence)
+    is_taken, found = pop_kept(self, timeout)
+    if not deadline or core.now() >= deadline then -- Other tasks may go on canceling pops for ever.
+      break
     end
-  until is_taken ~= false or not has_kept_item(self, fence)
+  end
   return item_of(is_taken, found)
 end
 

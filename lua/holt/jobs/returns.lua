@@ -49,8 +49,7 @@ Returns.__index = Returns
 
 local pops = {} ---@type table<any, holt.Queue> The pops in flight, by their tasks.
 local reserves = {} ---@type table<any, holt.Queue>
-local losers = {} ---@type table<any, holt.Queue> The takes whose tasks have yet to get a forced cancel.
-local foreseen = {} ---@type table<any, holt.ItemStock> The pops among them, which already count as due.
+local foreseen = {} ---@type table<any, holt.ItemStock> The pops whose tasks have yet to get a forced cancel. They already count as due.
 
 --- The close of a node -------------------------------------------------------------------------------------------------
 
@@ -66,10 +65,10 @@ local function has_take(takes, node)
   return false
 end
 
----Whether a task that has lost a race has yet to hand over its take.
+---Whether a task waits for the answer to a `pop` or a `reserve`.
 ---@return boolean
-function Returns:has_loser()
-  return has_take(losers, self.node)
+function Returns:is_taking()
+  return has_take(pops, self.node) or has_take(reserves, self.node)
 end
 
 ---The node ends: push the kept items now.
@@ -103,7 +102,7 @@ end
 local function finish(self, deadline)
   self:hurry()
   self.changed:wait_until(function()
-    return self.tasks == 0 and not has_take(pops, self.node) and not has_take(reserves, self.node)
+    return self.tasks == 0 and not self:is_taking()
   end, deadline)
   self:report_rest()
 end
@@ -328,7 +327,7 @@ M.begin_reserve = beginner(reserves)
 ---@return boolean is_closing The node has begun its last step.
 function M.end_take(queue, task)
   local self, stock = queue.node.returns, foreseen[task]
-  pops[task], reserves[task], losers[task] = nil, nil, nil
+  pops[task], reserves[task] = nil, nil
   if stock then
     foreseen[task], stock.due = nil, stock.due - 1
     note_change(queue, stock)
@@ -340,7 +339,6 @@ end
 
 -- The caller of a race runs before its losers get their cancels. Its next pop must not overtake theirs.
 branches.observe_cancels(function(task)
-  losers[task] = pops[task] or reserves[task]
   if pops[task] then
     foreseen[task] = open_stock(pops[task])
     foreseen[task].due = foreseen[task].due + 1

@@ -9,6 +9,7 @@ local M = {}
 
 local TIMEOUT = 2 -- seconds
 local POLL = 0.005 -- seconds
+local CANCEL_TURNS = 16 -- A cancel needs one turn of the loop to get from a task to the functions of its race.
 
 ---@param node holt.Node
 ---@return boolean
@@ -74,12 +75,24 @@ local function await_events(includes_emit)
   end
 end
 
+---Whether a canceled task may have yet to hand over its take.
+---@return boolean
+local function may_have_canceled_take()
+  for _, node in ipairs(nodes.all()) do
+    if node.returns and node.returns:is_taking() then
+      return core.has_undelivered_cancel()
+    end
+  end
+  return false
+end
+
 ---The exit that follows in this turn waits for the events of `node:emit` and `emitter:notify`.
 function M.await_all()
-  for _, node in ipairs(nodes.all()) do
-    if node.returns and node.returns:has_loser() then
-      pcall(core.sleep, 0) -- The caller of a race runs before its losers. The exit goes on even if it cannot wait.
+  for _ = 1, CANCEL_TURNS do
+    if not may_have_canceled_take() then
+      break
     end
+    pcall(core.sleep, 0) -- The exit goes on even if it cannot wait.
   end
   core.linger(function() await_events(true) end)
 end

@@ -114,6 +114,10 @@ function core.force_cancel(task) end
 ---Call this before a take that may need no wait. It raises a forced cancel.
 function core.before_take() end
 
+---Whether a task that is ready to run has been canceled.
+---@return boolean
+function core.has_undelivered_cancel() end
+
 ---As `gate:wait`. When the gate opens, the caller is the next task to run.
 ---@param gate holt.Gate
 ---@param timeout? number

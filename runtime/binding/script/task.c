@@ -474,6 +474,12 @@ static int l_before_take(lua_State *L) {
   return 0;
 }
 
+/* has_undelivered_cancel(): see holt_script_has_undelivered_cancel */
+static int l_has_undelivered_cancel(lua_State *L) {
+  lua_pushboolean(L, holt_script_has_undelivered_cancel(holt_script_of(L)));
+  return 1;
+}
+
 static int l_cancel_by_serial(lua_State *L) {
   uint64_t serial = (uint64_t)lua_tointeger(L, lua_upvalueindex(1));
   lua_pushboolean(L, holt_task_cancel_by_serial(holt_script_of(L), serial));
@@ -736,6 +742,7 @@ void holt_binding_tasks(lua_State *L) {
                                        {"raise_if_canceled", l_raise_if_canceled},
                                        {"force_cancel", l_force_cancel},
                                        {"before_take", l_before_take},
+                                       {"has_undelivered_cancel", l_has_undelivered_cancel},
                                        {"wait_first", l_wait_first},
                                        {"lifetime", l_lifetime},
                                        {"limit_run", l_limit_run},
