@@ -163,7 +163,8 @@ void holt_cluster_submit_upkeep(struct holt_cluster *cluster, struct holt_cluste
                                 struct holt_buf command, uint64_t timeout_ms);
 /* The number that the next operation gets. It is never 0. */
 uint64_t holt_cluster_next_number(const struct holt_cluster *cluster);
-/* A client does not send the operations from this number on; their deadlines go on. 0 holds none. */
+/* A client holds back the operations from this number on, each for at most half its time-out. 0 holds
+ * none. */
 void holt_cluster_hold_from(struct holt_cluster *cluster, uint64_t number);
 /* Wait until this node has applied everything that was acknowledged anywhere before the call: what is read
  * here afterwards is linearizable. `answer` is empty. */

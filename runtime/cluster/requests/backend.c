@@ -47,17 +47,27 @@ void holt_cluster_hold_from(struct holt_cluster *c, uint64_t number) {
   if (holt_cluster_has_unsent(c)) holt_cluster_stir(c);
 }
 
-/* The oldest unsent operation that is not held, or NULL. */
-static struct holt__op *first_sendable(struct holt__requests *r) {
+static bool is_held(const struct holt__requests *r, const struct holt__op *op) {
+  if (r->held_from == 0 || op->is_upkeep) return false;
+  return op->seq >= r->held_from && op->seq > r->passed_to;
+}
+
+/* The oldest unsent operation that is not held, or NULL. One whose hold has ended takes the earlier ones
+ * along, so that writes keep their order. */
+static struct holt__op *first_sendable(struct holt_cluster *c) {
+  struct holt__requests *r = c->requests;
   for (struct holt_list *at = r->unsent.next; at != &r->unsent; at = at->next) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, queue);
-    if (r->held_from == 0 || op->seq < r->held_from || op->is_upkeep) return op;
+    if (!is_held(r, op)) return op;
+    if (holt__cluster_now(c) < op->hold_ends_ms) continue;
+    r->passed_to = op->seq;
+    return HOLT_CONTAINER(r->unsent.next, struct holt__op, queue);
   }
   return NULL;
 }
 
 bool holt_cluster_take_op(struct holt_cluster *c, struct holt_cluster_op *out) {
-  struct holt__op *op = first_sendable(c->requests);
+  struct holt__op *op = first_sendable(c);
   if (op == NULL) return false;
   uint64_t low = out->low != 0 ? out->low : holt__outbox_lowest(c), now = holt__cluster_now(c);
   if (op->code != 0 || !holt__outbox_admit(c, op, low)) return false;

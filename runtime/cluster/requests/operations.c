@@ -20,6 +20,7 @@
  * ring. NOLINTBEGIN(clang-analyzer-unix.Malloc,clang-analyzer-core.NullDereference) */
 
 enum { ORPHANS_MAX = 4096 };
+enum { SHORT_MS = 40 };         /* A hold ends at a tick, which is too late for a time-out of two ticks. */
 enum { SMALL_BYTES = 4 << 10 }; /* Such a command costs about as much memory as the task that waits for it. */
 
 static void free_command(struct holt_cluster *c, struct holt__op *op) {
@@ -47,6 +48,7 @@ static struct holt__op *op_new(struct holt_cluster *c, struct holt_cluster_reque
   struct holt__op *op = holt_alloc(sizeof *op);
   op->request = request;
   op->deadline_ms = holt__cluster_now(c) + timeout_ms;
+  if (timeout_ms > SHORT_MS) op->hold_ends_ms = holt__cluster_now(c) + (timeout_ms - SHORT_MS) / 2;
   op->len = head.len + rest.len;
   op->command = holt_realloc(NULL, op->len);
   memcpy(op->command, head.data, head.len);

@@ -13,6 +13,7 @@ struct holt__op {
   struct holt_list queue;               /* in unsent, while it waits to be proposed */
   struct holt_cluster_request *request; /* NULL: no caller waits */
   uint64_t seq, deadline_ms, sent_ms;
+  uint64_t hold_ends_ms; /* From then on it passes holt_cluster_hold_from. */
   uint64_t committed_at; /* its index, if holt_cluster_committed has come by it; else 0 */
   uint64_t declined_at;  /* claim.c: the index that it waits for */
   enum holt__op_place place;
@@ -63,6 +64,7 @@ struct holt__requests {
   /* operations.c */
   uint64_t next_seq;
   uint64_t held_from;           /* See holt_cluster_hold_from. */
+  uint64_t passed_to;           /* The operations up to this number are not held. */
   struct holt_list ops, unsent; /* struct holt__op, by `node` and by `queue` */
   struct holt_map op_by_seq;
   size_t op_count;
