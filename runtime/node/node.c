@@ -554,11 +554,13 @@ void holt_node_close_within(struct holt_node *node, uint64_t most_ms) {
   holt_timer_start(&node->drain, 0);
 }
 
-bool holt_node_hurry_events(struct holt_node *node) {
+bool holt_node_hurry_events(struct holt_node *node, const struct holt_set *ignored) {
   bool has_events = holt_links_await(node->links, node->drain_timeout_ms);
   for (struct holt_link *link = holt_links_first(node->links); link != NULL && !has_events;
-       link = holt_links_next(node->links, link))
-    has_events = holt_link_is_up(link) && holt_link_has_events(link);
+       link = holt_links_next(node->links, link)) {
+    if (!holt_link_is_up(link) || holt_set_find(ignored, holt_link_boot(link)) >= 0) continue;
+    has_events = holt_link_has_events(link);
+  }
   if (has_events) holt_links_hurry(node->links);
   return has_events;
 }

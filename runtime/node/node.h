@@ -6,6 +6,7 @@
 #ifndef HOLT_NODE_NODE_H
 #define HOLT_NODE_NODE_H
 
+#include "base/set.h"
 #include "journal/journal.h"
 #include "link/link.h"
 #include "server/server.h"
@@ -64,8 +65,8 @@ void holt_node_close(struct holt_node *node);
 /* The same, when a part of the drain time is used up: it waits `most_ms` at most. */
 void holt_node_close_within(struct holt_node *node, uint64_t most_ms);
 /* The process is about to end without a close. Returns whether events wait for a peer for which a close would
- * wait, and then asks the peers to acknowledge at once. */
-bool holt_node_hurry_events(struct holt_node *node);
+ * wait, and then asks the peers to acknowledge at once. Linked peers with an `ignored` boot do not count. */
+bool holt_node_hurry_events(struct holt_node *node, const struct holt_set *ignored);
 /* Once it is closed: how many events were not acknowledged, counted for each peer; `whom` has the peers'
  * names. */
 uint64_t holt_node_undelivered(const struct holt_node *node, const char **whom);

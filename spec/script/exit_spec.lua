@@ -97,6 +97,27 @@ describe("holt.exit", function()
     end)
   end
 
+  for send, words in pairs({ notify = "1 events of emitter:notify", emit = "1 events to 'sibling'" }) do
+    it(("soon gives up an event of %s for another node of the process, and counts it"):format(send), function()
+      simulate(function(s)
+        s:eval("n2", [[
+          local address = node:status().listen[1]
+          local client = holt.node { connect = address, cluster = { client = true } }
+          local sibling = holt.node { name = "sibling", connect = address }
+          assert(client:ready(10) and sibling:ready(10))
+          assert(client:emitter("news"):subscribe("sport", hear))
+          sibling:on("sport", hear)
+          assert(sibling:flush())
+          assert(node:barrier())
+        ]])
+        s:eval("n2", ("holt.after(0.01, function() %s(1) holt.exit(3) end) return"):format(send))
+        s:run(1)
+        assert.equal(3, (select(2, s:state("n2"))))
+        assert.matches(words, s:output("n2"), 1, true)
+      end)
+    end)
+  end
+
   it("lets the script go on after a wrong code", function()
     simulate(function(s)
       assert.is_false(s:eval("c1", "notify(1) notify(2) local ok = pcall(holt.exit, 256) holt.sleep(3) return ok"))

@@ -1,6 +1,7 @@
 --- A process that exits first waits for the events that its nodes have accepted, and for what canceled takes give back.
 --
 -- No code of the script runs during that wait (runtime/script/linger.c). So no listener can hear of a loss, and a warning counts it.
+-- Another node of this process can pass events on, but cannot handle them. So the wait for such a node is short.
 -- @module holt.node.exit
 local core = require("holt.core")
 local nodes = require("holt.script.nodes")
@@ -10,12 +11,19 @@ local M = {}
 local TIMEOUT = 2 -- seconds
 local POLL = 0.005 -- seconds
 local CANCEL_TURNS = 16 -- A cancel needs one turn of the loop to get from a task to the functions of its race.
+local SIBLING_POLLS = 20 -- So many polls also wait for the other nodes of this process.
 
 ---@param node holt.Node
+---@param ignored holt.Node[] The events for these nodes do not count.
 ---@return boolean
-local function has_notifications(node)
+local function has_notifications(node, ignored)
   core.node_take_answers(node)
-  return node.pending_events ~= nil and node.pending_events.count > 0
+  local count = node.pending_events and node.pending_events.count or 0
+  for _, other in ipairs(ignored) do
+    local box = node.outboxes and node.outboxes[core.cluster_self(other)]
+    count = count - (box and box:count_unanswered() or 0)
+  end
+  return count > 0
 end
 
 ---The number of events of `emitter:notify` that are in flight or were dropped.
@@ -48,12 +56,14 @@ local function await_events(includes_emit)
       node.returns:hurry()
     end
   end
+  local polls = 0
   while core.now() < deadline do
-    local is_waiting = false
+    polls = polls + 1
+    local is_waiting, ignored = false, polls > SIBLING_POLLS and open or {}
     for _, node in ipairs(open) do
-      local has_emitted = includes_emit and core.node_hurry_events(node)
+      local has_emitted = includes_emit and core.node_hurry_events(node, table.unpack(ignored))
       local is_returning = node.returns and node.returns.tasks > 0
-      if has_notifications(node) or has_emitted or is_returning then
+      if has_notifications(node, ignored) or has_emitted or is_returning then
         is_waiting = true
       end
     end

@@ -189,8 +189,9 @@ function core.node_hold(node, is_held) end
 
 ---Whether events wait for a peer that is linked or may connect soon. If so, the peers are asked to acknowledge at once.
 ---@param node table
+---@param ... table Nodes of this process that do not count as peers.
 ---@return boolean
-function core.node_hurry_events(node) end
+function core.node_hurry_events(node, ...) end
 
 ---Drop the events that peers have not acknowledged.
 ---@param node table

@@ -81,10 +81,19 @@ static int l_withdraw(lua_State *L) {
   return 0;
 }
 
-/* hurry_events(node) -> see holt_node_hurry_events */
+/* hurry_events(node, ignored_node...) -> see holt_node_hurry_events */
 static int l_hurry_events(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
-  lua_pushboolean(L, node->node != NULL && holt_node_hurry_events(node->node));
+  int top = lua_gettop(L);
+  for (int i = 2; i <= top; i++) holt__check_node(L, i); /* This may raise, so it comes before the set. */
+  struct holt_set ignored = {0};
+  for (int i = 2; i <= top; i++) {
+    const struct holt_node *other = holt__check_node(L, i)->node;
+    if (other != NULL) holt_set_append(&ignored, holt_node_boot(other));
+  }
+  holt_set_sort(&ignored);
+  lua_pushboolean(L, node->node != NULL && holt_node_hurry_events(node->node, &ignored));
+  holt_set_free(&ignored);
   return 1;
 }
 

@@ -205,6 +205,12 @@ local function flush(self)
   end)
 end
 
+---The number of events of `notify` that were sent, and are not answered.
+---@return integer
+function Outbox:count_unanswered()
+  return self.posted - self.settled
+end
+
 ---Wait until the node has answered the events of `notify` so far. A node that falls silent is not waited for until it answers again.
 function Outbox:await_answers()
   flush(self)
