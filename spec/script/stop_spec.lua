@@ -193,6 +193,32 @@ describe("a stop", function()
   end)
 end)
 
+describe("a stop during a reload #slow", function()
+  it("leaves no lock that the new script was taking or releasing", function()
+    local script = nodes.write("locker.lua", [[
+      holt = require "holt"
+      node = holt.node { cluster = { members = 1 } }
+      if arg[1] == "idle" then return end
+      holt.go(function()
+        node:ready()
+        while true do
+          local _ <close> = node:semaphore("door", 2, { ttl = 600, wait = 0.02 })
+          holt.sleep(0)
+        end
+      end)
+      holt.sleep(1)
+    ]])
+    nodes.sim("a stop", { script = script, nodes = 1, seeds = 8 }, function(s)
+      s:run(1.1)
+      s:at(s:now(), function() s:reload("n1") end)
+      s:run(0.002 * s.seed)
+      s:restart("n1", { args = { "idle" } })
+      s:ready()
+      assert.same({}, s:eval("n1", "node:holders('door')"))
+    end)
+  end)
+end)
+
 describe("the next run of a script", function()
   it("gets the lock of the former top level with its fence, which stays if the reload fails and goes if it is not asked for", function()
     local SCRIPT = [[local own = assert(node:lock("only")) lock = own holt.on_stop(function() own:close() end) ]]

@@ -177,8 +177,15 @@ local function cancel_background(self)
   cancel(self, spared)
 end
 
+local closes_in_progress = 0
+
 ---@param self holt.Drain
 local function close(self)
+  closes_in_progress = closes_in_progress + 1
+  local _ <close> = defer(function()
+    closes_in_progress = closes_in_progress - 1
+    scope.changed:wake_all()
+  end)
   reach.refresh()
   local tasks = {}
   for _, entry in ipairs(scope.select(self.covers)) do
@@ -451,6 +458,8 @@ function M.stop(nodes, timeout)
   local last = scope.select(any)
   move("draining", "closed")
   close(self)
+  -- A reload may be giving back the locks and jobs of a run, and needs the nodes for that.
+  scope.changed:wait_until(function() return closes_in_progress == 0 end, core.now() + GRACE)
   lockstep.pause_after("hooks")
   stopped:open()
   for _, node in ipairs(nodes) do
