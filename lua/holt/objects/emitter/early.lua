@@ -2,10 +2,11 @@
 -- former process, which had the same id.
 --
 -- - The first subscriber of such an event gets them, ahead of later ones.
--- - Those that are left when the script has started, and those beyond the bound, are a `gap`.
+-- - Those that are left when the script has started or the node closes, and those beyond the bound, are a `gap`.
 -- @module holt.objects.emitter.early
 local core = require("holt.core")
 local lists = require("holt.util.lists")
+local scope = require("holt.script.scope")
 local startup = require("holt.script.startup")
 
 local M = {}
@@ -21,11 +22,12 @@ local EVENT_COST = 64 -- Bytes of memory that an event takes beside its values.
 ---@field state "waiting"|"claimed"|"over" "claimed": a task is about to hand them to their subscriber.
 
 ---@class holt.EarlyEvents
+---@field node holt.Node
 ---@field backlogs table<string, holt.EarlyBacklog> By emitter and event.
 ---@field bytes integer
 ---@field missed table<string, integer> By origin.
 ---@field claimed integer The number of claimed backlogs.
----@field is_over? boolean The script has started.
+---@field is_over? boolean The script has started, or the node closes.
 
 local of_node = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, holt.EarlyEvents>
 
@@ -38,8 +40,10 @@ end
 
 ---@param node holt.Node
 ---@param self holt.EarlyEvents
-local function report_at_end(node, self)
-  startup.wait_for(node)
+local function report(node, self)
+  if self.is_over then
+    return
+  end
   self.is_over = true
   for _, backlog in pairs(self.backlogs) do
     if backlog.state == "waiting" then
@@ -55,6 +59,21 @@ local function report_at_end(node, self)
       core.log("warn", text:format(node.name, self.missed[origin], origin))
     end
   end
+end
+
+local EARLY = scope.kind({
+  name = "subscriber",
+  close = function(self)
+    report(self.node, self)
+  end,
+})
+
+---@param node holt.Node
+---@param self holt.EarlyEvents
+local function report_at_end(node, self)
+  startup.wait_for(node)
+  report(node, self)
+  scope.remove(self)
   coroutine.yield() -- The tasks of claimed backlogs come first.
   of_node[node] = nil
 end
@@ -80,7 +99,8 @@ function M.is_active(node)
   elseif not startup.awaits_top_level(node) or not node.cluster_settings.is_durable then
     return false
   end
-  of_node[node] = { backlogs = {}, bytes = 0, missed = {}, claimed = 0 }
+  of_node[node] = { node = node, backlogs = {}, bytes = 0, missed = {}, claimed = 0 }
+  scope.add_to(scope.process, EARLY, of_node[node], node)
   core.go_uncounted(report_at_end, node, of_node[node])
   return true
 end
