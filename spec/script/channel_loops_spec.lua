@@ -101,6 +101,19 @@ describe("a loop over a channel in a reload", function()
     assert_quiet(IN_TURN, play(SHAPES["in a task"], reload, "defaults = '0.6'", "client"))
   end)
 
+  it("wakes one of many new loops at the end of a round, and the next if that one is canceled", function()
+    local code = [[
+      local first = holt.go(consume)
+      for _ = 1, 20 do holt.go(consume) end
+      if run == 2 then holt.after(0.1, function() first:cancel() end) end]]
+    local rounds = play(code, function(s)
+      reload(s)
+      s:eval("a", "assert(holt.stash.inbox:send(5))")
+      assert.is_true(s:eval("a", "return require('holt.script.scope').changed.count") < 5)
+    end)
+    assert.equal("1:1 1:2 1:3 1:4 2:5", rounds)
+  end)
+
   it("holds up the new loop for the whole round, also after a second reload", function()
     local code = "holt.go(function() for value in inbox:values() do holt.sleep(value == 1 and 3 or 0) work(value) end end)"
     assert_quiet("1:1 3:2 3:3 3:4", play(code, function(s) reload(s) reload(s) end))

@@ -9,6 +9,7 @@
 -- @module holt.script.channel_loop
 local branches = require("holt.script.branches")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local drain = require("holt.script.drain")
 local lists = require("holt.util.lists")
 local loop = require("holt.util.loop")
@@ -20,6 +21,7 @@ local M = {}
 ---@class holt.ChannelLoopGroup: holt.ResourceGroup
 ---@field is_retired? boolean A reload has replaced its run.
 ---@field is_given_up? boolean Nothing waits for its loops any more.
+---@field waits? table<holt.ChannelState, { ended: holt.Gate, is_met?: boolean }> For the predecessors of its loops.
 
 ---@class holt.ChannelLoop
 ---@field channel holt.ChannelState
@@ -272,6 +274,27 @@ local function has_predecessor(self)
   return false
 end
 
+---Each round that ends wakes this wait. So of the many loops over one channel only one looks, and the others wait for it.
+---@param self holt.ChannelLoop
+local function await_predecessors(self)
+  local channel, waits = self.channel, self.group.waits or {}
+  self.group.waits = waits
+  while waits[channel] do
+    local other = waits[channel]
+    other.ended:wait()
+    if other.is_met then
+      return
+    end
+  end
+  local wait = { ended = core.gate() }
+  waits[channel] = wait
+  local _ <close> = defer(function()
+    waits[channel] = nil
+    wait.ended:open()
+  end)
+  wait.is_met = scope.changed:wait_until(function() return not has_predecessor(self) end)
+end
+
 ---The running coroutine begins a loop. After a reload, wait for its predecessors.
 ---@param channel holt.ChannelState
 ---@param iterator function
@@ -298,7 +321,7 @@ function M.begin(channel, iterator, loops)
   }, Loop)
   all[self], group.members[self], loops[thread] = true, true, self
   if run and scope.preceding(run)[1] then
-    scope.changed:wait_until(function() return not has_predecessor(self) end)
+    await_predecessors(self)
   end
   return self
 end
