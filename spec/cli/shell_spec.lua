@@ -68,6 +68,15 @@ describe("the shell", function()
     assert.matches("'stock' is a map, not a queue", said)
   end)
 
+  it("leaves the next item in the queue when a waiting pop is interrupted", function()
+    local node = start(1)[1]
+    local waiting = nodes.holt("pop", "jobs", "--wait=600", "--control=" .. node.control)
+    node:wait_for("(require('holt.jobs.dispatcher').find(node, 'jobs', true) or {}).idle == 1")
+    waiting:kill()
+    assert.same({ 0, "", "" }, { shell(node, "push", "jobs", "a") })
+    assert.same({ 0, "a", "" }, { shell(node, "pop", "jobs", "--wait=20") })
+  end)
+
   it("asks nothing of a node that is busy for longer than it may take", function()
     local node = start(1)[1]
     node:pause()

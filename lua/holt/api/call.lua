@@ -24,6 +24,7 @@ local HEALTH_CHECK = 1 -- seconds between two checks during a wait
 ---@field fingerprint? string A digest of the request; it goes with `key`.
 ---@field run_max? number Seconds after which the request is canceled.
 ---@field wait_max? number
+---@field is_gone? fun(): boolean Of a caller whose leaving has no notice.
 ---@field watch? fun(leave: function, caller: any): table Calls `leave` when the caller has gone, until the result is closed.
 
 ---@class holt.api.Call

@@ -163,8 +163,9 @@ function operations.session(_, request, peer)
   return session.answer(peer, request)
 end
 
----Read and write shared objects, and change the members of the cluster.
----@param request { method: string, name?: string, timeout?: number }
+---Read and write shared objects, and change the members of the cluster. With `needs_caller`, a `pop` takes nothing once the caller has
+---closed its side of the connection.
+---@param request { method: string, name?: string, timeout?: number, needs_caller?: boolean }
 function operations.object(context, request, peer)
   local api = require("holt.api")
   local operation = api.by_method[request.method]
@@ -172,7 +173,13 @@ function operations.object(context, request, peer)
   request.value, request.values, request.stale = json.keep_lists(request.value), json.keep_lists(request.values), request.is_local
   request.input, request.jobs = json.keep_lists(request.input), json.keep_lists(request.jobs)
   request.job = type(request.id64) == "string" and core.from_base64(request.id64) or request.job
-  local answer = api.perform(node_of(context, request), operation.name, request, origin_of(peer))
+  local caller = tables.merged(origin_of(peer))
+  if request.needs_caller and peer and peer.control then
+    function caller.is_gone()
+      return not peer.control:is_there(peer.client)
+    end
+  end
+  local answer = api.perform(node_of(context, request), operation.name, request, caller)
   return operation.result and answer[operation.result] or answer
 end
 

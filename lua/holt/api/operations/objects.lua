@@ -2,6 +2,7 @@
 -- Only the verbs use them. A name without an object has no kind, so they give `not_found` where a map is empty and a counter 0.
 -- @module holt.api.operations.objects
 local calls = require("holt.api.call")
+local core = require("holt.core")
 local errors = require("holt.errors")
 local jobs = require("holt.api.operations.jobs")
 local maps = require("holt.api.operations.maps")
@@ -10,6 +11,8 @@ local schema = require("holt.api.schema")
 
 local fail = calls.fail
 local KEYED, QUEUE = { "map", "record" }, { "queue" }
+
+local CALLER_POLL = 0.1 -- seconds; the control socket gives no notice when a caller leaves
 
 local NAME, ANY = schema.text("The name of the object.", 255), {}
 local FOUND = schema.object({ found = schema.boolean(""), value = ANY }, "found")
@@ -135,6 +138,30 @@ local function key_range(call, request)
 end
 
 ---@type table<string, table>
+---Pop an item. If the caller leaves before it has the item, the queue keeps it.
+---@param queue holt.Queue
+---@param opts { wait?: number, timeout?: number }
+---@param is_gone? fun(): boolean
+---@return any item
+local function pop(queue, opts, is_gone)
+  if not is_gone then
+    return (must(queue:pop(opts)))
+  end
+  local function await_leaving()
+    repeat
+      core.sleep(CALLER_POLL)
+    until is_gone()
+  end
+  local race = require("holt.script.concurrent").race
+  local _, item, err = must(race({ function() return queue:pop(opts) end, await_leaving }))
+  if item ~= nil and is_gone() then
+    local bytes = must(core.object_encode(queue[1], item))
+    require("holt.jobs.returns").expect_item(queue, function() return true, bytes end)
+    return nil
+  end
+  return (must(item, err))
+end
+
 return {
   object_get = {
     method = "get", verb = "get OBJECT [KEY]", rights = { name = "read" }, errors = { "not_found" },
@@ -176,7 +203,7 @@ return {
     request = schema.object({ name = NAME, wait = schema.seconds("Wait for an item (0).", 0) }, "name"), answer = FOUND,
     run = function(call, request)
       local queue = call:find(request, { kinds = QUEUE, default = (request.wait or 0) > 0 and "queue" or nil })
-      return found((must(queue:pop({ wait = request.wait, timeout = call.timeout }))))
+      return found(pop(queue, { wait = request.wait, timeout = call.timeout }, call.caller.is_gone))
     end,
   },
   object_keys = {

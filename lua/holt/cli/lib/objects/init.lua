@@ -155,6 +155,9 @@ M.pop = verbs.new("pop", {
     { "holt pop jobs --wait 30 --node n1", "wait up to 30 seconds for an item" },
   },
   flags = { { "wait", value = "SECONDS", help = "how long to wait for an item (default: 0)", kind = "seconds" }, JSON },
+  prepare = function(request)
+    request.needs_caller = true
+  end,
   show = function(answer, values, request)
     return show_found(values, answer, "queue '%s' is empty", request.name)
   end,
