@@ -464,7 +464,7 @@ function M.simulated.outages()
   local rows = {}
   for role, cluster in pairs { member = { members = 3 }, client = { client = true } } do
     for name, call in pairs(calls) do
-      local continues = name == "reserve" -- A task awaits the outcome of its command, to give back the job.
+      local continues = name == "reserve" or name == "pop" -- A task awaits the outcome of its command, to give back what it takes.
       rows[("%s at a %s without a leader"):format(name, role)] = { continues = continues, run = function(try)
         local node <close> = holt.node { name = unique(), connect = "127.0.0.1:7009", cluster = cluster, drain_timeout = 0.1 }
         node:map("map")
