@@ -350,6 +350,30 @@ describe("a member that restarts slowly", function()
     end)
   end)
 
+  it("keeps the events of notify until its former subscriptions are withdrawn, also if its top level has returned", function()
+    after_stop(MESH, MEMBERS, SUBSCRIBE:format("'a'"), function(s)
+      s:delay(0.05)
+      s:eval("source", [[
+        require("holt").go(function()
+          for n = 1, 200 do
+            if node:emitter("e"):notify("a", n) then print("sent " .. n .. ".") end
+            require("holt").sleep(0.02)
+          end
+        end)]])
+      start(s, [[
+        node.events:on("gap", function(_, count) print(("missed."):rep(count)) end)
+        local emitter = node:emitter("e")
+        holt.go(function()
+          holt.sleep(2)
+          emitter:subscribe("a", function() print("heard.") end)
+        end)]])
+      s:run(20)
+      local function count(name, word) return select(2, s:output(name):gsub(word, "")) end
+      assert.is_true(count("ear", "missed%.") > 0)
+      assert.equal(count("source", "sent %d+%."), count("ear", "heard%.") + count("ear", "missed%."))
+    end)
+  end)
+
   it("does not count a former subscription of its own as a receiver of its notify", function()
     after_stop(MESH, MEMBERS, SUBSCRIBE:format("'a'"), function(s)
       start(s, "assert(node:ready()) note(tostring(node:emitter('e'):notify('a', 1))) holt.sleep(1)")

@@ -2,12 +2,12 @@
 -- former process, which had the same id.
 --
 -- - The first subscriber of such an event gets them, ahead of later ones.
--- - Those that are left when the script has started or the node closes, and those beyond the bound, are a `gap`.
+-- - Once the script has started, holt.objects.emitter.stale withdraws the former subscriptions. The events that are left then or at a
+--   close, and those beyond the bound, are a `gap`.
 -- @module holt.objects.emitter.early
 local core = require("holt.core")
 local lists = require("holt.util.lists")
 local scope = require("holt.script.scope")
-local startup = require("holt.script.startup")
 
 local M = {}
 
@@ -27,7 +27,7 @@ local EVENT_COST = 64 -- Bytes of memory that an event takes beside its values.
 ---@field bytes integer
 ---@field missed table<string, integer> By origin.
 ---@field claimed integer The number of claimed backlogs.
----@field is_over? boolean The script has started, or the node closes.
+---@field is_over? boolean The former subscriptions are withdrawn, or the node closes.
 
 local of_node = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, holt.EarlyEvents>
 
@@ -68,10 +68,17 @@ local EARLY = scope.kind({
   end,
 })
 
+---@class holt.Node
+---@field has_withdrawn? boolean No subscription of its former process is left.
+
+---No further event can come for a subscription of the former process. Call it in a task.
 ---@param node holt.Node
----@param self holt.EarlyEvents
-local function report_at_end(node, self)
-  startup.wait_for(node)
+function M.finish(node)
+  local self = of_node[node]
+  node.has_withdrawn = true
+  if not self then
+    return
+  end
   report(node, self)
   scope.remove(self)
   coroutine.yield() -- The tasks of claimed backlogs come first.
@@ -96,12 +103,11 @@ end
 function M.is_active(node)
   if of_node[node] then
     return true
-  elseif not startup.awaits_top_level(node) or not node.cluster_settings.is_durable then
+  elseif node.has_withdrawn or not node.cluster_settings.is_durable then
     return false
   end
   of_node[node] = { node = node, backlogs = {}, bytes = 0, missed = {}, claimed = 0 }
   scope.add_to(scope.process, EARLY, of_node[node], node)
-  core.go_uncounted(report_at_end, node, of_node[node])
   return true
 end
 

@@ -5,6 +5,7 @@
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local early = require("holt.objects.emitter.early")
 local object = require("holt.objects.object")
 local startup = require("holt.script.startup")
 
@@ -75,6 +76,9 @@ function M.withdraw(node, emitter, events)
     end
     while node:is_open() and not try(node, emitter, events) do
       core.sleep(ASK_AGAIN)
+    end
+    if not emitter then
+      early.finish(node)
     end
   end)
 end
