@@ -52,7 +52,7 @@ slow=(
   'spec/journal/batch_spec.lua' 'spec/compat/groups_upgrade_spec.lua'
   'spec/journal/(journal_fork|journal_keep|settings)_spec.lua' 'spec/cluster/state_spec.lua' 'spec/http/api_operations_spec.lua'
   'spec/workflow/workflow_(ended|steering)_spec.lua' 'spec/security/tokens_spec.lua' 'spec/clients/offline_copy_spec.lua'
-  'spec/clients/(restored_cluster|offline_cost)_spec.lua' 'spec/compat/(copies|remote_maps)_upgrade_spec.lua'
+  'spec/clients/(restored_cluster|offline_cost)_spec.lua' 'spec/compat/(copies|remote_maps|turns)_upgrade_spec.lua'
   'spec/compat/formats_spec.lua' 'spec/model/model_spec.lua' 'spec/cli/deploy_spec.lua' 'spec/http/api_transport_spec.lua'
   'spec/workflow/workflow_(branches|children|each|missing|promises)_spec.lua' 'spec/journal/journal_keep_model_spec.lua'
   'spec/workflow/workflow_(wait_deploys|round_trips)_spec.lua'
