@@ -188,6 +188,7 @@ void holt__backlog_hear(struct holt_events_link *from, const struct holt_summary
   const struct holt_set *ids = &summary->audience->ids;
   struct holt_summary revised = *summary;
   uint64_t wanted[HOLT_AUDIENCE_MAX];
+  holt__start_review(events); /* The patterns of a blind start would count as new subscriptions. */
   revised.is_outdated = misses_all(from, summary);
   revised.may_follow = is_far && !summary->has_drops && events->overlay->neighbour_count > 1;
   for (size_t i = 0; i < ids->count; i++) {

@@ -5,12 +5,14 @@
  *
  * - The neighbours give the checkpoint to the next start, ahead of the events that they have kept.
  * - That start passes the events up to the checkpoint on, and does not handle them again.
- * - The checkpoint also has the census of the subscriptions (census.c).
+ * - The checkpoint also has the census of the subscriptions (census.c), and says whether the start was
+ *   still blind (former.c).
  * - A node that dies leaves no checkpoint, and an older neighbour keeps none: events may be handled twice. */
 #include "events/events_impl.h"
 
 enum { ENTRY_BYTES = 24, ENTRIES_MAX = 4096 };
-enum { CENSUS_BOOT = 0 }; /* No node has this boot, so such an entry is harmless to an older one. */
+enum { CENSUS_BOOT = 0 };   /* No node has this boot, so such an entry is harmless to an older one. */
+enum { BLIND_PATTERN = 0 }; /* This entry of the census marks the checkpoint of a blind start. */
 
 static void note_unhandled(void *entries, const struct holt_edge *from, const struct holt_msg *msg) {
   uint8_t *entry = holt_map_get(entries, msg->tag[0]);
@@ -18,14 +20,34 @@ static void note_unhandled(void *entries, const struct holt_edge *from, const st
   if (entry != NULL && msg->tag[1] <= holt_get_u64(entry + 16)) holt_put_u64(entry + 16, msg->tag[1] - 1);
 }
 
+static void write_count(struct holt_writer *body, uint64_t pattern, uint64_t count) {
+  holt_write_u64(body, CENSUS_BOOT);
+  holt_write_u64(body, pattern);
+  holt_write_u64(body, count);
+}
+
 static void write_census(struct holt_writer *body, const struct holt_census *census) {
   uint64_t pattern;
   void *count;
-  for (size_t cursor = 0; holt_map_next(&census->counts, &cursor, &pattern, &count);) {
-    holt_write_u64(body, CENSUS_BOOT);
-    holt_write_u64(body, pattern);
-    holt_write_u64(body, *(uint64_t *)count);
+  for (size_t cursor = 0; holt_map_next(&census->counts, &cursor, &pattern, &count);)
+    write_count(body, pattern, *(uint64_t *)count);
+}
+
+static void hear_count(struct holt_events *events, uint64_t pattern, uint64_t count) {
+  if (pattern == BLIND_PATTERN) {
+    events->former.was_blind = true;
+    holt__start_review(events);
+  } else {
+    holt__census_hear(events, pattern, count);
   }
+}
+
+/* Until adverts are exchanged, a neighbour may still have a checkpoint of the former start to deliver. */
+static bool has_synced_neighbour(const struct holt_events *events) {
+  HOLT_LIST_EACH(&events->links, node, next)
+    if (HOLT_CONTAINER(node, struct holt_events_link, node)->edge->neighbour.state == HOLT_SYNC_SYNCED)
+      return true;
+  return false;
 }
 
 /* An entry: the boot of an origin, its last number that has come with all before it, and the last of these
@@ -34,11 +56,14 @@ void holt__checkpoint_leave(struct holt_events *events) {
   struct holt_writer body = {0};
   struct holt_map entries = {0};
   bool has_census = events->census.counts.count > 0 || events->census.has_heard;
-  if (events->origins.is_sparse || events->overlay->era == HOLT_ERA_ROUTES || !events->was_heard) return;
-  if (events->origins.by_boot.count == 0 && !has_census) return;
+  bool has_news = events->was_heard && (events->origins.by_boot.count > 0 || has_census);
+  bool is_blind = holt__start_is_blind(events) && (events->former.was_blind || has_synced_neighbour(events));
+  if (events->origins.is_sparse || events->overlay->era == HOLT_ERA_ROUTES) return;
+  if (!has_news && !is_blind && !events->former.was_blind) return; /* A former mark has to be replaced. */
   size_t count = events->origins.by_boot.count < ENTRIES_MAX ? events->origins.by_boot.count : ENTRIES_MAX;
   holt_write_u8(&body, HOLT_GOSSIP_KEEP);
   write_census(&body, &events->census);
+  if (is_blind) write_count(&body, BLIND_PATTERN, 0);
   uint8_t *entry = holt_writer_grow(&body, count * ENTRY_BYTES);
   for (struct holt_list *at = events->origins.used.prev; count-- > 0; at = at->prev, entry += ENTRY_BYTES) {
     const struct holt_origin *origin = HOLT_CONTAINER(at, struct holt_origin, node);
@@ -74,7 +99,7 @@ void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind 
     uint64_t boot = holt_read_u64(in);
     if (boot == CENSUS_BOOT) {
       uint64_t pattern = holt_read_u64(in);
-      holt__census_hear(from->events, pattern, holt_read_u64(in));
+      hear_count(from->events, pattern, holt_read_u64(in));
       continue;
     }
     uint64_t arrived = holt_read_u64(in), handled = holt_read_u64(in);

@@ -87,6 +87,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     holt__start_ticking(events);
     break;
   case HOLT_EDGE_SYNCED:
+    holt__start_review(events);
     holt__flush_link_ready(el);
     break;
   case HOLT_EDGE_RESYNC:
@@ -230,6 +231,7 @@ void holt_events_stats(const struct holt_events *events, struct holt_events_stat
 void holt_events_part(struct holt_events *events) {
   holt__grafts_confirm(events);
   holt__unsent_tell_all(events);
+  holt__start_review(events);
   holt__checkpoint_leave(events);
   HOLT_LIST_EACH(&events->links, node, next)
     holt__orphans_give_up(HOLT_CONTAINER(node, struct holt_events_link, node), NULL);

@@ -87,6 +87,9 @@ void holt_events_keep_unserved_only(struct holt_events *events);
 /* Kept events that no subscription has covered become a gap. Harmless without a start. A node that has begun
  * to stop leaves them to its next start. */
 void holt_events_end_start(struct holt_events *events);
+/* This member has run before. While no neighbour tells what it listened to then, all events wait for the
+ * first subscriptions. Call it before the first link. */
+void holt_events_note_restart(struct holt_events *events);
 /* This client has had a member before, perhaps the former start of this node. No neighbour may be left to
  * tell what that start listened to, so all events of this connection wait for the first subscriptions. */
 void holt_events_note_return(struct holt_edge *client);

@@ -11,6 +11,7 @@
  *   backlog.c     what a link carries after an outage, or after its node was forgotten
  *   start.c       events that wait for the first subscriptions
  *   census.c      how many subscriptions a start has made for each pattern
+ *   former.c      whether a member knows what its former start listened to
  *   send.c        an event goes into the buffers of links
  *   subs.c        subscriptions and their groups
  *   event.c       one event between its link, its handlers and the links onward
@@ -162,6 +163,13 @@ struct holt_census {
   bool has_heard;         /* a neighbour has a checkpoint with counts, which the next one has to replace */
 };
 
+/* See former.c. */
+struct holt_former {
+  bool exists;    /* this member has found its state in its data directory */
+  bool is_told;   /* a neighbour has told the patterns of the former start */
+  bool was_blind; /* a checkpoint says that these patterns are incomplete */
+};
+
 /* See echo.c. */
 struct holt_echoes {
   size_t sub_count; /* subscriptions that hear own events */
@@ -245,6 +253,7 @@ struct holt_events {
   struct holt_trace *trace;   /* NULL: steps are not kept */
   struct holt_events_stats stats;
   struct holt_census census;
+  struct holt_former former;
   struct holt_stranded stranded;
 };
 
@@ -414,6 +423,12 @@ void holt__census_take(struct holt_events *events);
 struct holt_set holt__census_lacking(struct holt_events *events);
 void holt__census_free(struct holt_events *events);
 
+/* --- former.c ---------------------------------------------------------------------------------------- */
+
+bool holt__former_is_unknown(const struct holt_events *events);
+/* Adverts have arrived, perhaps that of the former start. */
+void holt__former_review(struct holt_events *events);
+
 /* --- start.c ----------------------------------------------------------------------------------------- */
 
 /* These two need `events->start`. An event has arrived: returns what holt__subs_match does, once these
@@ -424,6 +439,10 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
 void holt__start_link_up(struct holt_events_link *el);
 /* If the node is starting, it attracts and keeps all events until its start ends. */
 void holt__start_keep_all(struct holt_events *events);
+/* Whether the node is starting, and keeps all events since it does not know its former start (former.c). */
+bool holt__start_is_blind(const struct holt_events *events);
+/* A neighbour may have told the node about its former start. */
+void holt__start_review(struct holt_events *events);
 void holt__start_part(struct holt_events *events);
 /* The kept events (borrowed) that no subscription has had, if the node does not know which it expects. */
 void holt__start_each_unclaimed(struct holt_events *events,

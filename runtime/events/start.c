@@ -5,6 +5,8 @@
  *   node in a group. It is passed on at once.
  * - A flush may ask the node to keep all events. It then announces interest in every subject until its start
  *   ends. That makes no event expected, so one that no subscription takes is no gap.
+ * - A blind member (former.c) does so unasked. If it drops an event from another member before its start
+ *   ends, and no subscription has had it, that is a gap.
  * - Each new subscription gets the kept events in order, ahead of later ones. One that replaces an ended
  *   subscription of its pattern does not get them again, and neither does a second one of a group.
  * - An expected event is *held*: it is not acknowledged, so its sender still has it for the next start. If
@@ -40,6 +42,7 @@ struct kept {
   uint64_t serial;
   bool is_expected;
   bool is_tapped; /* clients wanted it when it arrived */
+  bool is_from_member;
 };
 
 struct holt_start {
@@ -49,6 +52,7 @@ struct holt_start {
   size_t bytes, bytes_max;
   bool is_over;          /* only the report of a member is left, which waits for the topics */
   bool keeps_all;        /* a flush has asked for it */
+  bool has_top_level;    /* the owner says when its first subscriptions are made */
   bool drops_served;     /* an event is not kept once `is_served` holds */
   size_t unacknowledged; /* bytes that have arrived since the first held event */
   uint64_t offered;      /* the subscriptions up to this number have been offered all kept events */
@@ -98,6 +102,16 @@ static bool is_missed(struct holt_events *events, const struct kept *kept) {
   if (awaits_group(events, &wire, &kept->groups)) return true;
   if (kept->patterns.count > 0 || kept->is_tapped || is_for_clients(events, wire.subject)) return false;
   return kept->is_expected || holt_graph_former_patterns(events->graph, wire.subject) > 0;
+}
+
+bool holt__start_is_blind(const struct holt_events *events) {
+  const struct holt_start *start = events->start;
+  return start != NULL && start->has_top_level && !start->is_over && holt__former_is_unknown(events);
+}
+
+/* Whether a blind member may be about to make the first subscription for the event. */
+static bool may_be_awaited(const struct holt_events *events, const struct kept *kept) {
+  return kept->is_from_member && kept->patterns.count == 0 && holt__start_is_blind(events);
 }
 
 static void note_gap(struct holt_events *events, const struct kept *kept) {
@@ -151,8 +165,9 @@ static void make_room(struct holt_events *events) {
   /* drop() unlinks what it frees. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
   HOLT_LIST_EACH(&start->kept, node, next) {
     if (start->bytes <= start->bytes_max) break;
-    if (is_missed(events, kept_at(node))) note_gap(events, kept_at(node));
-    drop(start, kept_at(node));
+    struct kept *kept = kept_at(node);
+    if (is_missed(events, kept) || may_be_awaited(events, kept)) note_gap(events, kept);
+    drop(start, kept);
   }
 }
 
@@ -175,6 +190,10 @@ static bool needs_hold(const struct holt_events *events, const struct kept *kept
   return !kept->is_tapped || is_backlog || awaits_group(events, &wire, &kept->groups);
 }
 
+static bool wants_all(const struct holt_events *events) {
+  return events->start->keeps_all || holt__start_is_blind(events);
+}
+
 void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match) {
   struct holt_start *start = events->start;
   if (match->count > 0) acknowledge_up_to(start, start->serial);
@@ -183,14 +202,15 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
   unsigned former_patterns = holt_graph_former_patterns(events->graph, wire.subject);
   bool is_expected = former_patterns > 0 || awaits_group(events, &wire, &(struct holt_set){0});
   bool has_waited = e->msg->born_ms < holt__link_at(e->from)->kept_before_ms;
-  bool is_wanted = is_expected || has_waited || start->keeps_all;
+  bool is_wanted = is_expected || has_waited || wants_all(events);
   if (!is_wanted || HOLT_BUS_BUG(KEEP_NOTHING)) return;
   struct kept *kept = holt_alloc(sizeof *kept);
   *kept = (struct kept){.delivery = e,
                         .former_patterns = former_patterns,
                         .serial = ++start->serial,
                         .is_expected = is_expected,
-                        .is_tapped = is_for_clients(events, wire.subject)};
+                        .is_tapped = is_for_clients(events, wire.subject),
+                        .is_from_member = holt__link_at(e->from)->joins_members};
   holt_list_init(&kept->held);
   holt_event_retain(&e->event);
   holt_list_push(&start->kept, &kept->node);
@@ -292,6 +312,7 @@ void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, si
   if (events->origins.is_sparse) return; /* nothing is kept for the next start of a client */
   struct holt_start *start = events->start = holt_alloc(sizeof *start);
   start->bytes_max = bytes_max;
+  start->has_top_level = true;
   start->offered = events->subs.made;
   start->deadline_ms = holt_env_now_ms(events->env) + timeout_ms;
   holt_list_init(&start->kept);
@@ -302,7 +323,9 @@ void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, si
 }
 
 void holt_events_keep_unserved_only(struct holt_events *events) {
-  if (events->start != NULL) events->start->drops_served = true;
+  if (events->start == NULL) return;
+  events->start->has_top_level = false;
+  events->start->drops_served = true;
 }
 
 void holt_events_note_return(struct holt_edge *client) {
@@ -312,6 +335,7 @@ void holt_events_note_return(struct holt_edge *client) {
 void holt__start_link_up(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   el->kept_before_ms = holt_env_now_ms(events->env);
+  if (el->edge->is_neighbour) holt__start_review(events); /* This precedes the first advert for the link. */
   if (events->start == NULL || holt_timer_is_active(&events->start->timer)) return;
   events->start->linked_ms = holt_env_now_ms(events->env);
   if (holt_env_now_ms(events->env) >= events->start->deadline_ms)
@@ -320,14 +344,17 @@ void holt__start_link_up(struct holt_events_link *el) {
     set_timer(events);
 }
 
-static void set_keeps_all(struct holt_events *events, bool keeps_all) {
-  events->start->keeps_all = keeps_all;
-  holt_graph_want_all(events->graph, keeps_all, holt_env_now_ms(events->env));
+void holt__start_review(struct holt_events *events) {
+  if (events->start == NULL) return;
+  holt__former_review(events);
+  if (events->overlay->phase != HOLT_PHASE_OPEN) return;
+  holt_graph_want_all(events->graph, wants_all(events), holt_env_now_ms(events->env));
 }
 
 void holt__start_keep_all(struct holt_events *events) {
   if (events->start == NULL || events->start->is_over) return;
-  if (events->overlay->phase == HOLT_PHASE_OPEN) set_keeps_all(events, true);
+  if (events->overlay->phase == HOLT_PHASE_OPEN) events->start->keeps_all = true;
+  holt__start_review(events);
 }
 
 static bool awaits_topics(const struct holt_events *events) {
@@ -341,11 +368,12 @@ void holt_events_end_start(struct holt_events *events) {
   catch_up(events);
   if (events->overlay->phase != HOLT_PHASE_OPEN) return; /* the senders keep the rest for the next start */
   if (!start->is_over) holt__census_take(events);
-  set_keeps_all(events, false);
+  start->is_over = true;
+  start->keeps_all = false;
+  holt__start_review(events);
   HOLT_LIST_EACH(&start->kept, node, next)
     if (!is_missed(events, kept_at(node))) drop(start, kept_at(node));
   if (!holt_list_is_empty(&start->kept) && awaits_topics(events)) {
-    start->is_over = true;
     start->deadline_ms = start->linked_ms + TOPICS_MS;
     set_timer(events);
     return;
@@ -374,7 +402,8 @@ void holt__start_part(struct holt_events *events) {
   HOLT_LIST_EACH(&events->start->kept, node, next) {
     const struct kept *kept = kept_at(node);
     bool lacks_pattern = kept->is_expected && !is_served(events, kept);
-    if (is_held(kept) || !(lacks_pattern || is_covered_by_any(kept, &lacking))) continue;
+    bool may_be_missed = lacks_pattern || is_covered_by_any(kept, &lacking) || may_be_awaited(events, kept);
+    if (is_held(kept) || !may_be_missed) continue;
     /* Until the script has started, it may be about to set a handler for an event that clients want too. */
     if (!events->start->is_over || is_missed(events, kept)) note_gap(events, kept);
   }

@@ -16,6 +16,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "cluster/proxy.h"
 #include "link/failover.h"
 #include "link/outage.h"
 #include "node/place.h"
@@ -454,6 +455,7 @@ static int join_cluster(struct holt_node *node, const struct holt_node_config *c
   node->client = node->end->client;
   node->server = node->end->server;
   node->cluster = node->end->cluster;
+  if (node->server != NULL && holt_cluster_id(node->cluster) != 0) holt_events_note_restart(node->events);
   return 0;
 }
 

@@ -386,6 +386,87 @@ describe("a member that restarts slowly", function()
   end)
 end)
 
+describe("a member that restarts together with the others", function()
+  local NODES = { "source", { name = "hub", connect = { "source" } }, { name = "ear", connect = { "hub", "source" } } }
+  NODES[4] = { name = "client", connect = { "hub" }, client = true }
+  local PRINT_GAPS = "node.events:on('gap', function(origin, count) print(('gap %s %d'):format(origin, count)) end) "
+
+  -- Calls `f` three seconds after the ear has started with `top_level`. The client emits through the hub.
+  local function after_restart(others, options, top_level, f)
+    local settings = ("{ cluster = { members = 3 }, backoff_max = 0.2, %s }"):format(options)
+    after_stop(NODES, settings, "hear('a')", function(s)
+      for _, name in ipairs(others) do
+        s:stop(name)
+      end
+      for _, name in ipairs(others) do
+        s:restart(name)
+      end
+      start(s, top_level)
+      s:run(3)
+      f(s)
+    end)
+  end
+
+  for case, others in pairs({ ["all"] = { "source", "hub" }, ["the client's member"] = { "hub" } }) do
+    it(("gets what a client and a member emit before it has a handler, if %s restarted too"):format(case), function()
+      after_restart(others, "", "hear_gaps() holt.sleep(6) hear('a')", function(s)
+        s:eval("client", "emit('a', 1, 2) emit('never.wanted', 0, 0)")
+        s:run(1)
+        s:eval("hub", "emit('a', 3, 3)")
+        s:run(4)
+        s:eval("client", "emit('a', 4, 4)")
+        assert.equal("a1, a2, a3, a4", heard(s))
+      end)
+    end)
+  end
+
+  it("reports those that exceed its bound", function()
+    after_restart({ "source", "hub" }, "buffer_bytes = 125000", "hear_gaps() holt.sleep(6) hear('a')", function(s)
+      s:eval("client", "emit('a', 1, 3, ('x'):rep(100000))")
+      assert.equal("gap client 1, a2, a3", heard(s))
+    end)
+  end)
+
+  it("reports them if it stops during that start, and keeps all events in the next start too", function()
+    after_restart({ "source", "hub" }, "", PRINT_GAPS .. "holt.sleep(6) hear('a')", function(s)
+      s:eval("client", "emit('a', 1, 2)")
+      s:run(1)
+      s:stop("ear")
+      assert.matches("gap client 2", s:output("ear"))
+      start(s, "hear_gaps() holt.sleep(6) hear('a')")
+      s:run(3)
+      s:eval("client", "emit('a', 3, 3)")
+      assert.equal("a3", heard(s))
+      s:stop("ear")
+      start(s, "holt.sleep(6) hear('new')")
+      s:run(3)
+      s:eval("client", "emit('new', 4, 4)")
+      assert.equal("", heard(s))
+    end)
+  end)
+
+  it("keeps only the events of its former handlers if a neighbour remembers them", function()
+    after_restart({}, "", "hear_gaps() holt.sleep(6) hear('a') hear('new')", function(s)
+      s:eval("client", "emit('new', 1, 1) emit('a', 2, 2)")
+      assert.equal("a2", heard(s))
+    end)
+  end)
+
+  for members, nodes in pairs({ [1] = { "ear", { name = "client", connect = { "ear" }, client = true } }, [3] = NODES }) do
+    it(("keeps no such events at the first start of a cluster of %d"):format(members), function()
+      local top_level = "if node.name == 'ear' then holt.sleep(8) hear('a') end"
+      local text = SCRIPT:gsub("OPTIONS", ("{ cluster = { members = %d } }"):format(members)) .. top_level
+      test.sim("a first start", { seeds = 1, script = test.write("node.lua", text), nodes = nodes }, function(s)
+        s:run(5)
+        s:eval("client", "assert(node:flush()) emit('a', 1, 1)")
+        s:run(5)
+        s:eval("client", "emit('a', 2, 2)")
+        assert.equal("a2", heard(s))
+      end)
+    end)
+  end
+end)
+
 describe("a node that a spec makes again", function()
   it("does not give a later handler the events that an earlier one has had", function()
     local source <close> = holt.node { name = "source", transport = "memory", listen = "again" }
