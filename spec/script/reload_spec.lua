@@ -256,7 +256,7 @@ describe("a reload", function()
       log = assert(node:journal("j", { keep = { entries = 100 }, authors = { node:journal("k").id }, codec = codec("") }))
       log:register_codec("top", codec("%d"))
       holt.go(function()
-        holt.sleep(0.01)
+        holt.sleep(0.2) -- A refused script is canceled well before this ends.
         log:register_codec({ task = codec("%d") })
         is_up = %d
       end)
