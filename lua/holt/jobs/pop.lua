@@ -19,7 +19,7 @@ local RULES = tables.merged(object.WRITE_RULES, { wait = { "seconds" } })
 ---@param queue holt.Queue
 ---@param unknown holt.Error It loses its `outcome`.
 local function abandon(queue, unknown)
-  local outcome = unknown.outcome
+  local outcome = assert(unknown.outcome)
   unknown.outcome = nil
   returns.expect_item(queue, function()
     return returns.await_outcome(queue.node, unknown, outcome)
@@ -47,7 +47,7 @@ local function pop_plain(queue, send, timeout)
   if not has_returned then
     error(result, 0)
   end
-  return result, found
+  return result --[[@as boolean|nil]], found
 end
 
 ---@param queue holt.Queue

@@ -174,7 +174,7 @@ end
 ---@param queue holt.Queue
 ---@param stock holt.ItemStock
 local function note_change(queue, stock)
-  local self = queue.node.returns
+  local self = open(queue.node)
   local is_empty = #stock.items + stock.due + stock.pushing == 0
   if is_empty and self.stocks[queue.name] == stock then
     self.stocks[queue.name] = nil
@@ -186,7 +186,7 @@ end
 ---@param text string
 ---@param err holt.Error
 local function warn(queue, text, err)
-  if not queue.node.returns.has_reported then
+  if not open(queue.node).has_reported then
     core.log("warn", ("%s: queue '%s': %s: %s"):format(queue.node.name, queue.name, text, err.message))
   end
 end
@@ -194,7 +194,7 @@ end
 ---@param queue holt.Queue
 ---@param bytes string
 ---@return any ok
----@return holt.Error? err
+---@return any err
 local function push(queue, bytes)
   local box = object.view(queue, codecs.raw, codecs.raw) -- The handle may be closed by now.
   local _ <close> = defer(core.object_close, box)
@@ -221,7 +221,7 @@ end
 ---@param stock holt.ItemStock
 ---@param item { bytes: string }
 local function keep(queue, stock, item)
-  local self, has_warned = queue.node.returns, false
+  local self, has_warned = open(queue.node), false
   repeat
     self.closing:wait(KEEP)
     if not lists.find(stock.items, item) then
@@ -284,7 +284,7 @@ end
 ---@return boolean|nil is_taken
 ---@return any item_or_error
 function M.take_item(queue, timeout)
-  local self = queue.node.returns
+  local self = open(queue.node)
   local stock = self.stocks[queue.name]
   if not stock then
     return false
@@ -326,7 +326,8 @@ M.begin_reserve = beginner(reserves)
 ---@param task any
 ---@return boolean is_closing The node has begun its last step.
 function M.end_take(queue, task)
-  local self, stock = queue.node.returns, foreseen[task]
+  local self = queue.node.returns --[[@as holt.Returns]]
+  local stock = foreseen[task]
   pops[task], reserves[task] = nil, nil
   if stock then
     foreseen[task], stock.due = nil, stock.due - 1

@@ -103,7 +103,7 @@ end
 local has_warned_of_choice = setmetatable({}, { __mode = "k" }) ---@type table<holt.Object, true>
 
 ---The name alone has given this handle, which is one of several. Call it from `open`.
----@param handle holt.Object
+---@param handle table
 local function warn_of_choice(handle)
   local caller = debug.getinfo(4, "f")
   if caller and options.is_own(caller.func) then

@@ -66,8 +66,8 @@ end
 ---@param owner holt.TaskOwner
 ---@return holt.TaskOwner
 function M.present_owner(owner)
-  while owner.successor do
-    owner = owner.successor
+  if owner.successor then
+    return M.present_owner(owner.successor)
   end
   return owner
 end

@@ -137,7 +137,6 @@ local function key_range(call, request)
   return collect(iterator, state, first)
 end
 
----@type table<string, table>
 ---Pop an item. If the caller leaves before it has the item, the queue keeps it.
 ---@param queue holt.Queue
 ---@param opts { wait?: number, timeout?: number }
@@ -162,6 +161,7 @@ local function pop(queue, opts, is_gone)
   return (must(item, err))
 end
 
+---@type table<string, table>
 return {
   object_get = {
     method = "get", verb = "get OBJECT [KEY]", rights = { name = "read" }, errors = { "not_found" },

@@ -50,6 +50,9 @@ M.FRAME_REST = 512 -- bytes of a frame beside the event and the names
 local Outbox = {}
 Outbox.__index = Outbox
 
+---@class holt.Node
+---@field emitter_outboxes? table<integer, holt.Outbox> By the id of the receiving node.
+
 ---@class holt.Batch
 ---@field emitter holt.SharedEmitter
 ---@field to string The name of the node.
@@ -330,15 +333,15 @@ end
 ---@param id integer
 ---@return holt.Outbox
 function M.of(node, id)
-  node.outboxes = node.outboxes or setmetatable({}, { __mode = "v" })
-  local self = node.outboxes[id]
+  node.emitter_outboxes = node.emitter_outboxes or setmetatable({}, { __mode = "v" })
+  local self = node.emitter_outboxes[id]
   if not self then
     self = setmetatable({ node = node, subject = M.SUBJECT:format(id), bytes = 0, answers = 0, posted = 0, settled = 0 }, Outbox)
     self.waiters = wait_queue.new(function() admit(self) end, function(_, waiter)
       self.bytes = self.bytes - waiter.size
       admit(self)
     end)
-    node.outboxes[id] = self
+    node.emitter_outboxes[id] = self
   end
   return self
 end

@@ -16,7 +16,7 @@ local LAPSE = core.constants.turn.lapse_ms / 1000 -- seconds
 local NONE = {}
 
 ---Close it when the update ends.
----@class holt.Turn
+---@class holt.UpdateTurn
 ---@field package map holt.Map|holt.Object
 ---@field package key any
 ---@field package state "unasked"|"refused"|"unsure"|"queued"|"ended" With "unsure" the request may have been applied.
@@ -26,7 +26,7 @@ local NONE = {}
 local Turn = {}
 Turn.__index = Turn
 
----@param self holt.Turn
+---@param self holt.UpdateTurn
 ---@param op integer
 ---@param deadline number
 ---@return boolean|nil ok
@@ -37,7 +37,7 @@ local function submit(self, op, deadline)
 end
 
 ---Join the key's wait queue. A ticket that is there already keeps its place.
----@param self holt.Turn
+---@param self holt.UpdateTurn
 ---@param deadline number
 ---@return boolean is_queued
 local function ask(self, deadline)
@@ -105,7 +105,7 @@ end
 
 ---@param map holt.Map|holt.Object
 ---@param key any
----@return holt.Turn
+---@return holt.UpdateTurn
 function M.new(map, key)
   return setmetatable({ map = map, key = key, state = "unasked" }, Turn)
 end

@@ -170,7 +170,8 @@ local function call_txn(run, call, record)
     keys.note_caller(t, run, call.name)
     local argument, watch = step_argument.new(run, call, 2)
     local _ <close> = watch
-    outcome, why = fill(run, call, record, check_answer(t, call, t.draft:op_count(), call_with(call.f, argument, t)))
+    local op_count = (t --[[@as holt.TxnRun]]).draft:op_count()
+    outcome, why = fill(run, call, record, check_answer(t, call, op_count, call_with(call.f, argument, t)))
     if outcome ~= "done" then
       t:abort(why)
     end
