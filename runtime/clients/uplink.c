@@ -5,6 +5,7 @@
  * with events that it has not passed on, so the next member gets the latest events again.
  * - A member that closes takes back its acknowledgement of the events that it may not pass on (RELEASED).
  *   They return to the buffer of the link, so that a member which has restarted takes them as new.
+ *   If that could repeat them, RESUME says so: such a member then skips them, and reports them as dropped.
  * - The client gets only events that it wants, so a missing number means nothing. It reports as a gap what
  * its member says was lost, or doubtful (server/takeover.c).
  * - An origin may have restarted since the client last heard it. Its new boot then takes over the doubt.
@@ -42,6 +43,8 @@ struct holt_uplink {
   uint64_t told; /* the member knows the subscriptions up to this number */
   uint64_t connections;
   uint64_t given_back_from;     /* the first own event that its closing member has given back; 0: none */
+  uint64_t repeats_below;       /* that member says that a resend may repeat the events below this number */
+  uint64_t offered;             /* a restarted member has to skip its events up to this number */
   uint64_t sent;                /* its last number when it last lost a member */
   uint64_t acknowledged;        /* members have taken its events up to this number */
   uint64_t first_ms, up_ms;     /* when it met its first member, and its present one */
@@ -219,10 +222,22 @@ static void take_back(struct holt_uplink *uplink, struct holt_link *link) {
 
 static void on_released(struct holt_uplink *uplink, struct holt_reader *in) {
   uint64_t boot = holt_read_u64(in);
-  holt_read_u64(in); /* The number of the connection concerns members. */
+  uint64_t repeats_below = holt_read_u64(in);
   uint64_t passed = holt_read_u64(in);
   if (in->failed || boot != uplink->overlay->boot) return;
-  if (passed <= holt_events_sequence(uplink->events)) uplink->given_back_from = passed + 1;
+  if (passed > holt_events_sequence(uplink->events)) return;
+  uplink->given_back_from = passed + 1;
+  uplink->repeats_below = repeats_below;
+}
+
+/* The client has lost a member that closes. After a move, that member may accept all that was sent. */
+static void note_offered(struct holt_uplink *uplink, bool has_moved) {
+  bool is_resend_safe = uplink->given_back_from != 0 && uplink->repeats_below == 0;
+  if (is_resend_safe) return;
+  if (has_moved || uplink->repeats_below > uplink->sent)
+    uplink->offered = uplink->sent;
+  else if (uplink->repeats_below > uplink->offered)
+    uplink->offered = uplink->repeats_below - 1;
 }
 
 /* --- Losses ------------------------------------------------------------------------------------------ */
@@ -377,7 +392,7 @@ static void resume(struct holt_uplink *uplink) {
   holt_write_u8(&body, HOLT_GOSSIP_RESUME);
   holt_write_u64(&body, uplink->connections);
   holt_write_u64(&body, uplink->acknowledged);
-  holt_write_u64(&body, uplink->acknowledged); /* Older members read this one. */
+  holt_write_u64(&body, uplink->offered > uplink->acknowledged ? uplink->offered : uplink->acknowledged);
   holt_write_u64(&body,
                  away_ms < uplink->overlay->buffer_timeout_ms ? away_ms : uplink->overlay->buffer_timeout_ms);
   holt_write_u64(&body, uplink->former);
@@ -426,10 +441,11 @@ static uint64_t find_lost_ms(const struct holt_uplink *uplink, uint64_t now, boo
 static void on_down(struct holt_uplink *uplink, bool is_closing) {
   bool has_moved = holt_links_has_moved(uplink->overlay->links);
   uplink->edge = NULL;
-  uplink->given_back_from = 0;
   uplink->lost_ms = find_lost_ms(uplink, holt_env_now_ms(uplink->env), has_moved || is_closing);
   uplink->sent = holt_events_sequence(uplink->events);
   if (is_closing) uplink->former = 0;
+  if (is_closing || uplink->given_back_from != 0) note_offered(uplink, has_moved);
+  uplink->given_back_from = uplink->repeats_below = 0;
   stop_calling(uplink);
 }
 

@@ -320,6 +320,11 @@ static inline bool holt_cluster_ids_are_related(uint64_t a, uint64_t b) {
 uint64_t holt_cluster_member_id(struct holt_cluster *cluster, const char *name);
 const char *holt_cluster_member_name(struct holt_cluster *cluster, uint64_t id);
 
+/* Fill the empty writer with the checkpoint of the last close, if there is one. False: there is no folder. */
+bool holt_cluster_load_checkpoint(struct holt_cluster *cluster, struct holt_writer *into);
+/* Call it before holt_cluster_close. It blocks the loop for one synced write. */
+void holt_cluster_save_checkpoint(struct holt_cluster *cluster, struct holt_buf checkpoint);
+
 /* --- The state apart from its cluster: backup.c, restore.c -------------------------------------------- */
 
 /* A snapshot of the state applied here, as the bytes of a backup, read in pieces without blocking the node.

@@ -7,10 +7,15 @@
  * - That start passes the events up to the checkpoint on, and does not handle them again.
  * - The checkpoint also has the census of the subscriptions (census.c), and says whether the start was
  *   still blind (former.c).
+ * - If all members stop, no neighbour is left, and clients send events again (parting.c). So a member also
+ *   saves the numbers of clients in its data directory.
  * - A node that dies leaves no checkpoint, and an older neighbour keeps none: events may be handled twice. */
+#include <stdlib.h>
+
+#include "base/mem.h"
 #include "events/events_impl.h"
 
-enum { ENTRY_BYTES = 24, ENTRIES_MAX = 4096 };
+enum { ENTRY_BYTES = 24, SAVED_ENTRY_BYTES = 16, ENTRIES_MAX = 4096 };
 enum { CENSUS_BOOT = 0 };   /* No node has this boot, so such an entry is harmless to an older one. */
 enum { BLIND_PATTERN = 0 }; /* This entry of the census marks the checkpoint of a blind start. */
 
@@ -80,6 +85,57 @@ void holt__checkpoint_leave(struct holt_events *events) {
   }
   holt_map_free(&entries);
   holt_writer_free(&body);
+}
+
+static void lower_to_event(void *handled, const struct holt_msg *msg) {
+  uint64_t *number = holt_map_get(handled, msg->tag[0]);
+  if (number != NULL && msg->tag[1] <= *number) *number = msg->tag[1] - 1;
+}
+
+static void lower_to_unhandled(void *handled, const struct holt_edge *from, const struct holt_msg *msg) {
+  (void)from;
+  lower_to_event(handled, msg);
+}
+
+/* An entry: the boot of a client, and its last number that the handlers are done with. */
+void holt_events_save_checkpoint(struct holt_events *events, struct holt_writer *out) {
+  struct holt_map handled = {0}; /* by the boot of the client */
+  uint64_t boot;
+  void *value;
+  if (!events->saves_checkpoint || !events->was_heard) return;
+  for (struct holt_list *at = events->origins.used.prev; at != &events->origins.used; at = at->prev) {
+    const struct holt_origin *origin = HOLT_CONTAINER(at, struct holt_origin, node);
+    if (handled.count == ENTRIES_MAX) break;
+    if (holt_graph_find(events->graph, origin->boot) != NULL) continue; /* Clients are not in the graph. */
+    uint64_t *number = holt_alloc(sizeof *number), arrived = holt__origin_settled(origin);
+    *number = arrived > origin->handled_before ? arrived : origin->handled_before;
+    holt_map_set(&handled, origin->boot, number);
+  }
+  holt_events_unhandled(events, lower_to_unhandled, &handled);
+  holt__start_each_unclaimed(events, lower_to_event, &handled);
+  for (size_t cursor = 0; holt_map_next(&handled, &cursor, &boot, &value); free(value)) {
+    holt_write_u64(out, boot);
+    holt_write_u64(out, *(uint64_t *)value);
+  }
+  holt_map_free(&handled);
+}
+
+void holt_events_load_checkpoint(struct holt_events *events, struct holt_buf checkpoint) {
+  events->saves_checkpoint = true;
+  for (struct holt_reader in = holt_reader(checkpoint); holt_reader_left(&in) >= SAVED_ENTRY_BYTES;) {
+    struct holt_origin *origin = holt_events_origin(events, holt_read_u64(&in), holt_buf_text(""));
+    origin->arrived_before = origin->handled_before = holt_read_u64(&in);
+    origin->is_saved = true;
+  }
+}
+
+bool holt_events_may_forget(const struct holt_events *events) {
+  HOLT_LIST_EACH(&events->links, node, next) {
+    const struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
+    if (el->edge->neighbour.last.boot == 0) continue; /* No node has ever answered at this address. */
+    if (!events->saves_checkpoint || !el->joins_members) return true;
+  }
+  return false;
 }
 
 void holt__checkpoint_greet(struct holt_events_link *el) {

@@ -90,6 +90,10 @@ void holt_events_end_start(struct holt_events *events);
 /* This member has run before. While no neighbour tells what it listened to then, all events wait for the
  * first subscriptions. Call it before the first link. */
 void holt_events_note_restart(struct holt_events *events);
+/* This member has a data directory. `checkpoint` (borrowed, perhaps empty) is from its last close. */
+void holt_events_load_checkpoint(struct holt_events *events, struct holt_buf checkpoint);
+/* Append how far the handlers have come with the events of each client. Call it after holt_events_part. */
+void holt_events_save_checkpoint(struct holt_events *events, struct holt_writer *out);
 /* This client has had a member before, perhaps the former start of this node. No neighbour may be left to
  * tell what that start listened to, so all events of this connection wait for the first subscriptions. */
 void holt_events_note_return(struct holt_edge *client);
@@ -316,6 +320,10 @@ void holt_events_take_over(struct holt_edge *client, uint64_t acknowledged);
 /* The node closes, and has accepted the events of this client up to the number `accepted`. Returns the number
  * above which the client has to keep its events, because this node may not pass them on (parting.c). */
 uint64_t holt_events_give_back(struct holt_edge *client, uint64_t accepted);
+/* Whether a restart of this node or of a neighbour may forget which events of clients it has handled. */
+bool holt_events_may_forget(const struct holt_events *events);
+/* Tell the client that this node does not pass on its event of this number. */
+void holt_events_report_skipped(struct holt_edge *client, uint64_t number);
 /* The client does not keep the events that were given back to it. */
 void holt_events_cancel_give_back(struct holt_edge *client);
 uint64_t holt_events_sequence(const struct holt_events *events); /* of the last own event */
@@ -359,9 +367,11 @@ struct holt_origin {
   uint64_t first_ms, last_ms;
   uint64_t taken_over_from; /* the first event that this client has brought from another member; 0: none */
   uint64_t given_back_from; /* the first event that this client has to keep (parting.c); 0: none */
-  bool knows_us;            /* a summary of its events had this node in its audience */
-  uint64_t carriers;        /* links (by slot) over which something of this origin came */
-  struct holt_hole *holes;  /* ascending */
+  bool may_repeat;   /* an event that this client sends again may be handled twice (server/takeover.c) */
+  bool is_saved;     /* the checkpoint in the data directory has named it */
+  bool knows_us;     /* a summary of its events had this node in its audience */
+  uint64_t carriers; /* links (by slot) over which something of this origin came */
+  struct holt_hole *holes; /* ascending */
   size_t hole_count, hole_cap;
   struct holt_span *taken; /* ascending: numbers of which a tree has brought all events for this node */
   size_t taken_count;

@@ -93,7 +93,8 @@ struct holt_origins {
   struct holt_list holed;     /* those with holes */
   struct holt_origin *latest; /* the one asked for last */
   uint64_t forget_ms;
-  bool is_sparse; /* see struct holt_events_gateway */
+  bool is_sparse;    /* see struct holt_events_gateway */
+  bool is_forgotten; /* this member has restarted, and no neighbour knows of its former start */
   holt_gap_cb on_gap;
   void *arg;
 };
@@ -252,6 +253,7 @@ struct holt_events {
   struct holt_slow *slow;     /* see report.c; NULL: no receiver ever was */
   struct holt_trace *trace;   /* NULL: steps are not kept */
   struct holt_events_stats stats;
+  bool saves_checkpoint; /* in a data directory */
   struct holt_census census;
   struct holt_former former;
   struct holt_stranded stranded;

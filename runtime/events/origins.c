@@ -3,7 +3,8 @@
  * An event is a duplicate when its number is neither above the highest nor in a hole. A hole can be filled
  * for five seconds, or until it is known that its events were dropped; then it closes and is told as a gap,
  * except for the numbers before the first one seen of an origin that has not announced itself. Too many
- * holes: the oldest closes early.
+ * holes: the oldest closes early. A member that its neighbours have forgotten also reports the numbers
+ * between its saved checkpoint and the first one seen, since nobody may have kept these events for it.
  *
  * All this is about flooding. What a tree has brought ahead of it is kept beside, and is never a gap. */
 #include <stdlib.h>
@@ -181,7 +182,8 @@ static void close_hole(struct holt_origins *origins, struct holt_origin *origin,
   if (hole.from <= before) hole.from = before + 1;
   uint64_t missing = hole.to - hole.from + 1 - count_taken(origin, hole.from, hole.to);
   uint64_t lost = hole.lost_max < missing ? hole.lost_max : missing;
-  if (!hole.is_silent && lost > 0)
+  bool is_silent = hole.is_silent && !(origin->is_saved && origins->is_forgotten);
+  if (!is_silent && lost > 0)
     origins->on_gap(origins->arg, origin, (struct holt_span){hole.from, hole.to}, lost);
 }
 

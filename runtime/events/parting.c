@@ -230,6 +230,12 @@ uint64_t holt_events_give_back(struct holt_edge *client, uint64_t accepted) {
   return back.from - 1;
 }
 
+void holt_events_report_skipped(struct holt_edge *client, uint64_t number) {
+  struct holt_wire_range range =
+      holt_range_of(client->boot, holt_buf_text(holt_link_name(client->link)), number);
+  tell_origin(holt__link_at(client)->events, &range, 1, 1);
+}
+
 void holt_events_cancel_give_back(struct holt_edge *client) {
   struct holt_origin *origin = holt_events_find_origin(holt__link_at(client)->events, client->boot);
   if (origin != NULL) origin->given_back_from = 0;
@@ -248,7 +254,8 @@ void holt__parting_begin(struct holt_events *events) {
 static bool is_settled_with_client(const struct holt_events_link *el, const struct holt_msg *msg) {
   const struct holt_origin *origin = holt_events_find_origin(el->events, msg->tag[0]);
   if (origin == NULL || origin->given_back_from == 0) return false;
-  return msg->tag[1] >= origin->given_back_from || el->was_absent_at_close;
+  if (msg->tag[1] < origin->given_back_from) return el->was_absent_at_close;
+  return !origin->may_repeat; /* Else the next member may skip the event. */
 }
 
 static void add_rest(void *losses, const struct holt_events_link *el, const struct holt_msg *msg) {

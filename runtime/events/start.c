@@ -345,8 +345,8 @@ void holt__start_link_up(struct holt_events_link *el) {
 }
 
 void holt__start_review(struct holt_events *events) {
-  if (events->start == NULL) return;
   holt__former_review(events);
+  if (events->start == NULL) return;
   if (events->overlay->phase != HOLT_PHASE_OPEN) return;
   holt_graph_want_all(events->graph, wants_all(events), holt_env_now_ms(events->env));
 }

@@ -399,6 +399,20 @@ static void close_now(struct holt_node *node) {
   holt_env_post(node->env, &node->closed);
 }
 
+static void save_checkpoint(struct holt_node *node) {
+  struct holt_writer checkpoint = {0};
+  holt_events_save_checkpoint(node->events, &checkpoint);
+  holt_cluster_save_checkpoint(node->cluster, holt_buf(checkpoint.data, checkpoint.len));
+  holt_writer_free(&checkpoint);
+}
+
+static void load_checkpoint(struct holt_node *node) {
+  struct holt_writer checkpoint = {0};
+  if (holt_cluster_load_checkpoint(node->cluster, &checkpoint))
+    holt_events_load_checkpoint(node->events, holt_buf(checkpoint.data, checkpoint.len));
+  holt_writer_free(&checkpoint);
+}
+
 /* Tell those who wait in vain, then close. */
 static void end(struct holt_node *node) {
   if (node->is_closed) return;
@@ -409,6 +423,7 @@ static void end(struct holt_node *node) {
   if (node->uplink != NULL) holt_uplink_part(node->uplink);
   holt_events_part(node->events);
   holt_links_flush(node->links);
+  if (node->server != NULL) save_checkpoint(node);
   close_now(node);
 }
 
@@ -456,6 +471,7 @@ static int join_cluster(struct holt_node *node, const struct holt_node_config *c
   node->server = node->end->server;
   node->cluster = node->end->cluster;
   if (node->server != NULL && holt_cluster_id(node->cluster) != 0) holt_events_note_restart(node->events);
+  if (node->server != NULL) load_checkpoint(node);
   return 0;
 }
 

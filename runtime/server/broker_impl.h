@@ -72,7 +72,9 @@ struct holt_party {
   bool moved;                     /* another member has taken over: events that still come are not accepted */
   bool has_greeted;               /* of a member: it has said RESET on this connection, … */
   bool releases;                  /* … and that it knows RELEASED; a client says that too */
-  uint64_t offered;               /* members have acknowledged its events up to this number */
+  uint64_t acknowledged;          /* members have passed on its events up to this number */
+  uint64_t offered;               /* a restarted member would repeat its events up to this number */
+  uint64_t repeats_below;         /* what this closing member has told it of such events; 0: there are none */
   uint64_t given_back_from;       /* this closing member has told it to keep its events from this number on */
   uint64_t contested;             /* a member that is lost may have accepted its events up to this number */
   struct holt_takeover *takeover; /* NULL: its events are accepted as they come */

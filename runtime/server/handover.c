@@ -74,7 +74,7 @@ static bool take_out(void *arg, const struct holt_msg *msg) {
 
 void holt__handover_client_down(struct holt_broker *broker, struct holt_party *party) {
   uint64_t boot = party->is_live ? holt_link_boot(party->link) : 0;
-  party->offered = party->contested = party->handed_by = 0;
+  party->acknowledged = party->offered = party->contested = party->handed_by = 0;
   holt__topics_drop(broker, party, true);
   holt_link_withhold(party->link, take_out, &(struct departure){broker, boot});
   holt_summaries_free(holt_events_drops(party->edge));

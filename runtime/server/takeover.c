@@ -15,6 +15,10 @@
  * A member that closes may not pass on all that it has acknowledged. It tells each client by RELEASED which
  * events to keep (events/parting.c): when it begins to close, and whenever that number has risen.
  *
+ * - A restarted member knows by its checkpoint which of them it has handled (events/checkpoint.c).
+ * - That does not help a group, where it would choose anew, or a node without such a checkpoint. RELEASED
+ *   then says that a resend may repeat events. A restarted member skips these, and tells the client.
+ *
  * The client may lack events that no member has kept or counted. Then the member says DOUBT
  * (clients/uplink.c):
  *
@@ -71,6 +75,15 @@ static void choose(struct holt_broker *broker, struct holt_wire_event *wire, str
   HOLT_ASSERT(rc == 0);
 }
 
+/* An older client does not understand the report, so the member has a gap in its place. */
+static void report_skipped(struct holt_broker *broker, const struct holt_party *client,
+                           const struct holt_wire_event *wire) {
+  if (client->releases)
+    holt_events_report_skipped(client->edge, wire->sequence);
+  else
+    holt_events_note_gap(broker->events, wire->boot, wire->origin, 1);
+}
+
 /* Returns as holt_events_accept does. */
 static bool on_event(struct holt_broker *broker, struct holt_party *client,
                      struct holt_link_message message) {
@@ -85,9 +98,11 @@ static bool on_event(struct holt_broker *broker, struct holt_party *client,
                         message.age_ms > holt_env_now_ms(broker->env) - broker->overlay->started_ms;
   enum holt_seen seen = HOLT_SEEN_DUPLICATE;
   if (!is_from_before) seen = holt_events_see(broker->events, origin, wire.sequence);
+  if (is_from_before && wire.sequence > client->acknowledged) report_skipped(broker, client, &wire);
   if (seen != HOLT_SEEN_DUPLICATE) {
     if (client->connection > 1 && !broker->knows_groups) intake_of(origin)->unchosen++;
     if (holt_graph_has_groups(broker->overlay->graph)) choose(broker, &wire, &message.body, &chosen);
+    if (wire.choices.len > 0) origin->may_repeat = true;
     if (wire.sequence <= client->contested && wire.choices.len > 0)
       holt_events_note_gap(broker->events, wire.boot, wire.origin, 1);
   }
@@ -183,11 +198,17 @@ void holt__tell_released(struct holt_broker *broker, struct holt_party *member, 
 
 static void give_back(struct holt_broker *broker, struct holt_party *client) {
   if (!client->is_live || !client->releases) return;
-  uint64_t boot = holt_link_boot(client->link), accepted = client->offered;
-  struct holt_origin *origin = holt_events_find_origin(broker->events, boot);
-  if (origin != NULL && intake_of(origin)->accepted > accepted) accepted = intake_of(origin)->accepted;
+  uint64_t boot = holt_link_boot(client->link), accepted = client->acknowledged;
+  struct holt_origin *origin =
+      holt_events_origin(broker->events, boot, holt_buf_text(holt_link_name(client->link)));
+  if (holt_graph_has_groups(broker->overlay->graph) || holt_events_may_forget(broker->events))
+    origin->may_repeat = true;
+  if (intake_of(origin)->accepted > accepted) accepted = intake_of(origin)->accepted;
+  uint64_t repeats_below = origin->may_repeat ? accepted + 1 : 0;
   uint64_t passed = holt_events_give_back(client->edge, accepted);
-  if (client->given_back_from != passed + 1) send_released(client, boot, 0, passed);
+  if (client->given_back_from != passed + 1 || client->repeats_below != repeats_below)
+    send_released(client, boot, repeats_below, passed);
+  client->repeats_below = repeats_below;
   client->given_back_from = passed + 1;
 }
 
@@ -242,8 +263,8 @@ static void end_if_answered(struct holt_broker *broker, struct holt_party *party
 
 void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, struct holt_reader in) {
   party->connection = holt_read_u64(&in);
+  party->acknowledged = holt_read_u64(&in);
   party->offered = holt_read_u64(&in);
-  uint64_t sent = holt_read_u64(&in); /* The last field takes precedence, which older clients lack. */
   uint64_t now = holt_env_now_ms(broker->env), away_ms = holt_read_u64(&in), former = holt_read_u64(&in);
   if (in.failed) return;
   struct holt_buf positions = holt_read_bytes(&in, holt_reader_left(&in) / 16 * 16);
@@ -254,13 +275,13 @@ void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, 
   }
   takeover->absent_ms = now > away_ms ? now - away_ms : 0;
   takeover->former = former;
-  takeover->sent = holt_reader_left(&in) == 8 ? holt_read_u64(&in) : sent;
+  takeover->sent = holt_reader_left(&in) == 8 ? holt_read_u64(&in) : party->offered;
   takeover->positions.len = 0;
   holt_write_bytes(&takeover->positions, positions.data, positions.len);
   party->is_live = true;
   party->given_back_from = 0;
   if (party->connection > 1) holt_events_note_return(party->edge);
-  if (takeover->sent > party->offered) holt_events_take_over(party->edge, party->offered);
+  if (takeover->sent > party->acknowledged) holt_events_take_over(party->edge, party->acknowledged);
   if (holt_overlay_is_closed(broker->overlay)) give_back(broker, party);
   holt__recent_replay(broker, party, holt_reader(positions));
   if (party->connection > 1 && holt_graph_has_groups(broker->overlay->graph)) {

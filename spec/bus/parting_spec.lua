@@ -27,9 +27,9 @@ local SCRIPT = [[
 
 local MEMBERS = { "m1", "m2", "m3" }
 
-local function simulate(options, nodes, f)
+local function simulate(options, nodes, f, has_data)
   local script = test.write("node.lua", (SCRIPT:gsub("OPTIONS", options)))
-  test.sim("a stop", { seeds = 1, script = script, nodes = nodes }, function(s)
+  test.sim("a stop", { seeds = 1, script = script, nodes = nodes, data = has_data }, function(s)
     s:ready()
     s:run(3)
     f(s)
@@ -55,6 +55,17 @@ local function missing(s, name, count)
     if not output:find("NOTE heard " .. n .. "\n", 1, true) then
       table.insert(numbers, n)
     end
+  end
+  return numbers
+end
+
+local function repeated(s, name)
+  local numbers, is_heard = {}, {}
+  for n in s:output(name):gmatch("NOTE heard (%d+)") do
+    if is_heard[n] then
+      table.insert(numbers, n)
+    end
+    is_heard[n] = true
   end
   return numbers
 end
@@ -126,12 +137,65 @@ describe("members that stop at once #slow", function()
         s:run(40)
         for _, name in ipairs(MEMBERS) do
           assert.same({}, missing(s, name, 150), name)
+          assert.same({}, repeated(s, name), name)
           assert.equal(0, warned(s, name), name)
         end
         assert.equal(0, sum(s, "source", "dropped"))
       end)
     end)
   end
+
+  for case, fleet in pairs({
+    ["without data directories"] = { has_data = false },
+    ["beside a group"] = { has_data = true, has_group = true },
+  }) do
+    it("report the events of a client that a resend could repeat, " .. case, function()
+      local nodes = topology.mesh({ { name = "source", client = true }, { name = "m", count = 3 } })
+      simulate("{ cluster = { members = 3 } }", nodes, function(s)
+        if fleet.has_group then
+          s:eval("m1", "node:on('a', function() end, { group = 'g' }) assert(node:flush())")
+        end
+        s:delay(0.03, MEMBERS, MEMBERS)
+        s:go("source", "emit('a', 1, 150, 0.02)")
+        s:run(0.5)
+        for _, name in ipairs(MEMBERS) do
+          s:go(name, "node:close()")
+        end
+        s:run(6)
+        for _, name in ipairs(MEMBERS) do
+          s:stop(name)
+        end
+        for _, name in ipairs(MEMBERS) do
+          s:restart(name)
+        end
+        s:run(40)
+        for _, name in ipairs(MEMBERS) do
+          assert.same({}, repeated(s, name), name)
+          assert.is_true(#missing(s, name, 150) <= sum(s, "source", "dropped") + sum(s, name, "gap"), name)
+        end
+      end, fleet.has_data)
+    end)
+  end
+
+  it("report the events of a client that have passed before the last of them was back", function()
+    with_cluster(function(s)
+      s:eval("source", "emit('a', 1, 3, 0.1)")
+      for _, name in ipairs(MEMBERS) do
+        s:stop(name)
+      end
+      s:eval("source", "emit('a', 4, 9)")
+      for _, name in ipairs({ "m3", "m2", "m1" }) do
+        s:restart(name)
+        s:run(8)
+      end
+      s:eval("source", "emit('a', 10, 10)")
+      s:run(10)
+      for _, name in ipairs(MEMBERS) do
+        assert.same({}, repeated(s, name), name)
+        assert.is_true(#missing(s, name, 10) <= sum(s, name, "gap"), name)
+      end
+    end)
+  end)
 end)
 
 describe("members that stop at once just after a client's last event", function()

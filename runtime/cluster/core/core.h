@@ -2,7 +2,7 @@
  *
  * All other state is private to one module. A module calls only those in rows below its own:
  *
- *   cluster.c                       drives them all; beside it status.c, proxy.c and idle.c
+ *   cluster.c                       drives them all; beside it status.c, proxy.c, idle.c, checkpoint_file.c
  *   formation/                      finds the other nodes, and begins a cluster
  *   membership/                     joining, leaving, and handing over the lead
  *   requests/                       this node's writes and reads, from the call to the answer
