@@ -6,7 +6,7 @@
  * - A flush may ask the node to keep all events. It then announces interest in every subject until its start
  *   ends. That makes no event expected, so one that no subscription takes is no gap.
  * - A blind member (former.c) does so unasked. If it drops an event from another member before its start
- *   ends, and no subscription has had it, that is a gap.
+ *   ends, and no subscription has had it, that is a gap. If it closes during its start, all of them are.
  * - Each new subscription gets the kept events in order, ahead of later ones. One that replaces an ended
  *   subscription of its pattern does not get them again, and neither does a second one of a group.
  * - An expected event is *held*: it is not acknowledged, so its sender still has it for the next start. If
@@ -18,7 +18,7 @@
  *   arrived behind it. If the node closes after that, the expected ones are a gap, unless all the
  *   subscriptions of the former start have had them (census.c).
  * - A member without neighbours cannot know what its former start listened to. If it closes during its
- *   start, its clients get back the events that no subscription has had (parting.c).
+ *   start, its clients get back the events that no subscription has had (parting.c). The others are a gap.
  * - The kept events exceed their bound: those that a subscription has had are dropped, then the oldest. */
 #include <stdlib.h>
 
@@ -43,6 +43,7 @@ struct kept {
   bool is_expected;
   bool is_tapped; /* clients wanted it when it arrived */
   bool is_from_member;
+  bool is_of_returned_client;
 };
 
 struct holt_start {
@@ -210,7 +211,8 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
                         .serial = ++start->serial,
                         .is_expected = is_expected,
                         .is_tapped = is_for_clients(events, wire.subject),
-                        .is_from_member = holt__link_at(e->from)->joins_members};
+                        .is_from_member = holt__link_at(e->from)->joins_members,
+                        .is_of_returned_client = holt__link_at(e->from)->kept_before_ms == UINT64_MAX};
   holt_list_init(&kept->held);
   holt_event_retain(&e->event);
   holt_list_push(&start->kept, &kept->node);
@@ -395,6 +397,13 @@ static bool is_covered_by_any(const struct kept *kept, const struct holt_set *pa
   return false;
 }
 
+/* Whether a subscription has had this event, and nobody can tell if another was yet to come. */
+static bool is_doubtful(const struct holt_events *events, const struct kept *kept) {
+  if (events->start->is_over || kept->patterns.count == 0) return false;
+  if (holt__start_is_blind(events)) return kept->is_from_member || kept->is_of_returned_client;
+  return kept->is_of_returned_client && !holt_graph_has_former_interest(events->graph);
+}
+
 void holt__start_part(struct holt_events *events) {
   if (events->start == NULL) return;
   struct holt_set lacking = holt__census_lacking(events);
@@ -402,7 +411,8 @@ void holt__start_part(struct holt_events *events) {
   HOLT_LIST_EACH(&events->start->kept, node, next) {
     const struct kept *kept = kept_at(node);
     bool lacks_pattern = kept->is_expected && !is_served(events, kept);
-    bool may_be_missed = lacks_pattern || is_covered_by_any(kept, &lacking) || may_be_awaited(events, kept);
+    bool lacks_handler = is_covered_by_any(kept, &lacking) || is_doubtful(events, kept);
+    bool may_be_missed = lacks_pattern || lacks_handler || may_be_awaited(events, kept);
     if (is_held(kept) || !may_be_missed) continue;
     /* Until the script has started, it may be about to set a handler for an event that clients want too. */
     if (!events->start->is_over || is_missed(events, kept)) note_gap(events, kept);

@@ -107,6 +107,52 @@ describe("an only member that stops during its start", function()
       assert.same({}, missing(s, "n1", 10))
     end)
   end)
+
+  it("reports as a gap the events that a second handler may have missed", function()
+    local script = test.write("second.lua", [[
+      holt = require "holt"
+      node = holt.node { cluster = { members = 1 } }
+      node.events:on("gap", function(_, count) print("NOTE gap " .. count) end)
+      node:on("a", function() end)
+      holt.sleep(tonumber(arg[1] or 0))
+      node:on("a", function() end)
+    ]])
+    test.sim("a stop in a start", { seeds = 1, script = script, nodes = 1, clients = 1 }, function(s)
+      s:ready()
+      s:restart("n1", { args = { "8" } })
+      s:eval("c1", "for n = 1, 10 do assert(node:emit('a', n)) end")
+      s:run(3)
+      s:stop("n1")
+      assert.equal(10, sum(s, "n1", "gap"))
+    end)
+  end)
+end)
+
+describe("a member that stops during its start, after all members have restarted", function()
+  it("reports as a gap the events that a second handler may have missed", function()
+    local script = test.write("second.lua", [[
+      holt = require "holt"
+      node = holt.node { cluster = { members = 3 } }
+      node.events:on("gap", function(_, count) print("NOTE gap " .. count) end)
+      node:on("a", function() end)
+      holt.sleep(tonumber(arg[1] or 0))
+      node:on("a", function() end)
+    ]])
+    test.sim("a stop in a start", { seeds = 1, script = script, nodes = 3 }, function(s)
+      s:ready()
+      for _, name in ipairs({ "n1", "n2", "n3" }) do
+        s:stop(name)
+      end
+      s:restart("n1")
+      s:restart("n2")
+      s:restart("n3", { args = { "8" } })
+      s:run(2)
+      s:eval("n1", "for n = 1, 10 do assert(node:emit('a', n)) end")
+      s:run(1)
+      s:stop("n3")
+      assert.equal(10, sum(s, "n3", "gap"))
+    end)
+  end)
 end)
 
 describe("members that stop at once #slow", function()
