@@ -104,13 +104,13 @@ describe("the program", function()
   end)
 
   it("keeps the file, the lines and the names of a module", function()
-    local line = output_of("grep -n '^function M.exit(code)' lua/holt/init.lua"):match("^%d+")
+    local line = output_of("grep -n '^function M.after(seconds' lua/holt/script/tasks.lua"):match("^%d+")
     local script = test.write("where.lua", [[
-      local exit = require("holt").exit
-      local info = debug.getinfo(exit, "SL")
-      print(info.short_src, info.linedefined, info.activelines[info.linedefined + 1], debug.getlocal(exit, 1))
+      local after = require("holt").after
+      local info = debug.getinfo(after, "SL")
+      print(info.short_src, info.linedefined, info.activelines[info.linedefined + 1], debug.getlocal(after, 1))
     ]])
-    assert_prints(("lua/holt/init.lua\t%s\ttrue\tcode"):format(line), run({ test.executable, "run", script }))
+    assert_prints(("lua/holt/script/tasks.lua\t%s\ttrue\tseconds"):format(line), run({ test.executable, "run", script }))
   end)
 end)
 
@@ -136,7 +136,12 @@ describe("the module for plain Lua", function()
     assert(holt.file.write(folder .. "/holt/hex.lua", text))
     return run_lua(module, folder .. "/?.lua", [[
       local hex, path = require("holt.hex")
-      print(hex.encode("a"), path, debug.getinfo(hex.encode, "S").source)
+      local upvalues = {} -- The public function checks its arguments, and then calls the module's own, `f`.
+      for index = 1, debug.getinfo(hex.encode, "u").nups do
+        local name, value = debug.getupvalue(hex.encode, index)
+        upvalues[name] = value
+      end
+      print(hex.encode("a"), path, debug.getinfo(upvalues.f, "S").source)
     ]])
   end
 
