@@ -15,4 +15,6 @@ return {
   { spec = "is refused during a hold and at a client", failure = "scrub_spec.lua:185:", reason = HELD },
   { spec = "is compared once for each start of a held member", failure = "restored_cluster_spec.lua:163:", reason = HELD },
   { spec = "lift a hold, for an operator only #slow", failure = "remote_verbs_spec.lua:96:", reason = NEWEST },
+  { spec = "leaves nothing behind: outages", failure = "pop at a client without a leader: canceled at wait 1, wrapped: 1 tasks stay",
+    reason = "a corrected loss: a private task awaits the outcome of a canceled pop, to return its item" },
 }
