@@ -15,7 +15,6 @@ local log = require("holt.log")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 local prompt = require("holt.script.prompt")
-local session = require("holt.control.session")
 local startup = require("holt.script.startup")
 local tables = require("holt.util.tables")
 local wide = require("holt.util.wide")
@@ -27,6 +26,7 @@ local M = {}
 local operations = {}
 
 local function environment(context)
+  local session = require("holt.control.session")
   return setmetatable({}, {
     __index = function(_, key)
       local value = session.global(key)
@@ -160,7 +160,7 @@ end
 ---A prompt: code that runs, what it prints, and events that are watched.
 ---@param request { method: string }
 function operations.session(_, request, peer)
-  return session.answer(peer, request)
+  return require("holt.control.session").answer(peer, request)
 end
 
 ---Read and write shared objects, and change the members of the cluster. With `needs_caller`, a `pop` takes nothing once the caller has
