@@ -43,7 +43,7 @@ local function pop_plain(queue, send, timeout)
     end
     found.outcome = nil
   end
-  returns.end_take(queue, task)
+  returns.end_pop(queue, task)
   if not has_returned then
     error(result, 0)
   end
@@ -115,7 +115,7 @@ local function pop_fenced(queue, timeout, fence)
   local pop = { answered = core.gate() } ---@type holt.FencedPop
   core.go_lasting(send_fenced, queue, pop, { timeout = timeout, fence = fence })
   local task = returns.begin_pop(queue)
-  local _ <close> = defer(function() returns.end_take(queue, task) end)
+  local _ <close> = defer(function() returns.end_pop(queue, task) end)
   local if_canceled <close> = defer(function()
     pop.is_withdrawn = true
     if pop.is_begun then

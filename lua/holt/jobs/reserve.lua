@@ -216,7 +216,6 @@ end
 
 ---Lease the next job; returns the job, or nil if there is none. `{ wait = seconds }` waits for one.
 function M.reserve(self, opts)
-  core.before_take()
   if opts == nil then
     return held_job(lease_now(self, NO_OPTIONS))
   end
@@ -229,7 +228,6 @@ function M.reserve_many(self, count, opts)
     error("queue:reserve_many: the count must be a whole number above 0, got " .. tostring(count), 2)
   end
   opts = check_options("queue:reserve_many", opts)
-  core.before_take()
   local request = { count = count, wait = opts.wait, visibility = opts.visibility, timeout = opts.timeout, worker = opts.worker }
   local leased, err = lease(self, request)
   if err then

@@ -175,11 +175,16 @@ local function send_once(queue, request, timeout, is_claim, finished, result)
   end
   local recall_after = is_claim and math.min(queue.recall_after, visibility / 3)
 
-  local asked, taken, task = now(), queue.taken, returns.begin_reserve(queue)
+  local asked, taken, node_returns = now(), queue.taken, queue.node.returns or returns.open(queue.node)
+  node_returns.reserves = node_returns.reserves + 1
   local has_returned, bytes, err, is_recalled = pcall(core.queue_reserve, queue[1], timeout, recall_after, dead_box, request.count,
     request.repeats, visibility_ms, request.attempts or policy.attempts, policy.min, policy.max, policy.rate, text,
     ack_op, value, number, fence, problem)
-  local is_closing = returns.end_take(queue, task)
+  node_returns.reserves = node_returns.reserves - 1
+  local is_closing = node_returns.is_closing
+  if is_closing then
+    node_returns.changed:wake_all()
+  end
   if not has_returned then
     local raised = bytes --[[@as any]]
     if type(raised) == "table" and raised.cause then

@@ -30,6 +30,7 @@ local MAYBE_DONE = lists.set({ "unknown", "not_found", "closed" })
 ---@class holt.Returns
 ---@field node holt.Node
 ---@field stocks table<string, holt.ItemStock> By the name of the queue.
+---@field reserves integer Those in flight. holt.jobs.reserve_command counts them, and wakes `changed` if the node is closing.
 ---@field tasks integer Those of `M.go` that have not ended.
 ---@field changed holt.WaitQueue
 ---@field closing holt.Gate
@@ -48,27 +49,19 @@ Returns.__index = Returns
 ---@field returns? holt.Returns From its first take on.
 
 local pops = {} ---@type table<any, holt.Queue> The pops in flight, by their tasks.
-local reserves = {} ---@type table<any, holt.Queue>
 local foreseen = {} ---@type table<any, holt.ItemStock> The pops whose tasks have yet to get a forced cancel. They already count as due.
 
 --- The close of a node -------------------------------------------------------------------------------------------------
 
----@param takes table<any, holt.Queue>
----@param node holt.Node
----@return boolean
-local function has_take(takes, node)
-  for _, queue in pairs(takes) do
-    if queue.node == node then
-      return true
-    end
-  end
-  return false
-end
-
 ---Whether a task waits for the answer to a `pop` or a `reserve`.
 ---@return boolean
 function Returns:is_taking()
-  return has_take(pops, self.node) or has_take(reserves, self.node)
+  for _, queue in pairs(pops) do
+    if queue.node == self.node then
+      return true
+    end
+  end
+  return self.reserves > 0
 end
 
 ---The node ends: push the kept items now.
@@ -119,7 +112,7 @@ local RETURNS = scope.kind({
 local function open(node)
   local self = node.returns
   if not self then
-    self = setmetatable({ node = node, stocks = {}, tasks = 0, changed = wait_queue.new(), closing = core.gate() }, Returns)
+    self = setmetatable({ node = node, stocks = {}, reserves = 0, tasks = 0, changed = wait_queue.new(), closing = core.gate() }, Returns)
     node.returns = self
     scope.add_to(scope.process, RETURNS, self, node)
   end
@@ -302,40 +295,30 @@ end
 
 --- Takes in flight -----------------------------------------------------------------------------------------------------
 
----@param takes table<any, holt.Queue>
----@return fun(queue: holt.Queue): any
-local function beginner(takes)
-  return function(queue)
-    local task = core.current() or MAIN
-    if not queue.node.returns then
-      open(queue.node)
-    end
-    takes[task] = queue
-    return task
-  end
+M.open = open
+
+---The running task sends a pop.
+---@param queue holt.Queue
+---@return any task For `end_pop`.
+function M.begin_pop(queue)
+  local task = core.current() or MAIN
+  open(queue.node)
+  pops[task] = queue
+  return task
 end
 
----The running task sends a pop. Returns the argument of `end_take`.
-M.begin_pop = beginner(pops)
-
----The same for a reserve.
-M.begin_reserve = beginner(reserves)
-
----The command has been answered, or the task has left it to `expect_item` or `go`.
+---The pop has been answered, or its task has left it to `expect_item`.
 ---@param queue holt.Queue
 ---@param task any
----@return boolean is_closing The node has begun its last step.
-function M.end_take(queue, task)
-  local self = queue.node.returns --[[@as holt.Returns]]
-  local stock = foreseen[task]
-  pops[task], reserves[task] = nil, nil
+function M.end_pop(queue, task)
+  local self, stock = open(queue.node), foreseen[task]
+  pops[task] = nil
   if stock then
     foreseen[task], stock.due = nil, stock.due - 1
     note_change(queue, stock)
   elseif self.is_closing then
     self.changed:wake_all()
   end
-  return self.is_closing == true
 end
 
 -- The caller of a race runs before its losers get their cancels. Its next pop must not overtake theirs.

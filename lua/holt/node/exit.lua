@@ -20,7 +20,7 @@ local function has_notifications(node, ignored)
   core.node_take_answers(node)
   local count = node.pending_events and node.pending_events.count or 0
   for _, other in ipairs(ignored) do
-    local box = node.emitter_outboxes and node.emitter_outboxes[core.cluster_self(other)]
+    local box = node.emitter_outboxes and node.emitter_outboxes[core.cluster_self(other)] ---@type any
     count = count - (box and box:count_unanswered() or 0)
   end
   return count > 0

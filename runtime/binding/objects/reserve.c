@@ -131,6 +131,7 @@ static int l_queue_reserve(lua_State *L) {
   struct holt_op_args reserve = {0}, ack_args = {0};
   check_reserve(L, &reserve);
   const struct holt_op_shape *ack = check_ack(L, queue, &ack_args);
+  holt_wait_check_take(L);
   holt_wait_check(L);
 
   struct lua_node *node = queue->node;

@@ -139,7 +139,7 @@ end
 
 ---Pop an item. If the caller leaves before it has the item, the queue keeps it.
 ---@param queue holt.Queue
----@param opts { wait?: number, timeout?: number }
+---@param opts table As for `queue:pop`.
 ---@param is_gone? fun(): boolean
 ---@return any item
 local function pop(queue, opts, is_gone)
