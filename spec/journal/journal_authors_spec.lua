@@ -257,7 +257,8 @@ describe("a journal with keys", function()
     issue("shop")
     start("shop", { to = office })
     for _, node in ipairs({ office, third, strict }) do
-      assert.same({ "shop proven", "shop proven" }, { author(node, 2), author(node, 1) })
+      assert.equal("shop proven", author(node, 2))
+      node:wait_for("seen()[1] == 'shop proven'") -- The new proof of a stored entry travels apart from new entries.
     end
   end)
 
