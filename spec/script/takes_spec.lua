@@ -189,6 +189,17 @@ for where, subject in pairs({ ["at a member"] = "n2", ["at a client"] = "c1" }) 
       end)
     end)
 
+    it("is counted in a warning if the node stops out of reach of the cluster", function()
+      simulate(function(s, eval)
+        s:delay(0.05)
+        eval("fill(rides, 1) cancel_in_flight(function() return rides:reserve() end) holt.sleep(0.01)")
+        s:cut(subject)
+        s:stop(subject)
+        s:run(10)
+        assert.matches("queue 'rides': 1 jobs may stay leased", s:output(subject), 1, true)
+      end)
+    end)
+
     for how, finish in pairs({
       ["its handle is closed"] = function(_, eval) eval("rides:close()") end,
       ["the node stops"] = function(s) s:stop(subject) end,

@@ -421,27 +421,6 @@ function M.expire(job)
   return finish(job, "nack", OP.nack, nil, { job.number, job.fence, 0, UNTRIED | core.constants.nack.expired }, { "", "" })
 end
 
-local LATE_RESERVE = 3600 -- the most seconds to wait for a reserve that has no caller
-
----The job of a reserve whose outcome is unknown, if it comes in that time. A later job is given back: its lease may still hold, because
----the cluster's clock stops during an outage.
----@param unknown holt.Error
----@param seconds number
----@return holt.Job|nil
----@return any err
-function M.await_reserve(unknown, seconds)
-  local job, err = unknown:outcome(seconds)
-  if type(err) == "table" and err.code == "unknown" then
-    core.go_quiet(function()
-      local late = unknown:outcome(LATE_RESERVE)
-      if late then
-        M.give_back(late)
-      end
-    end)
-  end
-  return job, err
-end
-
 ---Give the job back unprocessed: it is ready at once, and this attempt does not count.
 ---@param opts? { timeout?: number }
 ---@return true|nil

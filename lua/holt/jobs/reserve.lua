@@ -164,9 +164,7 @@ end
 ---@param request holt.ReserveRequest
 ---@param list table[] Of jobs.
 local function fill_batch(queue, request, list)
-  local if_canceled <close> = defer(function()
-    returns.go(queue.node, jobs.give_back, list[1])
-  end)
+  local if_canceled <close> = defer(returns.give_back_all, list)
   local repeats = count_ready(queue, request.count - 1)
   if repeats > 0 then
     local more = { repeats = repeats, visibility = list[1].visibility, timeout = request.timeout, worker = request.worker }

@@ -57,14 +57,6 @@ local function failed(err)
   return { outcome = "failed", err = err }
 end
 
----@param queue holt.Queue
----@param list holt.Job[]
-local function give_back_all(queue, list)
-  for _, job in ipairs(list) do
-    returns.go(queue.node, jobs.give_back, job)
-  end
-end
-
 ---Give back the jobs of a reserve that has no caller, once its outcome is known.
 ---@param queue holt.Queue
 ---@param err holt.Error It loses its `outcome`.
@@ -72,9 +64,7 @@ function M.abandon(queue, err)
   local outcome = err.outcome
   err.outcome = nil
   if outcome then
-    returns.go(queue.node, function()
-      give_back_all(queue, returns.await_outcome(queue.node, err, outcome) or {})
-    end)
+    returns.expect_jobs(queue, err, outcome)
   end
 end
 
@@ -103,7 +93,7 @@ local function drop_expired(queue, answer)
     local job = answer[i]
     answer[i] = nil
     if job.expires_at and not is_time_known then
-      core.go_quiet(jobs.give_back, job)
+      returns.give_back_all({ job })
     elseif job.expires_at and job.expires_at <= time then
       core.go_quiet(jobs.expire, job)
     else
@@ -202,7 +192,7 @@ local function send_once(queue, request, timeout, is_claim, finished, result)
   end
   local answer = read(queue, asked, visibility, finished, bytes, err, is_recalled)
   if answer[1] and is_closing then
-    give_back_all(queue, answer)
+    returns.give_back_all(answer)
     return failed(errors.new("closed", "this script is ending, and takes nothing new"))
   elseif answer[1] then
     queue.recall_after, queue.taken = RECALL_AFTER, queue.taken + 1

@@ -1,9 +1,9 @@
 --- What a `pop` or a `reserve` has taken for a caller that waits no more.
 --
--- - A job is given back, and spends no attempt: holt.jobs.reserve_command does that in a task of `M.go`.
+-- - A job is given back, and spends no attempt. If that fails, a warning says so.
 -- - An item is kept for the node's next `pop` of that queue. To keep the order, that `pop` first waits for the answers that are due.
 -- - No `pop` comes within KEEP, or the node closes: the item is pushed again, at the tail. While that fails, the item is kept.
--- - A node that closes waits up to LEAVING for all of this, and for its takes in flight. A warning counts the items that may be lost.
+-- - A node that closes waits up to LEAVING for all of this, and for its takes in flight. Warnings count what has not gone back.
 -- - `holt.exit` waits too (holt.node.exit), so the tasks of `M.go` are lasting ones.
 -- @module holt.jobs.returns
 local branches = require("holt.script.branches")
@@ -11,6 +11,7 @@ local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local jobs = require("holt.jobs.job")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local registry = require("holt.objects.registry")
@@ -30,6 +31,7 @@ local MAYBE_DONE = lists.set({ "unknown", "not_found", "closed" })
 ---@class holt.Returns
 ---@field node holt.Node
 ---@field stocks table<string, holt.ItemStock> By the name of the queue.
+---@field leases table<string, integer> By the name of the queue: the jobs on their way back, and the reserves that have no caller.
 ---@field reserves integer Those in flight. holt.jobs.reserve_command counts them, and wakes `changed` if the node is closing.
 ---@field tasks integer Those of `M.go` that have not ended.
 ---@field changed holt.WaitQueue
@@ -70,7 +72,7 @@ function Returns:hurry()
   self.closing:open()
 end
 
----Warn of the items that have not gone back.
+---Warn of the items and jobs that have not gone back.
 function Returns:report_rest()
   local counts = {}
   for name, stock in pairs(self.stocks) do
@@ -86,6 +88,11 @@ function Returns:report_rest()
       local text = "%s: queue '%s': %d popped items may be lost: they have reached no task, and the cluster has not taken them back in time"
       core.log("warn", text:format(self.node.name, name, counts[name]))
     end
+  end
+  for _, name in ipairs(lists.keys(self.leases)) do
+    local text = "%s: queue '%s': %d jobs may stay leased until their visibility ends: they have reached no task, "
+      .. "and the cluster has not taken them back in time"
+    core.log("warn", text:format(self.node.name, name, self.leases[name]))
   end
   self.has_reported = true
 end
@@ -112,8 +119,8 @@ local RETURNS = scope.kind({
 local function open(node)
   local self = node.returns
   if not self then
-    self = setmetatable({ node = node, stocks = {}, reserves = 0, tasks = 0, changed = wait_queue.new(), closing = core.gate() }, Returns)
-    node.returns = self
+    self = { node = node, stocks = {}, leases = {}, reserves = 0, tasks = 0, changed = wait_queue.new(), closing = core.gate() }
+    node.returns = setmetatable(self, Returns)
     scope.add_to(scope.process, RETURNS, self, node)
   end
   return self
@@ -154,6 +161,62 @@ function M.await_outcome(node, unknown, outcome)
   end
 end
 
+---@param queue holt.Queue
+---@param text string
+---@param err holt.Error
+local function warn(queue, text, err)
+  if not open(queue.node).has_reported then
+    core.log("warn", ("%s: queue '%s': %s: %s"):format(queue.node.name, queue.name, text, err.message))
+  end
+end
+
+--- Jobs ----------------------------------------------------------------------------------------------------------------
+
+---@param queue holt.Queue
+local function begin_lease(queue)
+  local leases = open(queue.node).leases
+  leases[queue.name] = (leases[queue.name] or 0) + 1
+end
+
+---@param queue holt.Queue
+local function end_lease(queue)
+  local leases = open(queue.node).leases
+  leases[queue.name] = leases[queue.name] > 1 and leases[queue.name] - 1 or nil
+end
+
+---Give back a job that has reached no task, and wait for that.
+---@param job holt.Job
+---@param timeout? number
+function M.give_back(job, timeout)
+  begin_lease(job.queue)
+  local _ <close> = defer(end_lease, job.queue)
+  local _, err = jobs.give_back(job, timeout)
+  if err and not err.is_lost then ---@diagnostic disable-line: undefined-field
+    warn(job.queue, "a job that has reached no task could not be given back, and may stay leased until its visibility ends", err)
+  end
+end
+
+---Give back these jobs in the background.
+---@param list holt.Job[]
+function M.give_back_all(list)
+  for _, job in ipairs(list) do
+    M.go(job.queue.node, M.give_back, job)
+  end
+end
+
+---A reserve has lost its caller. Its jobs go back once its outcome is known.
+---@param queue holt.Queue
+---@param unknown holt.Error
+---@param outcome function The method of that error. It gives a job, or a list of jobs.
+function M.expect_jobs(queue, unknown, outcome)
+  begin_lease(queue)
+  M.go(queue.node, function()
+    local _ <close> = defer(end_lease, queue)
+    local taken = M.await_outcome(queue.node, unknown, outcome) or {}
+    M.give_back_all(jobs.is_job(taken) and { taken } or taken)
+  end)
+end
+
 --- Items ---------------------------------------------------------------------------------------------------------------
 
 ---@param queue holt.Queue
@@ -173,15 +236,6 @@ local function note_change(queue, stock)
     self.stocks[queue.name] = nil
   end
   self.changed:wake_all()
-end
-
----@param queue holt.Queue
----@param text string
----@param err holt.Error
-local function warn(queue, text, err)
-  if not open(queue.node).has_reported then
-    core.log("warn", ("%s: queue '%s': %s: %s"):format(queue.node.name, queue.name, text, err.message))
-  end
 end
 
 ---@param queue holt.Queue

@@ -27,6 +27,7 @@ local pieces = require("holt.script.pieces")
 local quota = require("holt.cluster.quota")
 local records = require("holt.script.records")
 local results = require("holt.jobs.results")
+local returns = require("holt.jobs.returns")
 local scope = require("holt.script.scope")
 local spans = require("holt.jobs.spans")
 local trace = require("holt.trace")
@@ -321,12 +322,17 @@ local function is_ended_by_signal(worker, err)
   return core.was_interrupted() and not worker.is_canceled and is_cancellation(err)
 end
 
--- The results of a lease, once it is known whether a job was leased.
+-- The results of a lease, once it is known whether a job was leased. A job that comes later than its visibility is given back:
+-- its lease may still hold, because the cluster's clock stops during an outage.
 local function certain(self, job, err)
-  if not job and err and err.outcome then
-    return jobs.await_reserve(err, self.queue.policy.visibility)
+  if job or not (err and err.outcome) then
+    return job, err
   end
-  return job, err
+  local late, problem = err:outcome(self.queue.policy.visibility)
+  if type(problem) == "table" and problem.code == "unknown" then
+    returns.expect_jobs(self.queue, err, err.outcome)
+  end
+  return late, problem
 end
 
 -- A stop has cut the function short.
@@ -451,7 +457,7 @@ local function take_some(self, worker)
   while job do
     worker.began = core.now()
     if worker.began >= job.ends or self.is_over() then
-      jobs.give_back(job, LEAVING)
+      returns.give_back(job, LEAVING)
       return
     end
     hold(self, worker, job)

@@ -251,7 +251,8 @@ function rules.jobs(self)
         table.insert(spent, note)
       end
     end
-    self:settle("lease_left", leased, unknown_takes(self, place), "under a lease that no task has")
+    local reported = unknown_takes(self, place) + self.notes:sum("warned_of_jobs")
+    self:settle("lease_left", leased, reported, "under a lease that no task has")
     self:settle("attempt_used", spent, 0, "an attempt that no task has made")
   end
 end

@@ -11,6 +11,7 @@ local WARNINGS = {
   { "overdue", "drain_timeout %((%d+) s%) is over" },
   { "warned_of_rounds", "the loops over a channel are canceled; iterations that were cut off: (%d+)" },
   { "warned_of_items", "(%d+) popped items may be lost" },
+  { "warned_of_jobs", "(%d+) jobs may stay leased" },
   { "warned_of_events", "closed during its start, with a gap of (%d+)" },
   { "warned_of_events", "closed with (%d+) events? of other nodes" },
   { "warned_of_notify", "(%d+) events of emitter:notify have not been acknowledged" },
