@@ -235,6 +235,12 @@ describe("a loop over a channel in a stop", function()
     assert.matches("cut off: 1; values that were left: 2; raise", warnings[#warnings])
   end)
 
+  it("is counted if the starting script has not begun it", function()
+    local rounds, warnings = play("holt.sleep(8) holt.go(consume)", stop, SAFE)
+    assert.same({ "", 1 }, { rounds, #warnings })
+    assert.matches("a.lua:4: .* during its start.* values that were left: 4", warnings[1])
+  end)
+
   it("is neither awaited nor counted once it is left", function()
     assert_quiet("", play("holt.go(function() for _ in inbox:values() do break end holt.sleep(600) end)", stop, SAFE))
   end)

@@ -14,6 +14,7 @@ local options = require("holt.util.options")
 local reach = require("holt.script.reach")
 local scope = require("holt.script.scope")
 local semaphore = require("holt.util.semaphore")
+local startup = require("holt.script.startup")
 
 local M = {}
 
@@ -28,6 +29,7 @@ local WEAK_KEYS = { __mode = "k" }
 ---@field capacity integer
 ---@field is_closed boolean
 ---@field serves_task? boolean A background task has sent or received, and a reload cancels such a task.
+---@field has_receiver? boolean A task has begun to receive.
 ---@field is_retired? boolean A reload has closed it.
 ---@field place string Where the script has made it.
 local Channel = { __name = "holt.channel" }
@@ -117,6 +119,7 @@ end
 ---@return holt.Error? err
 local function receive(self, what, timeout, loop)
   note_user(self)
+  self.has_receiver = true
   local has_value = not is_finished(self) and acquire(self.stock, timeout)
   if is_finished(self) then
     return fail_closed(self, what)
@@ -223,9 +226,23 @@ local function retire(group, channel)
   table.insert(retired[group], channel)
 end
 
+local is_start_cut_short = false -- A stop has come before the script had started.
+
+---The loops of a script that was still starting have not begun, so holt.script.channel_loop does not count their values.
+---@param group holt.ResourceGroup
+local function warn_of_unread(group)
+  for channel in pairs(group.members) do
+    if #channel > 0 and not channel.has_receiver then
+      local text = "%s: the script was stopped during its start, before a task received from this channel; values that were left: %d"
+      core.log("warn", text:format(channel.place, #channel))
+    end
+  end
+end
+
 local CHANNELS = scope.kind({
   name = "channel",
   drain = function(group, reason)
+    is_start_cut_short = reason == "stop" and not startup.has_started()
     if reason ~= "reload" then
       return
     end
@@ -233,6 +250,11 @@ local CHANNELS = scope.kind({
       if channel.serves_task then
         retire(group, channel)
       end
+    end
+  end,
+  cancel = function(group, _, reason)
+    if reason == "exit" and is_start_cut_short then
+      warn_of_unread(group)
     end
   end,
   overdue = function(group)
