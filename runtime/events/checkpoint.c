@@ -9,7 +9,8 @@
  *   still blind (former.c).
  * - If all members stop, no neighbour is left, and clients send events again (parting.c). So a member also
  *   saves the numbers of clients in its data directory.
- * - A node that dies leaves no checkpoint, and an older neighbour keeps none: events may be handled twice. */
+ * - A node that dies leaves no checkpoint, and an older neighbour keeps none: events may be handled twice.
+ * - A blind start may die too, so it leaves its mark with each neighbour as soon as they meet. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -55,6 +56,23 @@ static bool has_synced_neighbour(const struct holt_events *events) {
   return false;
 }
 
+static bool takes_checkpoints(const struct holt_events *events) {
+  return !events->origins.is_sparse && events->overlay->era != HOLT_ERA_ROUTES;
+}
+
+void holt__checkpoint_mark_blind(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
+  struct holt_writer body = {0};
+  if (events->former.was_blind) return; /* The neighbours have the mark already. */
+  if (!holt__start_is_blind(events) || !takes_checkpoints(events)) return;
+  if (!el->edge->is_neighbour || !holt_link_may_all(el->link, HOLT_MAY_HEAR)) return;
+  holt_write_u8(&body, HOLT_GOSSIP_KEEP);
+  write_count(&body, BLIND_PATTERN, 0);
+  holt_edge_gossip(el->edge, holt_buf(body.data, body.len));
+  holt_writer_free(&body);
+  events->former.has_left_mark = true;
+}
+
 /* An entry: the boot of an origin, its last number that has come with all before it, and the last of these
  * that the handlers are done with. */
 void holt__checkpoint_leave(struct holt_events *events) {
@@ -63,8 +81,9 @@ void holt__checkpoint_leave(struct holt_events *events) {
   bool has_census = events->census.counts.count > 0 || events->census.has_heard;
   bool has_news = events->was_heard && (events->origins.by_boot.count > 0 || has_census);
   bool is_blind = holt__start_is_blind(events) && (events->former.was_blind || has_synced_neighbour(events));
-  if (events->origins.is_sparse || events->overlay->era == HOLT_ERA_ROUTES) return;
-  if (!has_news && !is_blind && !events->former.was_blind) return; /* A former mark has to be replaced. */
+  bool has_mark = events->former.was_blind || events->former.has_left_mark;
+  if (!takes_checkpoints(events)) return;
+  if (!has_news && !is_blind && !has_mark) return; /* A mark has to be replaced. */
   size_t count = events->origins.by_boot.count < ENTRIES_MAX ? events->origins.by_boot.count : ENTRIES_MAX;
   holt_write_u8(&body, HOLT_GOSSIP_KEEP);
   write_census(&body, &events->census);

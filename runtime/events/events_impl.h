@@ -166,9 +166,10 @@ struct holt_census {
 
 /* See former.c. */
 struct holt_former {
-  bool exists;    /* this member has found its state in its data directory */
-  bool is_told;   /* a neighbour has told the patterns of the former start */
-  bool was_blind; /* a checkpoint says that these patterns are incomplete */
+  bool exists;        /* this member has found its state in its data directory */
+  bool is_told;       /* a neighbour has told the patterns of the former start */
+  bool was_blind;     /* a checkpoint says that these patterns are incomplete */
+  bool has_left_mark; /* this start has told a neighbour that it is blind */
 };
 
 /* See echo.c. */
@@ -464,6 +465,7 @@ void holt__backlog_free(struct holt_events *events);
 /* The links are about to close. */
 void holt__checkpoint_leave(struct holt_events *events);
 /* The link is up, and has sent nothing yet. */
+void holt__checkpoint_mark_blind(struct holt_events_link *el);
 void holt__checkpoint_greet(struct holt_events_link *el);
 /* KEEP or CHECKPOINT. */
 void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader *in);

@@ -4,7 +4,7 @@
  * member is *blind*: any event may be one that a later subscription of its start wants (start.c).
  *
  * - The first start of a member is not blind, and neither is a start without a data directory.
- * - A blind start that closes has not made all its subscriptions, so what its neighbours remember is
+ * - A blind start that ends early has not made all its subscriptions, so what its neighbours remember is
  *   incomplete. Its checkpoint says so, and the next start is blind too. */
 #include "events/events_impl.h"
 
