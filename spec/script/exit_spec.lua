@@ -150,10 +150,27 @@ describe("the events of a client's notify", function()
     expect_all(test.lua, "local sent = holt.channel(1) holt.go(function() send() sent:send(1) holt.exit(3) end) sent:receive()", 3)
   end)
 
-  it("arrive if the top level raises an error", function()
-    local function run(source)
-      return test.holt("run", test.write("cron.lua", source), "--control", "none")
+  local function run(source)
+    return test.holt("run", test.write("cron.lua", source), "--control", "none")
+  end
+
+  it("arrive if the script calls os.exit", function()
+    expect_all(run, "send() os.exit(false)", 1)
+    expect_all(test.lua, "holt.go(send):join() os.exit(3)", 3)
+  end)
+
+  it("do not pile up on the main thread of plain Lua, which may end without turning the loop", function()
+    local member <close> = holt.node({ name = "member", transport = "memory", listen = "news", cluster = { members = 1 } })
+    local client <close> = holt.node({ name = "cron", transport = "memory", connect = "news", cluster = { client = true } })
+    local heard = 0
+    assert(member:emitter("news"):subscribe("sport", function() heard = heard + 1 end))
+    for number = 1, 100 do
+      assert(client:emitter("news"):notify("sport", number))
     end
+    assert.near(100, heard, 2)
+  end)
+
+  it("arrive if the top level raises an error", function()
     expect_all(run, "send() error('it fails')", 1)
   end)
 end)

@@ -11,6 +11,7 @@ local M = {}
 local TIMEOUT = 2 -- seconds
 local POLL = 0.005 -- seconds
 local CANCEL_TURNS = 16 -- A cancel needs one turn of the loop to get from a task to the functions of its race.
+local STATUS = { [true] = 0, [false] = 1 } -- of os.exit
 local SIBLING_POLLS = 20 -- So many polls also wait for the other nodes of this process.
 
 ---@param node holt.Node
@@ -110,6 +111,41 @@ end
 ---It waits only for the events of `emitter:notify`, which a client may not have begun to send.
 function M.await_notifications()
   core.linger(function() await_events(false) end)
+end
+
+local clients = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, true>
+local lua_exit ---@type function|nil The `os.exit` that was replaced.
+
+---@return boolean
+local function has_client_notifications()
+  for node in pairs(clients) do
+    if node:is_open() and count_notifications(node) > 0 then
+      return true
+    end
+  end
+  return false
+end
+
+---@param code? boolean|integer
+---@param ... any
+local function os_exit(code, ...)
+  local status = STATUS[code == nil or code] or math.tointeger(code)
+  local is_first_exit = status and not core.exit_code()
+  if is_first_exit and has_client_notifications() then
+    M.await_notifications()
+    core.exit(status & 0xff)
+    pcall(core.sleep, 0) -- The main thread of plain Lua turns the loop itself.
+  end
+  return assert(lua_exit)(code, ...)
+end
+
+---A client's `notify` returns before it has sent its event, so `os.exit` has to wait for the events of this node.
+---@param node holt.Node
+function M.add_client(node)
+  clients[node] = true
+  if not lua_exit then
+    lua_exit, os.exit = os.exit, os_exit -- luacheck: ignore 122
+  end
 end
 
 return M

@@ -101,6 +101,7 @@ function M.attach(node)
   node.objects_open = {}
   if node.cluster_settings.is_client then
     node.backend = tables.merged(require("holt.backend.client"), jobs_backend.client, schedule_backend.client)
+    require("holt.node.exit").add_client(node)
   else
     node.backend = tables.merged(require("holt.backend.member"), jobs_backend.member, schedule_backend.member)
   end

@@ -245,12 +245,14 @@ local function has_room(lease, size)
   return size <= ROUND_BYTES and receivers[1] ~= nil
 end
 
--- Whether the member can be expected to answer a round soon.
+-- Whether a round can be expected to get its answer soon.
 ---@param node holt.Node
 ---@return boolean
-local function is_answering(node)
+local function will_run_soon(node)
   local round = last_rounds[node]
-  if round and core.now() >= round.overdue_at then
+  if not core.current() then
+    return false -- The main thread of plain Lua may end without turning the loop again.
+  elseif round and core.now() >= round.overdue_at then
     return false
   end
   return core.client_has_member(node)
@@ -270,7 +272,7 @@ end
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): boolean|nil, holt.Error?
 function M.notify(self, event, bytes)
   local lease, size = leases[self] and leases[self][event], #event + #bytes + outbox.EVENT_COST
-  if lease and has_room(lease, size) and is_answering(self.node) then
+  if lease and has_room(lease, size) and will_run_soon(self.node) then
     return notify_under(lease, bytes, size)
   end
   local may_wait = not snapshots.of(self.node) -- In the body of a transaction only a question can wait.
