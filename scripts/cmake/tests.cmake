@@ -1,5 +1,4 @@
-# Every spec/unit/*/test_*.c is one cmocka program, every spec/fuzz/fuzz_*.c one libFuzzer program, and every
-# spec/bench/bench_*.c one measurement.
+# Every spec/unit/*/test_*.c is one cmocka program, and every spec/fuzz/fuzz_*.c one libFuzzer program.
 find_library(CMOCKA cmocka)
 if(CMOCKA)
   file(GLOB_RECURSE UNIT_TESTS CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/unit/test_*.c)
@@ -32,16 +31,6 @@ if(CMOCKA)
   endforeach()
   target_compile_definitions(test_bus_sim PRIVATE HOLT_BUS_BUGS)
 endif()
-file(GLOB BENCHES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/bench/bench_*.c) # figures for docs/internals/benchmarks.md
-foreach(source ${BENCHES})
-  get_filename_component(name ${source} NAME_WE)
-  add_executable(${name} ${source})
-  target_link_libraries(${name} PRIVATE holt_journal holt_node)
-  if(MIMALLOC)
-    target_link_libraries(${name} PRIVATE -Wl,--no-as-needed ${MIMALLOC} -Wl,--as-needed)
-  endif()
-  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bench)
-endforeach()
 if(HOLT_FUZZ)
   file(GLOB FUZZ_TARGETS CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/fuzz/fuzz_*.c)
   foreach(source ${FUZZ_TARGETS})

@@ -1,0 +1,11 @@
+# Every spec/bench/bench_*.c is one program that measures a part of the runtime.
+file(GLOB BENCHES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/bench/bench_*.c)
+foreach(source ${BENCHES})
+  get_filename_component(name ${source} NAME_WE)
+  add_executable(${name} ${source})
+  target_link_libraries(${name} PRIVATE holt_journal holt_node)
+  if(MIMALLOC)
+    target_link_libraries(${name} PRIVATE -Wl,--no-as-needed ${MIMALLOC} -Wl,--as-needed)
+  endif()
+  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bench)
+endforeach()
