@@ -1,5 +1,5 @@
-# Every spec/bench/bench_*.c is one program that measures a part of the runtime.
-file(GLOB BENCHES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/bench/bench_*.c)
+# Every scripts/measures/programs/bench_*.c is one program that measures a part of the runtime.
+file(GLOB BENCHES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/scripts/measures/programs/bench_*.c)
 foreach(source ${BENCHES})
   get_filename_component(name ${source} NAME_WE)
   add_executable(${name} ${source})

@@ -2,6 +2,7 @@
 # For measures in bash: figures, `holt bench`, and the other systems.
 set -euo pipefail
 work=${BENCH_WORK:?run this as scripts/bench NAME}
+programs=scripts/measures/programs
 
 tell() { # WORKLOAD METRIC VALUE UNIT
   printf '{"workload":"%s","metric":"%s","value":%s,"unit":"%s"}\n' "$@"
@@ -18,10 +19,20 @@ bench() {
   for workload in "${@:2}"; do "$HOLT" bench "${command[@]}" --only "$workload"; done
 }
 
+# built TARGET [ARGUMENT...]: run $programs/TARGET.c, which the build of HOLT has linked with the runtime.
+built() {
+  local program=${HOLT%/*}/bench/$1
+  if [ ! -x "$program" ]; then
+    echo "There is no $program; build the target $1 beside $HOLT." >&2
+    return 1
+  fi
+  "$program" "${@:2}"
+}
+
 # --- What is installed ------------------------------------------------------------------------------------------------
 
-compiled() { # NAME [LIBRARY]: spec/bench/NAME.c as $work/NAME
-  [ -x "$work/$1" ] || gcc -O2 -o "$work/$1" "spec/bench/$1.c" "${@:2}"
+compiled() { # NAME [LIBRARY]: $programs/NAME.c as $work/NAME
+  [ -x "$work/$1" ] || gcc -O2 -o "$work/$1" "$programs/$1.c" "${@:2}"
 }
 
 left_out() { # SYSTEM PACKAGES
@@ -34,10 +45,10 @@ has_nats() { has nats-server && compiled beside_nats -lnats 2>/dev/null || left_
 has_redis() { has redis-server && has redis-benchmark || left_out Redis "redis-server redis-tools"; }
 has_etcd() { # the build uses Debian's sources of the Go client, and fetches nothing
   has etcd && has go && { [ -x "$work/beside_etcd" ] ||
-    GO111MODULE=off GOPATH=/usr/share/gocode CGO_ENABLED=0 go build -o "$work/beside_etcd" spec/bench/beside_etcd.go; } ||
+    GO111MODULE=off GOPATH=/usr/share/gocode CGO_ENABLED=0 go build -o "$work/beside_etcd" "$programs/beside_etcd.go"; } ||
     left_out "etcd 3.4" "etcd-server golang-go golang-etcd-server-dev"
 }
-has_bullmq() { has_redis && { has node && has npm || left_out Node.js "nodejs npm"; } && scripts/setup --npm spec/bench/bullmq; }
+has_bullmq() { has_redis && { has node && has npm || left_out Node.js "nodejs npm"; } && scripts/setup --npm "$programs/bullmq"; }
 has_zeromq() { compiled beside_zmq -lzmq 2>/dev/null || left_out ZeroMQ libzmq3-dev; }
 
 # --- Servers ----------------------------------------------------------------------------------------------------------

@@ -35,4 +35,5 @@ const WORKLOADS = {
   "node-json": (client) => passJobs(client.queue("jobs"), ORDER),
 };
 
-import("../../examples/languages/node/holt.mjs").then(({ connect }) => WORKLOADS[process.env.WORKLOAD](connect("http://127.0.0.1:17013")));
+import("../../../examples/languages/node/holt.mjs")
+  .then(({ connect }) => WORKLOADS[process.env.WORKLOAD](connect("http://127.0.0.1:17013")));

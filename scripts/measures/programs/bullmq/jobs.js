@@ -32,7 +32,7 @@ function processorMicroseconds() {
 }
 
 async function withLibrary(_, run) {
-  const { connect } = await import("../../../examples/languages/node/holt.mjs");
+  const { connect } = await import("../../../../examples/languages/node/holt.mjs");
   const queue = connect(`http://127.0.0.1:${port}`).queue("jobs");
   const worker = queue.work((job) => handle(job.body).then(() => void run.done++), { workers: AT_ONCE });
   return {

@@ -1,5 +1,6 @@
 /* Fills the journal "sales" of a data directory as if devices had started many times, with one entry "Sale"
- * for each start. It signs the entries, and hands them to the index without a link. See group_boots.lua.
+ * for each start. It signs the entries, and hands them to the index without a link. The measure
+ * group-boots runs it.
  *
  *   bench_boots DIRECTORY STARTS */
 #include <stdio.h>
