@@ -322,6 +322,8 @@ const char *holt_cluster_member_name(struct holt_cluster *cluster, uint64_t id);
 
 /* Fill the empty writer with the checkpoint of the last close, if there is one. False: there is no folder. */
 bool holt_cluster_load_checkpoint(struct holt_cluster *cluster, struct holt_writer *into);
+/* It blocks the loop for one unlink. */
+void holt_cluster_remove_checkpoint(struct holt_cluster *cluster);
 /* Call it before holt_cluster_close. It blocks the loop for one synced write. */
 void holt_cluster_save_checkpoint(struct holt_cluster *cluster, struct holt_buf checkpoint);
 

@@ -10,7 +10,7 @@
  * - If all members stop, no neighbour is left, and clients send events again (parting.c). So a member also
  *   saves the numbers of clients in its data directory.
  * - A node that dies leaves no checkpoint, and an older neighbour keeps none: events may be handled twice.
- * - A blind start may die too, so it leaves its mark with each neighbour as soon as they meet. */
+ * - A blind start may die too, so each neighbour has its mark from their meeting to the end of the start. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -60,17 +60,27 @@ static bool takes_checkpoints(const struct holt_events *events) {
   return !events->origins.is_sparse && events->overlay->era != HOLT_ERA_ROUTES;
 }
 
-void holt__checkpoint_mark_blind(struct holt_events_link *el) {
-  struct holt_events *events = el->events;
+/* The neighbour replaces its checkpoint by one that has nothing but the mark, or nothing at all. */
+static void send_mark(struct holt_events_link *el, bool is_blind) {
   struct holt_writer body = {0};
-  if (events->former.was_blind) return; /* The neighbours have the mark already. */
-  if (!holt__start_is_blind(events) || !takes_checkpoints(events)) return;
-  if (!el->edge->is_neighbour || !holt_link_may_all(el->link, HOLT_MAY_HEAR)) return;
+  if (!takes_checkpoints(el->events) || !holt_link_may_all(el->link, HOLT_MAY_HEAR)) return;
   holt_write_u8(&body, HOLT_GOSSIP_KEEP);
-  write_count(&body, BLIND_PATTERN, 0);
+  if (is_blind) write_count(&body, BLIND_PATTERN, 0);
   holt_edge_gossip(el->edge, holt_buf(body.data, body.len));
   holt_writer_free(&body);
-  events->former.has_left_mark = true;
+}
+
+void holt__checkpoint_mark_blind(struct holt_events_link *el) {
+  if (!el->edge->is_neighbour || !holt__start_is_blind(el->events)) return;
+  send_mark(el, true);
+  el->events->former.has_left_mark = true;
+}
+
+void holt__checkpoint_end_start(struct holt_events *events) {
+  if (events->on_checkpoint_used != NULL) events->on_checkpoint_used(events->checkpoint_arg);
+  if (!events->former.has_left_mark) return;
+  HOLT_LIST_EACH(&events->links, node, next)
+    send_mark(HOLT_CONTAINER(node, struct holt_events_link, node), false);
 }
 
 /* An entry: the boot of an origin, its last number that has come with all before it, and the last of these
@@ -139,8 +149,11 @@ void holt_events_save_checkpoint(struct holt_events *events, struct holt_writer 
   holt_map_free(&handled);
 }
 
-void holt_events_load_checkpoint(struct holt_events *events, struct holt_buf checkpoint) {
+void holt_events_load_checkpoint(struct holt_events *events, struct holt_buf checkpoint, void *arg,
+                                 void (*used_cb)(void *arg)) {
   events->saves_checkpoint = true;
+  events->checkpoint_arg = arg;
+  if (checkpoint.len > 0) events->on_checkpoint_used = used_cb;
   for (struct holt_reader in = holt_reader(checkpoint); holt_reader_left(&in) >= SAVED_ENTRY_BYTES;) {
     struct holt_origin *origin = holt_events_origin(events, holt_read_u64(&in), holt_buf_text(""));
     origin->arrived_before = origin->handled_before = holt_read_u64(&in);

@@ -90,8 +90,11 @@ void holt_events_end_start(struct holt_events *events);
 /* This member has run before. While no neighbour tells what it listened to then, all events wait for the
  * first subscriptions. Call it before the first link. */
 void holt_events_note_restart(struct holt_events *events);
-/* This member has a data directory. `checkpoint` (borrowed, perhaps empty) is from its last close. */
-void holt_events_load_checkpoint(struct holt_events *events, struct holt_buf checkpoint);
+/* This member has a data directory. `checkpoint` (borrowed, perhaps empty) is from its last close.
+ * Unless it is empty, `used_cb` runs when the start ends: after a crash, it would make all later events a
+ * gap. */
+void holt_events_load_checkpoint(struct holt_events *events, struct holt_buf checkpoint, void *arg,
+                                 void (*used_cb)(void *arg));
 /* Append how far the handlers have come with the events of each client. Call it after holt_events_part. */
 void holt_events_save_checkpoint(struct holt_events *events, struct holt_writer *out);
 /* This client has had a member before, perhaps the former start of this node. No neighbour may be left to

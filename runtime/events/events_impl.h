@@ -254,6 +254,8 @@ struct holt_events {
   struct holt_slow *slow;     /* see report.c; NULL: no receiver ever was */
   struct holt_trace *trace;   /* NULL: steps are not kept */
   struct holt_events_stats stats;
+  void (*on_checkpoint_used)(void *arg);
+  void *checkpoint_arg;
   bool saves_checkpoint; /* in a data directory */
   struct holt_census census;
   struct holt_former former;
@@ -464,8 +466,10 @@ void holt__backlog_free(struct holt_events *events);
 
 /* The links are about to close. */
 void holt__checkpoint_leave(struct holt_events *events);
-/* The link is up, and has sent nothing yet. */
+/* The link has exchanged its adverts. */
 void holt__checkpoint_mark_blind(struct holt_events_link *el);
+void holt__checkpoint_end_start(struct holt_events *events);
+/* The link is up, and has sent nothing yet. */
 void holt__checkpoint_greet(struct holt_events_link *el);
 /* KEEP or CHECKPOINT. */
 void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader *in);

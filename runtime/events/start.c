@@ -369,7 +369,10 @@ void holt_events_end_start(struct holt_events *events) {
   if (start == NULL) return;
   catch_up(events);
   if (events->overlay->phase != HOLT_PHASE_OPEN) return; /* the senders keep the rest for the next start */
-  if (!start->is_over) holt__census_take(events);
+  if (!start->is_over) {
+    holt__census_take(events);
+    holt__checkpoint_end_start(events);
+  }
   start->is_over = true;
   start->keeps_all = false;
   holt__start_review(events);

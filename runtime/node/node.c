@@ -406,10 +406,16 @@ static void save_checkpoint(struct holt_node *node) {
   holt_writer_free(&checkpoint);
 }
 
+static void remove_checkpoint(void *arg) {
+  const struct holt_node *node = arg;
+  holt_cluster_remove_checkpoint(node->cluster);
+}
+
 static void load_checkpoint(struct holt_node *node) {
   struct holt_writer checkpoint = {0};
   if (holt_cluster_load_checkpoint(node->cluster, &checkpoint))
-    holt_events_load_checkpoint(node->events, holt_buf(checkpoint.data, checkpoint.len));
+    holt_events_load_checkpoint(node->events, holt_buf(checkpoint.data, checkpoint.len), node,
+                                remove_checkpoint);
   holt_writer_free(&checkpoint);
 }
 
