@@ -235,10 +235,16 @@ describe("a loop over a channel in a stop", function()
     assert.matches("cut off: 1; values that were left: 2; raise", warnings[#warnings])
   end)
 
-  it("is counted if the starting script has not begun it", function()
-    local rounds, warnings = play("holt.sleep(8) holt.go(consume)", stop, SAFE)
-    assert.same({ "", 1 }, { rounds, #warnings })
-    assert.matches("a.lua:4: .* during its start.* values that were left: 4", warnings[1])
+  for who, code in pairs({ ["the starting script"] = "holt.sleep(8) consume()", ["its task"] = "holt.after(8, consume)" }) do
+    it(("is counted if %s has not begun it"):format(who), function()
+      local rounds, warnings = play(code, stop, SAFE)
+      assert.same({ "", 1 }, { rounds, #warnings })
+      assert.matches("a.lua:4: .* values that were left: 4", warnings[1])
+    end)
+  end
+
+  it("needs no warning for the tokens that the top level has put into another channel", function()
+    assert_quiet(ALL, play("middle:send('token') holt.go(consume)", stop, SAFE))
   end)
 
   it("is neither awaited nor counted once it is left", function()

@@ -14,7 +14,6 @@ local options = require("holt.util.options")
 local reach = require("holt.script.reach")
 local scope = require("holt.script.scope")
 local semaphore = require("holt.util.semaphore")
-local startup = require("holt.script.startup")
 
 local M = {}
 
@@ -29,6 +28,7 @@ local WEAK_KEYS = { __mode = "k" }
 ---@field capacity integer
 ---@field is_closed boolean
 ---@field serves_task? boolean A background task has sent or received, and a reload cancels such a task.
+---@field is_fed? boolean Other code than the top level has sent a value.
 ---@field has_receiver? boolean A task has begun to receive.
 ---@field is_retired? boolean A reload has closed it.
 ---@field place string Where the script has made it.
@@ -94,6 +94,9 @@ function Channel:send(value, opts)
     return fail_closed(self, "channel:send")
   elseif not has_room then
     return errors.fail("timeout", ("channel:send: the channel is still full after %g s"):format(timeout))
+  end
+  if not self.is_fed then
+    self.is_fed = (scope.context() or {}).role ~= "top"
   end
   self.last = self.last + 1
   self.buffer[self.last] = value
@@ -226,14 +229,12 @@ local function retire(group, channel)
   table.insert(retired[group], channel)
 end
 
-local is_start_cut_short = false -- A stop has come before the script had started.
-
----The loops of a script that was still starting have not begun, so holt.script.channel_loop does not count their values.
+---holt.script.channel_loop counts the values of a loop only once that has begun. What the top level has sent may be a pool of tokens.
 ---@param group holt.ResourceGroup
 local function warn_of_unread(group)
   for channel in pairs(group.members) do
-    if #channel > 0 and not channel.has_receiver then
-      local text = "%s: the script was stopped during its start, before a task received from this channel; values that were left: %d"
+    if channel.is_fed and not channel.has_receiver then
+      local text = "%s: the stop has come before any task received from this channel; values that were left: %d"
       core.log("warn", text:format(channel.place, #channel))
     end
   end
@@ -242,7 +243,6 @@ end
 local CHANNELS = scope.kind({
   name = "channel",
   drain = function(group, reason)
-    is_start_cut_short = reason == "stop" and not startup.has_started()
     if reason ~= "reload" then
       return
     end
@@ -253,7 +253,7 @@ local CHANNELS = scope.kind({
     end
   end,
   cancel = function(group, _, reason)
-    if reason == "exit" and is_start_cut_short then
+    if reason == "exit" then
       warn_of_unread(group)
     end
   end,
