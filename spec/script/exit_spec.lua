@@ -159,6 +159,18 @@ describe("the events of a client's notify", function()
     expect_all(test.lua, "holt.go(send):join() os.exit(3)", 3)
   end)
 
+  it("are counted in a warning if os.exit cannot wait", function()
+    local program = run([[
+      local holt = require "holt"
+      local member = holt.node { transport = "memory", listen = "news", cluster = { members = 1 } }
+      local client = holt.node { transport = "memory", connect = "news", cluster = { client = true } }
+      assert(member:emitter("news"):subscribe("sport", print))
+      for n = 1, 5 do assert(client:emitter("news"):notify("sport", n)) end
+      xpcall(error, function() os.exit(3) end)]])
+    assert.equal(3, (program:wait()))
+    assert.matches("5 events of emitter:notify have not been acknowledged", program:output("stderr"))
+  end)
+
   it("do not pile up on the main thread of plain Lua, which may end without turning the loop", function()
     local member <close> = holt.node({ name = "member", transport = "memory", listen = "news", cluster = { members = 1 } })
     local client <close> = holt.node({ name = "cron", transport = "memory", connect = "news", cluster = { client = true } })

@@ -116,14 +116,15 @@ end
 local clients = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, true>
 local lua_exit ---@type function|nil The `os.exit` that was replaced.
 
----@return boolean
-local function has_client_notifications()
+---@return holt.Node[]
+local function clients_with_notifications()
+  local list = {}
   for node in pairs(clients) do
     if node:is_open() and count_notifications(node) > 0 then
-      return true
+      table.insert(list, node)
     end
   end
-  return false
+  return list
 end
 
 ---@param code? boolean|integer
@@ -131,10 +132,14 @@ end
 local function os_exit(code, ...)
   local status = STATUS[code == nil or code] or math.tointeger(code)
   local is_first_exit = status and not core.exit_code()
-  if is_first_exit and has_client_notifications() then
+  local senders = is_first_exit and clients_with_notifications() or {}
+  if senders[1] then
     M.await_notifications()
     core.exit(status & 0xff)
     pcall(core.sleep, 0) -- The main thread of plain Lua turns the loop itself.
+  end
+  for _, node in ipairs(senders) do -- Lua cannot wait here, as in the message handler of `xpcall`.
+    warn(node, (count_notifications(node)), "of emitter:notify")
   end
   return assert(lua_exit)(code, ...)
 end
