@@ -189,6 +189,18 @@ for where, subject in pairs({ ["at a member"] = "n2", ["at a client"] = "c1" }) 
       end)
     end)
 
+    it("warns if the cluster does not take its job back", function()
+      simulate(function(s, eval)
+        s:delay(0.05)
+        eval("fill(rides, 1) cancel_in_flight(function() return rides:reserve() end)")
+        s:eval("n1", "while assert(rides:counts()).leased == 0 do holt.sleep(0.001) end")
+        s:run(0.09) -- The answer has come, and the job is on its way back.
+        s:cut(subject)
+        s:run(60)
+        assert.matches("queue 'rides': a job that has reached no task could not be given back", s:output(subject), 1, true)
+      end)
+    end)
+
     it("is counted in a warning if the node stops out of reach of the cluster", function()
       simulate(function(s, eval)
         s:delay(0.05)

@@ -212,8 +212,12 @@ function M.expect_jobs(queue, unknown, outcome)
   begin_lease(queue)
   M.go(queue.node, function()
     local _ <close> = defer(end_lease, queue)
-    local taken = M.await_outcome(queue.node, unknown, outcome) or {}
-    M.give_back_all(jobs.is_job(taken) and { taken } or taken)
+    local taken, err = M.await_outcome(queue.node, unknown, outcome)
+    if taken then
+      M.give_back_all(jobs.is_job(taken) and { taken } or taken)
+    elseif err and err.code == "unknown" then
+      warn(queue, "a canceled reserve may have taken a job, which then stays leased until its visibility ends", err)
+    end
   end)
 end
 

@@ -251,7 +251,12 @@ function rules.jobs(self)
         table.insert(spent, note)
       end
     end
-    local reported = unknown_takes(self, place) + self.notes:sum("warned_of_jobs")
+    local reported = unknown_takes(self, place)
+    for _, note in ipairs(self.notes:all("warned_of_jobs")) do
+      if note.detail:find(("queue 'p%d'"):format(place.id), 1, true) then
+        reported = reported + note.number
+      end
+    end
     self:settle("lease_left", leased, reported, "under a lease that no task has")
     self:settle("attempt_used", spent, 0, "an attempt that no task has made")
   end
