@@ -47,6 +47,8 @@ local VARIABLES = {
   HOLT_LOG_FORMAT = "`text`, or `json` for one object a line.",
   HOLT_COVERAGE = "Set by `holt test --coverage`: the folder in which each process counts the lines that it runs.",
   HOLT_PROGRAM = "The program `holt` that the test kit starts.",
+  HOLT_SEEDS = "The number of seeds that each `test.sim` runs, except a scenario that has only one. With fewer seeds than its own, "
+    .. "its `marks` are not checked.",
   HOLT_SIM_REPEAT = "With `off`, a simulation does not run its first seed twice. A seed that fails is still repeated, and so is every seed "
     .. "with `--strict`.",
   HOLT_SIM_SEED = "The same as `holt test --seed`.",

@@ -1,3 +1,4 @@
+-- Tags: twice
 local holt = require("holt")
 local test = require("holt.test")
 
@@ -378,6 +379,21 @@ describe("from the shell", function()
     local again, other = test.holt("test", spec, "--seed", seed), test.holt("test", spec, "--seed", tostring(seed - 1))
     assert.same({ 1, 0 }, { again:wait(), (other:wait()) })
     assert.matches(story, again:output(), 1, true)
+  end)
+
+  it("HOLT_SEEDS says how many seeds run, except in a scenario of one seed", function()
+    local spec = test.write("seeds_spec.lua", ([[
+      for name, seeds in pairs({ many = 5, one = 1 }) do
+        local options = { script = %q, seeds = seeds }
+        require("holt.test").sim(name, options, function(s) io.stderr:write(name, s.seed, "\n") end)
+      end]]):format(test.write("node.lua", PLAIN)))
+    local program = test.holt({ "test", spec, env = { HOLT_SEEDS = "2", HOLT_SIM_REPEAT = "off", HOLT_SIM_SEED = false } })
+    assert.equal(0, (program:wait()))
+    local played = {}
+    for word in program:output("stderr"):gmatch("%a+%d") do
+      played[word] = true
+    end
+    assert.same({ many1 = true, many2 = true, one1 = true }, played)
   end)
 
   it("HOLT_SIM_REPEAT=off runs the first seed once, unless it fails or the run is strict", function()

@@ -21,8 +21,27 @@ function M.run(given, f)
   return search.run(settings.new(given), f)
 end
 
+---@param name string
+---@return integer|nil
+local function integer_variable(name)
+  return math.tointeger(tonumber(os.getenv(name) or ""))
+end
+
+---HOLT_SEEDS says how many seeds run. A scenario that is written for one seed keeps it.
+---@param chosen holt.test.sim.Settings
+local function apply_seed_count(chosen)
+  local count, own = integer_variable("HOLT_SEEDS"), search.seed_count(chosen)
+  if not count or count < 1 or own == 1 then
+    return
+  elseif count < own then
+    chosen.marks = nil -- Fewer seeds need not meet the rare paths.
+  end
+  chosen.seeds = count
+end
+
 local function check(name, given, f, is_real)
-  local chosen, seed = settings.new(given), math.tointeger(tonumber(os.getenv("HOLT_SIM_SEED") or ""))
+  local chosen, seed = settings.new(given), integer_variable("HOLT_SIM_SEED")
+  apply_seed_count(chosen)
   chosen.is_real, chosen.strict = is_real, chosen.strict or os.getenv("HOLT_SIM_STRICT") == "1"
   if seed or is_real then -- one seed need not meet the rare paths
     chosen.seed, chosen.seeds, chosen.marks = seed or chosen.seed, 1, nil

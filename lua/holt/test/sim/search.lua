@@ -151,15 +151,21 @@ local function is_repeated(settings, run, is_first)
 end
 
 ---@param settings holt.test.sim.Settings
+---@return integer
+function M.seed_count(settings)
+  if settings.is_real then
+    return 1
+  end
+  local default_count = settings.seed and 1 or defaults.sim.seeds
+  return settings.seeds or default_count
+end
+
+---@param settings holt.test.sim.Settings
 ---@param f fun(s: holt.Scenario)
 ---@return holt.SimReport
 function M.run(settings, f)
   local first, began = settings.seed or defaults.sim.seed, core.now()
-  local default_count = settings.seed and 1 or defaults.sim.seeds
-  local count = settings.seeds or default_count
-  if settings.is_real then
-    count = 1
-  end
+  local count = M.seed_count(settings)
   local report = { seeds = 0, events = 0, simulated = 0, errors = 0, hash = 0, faults = {}, changes = {}, marks = {} }
   local show = progress(count)
   function settings.on_busy(text)
