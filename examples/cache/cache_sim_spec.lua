@@ -1,3 +1,4 @@
+-- Tags: redis
 local test = require "holt.test"
 
 -- A table stands in for Redis.

@@ -1,3 +1,4 @@
+-- Tags: server redis
 local test = require "holt.test"
 
 test.pedantic()

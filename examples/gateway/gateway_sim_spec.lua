@@ -1,3 +1,4 @@
+-- Tags: mqtt
 local test = require "holt.test"
 
 local TOPOLOGY = "examples/gateway/topology.lua"

@@ -1,3 +1,4 @@
+-- Tags: server mqtt
 local holt = require "holt"
 local mosquitto = require "spec.helper.mosquitto"
 local test = require "holt.test"

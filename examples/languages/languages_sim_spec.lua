@@ -1,3 +1,4 @@
+-- Tags: http
 local test = require "holt.test"
 
 test.sim("a client that repeats each request at the next member puts every job once", {

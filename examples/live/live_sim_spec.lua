@@ -1,3 +1,4 @@
+-- Tags: http
 local test = require "holt.test"
 
 test.sim("the live page gets readings again after the network has healed", {

@@ -1,3 +1,4 @@
+-- Tags: postgres
 local test = require "holt.test"
 
 local function options(more)

@@ -1,3 +1,4 @@
+-- Tags: server postgres
 local holt = require "holt"
 local postgres = require "spec.helper.postgres"
 local test = require "holt.test"

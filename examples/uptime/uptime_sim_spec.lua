@@ -1,3 +1,4 @@
+-- Tags: http
 local test = require "holt.test"
 
 -- The site goes down after a minute.

@@ -1,3 +1,4 @@
+-- Tags: http
 local holt = require "holt"
 local test = require "holt.test"
 

@@ -3,90 +3,80 @@
 #
 #   start KIND LABEL COMMAND...   KIND says how to read the output: unit (cmocka), spec (busted), plain (the status)
 #   finish                        waits for all that were started
+#   run_all FUNCTION              reads lines "PART PATH", and runs `FUNCTION PATH` for each, which calls `start`; $part is set
 #   summary                       names what was skipped, prints the totals, and fails unless all is well
+#
+# `run_all` starts the longest test first, because a long one that starts last keeps all waiting. It knows the durations of earlier runs
+# from build/test-durations. The files with the tag `alone` come last, one at a time.
 : "${work:?}"
+# shellcheck source=scripts/checks/tags.sh
+. "$(dirname "${BASH_SOURCE[0]}")/tags.sh"
 # shellcheck source=scripts/checks/parts.sh
 . "$(dirname "${BASH_SOURCE[0]}")/parts.sh"
+# shellcheck source=scripts/checks/logs.sh
+. "$(dirname "${BASH_SOURCE[0]}")/logs.sh"
 
 # For plain Lua and for copies of the program, which do not look in build/rocks.
 [ ! -d build/rocks/lib ] || export LUA_CPATH="$PWD/build/rocks/lib/lua/5.4/?.so;${LUA_CPATH:-;}"
 
-# These use fixed ports, or depend on the pace of the processor or the disk.
-# shellcheck disable=SC2034 # for the caller
-ALONE='/(crowd|faults|install|rolling|watchdog)_spec'
-
-test_jobs=${HOLT_TEST_JOBS:-$((2 * $(nproc)))}
+durations=$PWD/build/test-durations # Each line has a part, a path, and the milliseconds of the clock and of the processor.
+test_jobs=${HOLT_TEST_JOBS:-$((3 * $(nproc)))}
 test_limit=1800 # seconds
-passed=0
-failed=0
+part=''
+planned=0 ended=0 running=0
+passed=0 failed=0
 skips=()
-declare -A running=() # kinds by label
+ended_tests=()  # "PART PATH"
+failed_tests=() # "PART PATH"
+
+# Each test writes a line into this pipe when it ends.
+rm -f "$work/ends" && mkfifo "$work/ends" && exec {ends}<>"$work/ends"
+
+# Sets BUSTED. The option --lua would start a second interpreter, and pass patterns through a shell without quotes.
+find_busted() {
+  # shellcheck disable=SC2034 # for the caller
+  BUSTED=(lua5.4 "$(command -v busted)" -o plainTerminal)
+}
+
+log_of() { echo "$work/${1//\//_}${2:+.$2}.log"; } # LABEL PART
 
 start() {
-  local files=$work/${2//\//_} why
+  local why
   if why=$(why_skipped "$2"); then
     skips+=("$2: the whole file ($why)")
+    ended=$((ended + 1))
     printf '  %-5s %s\n' skip "$2"
     return
   fi
   await_fewer "$test_jobs"
-  running[$2]=$1
+  running=$((running + 1))
   {
-    local started=$SECONDS
+    local log TIMEFORMAT='%3R %3U %3S' status
+    log=$(log_of "$2" "$part")
     # On a busy machine any code holds the loop for long, and that warning would be in the output that specs compare.
     [ "$1" != spec ] || grep -qE 'held the loop|handler_warning|slow_handler' "$2" || export HOLT_HANDLER_WARNING=0
-    timeout -k 10 "$test_limit" "${@:3}" >"$files.log" 2>&1 </dev/null
-    echo "$? $((SECONDS - started))" >"$files.end"
+    { time timeout -k 10 "$test_limit" "${@:3}" >"$log" 2>&1 </dev/null {ends}>&-; } 2>"$log.time"
+    status=$?
+    echo "$1|$part|$2|$status|$(tail -n 1 "$log.time" | tr -d .,)" >&"$ends"
   } &
 }
 
-await_fewer() { while collect && [ ${#running[@]} -ge "$1" ]; do sleep 0.1; done; }
-
-finish() { await_fewer 1; }
-
-collect() {
-  local label
-  for label in "${!running[@]}"; do
-    [ -s "$work/${label//\//_}.end" ] || continue
-    report "${running[$label]}" "$label"
-    unset 'running[$label]'
+await_fewer() {
+  local kind its_part label status times
+  while [ "$running" -ge "$1" ]; do
+    IFS='|' read -r -u "$ends" kind its_part label status times
+    running=$((running - 1)) ended=$((ended + 1))
+    report "$kind" "$its_part" "$label" "$status" "$times"
   done
 }
 
-# A reader takes a log and prints "PASSED FAILED", then a line for each test that was skipped; nothing if the log breaks off.
-# A third number is that of the failures that count as skipped, because the build left a part out.
-read_plain() { echo 1 0; }
+finish() { await_fewer 1; }
 
-read_unit() {
-  awk '/^\[  PASSED  \] [0-9]+ test/ { passed += $4; has_ended = 1 }
-       /^\[  FAILED  \] [0-9]+ test/ { failed += $4 }
-       /^\[  FAILED  \] [^ ]+: [0-9]+ test/ { failed += $5 }
-       /^\[  SKIPPED \] / && !/listed below/ && !seen[$0]++ { names = names "\n" substr($0, 14) }
-       END { if (has_ended) print passed, failed + 0 names }' "$1"
-}
-
-# A skip has three lines: its place, its name, and why. A failure has its place, its name, and a message of any length.
-read_spec() {
-  LEFT_OUT=$(left_out) awk '
-    BEGIN { split(ENVIRON["LEFT_OUT"], notes, "\n") }
-    /^[0-9]+ success(es)? \/ [0-9]+ failures? \/ [0-9]+ errors? / { passed = $1; failed = $4 + $7; has_ended = 1 }
-    /^Pending -> / { getline name; getline why; sub(/^[^ ]+:[0-9]+: /, "", why); names = names "\n" name (why ? " (" why ")" : "") }
-    /^(Failure|Error) -> / { getline name; is_failure = 1 }
-    is_failure {
-      for (i in notes) {
-        if (!is_failure || !index($0, notes[i])) continue
-        names = names "\n" name " (" notes[i] ")"
-        failed--
-        excused++
-        is_failure = 0
-      }
-    }
-    END { if (has_ended) print passed, failed, excused + 0 names }' "$1"
-}
-
-report() {
-  local label=$2 log=$work/${2//\//_}.log status seconds ok bad excused lines name verdict=ok more=
-  read -r status seconds <"${log%.log}.end"
+report() { # KIND PART LABEL STATUS TIMES
+  local label=$3 status=$4 log clock user system ok bad excused lines name verdict=ok more='' progress=''
+  log=$(log_of "$label" "$2")
+  read -r clock user system <<<"$5"
+  local clock_ms=$((10#$clock)) processor_ms=$((10#$user + 10#$system))
   mapfile -t lines < <("read_$1" "$log")
   read -r ok bad excused <<<"${lines[0]:-0 0}"
   if [ "${excused:-0}" -gt 0 ] && [ "$status" -eq 1 ]; then status=0; fi
@@ -102,23 +92,64 @@ report() {
   fi
   passed=$((passed + ok))
   failed=$((failed + bad))
+  ended_tests+=("$2 $label")
   for name in "${skipped[@]}"; do skips+=("$label: $name"); done
   [ "$ok" -gt 0 ] || verdict=skip
-  [ "$bad" -eq 0 ] || { verdict=FAIL more=", $bad failed"; }
+  [ "$bad" -eq 0 ] || { verdict=FAIL more=", $bad failed" failed_tests+=("$2 $label"); }
   [ ${#skipped[@]} -eq 0 ] || more+=", ${#skipped[@]} skipped"
-  printf '  %-5s %-44s %5d passed %5d s%s\n' "$verdict" "$label" "$ok" "$seconds" "$more"
+  [ -z "$2" ] || echo "$2 $label $clock_ms $processor_ms" >>"$work/durations"
+  [ "$planned" -eq 0 ] || printf -v progress '%*d/%d ' ${#planned} "$ended" "$planned"
+  printf '  %-5s %s%-52s %5d passed %4d s%s\n' "$verdict" "$progress" "$label" "$ok" $((clock_ms / 1000)) "$more"
   [ "$bad" -eq 0 ] || grep -avE '^\[ +(RUN|OK) +\]' "$log" | awk 'NR <= 100 { print } { last = $0 } END { if (NR > 100) print "...\n" last }' |
     sed 's/^/        /'
 }
 
-summary() {
-  [ ${#skips[@]} -eq 0 ] || printf 'skipped: %s\n' "${skips[@]}" | sort
-  echo "$passed passed, $failed failed, ${#skips[@]} skipped"
-  [ "$failed" -eq 0 ] && [ $((passed + ${#skips[@]})) -gt 0 ]
+# Sorts lines "PART PATH". The tests without a known duration come first, the largest file first.
+longest_first() {
+  local lines
+  lines=$(cat)
+  [ -n "$lines" ] || return 0
+  awk 'file == "durations" { known[$1 " " $2] = $3; next }
+       file == "sizes" { size[$2] = $1; next }
+       { print ($0 in known ? 0 : 1), ($0 in known ? known[$0] : size[$2] + 0), $0 }' \
+    file=durations <(cat "$durations" 2>/dev/null) file=sizes <(cut -d ' ' -f 2 <<<"$lines" | xargs wc -c 2>/dev/null) file=tests - <<<"$lines" |
+    sort -k 1,1nr -k 2,2nr -k 4 | cut -d ' ' -f 3-
 }
 
-# The names on standard input, those of long tests first: a long one that starts last keeps all waiting.
-longest_first() {
-  sort | awk '/_sim|_search|_power|_book|faults|lifecycle|cancels|contract|wrong_values|kept|survival|stop_|jobs_|delivery|leadership|emitters|http_/ { print; next }
-              { rest = rest $0 "\n" } END { printf "%s", rest }'
+remember_durations() {
+  [ -s "$work/durations" ] && mkdir -p "${durations%/*}" || return 0
+  cat "$durations" "$work/durations" 2>/dev/null | awk '{ last[$1 " " $2] = $0 } END { for (test in last) print last[test] }' |
+    sort >"$durations.$$"
+  mv "$durations.$$" "$durations"
+}
+
+run_all() {
+  local tests test part alone=()
+  mapfile -t tests < <(longest_first)
+  [ "$planned" -gt "$ended" ] || planned=$((ended + ${#tests[@]}))
+  for test in "${tests[@]}"; do
+    part=${test%% *}
+    if has_tag "${test#* }" alone; then alone+=("$test"); else "$1" "${test#* }"; fi
+  done
+  for test in "${alone[@]}"; do
+    finish
+    part=${test%% *}
+    "$1" "${test#* }"
+  done
+  finish
+  remember_durations
+}
+
+# over_budget PART SECONDS: names the files of this run whose part took more processor time.
+over_budget() {
+  [ -e "$work/durations" ] || return 0
+  sort -k 4,4nr "$work/durations" | awk -v part="$1" -v budget="$2" '
+    $1 == part && $4 > 1000 * budget { printf "over its budget of %d s of processor time: %s (%.0f s)\n", budget, $2, $4 / 1000 }'
+}
+
+summary() {
+  [ ${#skips[@]} -eq 0 ] || printf 'skipped: %s\n' "${skips[@]}" | sort
+  [ ${#failed_tests[@]} -eq 0 ] || printf 'failed: %s\n' "${failed_tests[@]#* }" | sort
+  echo "$passed passed, $failed failed, ${#skips[@]} skipped"
+  [ "$failed" -eq 0 ] && [ $((passed + ${#skips[@]})) -gt 0 ]
 }

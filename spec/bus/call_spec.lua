@@ -1,3 +1,4 @@
+-- Tags: asan
 local core = require("holt.core")
 local holt = require("holt")
 local networks = require("holt.test.network")

@@ -1,4 +1,5 @@
 --- One bad peer must not hurt the others: events go on over a good link, and memory stays within its limit.
+-- Tags: alone
 local core = require("holt.core")
 local crowd = require("spec.helper.crowd")
 local nodes = require("holt.test")

@@ -1,3 +1,4 @@
+-- Tags: asan
 local core = require("holt.core")
 local test = require("holt.test")
 local holt = require("holt")

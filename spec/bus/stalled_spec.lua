@@ -1,3 +1,4 @@
+-- Tags: tsan
 local core = require("holt.core")
 local test = require("holt.test")
 local holt = require("holt")

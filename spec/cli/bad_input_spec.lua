@@ -1,3 +1,4 @@
+-- Tags: tsan
 local core = require("holt.core")
 local files = require("spec.helper.files")
 local nodes = require("holt.test")

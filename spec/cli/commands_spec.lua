@@ -1,3 +1,4 @@
+-- Tags: tsan
 local nodes = require("holt.test")
 
 describe("the command line", function()

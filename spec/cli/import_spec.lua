@@ -1,4 +1,5 @@
 -- holt import on files that people write, and on wrong ones.
+-- Tags: asan
 local carry = require("spec.helper.carry")
 local core = require("holt.core")
 local nodes = require("holt.test")
@@ -220,7 +221,7 @@ describe("the reader of holt import", function()
   end
 
   it("answers every damaged line with operations or with words", function()
-    local seed = tonumber(os.getenv("HOLT_SPEC_SEED")) or 1
+    local seed = tonumber(os.getenv("HOLT_SEED")) or 1
     math.randomseed(seed)
     local good, wrong = 0, 0
     for _ = 1, 1500 do

@@ -1,3 +1,4 @@
+-- Tags: asan
 local json = require("holt.json")
 local test = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- Emitters and remote maps at clients.
+-- Tags: asan
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local test = require("holt.test")

@@ -1,8 +1,8 @@
 -- What clients are told can have been told by one machine, whatever happens to them and to their members.
--- HOLT_HISTORY_SEEDS=300 is the long run.
+-- HOLT_SEEDS=300 is the long run.
 local test = require("holt.test")
 
-local SCRIPT, SEEDS = "spec/helper/busy_client.lua", tonumber(os.getenv("HOLT_HISTORY_SEEDS")) or 3
+local SCRIPT, SEEDS = "spec/helper/busy_client.lua", tonumber(os.getenv("HOLT_SEEDS")) or 3
 local MEMBERS, CLIENTS = { "n1", "n2", "n3" }, { "c1", "c2", "c3" }
 
 -- The lines of all clients that begin with `word`, as lists of numbers, in the order of the first one.

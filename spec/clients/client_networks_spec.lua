@@ -116,7 +116,7 @@ local function estrange(s, fleet, member)
   fleet.restart(member, "1", "foreign")
 end
 
-describe("a client and another cluster of the same name #slow:", function()
+describe("a client and another cluster of the same name: #slow", function()
   it_simulates("sends neither a write nor an event to a stranger at a member's address", { size = 5 }, function(s, fleet)
     fleet.add(6, { "n1", "n5" })
     fleet.ready()

@@ -1,4 +1,5 @@
 -- Clients and their members: sessions, writes that count once, changes, and moving on.
+-- Tags: asan
 local cluster = require("spec.helper.cluster")
 local releases = require("spec.helper.releases")
 local test = require("holt.test")

@@ -1,11 +1,11 @@
--- The chain of shops of examples/offline under faults and changes. HOLT_SEEDS=500 is the long run, from HOLT_FIRST_SEED on.
+-- The chain of shops of examples/offline under faults and changes. HOLT_SEEDS=500 is the long run, from HOLT_SEED on.
 -- Three shops meet more faults each than twelve, at a lower cost; HOLT_SHOPS=12 runs the whole chain.
 -- Over the years the chain also meets the draws of spec/helper/shops/draws.lua. HOLT_DRAWS="restore narrow" takes only those two.
 local paths = require("holt.util.paths")
 local test = require("holt.test")
 local years = require("spec.helper.shops")
 
-local SEEDS, FIRST = tonumber(os.getenv("HOLT_SEEDS")) or 2, tonumber(os.getenv("HOLT_FIRST_SEED")) or 1
+local SEEDS, FIRST = tonumber(os.getenv("HOLT_SEEDS")) or 2, tonumber(os.getenv("HOLT_SEED")) or 1
 local DRAWS = os.getenv("HOLT_DRAWS") or "restore narrow full_shop boots full_member command crowded_disk"
 local OFFICES, STEPS, STEP = 3, 80, 0.3
 local SALES_MAX = 15 -- The nth sale of a shop is worth 4 ^ (n - 1), so each digit of its total says how often one sale was counted.

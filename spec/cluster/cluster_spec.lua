@@ -1,3 +1,4 @@
+-- Tags: tsan
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local holt = require("holt")

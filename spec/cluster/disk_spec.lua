@@ -1,3 +1,4 @@
+-- Tags: tsan
 local nodes = require("holt.test")
 local scale = require("spec.helper.scale")
 local three = require("spec.helper.three")

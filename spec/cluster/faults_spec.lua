@@ -1,3 +1,4 @@
+-- Tags: alone tsan
 local core = require("holt.core")
 local histories = require("spec.helper.histories")
 local nodes = require("holt.test")
@@ -292,7 +293,7 @@ describe("members that are killed, paused, cut off and started again", function(
   end
 
   it("answer as one object each, lose no acknowledged write, and do nothing twice", function()
-    local seed = tonumber(os.getenv("HOLT_SPEC_SEED")) or 1
+    local seed = tonumber(os.getenv("HOLT_SEED")) or 1
     print("seed " .. seed)
     math.randomseed(seed)
     start()

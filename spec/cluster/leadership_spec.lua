@@ -1,4 +1,5 @@
 -- Who leads, what members tell of it, and work that only the leader does.
+-- Tags: tsan
 local cluster = require("spec.helper.cluster")
 local holt = require("holt")
 local test = require("holt.test")

@@ -1,3 +1,4 @@
+-- Tags: alone tsan
 local histories = require("spec.helper.histories")
 local nodes = require("holt.test")
 

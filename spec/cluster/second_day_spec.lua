@@ -1,5 +1,6 @@
 -- Changes and faults together, and then one sick member.
 -- HOLT_SEED is the first seed, and HOLT_SEEDS says how many run; 1000 is the long run.
+-- Tags: twice
 local lists = require("holt.util.lists")
 local test = require("holt.test")
 

@@ -90,7 +90,7 @@ describe("a schedule of cron", function()
   end)
 
   it("gives a due time or a message for any text", function()
-    local seed = tonumber(os.getenv("HOLT_SPEC_SEED")) or 7
+    local seed = tonumber(os.getenv("HOLT_SEED")) or 7
     math.randomseed(seed)
     local pieces = { "*", "*", "-", "/", ",", "L", "l", "0", "1", "7", "31", "59", "sun", "@", " ", "%", "\0", "\255", ("9"):rep(20) }
     local valid = 0
@@ -141,7 +141,7 @@ describe("a schedule of cron", function()
 
   -- Against the definition, minute by minute.
   it("agrees with a calendar that is read minute by minute, whatever the fields", function()
-    local seed = tonumber(os.getenv("HOLT_SPEC_SEED")) or 7
+    local seed = tonumber(os.getenv("HOLT_SEED")) or 7
     math.randomseed(seed)
     local function field(min, max)
       local first = math.random(min, max)

@@ -1,4 +1,5 @@
 -- Shared emitters: who listens, who answers, and listeners that are slow.
+-- Tags: tsan
 local three = require("spec.helper.three")
 local virtual = require("spec.helper.virtual")
 

@@ -1,3 +1,4 @@
+-- Tags: asan
 local cluster = require("spec.helper.cluster")
 
 local PATIENCE = require("holt.test.waiting").timeout

@@ -1,3 +1,4 @@
+-- Tags: asan
 local cluster = require("spec.helper.cluster")
 local test = require("holt.test")
 local holt = require("holt")

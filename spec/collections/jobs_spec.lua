@@ -1,3 +1,4 @@
+-- Tags: asan
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local test = require("holt.test")

@@ -1,4 +1,5 @@
 -- The names of shared objects, of their events and of their fields.
+-- Tags: tsan
 local cluster = require("spec.helper.cluster")
 local holt = require("holt")
 local misuse = require("spec.helper.misuse")

@@ -1,4 +1,5 @@
 -- Shared queues: between processes, and with many tasks that wait. Jobs have specs of their own.
+-- Tags: tsan
 local cluster = require("spec.helper.cluster")
 local test = require("holt.test")
 local holt = require("holt")

@@ -1,3 +1,4 @@
+-- Tags: server redis asan
 local core = require("holt.core")
 local holt = require("holt")
 local nodes = require("holt.test")

@@ -1,3 +1,4 @@
+-- Tags: server
 local cluster = require("spec.helper.cluster")
 local holt = require("holt")
 local postgres = require("spec.helper.postgres")

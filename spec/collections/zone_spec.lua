@@ -80,7 +80,7 @@ describe("a named time zone", function()
   end)
 
   it("gives offsets or a message for any damaged file", function()
-    local seed = tonumber(os.getenv("HOLT_SPEC_SEED")) or 7
+    local seed = tonumber(os.getenv("HOLT_SEED")) or 7
     math.randomseed(seed)
     local file <close> = assert(io.open("/usr/share/zoneinfo/America/Nuuk", "rb"))
     local whole = file:read("a")

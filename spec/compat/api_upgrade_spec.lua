@@ -1,4 +1,5 @@
 -- A client of this release serves the API through a member of an older one.
+-- Tags: release
 local holt = require("holt")
 local releases = require("spec.helper.releases")
 local test = require("holt.test")

@@ -1,4 +1,5 @@
 -- Clients of the last release and of this one, while their members are replaced one by one.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- Offline copies and restores of data directories, beside release 0.4, which knows no marks.
+-- Tags: release
 local holt = require("holt")
 local releases = require("spec.helper.releases")
 local test = require("holt.test")

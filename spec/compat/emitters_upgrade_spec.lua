@@ -1,4 +1,5 @@
 -- Emitters between members and clients of the last release and of this one.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- A journal's group whose members are of this release and of 0.4.0, which has no batches.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- An upgrade with a hold, the way back, and the lift: on real processes, while clients write.
+-- Tags: release
 local holt = require("holt")
 local lists = require("holt.util.lists")
 local releases = require("spec.helper.releases")

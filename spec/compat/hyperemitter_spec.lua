@@ -1,4 +1,5 @@
 -- What HyperEmitter's manual, tests and examples show, on real processes: one journal on each node.
+-- Tags: tsan
 local nodes = require("holt.test")
 
 local PROTO = [[

@@ -1,4 +1,5 @@
 -- Jobs in every state, while the members of the last release are replaced one by one. There is a client of each release.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- Journals with holders of an older release.
+-- Tags: release
 local nodes = require("holt.test")
 local releases = require("spec.helper.releases")
 

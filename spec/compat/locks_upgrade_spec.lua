@@ -1,4 +1,5 @@
 -- The waiters of a lock beside release 0.4.0, whose waiters have no leases.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

@@ -1,5 +1,6 @@
 -- Real nodes of the older release and of this one in one graph and cluster, on narrow links, under faults that a seed draws.
 -- HOLT_SEED is the first seed, and HOLT_SEEDS says how many run.
+-- Tags: release
 local core = require("holt.core")
 local histories = require("spec.helper.histories")
 local test = require("holt.test")

@@ -1,4 +1,5 @@
 -- Large messages of all lanes at once, between a client and a member of different releases.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

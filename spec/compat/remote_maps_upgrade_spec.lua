@@ -1,4 +1,5 @@
 -- The steps that a store keeps for a remote map, while leaders of the previous release and of this one take turns.
+-- Tags: server release
 local postgres = require("spec.helper.postgres")
 local redis = require("spec.helper.redis")
 local releases = require("spec.helper.releases")

@@ -1,4 +1,5 @@
 -- Nodes of the last release beside nodes that trace. They reject a message with a context, so each one that arrives had none.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

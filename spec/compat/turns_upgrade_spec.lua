@@ -1,4 +1,5 @@
 -- Contended updates between this release, whose updates take turns, and the previous one.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

@@ -1,3 +1,4 @@
+-- Tags: release
 local nodes = require("holt.test")
 local releases = require("spec.helper.releases")
 

@@ -1,4 +1,5 @@
 -- The verbs of one release ask a running node of the other.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

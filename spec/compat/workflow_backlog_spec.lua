@@ -1,4 +1,5 @@
 -- The last release has filled the quota with ended and unstarted runs, and goes on as a client of the upgraded member.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- The children and jobs of runs, beside release 0.3 and after it.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

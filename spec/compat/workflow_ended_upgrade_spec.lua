@@ -1,4 +1,5 @@
 -- Ended runs beside release 0.4.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

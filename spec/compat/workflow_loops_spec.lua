@@ -1,4 +1,5 @@
 -- Release 0.3 has left runs in the middle of a loop over `pairs`, in the order of its own process.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- A worker of release 0.3 has code that does not fit, and stays beside a new worker whose code fits.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

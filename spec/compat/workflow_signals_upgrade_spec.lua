@@ -1,4 +1,5 @@
 -- Runs that the last release has left open, and its workers and senders of signals beside those of this one.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- Keys and undos in runs that a worker of release 0.3 has begun, or meets.
+-- Tags: release
 local carry = require("spec.helper.carry")
 local releases = require("spec.helper.releases")
 local test = require("holt.test")

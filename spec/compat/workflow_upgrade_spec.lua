@@ -1,4 +1,5 @@
 -- A script with a workflow is deployed while a member still runs release 0.2, which lacks operations that runs need.
+-- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

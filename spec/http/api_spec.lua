@@ -1,4 +1,5 @@
 -- The API under /v1, at three real members.
+-- Tags: http asan
 local holt = require("holt")
 local nginx = require("spec.helper.nginx")
 local test = require("holt.test")

@@ -1,4 +1,5 @@
 -- What the API's keys, values, streams and long polls go through on their way. nginx_spec.lua runs this file behind a proxy, too.
+-- Tags: http
 local holt = require("holt")
 local nginx = require("spec.helper.nginx")
 local test = require("holt.test")

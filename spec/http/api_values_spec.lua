@@ -1,4 +1,5 @@
 --- The walks and texts that the API has in C, against the same rules in Lua, on seeded values.
+-- Tags: http
 local core = require("holt.core")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")

@@ -1,4 +1,5 @@
 -- Workflows over HTTP, at a member and at a client, in one process.
+-- Tags: http
 local cluster = require("spec.helper.cluster")
 local holt = require("holt")
 local test = require("holt.test")

@@ -1,4 +1,5 @@
 -- The dashboard's search and actions in Chromium, as an engineer on call uses them.
+-- Tags: browser http
 local browser = require("spec.helper.browser")
 local test = require("holt.test")
 local webs = require("spec.helper.web")

@@ -1,4 +1,5 @@
 -- What the dashboard's routes find and offer, without a browser.
+-- Tags: http
 local holt = require("holt")
 local lists = require("holt.util.lists")
 local test = require("holt.test")

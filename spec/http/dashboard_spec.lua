@@ -1,4 +1,5 @@
 -- The dashboard's folded alerts and its table of handlers.
+-- Tags: browser http
 local browser = require("spec.helper.browser")
 local test = require("holt.test")
 local webs = require("spec.helper.web")

@@ -1,4 +1,5 @@
 -- A call through the API or the shell whose handler has run, and has returned an error: no program repeats it.
+-- Tags: http
 local holt = require("holt")
 local test = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- A client from the node's OpenAPI document: openapi-typescript makes its types, tsc checks it, and it runs against three members.
+-- Tags: tool http
 local files = require("spec.helper.files")
 local holt = require("holt")
 local program = require("holt.test.program")

@@ -1,4 +1,5 @@
 -- The records of handlers in metrics, alerts and the status of the monitor.
+-- Tags: http
 local lists = require("holt.util.lists")
 local test = require("holt.test")
 local webs = require("spec.helper.web")

@@ -1,3 +1,4 @@
+-- Tags: http asan
 local core = require("holt.core")
 local holt = require("holt")
 local keys = require("spec.helper.keys")

@@ -1,4 +1,5 @@
---- The parsers of HTTP on seeded changes of good input. HOLT_SPEC_SEED chooses the changes, HOLT_SPEC_SCALE how many.
+--- The parsers of HTTP on seeded changes of good input. HOLT_SEED chooses the changes, HOLT_SPEC_SCALE how many.
+-- Tags: http
 local errors = require("holt.errors")
 local links = require("holt.http.links")
 local proxies = require("holt.http.proxy")
@@ -10,7 +11,7 @@ local upgrade = require("holt.http.upgrade")
 local websocket_url = require("holt.net.websocket_url")
 local wire = require("holt.util.native")("holt.http.wire", "the spec", 1)
 
-local SEED, RUNS = tonumber(os.getenv("HOLT_SPEC_SEED") or 1), 20000 * tonumber(os.getenv("HOLT_SPEC_SCALE") or 1)
+local SEED, RUNS = tonumber(os.getenv("HOLT_SEED") or 1), 20000 * tonumber(os.getenv("HOLT_SPEC_SCALE") or 1)
 local WORDS = { "\r\n", "\r", "\n", " ", ":", "%", "..", "/", '"', ";", "--", "\0", "ffffffffffffffff", "" }
 
 local function changed(text)

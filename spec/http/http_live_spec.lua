@@ -1,3 +1,4 @@
+-- Tags: http asan
 local holt = require("holt")
 local nodes = require("holt.test")
 local webs = require("spec.helper.web")

@@ -1,4 +1,5 @@
 -- An HTTP server at its limits.
+-- Tags: http
 local holt = require("holt")
 local keys = require("spec.helper.keys")
 local test = require("holt.test")

@@ -1,4 +1,5 @@
 -- Long polls and streams have places of their own at a server.
+-- Tags: http
 local test = require("holt.test")
 local webs = require("spec.helper.web")
 

@@ -1,3 +1,4 @@
+-- Tags: http asan
 local holt = require("holt")
 local keys = require("spec.helper.keys")
 local nodes = require("holt.test")

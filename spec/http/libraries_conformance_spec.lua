@@ -1,5 +1,6 @@
 -- What both libraries owe to the programs that use them. The drivers are in spec/http/libraries/conformance, and run with the
 -- python3, node, gunicorn, pytest and esbuild of the PATH.
+-- Tags: http
 local files = require("spec.helper.files")
 local holt = require("holt")
 local lists = require("holt.util.lists")

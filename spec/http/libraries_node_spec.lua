@@ -1,4 +1,5 @@
 -- Bad links, and what is special to JavaScript, in the library for Node. Each job has one attempt, so a lost lease fails its row.
+-- Tags: http
 local test = require("holt.test")
 
 local TIMEOUT = 60 + require("holt.test.waiting").timeout

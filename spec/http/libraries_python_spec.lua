@@ -1,4 +1,5 @@
 -- What only the library for Python has. The assertions are in spec/http/libraries/python_cases.py.
+-- Tags: http
 local keys = require("spec.helper.keys")
 local test = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- The libraries for Python and Node, at real members. The body of a job tells the handlers of spec/http/libraries what to do.
+-- Tags: http
 local holt = require("holt")
 local keys = require("spec.helper.keys")
 local pages = require("spec.helper.pages")

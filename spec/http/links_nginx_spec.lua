@@ -1,4 +1,5 @@
 --- The chain of shops behind a real nginx, with the configuration that the manual gives.
+-- Tags: tool http
 local certificates = require("spec.helper.certificates")
 local connect_proxy = require("spec.helper.connect_proxy")
 local nginx = require("spec.helper.nginx")

@@ -1,4 +1,5 @@
 --- Links through HTTP, and keys over other transports than TCP. links_nginx_spec.lua has a real reverse proxy.
+-- Tags: http
 local certificates = require("spec.helper.certificates")
 local connect_proxy = require("spec.helper.connect_proxy")
 local holt = require("holt")
@@ -95,7 +96,7 @@ describe("a link", function()
     local plan = { url = assert(websocket_url.parse(url)), timeout = 10, protocols = { "holt" } }
     local FRAMES = "\2\x83\0\0\0\0\22\3\1\x89\x80\1\2\3\4\x80\xFE\0\x80\0\0\0\0" .. ("a"):rep(128)
       .. "\x88\x82\0\0\0\0\3\xE8"
-    math.randomseed(tonumber(os.getenv("HOLT_SPEC_SEED")) or 1)
+    math.randomseed(tonumber(os.getenv("HOLT_SEED")) or 1)
     for _ = 1, 200 do
       local stream, at = assert(upgrade.open(plan)), math.random(24)
       assert(stream:write(FRAMES:sub(1, at - 1) .. string.char(math.random(0, 255)) .. FRAMES:sub(at + 1)) and stream:shutdown())

@@ -1,4 +1,5 @@
 -- Lookups and the monitor beside many queues. The cost of a call is the memory that it takes in Lua.
+-- Tags: http
 local test = require("holt.test")
 
 local SCRIPT = [[

@@ -1,3 +1,4 @@
+-- Tags: http
 local browser = require("spec.helper.browser")
 local holt = require("holt")
 local keys = require("spec.helper.keys")

@@ -1,4 +1,5 @@
 -- The specs of the API once more, behind a real nginx.
+-- Tags: tool http
 local nginx = require("spec.helper.nginx")
 
 for _, form in ipairs { "default", "gzip" } do

@@ -1,4 +1,5 @@
 -- What the monitor says about queues, on the virtual clock.
+-- Tags: http
 local test = require("holt.test")
 
 local SCRIPT = [[

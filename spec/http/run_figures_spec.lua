@@ -1,3 +1,4 @@
+-- Tags: http
 local test = require("holt.test")
 local webs = require("spec.helper.web")
 

@@ -1,4 +1,5 @@
 -- Nodes of one machine that share an HTTP port.
+-- Tags: http
 local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")

@@ -1,4 +1,5 @@
 -- `holt why` among many nodes, and among certificates with rules.
+-- Tags: http
 local json = require("holt.json")
 local test = require("holt.test")
 

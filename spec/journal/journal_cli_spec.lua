@@ -1,4 +1,5 @@
 -- holt journal: the sessions of HyperEmitter's command line, line by line, and the verbs of its own.
+-- Tags: tsan
 local cli = require("spec.helper.journal_cli")
 local json = require("holt.json")
 local nodes = require("holt.test")

@@ -1,4 +1,5 @@
 -- Schemas through deploys and rollbacks: by a new opening, by a reload, and in the shell.
+-- Tags: schemas
 local nodes = require("holt.test")
 local schemas = require("holt.schema")
 local sh = require("spec.helper.journal_shell")

@@ -1,4 +1,5 @@
 -- Journals and their disk, on real processes: room given back by compacting, and what a crash in the middle of it leaves.
+-- Tags: tsan
 local nodes = require("holt.test")
 
 local SCRIPT = [[

@@ -1,4 +1,5 @@
 -- Journals of scripts: writing, handlers, readers, cursors, and what goes wrong, on real processes.
+-- Tags: asan tsan
 local files = require("spec.helper.files")
 local nodes = require("holt.test")
 

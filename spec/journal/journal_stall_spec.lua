@@ -1,4 +1,5 @@
 -- A cursor and a group at an entry that only a newer schema reads, for a long time.
+-- Tags: schemas
 local schemas = require("holt.schema")
 local test = require("holt.test")
 

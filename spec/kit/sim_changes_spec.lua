@@ -1,3 +1,4 @@
+-- Tags: twice
 local json = require("holt.json")
 local lists = require("holt.util.lists")
 local test = require("holt.test")

@@ -37,7 +37,7 @@ end
 
 describe("a history", function()
   it("finds nothing wrong with transactions and jobs under all faults", function()
-    passes(BANK, { faults = "all", seeds = tonumber(os.getenv("HOLT_HISTORY_SEEDS")) or 4 }, judge("left", "right", "jobs"))
+    passes(BANK, { faults = "all", seeds = tonumber(os.getenv("HOLT_SEEDS")) or 4 }, judge("left", "right", "jobs"))
   end)
 
   it("judges entries, expectations and aborts, and leaves counters alone", function()

@@ -1,3 +1,4 @@
+-- Tags: twice
 local scenarios = require("spec.helper.scenarios")
 local test = require("holt.test")
 

@@ -47,7 +47,7 @@ describe("members in network namespaces", function()
   end
 
   it("answer as one object each while cables are pulled and packets get lost", function()
-    math.randomseed(tonumber(os.getenv("HOLT_SPEC_SEED")) or 1)
+    math.randomseed(tonumber(os.getenv("HOLT_SEED")) or 1)
     local members = start()
     local client, file = members[4], nodes.folder() .. "/clients"
     client:eval("assert(workload.open_bank(node))")

@@ -1,4 +1,5 @@
 -- node:bridge, with a real mosquitto.
+-- Tags: server mqtt
 local holt = require("holt")
 local mapping = require("holt.connector.mapping")
 local mosquitto = require("spec.helper.mosquitto")

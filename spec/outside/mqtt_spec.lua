@@ -1,4 +1,5 @@
 -- holt.mqtt against a real mosquitto; mosquitto_pub and mosquitto_sub are the other side.
+-- Tags: server mqtt asan
 local holt = require("holt")
 local mock = require("spec.helper.mqtt_mock")
 local mosquitto = require("spec.helper.mosquitto")

@@ -1,4 +1,5 @@
 -- node:bridge to a real nats-server: events and requests. A witness with the text protocol stands on the other side.
+-- Tags: server nats
 local nats = require("spec.helper.nats")
 local test = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- A journal feeds a stream with three replicas, on three real servers. HOLT_FEED_ENTRIES=100000 is the long run.
+-- Tags: server nats
 local base64 = require("holt.base64")
 local core = require("holt.core")
 local json = require("holt.json")

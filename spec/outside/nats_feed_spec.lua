@@ -1,4 +1,5 @@
 -- A journal feeds a JetStream stream of a real nats-server. A witness with the text protocol reads the stream.
+-- Tags: server nats
 local nats = require("spec.helper.nats")
 local test = require("holt.test")
 local waiting = require("holt.test.waiting")

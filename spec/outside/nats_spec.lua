@@ -1,4 +1,5 @@
 -- holt.nats against a real nats-server. A witness with the text protocol checks what crosses the server.
+-- Tags: server nats asan
 local core = require("holt.core")
 local holt = require("holt")
 local keys = require("spec.helper.keys")

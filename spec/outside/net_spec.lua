@@ -1,3 +1,4 @@
+-- Tags: asan
 local holt = require("holt")
 local net = require("holt.net")
 local test = require("holt.test")

@@ -1,4 +1,5 @@
 -- The outbox on a real PostgreSQL, with nodes in processes of their own.
+-- Tags: server postgres
 local holt = require("holt")
 local postgres = require("spec.helper.postgres")
 local test = require("holt.test")

@@ -1,6 +1,7 @@
 -- Billing through the outbox, on real processes. Transactions commit, roll back or commit late, while the relay and PostgreSQL are killed
 -- and the cluster is restored from a backup. The payment provider honours idempotency keys, and its ledger is the judge.
 -- HOLT_TRIAL=full makes 10,000 transactions and a backup that lacks 30 s.
+-- Tags: server postgres
 local holt = require "holt"
 local postgres = require "spec.helper.postgres"
 local shape = require "holt.topology"

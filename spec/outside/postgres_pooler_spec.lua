@@ -1,4 +1,5 @@
 -- holt.postgres behind a PgBouncer that has one session for all its clients. The conformance spec has logins and refusals.
+-- Tags: server postgres
 local connection = require("holt.postgres.connection")
 local holt = require("holt")
 local postgres = require("spec.helper.postgres")

@@ -1,4 +1,5 @@
 -- What the next user of a session finds, without a pooler and behind one.
+-- Tags: server postgres
 local holt = require("holt")
 local postgres = require("spec.helper.postgres")
 local test = require("holt.test")

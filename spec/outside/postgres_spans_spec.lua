@@ -1,4 +1,5 @@
 -- The spans of statements, against one real server.
+-- Tags: server postgres
 local holt = require("holt")
 local postgres = require("spec.helper.postgres")
 local spans_of = require("spec.helper.spans")

@@ -1,4 +1,5 @@
 -- holt.postgres against one real server. psql says what the server has.
+-- Tags: server postgres asan
 local connection = require("holt.postgres.connection")
 local holt = require("holt")
 local postgres = require("spec.helper.postgres")

@@ -1,4 +1,5 @@
 -- The spans of commands, against one real server.
+-- Tags: server redis
 local holt = require("holt")
 local redis = require("spec.helper.redis")
 local spans_of = require("spec.helper.spans")

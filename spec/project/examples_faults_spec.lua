@@ -1,9 +1,9 @@
 -- Every example under all faults, stops and reloads included: no script fails, and no Lua error comes from inside holt.
--- HOLT_SPEC_SEEDS=1000 is the long run.
+-- HOLT_SEEDS=1000 is the long run.
 local lfs = require("lfs")
 local test = require("holt.test")
 
-local SEEDS = tonumber(os.getenv("HOLT_SPEC_SEEDS")) or 3
+local SEEDS = tonumber(os.getenv("HOLT_SEEDS")) or 3
 local SECONDS = 15
 
 -- The options and the scenario of the last simulation in the example's own spec: its scripts, and what stands in for the world outside.

@@ -1,3 +1,4 @@
+-- Tags: alone
 local cli = require("holt.cli")
 local nodes = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- docs/run/kubernetes.md and its manifest, without Kubernetes.
+-- Tags: tool
 local Cluster = require("spec.project.kubernetes.cluster")
 local files = require("spec.helper.files")
 local holt = require("holt")

@@ -1,4 +1,5 @@
 -- scripts/package in a repository of its own, where mocks take the place of the build; and the archive of the existing build.
+-- Tags: tool
 local quote = require("holt.util.shell").quote
 local test = require("holt.test")
 

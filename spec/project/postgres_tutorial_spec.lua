@@ -1,3 +1,4 @@
+-- Tags: server postgres
 local pages = require("spec.helper.pages")
 local postgres = require("spec.helper.postgres")
 local test = require("holt.test")

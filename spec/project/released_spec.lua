@@ -1,4 +1,5 @@
 -- `scripts/check released` notices breaks. They are planted in a copy of the checkout, which shares its build and its history.
+-- Tags: release
 local holt = require("holt")
 local test = require("holt.test")
 

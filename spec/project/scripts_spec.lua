@@ -20,7 +20,7 @@ local function try(command)
   local tree = test.folder() .. "/tree"
   local said, result = shell([[
     mkdir -p "$1"/{bin,spec,examples} && cp -r scripts "$1"
-    mkdir "$1/build" && ln -s "$PWD/build/rocks" "$1/build" && cd "$1" && : >asked
+    mkdir -p "$1/build" && ln -sfn "$PWD/build/rocks" "$1/build" && cd "$1" && : >asked
     for name in cmake apt-get luarocks; do printf '#!/bin/sh\necho %s "$@" >>"%s/asked"\n' $name "$1" >bin/$name; done
     printf '#!/bin/sh\nexec "$@"\n' >bin/sudo # The real one has its own PATH, with the real apt-get.
     printf '#!/bin/sh\nexit 1\n' >bin/dpkg-query && chmod +x bin/*
@@ -47,7 +47,7 @@ describe("the command", function()
   end)
 
   it("scripts/test installs no browser, clang or npm for the conformance specs", function()
-    local _, asked = try("mkdir -p spec/outside/conformance; touch $_/a_conformance_spec.lua; scripts/test _conformance_spec")
+    local _, asked = try("echo '-- Tags: server' >spec/a_conformance_spec.lua; scripts/test _conformance_spec")
     assert.matches(" redis-tools ", asked, 1, true)
     for _, word in ipairs({ "chromium", "clang", " npm" }) do
       assert.is_nil(asked:find(word, 1, true), word)
@@ -64,7 +64,7 @@ describe("the command", function()
   end)
 end)
 
-describe("the two tiers", function()
+describe("the tiers", function()
   it("have every test file between them", function()
     local quick, slow = lines_of("scripts/test --list"), lines_of("scripts/test --slow --list")
     for path in pairs(lines_of("find spec examples -name '*_spec.lua' -o -name 'test_*.c' -o -name 'fuzz_*.c'")) do
@@ -73,10 +73,69 @@ describe("the two tiers", function()
     end
   end)
 
-  it("both have a simulation, which the slow one runs with all its seeds", function()
+  it("leave the further seeds of a simulation to --long", function()
+    local quick, long = lines_of("scripts/test --list"), lines_of("scripts/test --long --list")
     for _, path in ipairs({ "spec/unit/raft/test_raft_sim.c", "examples/shop/shop_sim_spec.lua" }) do
-      assert.is_true(lines_of("scripts/test --list")[path] and lines_of("scripts/test --slow --list")[path], path)
+      assert.is_true(quick[path] and long[path], path)
     end
+  end)
+end)
+
+describe("scripts/test", function()
+  -- Each spec of these files notes its name and its seeds. One fails while the file `broken` exists.
+  local NOTE = [[
+    local function note(name)
+      it(name, function()
+        assert(io.open("ran", "a")):write(name:match("%w+"), ":", os.getenv("HOLT_SEEDS") or "own", " "):close()
+        assert(name ~= "fragile" or not io.open("broken"))
+      end)
+    end
+  ]]
+  local FILES = {
+    a = NOTE .. ("note('plain') note(\"long %sslow\")"):format("#"),
+    b = "-- Tags: alone\n" .. NOTE .. "note('lonely')",
+    c = NOTE .. "note('fragile') -- " .. ("padding "):rep(50),
+  }
+
+  -- Runs commands among those files, with nothing to install or build. `run` prints the specs that have run.
+  local function among_specs(commands)
+    for name, text in pairs(FILES) do
+      test.write(("tree/spec/%s_spec.lua"):format(name), text)
+    end
+    return try([[
+      for name in setup build check-includes checks/raft-bugs; do echo : >scripts/$name; done
+      unset HOLT_SEEDS && export HOLT_TEST_JOBS=1 && rm -f broken build/test-*
+      run() { : >ran; scripts/test "$@" >said 2>&1 || echo -n "failed "; cat ran; echo; }
+    ]] .. commands)
+  end
+
+  it("runs each spec in one tier, with one seed, and the largest file first", function()
+    assert.equal("fragile:1 plain:1 \nlong:1 lonely:1 \n", (among_specs("run; run --slow")))
+  end)
+
+  it("runs a named file whole, with the seeds of HOLT_SEEDS or with its own", function()
+    local said = among_specs("run a_spec; HOLT_SEEDS=9 run a_spec; run --long a_spec")
+    assert.equal("plain:1 long:1 \nplain:9 long:9 \nplain:own long:own \n", said)
+  end)
+
+  it("repeats with --failed what has failed, until it passes", function()
+    local said = among_specs("touch broken; run; run b_spec; run --failed; rm broken; run --failed; run --failed")
+    assert.equal("failed fragile:1 plain:1 \nlonely:1 \nfailed fragile:1 \nfragile:1 \n\n", said)
+  end)
+
+  it("starts the file first that took longest, and shows its progress", function()
+    local said = among_specs("printf 'quick spec/%s_spec.lua %s 0\\n' a 900 c 1 >build/test-durations; run; cat said")
+    assert.matches("^plain:1 fragile:1 \n.* 3/3 spec/c_spec.lua", said)
+  end)
+
+  it("names a file that is over its budget", function()
+    local said = among_specs("HOLT_TEST_BUDGET=0 run; cat said")
+    assert.matches("over its budget of 0 s of processor time: spec/a_spec.lua", said, 1, true)
+  end)
+
+  it("refuses a tag that it does not know", function()
+    local said = among_specs("sed -i 's/Tags: alone/Tags: lonely/' spec/b_spec.lua; run; cat said")
+    assert.matches("^failed \nspec/b_spec.lua: there is no tag 'lonely'", said)
   end)
 end)
 

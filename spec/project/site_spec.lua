@@ -1,4 +1,5 @@
 -- scripts/docs site: the manual as a site, in Chromium.
+-- Tags: tool
 local holt = require("holt")
 local open_browser = require("spec.helper.browser")
 local test = require("holt.test")

@@ -1,3 +1,4 @@
+-- Tags: asan
 local codec = require("holt.codec")
 local core = require("holt.core")
 local holt = require("holt")

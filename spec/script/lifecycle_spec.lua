@@ -195,7 +195,7 @@ local function check_cell(row, name, is_busy)
     { name = "b", script = others, args = { "other" }, connect = { "a" } },
     { name = "c", script = others, args = { "other" }, connect = { "a", "b" } },
   }
-  test.sim(name, { nodes = nodes, seeds = tonumber(os.getenv("HOLT_SPEC_SEEDS")) or 1, options = { backoff_max = 0.5 } }, function(s)
+  test.sim(name, { nodes = nodes, seeds = tonumber(os.getenv("HOLT_SEEDS")) or 1, options = { backoff_max = 0.5 } }, function(s)
     local seen = play(s, row, event, is_busy)
     local ok, problem = pcall(function()
       check_pieces(seen, row, row.cells[name == "kept" and "refused" or name], is_busy)

@@ -1,3 +1,4 @@
+-- Tags: asan
 local holt = require("holt")
 local nodes = require("holt.test")
 

@@ -1,4 +1,5 @@
 --- The steps of a stop, and what passes from one run of a script to the next.
+-- Tags: asan
 local holt = require("holt")
 local nodes = require("holt.test")
 

@@ -1,3 +1,4 @@
+-- Tags: alone tsan
 local nodes = require("holt.test")
 
 -- Burns the processor for as many seconds as it is told, or until a file is there.

@@ -1,10 +1,11 @@
+-- Tags: asan
 local core = require("holt.core")
 local nodes = require("holt.test")
 local program = require("holt.test.program")
 
 describe("the C functions", function()
   it("survive values of a wrong type, and objects that are closed or collected", function()
-    local seed = os.getenv("HOLT_SPEC_SEED") or "7"
+    local seed = os.getenv("HOLT_SEED") or "7"
     local child = program.start({
       core.real_path(nodes.executable), "run", core.real_path("spec/helper/wrong_values.lua"), "--", seed,
       directory = nodes.folder(),

@@ -1,5 +1,6 @@
 -- One order through a Node service, three members and a Python worker. The two programs use OpenTelemetry's SDKs, and the collector
 -- decodes what all five export with OpenTelemetry's own definitions.
+-- Tags: tool http
 local collectors = require("spec.helper.collector")
 local holt = require("holt")
 local tables = require("holt.util.tables")

@@ -1,4 +1,5 @@
 -- The spans of the HTTP server and client, and the headers between them.
+-- Tags: http
 local holt = require("holt")
 local spans_of = require("spec.helper.spans")
 local test = require("holt.test")

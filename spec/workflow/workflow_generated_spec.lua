@@ -1,5 +1,6 @@
 -- Generated workflows keep the promises of docs/reference/guarantees.md. Read generated/generator.lua first, and then model.lua.
 -- HOLT_SEED is the first seed. HOLT_SEEDS says how many run in all, an equal share under each of the conditions; 2000 is the long run.
+-- Tags: twice
 local lists = require("holt.util.lists")
 local scenario = require("spec.workflow.generated.scenario")
 local test = require("holt.test")

@@ -1,1 +1,2 @@
+-- Tags: server mqtt
 require("spec.outside.conformance.rows").run("mqtt")

@@ -1,1 +1,2 @@
+-- Tags: server nats
 require("spec.outside.conformance.rows").run("nats")

@@ -1,1 +1,2 @@
+-- Tags: server
 require("spec.outside.conformance.rows").run("pgbouncer")

@@ -1,1 +1,2 @@
+-- Tags: server postgres
 require("spec.outside.conformance.rows").run("postgres")

@@ -1,1 +1,2 @@
+-- Tags: server redis
 require("spec.outside.conformance.rows").run("redis")

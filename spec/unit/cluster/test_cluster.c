@@ -1,5 +1,6 @@
 /* Clusters of whole nodes on the virtual machine room: operations, failures; formation: test_cluster_form.c.
  */
+/* Tags: tsan */
 #include "base/rand.h"
 #include "clusters.h"
 #include "env/env_impl.h"

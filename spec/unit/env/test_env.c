@@ -1,5 +1,6 @@
 /* The seam on the real machine: timers, posts, streams, children; and the address rules of both
  * implementations. */
+/* Tags: tsan */
 #include <netinet/in.h>
 #include <pthread.h>
 #include <signal.h>

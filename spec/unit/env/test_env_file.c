@@ -1,5 +1,6 @@
 /* The seam's files: the same story on the real machine and on a simulated host; then what only a simulated
  * disk can do. */
+/* Tags: tsan */
 #include <sys/stat.h>
 #include <unistd.h>
 

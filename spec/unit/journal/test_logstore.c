@@ -1,5 +1,6 @@
 /* The log store of a journal: entries by arrival, by chain and number, by hash; crashes, damage, a full disk,
  * retention. In a folder, in memory, and on a simulated host. */
+/* Tags: tsan */
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>

@@ -1,5 +1,6 @@
 /* Ordered keys in tables: the same stories in a folder, in memory, and on a simulated host; then what
  * only a folder or only a simulated disk can suffer. */
+/* Tags: tsan */
 #include "kv_machine.h"
 
 /* --- The same on all three ------------------------------------------------------------------------ */

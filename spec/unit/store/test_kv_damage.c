@@ -1,4 +1,5 @@
 /* An ordered store whose file rots: damage costs what it hits, and writing goes on. */
+/* Tags: tsan */
 #include "kv_numbers.h"
 
 enum { COUNT = 2000, PAGE = HOLT__KV_PAGE, PER_PAGE = 40, ROOTS = 3 /* pages: schema, stamp, list */ };

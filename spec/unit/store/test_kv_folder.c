@@ -1,4 +1,5 @@
 /* Ordered keys in a folder: killed while they write, without room, made smaller. */
+/* Tags: tsan */
 #include <errno.h>
 #include <sched.h>
 #include <sys/mount.h>

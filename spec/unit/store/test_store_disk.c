@@ -1,4 +1,5 @@
 /* The stores a member has: on disk, on the real machine and on simulated hosts, and in memory. */
+/* Tags: tsan */
 #include <unistd.h>
 
 #include "env/sim.h"
