@@ -21,6 +21,21 @@ describe("a row of the table of operations", function()
     end
   end)
 
+  it("is refused if it lacks a field, or has an unknown audit rule", function()
+    local function new_row()
+      return { summary = "Do nothing.", request = {}, answer = {}, rights = {}, audit = "never", run = function() end }
+    end
+    assert.equal("idle", api.define("idle", new_row()).name)
+    for field in pairs(new_row()) do
+      local row = new_row()
+      row[field] = nil
+      assert.error_matches(function() api.define("idle", row) end, ("'idle' lacks the field '%s'"):format(field))
+    end
+    local row = new_row()
+    row.audit = "newer"
+    assert.error_matches(function() api.define("idle", row) end, "unknown audit rule 'newer'")
+  end)
+
   it("is left out only if it reads, or is the traffic of applications", function()
     local writers = {}
     for _, operation in ipairs(api.list) do
@@ -283,6 +298,21 @@ describe("the audit log", function()
       assert.is_nil(log():find("audit"))
       node:stop()
     end
+  end)
+
+  it("builds the lines that it does not write", function()
+    start { env = { HOLT_AUDIT = "off" } }
+    local is_written = node:eval('return (pcall(require("holt.audit").write, node, {}, { outcome = "done" }))')
+    assert.is_false(is_written, "an entry without an operation has passed")
+  end)
+
+  it("has no line for a look at an object on the dashboard", function()
+    start()
+    node:eval('assert(node:map("conf"):set("mode", "eco"))')
+    local headers = { Authorization = "Bearer viewer-0123456789abcdef" }
+    local page = assert(webs.request(url .. "/dashboard/object?name=conf", { headers = headers, timeout = 30 }))
+    assert.same({ rows = { { "mode", "eco" } } }, page:json())
+    assert.same({}, lines())
   end)
 
   releases.one("HOLT_0_4", "does not disturb release 0.4, whose worker ends a run that has canceled_by", function(old, new)

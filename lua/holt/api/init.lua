@@ -46,6 +46,31 @@ local OBJECT_ERRORS = {
   lock = { "full", "limit", "disk_full", "wrong_version" },
 }
 
+local REQUIRED_FIELDS = { "summary", "request", "answer", "rights", "audit", "run" }
+local AUDIT_RULES = { always = true, manual = true, never = true }
+
+---Check a row, and add the fields that follow from it. Every operation passes here as its module loads, also one outside the table.
+---@param name string
+---@param row table Changed.
+---@return holt.api.Operation row
+function M.define(name, row)
+  for _, field in ipairs(REQUIRED_FIELDS) do
+    if not row[field] then
+      error(("the operation '%s' lacks the field '%s'"):format(name, field), 2)
+    end
+  end
+  if not AUDIT_RULES[row.audit] and type(row.audit) ~= "function" then
+    error(("the operation '%s' has the unknown audit rule '%s'"):format(name, row.audit), 2)
+  end
+  row.name, row.errors = name, row.errors or {}
+  local object_errors = OBJECT_ERRORS[row.rights.name or row.rights.workflow]
+  row.uses_objects = object_errors ~= nil
+  for _, codes in ipairs({ COMMON_ERRORS, object_errors }) do
+    table.move(codes, 1, #codes, #row.errors + 1, row.errors)
+  end
+  return row
+end
+
 ---@type table<string, holt.api.Operation>
 M.by_name = tables.merged(require("holt.api.operations.bus"), require("holt.api.operations.maps"), require("holt.api.operations.jobs"),
   require("holt.api.operations.backlog"), require("holt.api.operations.tenants"), require("holt.api.operations.queue_options"),
@@ -62,13 +87,7 @@ M.list = {}
 M.by_method = {}
 
 for name, operation in pairs(M.by_name) do
-  operation.name, operation.errors = name, operation.errors or {}
-  local object_errors = OBJECT_ERRORS[operation.rights.name or operation.rights.workflow]
-  operation.uses_objects = object_errors ~= nil
-  for _, codes in ipairs({ COMMON_ERRORS, object_errors }) do
-    table.move(codes, 1, #codes, #operation.errors + 1, operation.errors)
-  end
-  M.list[#M.list + 1] = operation
+  M.list[#M.list + 1] = M.define(name, operation)
   if operation.method then
     M.by_method[operation.method] = operation
   end

@@ -15,7 +15,7 @@ M.ANONYMOUS = "anonymous"
 ---The optional fields of an entry, in the order of the line.
 M.FIELDS = { "object", "item", "tenant", "state", "signal", "force", "count", "code" }
 
----With "on", the lines are written at the log level `error` too. With "off", they are never written.
+---With "on", the lines are written at the log level `error` too. With "off", they are built and discarded, so that specs run this code.
 ---@type string|nil
 M.setting = os.getenv("HOLT_AUDIT")
 
@@ -107,14 +107,20 @@ local function is_on()
   return M.setting == "on" or core.log_enabled("warn")
 end
 
+---@param message string
+---@param fields string[] Names and values, in turn.
+local function log(message, fields)
+  if is_on() then
+    core.log("audit", message, false, table.unpack(fields))
+  end
+end
+
 ---@param node holt.Node|nil Nil if the script has made none.
 ---@param origin holt.audit.Origin
 ---@param entry holt.audit.Entry
 function M.write(node, origin, entry)
   if origin.report then
     return origin.report(entry)
-  elseif not is_on() then
-    return
   end
   local fields = {}
   local function add(name, value)
@@ -131,7 +137,7 @@ function M.write(node, origin, entry)
   for _, name in ipairs(M.FIELDS) do
     add(name, entry[name])
   end
-  core.log("audit", entry.operation .. " " .. entry.outcome, false, table.unpack(fields))
+  log(entry.operation .. " " .. entry.outcome, fields)
 end
 
 --- Floods -------------------------------------------------------------------------------------------------------------
@@ -147,8 +153,8 @@ function M.limit(most, what)
       count, ends = 0, core.now() + PERIOD
     end
     count = count + 1
-    if count == most + 1 and is_on() then
-      core.log("audit", ("more than %d %s in a minute; the rest of that minute is not logged"):format(most, what))
+    if count == most + 1 then
+      log(("more than %d %s in a minute; the rest of that minute is not logged"):format(most, what), {})
     end
     return count <= most
   end

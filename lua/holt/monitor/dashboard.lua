@@ -234,8 +234,10 @@ local function rows_of(handle, word)
 end
 
 -- Only the dashboard offers this operation. It reads what the member has, so it works without a quorum.
-local LOOK = {
+local LOOK = api.define("dashboard_object", {
   rights = { name = "read" },
+  audit = "never",
+  summary = "Show the first entries of an object.",
   request = schema.object({ name = schema.text(""), find = schema.text(""), stale = schema.STALE }, "name"),
   answer = {},
   run = function(call, request)
@@ -247,7 +249,7 @@ local LOOK = {
     found.jobs = handle.kind == "queue" and jsonable.value((core.object_jobs(handle[1]))) or nil
     return found
   end,
-}
+})
 
 ---@param visit holt.Visit
 ---@return table
