@@ -1,12 +1,13 @@
 local core = require("holt.core")
 local json = require("holt.json")
 local nodes = require("holt.test")
+local timers = require("spec.helper.timers")
 
 local SCRIPT = [[
   local holt = require "holt"
   local others = {}
   for address in (arg[1] or ""):gmatch("[^,]+") do others[#others + 1] = address end
-  node = holt.node { connect = others, cluster = { name = "shell", members = MEMBERS, election_timeout = 0.3, heartbeat = 0.03 } }
+  node = holt.node { connect = others, cluster = { name = "shell", members = MEMBERS, ]] .. timers.ELECTION .. [[ } }
 ]]
 
 -- Three processes that form one cluster.

@@ -2,6 +2,7 @@ local cluster = require("spec.helper.cluster")
 local holt = require("holt")
 local networks = require("holt.test.network")
 local test = require("holt.test")
+local timers = require("spec.helper.timers")
 local topology = require("holt.topology")
 
 local PATIENCE = require("holt.test.waiting").timeout
@@ -195,7 +196,7 @@ describe("five processes, cut into two and three,", function()
   local SIDE = { 1, 1, 2, 2, 2 }
   local SCRIPT = [[
     local holt = require "holt"
-    node = holt.node { cluster = { name = "five", members = 5, election_timeout = 0.3, heartbeat = 0.03 } }
+    node = holt.node { cluster = { name = "five", members = 5, ]] .. timers.ELECTION .. [[ } }
   ]]
 
   it("acknowledge writes on the side of the majority only, and agree once healed", function()

@@ -1,11 +1,12 @@
 --- Nodes with data, and the verbs that carry it away: export, import, backup, restore.
 local nodes = require("holt.test")
+local timers = require("spec.helper.timers")
 
 local M = {}
 
 local SCRIPT = [[
   holt = require "holt"
-  node = holt.node { cluster = { name = "carry", members = 1, election_timeout = 0.3, heartbeat = 0.03, SETTINGS } }
+  node = holt.node { cluster = { name = "carry", members = 1, ]] .. timers.ELECTION .. [[, SETTINGS } }
 ]]
 
 ---A cluster of one member that is ready.

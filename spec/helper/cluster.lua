@@ -3,9 +3,11 @@
 local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")
+local timers = require("spec.helper.timers")
 local assert = require("luassert")
 
 local PATIENCE = require("holt.test.waiting").timeout
+local ELECTION_TIMEOUT, HEARTBEAT = timers.quick(0.2), timers.quick(0.02)
 
 local M = {}
 
@@ -64,7 +66,7 @@ function M.start(count, extra, folder)
       connect = i > 1 and { ("cluster-%d-1"):format(serial) } or nil,
       request_timeout = PATIENCE,
       data = folder and ("%s/n%d"):format(folder, i) or nil,
-      cluster = settings({ name = "spec", members = count, election_timeout = 0.2, heartbeat = 0.02 }, extra),
+      cluster = settings({ name = "spec", members = count, election_timeout = ELECTION_TIMEOUT, heartbeat = HEARTBEAT }, extra),
     })
   end
   for _, node in ipairs(made) do
@@ -94,8 +96,8 @@ function M.join(name, extra)
     cluster = settings({
       name = "spec",
       join = { ("cluster-%d-1"):format(serial) },
-      election_timeout = 0.2,
-      heartbeat = 0.02,
+      election_timeout = ELECTION_TIMEOUT,
+      heartbeat = HEARTBEAT,
     }, extra),
   })
 end
@@ -110,7 +112,7 @@ function M.new_client(name, at, extra)
     name = name,
     connect = ("cluster-%d-%d"):format(serial, at or 1),
     request_timeout = PATIENCE,
-    cluster = { name = "spec", client = true, election_timeout = 1 }, -- it bears twice that much silence
+    cluster = { name = "spec", client = true, election_timeout = timers.quick(1) }, -- it bears twice that much silence
   }, extra))
 end
 

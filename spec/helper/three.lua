@@ -1,6 +1,7 @@
 --- Three processes of one cluster, n1, n2, n3, for specs that go through its rows one by one.
 local cluster = require("spec.helper.cluster")
 local nodes = require("holt.test")
+local timers = require("spec.helper.timers")
 local assert = require("luassert")
 
 local M = {}
@@ -10,7 +11,7 @@ local SCRIPT = [[
   local others = {}
   for address in (arg[1] or ""):gmatch("[^,]+") do others[#others + 1] = address end
   node = holt.node { connect = others, app_data = { zone = "eu" },
-    cluster = { name = "three", members = 3, election_timeout = 0.3, heartbeat = 0.03, OPTIONS } }
+    cluster = { name = "three", members = 3, ]] .. timers.ELECTION .. [[, OPTIONS } }
   told = {}
   -- Writes down what a thing tells, as text.
   function listen(thing, names)
@@ -26,7 +27,8 @@ local SCRIPT = [[
 ]]
 
 local function start_client(name, address, more)
-  local script = SCRIPT:gsub("members = 3.-OPTIONS", "client = true, election_timeout = 1") .. (more or "")
+  local settings = ("client = true, election_timeout = %s"):format(timers.quick(1))
+  local script = SCRIPT:gsub("members = 3.-OPTIONS", settings) .. (more or "")
   local node = nodes.start({ name = name, script = script, args = { address }, listen = false })
   local eval = node.eval
   node:eval("assert(node:ready(20))")

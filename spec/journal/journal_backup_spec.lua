@@ -4,6 +4,7 @@ local files = require("holt.file")
 local process = require("holt.process")
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
+local timers = require("spec.helper.timers")
 
 local holt, must, on = carry.holt, carry.must, carry.on
 
@@ -32,7 +33,7 @@ local SCRIPT = [[
     log:on("Sale", function(sale) assert(by_cursor:set(sale.n, true)) end, { cursor = "audit", from = "start" })
   end
 ]]
-local FAST = "election_timeout = 0.3, heartbeat = 0.03"
+local FAST = timers.ELECTION
 local ALONE, NONE = ("{ members = 1, %s }"):format(FAST), "nil"
 local IMPATIENT = "require('holt.journal.backup').catch_up_timeout = 0.05"
 

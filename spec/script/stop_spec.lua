@@ -2,15 +2,16 @@
 -- Tags: asan
 local holt = require("holt")
 local nodes = require("holt.test")
+local timers = require("spec.helper.timers")
 
 local PATIENCE = require("holt.test.waiting").timeout
 
-local HEAD = [[
+local HEAD = ([[
   local holt = require "holt"
-  node = holt.node { cluster = { members = 1, election_timeout = 0.1, heartbeat = 0.01 }, handler_warning = 0 }
+  node = holt.node { cluster = { members = 1, election_timeout = %s, heartbeat = %s }, handler_warning = 0 }
   assert(node:ready())
   local function hold(name) while not holt.stash[name] do holt.sleep(0.002) end end
-]]
+]]):format(timers.quick(0.1), timers.quick(0.01))
 
 local function start(script, ...)
   local node = nodes.start({ name = "a", script = HEAD .. script .. "\nis_up = true", flags = { ... } })

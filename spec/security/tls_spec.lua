@@ -2,6 +2,7 @@ local core = require("holt.core")
 local keys = require("spec.helper.keys")
 local networks = require("holt.test.network")
 local nodes = require("holt.test")
+local timers = require("spec.helper.timers")
 
 local PATIENCE = require("holt.test.waiting").timeout
 local FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1"
@@ -10,7 +11,7 @@ local FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1"
 local SCRIPT = [[
   require("holt.link.tls").interval = 0.05
   holt = require "holt"
-  node = holt.node { backoff_max = 0.2, overflow = "wait" }
+  node = holt.node { backoff_max = ]] .. tostring(timers.quick(0.2)) .. [[, overflow = "wait" }
   heard, last = 0, 0
   node:on("n", function(i)
     if i ~= last + 1 then print(("after %d came %d"):format(last, i)) end
@@ -194,8 +195,8 @@ describe("a cluster", function()
     end
     local script = [[
       holt = require "holt"
-      node = holt.node { backoff_max = 0.2, request_timeout = 20,
-        cluster = { name = "moving", members = 3, election_timeout = 0.3, heartbeat = 0.03 } }
+      node = holt.node { backoff_max = ]] .. tostring(timers.quick(0.2)) .. [[, request_timeout = 20,
+        cluster = { name = "moving", members = 3, ]] .. timers.ELECTION .. [[ } }
       node:serve("whoami." .. node.name, function() return node.name end)
       function linked()
         local names, count = {}, 0

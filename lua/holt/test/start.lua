@@ -24,8 +24,9 @@ local waiting = require("holt.test.waiting")
 
 local M = {}
 
--- Options of holt.node that make tests quick. A topology, or the call that starts nodes, may set them otherwise.
-local QUICK = { ack_interval = 0.02, backoff_min = 0.02, backoff_max = 0.2 }
+---Options of holt.node that make tests quick. A topology, or the call that starts nodes, may set them otherwise.
+---@type table<string, number>
+M.quick_options = { ack_interval = 0.02, backoff_min = 0.02, backoff_max = 0.2 }
 
 local RUN_RULES = {
   name = { "string" },
@@ -71,7 +72,7 @@ end
 
 -- What makes a node quick, except for what its topology sets.
 local function quick(own_options)
-  local result = merged(QUICK)
+  local result = merged(M.quick_options)
   for name in pairs(own_options or {}) do
     result[name] = nil
   end
@@ -148,7 +149,7 @@ function M.run(script, given)
   end
   local name = given.name or free_name()
   check_unused(name)
-  local env = merged(variables(merged(QUICK, given.options)), given.env, { HOLT_TEST_LISTEN = "1" })
+  local env = merged(variables(merged(M.quick_options, given.options)), given.env, { HOLT_TEST_LISTEN = "1" })
   local has_door = given.listen ~= false or given.client
   local door = has_door and links.door(name, env.HOLT_TRANSPORT == "unix") or nil
   local command = { name = name, script = script, connect = connect, flags = {}, args = given.args, env = env, input = given.input }
@@ -332,7 +333,7 @@ function M.quicken()
   under_test.addresses = program.addresses
   function holt.node(given)
     if given == nil or type(given) == "table" then
-      given = merged(QUICK, given)
+      given = merged(M.quick_options, given)
       given.data = data.in_process(given.data, caller_source(), debug.getinfo(1, "t").istailcall)
     end
     return new(given)
