@@ -72,6 +72,27 @@ describe("the dialer of an encrypted link", function()
     assert.same({ starter = true }, network.dialers)
   end)
 
+  -- All links stand still while the network looks for a dialer, and on a busy machine a program takes long to start.
+  it("is found without starting a program", function()
+    local script = "network = require('holt.test.network').new() node = require('holt').node {}"
+    local wires = test.start { name = "wires", script = script, env = { PATH = test.folder() } }
+    wires:eval("network:door('starter') network:expect('starter')")
+    wires:eval(("network:know('starter', %d)"):format(dial(0, wires:eval("network:door('hub')"))))
+    wires:wait_for("next(network.dialers)")
+    assert.same({ starter = true }, wires:eval("network.dialers"))
+  end)
+
+  it("is not looked for at the door of a node that has ended, unless a cut may hold it up", function()
+    local door = network:door("gone")
+    network:aim("gone")
+    network:know("refused", dial(0, door))
+    test.wait_until("the refusal", function() return next(network.dialers) end)
+    assert.is_nil(network.dialers.refused)
+    network:cut({ "held" }, { "gone" })
+    network:know("held", dial(0, door))
+    test.wait_until("the name behind the cut", function() return network.dialers.held end)
+  end)
+
   it("is known on a Unix socket, so that it can be cut", function()
     local authority, rows = keys.authority(), {}
     for i, name in ipairs({ "a", "b", "c" }) do

@@ -84,22 +84,31 @@ local function find_inode(from, to)
   end
 end
 
--- The name of the known process that has the other end of a connection.
+-- The name of the known process that has the other end of a connection. All links stand still meanwhile, so this must be quick:
+-- a member dials again after half a second, and a slow search would then never catch up.
 local function find_dialer(self, near, door)
   if door.address:find("^unix:") then
     return self.pids[near:peer_pid()]
   end
   local inode = find_inode(near:peer(), door.address)
   for pid, name in pairs(inode and self.pids or {}) do
-    local pipe <close> = assert(io.popen(("ls -l /proc/%d/fd 2>/dev/null"):format(pid)))
-    if pipe:read("a"):find("socket:[" .. inode .. "]", 1, true) then
+    if core.has_link_to(("/proc/%d/fd"):format(pid), ("socket:[%s]"):format(inode)) then
       return name
     end
   end
 end
 
+-- The others dial a node that has ended many times a second. Only a cut makes it matter who they are.
+local function refuses_all(self, door)
+  local is_closed = not door.target and not door.is_expected
+  return is_closed and next(self.cuts) == nil
+end
+
 -- A process can dial before `know` has named it.
 local function process_behind(self, near, door)
+  if refuses_all(self, door) then
+    return "?"
+  end
   local name = find_dialer(self, near, door)
   if not name and next(self.unnamed) then
     self.named:wait_until(function() return next(self.unnamed) == nil end, core.now() + waiting.timeout)

@@ -366,6 +366,12 @@ function core.executable() end
 ---@return holt.Error? err
 function core.real_path(path) end
 
+---Whether a symbolic link in the directory has this target. False also if the directory cannot be read.
+---@param directory string
+---@param target string
+---@return boolean
+function core.has_link_to(directory, target) end
+
 ---@param number integer 0, 1 or 2.
 ---@return boolean
 function core.is_terminal(number) end

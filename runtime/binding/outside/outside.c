@@ -2,6 +2,7 @@
  */
 #include "binding/outside/outside.h"
 
+#include <dirent.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -112,6 +113,24 @@ static int l_real_path(lua_State *L) {
   return 1;
 }
 
+/* has_link_to(directory, target) -> whether a symbolic link in the directory has this target */
+static int l_has_link_to(lua_State *L) {
+  size_t target_len;
+  const char *path = luaL_checkstring(L, 1), *target = luaL_checklstring(L, 2, &target_len);
+  bool is_found = false;
+  DIR *directory = opendir(path);
+  if (directory != NULL) {
+    for (const struct dirent *entry; !is_found && (entry = readdir(directory)) != NULL;) {
+      char found[PATH_MAX];
+      ssize_t len = readlinkat(dirfd(directory), entry->d_name, found, sizeof found);
+      is_found = len == (ssize_t)target_len && memcmp(found, target, target_len) == 0;
+    }
+    closedir(directory);
+  }
+  lua_pushboolean(L, is_found);
+  return 1;
+}
+
 /* error_list() -> { { code, text } ... } in the order of base/err.h */
 static int l_error_list(lua_State *L) {
   static const struct {
@@ -134,11 +153,19 @@ static int l_error_list(lua_State *L) {
 }
 
 void holt_binding_outside(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"handles", l_handles},         {"folders_opened", l_folders_opened}, {"has_folder", l_has_folder},
-      {"is_terminal", l_is_terminal}, {"executable", l_executable},         {"pid", l_pid},
-      {"error_list", l_error_list},   {"stdio_kind", l_stdio_kind},         {"real_path", l_real_path},
-      {"datagram", l_datagram},       {"feed_watchdog", l_feed_watchdog},   {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"handles", l_handles},
+                                       {"folders_opened", l_folders_opened},
+                                       {"has_folder", l_has_folder},
+                                       {"is_terminal", l_is_terminal},
+                                       {"executable", l_executable},
+                                       {"pid", l_pid},
+                                       {"error_list", l_error_list},
+                                       {"stdio_kind", l_stdio_kind},
+                                       {"real_path", l_real_path},
+                                       {"datagram", l_datagram},
+                                       {"feed_watchdog", l_feed_watchdog},
+                                       {"has_link_to", l_has_link_to},
+                                       {NULL, NULL}};
   find_executable();
   luaL_setfuncs(L, functions, 0);
   holt__binding_fs(L);
