@@ -47,7 +47,7 @@ function M.start(login)
   end))
   self.address = server.address
   function self.close()
-    server:close({ timeout = 0 })
+    server:close()
   end
   return self
 end
