@@ -29,6 +29,7 @@ enum { TICK_MS = 20, DEADLINES_MAX = 256, BACKLOG_MAX = 65536 };
 
 struct holt__drive {
   struct holt_timer tick;
+  struct holt_post free_tick;
   struct holt_upkeep upkeep;
   struct holt__applied applied; /* the result of the last entry */
   uint64_t led_term;            /* the last term in which this process was the leader */
@@ -136,8 +137,7 @@ static void after_step(struct holt_cluster *c) {
   uint64_t now = holt__cluster_now(c), due = c->driver.deadline_ms;
   holt_timer_start(&c->raft_timer, due > now ? due - now : 0);
   bool has_work = holt_raft_driver_has_work(&c->driver) || holt__snapshot_has_work(c);
-  if (holt_env_is_held(c->env))
-    has_work = false; /* what waits goes on with the next message, timer or tick */
+  if (holt_env_is_held(c->env)) has_work = false; /* The next free tick goes on with it. */
   if (holt__report_is_commit_due(c) || has_work) holt_cluster_stir(c);
 }
 
@@ -261,12 +261,15 @@ static void tick(struct holt_cluster *c) {
   if (c->proxy) c->proxy->tick(c->proxy_arg);
 }
 
+/* Between long runs of Lua, held turns may take every timer and message. So a held tick is repeated in the
+ * next free turn, however short that is. */
 static void on_tick(void *arg) {
   struct holt_cluster *c = arg;
   holt__requests_tick(c);
   c->backend->tick(c);
   holt__reports_tick(c);
   holt_timer_start(&c->drive->tick, TICK_MS);
+  if (holt_env_is_held(c->env) && !c->is_closed) holt_env_post_unheld(c->env, &c->drive->free_tick);
 }
 
 static void turn(struct holt_cluster *c) {
@@ -364,6 +367,7 @@ static void init_drive(struct holt_cluster *c) {
   c->io = &driver_io;
   c->after_step = after_step;
   holt_post_init(&c->turn, on_turn, c);
+  holt_post_init(&drive->free_tick, on_tick, c);
   holt_timer_init(&c->raft_timer, c->env, on_deadline, c);
   holt_timer_init(&drive->tick, c->env, on_tick, c);
   c->raft_timer.slack_ms = drive->tick.slack_ms = HOLT_ANY_SLACK;
@@ -437,6 +441,7 @@ void holt_cluster_close(struct holt_cluster *c) {
   holt_upkeep_stop(&c->drive->upkeep);
   holt__failover_stop(c);
   holt_post_cancel(&c->turn);
+  holt_post_cancel(&c->drive->free_tick);
   holt__storage_close(c);
 }
 

@@ -13,12 +13,15 @@ void holt__env_init(struct holt_env *env, const struct holt_env_ops *ops) {
   holt_list_init(&env->daemons);
   holt_list_init(&env->upkeeps);
   holt_list_init(&env->posts);
+  holt_list_init(&env->unheld_posts);
   holt_list_init(&env->ends);
   holt_list_init(&env->dirs);
 }
 
 bool holt_env_turn(struct holt_env *env, bool wait) {
   env->free_turns++;
+  for (struct holt_list *at; (at = holt_list_shift(&env->unheld_posts)) != NULL;)
+    holt_list_push(&env->posts, at);
   return env->ops->turn(env, wait);
 }
 
@@ -170,6 +173,10 @@ void holt_post_init(struct holt_post *post, void (*cb)(void *arg), void *arg) {
 
 void holt_env_post(struct holt_env *env, struct holt_post *post) {
   if (holt_list_is_empty(&post->node)) holt_list_push(&env->posts, &post->node);
+}
+
+void holt_env_post_unheld(struct holt_env *env, struct holt_post *post) {
+  if (holt_list_is_empty(&post->node)) holt_list_push(&env->unheld_posts, &post->node);
 }
 
 void holt_post_cancel(struct holt_post *post) {

@@ -100,6 +100,8 @@ struct holt_post {
 
 void holt_post_init(struct holt_post *post, void (*cb)(void *arg), void *arg);
 void holt_env_post(struct holt_env *env, struct holt_post *post);
+/* The same, but not before the next holt_env_turn: a held turn does not run it. */
+void holt_env_post_unheld(struct holt_env *env, struct holt_post *post);
 void holt_post_cancel(struct holt_post *post);
 
 /* --- Upkeep --------------------------------------------------------------------------------------- */

@@ -51,9 +51,10 @@ struct holt_env {
   bool had_daemons;         /* Until the first one, a turn need not look for them. */
   struct holt_list upkeeps;
   struct holt_list posts;
-  struct holt_list ends; /* struct holt_env_end */
-  struct holt_list dirs; /* open ones */
-  uint64_t dirs_opened;  /* until now */
+  struct holt_list unheld_posts; /* They wait for the next call of holt_env_turn. */
+  struct holt_list ends;         /* struct holt_env_end */
+  struct holt_list dirs;         /* open ones */
+  uint64_t dirs_opened;          /* until now */
   struct holt_histogram syncs;
   uint64_t free_turns;
   unsigned dials; /* Number of dials that were admitted since the timers last ran. */

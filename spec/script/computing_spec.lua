@@ -137,6 +137,22 @@ describe("a process that computes", function()
     assert.equal("1", node:wait_output("attempt (%d+)"))
   end)
 
+  -- The watchdog turns the loop after each call, and that turn takes all timers that are due.
+  it("applies writes between the long calls of C that a task makes", function()
+    node:eval([[
+      local heard
+      node:map("m"):on("expire", function(key) heard = key end)
+      assert(node:map("m"):set("brief", 1, { ttl = 0.05 }))
+      holt.go(function()
+        for _ = 1, 10 do
+          os.execute(heard and "true" or "sleep 0.3")
+          holt.sleep(0)
+        end
+        print("heard " .. tostring(heard) .. ".")
+      end)]])
+    assert.equal("brief", node:wait_output("heard (%a+)%."))
+  end)
+
   it("says how many failures its log has left out, also at holt.exit", function()
     node:eval([[
       local queue = node:queue("q", { backoff = 0 })
