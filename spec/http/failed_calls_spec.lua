@@ -57,11 +57,11 @@ describe("a call whose handler has returned an error", function()
 
   it("keeps the key of a call that is cut off for its Idempotency-TTL, not for an hour #slow", function()
     test.expect_error("handler_timeout")
-    url = shop:eval([[
+    local hasty = shop:eval([[
       node:serve("report", function() require("holt").sleep(2) end)
       return node:http { listen = "127.0.0.1:0", api = true, handler_timeout = 0.2 }.url]])
     local options = { body = { value = 1 }, headers = { ["Idempotency-Key"] = "monday", ["Idempotency-TTL"] = "60" } }
-    assert.equal(504, assert(holt.http.request(url .. "/v1/calls/report", options)).status)
+    assert.equal(504, assert(holt.http.request(hasty .. "/v1/calls/report", options)).status)
     assert.equal(409, assert(holt.http.request(url .. "/v1/calls/report", options)).status)
     local left = shop:eval([[
       local records = assert(node:object "holt.requests")
