@@ -9,16 +9,13 @@
  *   still blind (former.c).
  * - If all members stop, no neighbour is left, and clients send events again (parting.c). So a member also
  *   saves the numbers of clients in its data directory.
- * - A node that dies leaves no checkpoint, and an older neighbour keeps none: events may be handled twice.
- * - A blind start may die too, so each neighbour has its mark from their meeting to the end of the start. */
+ * - A node that dies leaves no checkpoint, and an older neighbour keeps none: events may be handled twice. */
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "events/events_impl.h"
 
 enum { ENTRY_BYTES = 24, SAVED_ENTRY_BYTES = 16, ENTRIES_MAX = 4096 };
-enum { CENSUS_BOOT = 0 };   /* No node has this boot, so such an entry is harmless to an older one. */
-enum { BLIND_PATTERN = 0 }; /* This entry of the census marks the checkpoint of a blind start. */
 
 static void note_unhandled(void *entries, const struct holt_edge *from, const struct holt_msg *msg) {
   uint8_t *entry = holt_map_get(entries, msg->tag[0]);
@@ -27,7 +24,7 @@ static void note_unhandled(void *entries, const struct holt_edge *from, const st
 }
 
 static void write_count(struct holt_writer *body, uint64_t pattern, uint64_t count) {
-  holt_write_u64(body, CENSUS_BOOT);
+  holt_write_u64(body, HOLT_CENSUS_BOOT);
   holt_write_u64(body, pattern);
   holt_write_u64(body, count);
 }
@@ -40,7 +37,7 @@ static void write_census(struct holt_writer *body, const struct holt_census *cen
 }
 
 static void hear_count(struct holt_events *events, uint64_t pattern, uint64_t count) {
-  if (pattern == BLIND_PATTERN) {
+  if (pattern == HOLT_BLIND_PATTERN) {
     events->former.was_blind = true;
     holt__start_review(events);
   } else {
@@ -56,33 +53,6 @@ static bool has_synced_neighbour(const struct holt_events *events) {
   return false;
 }
 
-static bool takes_checkpoints(const struct holt_events *events) {
-  return !events->origins.is_sparse && events->overlay->era != HOLT_ERA_ROUTES;
-}
-
-/* The neighbour replaces its checkpoint by one that has nothing but the mark, or nothing at all. */
-static void send_mark(struct holt_events_link *el, bool is_blind) {
-  struct holt_writer body = {0};
-  if (!takes_checkpoints(el->events) || !holt_link_may_all(el->link, HOLT_MAY_HEAR)) return;
-  holt_write_u8(&body, HOLT_GOSSIP_KEEP);
-  if (is_blind) write_count(&body, BLIND_PATTERN, 0);
-  holt_edge_gossip(el->edge, holt_buf(body.data, body.len));
-  holt_writer_free(&body);
-}
-
-void holt__checkpoint_mark_blind(struct holt_events_link *el) {
-  if (!el->edge->is_neighbour || !holt__start_is_blind(el->events)) return;
-  send_mark(el, true);
-  el->events->former.has_left_mark = true;
-}
-
-void holt__checkpoint_end_start(struct holt_events *events) {
-  if (events->on_checkpoint_used != NULL) events->on_checkpoint_used(events->checkpoint_arg);
-  if (!events->former.has_left_mark) return;
-  HOLT_LIST_EACH(&events->links, node, next)
-    send_mark(HOLT_CONTAINER(node, struct holt_events_link, node), false);
-}
-
 /* An entry: the boot of an origin, its last number that has come with all before it, and the last of these
  * that the handlers are done with. */
 void holt__checkpoint_leave(struct holt_events *events) {
@@ -92,12 +62,12 @@ void holt__checkpoint_leave(struct holt_events *events) {
   bool has_news = events->was_heard && (events->origins.by_boot.count > 0 || has_census);
   bool is_blind = holt__start_is_blind(events) && (events->former.was_blind || has_synced_neighbour(events));
   bool has_mark = events->former.was_blind || events->former.has_left_mark;
-  if (!takes_checkpoints(events)) return;
+  if (!holt__leaves_checkpoints(events)) return;
   if (!has_news && !is_blind && !has_mark) return; /* A mark has to be replaced. */
   size_t count = events->origins.by_boot.count < ENTRIES_MAX ? events->origins.by_boot.count : ENTRIES_MAX;
   holt_write_u8(&body, HOLT_GOSSIP_KEEP);
   write_census(&body, &events->census);
-  if (is_blind) write_count(&body, BLIND_PATTERN, 0);
+  if (is_blind) write_count(&body, HOLT_BLIND_PATTERN, 0);
   uint8_t *entry = holt_writer_grow(&body, count * ENTRY_BYTES);
   for (struct holt_list *at = events->origins.used.prev; count-- > 0; at = at->prev, entry += ENTRY_BYTES) {
     const struct holt_origin *origin = HOLT_CONTAINER(at, struct holt_origin, node);
@@ -185,7 +155,7 @@ void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind 
   }
   while (holt_reader_left(in) >= ENTRY_BYTES) {
     uint64_t boot = holt_read_u64(in);
-    if (boot == CENSUS_BOOT) {
+    if (boot == HOLT_CENSUS_BOOT) {
       uint64_t pattern = holt_read_u64(in);
       hear_count(from->events, pattern, holt_read_u64(in));
       continue;

@@ -88,7 +88,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     break;
   case HOLT_EDGE_SYNCED:
     holt__start_review(events);
-    holt__checkpoint_mark_blind(el);
+    if (edge->is_neighbour && holt__start_is_blind(events)) holt__former_mark_blind(el);
     holt__flush_link_ready(el);
     break;
   case HOLT_EDGE_RESYNC:

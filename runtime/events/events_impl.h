@@ -433,6 +433,10 @@ void holt__census_free(struct holt_events *events);
 bool holt__former_is_unknown(const struct holt_events *events);
 /* Adverts have arrived, perhaps that of the former start. */
 void holt__former_review(struct holt_events *events);
+/* A blind start has exchanged its adverts with this neighbour. */
+void holt__former_mark_blind(struct holt_events_link *el);
+/* The start ends, so the next one needs nothing that the former has left. */
+void holt__former_forget(struct holt_events *events);
 
 /* --- start.c ----------------------------------------------------------------------------------------- */
 
@@ -464,11 +468,15 @@ void holt__backlog_free(struct holt_events *events);
 
 /* --- checkpoint.c --------------------------------------------------------------------------------- */
 
+enum { HOLT_CENSUS_BOOT = 0 };   /* No node has this boot, so such an entry is harmless to an older one. */
+enum { HOLT_BLIND_PATTERN = 0 }; /* This entry of the census marks the checkpoint of a blind start. */
+
+static inline bool holt__leaves_checkpoints(const struct holt_events *events) {
+  return !events->origins.is_sparse && events->overlay->era != HOLT_ERA_ROUTES;
+}
+
 /* The links are about to close. */
 void holt__checkpoint_leave(struct holt_events *events);
-/* The link has exchanged its adverts. */
-void holt__checkpoint_mark_blind(struct holt_events_link *el);
-void holt__checkpoint_end_start(struct holt_events *events);
 /* The link is up, and has sent nothing yet. */
 void holt__checkpoint_greet(struct holt_events_link *el);
 /* KEEP or CHECKPOINT. */

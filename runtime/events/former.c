@@ -5,7 +5,8 @@
  *
  * - The first start of a member is not blind, and neither is a start without a data directory.
  * - A blind start that ends early has not made all its subscriptions, so what its neighbours remember is
- *   incomplete. Its checkpoint says so, and the next start is blind too. */
+ *   incomplete. Its checkpoint says so, and the next start is blind too.
+ * - It may also die, so each neighbour has that mark from their meeting to the end of the start. */
 #include "events/events_impl.h"
 
 void holt_events_note_restart(struct holt_events *events) {
@@ -23,4 +24,30 @@ void holt__former_review(struct holt_events *events) {
   enum holt_restart restart = holt_graph_compare_boots(events->graph, holt_graph_self(events->graph));
   events->former.is_told = restart != HOLT_RESTART_UNKNOWN;
   events->origins.is_forgotten = !events->former.is_told;
+}
+
+/* The neighbour replaces its checkpoint by one that has nothing but the mark, or nothing at all. */
+static void send_mark(struct holt_events_link *el, bool is_blind) {
+  struct holt_writer body = {0};
+  if (!holt__leaves_checkpoints(el->events) || !holt_link_may_all(el->link, HOLT_MAY_HEAR)) return;
+  holt_write_u8(&body, HOLT_GOSSIP_KEEP);
+  if (is_blind) {
+    holt_write_u64(&body, HOLT_CENSUS_BOOT);
+    holt_write_u64(&body, HOLT_BLIND_PATTERN);
+    holt_write_u64(&body, 0);
+  }
+  holt_edge_gossip(el->edge, holt_buf(body.data, body.len));
+  holt_writer_free(&body);
+}
+
+void holt__former_mark_blind(struct holt_events_link *el) {
+  send_mark(el, true);
+  el->events->former.has_left_mark = true;
+}
+
+void holt__former_forget(struct holt_events *events) {
+  if (events->on_checkpoint_used != NULL) events->on_checkpoint_used(events->checkpoint_arg);
+  if (!events->former.has_left_mark) return;
+  HOLT_LIST_EACH(&events->links, node, next)
+    send_mark(HOLT_CONTAINER(node, struct holt_events_link, node), false);
 }

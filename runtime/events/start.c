@@ -371,7 +371,7 @@ void holt_events_end_start(struct holt_events *events) {
   if (events->overlay->phase != HOLT_PHASE_OPEN) return; /* the senders keep the rest for the next start */
   if (!start->is_over) {
     holt__census_take(events);
-    holt__checkpoint_end_start(events);
+    holt__former_forget(events);
   }
   start->is_over = true;
   start->keeps_all = false;
