@@ -1,3 +1,4 @@
+-- Tags: timers
 local test = require "holt.test"
 
 test.pedantic()

@@ -1,3 +1,4 @@
+-- Tags: timers
 local holt = require("holt")
 local networks = require("holt.test.network")
 local test = require("holt.test")

@@ -1,3 +1,4 @@
+-- Tags: timers
 local core = require("holt.core")
 local json = require("holt.json")
 local nodes = require("holt.test")

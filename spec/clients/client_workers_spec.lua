@@ -1,4 +1,5 @@
 -- Workers, holders and subscribers that are clients in processes of their own: stop, reload, kill, pause, rights, the HTTP API.
+-- Tags: timers
 local holt = require("holt")
 local test = require("holt.test")
 

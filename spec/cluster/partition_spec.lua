@@ -1,3 +1,4 @@
+-- Tags: timers
 local cluster = require("spec.helper.cluster")
 local holt = require("holt")
 local networks = require("holt.test.network")

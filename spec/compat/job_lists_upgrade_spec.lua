@@ -1,5 +1,5 @@
 -- Lists and counts of jobs between a member and a client of different releases.
--- Tags: release
+-- Tags: release timers
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

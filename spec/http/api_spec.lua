@@ -1,5 +1,5 @@
 -- The API under /v1, at three real members.
--- Tags: http asan
+-- Tags: http asan timers
 local holt = require("holt")
 local nginx = require("spec.helper.nginx")
 local test = require("holt.test")

@@ -1,4 +1,5 @@
 -- holt backup --journals, and holt restore of such a file.
+-- Tags: timers
 local carry = require("spec.helper.carry")
 local files = require("holt.file")
 local process = require("holt.process")

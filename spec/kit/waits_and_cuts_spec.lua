@@ -1,3 +1,4 @@
+-- Tags: timers
 local shape = require("holt.topology")
 local test = require("holt.test")
 

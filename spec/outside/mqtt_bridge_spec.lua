@@ -1,5 +1,5 @@
 -- node:bridge, with a real mosquitto.
--- Tags: server mqtt
+-- Tags: server mqtt timers
 local holt = require("holt")
 local mapping = require("holt.connector.mapping")
 local mosquitto = require("spec.helper.mosquitto")

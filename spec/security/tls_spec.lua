@@ -1,3 +1,4 @@
+-- Tags: timers
 local core = require("holt.core")
 local keys = require("spec.helper.keys")
 local networks = require("holt.test.network")

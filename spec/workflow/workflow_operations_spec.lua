@@ -1,4 +1,5 @@
 -- Open runs through what operators do: backups, exports, a full state, narrow certificates and stops.
+-- Tags: timers
 local carry = require("spec.helper.carry")
 local test = require("holt.test")
 
