@@ -30,18 +30,22 @@ EXTRAS=(
   timers # scripts/test --long runs it with the default timers too
 )
 
+# With `sample=N` the quick tier runs a fixed sample of the file's specs, one in N, and the slow tier the others.
+sample_of() { if [[ ${tags_of[$1]:-} =~ \ sample=([0-9]+) ]]; then echo "${BASH_REMATCH[1]}"; else echo 1; fi; }
+
 all_tests() { find spec examples \( -name '*_spec.lua' -o -name 'test_*.c' -o -name 'fuzz_*.c' \) -type f 2>/dev/null | sort; }
 
 declare -A tags_of=() # By path, with a space before and after each word.
 
-# Further tags follow from the text: `mixed` if single specs have tags, each of those with its "#", and `upgrades` if specs start releases.
+# Further tags follow from the text: `mixed` if both tiers have a part of the file, each tag of its specs with the "#", and `upgrades` if
+# specs start earlier releases.
 read_tags() {
   local path words
   while read -r path words; do
     tags_of[$path]="${tags_of[$path]:- }$words "
   done < <(all_tests | xargs -r awk -v pattern=" #(${SPEC_TAGS//,/|})(\"| #)" '
     function tell(word) { if (!seen[FILENAME, word]++) print FILENAME, word }
-    FNR <= 10 && sub(/^(--|\/\*) Tags: /, "") { sub(/ *\*\/$/, ""); print FILENAME, $0 }
+    FNR <= 10 && sub(/^(--|\/\*) Tags: /, "") { sub(/ *\*\/$/, ""); print FILENAME, $0; if (/sample=/) tell("mixed") }
     /require.?"spec\.helper\.releases"/ { tell("mixed"); tell("upgrades") }
     {
       while (index($0, " #") && match($0, pattern)) {
@@ -70,8 +74,8 @@ check_tags() {
   local known=" ${NEEDS[*]} ${!FILES_OF_PART[*]} ${EXTRAS[*]} " path word status=0
   for path in "${!tags_of[@]}"; do
     for word in ${tags_of[$path]}; do
-      [[ "$known mixed upgrades " != *" $word "* && $word != "#"* ]] || continue
-      echo "$path: there is no tag '$word'. The tags are:${known% }" >&2
+      [[ "$known mixed upgrades " != *" $word "* && ! $word =~ ^(#|sample=[1-9][0-9]*$) ]] || continue
+      echo "$path: there is no tag '$word'. The tags are:${known}sample=N" >&2
       status=1
     done
   done

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # Which part of which test file a tier runs. Each function prints a line "PART PATH" for each of its files. The parts are:
 #
-#   quick    the specs without a tag in their name, with one seed
-#   slow     the specs with such a tag, with one seed
+#   quick    the specs without a tag in their name, or a sample of them, with one seed
+#   slow     the other specs, with one seed
 #   whole    all specs, with one seed
 #   long     all specs, with all their seeds
 #   timers   all specs, with the default timers

@@ -104,6 +104,7 @@ describe("scripts/test", function()
     end
     return try([[
       for name in setup build check-includes checks/raft-bugs; do echo : >scripts/$name; done
+      mkdir -p spec/helper && cp "$OLDPWD/spec/helper/tier.lua" spec/helper
       unset HOLT_SEEDS && export HOLT_TEST_JOBS=1 && rm -f broken build/test-*
       run() { : >ran; scripts/test "$@" >said 2>&1 || echo -n "failed "; cat ran; echo; }
     ]] .. commands)
@@ -111,6 +112,22 @@ describe("scripts/test", function()
 
   it("runs each spec in one tier, with one seed, and the largest file first", function()
     assert.equal("fragile:1 plain:1 \nlong:1 lonely:1 \n", (among_specs("run; run --slow")))
+  end)
+
+  it("runs a fixed sample of a file in the quick tier, and the rest in the slow one", function()
+    test.write("tree/spec/many_spec.lua", "-- Tags: sample=4\n" .. NOTE .. "for i = 1, 40 do note('n' .. i) end")
+    local quick, again, slow = among_specs("for tier in quick quick slow; do run many_spec --$tier; done"):match("(.*)\n(.*)\n(.*)\n")
+    local quick_count, count = select(2, quick:gsub(" ", "")), select(2, (quick .. slow):gsub(" ", ""))
+    assert.same({ quick, 40 }, { again, count })
+    assert.near(10, quick_count, 6)
+    for number = 1, 40 do
+      assert.matches("n" .. number .. ":", quick .. slow, 1, true)
+    end
+  end)
+
+  it("fails for a spec that no tier would run", function()
+    test.write("tree/spec/many_spec.lua", NOTE .. "note('first') note('hidden #' .. 'slow')")
+    assert.matches("^failed .*no tier would run 'hidden", (among_specs("run many_spec --quick; cat said")))
   end)
 
   it("runs a named file whole, with the seeds of HOLT_SEEDS or with its own", function()
