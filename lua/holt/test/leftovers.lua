@@ -1,7 +1,6 @@
 --- What a spec has left behind in its own process: child processes, files, sockets, timers and tasks, by name.
 -- @module holt.test.leftovers
 local core = require("holt.core")
-local folder = require("holt.test.folder")
 local program = require("holt.test.program")
 local waiting = require("holt.test.waiting")
 
@@ -110,11 +109,15 @@ local function socket_name(inode)
   return "a socket"
 end
 
--- Open files by number and name. The shell that lists them has one pipe to us.
+-- Open files by number and name.
 local function files(pid)
   local list = {}
-  for number, target in folder.shell(("ls -l /proc/%d/fd 2>/dev/null"):format(pid)):gmatch(" (%d+) %-> ([^\n]+)") do
-    list[number .. " " .. target] = target
+  local size = tonumber(read(("/proc/%d/status"):format(pid)):match("FDSize:%s*(%d+)")) or 0
+  for number = 0, size - 1 do
+    local target = core.read_link(("/proc/%d/fd/%d"):format(pid, number))
+    if target then
+      list[number .. " " .. target] = target
+    end
   end
   return list
 end

@@ -366,6 +366,10 @@ function core.executable() end
 ---@return holt.Error? err
 function core.real_path(path) end
 
+---@param path string
+---@return string? target Nothing if the path is no symbolic link.
+function core.read_link(path) end
+
 ---Whether a symbolic link in the directory has this target. False also if the directory cannot be read.
 ---@param directory string
 ---@param target string

@@ -113,6 +113,15 @@ static int l_real_path(lua_State *L) {
   return 1;
 }
 
+/* read_link(path) -> the target of that symbolic link | nothing */
+static int l_read_link(lua_State *L) {
+  char target[PATH_MAX];
+  ssize_t len = readlink(luaL_checkstring(L, 1), target, sizeof target);
+  if (len < 0) return 0;
+  lua_pushlstring(L, target, (size_t)len);
+  return 1;
+}
+
 /* has_link_to(directory, target) -> whether a symbolic link in the directory has this target */
 static int l_has_link_to(lua_State *L) {
   size_t target_len;
@@ -164,6 +173,7 @@ void holt_binding_outside(lua_State *L) {
                                        {"real_path", l_real_path},
                                        {"datagram", l_datagram},
                                        {"feed_watchdog", l_feed_watchdog},
+                                       {"read_link", l_read_link},
                                        {"has_link_to", l_has_link_to},
                                        {NULL, NULL}};
   find_executable();
