@@ -5,6 +5,7 @@
  * - Stored schemas (first byte 's'): the same.
  * - Anything else is a message: if check takes it, it can be read, written, and read again with the same
  * outcome. */
+/* Tags: schemas */
 #include <stdint.h>
 #include <stdio.h>
 

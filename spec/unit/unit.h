@@ -1,4 +1,4 @@
-/* unit.h - what every unit test needs: cmocka and its prerequisites. */
+/* unit.h - what every unit test needs: cmocka, its prerequisites, and the seeds. */
 #ifndef HOLT_UNIT_H
 #define HOLT_UNIT_H
 
@@ -11,6 +11,8 @@
 #include <string.h>
 
 #include <cmocka.h>
+
+#include "seeds.h"
 
 /* A failed assertion ends its test. cmocka does not declare that, and the analyzer must know it. */
 #ifdef __clang_analyzer__

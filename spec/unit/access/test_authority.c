@@ -224,7 +224,7 @@ static void rules_that_are_no_text_are_refused(void **state) {
   assert_int_equal(read_rules("\x16\x02hi", 4, 1, &rules), HOLT_ECORRUPT); /* an IA5String */
   struct holt_rand rand;
   holt_rand_seed(&rand, 11);
-  for (int round = 0; round < 20000; round++) {
+  for (unsigned round = 0; round < sample_of(20000, 2000); round++) {
     uint8_t bytes[12] = {0x0c};
     int len = (int)holt_rand_below(&rand, sizeof bytes + 1);
     for (int i = 1; i < len; i++) bytes[i] = (uint8_t)holt_rand_below(&rand, i == 1 ? 16 : 256);
@@ -238,8 +238,8 @@ static void a_cut_text_is_refused_or_has_fewer_parts(void **state) {
                      list = {0};
   assert_int_equal(holt_authority_revoke(view(&authority), NULL, 0, 1, NOW, &list, NULL), 0);
   holt_write_bytes(&node, list.data, list.len);
-  size_t refused = 0;
-  for (size_t len = 0; len < node.len; len++) {
+  size_t refused = 0, step = sample_step(7);
+  for (size_t len = (node.len - 1) % step; len < node.len; len += step) {
     struct holt_certificates found;
     struct holt_err err = {0};
     int rc = holt_certificates_read(holt_buf(node.data, len), &found, &err);
@@ -249,7 +249,7 @@ static void a_cut_text_is_refused_or_has_fewer_parts(void **state) {
     assert_true(found.list_count == 0 || len == node.len - 1); /* without its last line end it is whole */
     holt_certificates_free(&found);
   }
-  assert_true(refused > node.len / 2);
+  assert_true(refused > node.len / step / 2);
   holt_writer_free(&authority);
   holt_writer_free(&node);
   holt_writer_free(&list);
@@ -261,7 +261,8 @@ static void garbled_texts_do_no_harm(void **state) {
   size_t refused = 0;
   struct holt_rand rand;
   holt_rand_seed(&rand, 7);
-  for (int round = 0; round < 2000; round++) {
+  unsigned rounds = sample_of(2000, 120);
+  for (unsigned round = 0; round < rounds; round++) {
     size_t at = (size_t)holt_rand_below(&rand, text.len);
     uint8_t before = text.data[at];
     text.data[at] = (uint8_t)holt_rand_below(&rand, 256);
@@ -270,7 +271,7 @@ static void garbled_texts_do_no_harm(void **state) {
     refused += try_issue(view(&text), (struct holt_grant){.name = "n2", .days = 1}, NOW) != 0;
     text.data[at] = before;
   }
-  assert_true(refused > 500);
+  assert_true(refused > rounds / 4);
   holt_writer_free(&text);
 }
 

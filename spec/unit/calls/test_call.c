@@ -612,9 +612,8 @@ static void one_seed(uint64_t seed) {
 
 static void a_call_runs_at_most_once_whatever_breaks(void **state) {
   (void)state;
-  const char *text = getenv("HOLT_SEEDS");
-  uint64_t count = text == NULL ? 500 : strtoull(text, NULL, 10);
-  for (uint64_t seed = 1; seed <= count; seed++) one_seed(seed);
+  uint64_t count = cheap_seeds_or(500, 50);
+  for (uint64_t seed = first_seed(); seed <= last_seed(count); seed++) one_seed(seed);
 }
 
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

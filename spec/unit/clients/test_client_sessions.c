@@ -113,8 +113,7 @@ static int step(struct room *room, struct waiting *calls, int *pushed, bool *is_
 
 static void each_item_is_pushed_once_and_taken_once_under_faults(void **state) {
   (void)state;
-  const char *seeds = getenv("HOLT_SEEDS");
-  for (uint64_t seed = 1; seed <= (seeds ? strtoull(seeds, NULL, 10) : 12); seed++) {
+  for (uint64_t seed = first_seed(); seed <= last_seed(seeds_or(12)); seed++) {
     struct room *room = start_all(seed, CLIENTS);
     struct holt_rand rand;
     struct waiting calls[CLIENTS] = {{.is_done = true}, {.is_done = true}, {.is_done = true}};
@@ -367,9 +366,10 @@ static void damaged_records_do_no_harm_at_either_end(void **state) {
   holt_rand_seed(&rand, 5);
   holt_cluster_watch(client->end.cluster, "m", true);
   assert_int_equal(set(room, FIRST, "k", "first", 3000), 0);
-  for (int round = 0; round < 6000; round++) {
+  unsigned rounds = sample_of(6000, 1500);
+  for (unsigned round = 0; round < rounds; round++) {
     struct holt_channel forged = {0};
-    bool is_to_member = round < 3000;
+    bool is_to_member = round < rounds / 2;
     int at = member_of(room, FIRST);
     uint8_t kind = (uint8_t)(holt_rand_below(&rand, 15) + (is_to_member ? HOLT__C_HELLO : HOLT__M_STATE));
     write_noise(holt_channel_record(&forged, kind), &rand, client->session);

@@ -224,7 +224,7 @@ static void a_session_refused_while_the_leader_hands_over_opens_soon_after(void 
 
 static void all_die_at_once_and_come_back_with_all_that_was_acknowledged(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 20; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(20, 2); seed++) {
     struct room *room = room_new(seed);
     room->is_durable = true;
     room->snapshot_entries = seed % 2 ? 10 : 0; /* from the log alone, and from snapshots */

@@ -1,11 +1,6 @@
 /* Members that close down: one in memory leaves its cluster, and nobody is held up. */
 #include "clusters.h"
 
-static uint64_t seeds(uint64_t usual) {
-  const char *wanted = getenv("HOLT_SEEDS");
-  return wanted != NULL ? strtoull(wanted, NULL, 10) : usual;
-}
-
 static int errors_told;
 
 static void count_errors(void *arg, const struct holt_cluster_notice *notice) {
@@ -31,7 +26,7 @@ static uint32_t members_of(struct room *room, int i) {
 
 static void members_in_memory_are_replaced_one_by_one_without_a_failed_call(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= seeds(40); seed++) {
+  for (uint64_t seed = first_seed(); seed <= last_seed(cheap_seeds_or(40, 4)); seed++) {
     struct room *room = room_of(seed, 3, false);
     assert_int_equal(set(room, 0, "k", "kept", 3000), 0);
     for (int round = 0; round < 6; round++) {
@@ -65,7 +60,7 @@ static void dial(struct room *room, int from, int to) {
  * join. */
 static void members_in_memory_restarted_without_a_pause_keep_their_state(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= seeds(60); seed++) {
+  for (uint64_t seed = first_seed(); seed <= last_seed(cheap_seeds_or(60, 4)); seed++) {
     int count = 2 + (int)(seed % 3);
     struct room *room = room_of(seed, count, false);
     assert_int_equal(set(room, 0, "k", "kept", 3000), 0);
@@ -88,7 +83,7 @@ static void members_in_memory_restarted_without_a_pause_keep_their_state(void **
 
 static void two_that_close_leave_the_third_able_to_go_on(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= seeds(40); seed++) {
+  for (uint64_t seed = first_seed(); seed <= last_seed(cheap_seeds_or(40, 4)); seed++) {
     struct room *room = room_of(seed, 3, false);
     int stays = (int)(seed % 3);
     assert_true(close_some(room, 7u & ~(1u << stays)) <= 2000);
@@ -101,7 +96,7 @@ static void two_that_close_leave_the_third_able_to_go_on(void **state) {
 
 static void members_that_close_together_hold_nobody_up_and_complain_of_nothing(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= seeds(60); seed++) {
+  for (uint64_t seed = first_seed(); seed <= last_seed(cheap_seeds_or(60, 4)); seed++) {
     int count = 1 + (int)(seed % 5);
     struct room *room = room_of(seed, count, seed % 2);
     uint64_t took = close_some(room, (1u << count) - 1);
@@ -114,7 +109,7 @@ static void members_that_close_together_hold_nobody_up_and_complain_of_nothing(v
 /* As a shell stops processes in a loop: some have begun to leave when the last one hears of it. */
 static void members_that_close_shortly_after_each_other_add_up_no_time_outs(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= seeds(60); seed++) {
+  for (uint64_t seed = first_seed(); seed <= last_seed(cheap_seeds_or(60, 4)); seed++) {
     int count = 2 + (int)(seed % 4);
     struct room *room = room_of(seed, count, seed % 3 == 0);
     uint64_t began = holt_sim_now_ms(room->sim);
@@ -133,7 +128,7 @@ static void members_that_close_shortly_after_each_other_add_up_no_time_outs(void
 
 static void one_after_the_other_closes_quickly_down_to_the_last(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= seeds(40); seed++) {
+  for (uint64_t seed = first_seed(); seed <= last_seed(cheap_seeds_or(40, 4)); seed++) {
     struct room *room = room_of(seed, 3, false);
     for (int i = 0; i < 3; i++) {
       uint64_t took = close_some(room, 1u << i);

@@ -154,8 +154,7 @@ static void flip_once(struct story *story, int victim, enum place place, uint64_
 }
 
 static uint64_t scale(void) {
-  const char *seeds = getenv("HOLT_SEEDS");
-  uint64_t count = seeds ? strtoull(seeds, NULL, 10) : 60;
+  uint64_t count = seeds_or(60);
   return count < 6 ? 6 : count;
 }
 
@@ -165,7 +164,7 @@ static void every_byte_of_the_identity_is_watched(void **state) {
   begin_story(&story, 11);
   char path[64], name[64];
   uint64_t size = find_file(&story, 0, member_id(story.room, 0), IN_IDENTITY, path, name);
-  uint64_t step = scale() < 60 ? 5 : 1;
+  uint64_t step = scale() < 60 ? sample_of(5, 11) : 1;
   for (uint64_t at = 0; at < size; at += step) flip_once(&story, (int)(at % 3), IN_IDENTITY, at);
   assert_int_equal(story.kept, 0);
   room_free(story.room);
@@ -229,7 +228,7 @@ static void a_missing_file_keeps_a_member_from_starting_and_makes_it_no_other_on
   (void)state;
   struct story story;
   begin_story(&story, 14);
-  for (int round = 0; round < 9; round++) {
+  for (int round = 0; round < 9; round += (int)sample_step(4)) {
     char path[64], name[64];
     int victim = round % 3;
     uint64_t before = member_id(story.room, victim);
@@ -610,7 +609,7 @@ static void a_newcomer_without_room_joins_once_there_is_some(void **state) {
 /* It begins on its first tick, when the look into its empty folder is hardly over. */
 static void one_node_alone_is_a_cluster_of_one_on_disk(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 20; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(20, 4); seed++) {
     struct room *room = room_new(seed);
     room->is_durable = true;
     for (int life = 0; life < 3; life++) {

@@ -30,11 +30,9 @@ static void wipe_one_as_they_begin(uint64_t seed) {
   room_free(room);
 }
 
-/* HOLT_SEED: the first seed; HOLT_SEEDS: how many. */
 static void one_cluster_begins_though_a_node_is_wiped_in_between(void **state) {
   (void)state;
-  const char *many = getenv("HOLT_SEEDS"), *first = getenv("HOLT_SEED");
-  uint64_t from = first ? strtoull(first, NULL, 10) : 1, count = many ? strtoull(many, NULL, 10) : 60;
+  uint64_t from = first_seed(), count = seeds_or(60);
   for (uint64_t seed = from; seed < from + count; seed++) wipe_one_as_they_begin(seed);
   wipe_one_as_they_begin(677); /* one began alone, one had not seen all pledges, one was wiped */
 }
@@ -55,7 +53,7 @@ static bool is_in_state(struct room *room, int i, const char *word) {
 
 static void a_node_that_missed_a_pledge_begins_with_who_saw_them_all(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 20; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(20, 4); seed++) {
     struct room *room = room_new(seed);
     bool is_durable = room->is_durable = seed % 2;
     start(room, 0, 3);
@@ -118,7 +116,7 @@ static void who_knows_each_other_by_hearsay_meets_again_after_a_long_parting(voi
 static void who_has_voided_a_set_takes_no_part_in_it(void **state) {
   (void)state;
   unsigned alone_count = 0;
-  for (uint64_t seed = 1; seed <= 20; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(20, 4); seed++) {
     struct room *room = room_new(seed);
     room->is_durable = seed % 2;
     start(room, 0, 3);
@@ -148,7 +146,7 @@ static void who_has_voided_a_set_takes_no_part_in_it(void **state) {
     }
     room_free(room);
   }
-  assert_true(alone_count >= 5);
+  assert_true(alone_count >= sample_of(5, 1));
 }
 
 /* Until one of three is in that state: which. */
@@ -190,7 +188,7 @@ static void assert_settings(struct room *room, int i, bool can_lead) {
  * with is what counts: their logs would differ in the first entry else. Then it asks for what it is now. */
 static void settings_may_change_between_pledge_and_begin(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 20; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(20, 3); seed++) {
     struct room *room = room_new(seed);
     room->is_durable = true;
     for (int i = 0; i < 3; i++) start(room, i, 3);
@@ -295,7 +293,7 @@ static void a_cluster_that_does_not_form_is_told_of_once_a_minute(void **state) 
 
 static void a_pledge_ends_when_all_others_of_it_were_wiped(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 20; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(20, 2); seed++) {
     struct room *room = room_new(seed);
     room->is_durable = true;
     bool is_begun = seed % 2;
@@ -332,7 +330,7 @@ static void a_pledge_ends_when_all_others_of_it_were_wiped(void **state) {
 static void a_pledge_stands_while_one_that_may_have_begun_is_out_of_sight(void **state) {
   (void)state;
   unsigned count = 0;
-  for (uint64_t seed = 1; seed <= 20; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(20, 2); seed++) {
     struct room *room = room_new(seed);
     room->is_durable = true;
     for (int i = 0; i < 3; i++) start(room, i, 3);
@@ -366,7 +364,7 @@ static void a_pledge_stands_while_one_that_may_have_begun_is_out_of_sight(void *
     }
     room_free(room);
   }
-  assert_true(count >= 5);
+  assert_true(count >= sample_of(5, 1));
 }
 
 /* A majority of the memory is gone: that cannot be mended, but the words say so. */
@@ -598,11 +596,9 @@ static int name_the_seed(void **state) {
   return 0;
 }
 
-/* HOLT_SEED: the first seed; HOLT_SEEDS: how many. */
 static void one_cluster_begins_or_it_is_said_why_not(void **state) {
   (void)state;
-  const char *many = getenv("HOLT_SEEDS"), *first = getenv("HOLT_SEED");
-  uint64_t from = first ? strtoull(first, NULL, 10) : 1, count = many ? strtoull(many, NULL, 10) : 150;
+  uint64_t from = first_seed(), count = seeds_or(150);
   unsigned ones = 0, several = 0;
   for (running_seed = from; running_seed < from + count; running_seed++)
     run_seed(running_seed, &ones, &several);

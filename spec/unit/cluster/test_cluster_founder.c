@@ -4,7 +4,7 @@
 
 static void it_joins_the_members_that_dial_it(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 40; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(40, 6); seed++) {
     struct room *room = room_new(seed);
     room->is_durable = seed % 2 == 0;
     for (int i = 0; i < 3; i++) {

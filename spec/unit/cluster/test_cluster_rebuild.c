@@ -72,7 +72,7 @@ static int recover(struct room *room, unsigned fault, int code) {
 
 static void a_survivor_is_never_without_its_state(void **unused) {
   (void)unused;
-  for (uint64_t seed = 1; seed <= 6; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(6, 1); seed++) {
     struct holt_cluster_status before;
     struct room *room = room_with_writes(seed);
     holt_cluster_status(cluster_of(room, 0), &before);

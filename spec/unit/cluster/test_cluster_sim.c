@@ -469,11 +469,10 @@ static void run_seed(uint64_t seed, struct sums *sums) {
 
 static void histories_stay_linearizable_while_nodes_die_pause_and_are_cut_off(void **state) {
   (void)state;
-  const char *first = getenv("HOLT_SEED"), *many = getenv("HOLT_SEEDS");
-  uint64_t seed = first ? strtoull(first, NULL, 10) : 1, count = many ? strtoull(many, NULL, 10) : 60;
+  uint64_t seed = first_seed(), count = seeds_or(60);
   struct sums sums = {0};
   static const uint64_t ONCE_BROKEN[] = {50205, 7718, 7723}; /* the others lie among the first ones */
-  for (size_t i = 0; !first && i < sizeof ONCE_BROKEN / sizeof ONCE_BROKEN[0]; i++)
+  for (size_t i = 0; !has_first_seed() && i < sizeof ONCE_BROKEN / sizeof ONCE_BROKEN[0]; i++)
     run_seed(ONCE_BROKEN[i], &sums);
   for (uint64_t i = 0; i < count; i++) run_seed(seed + i, &sums);
   printf("%llu seeds, %llu operations (%llu transfers), %llu events, %llu keys undecided\n",

@@ -574,8 +574,7 @@ static void run_seed(uint64_t seed, struct sums *sums) {
 
 static void jobs_and_locks_have_one_holder_while_members_die_pause_and_are_cut_off(void **state) {
   (void)state;
-  const char *first = getenv("HOLT_SEED"), *many = getenv("HOLT_SEEDS");
-  uint64_t seed = first ? strtoull(first, NULL, 10) : 1, count = many ? strtoull(many, NULL, 10) : 80;
+  uint64_t seed = first_seed(), count = seeds_or(80);
   struct sums sums = {0};
   for (uint64_t i = 0; i < count; i++) run_seed(seed + i, &sums);
   printf("%llu seeds: %llu jobs acknowledged, %llu dead letters, %llu locks held, %llu leases ran out\n",

@@ -136,8 +136,7 @@ static void run_seed(uint64_t seed, uint64_t *unknown) {
 
 static void a_cluster_recovers_by_itself_when_an_overload_ends(void **state) {
   (void)state;
-  const char *first = getenv("HOLT_SEED"), *many = getenv("HOLT_SEEDS");
-  uint64_t seed = first ? strtoull(first, NULL, 10) : 1, count = many ? strtoull(many, NULL, 10) : 100;
+  uint64_t seed = first_seed(), count = cheap_seeds_or(100, 10);
   uint64_t unknown = 0;
   for (uint64_t i = 0; i < count; i++) run_seed(seed + i, &unknown);
   printf("%llu seeds, %llu writes outlasted their time-out\n", (unsigned long long)count,

@@ -90,7 +90,7 @@ static void blocks_of_every_size_make_the_same_state(void **state) {
 static void any_operation_of_a_snapshot_may_fail(void **state) {
   (void)state;
   static const int CODES[] = {HOLT_EIO, HOLT_ENOSPC};
-  for (unsigned k = 0; k < 40; k++) {
+  for (unsigned k = 0; k < 40; k += sample_step(3)) {
     struct room *room = three_members(100 + k, 64, 20);
     set_some(room, 0, 10);
     holt_sim_disk_fail(disk_of(room), 0, k, CODES[k % 2], k);
@@ -131,7 +131,7 @@ static void snapshots_that_fail_do_not_cost_the_one_that_the_log_names(void **st
 
 static void it_may_die_at_any_time_while_a_snapshot_is_written(void **state) {
   (void)state;
-  for (uint64_t k = 0; k < 60; k++) {
+  for (uint64_t k = 0; k < 60; k += sample_step(7)) {
     struct room *room = three_members(1000 + k, 16, 20);
     set_some(room, 0, 15);
     for (int t = 0; t < 100 && !holt__snapshot_file_is_writing(cluster_of(room, 0)); t++)

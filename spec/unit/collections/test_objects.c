@@ -13,7 +13,7 @@ static void take_many(struct replica *r, int count) {
 static void a_million_locks_that_were_taken_once_leave_next_to_nothing(void **state) {
   (void)state;
   struct replica r = replica_new(3);
-  take_many(&r, 1000000);
+  take_many(&r, (int)sample_of(1000000, 100000));
   struct holt_frozen *frozen = holt_collections_freeze(r.c);
   assert_int_equal(holt_collections_count(r.c), 0);
   assert_true(holt_frozen_size(frozen) < 100000);

@@ -139,7 +139,7 @@ static void look(struct replica *r, struct leader *l) {
 static void two_leaders_at_once_do_nothing_twice_and_lose_nothing(void **state) {
   (void)state;
   static struct store s;
-  for (uint64_t seed = 1; seed <= 20; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(20, 4); seed++) {
     struct holt_rand rand;
     holt_rand_seed(&rand, seed);
     struct replica r = replica_new(2);

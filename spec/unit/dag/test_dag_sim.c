@@ -452,16 +452,11 @@ static struct outcome live(uint64_t seed) {
   return out;
 }
 
-static uint64_t seeds(const char *name, uint64_t otherwise) {
-  const char *text = getenv(name);
-  return text ? strtoull(text, NULL, 10) : otherwise;
-}
-
 static void all_holders_end_up_with_the_same(void **state) {
   (void)state;
-  uint64_t count = seeds("HOLT_SEEDS", 2000), one = seeds("HOLT_SEED", 0);
+  uint64_t count = cheap_seeds_or(2000, 50);
   struct outcome sum = {0};
-  for (uint64_t seed = one ? one : 1; seed <= (one ? one : count); seed++) {
+  for (uint64_t seed = first_seed(); seed <= last_seed(count); seed++) {
     struct outcome o = live(seed);
     if (o.trouble[0]) fail_msg("seed %llu: %s", (unsigned long long)seed, o.trouble);
     sum.entries += o.entries;
@@ -478,7 +473,7 @@ static void all_holders_end_up_with_the_same(void **state) {
                 (unsigned long long)sum.penned, (unsigned long long)sum.wants,
                 (unsigned long long)sum.refused, (unsigned long long)sum.evicted,
                 (unsigned long long)sum.cuts);
-  if (one || count < 10) return;
+  if (has_first_seed() || count < 10) return;
   assert_true(sum.entries > count * 100); /* each of these did happen */
   assert_true(sum.forks > 0);
   assert_true(sum.penned > 0);

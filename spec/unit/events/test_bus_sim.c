@@ -8,8 +8,7 @@
 int holt_bus_bug;
 
 static unsigned seeds(void) {
-  const char *text = getenv("HOLT_SEEDS");
-  return text == NULL ? 3000 : (unsigned)atoi(text);
+  return (unsigned)cheap_seeds_or(3000, 20);
 }
 
 static void run_or_fail(const struct holt_bus_sim_config *config, struct holt_bus_sim_result *result) {
@@ -18,11 +17,6 @@ static void run_or_fail(const struct holt_bus_sim_config *config, struct holt_bu
   if (result->is_ok) return;
   holt_bus_sim_describe(config, line);
   fail_msg("%s: %s", line, result->what);
-}
-
-static uint64_t first_seed(void) {
-  const char *text = getenv("HOLT_SEED");
-  return text == NULL ? 1 : strtoull(text, NULL, 10);
 }
 
 static void every_seed_keeps_the_promises_of_the_bus(void **state) {
@@ -81,7 +75,7 @@ static void run_fleet(uint64_t seed, enum kind kind, struct holt_bus_sim_result 
 
 /* Each kind has half of HOLT_SEEDS. A seed takes a tenth of a second, so a usual run has few. */
 static void run_fleets(enum kind kind) {
-  unsigned count = getenv("HOLT_SEEDS") == NULL ? 40 : (seeds() + 1) / 2;
+  unsigned count = (unsigned)(seeds_or(80) + 1) / 2;
   uint64_t first = first_seed();
   unsigned long long handled = 0, lost = 0, failed = 0;
   for (uint64_t seed = first; seed < first + count; seed++) {
@@ -142,7 +136,7 @@ static void rare_seeds_keep_them_too(void **state) {
   }
 }
 
-static void slow_rare_seeds_of_a_fleet_keep_them_too(void **state) {
+static void rare_seeds_of_a_fleet_keep_them_too(void **state) {
   (void)state;
   static const struct {
     uint64_t seed;
@@ -164,16 +158,18 @@ static void slow_rare_seeds_of_a_fleet_keep_them_too(void **state) {
   }
 }
 
-static void slow_two_hundred_nodes_with_flapping_links_converge(void **state) {
+static void two_hundred_nodes_with_flapping_links_converge(void **state) {
   (void)state;
   unsigned count = seeds() / 600 + 1;
   for (uint64_t seed = 1; seed <= count; seed++) {
     struct holt_bus_sim_config config = holt_bus_sim_draw_large(seed);
     struct holt_bus_sim_result result;
+    config.nodes = sample_of(config.nodes, 40);
     run_or_fail(&config, &result);
-    printf("200 nodes, seed %llu: %llu simulated events, %llu handshakes, %llu handled, %llu lost and told\n",
-           (unsigned long long)seed, (unsigned long long)result.events, (unsigned long long)result.connects,
-           (unsigned long long)result.handled, (unsigned long long)result.lost);
+    printf("%u nodes, seed %llu: %llu simulated events, %llu handshakes, %llu handled, %llu lost and told\n",
+           config.nodes, (unsigned long long)seed, (unsigned long long)result.events,
+           (unsigned long long)result.connects, (unsigned long long)result.handled,
+           (unsigned long long)result.lost);
   }
 }
 
@@ -196,9 +192,9 @@ static unsigned first_seed_for(int bug) {
 
 enum { SEARCH_SEEDS = 1000 };
 
-static void slow_every_seeded_bug_of_interest_is_noticed(void **state) {
+static void every_seeded_bug_of_interest_is_noticed(void **state) {
   (void)state;
-  for (int bug = 1; bug < HOLT_BUS_BUG_ACCEPT_TWICE; bug++) {
+  for (int bug = 1; bug < HOLT_BUS_BUG_ACCEPT_TWICE; bug += (int)sample_step(7)) {
     struct holt_bus_sim_result result = {.is_ok = true};
     unsigned seed = first_seed_for(bug) - 1, last = seed + SEARCH_SEEDS;
     holt_bus_bug = bug;
@@ -212,9 +208,9 @@ static void slow_every_seeded_bug_of_interest_is_noticed(void **state) {
   }
 }
 
-static void slow_every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
+static void every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
   (void)state;
-  for (int bug = HOLT_BUS_BUG_ACCEPT_TWICE; bug < HOLT_BUS_BUG_END; bug++) {
+  for (int bug = HOLT_BUS_BUG_ACCEPT_TWICE; bug < HOLT_BUS_BUG_END; bug += (int)sample_step(9)) {
     struct holt_bus_sim_result result = {.is_ok = true};
     unsigned seed = first_seed_for(bug) - 1, last = seed + SEARCH_SEEDS;
     if (bug == HOLT_BUS_BUG_CLOSE_EARLY && seeds() < 100) continue; /* one seed in hundreds shows it */
@@ -230,7 +226,7 @@ static void slow_every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
 
 static void one_seed_gives_one_run(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 50 && seed <= seeds(); seed++) {
+  for (uint64_t seed = 1; seed <= 50 && seed <= seeds_or(50); seed++) {
     struct holt_bus_sim_config config = holt_bus_sim_draw(seed);
     struct holt_bus_sim_result first, second;
     run_or_fail(&config, &first);
@@ -253,12 +249,12 @@ static void two_seeds_give_two_runs(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(one_seed_gives_one_run),
-      cmocka_unit_test(slow_every_seeded_bug_of_interest_is_noticed),
-      cmocka_unit_test(slow_every_seeded_bug_of_stops_and_moves_is_noticed),
+      cmocka_unit_test(every_seeded_bug_of_interest_is_noticed),
+      cmocka_unit_test(every_seeded_bug_of_stops_and_moves_is_noticed),
       cmocka_unit_test(two_seeds_give_two_runs),
       cmocka_unit_test(rare_seeds_keep_them_too),
-      cmocka_unit_test(slow_rare_seeds_of_a_fleet_keep_them_too),
-      cmocka_unit_test(slow_two_hundred_nodes_with_flapping_links_converge),
+      cmocka_unit_test(rare_seeds_of_a_fleet_keep_them_too),
+      cmocka_unit_test(two_hundred_nodes_with_flapping_links_converge),
       cmocka_unit_test(every_seed_keeps_the_promises_of_the_bus),
       cmocka_unit_test(every_seed_keeps_them_with_trace_contexts),
       cmocka_unit_test(every_seed_keeps_all_events_of_a_fleet_through_orderly_changes),
@@ -268,7 +264,5 @@ int main(void) {
       cmocka_unit_test(every_seed_keeps_or_reports_the_events_of_a_fleet_with_slow_starts_and_faults),
   };
   cmocka_set_test_filter(getenv("HOLT_ONLY")); /* a pattern; NULL: all */
-  /* These choose their own seeds, so only the slow tier runs them. */
-  if (seeds() == 1) cmocka_set_skip_filter("slow_*");
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

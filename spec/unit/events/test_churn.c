@@ -13,7 +13,7 @@ struct client {
 };
 
 static struct client clients[AT_ONCE];
-static unsigned started, answers;
+static unsigned started, answers, pace_ms;
 
 static void on_request(void *arg, struct holt_request *request) {
   (void)arg;
@@ -31,11 +31,13 @@ static void call(struct holt_node *node) {
                                   on_answer, NULL, NULL));
 }
 
-/* n0 serves; with `has_hub` the clients dial n1, which is linked with it. */
-static void start_service(bool has_hub) {
+/* n0 serves; with `has_hub` the clients dial n1, which is linked with it. Clients come `step` times less
+ * often than usual, and the nodes remember that many times fewer. */
+static void start_thinned(bool has_hub, unsigned step) {
   struct holt_node_config config = settings("n0");
-  config.link.max_away = 200;
+  config.link.max_away = 200 / step;
   started = answers = 0;
+  pace_ms = PACE_MS * step;
   memset(clients, 0, sizeof clients);
   start(&n0, "n0", &config);
   holt_calls_serve(holt_node_calls(n0.node), "price", 5, on_request, NULL);
@@ -44,6 +46,10 @@ static void start_service(bool has_hub) {
   start(&n1, "n1", &config);
   dial(&n1, "n0:7000");
   holt_sim_run(room, 1000);
+}
+
+static void start_service(bool has_hub) {
+  start_thinned(has_hub, 1);
 }
 
 static void end_client(struct client *client) {
@@ -81,7 +87,7 @@ static uint64_t come_and_go(unsigned count, bool has_hub, bool is_killed) {
         snprintf(host, sizeof host, "c%u", k);
         bytes += (uint64_t)sign * holt_sim_bytes(room, has_hub ? "n1" : "n0", host);
       }
-      if (sign < 0) holt_sim_run(room, PACE_MS);
+      if (sign < 0) holt_sim_run(room, pace_ms);
     }
   }
   return bytes / count;
@@ -92,11 +98,12 @@ static size_t remembered(const struct station *s) {
 }
 
 static void check_flat(bool has_hub, bool is_killed) {
-  start_service(has_hub);
+  unsigned step = sample_step(3);
+  start_thinned(has_hub, step);
   uint64_t first = come_and_go(SAMPLE, has_hub, is_killed);
-  come_and_go(700, has_hub, is_killed);
+  come_and_go(700 / step, has_hub, is_killed);
   size_t midway = remembered(&n0);
-  come_and_go(600, has_hub, is_killed);
+  come_and_go(600 / step, has_hub, is_killed);
   uint64_t last = come_and_go(SAMPLE, has_hub, is_killed);
   printf("%llu, then %llu bytes a client; %zu, then %zu vertices\n", (unsigned long long)first,
          (unsigned long long)last, midway, remembered(&n0));

@@ -47,11 +47,11 @@ static void stop(unsigned count) {
   holt_sim_free(room);
 }
 
-static void subscribe_thousand_each(void) {
+static void subscribe_thousand_each(unsigned count) {
   char subject[64];
-  for (unsigned i = 0; i < NODES * 1000; i++) {
+  for (unsigned i = 0; i < count * 1000; i++) {
     int len = snprintf(subject, sizeof subject, "sensor.%u.temperature", i);
-    holt_events_subscribe(holt_node_events(nodes[i % NODES]), subject, (size_t)len, on_event, NULL);
+    holt_events_subscribe(holt_node_events(nodes[i % count]), subject, (size_t)len, on_event, NULL);
   }
   holt_sim_run(room, 5000);
 }
@@ -63,22 +63,23 @@ static size_t heap_bytes(void) {
 
 static void fifty_nodes_with_a_thousand_subjects_take_under_5_mb_each(void **state) {
   (void)state;
+  unsigned count = sample_of(NODES, 16);
   for (int is_mesh = 0; is_mesh < 2; is_mesh++) {
-    start(NODES, is_mesh, false);
+    start(count, is_mesh, false);
     size_t before = heap_bytes();
-    subscribe_thousand_each();
-    size_t each = (heap_bytes() - before) / NODES;
+    subscribe_thousand_each(count);
+    size_t each = (heap_bytes() - before) / count;
     printf("%s: %zu bytes a node\n", is_mesh ? "mesh" : "ring", each);
-    assert_int_equal(holt_node_overlay(nodes[7])->graph->keys.count, (NODES - 1) * 1000);
-    assert_true(each < 5000000);
-    stop(NODES);
+    assert_int_equal(holt_node_overlay(nodes[7])->graph->keys.count, (count - 1) * 1000);
+    assert_true(each < 5000000 / NODES * count);
+    stop(count);
   }
 }
 
 /* Messages of the call lane, which has routes and adverts, that all nodes get while a link flaps. */
-static uint64_t call_lane_messages(void) {
+static uint64_t call_lane_messages(unsigned node_count) {
   uint64_t count = 0;
-  for (unsigned i = 0; i < NODES; i++) {
+  for (unsigned i = 0; i < node_count; i++) {
     struct holt_links *links = holt_node_links(nodes[i]);
     for (struct holt_link *l = holt_links_first(links); l != NULL; l = holt_links_next(links, l))
       count += holt__resend_position(l->resend).received[HOLT_LANE_CALL];
@@ -89,17 +90,18 @@ static uint64_t call_lane_messages(void) {
 static void a_link_that_flaps_costs_no_more_than_without_interest(void **state) {
   (void)state;
   uint64_t costs[2];
+  unsigned count = sample_of(NODES, 16);
   for (int is_old = 0; is_old < 2; is_old++) {
-    start(NODES, false, is_old);
-    subscribe_thousand_each();
-    uint64_t before = call_lane_messages();
+    start(count, false, is_old);
+    subscribe_thousand_each(count);
+    uint64_t before = call_lane_messages(count);
     for (int i = 0; i < 20; i++) {
       holt_sim_break(room, "n3", "n4");
       holt_sim_cut(room, "n3", "n4", i % 2 == 0);
       holt_sim_run(room, 3000);
     }
-    costs[is_old] = call_lane_messages() - before;
-    stop(NODES);
+    costs[is_old] = call_lane_messages(count) - before;
+    stop(count);
   }
   assert_in_range(costs[0], 1, costs[1]);
 }
@@ -120,7 +122,7 @@ static void a_key_covers_what_its_pattern_covers_and_more_only_when_widened(void
   struct holt_key_index index = {0};
   char p[32], s[32];
   holt_rand_seed(&dice, 1);
-  for (unsigned i = 0; i < 200000; i++) {
+  for (unsigned i = 0; i < sample_of(200000, 40000); i++) {
     struct holt_buf pattern = draw_words(p, "aaaab**"), subject = draw_words(s, "aaaab");
     unsigned depth = i % (HOLT_KEY_WORDS + 1);
     bool is_found = false;
@@ -148,7 +150,7 @@ static void damaged_adverts_and_summaries_leave_a_node_working(void **state) {
   struct holt_audience *audience = holt_audience_new((struct holt_set){0});
   holt_set_append(&audience->ids, other->graph->self->id);
   holt_events_subscribe(other, "x", 1, on_event, NULL);
-  for (uint64_t i = 1; i < 20000; i++) {
+  for (uint64_t i = 1; i < sample_of(20000, 4000); i++) {
     struct holt_writer bytes = {0};
     struct holt_summaries list = {0};
     const struct holt_vertex *own = other->graph->self;

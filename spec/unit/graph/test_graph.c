@@ -403,7 +403,7 @@ static void damaged_messages_keep_the_invariant(void **state) {
   link_up("01 02 12 23");
   HOLT_LIST_EACH(&delivered, node, next)
     if (count < 512) samples[count++] = HOLT_CONTAINER(node, struct letter, node);
-  holt_rand_seed(&dice, getenv("HOLT_SEED") != NULL ? strtoull(getenv("HOLT_SEED"), NULL, 10) : 1);
+  holt_rand_seed(&dice, first_seed());
   for (uint64_t round = 1; round <= 20000; round++) {
     const struct letter *sample = samples[holt_rand_below(&dice, count)];
     size_t len = holt_rand_below(&dice, 8) == 0 ? 1 + holt_rand_below(&dice, sample->len) : sample->len;

@@ -166,7 +166,7 @@ static void draw(struct replica *r, struct holt_rand *rand) {
 
 static void random_operations_keep_the_indexes_right(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 10; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(10, 2); seed++) {
     struct replica r = replica_new((uint8_t)(4 + seed % 2));
     struct holt_rand rand;
     holt_rand_seed(&rand, seed);

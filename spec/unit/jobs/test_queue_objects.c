@@ -142,7 +142,8 @@ static void draw_command(struct holt_rand *rand, uint64_t revision, struct holt_
 static void a_member_that_restarts_from_snapshots_answers_any_command_as_one_that_does_not(void **state) {
   (void)state;
   uint64_t ended = 0;
-  for (uint64_t seed = 1; seed <= 100; seed++) {
+  uint64_t count = sample_of(100, 24);
+  for (uint64_t seed = 1; seed <= count; seed++) {
     struct holt_rand rand;
     holt_rand_seed(&rand, seed);
     struct replica r[2] = {replica_new(3 + seed % 4), replica_new(3 + seed % 4)};
@@ -169,7 +170,7 @@ static void a_member_that_restarts_from_snapshots_answers_any_command_as_one_tha
     ended += holt_collections_ended(r[0].c);
     for (int i = 0; i < 2; i++) replica_free(&r[i]);
   }
-  assert_true(ended > 1000);
+  assert_true(ended > count * 10);
 }
 
 int main(void) {

@@ -121,7 +121,7 @@ static void restart(struct replica *b) {
 
 static void members_refuse_alike_and_the_state_stays_at_the_quota(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 15; seed++) {
+  for (uint64_t seed = 1; seed <= 15; seed += sample_step(5)) {
     uint8_t version = seed <= 10 ? 3 : 4;
     struct holt_rand rand;
     holt_rand_seed(&rand, seed);

@@ -216,7 +216,7 @@ static void check_nothing_stays(struct model *m) {
 
 static void random_operations_agree_with_the_model(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 40; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(40, 5); seed++) {
     struct model m = {.r = {replica_new(4), replica_new(4)}};
     struct holt_rand rand;
     holt_rand_seed(&rand, seed);
@@ -244,13 +244,14 @@ static void random_operations_agree_with_the_model(void **state) {
 static void behind_100000_jobs_of_one_line_the_job_of_another_is_among_the_next_two(void **state) {
   (void)state;
   static const char *const PAIRS[][2] = {{"big", "small"}, {"big", ""}, {"", "small"}};
+  unsigned backlog = sample_of(100000, 10000);
   for (size_t i = 0; i < sizeof PAIRS / sizeof PAIRS[0]; i++) {
     struct replica r = replica_new(4);
-    for (int count = 0; count < 100000; count++) put(&r, PAIRS[i][0]);
+    for (unsigned count = 0; count < backlog; count++) put(&r, PAIRS[i][0]);
     if (!PAIRS[i][0][0]) assert_int_equal(queue_of(&r)->sides[0].count + queue_of(&r)->sides[3].count, 0);
     put(&r, PAIRS[i][1]);
     assert_int_equal(result_number(reserve(&r), 0), 0);
-    assert_int_equal(result_number(reserve(&r), 0), 100000);
+    assert_int_equal(result_number(reserve(&r), 0), backlog);
     assert_int_equal(result_number(reserve(&r), 0), 1);
     replica_free(&r);
   }

@@ -446,12 +446,9 @@ static void a_gateway_keeps_what_a_full_centre_could_not_write(void **state) {
 
 /* More than are taken up at once; each for itself and side by side, each once. */
 static unsigned rot(struct holt_sim_disk *disk) {
-  unsigned flips = 0;
-  for (uint64_t record = 10; record < 2000; record++, flips++)
-    assert_int_equal(rot_record(room, disk, "shop/log", record, 333), 0);
-  for (uint64_t record = 2001; record < 7500; record += 2, flips++)
-    assert_int_equal(rot_record(room, disk, "shop/log", record, 333), 0);
-  return flips;
+  assert_int_equal(rot_records(room, disk, "shop/log", (struct rot_range){10, 2000, 1}, 333), 0);
+  assert_int_equal(rot_records(room, disk, "shop/log", (struct rot_range){2001, 7501, 2}, 333), 0);
+  return (2000 - 10) + (7501 - 2001) / 2;
 }
 
 static unsigned wait_mended(struct holder *holder, unsigned wanted) {

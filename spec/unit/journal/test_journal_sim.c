@@ -532,19 +532,14 @@ static void run_seed(uint64_t seed, bool is_throttled) {
   holt_sim_free(room);
 }
 
-static uint64_t number_of(const char *name, uint64_t otherwise) {
-  const char *text = getenv(name);
-  return text != NULL ? strtoull(text, NULL, 10) : otherwise;
-}
-
 static void all_holders_end_up_with_everything_that_was_acknowledged(void **state) {
   (void)state;
-  uint64_t first = number_of("HOLT_SEED", 1), count = number_of("HOLT_SEEDS", 30), emitted = 0;
+  uint64_t first = first_seed(), count = seeds_or(30), emitted = 0;
   static const uint64_t ONCE_BROKEN[] = {
       1123, 1175, /* an opening kept apart was not sent with what is behind it */
       351,        /* a run that waited was cut into by the retention of its only source */
       2196};      /* what had been mended was without the signature that another needed to be mended */
-  for (size_t i = 0; getenv("HOLT_SEED") == NULL && i < sizeof ONCE_BROKEN / sizeof ONCE_BROKEN[0]; i++)
+  for (size_t i = 0; !has_first_seed() && i < sizeof ONCE_BROKEN / sizeof ONCE_BROKEN[0]; i++)
     run_seed(ONCE_BROKEN[i], false);
   for (uint64_t seed = first; seed < first + count; seed++) {
     print_message("seed %llu\r", (unsigned long long)seed);

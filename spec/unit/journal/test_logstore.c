@@ -521,7 +521,7 @@ static void is_as_plain_lists(struct machine *m) {
   struct holt_rand rand;
   model = (struct model){.first = 1, .next = 1};
   holt_rand_seed(&rand, 4711);
-  for (int round = 0; round < 1500 && model.next + 200 < MODEL_MAX; round++) {
+  for (unsigned round = 0; round < sample_of(1500, 220) && model.next + 200 < MODEL_MAX; round++) {
     struct model before = model;
     b = (struct batch){.m = m, .time_ms = 1000 + (uint64_t)round};
     b.refuse = holt_rand_below(&rand, 10) == 0 ? HOLT_EREFUSED : 0;
@@ -626,7 +626,8 @@ static void test_a_dying_host_keeps_whole_transactions(void **state) {
   static struct job job;
   unsigned kept = 0, lost = 0;
   (void)state;
-  for (uint64_t seed = 1; seed <= 30; seed++) {
+  uint64_t count = sample_of(30, 6);
+  for (uint64_t seed = 1; seed <= count; seed++) {
     struct holt_sim_config config = {.seed = seed, .disk_min_us = 100, .disk_max_us = 900};
     struct machine m = {.kind = ON_HOST, .sim = holt_sim_new(&config), .path = "data", .flush = 8};
     uint64_t tip = 0;
@@ -654,8 +655,8 @@ static void test_a_dying_host_keeps_whole_transactions(void **state) {
     open_book(&m);
     end(&m);
   }
-  assert_true(kept > 50);
-  assert_true(lost > 50);
+  assert_true(kept > count * 5 / 3);
+  assert_true(lost > count * 5 / 3);
 }
 
 static void write_for_ever(struct machine *m, int out) {
@@ -680,7 +681,7 @@ static void test_sigkill_loses_nothing_that_was_told(void **state) {
   begin_as(&m, IN_FOLDER, 50); /* flushes and merges are under way when it dies */
   close_store(&m);
   holt_env_free(m.env);
-  for (int round = 0; round < 15; round++) {
+  for (unsigned round = 0; round < sample_of(15, 4); round++) {
     int pipes[2];
     uint64_t heard = tip, number;
     assert_int_equal(pipe(pipes), 0);
@@ -789,8 +790,7 @@ static void test_a_damaged_entry_is_named_and_can_be_mended(void **state) {
 /* One bit of any value of any table over: what is answered is right or an error; after a start as well. */
 static void test_no_flipped_bit_makes_a_wrong_answer(void **state) {
   static const char *const tables[] = {"shop/log", "shop/runs", "shop/hash", "shop/state"};
-  const char *seeds = getenv("HOLT_SEEDS");
-  uint64_t rounds = seeds != NULL ? strtoull(seeds, NULL, 10) : 300;
+  uint64_t rounds = seeds_or(300);
   struct holt_rand rand;
   unsigned noticed = 0;
   (void)state;
@@ -902,8 +902,7 @@ static int read_elsewhere(const struct machine *m) {
 }
 
 static void test_a_damaged_file_never_says_anything_wrong(void **state) {
-  const char *seeds = getenv("HOLT_SEEDS");
-  unsigned rounds = seeds != NULL ? (unsigned)strtoul(seeds, NULL, 10) : 150, noticed = 0;
+  unsigned rounds = (unsigned)seeds_or(150), noticed = 0;
   struct machine m;
   struct holt_rand rand;
   char file[250];
@@ -940,8 +939,7 @@ static void test_a_damaged_file_never_says_anything_wrong(void **state) {
 /* --- Many ----------------------------------------------------------------------------------------- */
 
 static void test_many_entries_open_and_are_found(void **state) {
-  const char *wanted = getenv("HOLT_LOGSTORE_ENTRIES");
-  uint64_t count = wanted != NULL ? strtoull(wanted, NULL, 10) : 300000;
+  uint64_t count = variable_or("HOLT_LOGSTORE_ENTRIES", sample_of(300000, 70000));
   struct machine m;
   struct holt_rand rand;
   (void)state;

@@ -208,7 +208,7 @@ struct story {
 
 static void with_seeds(void **state) {
   const struct story *story = *state;
-  for (seed = 1; seed <= SEEDS; seed++) {
+  for (seed = 1; seed <= sample_of(SEEDS, 3); seed++) {
     draws = 0;
     memset(nodes, 0, sizeof nodes);
     story->tell();
@@ -218,7 +218,7 @@ static void with_seeds(void **state) {
 
 static int report_seed(void **state) {
   (void)state;
-  if (seed <= SEEDS) print_error("seed %u\n", (unsigned)seed);
+  if (seed <= sample_of(SEEDS, 3)) print_error("seed %u\n", (unsigned)seed);
   return 0;
 }
 

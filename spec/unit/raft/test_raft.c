@@ -123,7 +123,7 @@ static void every_message_comes_back_as_it_was(void **state) {
   static struct holt_raft_entry entries[16], entries_back[16];
   static struct holt_raft_snapshot snapshot, snapshot_back;
   holt_rand_seed(&chance, 3);
-  for (unsigned i = 0; i < 20000; i++) {
+  for (unsigned i = 0; i < sample_of(20000, 4000); i++) {
     struct holt_raft_message m = any_message((uint8_t)(1 + i % (HOLT_RAFT_MESSAGE_TYPES - 1)), entries,
                                              &snapshot),
                              back;
@@ -570,7 +570,8 @@ static void allocations_may_fail_at_any_time(void **state) {
   (void)state;
   memset(&memory, 0, sizeof memory);
   unsigned failed = 0;
-  for (uint64_t seed = 1; seed <= 200; seed++) {
+  uint64_t count = sample_of(200, 40);
+  for (uint64_t seed = 1; seed <= count; seed++) {
     holt_rand_seed(&chance, seed);
     memory.one_in = 150 + seed % 300; /* one append has a hundred, all or nothing */
     memory.failed = 0;
@@ -578,7 +579,7 @@ static void allocations_may_fail_at_any_time(void **state) {
     failed += memory.failed;
   }
   printf("%u allocations failed\n", failed);
-  assert_true(failed > 300);
+  assert_true(failed > count * 3 / 2);
 }
 
 int main(void) {

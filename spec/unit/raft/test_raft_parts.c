@@ -145,7 +145,7 @@ static int push_some(struct holt_raft *r, size_t count, uint64_t term) {
 /* Entries are pushed, cut off and dropped, and short of memory now and then: what is kept stays as it was. */
 static void a_log_keeps_its_entries_while_it_moves(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 8; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(8, 1); seed++) {
     static struct holt_raft raft;
     struct memory memory = {.may_fail = true};
     size_t moves = 0;

@@ -760,20 +760,14 @@ static void tell_path(void) {
   for (size_t k = 0; k < path_len; k++) printf("  %s\n", path_text[k]);
 }
 
-/* Sanitizers and Valgrind, which set HOLT_SEEDS, get a tenth of it all. */
-static bool is_short(void) {
-  return getenv("HOLT_SEEDS") != NULL;
-}
-
-/* How many parts of each large profile. */
+/* How many parts of each large profile. With any HOLT_SEEDS the program tries a tenth of it all at most. */
 static uint64_t parts(void) {
-  const char *text = getenv("HOLT_SEARCH_PARTS");
-  return text ? strtoull(text, NULL, 10) : is_short() ? 40 : 400;
+  return variable_or("HOLT_SEARCH_PARTS", has_seed_count() ? sample_of(40, 10) : 400);
 }
 
 static void all_within_the_bound_is_well(void **state) {
   (void)state;
-  for (size_t i = is_short() ? COUNT(WHOLE) - 1 : 0; i < COUNT(WHOLE); i++) {
+  for (size_t i = has_seed_count() ? COUNT(WHOLE) - 1 : 0; i < COUNT(WHOLE); i++) {
     memset(&sum, 0, sizeof sum);
     if (!search(&WHOLE[i], WHOLE_STATES_MAX, 0)) {
       tell_path();
@@ -812,7 +806,7 @@ static void broken_rules_are_found(void **state) {
   static const int BUGS[] = {131, 1, 2, 3, 6, 8, 9, 12, 102, 103, 104, 105, 106, 111, 23, 123};
   unsigned missed = 0;
   for (size_t i = 0; i < COUNT(BUGS); i++) {
-    if (is_short() && BUGS[i] != 8 && BUGS[i] != 104) continue;
+    if (has_seed_count() && BUGS[i] != 8 && BUGS[i] != 104) continue;
     memset(&sum, 0, sizeof sum);
     holt_search_bug = BUGS[i];
     bool is_found = BUGS[i] == 131 ? !search(&WHOLE[0], WHOLE_STATES_MAX, 0) : is_found_in_parts();

@@ -4,16 +4,6 @@
 #include "raft/bug.h"
 #include "sim/raft_sim.h"
 
-static unsigned seeds(void) {
-  const char *text = getenv("HOLT_SEEDS");
-  return text == NULL ? 1800 : (unsigned)atoi(text);
-}
-
-static uint64_t first_seed(void) {
-  const char *text = getenv("HOLT_SEED");
-  return text == NULL ? 1 : strtoull(text, NULL, 10);
-}
-
 static void print_line(void *arg, const char *text) {
   (void)arg;
   fprintf(stderr, "%s\n", text);
@@ -52,7 +42,7 @@ static void run_profile(enum holt_raft_sim_profile profile, unsigned count,
 
 static void every_seed_keeps_the_promises_of_consensus(void **state) {
   (void)state;
-  unsigned count = seeds() / HOLT_RAFT_SIM_PROFILE_COUNT + 1;
+  unsigned count = (unsigned)cheap_seeds_or(1800, 12) / HOLT_RAFT_SIM_PROFILE_COUNT + 1;
   struct holt_raft_sim_result all = {0};
   for (int p = 0; p <= HOLT_RAFT_SIM_LAST; p++) {
     if (p == HOLT_RAFT_SIM_ALL) continue;
@@ -81,7 +71,7 @@ static void every_seed_keeps_the_promises_of_consensus(void **state) {
 
 static void one_seed_gives_one_run(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= 20; seed++) {
+  for (uint64_t seed = 1; seed <= sample_of(20, 5); seed++) {
     struct holt_raft_sim_config config = holt_raft_sim_draw(seed, HOLT_RAFT_SIM_SWARM, 5000);
     struct holt_raft_sim_result first, second;
     run_or_fail(&config, &first);

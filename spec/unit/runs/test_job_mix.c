@@ -192,7 +192,7 @@ static void work_off(struct mix *m) {
 
 static void members_agree_and_nothing_stays_behind(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+  for (uint64_t seed = 1; seed <= SEEDS; seed += sample_step(7)) {
     const char *name = seed <= SEEDS / 2 ? "q" : "workflow.w.jobs";
     uint8_t version = seed % 3 == 0 ? 4 : 5;
     struct mix *m = &(struct mix){

@@ -1,4 +1,5 @@
 /* Schemas as the C side sees them: trees in, bytes out, nothing of Lua. */
+/* Tags: schemas */
 #include "unit.h"
 
 #include "schema/schema.h"

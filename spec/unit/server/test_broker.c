@@ -99,16 +99,17 @@ static void a_thousand_clients_of_a_group_get_equal_shares(void **state) {
   enum { COUNT = 1000, EACH = 3 };
   static struct holt_node *clients[COUNT];
   static unsigned shares[COUNT];
+  unsigned count = sample_of(COUNT, 300);
   begin(2);
-  for (unsigned i = 0; i < COUNT; i++) {
+  for (unsigned i = 0; i < count; i++) {
     struct holt_events *bus = holt_node_events(clients[i] = start_client(i));
     holt_events_enrol(bus, holt_events_subscribe(bus, "job", 3, on_event, &shares[i]), "workers");
     holt_sim_run(room, 2);
   }
   holt_sim_run(room, 1000);
-  for (unsigned i = 0; i < COUNT * EACH; i++) emit(far, "job");
+  for (unsigned i = 0; i < count * EACH; i++) emit(far, "job");
   holt_sim_run(room, 100);
-  for (unsigned i = 0; i < COUNT; i++) {
+  for (unsigned i = 0; i < count; i++) {
     assert_int_equal(shares[i], EACH);
     assert_int_equal(holt_node_events(clients[i])->stats.received, EACH);
     holt_node_free(clients[i]);
@@ -151,7 +152,7 @@ static void arbitrary_messages_harm_no_node(void **state) {
   struct holt_node *client = start_client(0), *nodes[] = {client, near, far};
   struct holt_rand *rand = holt_sim_rand(room);
   holt_events_subscribe(holt_node_events(client), "a", 1, on_event, &unused);
-  for (unsigned i = 0; i < 10000; i++) {
+  for (unsigned i = 0; i < sample_of(10000, 3000); i++) {
     struct holt_overlay *overlay = holt_node_overlay(nodes[holt_rand_below(rand, 3)]);
     struct holt_list *at = holt_rand_below(rand, 2) == 0 ? overlay->edges.next : overlay->edges.prev;
     struct holt_writer body = {0};

@@ -74,9 +74,4 @@ static inline struct holt_sim_disk *begin_seeded(struct machine *m, struct holt_
   return holt_sim_disk_of(m->sim, "n1", m->path);
 }
 
-static inline uint64_t seeds_or(uint64_t usual) {
-  const char *given = getenv("HOLT_SEEDS");
-  return given != NULL ? strtoull(given, NULL, 10) : usual;
-}
-
 #endif /* HOLT_SPEC_KV_NUMBERS_H */

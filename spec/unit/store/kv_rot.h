@@ -20,13 +20,35 @@ static inline int count_keys(struct holt_kv_txn *txn, uint32_t table, uint64_t *
 
 #define ROT_LOSE UINT64_MAX
 
-/* Turn a bit of the value of record number `record` of a log store's table over, or lose it, through a
- * connection of its own to the store on that disk. HOLT_ENOTFOUND. */
-static inline int rot_record(struct holt_sim *sim, struct holt_sim_disk *disk, const char *name,
-                             uint64_t record, uint64_t bit) {
-  struct holt_kv *kv = holt_alloc(sizeof *kv);
+static inline int rot_in(struct holt_kv_txn *txn, uint32_t table, bool is_list, uint64_t record,
+                         uint64_t bit) {
   struct holt_kv_cursor *cursor;
   struct holt_buf key, value;
+  holt_kv_cursor_open(txn, table, &cursor);
+  int rc = holt_kv_seek(cursor, holt_buf(NULL, 0), &key, &value);
+  if (rc == 0 && is_list) { /* its numbers have no gaps */
+    uint8_t wanted[8];
+    holt__kv_list_key(wanted, (int64_t)(__builtin_bswap64(holt_get_u64(key.data)) + record));
+    rc = holt_kv_seek(cursor, holt_buf(wanted, 8), &key, &value);
+    record = 0;
+  }
+  while (rc == 0 && record-- > 0) rc = holt_kv_next(cursor, &key, &value);
+  if (rc == 0 && bit != ROT_LOSE && bit / 8 >= value.len) rc = HOLT_ENOTFOUND;
+  if (rc == 0 && bit != ROT_LOSE) ((uint8_t *)value.data)[bit / 8] ^= (uint8_t)(1 << bit % 8);
+  if (rc == 0) rc = bit == ROT_LOSE ? holt_kv_delete(txn, table, key) : holt_kv_put(txn, table, key, value);
+  holt_kv_cursor_close(cursor);
+  return rc;
+}
+
+struct rot_range {
+  uint64_t first, end, step;
+};
+
+/* Turn a bit of the value of these records of a log store's table over, or lose them, through a connection of
+ * its own to the store on that disk. HOLT_ENOTFOUND. */
+static inline int rot_records(struct holt_sim *sim, struct holt_sim_disk *disk, const char *name,
+                              struct rot_range records, uint64_t bit) {
+  struct holt_kv *kv = holt_alloc(sizeof *kv);
   uint32_t table;
   char vfs[32];
   holt_sim_run(sim, 0); /* the store's reading ends with its turn */
@@ -38,26 +60,19 @@ static inline int rot_record(struct holt_sim *sim, struct holt_sim_disk *disk, c
   assert_int_equal(holt__kv_begin(&kv->writer), 0);
   assert_int_equal(
       holt__kv_make_table(&kv->writer, name, strstr(name, "/log") || strstr(name, "/hash"), &table), 0);
-  holt_kv_cursor_open(&kv->writer, table, &cursor);
-  int rc = holt_kv_seek(cursor, holt_buf(NULL, 0), &key, &value);
-  if (rc == 0 && strstr(name, "/log") != NULL) { /* its numbers have no gaps */
-    uint8_t wanted[8];
-    holt__kv_list_key(wanted, (int64_t)(__builtin_bswap64(holt_get_u64(key.data)) + record));
-    rc = holt_kv_seek(cursor, holt_buf(wanted, 8), &key, &value);
-    record = 0;
-  }
-  while (rc == 0 && record-- > 0) rc = holt_kv_next(cursor, &key, &value);
-  if (rc == 0 && bit != ROT_LOSE && bit / 8 >= value.len) rc = HOLT_ENOTFOUND;
-  if (rc == 0 && bit != ROT_LOSE) ((uint8_t *)value.data)[bit / 8] ^= (uint8_t)(1 << bit % 8);
-  if (rc == 0)
-    rc = bit == ROT_LOSE ? holt_kv_delete(&kv->writer, table, key)
-                         : holt_kv_put(&kv->writer, table, key, value);
-  holt_kv_cursor_close(cursor);
+  int rc = 0;
+  for (uint64_t record = records.first; rc == 0 && record < records.end; record += records.step)
+    rc = rot_in(&kv->writer, table, strstr(name, "/log") != NULL, record, bit);
   rc = holt__kv_end(&kv->writer, rc);
   holt__kv_disconnect(kv);
   if (!is_open) holt__kv_vfs_free(kv->vfs);
   free(kv);
   return rc;
+}
+
+static inline int rot_record(struct holt_sim *sim, struct holt_sim_disk *disk, const char *name,
+                             uint64_t record, uint64_t bit) {
+  return rot_records(sim, disk, name, (struct rot_range){record, record + 1, 1}, bit);
 }
 
 #endif /* HOLT_SPEC_KV_ROT_H */

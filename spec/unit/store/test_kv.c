@@ -125,7 +125,8 @@ static void a_list_is_as_an_array(struct machine *m) {
   open_kv(m);
   memset(sizes, 0, sizeof sizes);
   assert_int_equal(holt_kv_list(m->kv, "list", &m->table, &m->err), 0);
-  for (int i = 0; i < 300; i++) assert_int_equal(holt_kv_run(m->kv, stir_list, m, &m->err), 0);
+  for (unsigned i = 0; i < sample_of(300, 75); i++)
+    assert_int_equal(holt_kv_run(m->kv, stir_list, m, &m->err), 0);
 }
 
 enum { JOBS = 20 };

@@ -32,7 +32,7 @@ static int64_t recover(struct machine *m) {
 
 static void test_pages_of_noise_cost_their_own_values_also_if_the_rebuild_is_cut_short(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= seeds_or(100); seed++) {
+  for (uint64_t seed = first_seed(); seed <= last_seed(seeds_or(100)); seed++) {
     struct machine m;
     struct holt_rand rand;
     struct holt_sim_disk *disk = begin_seeded(&m, &rand, seed);
@@ -51,7 +51,7 @@ static void test_pages_of_noise_cost_their_own_values_also_if_the_rebuild_is_cut
 
 static void test_any_flipped_bit_leaves_a_store_that_works(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= seeds_or(200); seed++) {
+  for (uint64_t seed = first_seed(); seed <= last_seed(seeds_or(200)); seed++) {
     struct machine m;
     struct holt_rand rand;
     struct holt_sim_disk *disk = begin_seeded(&m, &rand, seed);
@@ -64,7 +64,7 @@ static void test_any_flipped_bit_leaves_a_store_that_works(void **state) {
 
 static void test_a_file_cut_short_keeps_its_beginning(void **state) {
   (void)state;
-  for (uint64_t tenths = 1; tenths < 10; tenths++) {
+  for (uint64_t tenths = 1; tenths < 10; tenths += sample_step(4)) {
     struct machine m;
     struct holt_rand rand;
     struct holt_sim_disk *disk = begin_seeded(&m, &rand, tenths);

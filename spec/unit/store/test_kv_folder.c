@@ -30,7 +30,7 @@ static void survive_sigkill(void (*write_until_killed)(struct machine *m, int ou
   begin_as(&m, IN_FOLDER);
   holt_rand_seed(&rand, 3);
   holt_env_free(m.env);
-  for (int round = 0; round < 12; round++) {
+  for (unsigned round = 0; round < sample_of(12, 3); round++) {
     int pipes[2];
     uint32_t number, heard = 0, wanted = 1 + (uint32_t)holt_rand_below(&rand, 60);
     assert_int_equal(pipe(pipes), 0);

@@ -26,13 +26,15 @@ static int64_t write_until_cut(struct machine *m, struct holt_sim_disk *disk, st
 
 /* Ten seeds may not show both outcomes of a cut: an unconfirmed write that is kept, and one that is lost. */
 static bool needs_more_seeds(uint64_t seed, unsigned kept, unsigned lost) {
-  return seeds_or(100) >= 10 && seed <= 100 && (kept == 0 || lost == 0);
+  if (is_short_run()) return false;
+  return seed <= last_seed(100) && (kept == 0 || lost == 0);
 }
 
 static void test_what_was_told_outlives_the_power(void **state) {
   unsigned kept = 0, lost = 0;
   (void)state;
-  for (uint64_t seed = 1; seed <= seeds_or(100) || needs_more_seeds(seed, kept, lost); seed++) {
+  for (uint64_t seed = first_seed(); seed <= last_seed(seeds_or(100)) || needs_more_seeds(seed, kept, lost);
+       seed++) {
     struct machine m;
     struct holt_rand rand;
     struct holt_sim_disk *disk = begin_seeded(&m, &rand, seed);
@@ -53,7 +55,7 @@ static void test_what_was_told_outlives_the_power(void **state) {
     }
     end(&m);
   }
-  assert_true(seeds_or(100) < 10 || (kept > 0 && lost > 0));
+  assert_true(is_short_run() || (kept > 0 && lost > 0));
 }
 
 static void test_what_was_refused_does_not_come_back(void **state) {

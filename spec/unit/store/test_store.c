@@ -30,9 +30,8 @@ static void after_any_crash_everything_saved_is_there(void **state) {
   (void)state;
   static struct life life;
   unsigned crashes = 0, with_tail = 0;
-  const char *wanted = getenv("HOLT_SEEDS");
-  uint64_t seeds = wanted != NULL ? strtoull(wanted, NULL, 10) : 400;
-  for (uint64_t seed = 1; seed <= seeds; seed++) {
+  uint64_t seeds = cheap_seeds_or(400, 20);
+  for (uint64_t seed = first_seed(); seed <= last_seed(seeds); seed++) {
     life_begin(&life, seed);
     for (int i = 0; i < 120; i++) live_once(&life, seed, true);
     crashes += life.crashes;

@@ -166,17 +166,18 @@ static void a_crowd_that_dials_at_once_is_let_in_a_few_at_a_time(void **state) {
   (void)state;
   enum { CROWD = 60, A_TURN = 8 };
   static struct station crowd[CROWD];
+  int count = (int)sample_of(CROWD, 30);
   struct holt_limit links = {0};
   start_secure(&n0, "n0", &ours);
-  start_crowd(crowd, CROWD);
+  start_crowd(crowd, count);
   for (int ms = 0; ms < 100; ms++) {
     uint64_t before = links.used;
     holt_sim_run(room, 1);
     holt_links_limit(holt_node_links(n0.node), HOLT_LIMIT_PEERS, &links);
     assert_in_range(links.used - before, 0, 2 * A_TURN); /* a millisecond touches two turns at most */
   }
-  assert_int_equal(links.used, CROWD);
-  for (int i = 0; i < CROWD; i++) kill_station(&crowd[i]);
+  assert_int_equal(links.used, count);
+  for (int i = 0; i < count; i++) kill_station(&crowd[i]);
 }
 
 static struct holt_tls *tls_of(const struct station *s) {
@@ -595,12 +596,14 @@ static void revoking_a_certificate_ends_its_handshake(void **state) {
 
 static void a_node_whose_own_certificate_has_expired_takes_revocations(void **state) {
   (void)state;
-  struct holt_writer keys = keys_of(&ours, "n0", 1, START_S), n1_keys = keys_of(&ours, "n1", 365, START_S);
+  uint64_t left_ms = sample_of(DAY_MS, 300000); /* The certificate of n0 expires after this time. */
+  int64_t issued_s = START_S - (int64_t)(DAY_MS - left_ms) / 1000;
+  struct holt_writer keys = keys_of(&ours, "n0", 1, issued_s), n1_keys = keys_of(&ours, "n1", 365, START_S);
   struct holt_node_config config = with_tls("n0", &keys), n1_config = with_tls("n1", &n1_keys);
   start(&n0, "n0", &config);
   start(&n1, "n1", &n1_config);
   dial(&n1, "n0:7000");
-  holt_sim_run(room, 2 * DAY_MS);
+  holt_sim_run(room, 2 * left_ms);
   assert_true(status_of(&n1).is_up);
   revoke_at_n0(&keys, &n1_keys);
   holt_sim_run(room, 1000);
