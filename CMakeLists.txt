@@ -3,7 +3,7 @@ project(holt VERSION 0.6.0 LANGUAGES C)
 
 option(HOLT_SANITIZE "Build with address and undefined behaviour sanitizers" OFF)
 option(HOLT_SANITIZE_THREADS "Build with the thread sanitizer" OFF)
-option(HOLT_FUZZ "Build the fuzz targets (needs clang)" OFF)
+option(HOLT_FUZZ "Build the fuzz targets, with all instrumentation for long runs (needs clang)" OFF)
 option(HOLT_DEVELOP "Also build tests, measurements and the simulator" ON)
 # The optional parts. AUTO builds a part where its libraries are, ON insists on them, OFF leaves the part out.
 set(HOLT_SCHEMAS AUTO CACHE STRING "Schemas from .proto files: AUTO, ON or OFF")

@@ -28,7 +28,7 @@ if(HOLT_SANITIZE_THREADS)
   add_compile_options(-fsanitize=thread)
   add_link_options(-fsanitize=thread)
 endif()
-if(HOLT_FUZZ)
+if(HOLT_FUZZ) # For long runs: the fuzzer sees all code, and what it compares. tests.cmake has the cheap form.
   add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
 

@@ -1,4 +1,40 @@
 # Every spec/unit/*/test_*.c is one cmocka program, and every spec/fuzz/fuzz_*.c one libFuzzer program.
+
+# A hundred programs link most of the runtime, and these linkers take a quarter of the time. gold warns about the sanitizers' libraries.
+include(CheckLinkerFlag)
+set(FAST_LINKER "")
+if(NOT CMAKE_CROSSCOMPILING)
+  check_linker_flag(C -fuse-ld=lld HAS_LLD)
+  check_linker_flag(C -fuse-ld=gold HAS_GOLD)
+  if(HAS_LLD)
+    set(FAST_LINKER -fuse-ld=lld)
+  elseif(HAS_GOLD AND NOT HOLT_SANITIZE AND NOT HOLT_SANITIZE_THREADS)
+    set(FAST_LINKER -fuse-ld=gold)
+  endif()
+endif()
+
+# A test spends its time in the libraries. Optimising its own code takes longer than running it.
+set(TEST_OPTIONS -O0)
+if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
+  set(TEST_OPTIONS -Og -fno-lto)
+endif()
+
+# holt_seed_bugs(TEST OPTIONS flags... FOLDERS names...): the test has its own build of those files of the folders that have seeded bugs.
+# The flags make the bugs a switch at run time. The other files come from the libraries.
+function(holt_seed_bugs test)
+  cmake_parse_arguments(PARSE_ARGV 1 bugs "" "" "OPTIONS;FOLDERS")
+  target_compile_options(${test} PRIVATE ${bugs_OPTIONS})
+  foreach(folder ${bugs_FOLDERS})
+    file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/${folder}/*.c)
+    foreach(source ${sources})
+      file(STRINGS ${source} has_bugs REGEX "HOLT_(BUS_)?BUG\\(" LIMIT_COUNT 1)
+      if(has_bugs)
+        target_sources(${test} PRIVATE ${source})
+      endif()
+    endforeach()
+  endforeach()
+endfunction()
+
 find_library(CMOCKA cmocka)
 if(CMOCKA)
   file(GLOB_RECURSE UNIT_TESTS CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/unit/test_*.c)
@@ -7,39 +43,43 @@ if(CMOCKA)
     add_executable(${name} ${source})
     target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR}/spec/unit)
     target_compile_definitions(${name} PRIVATE HOLT_SPEC_FOLDER="${CMAKE_SOURCE_DIR}/spec")
+    target_compile_options(${name} PRIVATE ${TEST_OPTIONS})
+    target_link_options(${name} PRIVATE ${FAST_LINKER})
     if(source MATCHES "/spec/unit/(collections|jobs|runs)/[^/]+$") # each layer of the machine links without those above it
       target_link_libraries(${name} PRIVATE holt_${CMAKE_MATCH_1} ${CMOCKA} m)
     else()
       target_link_libraries(${name} PRIVATE holt_simulators holt_binding holt_lua_sources PkgConfig::LUA ${CMOCKA} m dl)
       add_dependencies(${name} holt_parts)
     endif()
-    if(HOLT_LTO) # a test spends its time in the libraries, and compiles in a third of the time so
-      target_compile_options(${name} PRIVATE -O1 -fno-lto)
-    endif()
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/unit)
   endforeach()
-  # The search brings its own build of the core, in which seeded bugs are a switch at run time.
-  file(GLOB RAFT_SOURCES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/raft/*.c)
-  target_sources(test_raft_search PRIVATE ${RAFT_SOURCES})
-  target_compile_options(test_raft_search PRIVATE -include ${CMAKE_SOURCE_DIR}/spec/unit/raft/raft_search_bug.h)
-  file(GLOB DAG_SOURCES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/dag/*.c) # so does the journal's simulation
-  target_sources(test_dag_sim PRIVATE ${DAG_SOURCES})
-  target_compile_options(test_dag_sim PRIVATE -include ${CMAKE_SOURCE_DIR}/spec/unit/dag/dag_bug.h)
-  foreach(folder graph events clients server) # and that of the bus
-    file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/${folder}/*.c)
-    target_sources(test_bus_sim PRIVATE ${sources})
-  endforeach()
-  target_compile_definitions(test_bus_sim PRIVATE HOLT_BUS_BUGS)
+  holt_seed_bugs(test_raft_search OPTIONS -include ${CMAKE_SOURCE_DIR}/spec/unit/raft/raft_search_bug.h FOLDERS raft)
+  holt_seed_bugs(test_dag_sim OPTIONS -include ${CMAKE_SOURCE_DIR}/spec/unit/dag/dag_bug.h FOLDERS dag)
+  holt_seed_bugs(test_bus_sim OPTIONS -DHOLT_BUS_BUGS FOLDERS graph events clients server)
 endif()
-if(HOLT_FUZZ)
+
+# clang's sanitizers come with libFuzzer, so their build has the fuzz targets too. Counters in the folders that read foreign bytes guide
+# the fuzzer, and hardly slow the other tests.
+set(COUNTERS "")
+if(HOLT_SANITIZE AND CMAKE_C_COMPILER_ID STREQUAL "Clang" AND NOT HOLT_FUZZ)
+  set(COUNTERS -fsanitize-coverage=inline-8bit-counters,pc-table)
+  foreach(folder wire raft collections jobs runs dag graph store access transport link overlay calls events script schema_so)
+    if(TARGET holt_${folder})
+      target_compile_options(holt_${folder} PRIVATE ${COUNTERS})
+    endif()
+  endforeach()
+endif()
+if(HOLT_FUZZ OR COUNTERS)
   file(GLOB FUZZ_TARGETS CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/spec/fuzz/fuzz_*.c)
   foreach(source ${FUZZ_TARGETS})
     get_filename_component(name ${source} NAME_WE)
     add_executable(${name} ${source})
     target_link_libraries(${name} PRIVATE holt_binding holt_lua_sources PkgConfig::LUA m dl)
-    target_link_options(${name} PRIVATE -fsanitize=fuzzer)
+    target_compile_options(${name} PRIVATE ${COUNTERS})
+    target_link_options(${name} PRIVATE -fsanitize=fuzzer ${FAST_LINKER})
     add_dependencies(${name} holt_parts)
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/fuzz)
   endforeach()
 endif()
+
 add_library(late_clock MODULE EXCLUDE_FROM_ALL ${CMAKE_SOURCE_DIR}/spec/cross/late_clock.c) # for scripts/packaging/cross

@@ -1,6 +1,7 @@
 /* A command for the cluster's objects, as the leader reads it from another member: the names that it looks up
  * in the sender's certificate lie within the command. Applied twice, it leaves a state that a snapshot
  * restores, with the same deadlines, and whose queues keep their invariants. */
+/* Inputs: 12000 */
 #include "base/assert.h"
 #include "jobs/jobs.h"
 #include "runs/runs.h"

@@ -3,6 +3,7 @@
  * crashes, admits each entry once and behind what it follows, and the pen keeps its bound.
  *
  * The first byte chooses what is read; messages come as u16 length and bytes. */
+/* Inputs: 7000 */
 #include <stdlib.h>
 
 #include "base/assert.h"

@@ -1,5 +1,6 @@
 /* Any text into our JSON reader around lua-cjson: it answers a value or an error table; what it read can be
  * written, and read again is the same value. */
+/* Inputs: 200 */
 #include <stdint.h>
 #include <stdio.h>
 

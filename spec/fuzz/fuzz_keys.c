@@ -1,4 +1,5 @@
 /* A file of keys, as a node and `holt keys show` read it: what is accepted has names and dates. */
+/* Inputs: 1000 */
 #include "access/certificate.h"
 #include "base/assert.h"
 

@@ -1,6 +1,7 @@
 /* A stranger sends arbitrary bytes to a whole node in a simulated room. With an odd first byte a proper
  * handshake goes first, so that the bytes reach the lanes; with the third bit the node has a secret, which
  * that handshake proves. The node must live on and take a proper neighbour afterwards. */
+/* Inputs: 600 */
 #include <stdlib.h>
 
 #include "base/assert.h"

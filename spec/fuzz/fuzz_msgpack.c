@@ -1,5 +1,6 @@
 /* Any bytes into the MessagePack decoder: it answers values or an error, within bounds; and what it read,
  * written canonically and read again, is the same bytes. */
+/* Inputs: 500 */
 #include <stdint.h>
 #include <string.h>
 

@@ -3,6 +3,7 @@
  *
  * The first byte chooses who it is; then commands follow, one byte each and what they need. Messages come
  * as raw bytes for the decoder, or field by field so that they get past it. */
+/* Inputs: 4000 */
 #include "base/assert.h"
 #include "raft/raft.h"
 

@@ -6,6 +6,7 @@
  * - Anything else is a message: if check takes it, it can be read, written, and read again with the same
  * outcome. */
 /* Tags: schemas */
+/* Inputs: 120 */
 #include <stdint.h>
 #include <stdio.h>
 

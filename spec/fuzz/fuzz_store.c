@@ -2,6 +2,7 @@
  * restored, written on and read again as the same. The input is up to four files, each a length (16 bits) and
  * its bytes; a file is made as long as its header says. Checks that would stop every mutation are mended
  * first when the input asks for it. */
+/* Inputs: 18000 */
 #include "base/assert.h"
 #include "base/crc32c.h"
 #include "env/sim_disk.h"

@@ -1,6 +1,7 @@
 /* Bytes where TLS is expected, in a simulated room. With an even first byte they are what a stranger sends to
  * a listening node; with an odd one they replace a part of a good connection, at a place that the next two
  * bytes choose. No event is made up, none is lost, and the node takes a proper neighbour afterwards. */
+/* Inputs: 25 */
 #include <stdlib.h>
 
 #include "access/authority.h"

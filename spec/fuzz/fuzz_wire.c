@@ -1,5 +1,6 @@
 /* Every decoder of wire/ on arbitrary bytes: no read past the end, and what is accepted survives a round
  * trip. */
+/* Inputs: 130000 */
 #include "base/assert.h"
 #include "wire/context.h"
 #include "wire/wire.h"

@@ -20,12 +20,17 @@ end
 
 -- What a compiler puts in by itself, and memory. No printf, no files, no clock, no chance, no locks.
 local plain = {}
-for name in ([[memcpy memmove memset memcmp strlen qsort bsearch malloc realloc free __stack_chk_fail memchr strcmp strncmp __popcountdi2
+for name in ([[memcpy memmove memset memcmp bcmp strlen qsort bsearch malloc realloc free __stack_chk_fail memchr strcmp strncmp __popcountdi2
               _GLOBAL_OFFSET_TABLE_]]):gmatch("%S+") do
   plain[name] = true
 end
 
-local function is_of_compiler(name) return name:match("^__asan_") or name:match("^__ubsan_") or name:match("^__sanitizer_") end
+local function is_of_compiler(name)
+  for _, prefix in ipairs({ "^__asan_", "^__ubsan_", "^__sanitizer_", "^__start___sancov_", "^__stop___sancov_" }) do
+    if name:match(prefix) then return true end
+  end
+  return false
+end
 
 ---Symbols that `folder` needs and may not.
 ---@param folder string
