@@ -20,8 +20,8 @@ end
 
 -- What a compiler puts in by itself, and memory. No printf, no files, no clock, no chance, no locks.
 local plain = {}
-for name in ([[memcpy memmove memset memcmp bcmp strlen qsort bsearch malloc realloc free __stack_chk_fail memchr strcmp strncmp __popcountdi2
-              _GLOBAL_OFFSET_TABLE_]]):gmatch("%S+") do
+for name in ([[memcpy memmove memset memcmp bcmp strlen qsort bsearch malloc realloc free __stack_chk_fail memchr strcmp strncmp
+              __popcountdi2 _GLOBAL_OFFSET_TABLE_]]):gmatch("%S+") do
   plain[name] = true
 end
 
