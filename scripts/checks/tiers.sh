@@ -19,7 +19,6 @@ quick_tier() {
 
 slow_tier() {
   local path
-  echo whole scripts/checks/raft-bugs
   for path in $(all_tests); do
     if has_need "$path"; then
       echo whole "$path"
@@ -29,11 +28,11 @@ slow_tier() {
   done
 }
 
-all_tier() { { printf '%s\n' scripts/check-includes scripts/checks/raft-bugs && all_tests; } | sed 's/^/whole /'; }
+all_tier() { { echo scripts/check-includes && all_tests; } | sed 's/^/whole /'; }
 
 # Only a file that has seeds or a simulation does more here than in the other tiers.
 long_tier() {
   echo long scripts/checks/raft-bugs
-  { all_tests | xargs -r grep -liE 'seeds|\bsim\b' && all_tests | grep '^spec/fuzz/'; } | sort -u | sed 's/^/long /'
+  { all_tests | xargs -r grep -liE 'seeds|sample_(of|step)|\bsim\b' && all_tests | grep '^spec/fuzz/'; } | sort -u | sed 's/^/long /'
   tagged timers | sed 's/^/timers /'
 }
