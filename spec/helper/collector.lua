@@ -4,6 +4,7 @@
 -- of its `events`.
 local core = require("holt.core")
 local json = require("holt.json")
+local languages = require("spec.helper.languages")
 local tables = require("holt.util.tables")
 local test = require("holt.test")
 local traces = require("holt.test.traces")
@@ -50,7 +51,7 @@ function M.start(opts)
     require("busted").pending("OpenTelemetry is not installed: scripts/setup --otel")
   end
   local settings = tables.merged(opts, { modules = modules })
-  local program = test.program({ "node", "spec/helper/collector.mjs", json.encode(settings), name = "collector" })
+  local program = languages.program({ "node", "spec/helper/collector.mjs", json.encode(settings), name = "collector" })
   local port = program:wait_output('"port":(%d+)')
   local requests, spans, lines_read = {}, {}, 0
 

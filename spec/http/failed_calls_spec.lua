@@ -1,6 +1,7 @@
 -- A call through the API or the shell whose handler has run, and has returned an error: no program repeats it.
 -- Tags: http
 local holt = require("holt")
+local languages = require("spec.helper.languages")
 local test = require("holt.test")
 
 local SHOP = [[
@@ -83,7 +84,7 @@ describe("a call whose handler has returned an error", function()
   for language, words in pairs(PROGRAMS) do
     it("is not repeated by the library for " .. language, function()
       local env = { HOLT_URL = url, PYTHONPATH = "examples/languages/python", PYTHONDONTWRITEBYTECODE = "1" }
-      local program = test.program { env = env, table.unpack(words) }
+      local program = languages.program { env = env, table.unpack(words) }
       assert.equal(0, (program:wait()), program:output())
       assert.equal(words.prints, program:output("stdout"))
       assert.equal(1, shop:eval("charges"))

@@ -2,6 +2,7 @@
 -- Tags: tool http
 local files = require("spec.helper.files")
 local holt = require("holt")
+local languages = require("spec.helper.languages")
 local program = require("holt.test.program")
 local test = require("holt.test")
 
@@ -31,7 +32,7 @@ describe("a client that is generated from the OpenAPI document", function()
       { args = { test.write("tokens", ("client %s %s\n"):format(TOKEN, rules)) } })
     local urls = nodes:wait_for("web and node:ready(0) and web.url")
     local folder = test.write("openapi.json", assert(holt.http.request(urls.a .. "/v1/openapi.json")).body):match("(.*)/")
-    local client = program.start { "bash", "-c", RUN, "bash", folder, TOOLS, TOKEN, urls.a, urls.b }
+    local client = program.start { "bash", "-c", RUN, "bash", folder, TOOLS, TOKEN, urls.a, urls.b, env = languages.ENV }
     assert.equal(0, client:wait(require("holt.test.waiting").scaled(120)), client:output())
     local got = holt.json.decode(files.read(folder .. "/answers.json"))
 

@@ -2,6 +2,7 @@
 local core = require("holt.core")
 local holt = require("holt")
 local keys = require("spec.helper.keys")
+local languages = require("spec.helper.languages")
 local nodes = require("holt.test")
 local webs = require("spec.helper.web")
 
@@ -27,7 +28,7 @@ local function node_server(code)
   local server = assert(holt.process.spawn({ "node", "-e", [[
     const read = require("fs").readFileSync, keys = { key: read(process.argv[1]), cert: read(process.argv[1].replace(/pem$/, "crt")) };
     const server = ]] .. code .. [[.listen(0, "127.0.0.1", () => console.log(String(server.address().port)));]], pem },
-    { env = { LD_PRELOAD = false } }))
+    { env = languages.ENV }))
   webs.keep({ close = function() return server:kill(), server:wait() end })
   return "https://localhost:" .. server.stdout:read_line(), pem, server
 end
@@ -273,7 +274,7 @@ describe("holt.http.request", function()
       const server = require("http2").createSecureServer({ key: pem, cert, ca: pem, requestCert: true }, (request, response) => {
         response.setHeader("content-encoding", "gzip");
         response.end(require("zlib").gzipSync(request.socket.getPeerCertificate().subject.CN.repeat(1e6)));
-      }).listen(0, "127.0.0.1", () => console.log(String(server.address().port)));]], pem }, { env = { LD_PRELOAD = false } }))
+      }).listen(0, "127.0.0.1", () => console.log(String(server.address().port)));]], pem }, { env = languages.ENV }))
     local own = nodes.write("own.pem", holt.file.read(pem:sub(1, -4) .. "crt") .. holt.file.read(pem:sub(1, -4) .. "key"))
     local response = assert(request("https://localhost:" .. server.stdout:read_line(), { authority = pem, keys = own }))
     assert.same({ "2", 9000000, "localhost" }, { response.version, #response.body, response.body:sub(-9) })

@@ -1,5 +1,6 @@
 -- Tags: http asan
 local holt = require("holt")
+local languages = require("spec.helper.languages")
 local nodes = require("holt.test")
 local webs = require("spec.helper.web")
 
@@ -9,7 +10,7 @@ local UPGRADE = "GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: 
 
 -- Node's WebSocket sends these, and returns the first `count` messages and the code of the close.
 local function talk(web, sends, count)
-  return webs.javascript(([[
+  return languages.javascript(([[
     const socket = new WebSocket("ws://%s/"), heard = [];
     socket.binaryType = "arraybuffer";
     socket.onopen = () => %s.forEach(message => socket.send(message));
@@ -115,7 +116,7 @@ describe("a WebSocket", function()
     local both = webs.connect(web, UPGRADE .. "Sec-WebSocket-Protocol: v1, v2\r\n\r\n")
     assert.matches("\r\nsec%-websocket%-protocol: v2\r\n.*\x81\2v2", webs.read(both, "\x81\2v%d"):lower())
     -- The WebSocket of Node.js 18 refuses every answer to an offer of several.
-    assert.same({ "v1", "v1" }, webs.javascript(([[
+    assert.same({ "v1", "v1" }, languages.javascript(([[
       const socket = new WebSocket("ws://%s/", ["v1"]);
       return new Promise(done => socket.onmessage = socket.onerror = ({ data }) => done([socket.protocol, data]));]]):format(web.address)))
     assert.matches("\r\n\r\n\x81\4none", webs.read(webs.connect(web, UPGRADE .. "\r\n"), "none"))

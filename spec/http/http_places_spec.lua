@@ -1,5 +1,6 @@
 -- Long polls and streams have places of their own at a server.
 -- Tags: http
+local languages = require("spec.helper.languages")
 local test = require("holt.test")
 local webs = require("spec.helper.web")
 
@@ -80,7 +81,7 @@ describe("long polls and streams", function()
       return pending("it needs a hard limit of 8,192 descriptors")
     end
     local web = start("ulimit -Sn 1024")
-    assert.same({ polls = 2500, streams = 2500, health = 200 }, webs.javascript(([[
+    assert.same({ polls = 2500, streams = 2500, health = 200 }, languages.javascript(([[
       const http = require("http"), url = "%s", agent = new http.Agent({ keepAlive: true });
       const ask = (path, body) => new Promise((done, fail) =>
         http.request(url + path, { agent, method: body ? "POST" : "GET" }, done).on("error", fail).end(body && JSON.stringify(body)));

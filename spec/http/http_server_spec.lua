@@ -1,6 +1,7 @@
 -- Tags: http asan
 local holt = require("holt")
 local keys = require("spec.helper.keys")
+local languages = require("spec.helper.languages")
 local nodes = require("holt.test")
 local webs = require("spec.helper.web")
 
@@ -39,7 +40,7 @@ describe("an HTTP server", function()
     assert.matches("400.*UTF%-8", curl("-i", "-d", '"\xFC"', web.url .. "/json"))
     assert.same({ { a = "1 2" }, { a = { "1 2", "3" } } }, holt.json.decode(curl("-d", "a=1+2&a=3", web.url .. "/form")))
     assert.equal(415, request(web.url .. "/form", { body = {} }).status)
-    assert.same({ who = "ä", empty = "", file = { filename = "a;b.txt", type = "text/plain", body = "1\r\n--2" } }, webs.javascript(([[
+    assert.same({ who = "ä", empty = "", file = { filename = "a;b.txt", type = "text/plain", body = "1\r\n--2" } }, languages.javascript(([[
       const body = new FormData();
       body.set("who", "ä"); body.set("empty", ""); body.set("file", new Blob(["1\r\n--2"], { type: "text/plain" }), "a;b.txt");
       return (await (await fetch("%s/form", { method: "POST", body })).json())[0];]]):format(web.url)))

@@ -1,8 +1,10 @@
 -- What both libraries owe to the programs that use them. The drivers are in spec/http/libraries/conformance, and run with the
--- python3, node, gunicorn, pytest and esbuild of the PATH.
+-- python3, node, gunicorn, pytest and esbuild of the PATH. Specs that need such a tool are tagged as slow, and skipped without it,
+-- because `scripts/test _conformance_spec` runs this file and must install only the servers.
 -- Tags: http
 local files = require("spec.helper.files")
 local holt = require("holt")
+local languages = require("spec.helper.languages")
 local lists = require("holt.util.lists")
 local releases = require("spec.helper.releases")
 local tables = require("holt.util.tables")
@@ -20,7 +22,9 @@ local ASYNCIO = tables.merged(PYTHON, { name = "Python with asyncio", class = "A
 local NODE = { name = "Node", program = "node", ending = "mjs" }
 local CLIENTS = { PYTHON, ASYNCIO, NODE }
 
-local member, url, folder
+local member, url, folder, python_path
+
+setup(function() python_path = languages.compile_python_library() end)
 
 local function succeed(program)
   assert.equal(0, (program:wait(TIMEOUT)), program:output())
@@ -37,10 +41,11 @@ end
 
 -- Start a member, and make a project that has the drivers and both libraries.
 local function prepare()
-  folder = shell([[mktemp -d "$1/project.XXXX"]], test.folder())
-  shell([[cp -r "$2"/* examples/languages/python/holt "$1"
-    mkdir "$1/node_modules"
-    cp -r examples/languages/node "$1/node_modules/holt"]], folder, DRIVERS)
+  folder = shell([[project=$(mktemp -d "$1/project.XXXX")
+    cp -rp "$2"/* "$3/holt" "$project" # The compiled files are valid only with the times of their sources.
+    mkdir "$project/node_modules"
+    cp -r examples/languages/node "$project/node_modules/holt"
+    echo "$project"]], test.folder(), DRIVERS, python_path)
   local name = "m" .. folder:sub(-4)
   member = test.up({ script = folder .. "/member.lua", nodes = { { name = name } }, options = { data = folder .. "/data" } },
     { args = { folder .. "/values.lua", name } })[name]
@@ -49,7 +54,7 @@ end
 
 local function start(command, env)
   command.directory, command.env = folder, tables.merged({ HOLT_URL = url, HOLT_TOKEN = false }, env)
-  return test.program(command)
+  return languages.program(command)
 end
 
 local function start_row(library, row, argument, urls)

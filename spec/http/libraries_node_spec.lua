@@ -1,5 +1,6 @@
 -- Bad links, and what is special to JavaScript, in the library for Node. Each job has one attempt, so a lost lease fails its row.
 -- Tags: http
+local languages = require("spec.helper.languages")
 local test = require("holt.test")
 
 local TIMEOUT = 60 + require("holt.test.waiting").timeout
@@ -8,18 +9,20 @@ local MEMBER = [[
   node:http { listen = "127.0.0.1:%d", api = true }
   node:serve("never", function() require("holt").sleep(3600) end)
 ]]
-local ROWS = {
+local QUICK_ROWS = {
+  { "fields", "has exact counters and keys" },
+  { "properties", "gives a true Map whose entries are also properties, and sends back what was changed in either way" },
+  { "curried", "fails a job whose handler returns a function, also if no result is kept" },
+}
+local SLOW_ROWS = {
   { "slow", "keeps a lease that is shorter than the transfer of its job, and of its result" },
   { "broken", "gives a job back whose transfer breaks" },
   { "late", "gives a job back that arrives after the time-out" },
   { "call", "does not repeat a call whose own time-out has ended" },
-  { "fields", "has exact counters and keys" },
   { "random", "carries random values to a handler and back" },
-  { "properties", "gives a true Map whose entries are also properties, and sends back what was changed in either way" },
   { "texts", "gives keys as texts with textKeys" },
   { "lossy", "sends what is not data as JSON does, and warns once for each type" },
   { "converted", "calls toJSON as JSON does" },
-  { "curried", "fails a job whose handler returns a function, also if no result is kept" },
   { "echo", "lets a listener of process.once finish when the signal comes twice" },
   { "resent", "passes on the signal that a listener of process.once sends again" },
   { "reason", "throws the code of a member that has answered, though the last one is unreachable" },
@@ -28,21 +31,25 @@ local ROWS = {
   { "copies", "exits at SIGTERM beside a second copy of itself" },
 }
 
-describe("the library for Node", function()
+local function define(rows)
   local programs = {}
 
-  setup(function() -- The rows mostly wait, so they run side by side.
+  lazy_setup(function() -- The rows mostly wait, so they run side by side.
     local port = test.free_port()
     local nodes = test.up { script = test.write("member.lua", MEMBER:format(port)), nodes = { { name = "n1" } } }
-    for i, row in ipairs(ROWS) do
+    for i, row in ipairs(rows) do
       nodes.n1:eval(("assert(node:queue(%q):configure { keep = 600, attempts = 1 })"):format(row[1]))
-      programs[i] = test.program { "node", "spec/http/libraries/node_rows.mjs", row[1], env = { HOLT_URL = "http://127.0.0.1:" .. port } }
+      programs[i] = languages.program { "node", "spec/http/libraries/node_rows.mjs", row[1],
+        env = { HOLT_URL = "http://127.0.0.1:" .. port } }
     end
   end)
 
-  for i, row in ipairs(ROWS) do
+  for i, row in ipairs(rows) do
     it(row[2], function()
       assert.equal(0, (programs[i]:wait(TIMEOUT)), programs[i]:output())
     end)
   end
-end)
+end
+
+describe("the library for Node", function() define(QUICK_ROWS) end)
+describe("the library for Node #slow", function() define(SLOW_ROWS) end)

@@ -1,14 +1,16 @@
 -- What only the library for Python has. The assertions are in spec/http/libraries/python_cases.py.
 -- Tags: http
 local keys = require("spec.helper.keys")
+local languages = require("spec.helper.languages")
 local test = require("holt.test")
 
 local TIMEOUT = 3 * require("holt.test.waiting").timeout
 
 describe("the library for Python", function()
-  local member, url, tls_url, authority
+  local member, url, tls_url, authority, python_path
 
   lazy_setup(function()
+    python_path = languages.compile_python_library()
     authority = keys.authority()
     authority:issue("localhost")
     local script = test.write("member.lua", ([[
@@ -45,8 +47,8 @@ describe("the library for Python", function()
   } do
     it(row[2], function()
       member:eval(("assert(node:queue(%q):configure { keep = 600, attempts = 1, visibility = 600 })"):format(row[1]))
-      local program = test.program { "python3", "-B", "spec/http/libraries/python_cases.py", row[1],
-        env = { PYTHONPATH = "examples/languages/python", HOLT_URL = url, HOLT_TOKEN = false,
+      local program = languages.program { "python3", "spec/http/libraries/python_cases.py", row[1],
+        env = { PYTHONPATH = python_path, HOLT_URL = url, HOLT_TOKEN = false,
           TLS_URL = tls_url, TLS_CA = authority.folder .. "/ca.pem" } }
       assert.equal(0, (program:wait(TIMEOUT)), program:output())
     end)

@@ -2,6 +2,7 @@
 -- Tags: http
 local holt = require("holt")
 local keys = require("spec.helper.keys")
+local languages = require("spec.helper.languages")
 local pages = require("spec.helper.pages")
 local test = require("holt.test")
 
@@ -27,13 +28,16 @@ local function start_members(count, http_options)
   return nodes, table.concat(urls, ",")
 end
 
+local python_path
+
+setup(function() python_path = languages.compile_python_library() end)
+
 for language, driver in pairs(DRIVERS) do
   local nodes, env
 
   local function start(command, queue, options)
-    return test.program { driver[1], driver[2], command, queue, options and holt.json.encode(options) or "{}", input = true,
-      env = { PYTHONPATH = "examples/languages/python", PYTHONDONTWRITEBYTECODE = "1", HOLT_URL = env.url, HOLT_TOKEN = env.token or false,
-        HOLT_CA = env.ca or false } }
+    return languages.program { driver[1], driver[2], command, queue, options and holt.json.encode(options) or "{}", input = true,
+      env = { PYTHONPATH = python_path, HOLT_URL = env.url, HOLT_TOKEN = env.token or false, HOLT_CA = env.ca or false } }
   end
 
   -- One call for each item, all at once. Each gives `value`, or `code` and `message`.
@@ -58,7 +62,7 @@ for language, driver in pairs(DRIVERS) do
   end
 
   describe("the library for " .. language, function()
-    setup(function()
+    lazy_setup(function()
       env = {}
       nodes, env.url = start_members(1)
     end)
@@ -413,7 +417,7 @@ end
 
 describe("the library for Node", function()
   it("refuses a value that a node cannot hold, wherever it lies", function()
-    local program = test.program { "node", "--input-type=module", "--eval", ([=[
+    local program = languages.program { "node", "--input-type=module", "--eval", ([=[
       import { connect } from "./examples/languages/node/holt.mjs";
       const queue = connect("http://127.0.0.1:%d", { timeout: 0 }).queue("mail");
       for (const body of [{ a: [1, 2n ** 64n] }, [{ b: new Set() }], { toJSON: () => new Set() }, new (class { c = new Set(); })()]) {
@@ -424,7 +428,7 @@ describe("the library for Node", function()
   end)
 
   it("refuses wrong options before it asks a member", function()
-    local program = test.program { "node", "--input-type=module", "--eval", ([[
+    local program = languages.program { "node", "--input-type=module", "--eval", ([[
       import { connect } from "./examples/languages/node/holt.mjs";
       const queue = connect("http://127.0.0.1:%d", { timeout: 0 }).queue("mail");
       for (const call of [() => queue.put({}, { tennant: "a" }), () => queue.put({}, "a"), () => queue.result("a", 30)]) {
@@ -454,7 +458,7 @@ describe("docs/use/languages.md", function()
     reader:follow(table.move(blocks, 2, #blocks - 2, 1, {}))
     reader:type("rm -r examples")
     for _, command in ipairs { { "venv/bin/python", "worker.py" }, { "node", "worker.mjs" } } do
-      local worker = test.program { "env", command[1], command[2], directory = reader.folder }
+      local worker = languages.program { "env", command[1], command[2], directory = reader.folder }
       reader:follow(asking)
       assert.equal(0, (worker:stop()), worker:output())
     end

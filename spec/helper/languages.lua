@@ -1,0 +1,56 @@
+--- Programs in Python and Node. Specs start hundreds of them, so this leaves out what makes a start slow.
+local holt = require("holt")
+local tables = require("holt.util.tables")
+local test = require("holt.test")
+local waiting = require("holt.test.waiting")
+
+local M = {}
+
+-- With this variable, Node parses every authority of its file at each start.
+M.ENV = { NODE_EXTRA_CA_CERTS = false, LD_PRELOAD = false }
+
+local python, websocket_flag
+
+local function output(command, input)
+  local exit = assert(holt.process.run(command, { input = input, timeout = waiting.scaled(60), env = M.ENV }))
+  assert(exit.ok, exit.stdout .. exit.stderr)
+  return exit.stdout
+end
+
+-- The python3 of the PATH may be a shell script of a version manager.
+local function find_python()
+  python = python or output({ "python3", "-c", "import sys; print(sys.executable, end='')" })
+  return python
+end
+
+---As `test.program`.
+---@param command holt.test.Words
+---@return holt.test.Program
+function M.program(command)
+  if command[1] == "python3" then
+    command[1] = find_python()
+  end
+  command.env = tables.merged(M.ENV, command.env)
+  return test.program(command)
+end
+
+---Copy the library for Python into the spec's folder, and compile it. Call it once, in a `setup`.
+---@return string path For PYTHONPATH.
+function M.compile_python_library()
+  local path = test.folder() .. "/python"
+  output({ "cp", "-r", "examples/languages/python", path })
+  output({ find_python(), "-m", "compileall", "-q", path .. "/holt" })
+  return path
+end
+
+---Run the body of an async function in Node, and return its result.
+---@param code string
+---@return any
+function M.javascript(code)
+  websocket_flag = websocket_flag or output({ "node", "--help" }):match("%-%-experimental%-websocket") or "--no-warnings"
+  return holt.json.decode(output({ "node", websocket_flag, "-" }, [[
+    globalThis.WebSocket ??= require("undici").WebSocket;
+    (async () => { ]] .. code .. [[ })().then(result => { console.log(JSON.stringify(result)); process.exit(0); });]]))
+end
+
+return M
