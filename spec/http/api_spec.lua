@@ -2,6 +2,7 @@
 -- Tags: http asan timers
 local holt = require("holt")
 local nginx = require("spec.helper.nginx")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 local tokens = require("holt.api.tokens")
 
@@ -334,7 +335,7 @@ describe("the HTTP API", function()
           names[#names + 1] = name
         end
         table.sort(names)
-        for _ = 1, operation.feed and 0 or 25 do
+        for _ = 1, operation.feed and 0 or seeds.sample_of(25, 8) do
           local body, query = {}, {}
           for _, name in ipairs(names) do
             local value = name ~= "wait" and name ~= "holders" and math.random(2) == 1 and values[math.random(#values)]

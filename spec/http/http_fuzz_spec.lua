@@ -5,13 +5,14 @@ local links = require("holt.http.links")
 local proxies = require("holt.http.proxy")
 local requests = require("holt.http.request")
 local router = require("holt.http.router")
+local seeds = require("spec.helper.seeds")
 local sockets = require("holt.http.socket")
 local syntax = require("holt.http.syntax")
 local upgrade = require("holt.http.upgrade")
 local websocket_url = require("holt.net.websocket_url")
 local wire = require("holt.util.native")("holt.http.wire", "the spec", 1)
 
-local SEED, RUNS = tonumber(os.getenv("HOLT_SEED") or 1), 20000 * tonumber(os.getenv("HOLT_SPEC_SCALE") or 1)
+local SEED, RUNS = seeds.first, seeds.sample_of(20000, 3000) * tonumber(os.getenv("HOLT_SPEC_SCALE") or 1)
 local WORDS = { "\r\n", "\r", "\n", " ", ":", "%", "..", "/", '"', ";", "--", "\0", "ffffffffffffffff", "" }
 
 local function changed(text)

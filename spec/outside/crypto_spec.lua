@@ -130,7 +130,7 @@ it("a seed repeats random bytes, UUIDs and times; other seeds, nodes and starts 
     print("drawn", holt.crypto.random(40, "hex"), holt.uuid.v4(), holt.uuid.v7(), holt.time.format())]])
   local function draw(seed)
     local lines = {}
-    test.sim("draw", { script = script, nodes = { "a", "b" }, seed = seed }, function(s)
+    local report = test.sim.run({ script = script, nodes = { "a", "b" }, seed = seed, seeds = 1 }, function(s)
       s:ready()
       s:crash("a")
       s:restart("a")
@@ -140,6 +140,7 @@ it("a seed repeats random bytes, UUIDs and times; other seeds, nodes and starts 
         lines[#lines + 1] = line
       end
     end)
+    assert.is_nil(report.failure)
     return lines
   end
   local first, seen = draw(1), {}
