@@ -6,7 +6,6 @@ local core = require("holt.core")
 local json = require("holt.json")
 local languages = require("spec.helper.languages")
 local tables = require("holt.util.tables")
-local test = require("holt.test")
 local traces = require("holt.test.traces")
 
 local M = {}

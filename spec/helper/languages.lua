@@ -9,7 +9,7 @@ local M = {}
 -- With this variable, Node parses every authority of its file at each start.
 M.ENV = { NODE_EXTRA_CA_CERTS = false, LD_PRELOAD = false }
 
-local python, websocket_flag
+local python, python_path, websocket_flag
 
 local function output(command, input)
   local exit = assert(holt.process.run(command, { input = input, timeout = waiting.scaled(60), env = M.ENV }))
@@ -34,13 +34,23 @@ function M.program(command)
   return test.program(command)
 end
 
----Copy the library for Python into the spec's folder, and compile it. Call it once, in a `setup`.
+---A compiled copy of the library for Python. It lasts until `remove`, so several specs share it.
 ---@return string path For PYTHONPATH.
-function M.compile_python_library()
-  local path = test.folder() .. "/python"
-  output({ "cp", "-r", "examples/languages/python", path })
-  output({ find_python(), "-m", "compileall", "-q", path .. "/holt" })
-  return path
+function M.python_path()
+  if not python_path then
+    python_path = output({ "mktemp", "-d" }):match("[^\n]+")
+    output({ "cp", "-r", "examples/languages/python/holt", python_path })
+    output({ find_python(), "-m", "compileall", "-q", python_path })
+  end
+  return python_path
+end
+
+---For teardown.
+function M.remove()
+  if python_path then
+    output({ "rm", "-r", python_path })
+    python_path = nil
+  end
 end
 
 ---Run the body of an async function in Node, and return its result.

@@ -1,7 +1,7 @@
 -- What both libraries owe to the programs that use them. The drivers are in spec/http/libraries/conformance, and run with the
 -- python3, node, gunicorn, pytest and esbuild of the PATH. Specs that need such a tool are tagged as slow, and skipped without it,
 -- because `scripts/test _conformance_spec` runs this file and must install only the servers.
--- Tags: http
+-- Tags: http sample=8
 local files = require("spec.helper.files")
 local holt = require("holt")
 local languages = require("spec.helper.languages")
@@ -22,9 +22,9 @@ local ASYNCIO = tables.merged(PYTHON, { name = "Python with asyncio", class = "A
 local NODE = { name = "Node", program = "node", ending = "mjs" }
 local CLIENTS = { PYTHON, ASYNCIO, NODE }
 
-local member, url, folder, python_path
+local member, url, folder
 
-setup(function() python_path = languages.compile_python_library() end)
+teardown(languages.remove)
 
 local function succeed(program)
   assert.equal(0, (program:wait(TIMEOUT)), program:output())
@@ -45,7 +45,7 @@ local function prepare()
     cp -rp "$2"/* "$3/holt" "$project" # The compiled files are valid only with the times of their sources.
     mkdir "$project/node_modules"
     cp -r examples/languages/node "$project/node_modules/holt"
-    echo "$project"]], test.folder(), DRIVERS, python_path)
+    echo "$project"]], test.folder(), DRIVERS, languages.python_path())
   local name = "m" .. folder:sub(-4)
   member = test.up({ script = folder .. "/member.lua", nodes = { { name = name } }, options = { data = folder .. "/data" } },
     { args = { folder .. "/values.lua", name } })[name]
@@ -96,7 +96,7 @@ local function count(text, pattern)
 end
 
 for _, library in ipairs(CLIENTS) do
-  describe(library.name .. ": the value", function()
+  describe(library.name .. ": the value" .. (library == PYTHON and "" or " #slow"), function()
     local report
 
     lazy_setup(function()
@@ -127,7 +127,7 @@ for _, library in ipairs(CLIENTS) do
     end
   end)
 
-  describe(library.name .. ": a callable", function()
+  describe(library.name .. ": a callable #slow", function()
     lazy_setup(prepare)
 
     it("of any kind runs to its end, or its job fails", function()
@@ -160,7 +160,7 @@ end
 for _, library in ipairs { ASYNCIO, NODE } do
   local declined = library == NODE and "Error: declined" or "ValueError: declined"
 
-  describe(library.name .. ": the dead letter", function()
+  describe(library.name .. ": the dead letter #slow", function()
     lazy_setup(function()
       prepare()
       serve(library, { "failing_list", "failing_nested", "outlasting", "lazy", "declines", "gives_up", "rambles", "older" })
@@ -194,7 +194,7 @@ for _, library in ipairs { ASYNCIO, NODE } do
     end)
   end)
 
-  describe(library.name .. ": a client", function()
+  describe(library.name .. ": a client #slow", function()
     lazy_setup(prepare)
 
     it("joins the puts of all handles of a queue, in their order", function()
@@ -322,7 +322,7 @@ local function expect_own_traces(report)
   end
 end
 
-describe("with OpenTelemetry,", function()
+describe("with OpenTelemetry, #slow", function()
   local started = {}
 
   local function is_installed(library)
@@ -486,7 +486,7 @@ local function start_slow_rows(library)
   }
 end
 
-describe("with slow answers,", function()
+describe("with slow answers, #slow", function()
   local started = {}
 
   lazy_setup(function() -- These rows mostly wait, so they run side by side.
@@ -537,7 +537,7 @@ describe("with slow answers,", function()
   end)
 end)
 
-describe("a host:", function()
+describe("a host: #slow", function()
   local serial, queue = 0, nil
 
   lazy_setup(prepare)
@@ -677,7 +677,7 @@ describe("a host:", function()
 end)
 
 for _, library in ipairs { PYTHON, NODE } do
-  describe(library.name .. ": the node for a test", function()
+  describe(library.name .. ": the node for a test #slow", function()
     local temporary
 
     lazy_setup(prepare)
@@ -778,5 +778,5 @@ local function old_programs(commit)
 end
 
 -- `scripts/check released` covers the last release.
-describe("the programs of release 0.4,", function() old_programs(RELEASE_0_4) end)
-describe("the programs of release 0.3,", function() old_programs(RELEASE_0_3) end)
+describe("the programs of release 0.4, #slow", function() old_programs(RELEASE_0_4) end)
+describe("the programs of release 0.3, #slow", function() old_programs(RELEASE_0_3) end)

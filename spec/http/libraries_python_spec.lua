@@ -1,5 +1,5 @@
 -- What only the library for Python has. The assertions are in spec/http/libraries/python_cases.py.
--- Tags: http
+-- Tags: http sample=4
 local keys = require("spec.helper.keys")
 local languages = require("spec.helper.languages")
 local test = require("holt.test")
@@ -7,10 +7,11 @@ local test = require("holt.test")
 local TIMEOUT = 3 * require("holt.test.waiting").timeout
 
 describe("the library for Python", function()
-  local member, url, tls_url, authority, python_path
+  local member, url, tls_url, authority
+
+  teardown(languages.remove)
 
   lazy_setup(function()
-    python_path = languages.compile_python_library()
     authority = keys.authority()
     authority:issue("localhost")
     local script = test.write("member.lua", ([[
@@ -32,7 +33,7 @@ describe("the library for Python", function()
     { "late_call", "reports the time-out of a call, and does not repeat the call" },
     { "odd_keys", "fails a job whose keys a dict cannot hold, and goes on" },
     { "text_keys", "sends and gets keys as texts with text_keys" },
-    { "slow_link", "keeps a lease while a body and a result travel for longer than it lasts" },
+    { "slow_link", "keeps a lease while a body and a result travel for longer than it lasts #slow" },
     { "interrupted_put", "puts again after Ctrl-C at any place of a put" },
     { "nested_put", "puts from a signal handler at any place of another put" },
     { "inner_exit", "fails a job whose inner task exits, and goes on" },
@@ -43,12 +44,12 @@ describe("the library for Python", function()
     { "tls", "awaits large requests and answers over TLS" },
     { "full_and_down", "raises the refusal of one member while another is down" },
     { "stalled", "fails the puts that have waited behind a request that times out, and does not send them" },
-    { "fuzz", "reads HTTP answers in any pieces, and survives broken ones" },
+    { "fuzz", "reads HTTP answers in any pieces, and survives broken ones #slow" },
   } do
     it(row[2], function()
       member:eval(("assert(node:queue(%q):configure { keep = 600, attempts = 1, visibility = 600 })"):format(row[1]))
       local program = languages.program { "python3", "spec/http/libraries/python_cases.py", row[1],
-        env = { PYTHONPATH = python_path, HOLT_URL = url, HOLT_TOKEN = false,
+        env = { PYTHONPATH = languages.python_path(), HOLT_URL = url, HOLT_TOKEN = false,
           TLS_URL = tls_url, TLS_CA = authority.folder .. "/ca.pem" } }
       assert.equal(0, (program:wait(TIMEOUT)), program:output())
     end)

@@ -1,5 +1,5 @@
 -- The libraries for Python and Node, at real members. The body of a job tells the handlers of spec/http/libraries what to do.
--- Tags: http
+-- Tags: http sample=11
 local holt = require("holt")
 local keys = require("spec.helper.keys")
 local languages = require("spec.helper.languages")
@@ -28,16 +28,14 @@ local function start_members(count, http_options)
   return nodes, table.concat(urls, ",")
 end
 
-local python_path
-
-setup(function() python_path = languages.compile_python_library() end)
+teardown(languages.remove)
 
 for language, driver in pairs(DRIVERS) do
   local nodes, env
 
   local function start(command, queue, options)
     return languages.program { driver[1], driver[2], command, queue, options and holt.json.encode(options) or "{}", input = true,
-      env = { PYTHONPATH = python_path, HOLT_URL = env.url, HOLT_TOKEN = env.token or false, HOLT_CA = env.ca or false } }
+      env = { PYTHONPATH = languages.python_path(), HOLT_URL = env.url, HOLT_TOKEN = env.token or false, HOLT_CA = env.ca or false } }
   end
 
   -- One call for each item, all at once. Each gives `value`, or `code` and `message`.
@@ -127,7 +125,7 @@ for language, driver in pairs(DRIVERS) do
       assert.matches("in the last 600 s", result("idle", "absent").message, 1, true)
     end)
 
-    it("starts, reads and steers the runs of a workflow", function()
+    it("starts, reads and steers the runs of a workflow #slow", function()
       nodes.n1:eval([[
         node:workflow("order", { attempts = 1 }, function(w, input)
           assert(input ~= "bug", "a bug")
@@ -186,7 +184,7 @@ for language, driver in pairs(DRIVERS) do
       assert.equal(0, (worker:stop()))
     end)
 
-    it("lists and steers the runs of a tenant in pages", function()
+    it("lists and steers the runs of a tenant in pages #slow", function()
       nodes.n1:eval([[
         local bill = node:workflow("bill")
         for first = 0, 1000, 100 do
@@ -227,7 +225,7 @@ for language, driver in pairs(DRIVERS) do
       start("work", "picky"):wait_output("began sound")
     end)
 
-    it("renews the leases of a handler that computes, and of the job that arrives meanwhile", function()
+    it("renews the leases of a handler that computes, and of the job that arrives meanwhile #slow", function()
       open("busy", "visibility = 5")
       put("busy", "first", { compute = test.folder() .. "/enough" })
       start("work", "busy", { workers = 2 }):wait_output("began first")
@@ -334,7 +332,7 @@ for language, driver in pairs(DRIVERS) do
     end)
   end)
 
-  describe("a connection of the library for " .. language, function()
+  describe("a connection of the library for " .. language .. " #slow", function()
     it("takes a token and TLS, and says what is missing", function()
       local authority, token = keys.authority(), "0123456789abcdef0123"
       authority:issue("localhost")
@@ -440,7 +438,7 @@ describe("the library for Node", function()
 end)
 
 describe("docs/use/languages.md", function()
-  it("installs both libraries from their folders without a network, and has programs that work", function()
+  it("installs both libraries from their folders without a network, and has programs that work #tool", function()
     local reader = pages.reader(test.folder())
     reader.env.PATH, reader.env.npm_config_offline = reader.env.PATH:gsub(":", ":" .. reader.folder .. "/bin:", 1), "true"
     reader.env.npm_config_audit, reader.env.npm_config_update_notifier = "false", "false"
