@@ -1,5 +1,5 @@
 -- The operations of the API, at a member and at a client, in one process.
--- Tags: http
+-- Tags: http sample=4
 local api = require("holt.api")
 local backoff = require("holt.util.backoff")
 local cluster = require("spec.helper.cluster")

@@ -217,7 +217,7 @@ describe("the HTTP API", function()
       assert.equal(1, job.attempts)
     end)
 
-    it("forgets an Idempotency-Key after the seconds of Idempotency-TTL", function()
+    it("forgets an Idempotency-Key after the seconds of Idempotency-TTL #slow", function()
       for path, body in pairs { ["/queues/brief/jobs"] = '{"jobs":[{"body":1}]}', ["/counters/forgotten/add"] = '{"amount":1}' } do
         local function send_it()
           return ok("a", "POST", path, body, { ["Idempotency-Key"] = path, ["Idempotency-TTL"] = "1" })
@@ -324,7 +324,7 @@ describe("the HTTP API", function()
       assert.equal(before, nodes.a:eval("assert(node:barrier()) return #node:objects()"))
     end)
 
-    it("never fails with 500, whatever the fields", function()
+    it("never fails with 500, whatever the fields #slow", function()
       local values = { "1", "-1", "0.5", "1e300", '""', '"a"', '"\\u0000"', '"a..b"', "null", "true", "[]", "[1]", '["a"]', "{}",
         '[{"body":1}]' }
       math.randomseed(1)
@@ -362,7 +362,7 @@ describe("the HTTP API", function()
     end)
   end)
 
-  it("ends long polls at a reload and a stop, and leases outlast the member that gave them", function()
+  it("ends long polls at a reload and a stop, and leases outlast the member that gave them #slow", function()
     start()
     ok("a", "POST", "/queues/mail/jobs", { jobs = { { body = 1 } } })
     local job, lock = ok("a", "POST", "/queues/mail/reserve").jobs[1], ok("a", "POST", "/locks/door/acquire", { ttl = 60 })
@@ -418,7 +418,7 @@ describe("a file of tokens", function()
     end
   end)
 
-  it("is parsed or refused, whatever its bytes", function()
+  it("is parsed or refused, whatever its bytes #slow", function()
     math.randomseed(1)
     for _ = 1, 3000 do
       local at = math.random(#TOKENS)

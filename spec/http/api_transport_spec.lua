@@ -152,7 +152,7 @@ describe("the way to the API", function()
   end)
 
   for what, line in pairs { removed = "", replaced = "guest other-0123456789abcdef", changed = "guest " .. GUEST .. " deny emit a" } do
-    it(("ends the quiet streams and long polls of a token that is %s, and no others"):format(what), function()
+    it(("ends the quiet streams and long polls of a token that is %s, and no others #slow"):format(what), function()
       write_tokens()
       test.wait_until("the token is valid", function() return ask("POST", "/events/a", nil, { token = GUEST }).ok end)
       wait_for_places(0)

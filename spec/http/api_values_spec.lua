@@ -61,7 +61,7 @@ describe("the values of the API:", function()
     assert.equal("[1,2,3,4,5," .. ("null,"):rep(6) .. "12]", json.encode { 1, 2, 3, 4, 5, [12] = 12 })
   end)
 
-  it("an answer has an exact twin just where JSON loses something", function()
+  it("an answer has an exact twin just where JSON loses something #slow", function()
     local answer = schema.object { value = {} }
     local values = { { 1, nil, 3 }, { 1, x = 2 }, { [2] = 1 }, { [true] = 1 }, { 1 << 53 }, { 1 - (1 << 53) }, { math.huge }, { print } }
     for i = #values + 1, ROUNDS do
@@ -87,7 +87,7 @@ describe("the values of the API:", function()
     end
   end)
 
-  it("a lease has the text of all releases, and no changed text is accepted", function()
+  it("a lease has the text of all releases, and no changed text is accepted #slow", function()
     local node = { cluster_settings = { name = "shop" } }
     for _ = 1, ROUNDS do
       local number, fence = random_integer(), random_integer()

@@ -14,7 +14,7 @@ local TOKENS = {
 }
 
 for _, place in ipairs { "member", "client" } do
-  describe("the API of workflows at a " .. place, function()
+  describe("the API of workflows at a " .. place .. (place == "client" and " #slow" or ""), function()
     local member, url, order, is_mended, undone
     cluster.guard(before_each, after_each)
     before_each(function()

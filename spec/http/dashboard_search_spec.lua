@@ -64,7 +64,7 @@ describe("the dashboard", function()
     assert.matches("unknown state", get("/dashboard/search?state=lost"):json().note)
   end)
 
-  it("searches many queues and a long one in several requests, and finds a whole id in the first", function()
+  it("searches many queues and a long one in several requests, and finds a whole id in the first #slow", function()
     local expected, long = {}, node:queue("long")
     assert(node:txn(function(t)
       for i = 1, 1200 do

@@ -74,7 +74,7 @@ describe("a call whose handler has returned an error", function()
     assert.same({ 402, "unpaid", true }, post("unpaid"))
   end)
 
-  it("does not give the shell the exit code for a call that no node serves", function()
+  it("does not give the shell the exit code for a call that no node serves #slow", function()
     assert.equal(1, (shop:holt("call", "checkout"):wait()))
     assert.equal(1, (test.program { test.executable, "call", "checkout", "--connect", shop:address() }:wait()))
     assert.equal(7, (shop:holt("call", "receipt"):wait()))
@@ -82,7 +82,7 @@ describe("a call whose handler has returned an error", function()
   end)
 
   for language, words in pairs(PROGRAMS) do
-    it("is not repeated by the library for " .. language, function()
+    it("is not repeated by the library for " .. language .. " #slow", function()
       local env = { HOLT_URL = url, PYTHONPATH = "examples/languages/python", PYTHONDONTWRITEBYTECODE = "1" }
       local program = languages.program { env = env, table.unpack(words) }
       assert.equal(0, (program:wait()), program:output())

@@ -43,7 +43,7 @@ describe("the records of handlers", function()
     assert.equal(200, #node:status().handlers)
   end)
 
-  it("keep any name as text in metrics", function()
+  it("keep any name as text in metrics #tool", function()
     local text = start([[node:queue('a"\n\27\xff'):work(function() end)]]):eval("metrics()")
     webs.output({ "build/tools/promtool", "check", "metrics" }, text)
     assert.matches([[holt_handler_calls_total{kind="job",name="a\"\\n\\27\\xff",]], text, 1, true)
@@ -107,7 +107,7 @@ describe("the records of handlers", function()
       log:on("Sale", function() holt.sleep(is_mended and 0 or 5) end, { cursor = "totals" })
       holt.every(10, function() for _ = 1, is_mended and 0 or 110 do log:emit("Sale", {}) end end)]] },
   }) do
-    it(("raise %s while the trouble lasts"):format(code), function()
+    it(("raise %s while the trouble lasts #slow"):format(code), function()
       local report = test.sim.run({ script = test.write("node.lua", SCRIPT), nodes = { "n1" }, seeds = 1, errors = "ignore" }, function(s)
         local question = ("has_alert(%q)"):format(code)
         s:ready()

@@ -92,7 +92,7 @@ describe("holt.http.request", function()
   end)
 
   for name, make in pairs({ ["HTTP/1.1"] = "require('https').createServer", ["HTTP/2"] = "require('http2').createSecureServer" }) do
-    it(("sends a POST over a new connection when the server has closed the kept one: %s with TLS"):format(name), function()
+    it(("sends a POST over a new connection when the server has closed the kept one: %s with TLS #slow"):format(name), function()
       -- It reads the body first. Node resets a stream that it has answered earlier, which libcurl 7.88 takes for an error.
       local url, pem, server = node_server(make .. [[(keys, (request, response) => request.resume().on("end", () =>
         response.end("taken", () => setTimeout(() => {
@@ -145,7 +145,7 @@ describe("holt.http.request", function()
     end
   end)
 
-  it("reads the file of authorities again", function()
+  it("reads the file of authorities again #slow", function()
     local tls, old, new = require("holt.link.tls"), keys.authority(), keys.authority()
     local interval, trusted = tls.interval, old.folder .. "/ca.pem"
     tls.interval = 0.05
@@ -156,7 +156,7 @@ describe("holt.http.request", function()
     assert.equal(200, assert(request(url, { authority = trusted })).status)
   end)
 
-  it("gives a streamed response of HTTP/2 a connection of its own, so that it waits for its reader", function()
+  it("gives a streamed response of HTTP/2 a connection of its own, so that it waits for its reader #slow", function()
     local url, pem = node_server([[require("http2").createSecureServer(keys, (request, response) => {
       response.setHeader("port", request.socket.remotePort);
       request.url == "/open" ? response.write("more") : response.end();
@@ -230,7 +230,7 @@ describe("holt.http.request", function()
     assert(holt.all(calls))
   end)
 
-  it("streams in both directions, no faster than the script reads", function()
+  it("streams in both directions, no faster than the script reads #slow", function()
     local web, text, pieces = mirror(), ("0123456789"):rep(200000), 0
     local file <close> = assert(holt.file.open(nodes.write("large", text)))
     assert.is_true(text == request(web.url, { body = file }):json().body)
@@ -267,7 +267,7 @@ describe("holt.http.request", function()
     assert.equal("bad_address", code_of("localhost/a"))
   end)
 
-  it("speaks HTTP/2 over TLS, shows a certificate, and unpacks", function()
+  it("speaks HTTP/2 over TLS, shows a certificate, and unpacks #slow", function()
     local pem = keys.authority():issue("localhost")
     local server <close> = assert(holt.process.spawn({ "node", "-e", [[
       const read = require("fs").readFileSync, pem = read(process.argv[1]), cert = read(process.argv[1].replace(/pem$/, "crt"));

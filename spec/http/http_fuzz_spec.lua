@@ -146,7 +146,7 @@ describe("changed input", function()
     end)
   end)
 
-  it("is a form or has a reason why not, and survives a query", function()
+  it("is a form or has a reason why not, and survives a query #slow", function()
     fuzz('--b\r\nContent-Disposition: form-data; name="a"; filename=c\r\nContent-Type: x\r\n\r\none\r\n--b--\r\n', function(input)
       assert(syntax.decode_query(input))
       assert(syntax.decode_query(syntax.encode_query({ [input] = input }))[input] == input)

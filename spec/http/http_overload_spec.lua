@@ -80,7 +80,7 @@ describe("an overloaded HTTP server", function()
     end)
   end)
 
-  it("answers a crowd over TLS whose requests and ends arrive while their handshakes queue", function()
+  it("answers a crowd over TLS whose requests and ends arrive while their handshakes queue #slow", function()
     local web = webs.serve({ tls = keys.authority():issue("web") }):get("/", function() return "hello" end)
     local tasks = {}
     for i = 1, 40 do

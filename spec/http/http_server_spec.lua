@@ -31,7 +31,7 @@ describe("an HTTP server", function()
       select(2, pcall(function() web:get("/orders/:x", print) end)))
   end)
 
-  it("takes JSON and forms from curl and from fetch, and says what is wrong with them", function()
+  it("takes JSON and forms from curl and from fetch, and says what is wrong with them #slow", function()
     local web, _, raised = webs.serve()
     web:post("/json", function(r) return 201, r:json() end)
     web:post("/form", function(r) return { r:form() } end)
@@ -236,7 +236,7 @@ describe("an HTTP server", function()
     assert.same({ 401, "ada" }, { request(web.url .. "/events").status, curl("-H", "User: ada", web.url) })
   end)
 
-  it("speaks TLS with the node's keys or PEM files, and takes renewed ones", function()
+  it("speaks TLS with the node's keys or PEM files, and takes renewed ones #slow", function()
     local tls, first, second = require("holt.link.tls"), keys.authority(), keys.authority()
     local interval = tls.interval
     tls.interval = 0.05

@@ -1,5 +1,5 @@
 --- Links through HTTP, and keys over other transports than TCP. links_nginx_spec.lua has a real reverse proxy.
--- Tags: http
+-- Tags: http sample=4
 local certificates = require("spec.helper.certificates")
 local connect_proxy = require("spec.helper.connect_proxy")
 local holt = require("holt")
@@ -91,7 +91,7 @@ describe("a link", function()
     assert.equal("\x88\2" .. string.pack(">I2", 1002), stream:read_between(4, 4, 10))
   end)
 
-  it("survives seeded changes of its frames", function()
+  it("survives seeded changes of its frames #slow", function()
     local url = office()
     local plan = { url = assert(websocket_url.parse(url)), timeout = 10, protocols = { "holt" } }
     local FRAMES = "\2\x83\0\0\0\0\22\3\1\x89\x80\1\2\3\4\x80\xFE\0\x80\0\0\0\0" .. ("a"):rep(128)
@@ -291,7 +291,7 @@ describe("links through HTTP in the simulation", function()
     end)
   end)
 
-  it("take no more than the window while the proxy is frozen, and deliver all that they took", function()
+  it("take no more than the window while the proxy is frozen, and deliver all that they took #slow", function()
     simulate({}, function(s)
       s:each("heard = 0 node:on('bulk', function() heard = heard + 1 end)")
       s:eval("shop", "assert(node:ready(30) and node:flush())")
@@ -310,7 +310,7 @@ describe("links through HTTP in the simulation", function()
     end)
   end)
 
-  it("keep a quiet link open at a proxy that allows 60 s of silence", function()
+  it("keep a quiet link open at a proxy that allows 60 s of silence #slow", function()
     simulate({}, function(s)
       s:wait_until("the shop is linked", function() return s:eval("shop", "node:status().peers[1].up") end)
       local tunnels = s:eval("gate", "tunnels")

@@ -98,7 +98,7 @@ local function sim(name, f)
 end
 
 describe("beside many queues", function()
-  sim("a lookup costs no more, also if they share its dead letter queue", function(s)
+  sim("a lookup costs no more, also if they share its dead letter queue #slow", function(s)
     local function costs()
       local found = {}
       for _, node in ipairs({ "n1", "c1" }) do
@@ -125,7 +125,7 @@ describe("beside many queues", function()
     assert.is_true(s:eval("n1", "return cost(...)", sweep) < alone + 20)
   end)
 
-  sim("a scrape lets other tasks run, and keeps little more than its text", function(s)
+  sim("a scrape lets other tasks run, and keeps little more than its text #slow", function(s)
     local text = s:eval("n1", [[
       make("busy-", 1000)
       count_series("^")

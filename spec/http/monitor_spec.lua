@@ -18,7 +18,7 @@ end
 describe("/metrics", function()
   after_each(webs.close_all)
 
-  it("passes promtool, with the node's figures and the script's, and has all that the alert rules use", function()
+  it("passes promtool, with the node's figures and the script's, and has all that the alert rules use #tool", function()
     local a = start("a", [[
       local holt = require("holt")
       node = holt.node { cluster = { members = 1 } }
@@ -112,7 +112,7 @@ end)
 describe("the dashboard", function()
   after_each(webs.close_all)
 
-  it("shows a cluster, users' text as text, and the death of the leader; on a phone and in the dark too", function()
+  it("shows a cluster, users' text as text, and the death of the leader; on a phone and in the dark too #browser", function()
     local list = {}
     for i = 1, 3 do
       list[i] = start("n" .. i, [[
@@ -163,7 +163,7 @@ end)
 describe("failing jobs", function()
   after_each(webs.close_all)
 
-  it("are in the metrics, in the status and on the dashboard, where they are an alert", function()
+  it("are in the metrics, in the status and on the dashboard, where they are an alert #browser", function()
     local a = start("a", 'node = require("holt").node { cluster = { members = 1 } }')
     local page = browser(a.url)
     page:screen(1200, 900, "light")
@@ -203,7 +203,7 @@ end)
 describe("a single job", function()
   after_each(webs.close_all)
 
-  it("opens on the dashboard with its holder, attempts and result, and users' text stays text", function()
+  it("opens on the dashboard with its holder, attempts and result, and users' text stays text #browser", function()
     local a = start("a", [[
       local holt = require("holt")
       node = holt.node { cluster = { members = 1 } }
@@ -244,7 +244,7 @@ end)
 describe("the live page of the examples", function()
   after_each(webs.close_all)
 
-  it("shows events in a browser", function()
+  it("shows events in a browser #browser", function()
     local address = "127.0.0.1:" .. nodes.free_port()
     local node = nodes.start({ name = "page", file = "examples/live/live.lua", args = { address } })
     local page = browser("http://" .. address)
@@ -254,7 +254,7 @@ describe("the live page of the examples", function()
   end)
 end)
 
-describe("holt why", function()
+describe("holt why #slow", function()
   after_each(webs.close_all)
 
   local function why(node, ...)

@@ -72,7 +72,7 @@ describe("the figures of a queue", function()
     assert.same({ 1, 2, 2 }, { counts.finished, counts.waits.count, counts.runs.count })
   end)
 
-  sim("go on through snapshots, and begin at 0 after a restart, whatever the log replays", function(s)
+  sim("go on through snapshots, and begin at 0 after a restart, whatever the log replays #slow", function(s)
     local work = [[
       local mail = node:queue("mail")
       for i = 1, ... do assert(mail:put(i) and mail:reserve():nack { delay = 0 } and mail:reserve { wait = 1 }:ack()) end]]
@@ -88,7 +88,7 @@ describe("the figures of a queue", function()
     assert.same({ 45, 2 }, { figure(s, "n1", "finished_jobs_total"), figure(s, "n2", "finished_jobs_total") })
   end)
 
-  sim("count each idle worker at one member, without an entry of the log", function(s)
+  sim("count each idle worker at one member, without an entry of the log #slow", function(s)
     s:eval("n1", "assert(node:queue('mail'):put(0))")
     s:eval("n2", "workers = node:queue('mail'):work({ workers = 2 }, function() end)")
     s:run(1)
@@ -115,7 +115,7 @@ describe("the figures of a queue", function()
   end)
 end)
 
-describe("ready jobs without a worker", function()
+describe("ready jobs without a worker #slow", function()
   sim("are an alert at every member, until a worker comes; again when it has died", function(s)
     s:eval("n1", "assert(node:queue('mail'):put(1, { delay = 100 }))")
     s:run(110)

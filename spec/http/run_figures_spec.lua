@@ -78,7 +78,7 @@ describe("the runs of a workflow", function()
     assert.same({ 0, 1 }, { buckets['le="0.025"'], buckets['le="+Inf"'] })
   end)
 
-  it("have a bounded number of histograms, whatever the names of their steps", function()
+  it("have a bounded number of histograms, whatever the names of their steps #slow", function()
     local m = start("m", true)
     m:eval([[
       local steps = {}
@@ -89,7 +89,7 @@ describe("the runs of a workflow", function()
     assert.same({ 50, 1, nil, 11 }, { counts['step="mail-*"'], counts['step="x49"'], counts['step="x50"'], counts['step="(other)"'] })
   end)
 
-  it("are told once as stuck, and never as dead letters or as a backlog", function()
+  it("are told once as stuck, and never as dead letters or as a backlog #slow", function()
     local m = start("m", true)
     local c = start("c", false, { client = true, connect = m })
     start_runs(m)
@@ -120,7 +120,7 @@ describe("the runs of a workflow", function()
     assert.same({ 2 }, { jobs['state="delayed"'], jobs['state="dead"'] })
   end)
 
-  test.sim("raise an alert when they fail or lack a worker, not when they wait", { nodes = 3, seeds = 1, script = test.write("a.lua", [[
+  test.sim("raise an alert when they fail or lack a worker, not when they wait #slow", { script = test.write("a.lua", [[
     node = require("holt").node { cluster = { members = 3 } }
     local state = require("holt.monitor.dashboard")(node)["/dashboard/state"]
     function alerts()
@@ -129,7 +129,7 @@ describe("the runs of a workflow", function()
     booking = node:workflow("booking", { backoff = 1000 }, function(w, is_failing)
       w:step("charge", function() return not is_failing or nil, is_failing and "declined" or nil end)
       w:wait("review")
-    end)]]) }, function(s)
+    end)]]), nodes = 3, seeds = 1 }, function(s)
     s:ready()
     s:eval("n1", "assert(booking:start('a', false))")
     s:run(100)
@@ -140,7 +140,7 @@ describe("the runs of a workflow", function()
       "Workflow 'orphan' has 1 ready run and no worker" }, s:eval("n2", "return alerts()"))
   end)
 
-  it("show no id, value, step or error to a visitor who may not read them", function()
+  it("show no id, value, step or error to a visitor who may not read them #slow", function()
     local booker, mailer = ("b"):rep(64), ("m"):rep(64)
     local tokens = ("booker %s allow read workflow.booking.>\nmailer %s allow write mail\n"):format(booker, mailer)
     local m = start("m", true, {}, test.write("tokens", tokens))

@@ -1,4 +1,4 @@
--- Tags: http
+-- Tags: browser http
 local browser = require("spec.helper.browser")
 local test = require("holt.test")
 local webs = require("spec.helper.web")

@@ -1,5 +1,5 @@
 --- holt.http.websocket, and the choice of its proxy.
--- Tags: http
+-- Tags: http sample=3
 local certificates = require("spec.helper.certificates")
 local connect_proxy = require("spec.helper.connect_proxy")
 local holt = require("holt")

@@ -38,7 +38,7 @@ describe("holt why", function()
     assert.same({ 5, 6 }, { select(2, text:gsub('"unwanted"', "")), #json.decode(text).missing })
   end)
 
-  it("tells a missing rule from a missing --trace", function()
+  it("tells a missing rule from a missing --trace #slow", function()
     local folder = test.folder() .. "/keys"
     run("keys", "init", "--dir", folder)
     local function start(name, peer, flag, ...)

@@ -26,7 +26,8 @@ local function scenario(name, options, f)
 end
 
 describe("bridges", function()
-  scenario("export no import whose codec takes one value, and tell that it was retained", { clients = 1 }, function(s, broker, published)
+  scenario("export no import whose codec takes one value, and tell that it was retained #slow", { clients = 1 },
+  function(s, broker, published)
     s:eval("n2", "bridge('export') node:on('s.*', function(value) shared = value end, { group = 'g' })")
     s:eval("c1", "bridge('export')")
     broker:publish("s/raw", "old", { retain = true })
@@ -42,7 +43,7 @@ describe("bridges", function()
     end
   end)
 
-  scenario("import no export of a member or a client of their cluster", { clients = 2 }, function(s, broker, published)
+  scenario("import no export of a member or a client of their cluster #slow", { clients = 2 }, function(s, broker, published)
     local names = { "n1", "n2", "n3", "c1", "c2" }
     for _, name in ipairs(names) do
       s:eval(name, "bridge('import') bridge('export')")
@@ -87,7 +88,7 @@ describe("bridges", function()
     assert.same({ {}, 70 }, { published, s:eval("n2", "runs") })
   end)
 
-  scenario("reach all groups of the clients that share a member", { clients = 4 }, function(s, broker)
+  scenario("reach all groups of the clients that share a member #slow", { clients = 4 }, function(s, broker)
     for i = 1, 4 do
       s:eval("c" .. i, "runs = 0 for i = 1, 40 do node:on('s.*', function() runs = runs + 1 end, { group = node.name .. i }) end")
     end

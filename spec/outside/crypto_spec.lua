@@ -165,7 +165,7 @@ describe("base64 and hex", function()
     assert.same({ "666f6f626172", "foobar" }, { hex.encode("foobar"), hex.decode("666F6f626172") })
   end)
 
-  it("agree with coreutils on two megabytes", function()
+  it("agree with coreutils on two megabytes #slow", function()
     local bytes = noise(10007):rep(200)
     local wrapped, url = output({ "base64" }, bytes), output({ "basenc", "--base64url", "-w0" }, bytes)
     local digits = output({ "basenc", "--base16", "-w0" }, bytes)

@@ -186,7 +186,7 @@ describe("holt.net.socket", function()
     assert.matches("LuaSec cannot use it; call socket:start_tls", result.stderr)
   end)
 
-  it("tells how far a send came, so that the rest can follow", function()
+  it("tells how far a send came, so that the rest can follow #slow", function()
     local server <close> = assert(socket.bind("127.0.0.1", 0))
     local client <close> = assert(socket.connect("127.0.0.1", (select(2, server:getsockname()))))
     local other <close> = assert(server:accept())

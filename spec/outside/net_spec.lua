@@ -1,4 +1,4 @@
--- Tags: asan
+-- Tags: asan sample=3
 local holt = require("holt")
 local net = require("holt.net")
 local test = require("holt.test")
@@ -333,7 +333,7 @@ describe("in simulation", function()
     end)
   end)
 
-  it("a burst of connections waits for accept, up to max_connections", function()
+  it("a burst of connections waits for accept, up to max_connections #slow", function()
     local script = test.write("burst.lua", 'holt = require "holt" node = holt.node {}')
     test.sim("burst", { nodes = { { name = "a", script = script } }, seeds = 1 }, function(s)
       assert.equal(1100, s:eval("a", [[

@@ -43,7 +43,7 @@ describe("the store of a remote map", function()
     end)
   end)
 
-  it("makes both clusters log a takeover, which the next life of a destroyed map is not #slow", function()
+  it("makes both clusters log a takeover, which the next life of a destroyed map is not #server", function()
     local script = ([[
       node = require("holt").node { cluster = { members = 1 } }
       users = node:remote_map("users", { store = %s })]]):format(redis.start():store("timeout = 30"))
@@ -74,7 +74,7 @@ describe("the store of a remote map", function()
     PostgreSQL = function() return ("holt.postgres(%q)"):format(postgres.start().url) end,
     ["a table of functions"] = function() return IN_A_FILE:format(test.folder() .. "/store", test.folder() .. "/store") end,
   }) do
-    it("in " .. name .. " takes each write of a restored cluster once, although it is ahead of that cluster #slow", function()
+    it("in " .. name .. " takes each write of a restored cluster once, although it is ahead of that cluster #server", function()
       local data, copy = test.folder() .. "/data", test.folder() .. "/copy"
       local node = test.start({ name = "n1", flags = { "--data", data }, script = ([[
         holt = require "holt"

@@ -31,7 +31,7 @@ describe("holt.stdin", function()
     end)
   end
 
-  it("refuses a line beyond its limit, and returns no part of that line", function()
+  it("refuses a line beyond its limit, and returns no part of that line #slow", function()
     local reader = script([[
       print(holt.stdin:read_line())
       local line, err = holt.stdin:read_line()

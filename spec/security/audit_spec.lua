@@ -1,4 +1,5 @@
 -- The audit log of real nodes, by every way in.
+-- Tags: sample=4
 local api = require("holt.api")
 local holt = require("holt")
 local json = require("holt.json")
@@ -219,7 +220,7 @@ describe("the audit log", function()
     assert.matches("canceled by +" .. user(), (select(2, run("workflow", "get", "bill", "a", "--node", "m"))))
   end)
 
-  it("has a reload by a signal", function()
+  it("has a reload by a signal #slow", function()
     start()
     assert(node.process:kill("HUP"))
     node:wait_output("node_reload done")
@@ -266,7 +267,7 @@ describe("the audit log", function()
     assert.is_true(#found[2] < 600)
   end)
 
-  it("limits the lines about callers without a token", function()
+  it("limits the lines about callers without a token #slow", function()
     start()
     for _ = 1, 70 do
       send("stranger", "/queues/mail/pause", {})
@@ -291,7 +292,7 @@ describe("the audit log", function()
     assert.equal("workflow_pause", lines()[1].operation)
   end)
 
-  it("is empty at the levels error and silent, and at the nodes of a spec that does not ask for it", function()
+  it("is empty at the levels error and silent, and at the nodes of a spec that does not ask for it #slow", function()
     for _, given in ipairs({ { level = "error" }, { level = "silent", env = { HOLT_AUDIT = "on" } }, { env = {} } }) do
       start(given)
       assert.equal(200, (send("ops", "/workflows/bill/cancel", { run = "a" })))

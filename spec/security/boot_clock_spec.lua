@@ -51,7 +51,7 @@ describe("a node with keys and a wrong clock", function()
     { "forty years ahead", 40 * 365 * DAY },
   }
   for _, clock in ipairs(CLOCKS) do
-    it(("boots %s, and links once the clock is right"):format(clock[1]), function()
+    it(("boots %s, and links once the clock is right #slow"):format(clock[1]), function()
       local office = start("office", authority:issue("office"))
       local shop = start("shop", authority:issue("shop", 10), { office }, clock[2])
       shop:wait_for("sellers.shop")
@@ -69,7 +69,7 @@ describe("a node with keys and a wrong clock", function()
     end)
   end
 
-  it("blames its clock, not the network, when it reaches no majority", function()
+  it("blames its clock, not the network, when it reaches no majority #slow", function()
     local script = "node = require('holt').node { cluster = { members = 2 } }"
     local office = start("office", authority:issue("office"), nil, nil, script)
     local shop = start("shop", authority:issue("shop"), { office }, 0, script)
@@ -96,7 +96,7 @@ describe("a node with keys and a wrong clock", function()
     office:wait_for("sellers.shop")
   end)
 
-  it("takes renewed keys once its clock has reached them", function()
+  it("takes renewed keys once its clock has reached them #slow", function()
     local shop = start("shop", authority:issue("shop", 10), nil, 0)
     authority:issue("shop", 100, 1)
     shop:wait_output("the former ones stay in use")

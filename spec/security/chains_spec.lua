@@ -46,7 +46,7 @@ describe("a chain of two intermediate authorities", function()
   end
 
   for _, file in ipairs({ "ordered", "shuffled" }) do
-    it("reaches an HTTPS client that trusts only the root, from a file that is " .. file, function()
+    it("reaches an HTTPS client that trusts only the root, from a file that is " .. file .. " #slow", function()
       local port = nodes.free_port()
       nodes.start { name = "web", script = ([[
         node = require("holt").node {}

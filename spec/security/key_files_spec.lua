@@ -1,4 +1,5 @@
 -- Files of keys and revocations that break while a node runs, and authorities that expire before their certificates.
+-- Tags: sample=5
 local files = require("spec.helper.files")
 local holt = require("holt")
 local keys = require("spec.helper.keys")

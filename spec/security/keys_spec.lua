@@ -1,3 +1,4 @@
+-- Tags: sample=3
 local core = require("holt.core")
 local json = require("holt.json")
 local nodes = require("holt.test")

@@ -90,7 +90,7 @@ describe("the right produce", function()
       "workflow_start" }, open)
   end)
 
-  it("lets a token add work and read results, but not steer or list", function()
+  it("lets a token add work and read results, but not steer or list #slow", function()
     local address = start_hub():eval("web.address")
     local function send(method, path, body)
       local headers = { Authorization = "Bearer " .. SECRET, ["Idempotency-Key"] = holt.uuid.v4() }
@@ -152,7 +152,7 @@ describe("the right produce", function()
     assert.same({ key, key, key }, { key_of("client"), key_of("token"), key_of("shell") })
   end)
 
-  it("denies a client all else", function()
+  it("denies a client all else #slow", function()
     local client = start_client(start_hub())
     for _, call in ipairs({
       "mail:reserve()", "mail:pop()", "mail:peek()", "mail:pause()", "mail:clear()", "mail:destroy()", "mail:counts()", "mail:export()",
@@ -166,7 +166,7 @@ describe("the right produce", function()
     end
   end)
 
-  it("sends a client's signal once, although the client repeats the request to learn its outcome", function()
+  it("sends a client's signal once, although the client repeats the request to learn its outcome #slow", function()
     local hub = start_hub()
     local client = start_client(hub)
     hub:pause()
@@ -176,7 +176,7 @@ describe("the right produce", function()
     assert.equal(1, hub:eval([[#order:get("open").inbox]]))
   end)
 
-  it("denies a signal with an Idempotency-Key at a client's API, which cannot record the key", function()
+  it("denies a signal with an Idempotency-Key at a client's API, which cannot record the key #slow", function()
     local hub = start_hub()
     local address = start_client(hub):eval([[node:http({ listen = "127.0.0.1:0", api = true }).address]])
     local request = { method = "POST", body = '{"run":"open","signal":"note"}', headers = { ["Idempotency-Key"] = "once" } }
@@ -184,7 +184,7 @@ describe("the right produce", function()
     assert.equal(0, hub:eval([[#order:get("open").inbox]]))
   end)
 
-  it("holds for the verbs of the shell", function()
+  it("holds for the verbs of the shell #slow", function()
     local link = { "--connect", start_hub():address(), keys("issue", "web", RULES) }
     for _, row in ipairs({
       { 0, "", "push mail hello" },

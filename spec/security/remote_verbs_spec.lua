@@ -263,7 +263,7 @@ describe("remote verbs", function()
       assert_fails("revoked", as("ops", "status", "shop"))
     end)
 
-    it("outlast random requests", function()
+    it("outlast random requests #slow", function()
       assert.equal("office", ops:eval([[
         math.randomseed(1)
         local values = { "", "", "\22\3\3\0\1x", "text of no meaning", -1, 0.5, math.maxinteger, true, {} }

@@ -1,4 +1,5 @@
 -- Rules in certificates: real nodes over TLS, with keys that `holt keys` makes.
+-- Tags: sample=3
 local nodes = require("holt.test")
 
 local SCRIPT = [[

@@ -1,4 +1,5 @@
 --- The shared secret of a cluster, as a person sets it.
+-- Tags: sample=2
 local json = require("holt.json")
 local nodes = require("holt.test")
 

@@ -52,7 +52,7 @@ describe("a folder of keys", function()
     assert.not_matches("chmod", a:output())
   end)
 
-  it("keeps the former keys while the secret is damaged, and takes a revocation list", function()
+  it("keeps the former keys while the secret is damaged, and takes a revocation list #slow", function()
     local texts = issue("a")
     local a = start("a", texts)
     mount("a", { ["tls.crt"] = texts["tls.crt"], ["tls.key"] = texts["tls.key"], ["ca.crt"] = "" })
@@ -65,7 +65,7 @@ describe("a folder of keys", function()
     b:wait_output("revoked")
   end)
 
-  it("may have files as Windows saves them, and `holt keys show` reads it", function()
+  it("may have files as Windows saves them, and `holt keys show` reads it #slow", function()
     local texts = issue("a")
     for file, text in pairs(texts) do
       texts[file] = "\u{FEFF}" .. text:gsub("\n$", ""):gsub("\n", "\r\n")
@@ -78,7 +78,7 @@ describe("a folder of keys", function()
     assert.equal("a", holt.json.decode(shell:output("stdout"):match("[^\n]+")).name)
   end)
 
-  it("names the file that is missing, empty, cut or still in base64", function()
+  it("names the file that is missing, empty, cut or still in base64 #slow", function()
     local texts = issue("a")
     for _, file in ipairs({ "tls.crt", "tls.key", "ca.crt" }) do
       local whole = texts[file]

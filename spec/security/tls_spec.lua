@@ -1,4 +1,4 @@
--- Tags: timers
+-- Tags: timers sample=3
 local core = require("holt.core")
 local keys = require("spec.helper.keys")
 local networks = require("holt.test.network")
@@ -63,7 +63,7 @@ describe("nodes with keys", function()
     assert.matches("link%s+b%s+up, TLS, certificate until %d%d%d%d%-%d%d%-%d%d", status:output())
   end)
 
-  it("lose nothing when their links are cut", function()
+  it("lose nothing when their links are cut #slow", function()
     local a = start("a", { keys = authority:issue("a") })
     local network <close> = networks.new()
     network:reset_after(15, 40000, 4)
@@ -186,7 +186,7 @@ describe("nodes with keys", function()
 end)
 
 describe("a cluster", function()
-  it("moves from plain links to TLS member by member, while its members write and call", function()
+  it("moves from plain links to TLS member by member, while its members write and call #slow", function()
     local authority = keys.authority()
     local port = nodes.free_ports(3)
     local list, addresses = {}, {}

@@ -1,4 +1,5 @@
 -- What the tokens of the API may do and see, and what a port shows to requests without one.
+-- Tags: sample=2
 local holt = require("holt")
 local test = require("holt.test")
 local tokens = require("holt.api.tokens")
@@ -176,7 +177,7 @@ describe("a port with tokens", function()
     assert.equal(200, ask("admin", "/v1/queues/pay/reserve", "POST", "{}").status)
   end)
 
-  it("has a dashboard that works in a browser, with a token as the password #slow", function()
+  it("has a dashboard that works in a browser, with a token as the password #browser", function()
     start()
     local page = require("spec.helper.browser")(url:gsub("//", "//any:" .. secret_of("mailer") .. "@") .. "/dashboard")
     page:wait_text("#queues", "error of mail")

@@ -147,7 +147,7 @@ for _, right in ipairs({ "produce", "read" }) do
   end)
 end
 
-describe("a purge by a client that may write nothing else of the workflow #slow", function()
+describe("a purge by a client that may write nothing else of the workflow", function()
   it("leaves its runs stuck", function()
     local hub, client = start("write workflow.order.jobs")
     hub:eval("assert(order:start('r'))")

@@ -1,4 +1,5 @@
 -- The spans of events, calls and emitters, and the contexts that join them.
+-- Tags: sample=2
 local cluster = require("spec.helper.cluster")
 local collector = require("spec.helper.spans")
 local context = require("holt.trace.context")

@@ -1,4 +1,4 @@
--- Tags: http
+-- Tags: tool http
 local certificates = require("spec.helper.certificates")
 local collectors = require("spec.helper.collector")
 local holt = require("holt")

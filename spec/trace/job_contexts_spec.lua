@@ -54,7 +54,7 @@ describe("the context of a job", function()
     assert.same({ { "a", TRACE_ID }, { "b", TRACE_ID } }, member:eval("return { take(), take() }"))
   end)
 
-  it("lasts through a backup and its restore, whatever the job's state, and so does that of a run", function()
+  it("lasts through a backup and its restore, whatever the job's state, and so does that of a run #slow", function()
     local member, backup, restored = start_member(), test.folder() .. "/backup", test.folder() .. "/restored"
     local run_trace = member:eval([[
       assert(put("dead") and mail:reserve():fail("no"))
@@ -73,7 +73,7 @@ describe("the context of a job", function()
     assert.same({ "rojo=1", run_trace }, member:eval("return { mail:get('ready').tracestate, node:workflow('flow'):get('r').trace_id }"))
   end)
 
-  it("counts toward the quota", function()
+  it("counts toward the quota #slow", function()
     local member = start_member()
     member:eval("assert(node:set_quota(65536))")
     local fill = "assert(mail:clear()); local n = 0; while put(tostring(n), %q) do n = n + 1 end; return n"

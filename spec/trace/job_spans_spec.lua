@@ -1,4 +1,5 @@
 -- The spans of jobs, and the context that a job stores.
+-- Tags: sample=3
 local cluster = require("spec.helper.cluster")
 local context = require("holt.trace.context")
 local holt = require("holt")

@@ -64,7 +64,7 @@ describe("the context of a run", function()
     assert.same({ sent[1].id, { sent[2].id } }, { own[1].parent, named(own, "wait go")[1].links })
   end)
 
-  it("stays through an export and an import, and the shell shows its trace", function()
+  it("stays through an export and an import, and the shell shows its trace #slow", function()
     local source, target, path = start("a", MEMBER), start("b", MEMBER), test.folder() .. "/runs.ndjson"
     source:eval("record() flow:start('open') flow:start('ended') flow:cancel('ended', { force = true })")
     shell("export", "workflow.flow", "--output", path, "--control=" .. source.control)

@@ -1,4 +1,5 @@
 -- The traces of runs, signals and the outbox.
+-- Tags: sample=4
 local holt = require("holt")
 local lists = require("holt.util.lists")
 local run_spans = require("spec.helper.run_spans")

@@ -1,3 +1,4 @@
+-- Tags: server http
 local holt = require("holt")
 local test = require("holt.test")
 

@@ -1,2 +1,2 @@
--- Tags: server
+-- Tags: server postgres
 require("spec.outside.conformance.rows").run("pgbouncer")
