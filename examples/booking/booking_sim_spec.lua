@@ -65,7 +65,7 @@ local function seats(s)
   return s:eval("b1", "node:map('seats'):size { linearizable = true, timeout = 60 }")
 end
 
-test.sim("a booking waits two days for its approval, and no longer", options { seeds = 1 }, function(s)
+test.sim("a booking waits two days for its approval, and no longer #slow", options { seeds = 1 }, function(s)
   local balances, letters = stand_in(s)
   s:ready()
   book(s, "group", 50)
@@ -118,7 +118,7 @@ test.sim("a bad deploy is rolled back, and no booking is lost", options { seeds 
   assert.same({ { before = 120, during = 240 }, 3 }, { balances, seats(s) })
 end)
 
-test.sim("only the approved booking keeps its money and its seats", options({ faults = "all", seeds = 5 }, "20"), function(s)
+test.sim("only the approved booking keeps its money and its seats #slow", options({ faults = "all", seeds = 5 }, "20"), function(s)
   local balances, letters = stand_in(s)
   s:at(40, s.calm)
   book(s, "group", 5)

@@ -33,7 +33,7 @@ local function count(node, pattern)
 end
 
 describe("a booking", function()
-  it("outlasts a crash of all members, and mails 50 passengers the ticket from Python", function()
+  it("outlasts a crash of all members, and mails 50 passengers the ticket from Python #slow", function()
     local nodes = start()
     local members = test.group { nodes.b1, nodes.b2, nodes.b3 }
     book(nodes.b1, "trip", "4242", 50)

@@ -2,9 +2,12 @@
 local test = require "holt.test"
 
 local SEEDS = 10
+-- A run is short if HOLT_SEEDS asks for fewer. Then a search has the faults of `shortcut`, and a fix runs only with the seed that failed.
+local IS_SHORT = (tonumber(os.getenv("HOLT_SEEDS")) or SEEDS) < SEEDS
+local CRASHES = { "crash", every = 1 }
 local BUGS = {
   { "lost_update", "a visit was not counted" },
-  { "double_payment", "paid twice" },
+  { "double_payment", "paid twice", shortcut = CRASHES },
   { "expired_lease", "an earlier holder" },
   { "missed_gap", "fallen behind", nodes = 2, faults = "network" },
   { "order", "an old price" },
@@ -12,26 +15,34 @@ local BUGS = {
   { "blind_retry", "charged twice" },
   { "wall_clock", "looks older" },
   { "forgotten_state", "issued twice" },
-  { "half_transfer", "money has vanished" },
+  { "half_transfer", "money has vanished", shortcut = CRASHES },
 }
 
-for _, bug in ipairs(BUGS) do
-  local function search(...)
-    local script = ("examples/bugs/%s.lua"):format(bug[1])
-    return test.sim.run({ script = script, args = { ... }, nodes = bug.nodes, faults = bug.faults or "all", seeds = SEEDS }, function(s)
-      s:run(30)
-    end).failure
+for i, bug in ipairs(BUGS) do
+  local faults = IS_SHORT and bug.shortcut or bug.faults
+  local found
+
+  local function search(options)
+    options.script, options.nodes, options.faults = ("examples/bugs/%s.lua"):format(bug[1]), bug.nodes, faults or "all"
+    return test.sim.run(options, function(s) s:run(30) end).failure
   end
 
-  describe(bug[1], function()
+  local function find()
+    found = found or assert(search { seeds = SEEDS }, "it was not found")
+    return found
+  end
+
+  describe(bug[1] .. (i > 1 and " #slow" or ""), function()
     it(("is found within %d seeds, and told in under twenty steps"):format(SEEDS), function()
-      local failure = assert(search(), "it was not found")
+      local failure = find()
       assert.matches(bug[2], failure.message)
       assert.is_true(#failure.story < 20, failure.text)
     end)
 
     it("is gone from the same seeds once it is fixed", function()
-      assert.is_nil((search("fixed") or {}).text)
+      local options = IS_SHORT and { seed = find().seed } or { seeds = SEEDS }
+      options.args = { "fixed" }
+      assert.is_nil((search(options) or {}).text)
     end)
   end)
 end

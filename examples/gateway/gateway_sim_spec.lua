@@ -30,7 +30,7 @@ test.sim("the centre counts each reading of the broker once, whatever fails",
   assert.same({ count = 60, sum = 60 * 61 // 2, min = 1, max = 60 }, wait_for_total(s, "boiler", 60))
 end)
 
-test.sim("a gateway keeps the sums of an hour without an uplink, also through a power cut",
+test.sim("a gateway keeps the sums of an hour without an uplink, also through a power cut #slow",
   { topology = TOPOLOGY, seeds = 1, env = { GATEWAY_INTERVAL = "600" } }, function(s)
   s:stand_in("mqtt")
   s:wait_output("plant", "takes readings")

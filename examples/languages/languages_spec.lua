@@ -5,7 +5,8 @@ test.pedantic()
 
 describe("the example of workers in other languages", function()
   for program, file in pairs { python3 = "worker.py", node = "worker.mjs" } do
-    it(file .. " does every job, also when its member is killed", function()
+    local tag = program == "node" and " #slow" or ""
+    it(file .. " does every job, also when its member is killed" .. tag, function()
       local members, urls, port = {}, {}, test.free_ports(3)
       for i = 1, 3 do
         urls[i] = "http://127.0.0.1:" .. port + i - 1

@@ -1,6 +1,6 @@
 local test = require "holt.test"
 
-test.sim("a shop that boots without a network sells, and the office counts that later", {
+test.sim("a shop that boots without a network sells, and the office counts that later #slow", {
   topology = "examples/offline/topology.lua", seeds = 1,
 }, function(s)
   s:ready()
@@ -43,13 +43,13 @@ test.sim("a command reaches one shop, or expires while that shop is away", {
   assert.not_matches("Closing at five", s:output("shop1"))
 end)
 
-test.sim("an office that has crashed as a whole counts again one lease after its quorum", {
-  topology = "examples/offline/topology.lua", seeds = 1,
+test.sim("an office that has crashed as a whole counts again one lease after its quorum #slow", {
+  topology = "examples/offline/topology.lua", env = { SHOPS = "2" }, seeds = 1,
 }, function(s)
   s:ready()
   assert(s:eval("office1", "node:map('prices'):set('tea', 250)"))
   s:run(1)
-  assert.equal(250, s:eval("shop7", "sell('tea', 1)"))
+  assert.equal(250, s:eval("shop2", "sell('tea', 1)"))
   s:run(1)
   for i = 1, 3 do
     s:crash("office" .. i)
@@ -57,10 +57,10 @@ test.sim("an office that has crashed as a whole counts again one lease after its
   for i = 1, 3 do
     s:restart("office" .. i)
   end
-  assert.equal(500, s:eval("shop7", "sell('tea', 2)"))
+  assert.equal(500, s:eval("shop2", "sell('tea', 2)"))
   assert(s:eval("office1", "node:barrier(60)"))
   s:run(5.5) -- The lock of the group has a lease of 5 s.
-  assert.equal(750, s:eval("office1", "node:map('totals'):get('shop7')"))
+  assert.equal(750, s:eval("office1", "node:map('totals'):get('shop2')"))
 end)
 
 test.sim("a boat that finds no harbour brings its positions with the next trip", {

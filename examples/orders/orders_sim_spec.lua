@@ -89,7 +89,7 @@ local function each_order_once(s)
   end
 end
 
-test.sim("an order that fails twelve times is stuck, and is paid after a retry", options { seeds = 1 }, function(s)
+test.sim("an order that fails twelve times is stuck, and is paid after a retry #slow", options { seeds = 1 }, function(s)
   local rows, charged = {}, {}
   stand_in_for_database(s, rows)
   local api = stand_in_for_payments(s, rows, charged)
@@ -107,7 +107,7 @@ test.sim("an order that fails twelve times is stuck, and is paid after a retry",
   assert.same({ "paid", 100 }, { status(s, "late").state, charged.late })
 end)
 
-test.sim("one member accepts an order while the others are away, and it is paid when they return", options { seeds = 1 }, function(s)
+test.sim("one member accepts an order while the others are away, and it is paid when they return #slow", options { seeds = 1 }, function(s)
   local rows, charged = {}, {}
   stand_in_for_database(s, rows)
   stand_in_for_payments(s, rows, charged)
@@ -122,7 +122,7 @@ end)
 
 test.sim("each accepted order is stored once and charged once", options { faults = "all", seeds = 5 }, each_order_once)
 
-it("without the idempotency key, the simulation finds an order that is charged twice", function()
+it("without the idempotency key, the simulation finds an order that is charged twice #slow", function()
   local function forget_the_key()
     local http = require("holt").http
     local request = http.request
@@ -131,6 +131,6 @@ it("without the idempotency key, the simulation finds an order that is charged t
       return request(url, given)
     end
   end
-  local report = test.sim.run(options { faults = { "outside", every = 1 }, seeds = 10, setup = forget_the_key }, each_order_once)
+  local report = test.sim.run(options { faults = { "lost_answer", every = 1 }, seeds = 10, setup = forget_the_key }, each_order_once)
   assert.matches("o%d+ is charged twice", report.failure and report.failure.message or "no seed fails")
 end)
