@@ -209,7 +209,7 @@ describe("a limit of a node:", function()
     assert.same({ used = 2, max = 2, reached = 1 }, limit(a, "services"))
   end)
 
-  it("shared objects, which are there for good; HOLT_MAX_OBJECTS raises it", function()
+  it("shared objects, which are there for good; HOLT_MAX_OBJECTS raises it #slow", function()
     local a = start({
       name = "a",
       script = ([[
@@ -234,7 +234,7 @@ describe("a limit of a node:", function()
     assert.equal("limit", a:eval("return attempt(function() return node:map('o'):set(1, 1) end)").code)
   end)
 
-  it("is in holt status: all of them in JSON, those that were reached in words", function()
+  it("is in holt status: all of them in JSON, those that were reached in words #slow", function()
     local a = start({ name = "a", script = "node = holt.node { max_services = 1 } node:serve('a', held)" })
     local function status(...)
       local shell = nodes.holt("status", "--control", a.control, ...)

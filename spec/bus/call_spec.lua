@@ -1,4 +1,4 @@
--- Tags: asan
+-- Tags: asan sample=2
 local core = require("holt.core")
 local holt = require("holt")
 local networks = require("holt.test.network")

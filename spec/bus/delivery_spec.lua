@@ -1,6 +1,7 @@
 local networks = require("holt.test.network")
 local nodes = require("holt.test")
 local scale = require("spec.helper.scale")
+local seeds = require("spec.helper.seeds")
 
 -- Keeps the numbers it handles: how many, in order or not, twice or not.
 local RECEIVER = [[
@@ -35,7 +36,8 @@ local SENDER = [[
 
 describe("events between two nodes", function()
   it("are each handled exactly once and in order while the connection is reset a thousand times", function()
-    local count, resets = math.floor(1000000 * scale), math.floor(1000 * scale)
+    local share = math.min(scale, seeds.sample_of(1, 0.1))
+    local count, resets = math.floor(1000000 * share), math.floor(1000 * share)
     local b = nodes.start { name = "b", script = RECEIVER }
     local network <close> = networks.new()
     network:reset_after(resets, 60000, 7)

@@ -1,6 +1,7 @@
 -- Graphs of real processes, with nodes killed, paused and started again, and with handlers that stop.
 local core = require("holt.core")
 local nodes = require("holt.test")
+local seeds = require("spec.helper.seeds")
 local topology = require("holt.topology")
 
 -- Every node can emit numbers; it keeps what it handled of each life of each origin: how many, and how many came twice or
@@ -170,7 +171,7 @@ local function check_accounts(graph, plan)
   end
 end
 
-describe("a graph of many nodes, some of them killed, paused and started again", function()
+describe("a graph of many nodes, some of them killed, paused and started again #slow", function()
   local function survives(shape, plan)
     local graph = start(shape)
     wait_links(graph)
@@ -186,11 +187,15 @@ describe("a graph of many nodes, some of them killed, paused and started again",
   end
 
   it("delivers everything emitted afterwards in a ring of 50, and what was missed is told", function()
-    survives(topology.ring(names(50)), { tick = { 1, 20, 40 }, kill = { 10, 30 }, pause = { 5, 25, 26 } })
+    local plan = seeds.sample_of({ size = 50, tick = { 1, 20, 40 }, kill = { 10, 30 }, pause = { 5, 25, 26 } },
+      { size = 25, tick = { 1, 10, 20 }, kill = { 5, 15 }, pause = { 3, 12, 13 } })
+    survives(topology.ring(names(plan.size)), plan)
   end)
 
   it("does so in a mesh of 20", function()
-    survives(topology.mesh(names(20)), { tick = { 1, 8, 15, 20 }, kill = { 3, 9, 16 }, pause = { 5, 6, 7, 8 } })
+    local plan = seeds.sample_of({ size = 20, tick = { 1, 8, 15, 20 }, kill = { 3, 9, 16 }, pause = { 5, 6, 7, 8 } },
+      { size = 10, tick = { 1, 4, 7, 10 }, kill = { 2, 8 }, pause = { 3, 4 } })
+    survives(topology.mesh(names(plan.size)), plan)
   end)
 
   it("does so in a tree of 31, where a dead node cuts off a whole branch", function()

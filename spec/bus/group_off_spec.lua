@@ -1,4 +1,5 @@
 -- Handlers of a group that are taken away, or that share a node.
+-- Tags: sample=4
 local test = require("holt.test")
 local topology = require("holt.topology")
 

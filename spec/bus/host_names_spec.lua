@@ -47,7 +47,7 @@ describe("behind one host name,", function()
       return count == %d]]):format(count))
   end
 
-  it("nodes form one graph, though the name appears late and has only some of them at first", function()
+  it("nodes form one graph, though the name appears late and has only some of them at first #slow", function()
     make_machines(4)
     local nodes = start_all(DIALS)
     nodes[1]:wait_for("node:status().peers[1].problem")
@@ -111,7 +111,7 @@ describe("behind one host name,", function()
   end)
 
   for _, members in ipairs({ 1, 3, 5 }) do
-    it(("five empty nodes with members = %d make one cluster, which a client finds"):format(members), function()
+    it(("five empty nodes with members = %d make one cluster, which a client finds #slow"):format(members), function()
       make_machines(5)
       local client = start(1, "connect = 'nodes.test:7001', cluster = { client = true }", "client")
       publish(machines)

@@ -73,7 +73,7 @@ describe("an event", function()
     test.wait_until("all are answered", function() return answers == 500 end)
   end)
 
-  it("reaches each of more patterns than are told, which are widened", function()
+  it("reaches each of more patterns than are told, which are widened #slow", function()
     local a = new("a", nil, { frame_max = 4096 })
     local b, count = new("b", address(a)), 0
     for i = 1, 20000 do

@@ -1,4 +1,4 @@
--- Tags: asan
+-- Tags: asan sample=4
 local core = require("holt.core")
 local test = require("holt.test")
 local holt = require("holt")

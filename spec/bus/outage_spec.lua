@@ -1,3 +1,4 @@
+-- Tags: sample=4
 local test = require("holt.test")
 
 -- Its arguments are the subjects that it hears.

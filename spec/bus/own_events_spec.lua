@@ -114,7 +114,7 @@ describe("a node's", function()
 end)
 
 describe("the backlog of own events", function()
-  it("slows a fast emitter down to its handler, and loses nothing", function()
+  it("slows a fast emitter down to its handler, and loses nothing #slow", function()
     simulate([[
       ahead, handled = 0, 0
       node:on("n", function() holt.sleep(0.1) handled = handled + 1 end, { own = true })

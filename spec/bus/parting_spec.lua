@@ -1,4 +1,5 @@
 --- A node that stops cleanly loses no event of another node in silence.
+-- Tags: sample=3
 local test = require("holt.test")
 local topology = require("holt.topology")
 

@@ -1,4 +1,5 @@
 --- `node:ready { peers = N }`: the event that follows it reaches these peers.
+-- Tags: sample=3
 local cluster = require("spec.helper.cluster")
 local holt = require("holt")
 local test = require("holt.test")

@@ -1,4 +1,5 @@
 --- Events that were kept for a node wait for the handlers of its starting script.
+-- Tags: sample=4
 local holt = require("holt")
 local test = require("holt.test")
 

@@ -1,4 +1,6 @@
+-- Tags: sample=3
 local releases = require("spec.helper.releases")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 -- `heard` counts the events that came in their order; any other is an error of the script, as is a gap unless `missed` is set.
@@ -91,7 +93,7 @@ describe("events in a graph with loops", function()
     end,
   } do
     it("go another way, once and in order, when " .. name, function()
-      run({ nodes = RING, seeds = 3 }, function(s)
+      run({ nodes = RING, seeds = seeds.count(3) }, function(s)
         s:eval("d", "listen('reading')")
         s:go("a", "send('reading', 3000, 64, 0.001)")
         s:run(1)
@@ -115,7 +117,7 @@ describe("events in a graph with loops", function()
   end)
 
   it("that a listener has handled before an orderly stop do not come again", function()
-    run({ nodes = RING, seeds = 3 }, function(s)
+    run({ nodes = RING, seeds = seeds.count(3) }, function(s)
       s:eval("d", "listen('reading')")
       s:eval("d", "node:on('last', function() holt.go(node.close, node) end) assert(node:flush())")
       s:eval("a", "send('reading', 10) send('last', 1)")
@@ -137,7 +139,7 @@ describe("events in a graph with loops", function()
   end)
 
   it("keep to their tree while a node is away, and are kept for a subscription that it makes meanwhile", function()
-    run({ nodes = 4, seeds = 5, options = { timeout = 0.5 } }, function(s)
+    run({ nodes = 4, seeds = seeds.count(5), options = { timeout = 0.5 } }, function(s)
       s:eval("n2", "listen('reading')")
       s:cut("n4")
       s:run(3)
@@ -158,7 +160,7 @@ describe("a node that a tree does not lead to", function()
     { name = "x", connect = { "y" } }, { name = "y" }, { name = "leaf", connect = { "hub" } } }
 
   local function run_counting(scenario)
-    run({ nodes = HUB, seeds = 2, options = { timeout = 0.5 } }, function(s)
+    run({ nodes = HUB, seeds = seeds.count(2), options = { timeout = 0.5 } }, function(s)
       s:eval("leaf", "missed = 0")
       scenario(s)
     end)
