@@ -1,4 +1,4 @@
--- Tags: tsan
+-- Tags: tsan sample=4
 local core = require("holt.core")
 local files = require("spec.helper.files")
 local nodes = require("holt.test")

@@ -1,4 +1,4 @@
--- Tags: tsan
+-- Tags: tsan sample=3
 local nodes = require("holt.test")
 
 describe("the command line", function()
@@ -51,7 +51,7 @@ describe("the command line", function()
     end
   end)
 
-  it("explains every code of an error", function()
+  it("explains every code of an error #slow", function()
     local _, list = output_of("explain")
     assert.matches("name_in_use +another node of this name is alive", list)
     assert.matches("lock or semaphore.*data directory", select(2, output_of("explain", "locked")))
@@ -227,7 +227,7 @@ describe("the command line", function()
     end)
   end)
 
-  it("shows a demo in which nothing is lost", function()
+  it("shows a demo in which nothing is lost #slow", function()
     local demo = nodes.holt({ env = { PATH = "/nowhere" }, "demo" }) -- it needs no other program
     assert.same(0, (demo:wait(60)))
     local out = demo:output("stdout")
@@ -243,7 +243,7 @@ describe("the command line", function()
     end
   end)
 
-  it("measures between two processes", function()
+  it("measures between two processes #slow", function()
     local code, out = output_of("bench", "bus", "--json", "--seconds", "0.2")
     assert.same(0, code)
     local json = require("holt.json")
@@ -265,7 +265,7 @@ describe("the command line", function()
     assert.matches('"workload":"bus_tls_rtt_64B","metric":"p50","value":%d', out)
   end)
 
-  it("measures a cluster and its jobs from a client in a fourth process", function()
+  it("measures a cluster and its jobs from a client in a fourth process #slow", function()
     for workload, row in pairs { cluster_durable_c64 = 'cluster_client_durable_c64","metric":"sets',
       queue_work_c64 = 'queue_client_work_c64","metric":"jobs' } do
       local code, out = output_of("bench", workload:match("%l+"), "--json", "--seconds", "0.2", "--callers", "client", "--only", workload)
@@ -275,7 +275,7 @@ describe("the command line", function()
     assert.same(2, (output_of("bench", "bus", "--callers", "client")))
   end)
 
-  it("measures a cluster of three processes, in memory and on disk", function()
+  it("measures a cluster of three processes, in memory and on disk #slow", function()
     local json = require("holt.json")
     local got = {}
     for _, workload in ipairs { "cluster_mem_c64", "cluster_durable_seq", "cluster_failover" } do

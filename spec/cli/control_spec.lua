@@ -116,7 +116,7 @@ describe("of a running node", function()
     assert.same(4, node:eval("got[1].n"))
   end)
 
-  it("serves many clients and answers of megabytes", function()
+  it("serves many clients and answers of megabytes #slow", function()
     local clients = {}
     for i = 1, 30 do
       clients[i] = assert(control.connect(node.control))

@@ -1,4 +1,5 @@
 -- Deploys of a topology: holt config, holt reload --all, and what a node says as it starts.
+-- Tags: sample=4
 local json = require("holt.json")
 local releases = require("spec.helper.releases")
 local test = require("holt.test")

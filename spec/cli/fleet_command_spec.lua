@@ -1,4 +1,5 @@
 -- The fleet in the shell, the API and the dashboard, on real processes.
+-- Tags: browser
 local browser = require("spec.helper.browser")
 local json = require("holt.json")
 local releases = require("spec.helper.releases")

@@ -1,5 +1,5 @@
 -- holt import on files that people write, and on wrong ones.
--- Tags: asan
+-- Tags: asan sample=2
 local carry = require("spec.helper.carry")
 local core = require("holt.core")
 local nodes = require("holt.test")
@@ -138,7 +138,7 @@ describe("holt import", function()
     assert.equal(20, select(2, must(on(a, "export")):gsub('"value":{', "")))
   end)
 
-  it("writes an input that is larger than what it keeps in memory", function()
+  it("writes an input that is larger than what it keeps in memory #slow", function()
     local a, lines, text = start("a"), { MAP }, ("x"):rep(500000)
     for i = 1, 40 do
       lines[i + 1] = ('{"key":%d,"value":"%s%d"}'):format(i, text, i)
@@ -162,7 +162,7 @@ describe("object:import", function()
     assert.same({ "k1", "kept", "added", "k2" }, a:eval(DRAIN))
   end)
 
-  it("fits many plain items into one entry of the log, with their numbers", function()
+  it("fits many plain items into one entry of the log, with their numbers #slow", function()
     assert.same({ 20000, "1" }, start("a", nil, "max_entry_bytes = 300000"):eval([[
       local from, to, thousand = node:queue("from"), node:queue("q"), { ("x"):rep(1000):byte(1, -1) }
       assert(from:push(0) and from:pop())
@@ -220,7 +220,7 @@ describe("the reader of holt import", function()
     return from and text:sub(1, from) .. VALUES[math.random(#VALUES)] .. text:sub(to + 1) or text
   end
 
-  it("answers every damaged line with operations or with words", function()
+  it("answers every damaged line with operations or with words #slow", function()
     local seed = tonumber(os.getenv("HOLT_SEED")) or 1
     math.randomseed(seed)
     local good, wrong = 0, 0

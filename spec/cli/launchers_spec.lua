@@ -187,7 +187,9 @@ describe("the fields of a topology", function()
 
   for launcher, launch in pairs(LAUNCHERS) do
     for _, is_shaped in ipairs({ true, false }) do
-      it(("are applied by %s, %s, or the manual says what happens"):format(launcher, is_shaped and "in a shape" or "in a list"), function()
+      local form = is_shaped and "in a shape" or "in a list"
+      local is_quick = launcher == "up" and is_shaped
+      it(("are applied by %s, %s, or the manual says what happens%s"):format(launcher, form, is_quick and "" or " #slow"), function()
         local file, port = write_project(is_shaped)
         local seen, up = launch(file)
         for class, fields in pairs(table_of(port)) do

@@ -1,4 +1,5 @@
 -- Verbs that look for nodes can be limited to a folder of sockets or to a topology, and the test kit limits them.
+-- Tags: sample=2
 local bystander = require("spec.helper.bystander")
 local files = require("holt.file")
 local json = require("holt.json")

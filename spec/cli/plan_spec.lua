@@ -1,4 +1,5 @@
 -- One plan for a topology file: what it has, who evaluates the file, and what a node takes from it.
+-- Tags: sample=2
 local json = require("holt.json")
 local test = require("holt.test")
 local topology = require("holt.topology")

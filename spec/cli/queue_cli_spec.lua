@@ -1,3 +1,4 @@
+-- Tags: sample=3
 local json = require("holt.json")
 local nodes = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- holt repl: a prompt in a running node, at a terminal and from a pipe; and holt.show, which it shows values with.
+-- Tags: sample=3
 local nodes = require("holt.test")
 local show = require("holt.util.show")
 

@@ -113,7 +113,7 @@ describe("the shell", function()
     fig:stop()
   end)
 
-  it("leaves nothing behind on the node: no handle, and no queue of a name that was mistyped", function()
+  it("leaves nothing behind on the node: no handle, and no queue of a name that was mistyped #slow", function()
     local node = start(1)[1]
     assert.is_true(node:eval([[
       local e = node:emitter("e")
@@ -137,7 +137,7 @@ describe("the shell", function()
     assert.is_true(node:eval("return node:map('quueue'):set('a', 1)"))
   end)
 
-  it("says that it does not know whether something was done when the node ends before it has answered", function()
+  it("says that it does not know whether something was done when the node ends before it has answered #slow", function()
     local path = nodes.folder() .. "/half.sock"
     local listener = assert(core.listen("unix:" .. path))
     core.go(function()
@@ -160,7 +160,7 @@ describe("the shell", function()
 end)
 
 describe("three processes", function()
-  it("form one cluster, show it to the shell, lose their leader and go on, and say so without a majority", function()
+  it("form one cluster, show it to the shell, lose their leader and go on, and say so without a majority #slow", function()
     local list = start(3)
     local _, out
     nodes.wait_until("a status with a leader", function()
@@ -223,7 +223,7 @@ describe("three processes", function()
     assert.same({ "link     b " .. b:address() .. " up" }, links)
   end)
 
-  it("show the shell who lags and since when, at the leader", function()
+  it("show the shell who lags and since when, at the leader #slow", function()
     local list = start(3)
     local leader = status_with_leader(list[1]).leader
     local slow, others
@@ -253,7 +253,7 @@ describe("three processes", function()
     slow:resume()
   end)
 
-  it("answer the shell from what is confirmed: no object that a majority does not know is missed or made up", function()
+  it("answer the shell from what is confirmed: no object that a majority does not know is missed or made up #slow", function()
     local lone = nodes.start({ name = "lone", script = SCRIPT:gsub("MEMBERS", "3") }) -- the others never come
     for _, line in ipairs { "get m a", "keys m", "keys", "pop q", "push q x", "set m a 1" } do
       local words = { "--timeout", "2" }

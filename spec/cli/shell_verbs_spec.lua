@@ -1,4 +1,5 @@
 -- holt eval, emit, call and watch: through a running node.
+-- Tags: sample=3
 local core = require("holt.core")
 local emit = require("holt.cli.emit")
 local json = require("holt.json")

@@ -104,7 +104,7 @@ describe("holt top", function()
     end
   end)
 
-  it("follows a node through a reload and a restart, and quits while it hangs", function()
+  it("follows a node through a reload and a restart, and quits while it hangs #slow", function()
     start()
     local top = open(200, "--control", node.control, "--timeout=2")
     top:wait_output("good")
@@ -125,7 +125,7 @@ describe("holt top", function()
     node:resume()
   end)
 
-  it("works with --connect for an operator only, and logs a session once", function()
+  it("works with --connect for an operator only, and logs a session once #slow", function()
     local folder = test.folder() .. "/keys"
     holt("keys", "init", "--dir", folder)
     for _, name in ipairs({ "n1", "ops", "other" }) do

@@ -1,4 +1,5 @@
 --- `holt up` looks after its nodes; `holt ps` and `holt down` find them.
+-- Tags: sample=3
 local control = require("holt.control")
 local core = require("holt.core")
 local nodes = require("holt.test")

@@ -1,4 +1,5 @@
 --- How `holt up` stops its nodes, and when `--watch` goes on to the next.
+-- Tags: sample=3
 local control = require("holt.control")
 local core = require("holt.core")
 local nodes = require("holt.test")

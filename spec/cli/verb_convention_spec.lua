@@ -1,4 +1,5 @@
 -- All verbs have the same flag for the same thing, and the shell has the writes that an operator needs.
+-- Tags: sample=2
 local args = require("holt.cli.lib.args")
 local cli = require("holt.cli")
 local json = require("holt.json")

@@ -63,7 +63,7 @@ describe("a script for open runs", function()
     node:wait_for("invoice:counts().running == 0")
   end)
 
-  it("is checked against all of them, and changes nothing", function()
+  it("is checked against all of them, and changes nothing #slow", function()
     node:eval("node:map('probe'):remove('loaded')")
     for _, at in ipairs({ { "--control", node.control }, { "--connect", node:address() } }) do
       local exit, output, talk = holt("workflow", "check", script("same.lua", ""), at[1], at[2], "--", "unknown")
