@@ -1,4 +1,5 @@
 -- The specs of listeners, watches, counters and destroy, through clients.
+-- Tags: sample=3
 local again = require("spec.helper.again")
 
 again(_ENV, "changes", { ["within a snapshot"] = "only members load snapshots" })

@@ -1,4 +1,5 @@
 -- The specs of what nodes hold under faults, and of many that wait, through clients.
+-- Tags: sample=2
 local again = require("spec.helper.again")
 
 again(_ENV, "held")

@@ -1,5 +1,6 @@
 -- The specs of queues, jobs, locks and emitters, through clients. Those that start members of their own have counterparts for clients:
 -- held in client_histories_spec.lua, schedules and the rest of waiting in client_waits_spec.lua and client_sim_waits_spec.lua.
+-- Tags: sample=10
 local again = require("spec.helper.again")
 
 again(_ENV, "queues")

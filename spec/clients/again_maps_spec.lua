@@ -1,4 +1,5 @@
 -- The specs of maps, names and transactions, some on real processes, through clients.
+-- Tags: sample=8
 local again = require("spec.helper.again")
 
 again(_ENV, "maps", { ["whose cluster is away in the middle"] = "it pauses members" })

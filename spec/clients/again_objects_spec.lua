@@ -1,4 +1,5 @@
 -- The specs of maps, records and transactions, through clients.
+-- Tags: sample=8
 local again = require("spec.helper.again")
 
 again(_ENV, "collections", {

@@ -1,4 +1,5 @@
 -- The specs of remote maps, through clients whose members have the store.
+-- Tags: server
 local again = require("spec.helper.again")
 
 local OF_THE_STORE = "it is about the store, which only the leader uses"

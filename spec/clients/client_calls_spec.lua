@@ -1,4 +1,5 @@
 -- Requests from and to clients: results, turns, what other nodes learn, and stops, moves and faults.
+-- Tags: sample=4
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 local topology = require("holt.topology")

@@ -1,3 +1,4 @@
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -7,7 +8,7 @@ local SCRIPT = [[
 
 describe("a client of a follower", function()
   it("stays there through a slow election", function()
-    local report = test.sim.run({ script = test.write("node.lua", SCRIPT), seeds = 3 }, function(s)
+    local report = test.sim.run({ script = test.write("node.lua", SCRIPT), seeds = seeds.count(3) }, function(s)
       s:ready()
       assert.is_true(s:eval("n1", "node:transfer('n1')"))
       local client = s:add({ client = true, connect = { "n2" } })

@@ -1,4 +1,5 @@
 -- Events to and from clients: interest, order across moves, gaps, groups and flush.
+-- Tags: sample=5
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 local topology = require("holt.topology")

@@ -6,7 +6,7 @@ local test = require("holt.test")
 local CLIENTS = 100
 
 describe("a fleet of clients", function()
-  it("costs its members little memory, no log entries and no log lines, and outlives a leader that hangs", function()
+  it("costs its members little memory, no log entries and no log lines, and outlives a leader that hangs #slow", function()
     local shop = fleet.start({ tls = true })
     local before = shop:memory()
     shop:open(CLIENTS)
@@ -49,7 +49,7 @@ describe("a fleet of clients", function()
     assert.equal(1, client:eval("dials"))
   end)
 
-  it("leaves no link, peer or session behind, whether its clients close or are killed", function()
+  it("leaves no link, peer or session behind, whether its clients close or are killed #slow", function()
     local shop = fleet.start({ client_timeout = 3 })
     shop:open(30)
     shop:kill_clients()

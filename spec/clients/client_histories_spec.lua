@@ -105,13 +105,13 @@ local function each_fault(s)
 end
 
 describe("the histories of clients", function()
-  test.sim("hold under kill, pause, cut and throttle", options {
+  test.sim("hold under kill, pause, cut and throttle #slow", options {
     faults = { "crash", "pause", "cut", "drop", "delay", "throttle", every = 1 }, marks = { "resync" },
   }, judged(function(s) s:run(20) end))
 
-  test.sim("hold under stops, reloads and wrong clocks, too", options { faults = "all" }, judged(function(s) s:run(15) end))
+  test.sim("hold under stops, reloads and wrong clocks, too #slow", options { faults = "all" }, judged(function(s) s:run(15) end))
 
-  test.sim("hold while members without a disk rejoin, one after the other", options {
+  test.sim("hold while members without a disk rejoin, one after the other #slow", options {
     data = false, faults = { "drop", every = 1 }, seeds = (SEEDS + 2) // 3,
   }, judged(function(s)
     s:ready()
@@ -125,7 +125,7 @@ describe("the histories of clients", function()
     end
   end))
 
-  test.sim("hold while each member is replaced by one that the clients were not given", options {
+  test.sim("hold while each member is replaced by one that the clients were not given #slow", options {
     faults = { "drop", every = 1 }, seeds = (SEEDS + 2) // 3,
   }, judged(function(s)
     s:ready()
@@ -140,7 +140,7 @@ describe("the histories of clients", function()
 
   test.sim("hold under each fault in turn", options { seeds = (SEEDS + 2) // 3, marks = { "session ended" } }, judged(each_fault))
 
-  test.real("hold on real processes", options { seeds = 1 }, judged(each_fault))
+  test.real("hold on real processes #slow", options { seeds = 1 }, judged(each_fault))
 end)
 
 describe("a client that moves to a member that lags", function()

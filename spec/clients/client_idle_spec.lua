@@ -1,4 +1,6 @@
 -- What idle clients and idle journal groups cost, and how fast they are back at work.
+-- Tags: sample=4
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local HOUR, MEMBERS = 3600, { "n1", "n2", "n3" }
@@ -117,14 +119,16 @@ describe("an idle journal group", function()
   end)
 
   it("lets a simulation skip most of a day of twelve shops, six hours of it offline #slow", function()
+    local hours = seeds.sample_of(24, 4)
+    local cut_at = math.ceil(hours * 3 / 8)
     local report = test.sim.run(options(12), function(s)
       s:ready()
       local shops = { table.unpack(s.nodes, 4) }
-      for hour = 1, 24 do
+      for hour = 1, hours do
         s:eval("n1", "assert(prices:set('fig', ...))", hour)
-        if hour == 9 then
+        if hour == cut_at then
           s:cut(shops, MEMBERS)
-        elseif hour == 15 then
+        elseif hour == cut_at + hours // 4 then
           s:heal()
         end
         for _, name in ipairs(shops) do
@@ -132,10 +136,10 @@ describe("an idle journal group", function()
           s:run(HOUR / #shops)
         end
       end
-      assert.equal(24 * 12, sold(s, "n1"))
-      assert.equal(12, s:count("price == 24"))
+      assert.equal(hours * 12, sold(s, "n1"))
+      assert.equal(12, s:count("price == " .. hours))
     end)
     assert(not report.failure, report.failure and report.failure.text)
-    assert(report.events < 6e6, report.events .. " events") -- A day without skips has 100 million.
+    assert(report.events < seeds.sample_of(6e6, 2e6), report.events .. " events") -- A day without skips has 100 million.
   end)
 end)

@@ -2,6 +2,7 @@
 local holt = require("holt")
 local keys = require("spec.helper.keys")
 local scenarios = require("spec.helper.scenarios")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 local topology = require("holt.topology")
 
@@ -103,7 +104,7 @@ describe("the kit", function()
     assert.error_matches(function() test.run(nodes.m1.script, { connect = late }) end, "late is a client, which does not listen")
   end)
 
-  it("cuts one of two clients that share their keys", function()
+  it("cuts one of two clients that share their keys #slow", function()
     local authority = keys.authority()
     for _, name in ipairs { "m1", "m2", "m3" } do
       authority:issue(name)
@@ -135,7 +136,7 @@ describe("the kit", function()
 end)
 
 describe("the simulation", function()
-  it("has clients, which move to members that they were not given", function()
+  it("has clients, which move to members that they were not given #slow", function()
     scenarios.passes(SCRIPT, { clients = 2 }, function(s)
       s:ready()
       assert.same({ "n1", "n2", "n3", "c1", "c2" }, s.nodes)
@@ -149,9 +150,9 @@ describe("the simulation", function()
     end)
   end)
 
-  it("draws faults for clients and for members", function()
+  it("draws faults for clients and for members #slow", function()
     local is_struck = {}
-    scenarios.passes(SCRIPT, { clients = 9, faults = { "crash", every = 0.5 }, seeds = 3 }, function(s)
+    scenarios.passes(SCRIPT, { clients = 9, faults = { "crash", every = 0.5 }, seeds = seeds.count(3) }, function(s)
       for _ = 1, 200 do
         s:run(0.1)
         for _, name in ipairs(s.nodes) do

@@ -1,4 +1,5 @@
 -- The link of a client: its one peer, refusals and back-off; and what a member keeps of it.
+-- Tags: sample=2
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local holt = require("holt")
@@ -272,7 +273,7 @@ describe("a client in a process of its own", function()
     end
   end)
 
-  it("logs one line for a move, with a secret, also after a reload", function()
+  it("logs one line for a move, with a secret, also after a reload #slow", function()
     local members, env = {}, { HOLT_SECRET = "a secret of the whole cluster" }
     for i = 1, 3 do
       members[i] = test.start({ name = "m" .. i, script = MEMBER:gsub("COUNT", 3), connect = { table.unpack(members) }, env = env })

@@ -55,7 +55,7 @@ local function succeeds(command)
 end
 
 describe("clients on real processes", function()
-  it("lose no write behind HAProxy while five members restart, which they cannot reach themselves", function()
+  it("lose no write behind HAProxy while five members restart, which they cannot reach themselves #tool", function()
     if not succeeds({ "haproxy", "-v" }) or not succeeds({ "unshare", "-rn", "ip", "link", "add", "type", "veth" }) then
       return pending("it needs haproxy, ip and network namespaces")
     end

@@ -1,5 +1,6 @@
 -- Clients in real networks, simulated: other clusters at the same addresses, balancers, NAT, and crowded members.
 -- Several specs come from reports about the clients of etcd, NATS, Kafka and gRPC; a comment names the client.
+-- Tags: sample=3
 local test = require("holt.test")
 
 -- The argument of a member is "SIZE FOLDER": another folder at the same address is a node of another cluster.

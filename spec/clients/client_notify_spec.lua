@@ -1,4 +1,5 @@
 -- `notify` at a client, which sends without a round trip while it knows subscribers.
+-- Tags: sample=4
 local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")

@@ -1,5 +1,5 @@
 -- What is special about the reads of clients: pages, moves, moments and long polls. again_*_spec.lua has what is the same.
--- Tags: asan
+-- Tags: asan sample=4
 local ask = require("holt.backend.client.ask")
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")

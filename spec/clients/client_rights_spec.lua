@@ -1,4 +1,5 @@
 -- Clients with narrow certificates, or at a member that lacks what they need.
+-- Tags: sample=4
 local test = require("holt.test")
 
 local MEMBER = [[

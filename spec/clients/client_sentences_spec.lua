@@ -68,7 +68,7 @@ describe("orderly changes lose and double no event, and report no gap,", functio
     assert_once(s, 200)
   end)
 
-  fleet("when more events pass a stopped member than its buffer holds", 1, function(s)
+  fleet("when more events pass a stopped member than its buffer holds #slow", 1, function(s)
     s:stop("m1")
     s:eval("w4", "send(3000, 50, 0.02)")
     s:restart("m1")
@@ -76,7 +76,7 @@ describe("orderly changes lose and double no event, and report no gap,", functio
     assert_once(s, 3000)
   end)
 
-  fleet("while each node restarts and reloads in turn", 2, function(s)
+  fleet("while each node restarts and reloads in turn #slow", 2, function(s)
     s:delay(0.03, MEMBERS, NODES)
     s:go("w4", "send(1500, 3, 0.06)")
     for i = 1, 6 do

@@ -53,7 +53,7 @@ describe("clients in simulation", function()
     assert_steps(printed(s, "safe"), 2, 8)
   end)
 
-  test.sim("make up for the due times that all of them have missed", options(1), function(s)
+  test.sim("make up for the due times that all of them have missed #slow", options(1), function(s)
     s:ready()
     s:run(5)
     for i = 1, 4 do

@@ -50,7 +50,7 @@ local function wait_until_alone(member)
 end
 
 describe("a verb with --connect", function()
-  it("prints and ends as through the control socket, and leaves nothing behind", function()
+  it("prints and ends as through the control socket, and leaves nothing behind #slow", function()
     local m = start()
     local function far(...)
       return run((...), "--connect", m:address(), select(2, ...))
@@ -76,7 +76,7 @@ describe("a verb with --connect", function()
     wait_until_alone(m)
   end)
 
-  it("runs many times at once with one file of keys, whose rules hold", function()
+  it("runs many times at once with one file of keys, whose rules hold #slow", function()
     local folder = nodes.folder() .. "/keys"
     for _, words in ipairs({ { "init" }, { "issue", "m" },
       { "issue", "cron", "--deny", "write stock", "--deny", "read stock", "--deny", "emit order.>",
@@ -142,7 +142,7 @@ describe("a verb with --connect", function()
     m:resume()
   end)
 
-  it("watches on when its member dies, and tells of a lost majority", function()
+  it("watches on when its member dies, and tells of a lost majority #slow", function()
     local n1, n2, n3 = three.start()
     assert.same({ 0, "", "" }, run("set", "stock", "apple", "1", "--connect", n1:address()))
     fails(1, "same cluster.name", run("get", "stock", "--connect", n1:address(), "--cluster-name", "other"))
@@ -183,7 +183,7 @@ describe("clients in status and monitor", function()
     return response.status, response.body
   end
 
-  it("are counted at a member; a client shows its member, or why it has none", function()
+  it("are counted at a member; a client shows its member, or why it has none #slow", function()
     local ports = { m = nodes.free_port(), c = nodes.free_port() }
     local m = start(nil, { flags = { "--http", ":" .. ports.m } })
     local c = start_client("c1", m:address(), { "--http", ":" .. ports.c })

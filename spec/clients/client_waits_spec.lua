@@ -1,6 +1,7 @@
 -- Clients wait for jobs and locks at their member. Costs are counted in entries of the log and in questions.
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 local holt = require("holt")
 local serving = require("holt.backend.server")
@@ -119,7 +120,7 @@ describe("clients that wait", function()
       assert.is_true(asked["queues.wait"] <= 3, asked["queues.wait"])
     end)
 
-    it("do not try while the queue is paused, nor faster than its rate", function()
+    it("do not try while the queue is paused, nor faster than its rate #slow", function()
       local script = test.write("node.lua", "node = require('holt').node { cluster = { members = 3 } } done = 0")
       test.sim("a paused queue", { script = script, nodes = 3, clients = 30, seeds = 1 }, function(s)
         local function progress()
@@ -238,7 +239,7 @@ describe("clients that wait", function()
     end)
   end)
 
-  it("for a due time run it once, and write few entries for it", function()
+  it("for a due time run it once, and write few entries for it #slow", function()
     local members, runs, count = cluster.start(3, PATIENT), {}, 0
     local clients = crowd(90)
     local before = entries(members)
@@ -286,7 +287,7 @@ describe("clients that wait", function()
       return entries(members) - idle, asked.all - before
     end
     local few_entries, few_questions = cost(10)
-    local many_entries, many_questions = cost(1000)
+    local many_entries, many_questions = cost(seeds.sample_of(1000, 200))
     assert.equal(60, done)
     assert.is_true(many_entries <= 2 * few_entries and many_entries <= 30 * 4, many_entries)
     assert.is_true(many_questions <= 2 * few_questions, many_questions)

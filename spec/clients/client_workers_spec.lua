@@ -49,7 +49,7 @@ describe("a client in a process", function()
     assert.equal(1, hub:eval([[node:queue("mail"):reserve().attempts]]))
   end)
 
-  it("takes no job while it is frozen, loses its lock, and subscribes anew after its session has ended", function()
+  it("takes no job while it is frozen, loses its lock, and subscribes anew after its session has ended #slow", function()
     hub = test.run(test.write("hub.lua", MEMBER), { name = "hub", args = { "0.5" } })
     local script = [[
       node:queue("mail"):work({ workers = 20 }, function(body) print("took " .. body) end)
@@ -86,7 +86,7 @@ describe("a client in a process", function()
     assert.same({ { "c" }, {} }, hub:eval([[{ node:emitter("news"):publish("sport") }]]))
   end)
 
-  it("works with a certificate that may write only its queue and its emitter", function()
+  it("works with a certificate that may write only its queue and its emitter #slow", function()
     local function keys(verb, ...)
       local program = test.holt("keys", verb, "--dir", test.folder() .. "/keys", ...)
       assert.equal(0, program:wait(), program:output())
@@ -132,7 +132,7 @@ describe("a client in a process", function()
     assert.equal(3, member:eval("return select(2, holt.go(function() return 3 end):join())"))
   end)
 
-  it("serves jobs and locks over HTTP", function()
+  it("serves jobs and locks over HTTP #slow", function()
     start_hub()
     local token = "all-0123456789abcdef"
     local tokens = test.write("tokens", "admin " .. token)

@@ -91,7 +91,7 @@ describe("a client", function()
 end)
 
 describe("a client process", function()
-  it("leaves a member whose script computes for long", function()
+  it("leaves a member whose script computes for long #slow", function()
     local script = "holt = require 'holt' node = holt.node { cluster = { name = 'shop', election_timeout = 0.2, heartbeat = 0.02, %s } }"
     local members = {}
     for i = 1, 3 do

@@ -1,4 +1,5 @@
 -- What the members record about their clients, and what node:fleet makes of it.
+-- Tags: sample=3
 local test = require("holt.test")
 
 local SCRIPT = [[

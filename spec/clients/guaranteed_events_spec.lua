@@ -1,4 +1,5 @@
 -- The limits and durations that docs/reference/guarantees.md gives for events and calls.
+-- Tags: sample=4
 local test = require("holt.test")
 
 local SCRIPT = [[

@@ -31,7 +31,7 @@ end
 for _, way in ipairs({ { "m1", "m2" }, { "w1", "m1" }, { "m1", "w1" }, { "w1", "w2" } }) do
   local from, to = table.unpack(way)
 
-  describe(("a large call from %s to %s"):format(from, to), function()
+  describe(("a large call from %s to %s%s"):format(from, to, to == "w2" and "" or " #slow"), function()
     scenario("follows a call that is answered but not yet acknowledged", function(s)
       for _, bytes in ipairs({ 1, 5 << 20, 900 << 10, 3500 << 10, 1 }) do
         assert.equal(bytes, s:eval(from, "size_at(...)", to, bytes))

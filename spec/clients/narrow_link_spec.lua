@@ -1,4 +1,5 @@
 -- A client with keys on a narrow link, and the bytes that it costs.
+-- Tags: sample=5
 local test = require("holt.test")
 
 local OPTIONS = { topology = "spec/clients/narrow/topology.lua", seeds = 1 }

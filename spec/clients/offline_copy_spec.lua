@@ -1,4 +1,6 @@
 -- The offline copy of a map, in simulation. The members run the same script as the client.
+-- Tags: sample=2
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local HOUR, DAY = 3600, 86400
@@ -387,7 +389,7 @@ describe("an offline copy", function()
     assert.equal(40003, s:eval("c1", "return prices:size()"))
   end)
 
-  scenario("equals the map after random changes to keys of all types #slow", { seeds = 2 }, function(s)
+  scenario("equals the map after random changes to keys of all types #slow", { seeds = seeds.count(2) }, function(s)
     local model = { apple = 1, apricot = 2, fig = 3 }
     for round = 1, 5 do
       local set, removed = {}, {}
@@ -405,7 +407,7 @@ describe("an offline copy", function()
     end
   end)
 
-  scenario("is one revision and never goes back, whenever the power fails #slow", { nodes = 3, seeds = 2 }, function(s)
+  scenario("is one revision and never goes back, whenever the power fails #slow", { nodes = 3, seeds = seeds.count(2) }, function(s)
     s:eval("n1", "prices:set_all { a = 0, b = 0 }")
     catch_up(s)
     s:go("n1", "for i = 1, math.huge do prices:set_all { a = i, pad = ('x'):rep(9000), b = i } holt.sleep(0.1) end")

@@ -31,7 +31,8 @@ local SCRIPT = [[
 
 describe("opening an offline copy", function()
   for _, others in ipairs({ "maps", "prefixes of its map" }) do
-    it("takes no more instructions after 300 copies of other " .. others .. " were opened and closed", function()
+    local tag = others == "maps" and "" or " #slow"
+    it("takes no more instructions after 300 copies of other " .. others .. " were opened and closed" .. tag, function()
       local report = test.sim.run({ script = test.write("node.lua", SCRIPT), nodes = 1, clients = 1, seeds = 1 }, function(s)
         s:ready()
         local first = s:eval("c1", "open(...) return instructions(...)", others ~= "maps")

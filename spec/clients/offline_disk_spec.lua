@@ -42,7 +42,7 @@ end
 -- After this the member has no history of earlier changes.
 local FORGET = "for i = 1, 20 do assert(node:map('busy'):set('x', ('x'):rep(500000 + i))) end"
 
-describe("an offline copy on a real disk #slow", function()
+describe("an offline copy on a real disk", function()
   it("grows by about the size of a change, and gives room back", function()
     local _, shop = start()
     local before = holt.file.stat(file_of("%.%d$")).size
@@ -65,7 +65,7 @@ describe("an offline copy on a real disk #slow", function()
     assert.matches('holt_copy_entries{map="prices",prefix=""} 10000', text)
   end)
 
-  it("refuses each damage of its files, and is fetched again", function()
+  it("refuses each damage of its files, and is fetched again #slow", function()
     local office, shop = start()
     office:stop()
     math.randomseed(1)
@@ -118,7 +118,7 @@ describe("an offline copy on a real disk #slow", function()
     assert.equal(7, (shop:eval("prices:get('sku1')")))
   end)
 
-  it("goes back with a cluster that was restored", function()
+  it("goes back with a cluster that was restored #slow", function()
     local office, shop = start()
     local backup, data = test.folder() .. "/backup", test.folder() .. "/office"
     assert.equal(0, office:holt("backup", backup):wait())
@@ -132,7 +132,7 @@ describe("an offline copy on a real disk #slow", function()
     assert.same({ 1, 10000 }, { shop:eval("prices:get('sku1'), prices:size()") })
   end)
 
-  it("keeps its entries at an empty cluster if it is protected, also after a restart, and follows a restore", function()
+  it("keeps its entries at an empty cluster if it is protected, also after a restart, and follows a restore #slow", function()
     local backup, data = test.folder() .. "/backup", test.folder() .. "/office"
     local script = SCRIPT:gsub("members = 1", "%0, client_timeout = 0.5, protect_offline_maps = true")
     local office = test.start({ name = "office", script = script, flags = { "--data", data } })
@@ -159,7 +159,7 @@ describe("an offline copy on a real disk #slow", function()
     shop:wait_for("prices:get('tea') == 1 and prices:copy().is_current and not prices:copy().problem")
   end)
 
-  it("gets nothing more once the right to read is lost", function()
+  it("gets nothing more once the right to read is lost #slow", function()
     local keys = test.folder() .. "/keys"
     for _, words in ipairs({ { "init" }, { "issue", "office" }, { "issue", "shop" } }) do
       assert.equal(0, test.holt("keys", words[1], "--dir", keys, words[2]):wait())

@@ -1,4 +1,6 @@
 -- Clients of a cluster that gives the same revisions to other writes: it was restored from copies of its data directories, or has none.
+-- Tags: sample=7
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -350,7 +352,7 @@ describe("after a cluster in memory has begun anew", function()
   end)
 end)
 
-scenario("a client keeps its session at a member that lags, and through new leaders", { nodes = 3, seeds = 3 }, function(s)
+scenario("a client keeps its session at a member that lags, and through new leaders", { nodes = 3, seeds = seeds.count(3) }, function(s)
   s:eval("c1", "assert(plain:set('own', 0)) node.events:on('rejoining', error)")
   for round = 1, 6 do
     local lagging = "n" .. 1 + round % 3
