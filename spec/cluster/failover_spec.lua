@@ -1,21 +1,34 @@
 -- Quick failover: the members notice that the leader's process is gone, and do not wait out the election time-out.
+-- Tags: sample=2
 local keys = require("spec.helper.keys")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local TIMEOUT = 0.5 -- the default election_timeout
+local RUNS = seeds.sample_of(9, 3) -- The median is taken over so many seeds.
 local MEMBER = [[
   holt = require "holt"
   node = holt.node { cluster = { members = tonumber((...)) } }
   stock = node:map("stock")
 ]]
 
-local function simulate(count, given, f)
+local function scenario(count, given, f)
   given.script, given.args, given.nodes = test.write("member.lua", MEMBER), { tostring(count) }, given.nodes or count
-  test.sim("members", given, function(s)
+  return given, function(s)
     s:ready()
     s:run(2)
     f(s)
-  end)
+  end
+end
+
+local function simulate(count, given, f)
+  test.sim("members", scenario(count, given, f))
+end
+
+-- This runs exactly the given seeds, whatever HOLT_SEEDS says.
+local function simulate_exactly(count, given, f)
+  local report = test.sim.run(scenario(count, given, f))
+  assert(not report.failure, report.failure and report.failure.text)
 end
 
 local function lead(s, name)
@@ -36,7 +49,7 @@ describe("after the death of the leader", function()
     local title, count, leader, nodes = table.unpack(case)
     it(("the writes that wait at %s go on within a fifth of the time-out, in the median"):format(title), function()
       local pauses, terms = {}, {}
-      simulate(count, { seeds = 9, nodes = nodes }, function(s)
+      simulate_exactly(count, { seeds = RUNS, nodes = nodes }, function(s)
         lead(s, leader)
         local term = s:eval("n2", "node:status().term")
         s:go("n2", function()
@@ -55,8 +68,11 @@ describe("after the death of the leader", function()
         assert.is_not_nil(s:eval("n2", "node:leader()"))
       end)
       table.sort(pauses)
-      assert.same({ 1, 1, 1, 1, 1, 1, 1, 1, 1 }, terms)
-      assert.is_true(pauses[5] > 0 and pauses[5] <= 0.2 * TIMEOUT, table.concat(pauses, " "))
+      for seed = 1, RUNS do
+        assert.equal(1, terms[seed], "terms with seed " .. seed)
+      end
+      local median = pauses[(RUNS + 1) // 2]
+      assert.is_true(median > 0 and median <= 0.2 * TIMEOUT, table.concat(pauses, " "))
     end)
   end
 

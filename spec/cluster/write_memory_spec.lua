@@ -1,3 +1,4 @@
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local MIB = 1 << 20
@@ -49,23 +50,33 @@ describe("a node with 256 MiB", function()
 
   for _, kind in ipairs({ "member", "client" }) do
     it("refuses the large writes that do not fit, and does none of them: " .. kind, function()
-      local node = start("n1", "members = 1")
-      if kind == "client" then
-        node = start("c1", "client = true", node)
+      local member = start("n1", "members = 1")
+      local node = kind == "client" and start("c1", "client = true", member) or member
+      node:eval("assert(node:ready(30)) queue = node:queue('q') assert(queue:put(0) and queue:clear())", 40)
+      if kind == "client" then -- Otherwise answers would make room at a slow client, until the cluster is at its quota.
+        member:pause()
       end
-      local outcomes, size, is_taken_later = node:eval([[
-        assert(node:ready(30))
-        local queue = node:queue("q")
-        assert(queue:put(0) and queue:clear())
-        local outcomes = at_once(400, function(i) return queue:put(large, { id = "job" .. i }) end)
-        return outcomes, queue:size(), (queue:put(large))]], 90)
+      node:eval([[
+        tried = 0
+        holt.go(function()
+          outcomes = at_once(400, function(i)
+            tried = tried + 1
+            return queue:put(large, { id = "job" .. i })
+          end)
+        end)]])
+      node:wait_for("tried == 400", 90)
+      if kind == "client" then
+        member:resume()
+      end
+      local outcomes = node:wait_for("outcomes", 90)
+      local size, is_taken_later = node:eval("return queue:size(), (queue:put(large))", 90)
       assert.same({ done = size, busy = 400 - size }, outcomes)
       assert.is_true(size >= 20)
       assert.is_true(is_taken_later)
     end)
   end
 
-  it("takes small writes and the end of a job meanwhile, and lets a loop of retries end", function()
+  it("takes small writes and the end of a job meanwhile, and lets a loop of retries end #slow", function()
     local outcomes = start("n1", "members = 1"):eval([[
       assert(node:ready(30))
       local map, queue = node:map("m"), node:queue("q", { keep = 60 })
@@ -83,7 +94,7 @@ describe("a node with 256 MiB", function()
     assert.equal(3, outcomes.done_without_room)
   end)
 
-  it("survives many small writes with large answers", function()
+  it("survives many small writes with large answers #slow", function()
     assert.same({ done = 400 }, start("n1", "members = 1"):eval([[
       assert(node:ready(30))
       local map = node:map("m")
@@ -91,12 +102,13 @@ describe("a node with 256 MiB", function()
       return at_once(400, function() return map:insert("k", 1) end)]], 90))
   end)
 
-  it("passes large jobs through snapshots with all members up", function()
+  it("passes large jobs through snapshots with all members up #slow", function()
     local n1, n2, n3 = three(true)
+    n3:eval("rounds = " .. seeds.sample_of(6, 2)) -- Each round writes more than the 20 MiB that cause a snapshot.
     assert.same({ done = 32 }, n3:eval([[
       local queue, scan = node:queue("q"), large:sub(1, 900000)
       return at_once(32, function()
-        for _ = 1, 6 do
+        for _ = 1, rounds do
           while not queue:put(scan) do holt.sleep(0.1) end
           assert(assert(queue:reserve({ visibility = 300, wait = 60 })):ack())
         end
@@ -107,7 +119,7 @@ describe("a node with 256 MiB", function()
     end
   end)
 
-  it("keeps a bounded log while its script computes, and catches up afterwards", function()
+  it("keeps a bounded log while its script computes, and catches up afterwards #slow", function()
     local n1, _, n3 = three(false)
     local marker = test.folder() .. "/done"
     n3:eval(("holt.after(0.1, function() io.stderr:write('computing\\n') repeat until io.open(%q) end)"):format(marker))

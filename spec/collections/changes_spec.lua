@@ -1,5 +1,6 @@
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
@@ -113,10 +114,12 @@ describe("changes that listeners are too slow for", function()
     end)
   end)
 
-  it("are told all, in order, up to the bound, whatever listeners raise", function()
+  it("are told all, in order, up to the bound, whatever listeners raise #slow", function()
     local node = nodes[1]
     local map = node:map("m")
+    local count = seeds.sample_of(3000, 1100) -- At most 1,000 listeners run at once, so the other changes wait.
     local seen, errors, written = {}, 0, core.gate()
+    test.expect_error("on purpose")
     node.events:on("error", function()
       errors = errors + 1
     end)
@@ -128,7 +131,7 @@ describe("changes that listeners are too slow for", function()
     end)
     map:set("k", 0)
     local entries = {}
-    for i = 1, 3000 do
+    for i = 1, count do
       entries[i] = core.go(function()
         return map:set("k", i)
       end)
@@ -137,10 +140,14 @@ describe("changes that listeners are too slow for", function()
       assert(task:join(PATIENCE))
     end
     written:open()
-    test.wait_until("all", function()
-      return #seen == 3000 and errors == 3000
-    end)
-    for i = 1, 3000 do
+    while errors < count do -- Each error builds a traceback, so a slow machine may need long for all of them.
+      local before = errors
+      test.wait_until("a further error", function()
+        return errors > before
+      end)
+    end
+    assert.same({ count, count }, { #seen, errors })
+    for i = 1, count do
       assert.equal(i, seen[i])
     end
     assert.equal(0, node:stats().missed_changes)
