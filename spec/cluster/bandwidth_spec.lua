@@ -30,7 +30,7 @@ local function scenario(f)
 end
 
 describe("a cluster with limited bandwidth", function()
-  it("takes 2,000 sets of 10 kB at a follower over 200 Mbit/s, which sends their bytes once", function()
+  it("takes 2,000 sets of 10 kB at a follower over 200 Mbit/s, which sends their bytes once #slow", function()
     scenario(function(s, leader, follower)
       s:throttle_uplink(200 * MBIT / 3) -- the three share it
       local before = s:bytes(follower, leader)

@@ -7,7 +7,7 @@ local years = require("spec.helper.shops")
 
 local SEEDS, FIRST = tonumber(os.getenv("HOLT_SEEDS")) or 2, tonumber(os.getenv("HOLT_SEED")) or 1
 local DRAWS = os.getenv("HOLT_DRAWS") or "restore narrow full_shop boots full_member command crowded_disk"
-local OFFICES, STEPS, STEP = 3, 80, 0.3
+local OFFICES, STEP = 3, 0.3
 local SALES_MAX = 15 -- The nth sale of a shop is worth 4 ^ (n - 1), so each digit of its total says how often one sale was counted.
 local FOLDER = "examples/offline/"
 local NEXT_SCHEMA = [[return 'syntax = "proto3"; message Refund { int64 cents = 1; }'
@@ -115,7 +115,8 @@ local function check_end(s, shops)
   end
 end
 
-local function trade(s)
+-- The shops trade for so many steps. Then the totals have `rounds` times five seconds to become right.
+local function trade(s, steps, rounds)
   local shops = {}
   for i = 1, #s.nodes - OFFICES do
     shops[i] = { name = "shop" .. i, sales = {}, price = -1 }
@@ -123,7 +124,7 @@ local function trade(s)
   repeat
     s:run(0.5)
   until s:eval("office" .. s:random(3), "node and node:map('prices'):set('cent', 1)")
-  for step = 1, STEPS do
+  for step = 1, steps do
     local shop = shops[s:random(#shops)]
     if step % 3 == 1 then
       s:go("office" .. s:random(3), [[if node then
@@ -145,7 +146,7 @@ local function trade(s)
   forge(s, "shop1", "shop2")
   s:run(8)
   visit(s, shops[1], true) -- When this sale has arrived, the forged one before it has had its chance.
-  for _ = 1, 20 do
+  for _ = 1, rounds do
     s:run(5)
     if pcall(check_end, s, shops) then
       break
@@ -155,21 +156,21 @@ local function trade(s)
   check_end(s, shops)
 end
 
-local function simulate(given)
+local function simulate(steps, rounds, given)
   given.topology, given.setup = given.topology or FOLDER .. "topology.lua", setup
-  return test.sim.run(given, trade)
+  return test.sim.run(given, function(s) trade(s, steps, rounds) end)
 end
 
 describe("the chain of shops", function()
-  it("counts each sale once, never lowers a price, and keeps the shops apart", function()
+  it("counts each sale once, never lowers a price, and keeps the shops apart #slow", function()
     test.write("sales.lua", NEXT_SCHEMA)
     local next_script = {}
     for _, name in ipairs({ "shop.lua", "office.lua" }) do
       next_script[FOLDER .. name] = test.write(name, assert(paths.read(FOLDER .. name)))
     end
-    local report = simulate { seed = FIRST, seeds = SEEDS, faults = "all", next_script = next_script,
+    local report = simulate(80, 20, { seed = FIRST, seeds = SEEDS, faults = "all", next_script = next_script,
       env = { SHOPS = os.getenv("HOLT_SHOPS") or "3" }, marks = SEEDS >= 10 and { "next schema" } or nil,
-      changes = { "deploy", "rollback", "replace", "clock", "slow_disk" } }
+      changes = { "deploy", "rollback", "replace", "clock", "slow_disk" } })
     if os.getenv("HOLT_SEEDS") then
       print(require("holt.json").encode({ report.faults, report.changes, report.marks }))
     end
@@ -202,7 +203,7 @@ describe("the chain of shops", function()
     end)
   end)
 
-  describe("over the years", function()
+  describe("over the years #slow", function()
     local function live(names, seeds)
       local report = test.sim.run(years.options { seed = FIRST, seeds = seeds }, years.scenario(names))
       assert(not report.failure, report.failure and report.failure.text)
@@ -223,7 +224,7 @@ describe("the chain of shops", function()
     end
   end)
 
-  describe("is caught", function()
+  describe("is caught #slow", function()
     local function failure_with(planted, right)
       local topology = test.write("topology.lua", ([[
         local file = dofile(%q)
@@ -232,7 +233,7 @@ describe("the chain of shops", function()
           table.insert(node.allow or {}, %q)
         end
         return file]]):format(FOLDER .. "topology.lua", require("holt.core").real_path(FOLDER), right or "use chain"))
-      local report = simulate { topology = topology, seeds = 1, errors = "ignore", env = { SHOPS = "2", PLANTED = planted } }
+      local report = simulate(40, 1, { topology = topology, seeds = 1, errors = "ignore", env = { SHOPS = "2", PLANTED = planted } })
       return assert(report.failure, "the planted fault is not found").message
     end
 

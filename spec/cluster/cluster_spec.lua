@@ -1,4 +1,4 @@
--- Tags: tsan
+-- Tags: tsan sample=2
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local holt = require("holt")

@@ -1,7 +1,7 @@
 -- Three real nodes under load go through rolling restarts and reloads. The witness is a file to which all of them append.
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
-local ROUNDS = 20 -- each restarts all three nodes, one after the other, and reloads all three
 local PATIENCE = 60
 
 -- Leases outlast the spec: a job or lock that a node does not give back is missed, and a slow machine lets none expire.
@@ -59,7 +59,8 @@ local function read(path)
   return counts
 end
 
-it(("%d rolling restarts and reloads lose no job, run none twice, and give no lock to two holders"):format(ROUNDS), function()
+-- Each round restarts all three nodes, one after the other, and reloads all three.
+local function deploy(rounds)
   local witness, plans = test.write("witness", ""), require("holt.topology").mesh { "a", "b", "c" }
   for _, plan in ipairs(plans) do
     plan.options = { data = test.folder() .. "/" .. plan.name }
@@ -74,7 +75,7 @@ it(("%d rolling restarts and reloads lose no job, run none twice, and give no lo
     end, PATIENCE)
   end
 
-  for _ = 1, ROUNDS do
+  for _ = 1, rounds do
     for i, node in ipairs(nodes) do
       node.process:kill("TERM")
       assert.equal(0, (node:wait(PATIENCE)), node:output())
@@ -89,10 +90,20 @@ it(("%d rolling restarts and reloads lose no job, run none twice, and give no lo
   assert.same({ a = 0, b = 0, c = 0 }, nodes:stop())
 
   local counts = read(witness)
-  assert.equal(6 * ROUNDS + 3, counts.ends.stop + counts.ends.reload) -- each run of the script ends once
-  assert.is_true(counts.ends.stop >= 3 * ROUNDS + 3) -- a run that still drains after its reload ends with the next stop
+  assert.equal(6 * rounds + 3, counts.ends.stop + counts.ends.reload) -- each run of the script ends once
+  assert.is_true(counts.ends.stop >= 3 * rounds + 3) -- a run that still drains after its reload ends with the next stop
   assert.same(counts.offered, counts.accepted)
   for _, word in ipairs { "begun", "locked", "done" } do
     assert.same(counts.accepted, counts[word], word)
   end
+end
+
+describe("rolling restarts and reloads lose no job, run none twice, and give no lock to two holders", function()
+  it("in one round", function()
+    deploy(1)
+  end)
+
+  it("in round after round #slow", function()
+    deploy(seeds.sample_of(20, 3))
+  end)
 end)

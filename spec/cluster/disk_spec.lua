@@ -1,6 +1,7 @@
 -- Tags: tsan
 local nodes = require("holt.test")
 local scale = require("spec.helper.scale")
+local seeds = require("spec.helper.seeds")
 local three = require("spec.helper.three")
 
 local SCRIPT = [[
@@ -91,7 +92,7 @@ describe("a bit that turned over", function()
       seed = (seed * 1103515245 + 12345) & 0x7fffffff
       return (seed >> 8) % bound
     end
-    for round = 1, math.max(3, math.floor(12 * scale)) do
+    for round = 1, math.max(3, math.floor(seeds.sample_of(12, 8) * scale)) do -- Eight rounds reach each kind of file.
       for _ = 1, 15 do
         count = count + 1
         assert.is_true(list[1 + count % 3]:eval(("return (map:set('k%d', %d, { timeout = 20 }))"):format(count, count)))
@@ -209,7 +210,7 @@ describe("a disk without room", function()
     end)
   end
 
-  it("holds up one member only, then a majority; with room again all go on and hold the same", function()
+  it("holds up one member only, then a majority; with room again all go on and hold the same #slow", function()
     local flags = unshare()
     if not flags then
       return pending("no small file system can be mounted here: neither as root nor by unshare -rm")

@@ -1,4 +1,5 @@
 -- What other nodes learn when a sender ends, or when a lock is taken away.
+-- Tags: sample=2
 local test = require("holt.test")
 
 local SCRIPT = [[

@@ -3,6 +3,7 @@ local core = require("holt.core")
 local histories = require("spec.helper.histories")
 local nodes = require("holt.test")
 local scale = require("spec.helper.scale")
+local seeds = require("spec.helper.seeds")
 
 -- Three voters with folders, two learners in memory; forty clients on all five, so that clients die and are cut off as well.
 -- Every link goes through a process of its own that can cut it (holt.test.network). One seed decides the faults.
@@ -298,6 +299,7 @@ describe("members that are killed, paused, cut off and started again", function(
     math.randomseed(seed)
     start()
     local rounds, times = math.max(2, math.floor(4 * #ORDER * scale)), {}
+    rounds = seeds.sample_of(rounds, math.min(rounds, #ORDER)) -- A short run has each fault once.
     local order = { table.unpack(ORDER) }
     for round = 1, rounds do
       if (round - 1) % #order == 0 then -- each once, in an order of the seed

@@ -1,4 +1,5 @@
 -- What members send each other when a link is slow, far or full, in virtual time.
+-- Tags: sample=2
 local test = require("holt.test")
 
 local MBIT = 1e6 / 8 -- bytes a second

@@ -1,4 +1,4 @@
--- Tags: tsan
+-- Tags: tsan sample=2
 local nodes = require("holt.test")
 
 local SCRIPT = [[

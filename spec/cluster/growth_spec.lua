@@ -1,6 +1,10 @@
 -- The script of the README, begun with one member, grows and shrinks on real processes, by the steps of docs/run/members.md.
 local files = require("spec.helper.files")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
+
+local PAUSE = seeds.sample_of(0.01, 0.04) -- Seconds between two orders of a member.
+local ORDERS = seeds.sample_of(10, 3) -- Each member takes so many after each change.
 
 -- Every member takes orders from its first moment. An order is printed once it is acknowledged.
 local SCRIPT = files.read("README.md"):match("```lua\n(%-%- shop%.lua.-)```"):gsub("members = 3", "members = 1") .. [[
@@ -13,7 +17,7 @@ local SCRIPT = files.read("README.md"):match("```lua\n(%-%- shop%.lua.-)```"):gs
         print(("took order %d."):format(id))
         taken = taken + 1
       end
-      holt.sleep(0.01)
+      holt.sleep(]] .. PAUSE .. [[)
     end
   end)]]
 
@@ -34,7 +38,7 @@ describe("the cluster of the README", function()
 
     local function assert_whole()
       for _, node in ipairs(running) do
-        node:wait_for("taken >= " .. node:eval("taken") + 10)
+        node:wait_for("taken >= " .. node:eval("taken") + ORDERS)
         assert.equal(cluster_id, node:eval("node:status().cluster.id"))
         node:wait_for(([[for _, member in ipairs(node:members()) do
             if member.role ~= "voter" then return false end

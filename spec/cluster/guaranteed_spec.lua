@@ -1,4 +1,5 @@
 -- Sentences of docs/reference/guarantees.md about clusters that the spec of no feature shows.
+-- Tags: sample=6
 local test = require("holt.test")
 
 local T = 0.5 -- The default election_timeout.

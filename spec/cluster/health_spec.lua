@@ -1,4 +1,5 @@
 -- Members with slow and hanging disks, in a simulation.
+-- Tags: sample=8
 local json = require("holt.json")
 local test = require("holt.test")
 
@@ -29,8 +30,8 @@ local SCRIPT = [[
 
 local function scenario(name, given, f)
   it(name, function()
-    given.script, given.seeds = test.write("node.lua", SCRIPT), tonumber(os.getenv("HOLT_SEEDS")) or 2
-    local report = test.sim.run(given, function(s)
+    given.script, given.seeds = test.write("node.lua", SCRIPT), 2
+    test.sim("health", given, function(s)
       s:ready()
       s:run(2 + s:random())
       local roles = { leader = s:eval("n1", "node:leader()") }
@@ -41,7 +42,6 @@ local function scenario(name, given, f)
       end
       f(s, roles)
     end)
-    assert(not report.failure, report.failure and report.failure.text)
   end)
 end
 

@@ -1,4 +1,5 @@
 -- The hold of --hold-version among members of this release. spec/compat/held_upgrade_spec.lua has the way back.
+-- Tags: sample=2
 local json = require("holt.json")
 local test = require("holt.test")
 

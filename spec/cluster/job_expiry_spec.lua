@@ -1,4 +1,5 @@
 -- Jobs that expire, unique keys and `concurrency` through outages and wrong clocks, and beside the previous release.
+-- Tags: sample=2
 local lists = require("holt.util.lists")
 local releases = require("spec.helper.releases")
 local test = require("holt.test")

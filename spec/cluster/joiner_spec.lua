@@ -1,5 +1,6 @@
 local nodes = require("holt.test")
 local scale = require("spec.helper.scale")
+local seeds = require("spec.helper.seeds")
 
 -- A node joins a cluster with tens of megabytes of state while others write. Nobody's election time-out runs out.
 local ELECTION = 2 -- seconds; a busy machine does not hold up a process for so long
@@ -27,13 +28,14 @@ local SCRIPT = [[
           local done, err = stock:set(key, work.calls)
           work.calls = work.calls + 1
           if not done then work.failures[#work.failures + 1] = tostring(err) end
+          if work.pause then holt.sleep(work.pause) end
         end
         work.running = work.running - 1
       end)
     end
   end
 ]]
-local ENTRIES = scale < 1 and 30000 or 200000
+local ENTRIES = scale < 1 and 30000 or seeds.sample_of(200000, 50000) -- 50,000 are more than the 4 MiB that may be in flight.
 
 describe("a node that joins a large state", function()
   local members, doors
@@ -87,7 +89,7 @@ describe("a node that joins a large state", function()
     check(late, former)
   end)
 
-  it("may stand still in the midst of it for longer than an election takes", function()
+  it("may stand still in the midst of it for longer than an election takes #slow", function()
     start()
     local former = term()
     local late = launch("late", "join = { " .. doors[1] .. " }")
@@ -95,7 +97,9 @@ describe("a node that joins a large state", function()
     late:pause()
     local before, paused_at = members[2]:eval("return work.calls, holt.now()")
     members[2]:wait_for(("work.calls > %d"):format(before + 5000))
+    members[2]:eval("work.pause = 0.02") -- The log has moved far enough, and only time has to pass.
     members[2]:wait_for(("holt.now() > %f"):format(paused_at + 2 * ELECTION)) -- the longest that a member waits for its leader
+    members[2]:eval("work.pause = nil")
     late:resume()
     late:eval("assert(node:ready(60))", 70)
     late:wait_for("node:role() == 'follower'")

@@ -72,7 +72,7 @@ describe("three processes", function()
     n1:resume()
   end)
 
-  it("tell of their life: states, leaders, members, commits, heartbeats, the quorum", function()
+  it("tell of their life: states, leaders, members, commits, heartbeats, the quorum #slow", function()
     local third, leader, other = start_steady()
     third:eval("listen(node.events, { 'leader_changed', 'member_joined', 'member_left', 'quorum_lost', 'quorum_regained' })")
     third:eval("node.events:on('commit', function() commits = (commits or 0) + 1 end)")
@@ -104,7 +104,7 @@ describe("three processes", function()
     assert.is_true(third:eval("return node:map('m'):set('k', 4, { timeout = 60 })"))
   end)
 
-  it("tell of elections, of who is silent, who lags, and of their own coming and going", function()
+  it("tell of elections, of who is silent, who lags, and of their own coming and going #slow", function()
     local other, leader, _, list = start_steady("snapshot_threshold = 300", LISTEN)
     for _, node in ipairs(list) do
       heard(node, "joined")

@@ -1,4 +1,5 @@
 -- The waiters of a lock, in simulation: dead ones cost one lease in all, and live ones keep their places.
+-- Tags: sample=5
 local test = require("holt.test")
 
 local TTL = 2
@@ -304,7 +305,7 @@ describe("under faults", function()
   end
 
   test.sim("a lock has one holder with a rising fence, and passes on one lease after a crash of all nodes", {
-    script = test.write("holders.lua", HOLDERS), nodes = 3, clients = 2, faults = "all", seeds = tonumber(os.getenv("HOLT_SEEDS")) or 5,
+    script = test.write("holders.lua", HOLDERS), nodes = 3, clients = 2, faults = "all", seeds = 5,
   }, function(s)
     s:run(40)
     s:calm()

@@ -2,7 +2,8 @@ local nodes = require("holt.test")
 
 describe("a member of a cluster", function()
   for _, kind in ipairs { "in memory", "with a folder" } do
-    it(kind .. " holds no more of its log than a bound, however large the entries are", function()
+    local tag = kind == "in memory" and "" or " #slow"
+    it(kind .. " holds no more of its log than a bound, however large the entries are" .. tag, function()
       local node = nodes.start {
         name = "n1",
         script = [[

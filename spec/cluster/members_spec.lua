@@ -41,7 +41,7 @@ describe("the members of a cluster", function()
     return shell:output("stdout")
   end
 
-  it("that stand still are missed like those that are dead: by name, in errors and in the shell, and since when", function()
+  it("that stand still are missed like those that are dead: by name, in errors and in the shell, and since when #slow", function()
     local n1, n2, n3 = start()
     assert.is_true(n1:eval("return (map:set('k', 1))"))
     n2:pause()
@@ -103,7 +103,7 @@ describe("the members of a cluster", function()
     assert.is_true(tonumber(seconds) <= holt.now() - began + 1) -- since the boot of the machine it would be more
   end)
 
-  it("are told of with their names: one without a vote as well, as it comes and as it goes", function()
+  it("are told of with their names: one without a vote as well, as it comes and as it goes #slow", function()
     local n1 = start()
     local learner = launch("c1", "voter = false, join = { " .. addresses[1] .. " }")
     learner:eval("assert(node:ready(20))", 30)
@@ -130,7 +130,7 @@ describe("the members of a cluster", function()
     assert.equal(1, (one:eval("assert(node:barrier(60)) return #node:members()")))
   end)
 
-  it("carry the largest operation that max_entry_bytes may allow, written at any of them; more is refused in words", function()
+  it("carry the largest operation that max_entry_bytes may allow, written at any of them; more is refused in words #slow", function()
     local most = 7 * 1024 * 1024
     local n1, n2, n3 = start(", max_entry_bytes = " .. most)
     for i, node in ipairs(list) do

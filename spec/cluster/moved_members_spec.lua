@@ -37,7 +37,7 @@ end
 
 describe("members that have moved", function()
   for what, script in pairs { ["the cluster"] = MEMBER, ["a journal"] = MEMBER .. JOURNAL } do
-    it(("stop dialling the former addresses that %s has stored"):format(what), function()
+    it(("stop dialling the former addresses that %s has stored #slow"):format(what), function()
       local former, members = former_addresses(script), {}
       add(members, script)
       test.wait_until("n1 looks for n3 where it was", function() return dials(members[1], former[3]) end)

@@ -51,7 +51,7 @@ describe("an older copy of a member's folder", function()
     shell("rm -r %s && mv %s.old %s", folders[i], folders[i], folders[i])
   end
 
-  it("that lets the others drop an acknowledged write is told by the member that has it, which keeps it", function()
+  it("that lets the others drop an acknowledged write is told by the member that has it, which keeps it #slow", function()
     local n1, n2, n3 = list[1], list[2], list[3]
     copy_of(1)
     n3:stop()

@@ -102,7 +102,7 @@ describe("five members, cut into two and three,", function()
     end
   end)
 
-  it("go on where the larger side has the leader: calls of clients there do not fail, nor does the return of the others", function()
+  it("go on where the larger side has the leader: calls of clients there do not fail, nor does the return of the others #slow", function()
     local nodes = start()
     local leader = cluster.leader(nodes)
     local small, large = {}, { leader }
@@ -200,7 +200,7 @@ describe("five processes, cut into two and three,", function()
     node = holt.node { cluster = { name = "five", members = 5, ]] .. timers.ELECTION .. [[ } }
   ]]
 
-  it("acknowledge writes on the side of the majority only, and agree once healed", function()
+  it("acknowledge writes on the side of the majority only, and agree once healed #slow", function()
     local list = test.up { script = test.write("node.lua", SCRIPT), nodes = topology.mesh { "n1", "n2", "n3", "n4", "n5" } }
     assert.is_true(list[3]:eval("return node:is_leader() and true or node:transfer('n1', { timeout = 60 })"))
     assert.is_true(list[5]:eval("return node:map('m'):set('k', 'before', { timeout = 60 })"))

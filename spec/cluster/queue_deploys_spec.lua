@@ -1,4 +1,5 @@
 -- Whose options a queue has through reloads, restarts, deploys and imports: those of its script, or those of an operator.
+-- Tags: sample=2
 local test = require("holt.test")
 local text_of = require("holt.json").encode
 

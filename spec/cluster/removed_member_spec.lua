@@ -8,8 +8,7 @@ local SCRIPT = "node = require('holt').node { cluster = { members = 3 } }"
 describe("a removed member", function()
   local function scenario(title, f)
     it(title, function()
-      local report = test.sim.run({ script = test.write("node.lua", SCRIPT), nodes = 3, seeds = 2 }, f)
-      assert(not report.failure, report.failure and report.failure.text)
+      test.sim("three members", { script = test.write("node.lua", SCRIPT), nodes = 3, seeds = 2 }, f)
     end)
   end
 

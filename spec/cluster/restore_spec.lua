@@ -47,7 +47,7 @@ describe("a restored cluster", function()
     go_on("b", "b")
   end)
 
-  it("begins above the revision that --above names, and a backup of it keeps that lead", function()
+  it("begins above the revision that --above names, and a backup of it keeps that lead #slow", function()
     local above, a = 8000000000000000, start("a")
     must(on(a, "backup", path("first")))
     assert.equal(1, (holt("restore", path("first"), path("b"), "--above", "9100000000000000")))
@@ -81,7 +81,7 @@ end)
 
 for _, verb in ipairs({ { "backup", mark = "holtcopy" }, { "export", "--output", mark = '{"object"' } }) do
   describe("the file of holt " .. verb[1], function()
-    it("is written behind a link, into a pipe, and beside other files; a folder is refused", function()
+    it("is written behind a link, into a pipe, and beside other files; a folder is refused #slow", function()
       local node, folder = start("a"), nodes.folder() .. "/out"
       node:eval("assert(node:map('m'):set('a', 1))")
       local function write(target)

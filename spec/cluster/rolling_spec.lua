@@ -1,6 +1,7 @@
 -- Tags: alone tsan
 local histories = require("spec.helper.histories")
 local nodes = require("holt.test")
+local seeds = require("spec.helper.seeds")
 
 -- All members of a cluster replaced or started again, one after the other, while others work on its objects: no call fails.
 local SCRIPT = [[
@@ -188,7 +189,7 @@ describe("members that are replaced under load", function()
     members[1]:wait_for("node:transfer('n2')")
     members[1].given.env = nil
     members[1]:restart()
-    for _ = 1, 3 do
+    for _ = 1, seeds.sample_of(3, 1) do
       for _, member in ipairs(leader_first()) do
         member.lines = {}
         local was_leader = leader() == member

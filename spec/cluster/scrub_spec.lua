@@ -73,7 +73,7 @@ local function assert_erased(...)
 end
 
 describe("holt member scrub", function()
-  it("erases an entry, purged jobs, and the answers that idle sessions keep", function()
+  it("erases an entry, purged jobs, and the answers that idle sessions keep #slow", function()
     local n1, n2, n3 = start_three()
     local client = test.start { name = "c", script = CLIENT, connect = { n1 }, listen = false }
     write_customers(n1)
@@ -102,7 +102,7 @@ describe("holt member scrub", function()
     assert_erased(n1, n2, n3)
   end)
 
-  it("erases a deleted run, with its child, its signal and the result of its job", function()
+  it("erases a deleted run, with its child, its signal and the result of its job #slow", function()
     local n1, n2, n3 = start_three()
     run(n2, [[
       local label = node:workflow("label", function(w, to) return w:step("print", function() return to end) end)
@@ -139,7 +139,7 @@ describe("holt member scrub", function()
     assert_erased(n1, n2, n3)
   end)
 
-  it("removes the files of a former id, and no file of the operator", function()
+  it("removes the files of a former id, and no file of the operator #slow", function()
     local n1, n2, n3 = start_three()
     write_customers(n3)
     n3:stop()
@@ -187,7 +187,7 @@ describe("node:scrub in a simulation", function()
     end)
   end)
 
-  it("loses no write under faults, and leaves all members with the same state", function()
+  it("loses no write under faults, and leaves all members with the same state #slow", function()
     simulate({ faults = "all", changes = { "members", "disk" }, seeds = 6 }, function(s)
       s:history("customers")
       for round = 1, 60 do

@@ -194,7 +194,8 @@ end
 
 describe("a cluster under changes and faults", function()
   for i, size in ipairs { 1, 3 } do
-    it(("that begins with members = %d loses nothing, stays one, keeps its schedule, and bears a sick member"):format(size), function()
+    local name = ("that begins with members = %d loses nothing, stays one, keeps its schedule, and bears a sick member"):format(size)
+    it(name .. (size == 1 and " #slow" or ""), function()
       local share = (SEEDS + 1) // 2
       test.sim("members = " .. size, {
         script = test.write("v1.lua", (SCRIPT:gsub("INVOICE", "node.name"))),

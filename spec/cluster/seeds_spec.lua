@@ -1,4 +1,5 @@
 -- An empty node tries its seeds before it begins a cluster.
+-- Tags: sample=3
 local test = require("holt.test")
 local topology = require("holt.topology")
 

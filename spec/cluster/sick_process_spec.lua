@@ -16,7 +16,7 @@ int fsync(int fd) { return fdatasync(fd); }
 local MEMBER = "holt = require 'holt' node = holt.node { cluster = { members = %d } }"
 
 describe("a real member", function()
-  it("hands the lead over when its Lua never returns, and the others say why", function()
+  it("hands the lead over when its Lua never returns, and the others say why #slow", function()
     local nodes, by_name = {}, {}
     for i = 1, 3 do
       nodes[i] = test.start({ name = "n" .. i, script = MEMBER:format(3), connect = { table.unpack(nodes) } })
@@ -31,7 +31,7 @@ describe("a real member", function()
     by_name[name]:kill()
   end)
 
-  it("finds a hanging disk while it is idle, ends on a signal all the same, and keeps its data", function()
+  it("finds a hanging disk while it is idle, ends on a signal all the same, and keeps its data #slow", function()
     local library, flag = test.folder() .. "/disk.so", test.folder() .. "/hang"
     assert(os.execute(("LD_PRELOAD= cc -shared -fPIC -o %s %s"):format(library, test.write("disk.c", HANGING_DISK))))
     local node = test.start({ name = "n1", script = MEMBER:format(1), flags = { "--data", test.folder() .. "/data" },
@@ -49,7 +49,7 @@ describe("a real member", function()
 end)
 
 describe("a real node whose journal hangs in a sync", function()
-  it("fails its probes, keeps its loop free, and ends on a signal", function()
+  it("fails its probes, keeps its loop free, and ends on a signal #slow", function()
     local library, flag = test.folder() .. "/disk.so", test.folder() .. "/hang"
     local address = "127.0.0.1:" .. test.free_port()
     assert(os.execute(("LD_PRELOAD= cc -shared -fPIC -o %s %s"):format(library, test.write("disk.c", HANGING_DISK))))

@@ -28,7 +28,7 @@ local function start(settings, prefix)
 end
 
 describe("a member with a data folder", function()
-  it("takes a snapshot when its log is as large as its state, and sooner once the state is small", function()
+  it("takes a snapshot when its log is as large as its state, and sooner once the state is small #slow", function()
     local node = start("")
     node:eval("write(100) while node:status().cluster.snapshot < 100 do next_snapshot() end", 120)
     assert.near(101, node:eval("return next_snapshot()", 120), 2)

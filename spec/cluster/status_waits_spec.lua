@@ -1,4 +1,5 @@
 -- Waiting for a change of the cluster's status, on the virtual clock.
+-- Tags: sample=2
 local test = require("holt.test")
 
 local SCRIPT = [[

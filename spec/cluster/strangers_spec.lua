@@ -1,5 +1,7 @@
 -- Nodes that must not become voters by accident: a stranger at a member's address, and a one-off script.
+-- Tags: sample=4
 local releases = require("spec.helper.releases")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local MEMBER = "node = require('holt').node { cluster = { members = 3 } }"
@@ -163,7 +165,8 @@ end)
 describe("drawn strangers and one-off scripts", function()
   for _, kind in ipairs { "stranger", "one_off" } do
     it(("leave a cluster unharmed under faults, and repeat exactly (%s)"):format(kind), function()
-      local given = { script = test.write("node.lua", MEMBER), changes = { "add", kind }, faults = "all", seeds = 2, strict = true }
+      local given = { script = test.write("node.lua", MEMBER), changes = { "add", kind }, faults = "all", strict = true,
+        seeds = seeds.count(2) }
       local report = test.sim.run(given, function(s) s:run(40) end)
       assert(not report.failure, report.failure and report.failure.text)
       assert.is_true(report.changes[kind] > 0)

@@ -1,3 +1,4 @@
+-- Tags: sample=6
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

@@ -1,7 +1,9 @@
 -- Workers in processes of their own, while their members and they themselves come and go.
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local PATIENCE = 120
+local BATCH = seeds.sample_of(300, 100) -- So many jobs are put before each fault, and before each stop of the workers.
 local MEMBER = 'node = require("holt").node { cluster = { name = "shop", members = 3 }, request_timeout = 60 }'
 
 -- A job has one attempt and a lease that outlasts the spec: a job that a stop does not give back untried is missed.
@@ -21,7 +23,7 @@ local WORKER = [[
   end)
 ]]
 
-it("workers lose no job and spend no attempt on a killed, a frozen and a restarted member, or on SIGTERM #slow", function()
+it("workers lose no job and spend no attempt on a killed, a frozen and a restarted member, or on SIGTERM", function()
   local witness, plans = test.write("witness", ""), require("holt.topology").mesh { "a", "b", "c" }
   for _, plan in ipairs(plans) do
     plan.options = { data = test.folder() .. "/" .. plan.name }
@@ -33,8 +35,8 @@ it("workers lose no job and spend no attempt on a killed, a frozen and a restart
   end
   local function put_more(member)
     member:wait_for("node:ready(1)", PATIENCE)
-    member:eval(("assert(node:txn(function(t) for n = %d, %d do t:put(node:queue('jobs'), n) end end))"):format(total + 1, total + 300))
-    total = total + 300
+    member:eval(("assert(node:txn(function(t) for n = %d, %d do t:put(node:queue('jobs'), n) end end))"):format(total + 1, total + BATCH))
+    total = total + BATCH
   end
   local function await_rest(member, leased)
     member:wait_for(("local c = node:queue('jobs'):counts() return c and c.ready == 0 and c.leased <= %d"):format(leased), PATIENCE)

@@ -153,7 +153,7 @@ describe("every way to a shared object", function()
     assert.same({}, unseen, "no step of these forms was allowed")
   end)
 
-  it("ends a job in each way and state as the model does, with and without key, tenant, result and reply", function()
+  it("ends a job in each way and state as the model does, with and without key, tenant, result and reply #slow", function()
     local reached = {}
     for_seeds(COUNT, function(session, seed) return story.run_endings(session, seed, reached) end)
     if COUNT >= ENOUGH then
@@ -161,7 +161,7 @@ describe("every way to a shared object", function()
     end
   end)
 
-  it("gives callers that work at once the answers of one order", function()
+  it("gives callers that work at once the answers of one order #slow", function()
     for_seeds(math.min(COUNT, 10 + COUNT // 5), crowd.run)
   end)
 end)
