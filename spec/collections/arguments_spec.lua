@@ -1,4 +1,5 @@
 -- No call of the shared objects drops an option or an argument in silence. The calls are those of lua/holt/types.
+-- Tags: sample=3
 local annotations = require("scripts.manual.annotations")
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")

@@ -89,7 +89,7 @@ describe("shared objects that are carried away", function()
     end
   end)
 
-  it("fill steps as large as the log takes, while the node answers others", function()
+  it("fill steps as large as the log takes, while the node answers others #slow", function()
     local a, count = start("a", 1), 20000
     a:eval("assert(node:ready(600))")
     local lines = { '{"object":"big","kind":"map"}' }
@@ -103,7 +103,7 @@ describe("shared objects that are carried away", function()
 end)
 
 describe("a backup", function()
-  it("becomes a new cluster with all that there was; a damaged or cut one changes nothing", function()
+  it("becomes a new cluster with all that there was; a damaged or cut one changes nothing #slow", function()
     local a = start("a", 1)
     a:eval(FILL)
     local file, folder = nodes.folder() .. "/all.backup", nodes.folder() .. "/restored"

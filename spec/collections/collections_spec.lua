@@ -1,4 +1,4 @@
--- Tags: asan
+-- Tags: asan sample=3
 local cluster = require("spec.helper.cluster")
 local test = require("holt.test")
 local holt = require("holt")

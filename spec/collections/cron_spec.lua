@@ -1,4 +1,5 @@
 local cron = require("holt.schedule.cron")
+local seeds = require("spec.helper.seeds")
 
 local function at(text)
   local year, month, day, hour, min = text:match("(%d+)-(%d+)-(%d+) (%d+):(%d+)")
@@ -93,8 +94,8 @@ describe("a schedule of cron", function()
     local seed = tonumber(os.getenv("HOLT_SEED")) or 7
     math.randomseed(seed)
     local pieces = { "*", "*", "-", "/", ",", "L", "l", "0", "1", "7", "31", "59", "sun", "@", " ", "%", "\0", "\255", ("9"):rep(20) }
-    local valid = 0
-    for _ = 1, 20000 do
+    local texts, valid = seeds.sample_of(20000, 4000), 0
+    for _ = 1, texts do
       local fields = { "0", "0", "*", "*", "*" }
       for _ = 1, math.random(2) do
         local field = math.random(5)
@@ -112,7 +113,7 @@ describe("a schedule of cron", function()
         assert(not time or (time > 1800000000 and time % 60 == 0), text)
       end
     end
-    assert.is_true(valid > 500)
+    assert.is_true(valid > texts // 40)
   end)
 
   it("says what is wrong with a text", function()
@@ -149,7 +150,7 @@ describe("a schedule of cron", function()
         ("%d,%d"):format(first, math.random(min, max)) }
       return forms[math.random(#forms)]
     end
-    for round = 1, 300 do
+    for round = 1, seeds.sample_of(300, 50) do
       local text = table.concat({ field(0, 59), field(0, 23), field(1, 31), field(1, 12), field(0, 7) }, " ")
       local due = assert(cron.parse(text))
       local after = at("2026-01-01 00:00") + math.random(0, 365 * 1440) * 60 + math.random(0, 59)

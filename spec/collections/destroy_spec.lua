@@ -1,5 +1,5 @@
 --- Objects end: idle locks, `destroy`, and `holt destroy`.
--- Tags: asan
+-- Tags: asan sample=2
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local holt = require("holt")

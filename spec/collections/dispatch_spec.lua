@@ -1,4 +1,5 @@
 -- The dispatcher of a member, and batches of reserves.
+-- Tags: sample=4
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

@@ -37,7 +37,7 @@ describe("three processes", function()
     assert.same({ "added fire n2", "added fire n3", "added flood n3", "removed fire n3", "removed fire n2" }, n1:eval("return told"))
   end)
 
-  it("lose no event of a burst: it waits for room, and what cannot be sent is told", function()
+  it("lose no event of a burst: it waits for room, and what cannot be sent is told #slow", function()
     local n1, n2, n3 = start()
     n2:eval([[
       got, last, order = 0, 0, true
@@ -99,7 +99,7 @@ describe("three processes", function()
     n3:resume()
   end)
 
-  it("hear once and no more, show who listens in every view, and name who does not answer", function()
+  it("hear once and no more, show who listens in every view, and name who does not answer #slow", function()
     local n1, n2, n3 = start_with([[
       m, e, s, heard = node:map("m"), node:emitter("e"), node:emitter("e").subscriptions, {}]])
     n3:eval([[

@@ -1,5 +1,6 @@
 local cluster = require("spec.helper.cluster")
 local nodes = require("holt.test")
+local seeds = require("spec.helper.seeds")
 
 -- Three members with folders, each behind a door that can be cut (holt.test.network); jobs, a lock and a watch on all of
 -- them (spec/helper/holders.lua). One seed decides who is hit. Through clients, three clients hold these things and are hit.
@@ -194,12 +195,12 @@ describe("what members hold while they are killed, paused and cut off", function
     assert.is_true(compared > 100, tostring(compared))
   end
 
-  it("is held by one at a time, comes again after its lease, and no change is missed", function()
+  it("is held by one at a time, comes again after its lease, and no change is missed #slow", function()
     local seed = tonumber(os.getenv("HOLT_SEED")) or 1
     print("seed " .. seed)
     math.randomseed(seed)
     start()
-    for _, fault in ipairs({ "pause", "pause", "cut", "kill", "pause" }) do
+    for _, fault in ipairs(seeds.sample_of({ "pause", "pause", "cut", "kill", "pause" }, { "pause", "cut", "kill" })) do
       local leader = members[1]:wait_for("node:leader()")
       local victim = members[math.random(3)]
       for _, member in ipairs(members) do
@@ -207,11 +208,11 @@ describe("what members hold while they are killed, paused and cut off", function
       end
       FAULTS[fault](victim)
     end
+    members[1]:wait_for("(node:queue('jobs.dead'):size() or 0) > 0 and (node:map('numbers'):size() or 0) > 100")
     nodes.wait_until("there is enough to check", function()
       local count, locks = check_holders()
       return count > 50 and #(locks or {}) > 20
     end)
-    members[1]:wait_for("(node:queue('jobs.dead'):size() or 0) > 0 and (node:map('numbers'):size() or 0) > 100")
     local dead, numbers = finish()
     check_holders()
     check_jobs(dead)

@@ -1,4 +1,5 @@
 -- A job is taken from its worker, on the virtual clock. Leases last an hour, so neither a renewal nor an expiry helps.
+-- Tags: sample=4
 local virtual = require("spec.helper.virtual")
 
 local OPEN = "queue, seen = node:queue('q', { visibility = 3600 }), {} function note(text) seen[#seen + 1] = text end "

@@ -1,3 +1,4 @@
+-- Tags: sample=2
 local cluster = require("spec.helper.cluster")
 local holt = require("holt")
 local test = require("holt.test")

@@ -1,4 +1,5 @@
 -- What a long piece of work needs of its jobs: replies, progress, and waits without an end.
+-- Tags: sample=2
 local cluster = require("spec.helper.cluster")
 local holt = require("holt")
 local test = require("holt.test")

@@ -47,7 +47,7 @@ describe("the shell", function()
     assert.matches("counter +%-15  stops", out)
   end)
 
-  it("warns of a text that looks like JSON", function()
+  it("warns of a text that looks like JSON #slow", function()
     local a = carry.start("a")
     for _, words in ipairs({ { "push", "q" }, { "set", "m", "k" }, { "emit", "e" }, { "call", "c", "--timeout=0.1" } }) do
       words[#words + 1] = "{id: 1}"

@@ -1,4 +1,4 @@
--- Tags: asan
+-- Tags: asan sample=3
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local test = require("holt.test")

@@ -1,4 +1,5 @@
 -- Each kind of object in each state and codec (spec/helper/kept.lua), against each way to carry it somewhere else.
+-- Tags: sample=2
 local carry = require("spec.helper.carry")
 local core = require("holt.core")
 local files = require("holt.file")

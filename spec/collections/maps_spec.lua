@@ -1,5 +1,5 @@
 -- Shared maps: between processes, misused, and in bulk.
--- Tags: tsan timers
+-- Tags: tsan timers sample=2
 local cluster = require("spec.helper.cluster")
 local misuse = require("spec.helper.misuse")
 local three = require("spec.helper.three")

@@ -1,4 +1,5 @@
 -- The stored options of a queue, its rate, and its pause for a time.
+-- Tags: sample=3
 local cluster = require("spec.helper.cluster")
 local test = require("holt.test")
 local virtual = require("spec.helper.virtual")

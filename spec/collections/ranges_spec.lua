@@ -1,4 +1,5 @@
 -- Loops over a part of a map: prefix, after, limit.
+-- Tags: sample=2
 local carry = require("spec.helper.carry")
 local cluster = require("spec.helper.cluster")
 

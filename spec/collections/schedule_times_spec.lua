@@ -1,3 +1,4 @@
+-- Tags: sample=2
 local core = require("holt.core")
 local holt = require("holt")
 local test = require("holt.test")

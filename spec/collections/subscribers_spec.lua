@@ -1,4 +1,5 @@
 -- The subscribers of shared emitters: their values, errors and handles, and what a cancel or a burst leaves.
+-- Tags: sample=3
 local virtual = require("spec.helper.virtual")
 
 describe("the subscribers of an emitter", function()

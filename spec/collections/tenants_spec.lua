@@ -1,3 +1,4 @@
+-- Tags: sample=2
 local cluster = require("spec.helper.cluster")
 local virtual = require("spec.helper.virtual")
 

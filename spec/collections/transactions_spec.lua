@@ -1,5 +1,5 @@
 -- Transactions, and conditions over the fields of a record.
--- Tags: tsan
+-- Tags: tsan sample=6
 local cluster = require("spec.helper.cluster")
 local nodes = require("holt.test")
 local releases = require("spec.helper.releases")

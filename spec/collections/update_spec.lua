@@ -1,4 +1,5 @@
 -- map:update, and the size of an object within a transaction that writes to it.
+-- Tags: sample=3
 local cluster = require("spec.helper.cluster")
 local holt = require("holt")
 local test = require("holt.test")

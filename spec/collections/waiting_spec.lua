@@ -1,7 +1,9 @@
 -- Many watches, workers and members that wait: a change or a job costs the same beside them.
+-- Tags: sample=3
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local holt = require("holt")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
@@ -197,9 +199,9 @@ describe("workers on every member", function()
     end)
   ]]
 
-  local function members(count, workers, rate, seeds)
+  local function members(count, workers, rate, seed_count)
     local text = SCRIPT:format(math.min(count, 7), rate, workers)
-    return { script = test.write(("jobs-%d-%d.lua"):format(count, workers), text), nodes = count, seeds = seeds or 1 }
+    return { script = test.write(("jobs-%d-%d.lua"):format(count, workers), text), nodes = count, seeds = seed_count or 1 }
   end
 
   local function leader_of(s)
@@ -227,7 +229,7 @@ describe("workers on every member", function()
     end
   end
 
-  for _, count in ipairs({ 3, 30 }) do
+  for _, count in ipairs({ 3, seeds.sample_of(30, 10) }) do
     local name = ("spend three entries of the log on a job, at %d members%s"):format(count, count > 3 and " #slow" or "")
     test.sim(name, members(count, 2), function(s)
       s:ready()

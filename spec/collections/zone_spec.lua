@@ -20,7 +20,7 @@ local function transitions(name)
 end
 
 describe("a named time zone", function()
-  it("has the offsets that zdump gives, also beyond the last transition of its file", function()
+  it("has the offsets that zdump gives, also beyond the last transition of its file #slow", function()
     for name in ("Europe/Berlin Europe/Dublin America/Nuuk America/Santiago America/St_Johns Asia/Jerusalem Asia/Tehran "
       .. "Australia/Lord_Howe Pacific/Apia Pacific/Chatham Africa/Casablanca Antarctica/Troll"):gmatch("%S+") do
       local offset_of, list = assert(zone.load(name)), transitions(name)

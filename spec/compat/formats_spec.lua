@@ -1,10 +1,15 @@
 --- Data folders as earlier versions wrote them: spec/formats/N.tar.xz, made by spec/formats/write.lua.
+-- Tags: sample=7
 local holt = require("holt")
 local nodes = require("holt.test")
 
-local function open(format, name)
+local function unpack_folder(format, name)
   local folder = nodes.folder() .. "/" .. name
   assert(os.execute(("mkdir %s && tar -xJf spec/formats/%d.tar.xz -C %s"):format(folder, format, folder)))
+  return folder
+end
+
+local function open(folder)
   local node = holt.node({ name = "keeper", data = folder, cluster = { name = "shop", members = 1 } })
   assert(node:ready(20))
   return node
@@ -13,9 +18,14 @@ end
 describe("a data folder of format", function()
   for _, format in ipairs({ 1, 2, 3, 4, 5, 6, 7, 8 }) do
     describe(tostring(format), function()
-      local node
+      local original, node
+      lazy_setup(function()
+        original = unpack_folder(format, "format-" .. format)
+      end)
       before_each(function()
-        node = open(format, "format-" .. format)
+        local copy = original .. "-copy"
+        assert(os.execute(("rm -rf %s && cp -Rp %s %s"):format(copy, original, copy)))
+        node = open(copy)
       end)
       after_each(function()
         node:close()
@@ -149,7 +159,7 @@ for _, case in ipairs({ { 6, "snapshot" }, { 6, "log" }, { 7, "snapshot" }, { 7,
     local place = source .. "-"
     local node, notes
     lazy_setup(function()
-      node = open(format, source .. "-" .. format)
+      node = open(unpack_folder(format, source .. "-" .. format))
       notes = node:map(place .. "notes")
     end)
     lazy_teardown(function()

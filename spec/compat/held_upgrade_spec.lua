@@ -3,11 +3,13 @@
 local holt = require("holt")
 local lists = require("holt.util.lists")
 local releases = require("spec.helper.releases")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local NEWEST = 7
 local WITH_CONTEXTS = 6 -- the first version whose jobs store trace contexts
-local ROUNDS = 3 -- that each client completes between two steps of the upgrade
+local ROUNDS = seeds.sample_of(3, 2) -- that each client completes between two steps of the upgrade
+local PAUSE = seeds.sample_of(0.1, 0.3) -- Seconds between two rounds.
 
 -- The members work off the jobs, and hold each run open until the end.
 local MEMBER = [[
@@ -41,7 +43,7 @@ local TILL = [[
         assert(node:workflow("orders"):start(id, id))
         assert(sales:emit("Sold", { id = id }))
         acknowledged[#acknowledged + 1], rounds = id, rounds + 1
-        holt.sleep(0.1)
+        holt.sleep(]] .. PAUSE .. [[)
       end
     end)
   end

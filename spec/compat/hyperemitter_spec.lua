@@ -1,5 +1,5 @@
 -- What HyperEmitter's manual, tests and examples show, on real processes: one journal on each node.
--- Tags: tsan
+-- Tags: tsan sample=3
 local nodes = require("holt.test")
 
 local PROTO = [[

@@ -51,7 +51,12 @@ describe("members of an older release that are started again with this one", fun
       assert.equal(term, list[2]:eval("assert(node:barrier(20)) return node:status().term", 30))
     end
     list[3]:cut()
-    list[1]:eval("for i = 1, 3100 do assert(files:set('small', i)) end", 60)
+    list[1]:eval([[
+      local writers = {}
+      for i = 1, 100 do
+        writers[i] = function() for _ = 1, 31 do assert(files:set("small", 0)) end end
+      end
+      assert(require("holt").all(writers) and files:set("small", 3100))]], 60)
     list[1]:wait_for("node:status().cluster.first > 100")
     list[3]:heal()
     list[3]:wait_for("files:get('small') == 3100 and #files:get('n1') == 3000000", 30)

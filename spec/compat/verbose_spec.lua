@@ -1,3 +1,4 @@
+-- Tags: sample=3
 local core = require("holt.core")
 local holt = require("holt")
 local networks = require("holt.test.network")
