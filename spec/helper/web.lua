@@ -62,16 +62,6 @@ function M.curl(...)
   return M.output({ "curl", "-sS", "--noproxy", "*", ... })
 end
 
----Run the body of an async function in Node.js, and return its result.
----@param code string
----@return any
-function M.javascript(code)
-  local flag = M.output({ "node", "--help" }):match("%-%-experimental%-websocket") or "--no-warnings"
-  return holt.json.decode(M.output({ "node", flag, "-" }, [[
-    globalThis.WebSocket ??= require("undici").WebSocket;
-    (async () => { ]] .. code .. [[ })().then(result => { console.log(JSON.stringify(result)); process.exit(0); });]]))
-end
-
 ---A connection that has sent these bytes.
 ---@param web { address: string }
 ---@param bytes string
