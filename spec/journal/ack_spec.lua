@@ -19,8 +19,8 @@ local function simulate(handler, given, scenario)
 end
 
 describe("t:ack of an entry", function()
-  it("makes the writes of a group happen once under all faults, at members and clients", function()
-    local given = { clients = 1, faults = { "all", every = 0.5 }, seeds = tonumber(os.getenv("HOLT_SEEDS")) or 3 }
+  it("makes the writes of a group happen once under all faults, at members and clients #slow", function()
+    local given = { clients = 1, faults = { "all", every = 0.5 }, seeds = 3 }
     simulate([[log:on("E", function(...) assert(count(...)) end, { group = "g" })]], given, function(s)
       local is_written = {}
       for id = 1, 100 do

@@ -1,4 +1,5 @@
 -- The option `batch` of a journal's handlers.
+-- Tags: sample=3
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -75,8 +76,7 @@ describe("a group with batches", function()
   end)
 
   it("counts each entry once under all faults, at members and a client #slow", function()
-    local seeds = tonumber(os.getenv("HOLT_SEEDS")) or 4
-    simulate({ clients = 1, faults = { "all", every = 0.5 }, seeds = seeds, code = "open() serve(nil, 7)" }, function(s)
+    simulate({ clients = 1, faults = { "all", every = 0.5 }, seeds = 4, code = "open() serve(nil, 7)" }, function(s)
       for round = 0, 59 do
         s:go(s:random(4), "for n = ..., ... + 4 do holt.go(log.emit, log, 'E', n) end", 5 * round + 1)
         s:run(0.2)

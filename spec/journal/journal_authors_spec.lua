@@ -1,4 +1,5 @@
 -- The names of authors as certificates prove them, and the rights `fetch` and `append`.
+-- Tags: sample=5
 local files = require("spec.helper.files")
 local holt = require("holt")
 local outside = require("spec.helper.keys")

@@ -1,5 +1,5 @@
 -- holt backup --journals, and holt restore of such a file.
--- Tags: timers
+-- Tags: timers sample=4
 local carry = require("spec.helper.carry")
 local files = require("holt.file")
 local process = require("holt.process")
@@ -66,7 +66,7 @@ local function read(name)
 end
 
 describe("a backup with journals", function()
-  it("lets a group count each entry once and a cursor skip none, although it is taken in the middle of work", function()
+  it("lets a group count each entry once and a cursor skip none, although it is taken in the middle of work #slow", function()
     local node = start("n1", "n1", ALONE)
     node:eval("count() holt.go(sell, 1, 1000000)")
     node:wait_for("by_group:size() > 50")
@@ -159,7 +159,7 @@ describe("a backup with journals", function()
     assert.matches("^0 .*'sales' are recorded as lost", accept())
   end)
 
-  it("succeeds again after a restore without journals once the loss is accepted, and fails at the next loss", function()
+  it("succeeds again after a restore without journals once the loss is accepted, and fails at the next loss #slow", function()
     local node = start("n1", "n0", ALONE)
     for round = 1, 2 do
       node:eval(("count() sell(%d, %d)"):format(round, round))
@@ -190,7 +190,7 @@ describe("a backup with journals", function()
     assert.matches("not the node's journals (--journals", (select(2, must(on(node, "backup", path("objects"))))), 1, true)
   end)
 
-  it("seeds further members, each with a key of its own", function()
+  it("seeds further members, each with a key of its own #slow", function()
     local node = start("n1", "n1", ALONE)
     node:eval("assert(node:map('m'):set('a', 1)) sell(1, 20)")
     must(on(node, "backup", path("all"), "--journals"))
@@ -205,7 +205,7 @@ describe("a backup with journals", function()
     assert.same({ 1, range(21) }, n2:eval("return { node:map('m'):get('a'), numbers() }"))
   end)
 
-  it("has only the journals of a node that is no member, also closed ones and large entries", function()
+  it("has only the journals of a node that is no member, also closed ones and large entries #slow", function()
     local node = start("gateway", "gateway", NONE)
     node:eval("sell(1, 4, ('x'):rep(900000)) log:close()")
     must(on(node, "backup", path("all"), "--journals"))

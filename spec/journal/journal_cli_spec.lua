@@ -1,5 +1,5 @@
 -- holt journal: the sessions of HyperEmitter's command line, line by line, and the verbs of its own.
--- Tags: tsan
+-- Tags: tsan sample=3
 local cli = require("spec.helper.journal_cli")
 local json = require("holt.json")
 local nodes = require("holt.test")
@@ -269,7 +269,7 @@ describe("holt journal", function()
       a.process.stdin:close()
     end)
 
-    it("export prints everything, and import reads it into another journal, once, also when it is killed", function()
+    it("export prints everything, and import reads it into another journal, once, also when it is killed #slow", function()
       seed(3000)
       local all = run("", "export", "--db", db())
       assert.is_true(#all >= 3000)

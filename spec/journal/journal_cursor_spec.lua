@@ -1,4 +1,5 @@
 -- What a cursor promises where an entry is damaged: it waits for the mending, and says which entry nobody will handle.
+-- Tags: sample=2
 local files = require("spec.helper.files")
 local nodes = require("holt.test")
 local sh = require("spec.helper.journal_shell")

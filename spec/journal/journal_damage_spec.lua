@@ -1,4 +1,5 @@
 -- Journals whose files were damaged: whole pages, cut short, empty. What another holder has comes back, and what to do is told.
+-- Tags: sample=2
 local files = require("spec.helper.files")
 local nodes = require("holt.test")
 local sh = require("spec.helper.journal_shell")
@@ -131,7 +132,7 @@ describe("a journal whose file is damaged", function()
     recovers("without the authors")
   end)
 
-  it("by a whole page, whichever, ends with all entries", function()
+  it("by a whole page, whichever, ends with all entries #slow", function()
     local used = two_holders()
     math.randomseed(SEED)
     for i = 1, PAGES do
@@ -142,7 +143,7 @@ describe("a journal whose file is damaged", function()
   end)
 
   for _, part in ipairs { 0.9, 0.5, 0.2, 0.0001 } do
-    it(("by being cut to %g of its length, ends with all entries"):format(part), function()
+    it(("by being cut to %g of its length, ends with all entries #slow"):format(part), function()
       local used = two_holders()
       local id = a:eval("for _, head in ipairs(log:heads()) do if head.node == 'b' then return head.holder end end")
       files.write(path, sound:sub(1, math.floor(used * PAGE * part)))
@@ -232,7 +233,7 @@ describe("a journal whose file is damaged", function()
     b:stop()
   end)
 
-  it("by a whole page while it runs, says that the rest comes with the next start, and takes part until then", function()
+  it("by a whole page while it runs, says that the rest comes with the next start, and takes part until then #slow", function()
     two_holders()
     b:restart()
     b:wait_links(1)

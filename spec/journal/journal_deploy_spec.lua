@@ -1,5 +1,5 @@
 -- Schemas through deploys and rollbacks: by a new opening, by a reload, and in the shell.
--- Tags: schemas
+-- Tags: schemas sample=3
 local nodes = require("holt.test")
 local schemas = require("holt.schema")
 local sh = require("spec.helper.journal_shell")

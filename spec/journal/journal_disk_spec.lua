@@ -1,6 +1,7 @@
 -- Journals and their disk, on real processes: room given back by compacting, and what a crash in the middle of it leaves.
 -- Tags: tsan
 local nodes = require("holt.test")
+local seeds = require("spec.helper.seeds")
 
 local SCRIPT = [[
 holt = require "holt"
@@ -41,7 +42,7 @@ describe("a journal's disk", function()
     return nodes.start({ name = "a", listen = false, flags = { "--data", folder() }, script = ("KEEP = %s\n"):format(keep) .. SCRIPT })
   end
 
-  it("gets the room of old entries back by compact, while the journal is in use", function()
+  it("gets the room of old entries back by compact, while the journal is in use #slow", function()
     local a = start()
     a:eval("write(3000)")
     local used, free = a:eval("local stats = log:stats() return stats.bytes, stats.bytes_free")
@@ -84,10 +85,10 @@ describe("a journal's disk", function()
     assert.is_true(a:eval("return (log:verify())"))
   end)
 
-  it("holds everything when the process is killed while it compacts", function()
+  it("holds everything when the process is killed while it compacts #slow", function()
     local a = start()
     a:eval("write(6000)")
-    for _ = 1, 4 do
+    for _ = 1, seeds.sample_of(4, 2) do
       a:eval("n = 0 holt.go(function() while true do assert(log:emit('B', { n = n + 1 })) n = n + 1 end end)")
       a:eval("holt.go(function() while true do assert(log:compact()) end end)")
       nodes.wait_until(function()
@@ -101,7 +102,7 @@ describe("a journal's disk", function()
     end
   end)
 
-  it("is compacted by the shell when no process has it, and says who must do it otherwise", function()
+  it("is compacted by the shell when no process has it, and says who must do it otherwise #slow", function()
     local a = start()
     a:eval("write(2000)")
     local program = nodes.holt("journal", "compact", "--db", folder(), "--name", "events")
@@ -135,7 +136,7 @@ describe("a journal's disk", function()
     assert.same("closed", a:eval("log:close() local _, err = log:compact() return err.code"))
   end)
 
-  it("lets a node close while it compacts", function()
+  it("lets a node close while it compacts #slow", function()
     local a = start()
     a:eval("write(6000)")
     a:eval([[
@@ -190,7 +191,7 @@ end
 ]]
 
 describe("a journal on a full disk", function()
-  it("refuses in words, goes on reading, goes on writing with room, and loses nothing it has acknowledged", function()
+  it("refuses in words, goes on reading, goes on writing with room, and loses nothing it has acknowledged #slow", function()
     local flags = unshare()
     if not flags then
       return pending("no small file system can be mounted here: neither as root nor by unshare -rm")
@@ -353,13 +354,13 @@ describe("holt journal on a full disk", function()
     end
   end)
 
-  it("says once that an import has no room; with room it goes on, and every line is there once", function()
+  it("says once that an import has no room; with room it goes on, and every line is there once #slow", function()
     local lines = {}
-    for i = 1, 30000 do
+    for i = 1, seeds.sample_of(30000, 15000) do
       lines[i] = ('{"name":"A","payload":{"n":%d,"text":"some text that takes a little room"}}'):format(i)
     end
     nodes.write("in.ndjson", table.concat(lines, "\n") .. "\n")
-    local text = with_room("3m", [[
+    local text = with_room(seeds.sample_of("3m", "1500k"), [[
       "$HOLT" journal import in.ndjson --db "$DATA/db" --schema a.proto; echo "exit $?"
       mount --options-mode ignore -o remount,size=64m "$DATA"
       "$HOLT" journal import in.ndjson --db "$DATA/db"; echo "exit $?"
@@ -376,6 +377,6 @@ describe("holt journal on a full disk", function()
       assert.is_nil(seen[line])
       seen[line], count = true, count + 1
     end
-    assert.same(30000, count)
+    assert.same(#lines, count)
   end)
 end)

@@ -50,7 +50,7 @@ describe("a journal", function()
     return nodes.start(given)
   end
 
-  it("lets t:ack accept one entry for each sequence of a forked author, also in a later turn", function()
+  it("lets t:ack accept one entry for each sequence of a forked author, also in a later turn #slow", function()
     local a = nodes.start({ name = "a", script = (SCRIPT:gsub("holt.node {}", "holt.node { cluster = { members = 1 } }")) })
     local b = start("b", {})
     local author = fork_between(a, b)
@@ -114,7 +114,7 @@ describe("a journal", function()
     return a, b, names
   end
 
-  it("gives a group with batches each entry of a forked author alone, and lets t:ack accept one for each sequence", function()
+  it("gives a group with batches each entry of a forked author alone, and lets t:ack accept one for each sequence #slow", function()
     local a, _, names = forked_members()
     a:eval(([[counts = node:map("counts")
       log:on(%q, function(_, entries)
@@ -137,7 +137,7 @@ describe("a journal", function()
     return member:eval(("log:off(%q) return calls"):format(name))
   end
 
-  it("repeats no entry of a forked author when a group is handed over", function()
+  it("repeats no entry of a forked author when a group is handed over #slow", function()
     local a, b, names = forked_members()
     assert.equal(#names, take_over(a, names[1]))
     assert.equal(0, take_over(b, names[1]))
@@ -145,7 +145,7 @@ describe("a journal", function()
     assert.equal(0, b:eval("node:map('holt.places'):size()"))
   end)
 
-  it("warns when a group has no room to remember the entries of a forked author", function()
+  it("warns when a group has no room to remember the entries of a forked author #slow", function()
     local a, b, names = forked_members()
     a:eval(([[for batch = 0, 99 do
       local keys = {}
@@ -157,7 +157,7 @@ describe("a journal", function()
     b:wait_output("remembers only 10000 entries of forked authors")
   end)
 
-  it("gives a group the entries of both histories", function()
+  it("gives a group the entries of both histories #slow", function()
     local a = nodes.start({ name = "a", script = (SCRIPT:gsub("holt.node {}", "holt.node { cluster = { members = 1 } }")) })
     local b = start("b", {})
     fork_between(a, b)

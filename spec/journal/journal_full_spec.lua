@@ -1,4 +1,5 @@
 -- Retention on a disk that the journal itself, or another file, has filled.
+-- Tags: sample=3
 local holt = require("holt")
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
@@ -84,7 +85,7 @@ describe("a gateway whose journal has filled its disk", function()
   end)
 
   -- A dropped opening moves to the table of cursors, and splits its page if that is nearly full. The last database stays small.
-  it("drops entries although that takes new pages before it frees any", function()
+  it("drops entries although that takes new pages before it frees any #slow", function()
     for cursors, disk_bytes in pairs({ [15] = 600000, [16] = 600000, [17] = 600000, [18] = 330000 }) do
       simulate(CONFIRMED, disk_bytes, function(s)
         s:eval("gateway", "for i = 1, ... do log:on('Other', print, { cursor = ('c'):rep(150) .. i }) end", cursors)
@@ -134,7 +135,7 @@ describe("a gateway whose journal has filled its disk", function()
     end)
   end)
 
-  it("drops by age, while its script goes on emitting and a cursor has yet to be saved", function()
+  it("drops by age, while its script goes on emitting and a cursor has yet to be saved #slow", function()
     simulate("{ time = 600 }", MIB, function(s)
       local written = fill(s, "log, 3000")
       s:eval("gateway", [[

@@ -1,4 +1,5 @@
 -- Journal handlers with a group: one member at a time, and a place that the cluster keeps.
+-- Tags: sample=2
 local test = require("holt.test")
 
 -- Arguments: "top" or "leader", where the handler is added; the seconds that an entry takes; the entries to keep.
@@ -76,7 +77,7 @@ describe("a journal handler with a group", function()
     assert.equal(0, finish(s, 900))
   end)
 
-  test.sim("follows the leader from on_leader, and repeats nothing", options({ args = { "leader", "0.01" } }), function(s)
+  test.sim("follows the leader from on_leader, and repeats nothing #slow", options({ args = { "leader", "0.01" } }), function(s)
     s:ready()
     emit(s, "n1", 1, 900)
     for _ = 1, 3 do
@@ -133,7 +134,7 @@ describe("a journal handler with a group", function()
     assert.is_true(s:eval(find(s, "billed == 1"), "lowest") > 1000)
   end)
 
-  test.sim("skips nothing under faults", options({ args = { "top", "0.02" }, faults = "all", seeds = 4 }), function(s)
+  test.sim("skips nothing under faults #slow", options({ args = { "top", "0.02" }, faults = "all", seeds = 4 }), function(s)
     for n = 1, 150 do
       s:go(s.nodes[s:random(3)], "emit(...)", 4 * n - 3, 4 * n)
       s:run(0.2)
@@ -148,7 +149,7 @@ describe("a journal handler with a group", function()
     end
   end)
 
-  test.sim("repeats nothing under deploys", options({ args = { "leader", "0.02" }, faults = { "reload", "bad_reload" } }), function(s)
+  test.sim("repeats nothing under deploys #slow", options({ args = { "leader", "0.02" }, faults = { "reload", "bad_reload" } }), function(s)
     s:ready()
     emit(s, "n1", 1, 1000)
     assert.equal(0, finish(s, 1000))

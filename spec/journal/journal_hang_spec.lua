@@ -1,4 +1,5 @@
 -- Journals on a disk that hangs. spec/cluster/sick_process_spec.lua has the same with a real thread.
+-- Tags: sample=2
 local test = require("holt.test")
 
 local function scenario(name, kind, f)

@@ -89,7 +89,7 @@ describe("a node with a journal", function()
 end)
 
 describe("a member whose journal cannot write", function()
-  it("leaves its group to another", function()
+  it("leaves its group to another #slow", function()
     local script = [[
       node = require("holt").node { cluster = { members = 2 } }
       log, billed = assert(node:journal("shop", { codec = "raw" })), {}

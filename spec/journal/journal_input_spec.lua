@@ -1,4 +1,5 @@
 -- What people give to `holt journal`: lines, arrays, what editors and spreadsheets of other systems make of them.
+-- Tags: sample=2
 local cli = require("spec.helper.journal_cli")
 local errors = require("holt.errors")
 local input = require("holt.cli.journal.input")
@@ -124,7 +125,7 @@ describe("holt journal import", function()
     assert.matches("line 1: this is not UTF%-8 text; save it as UTF%-8, or write bytes as .*\nholt: 1 written, 1 refused", talk)
   end)
 
-  it("takes what every verb of holt journal prints", function()
+  it("takes what every verb of holt journal prints #slow", function()
     local schema = nodes.write("sold.proto", PROTO)
     local db = cli.db()
     local node = nodes.start({

@@ -3,9 +3,9 @@
 -- The model knows when each sale was emitted, and which sales each disk has had. A holder may drop a sale only from the front, and
 -- only while its limit is exceeded. At the end the limits hold, no sale was missed in silence, and nobody writes any more.
 -- HOLT_SEED is the first seed, and HOLT_SEEDS says how many run for each size and limit.
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
-local FIRST, SEEDS = tonumber(os.getenv("HOLT_SEED")) or 1, tonumber(os.getenv("HOLT_SEEDS"))
 local YEAR = 365 * 86400
 local STEPS = { [1] = 30, [2] = 30, [5] = 30, [15] = 14, [50] = 7 } -- by the number of holders
 local ENTRIES, BYTES, TIME = 10, 40000, 20
@@ -128,11 +128,11 @@ local function holders(count, script)
 end
 
 describe("retention under changes", function()
-  for _, count in ipairs({ 1, 2, 5, 15, 50 }) do
+  for _, count in ipairs(seeds.sample_of({ 1, 2, 5, 15, 50 }, { 1, 2, 5, 15 })) do
     for _, limit in ipairs(LIMITS) do
-      it(("follows the model with %d holders and %s%s"):format(count, limit.keep, count > 2 and " #slow" or ""), function()
+      it(("follows the model with %d holders and %s%s"):format(count, limit.keep, count > 1 and " #slow" or ""), function()
         local script = test.write("holder.lua", SCRIPT:format(limit.keep))
-        test.sim("retention", { script = script, nodes = holders(count, script), seed = FIRST, seeds = SEEDS or 1 }, function(s)
+        test.sim("retention", { script = script, nodes = holders(count, script), seed = seeds.first, seeds = seeds.count(1) }, function(s)
           scenario(s, limit)
         end)
       end)

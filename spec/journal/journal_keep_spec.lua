@@ -1,4 +1,5 @@
 -- Retention and the count of unshared entries, on simulated nodes.
+-- Tags: sample=2
 local test = require("holt.test")
 
 local HOUR, DAY, YEAR = 3600, 86400, 365 * 86400
@@ -79,7 +80,7 @@ describe("unshared entries", function()
     end)
   end)
 
-  it("are counted in a long backlog", function()
+  it("are counted in a long backlog #slow", function()
     simulate(2, "{ entries = 20000 }", function(s)
       s:cut()
       s:eval(1, "for _ = 1, 300 do holt.go(sell, 100) end")
@@ -94,7 +95,7 @@ describe("unshared entries", function()
 end)
 
 describe("retention by size", function()
-  it("counts only the users' entries, and comes to rest", function()
+  it("counts only the users' entries, and comes to rest #slow", function()
     simulate(8, "{ entries = 5 }", function(s)
       s:eval(1, "sell(20, { key = 'till' })")
       s:run(10)
@@ -143,7 +144,7 @@ describe("retention by age", function()
     end)
   end)
 
-  it("counts downtime by a steady clock, but not its first jump", function()
+  it("counts downtime by a steady clock, but not its first jump #slow", function()
     simulate(1, "{ time = 5 * 86400 }", function(s)
       local function nights(count)
         for _ = 1, count do

@@ -1,4 +1,5 @@
 -- Keys of entries: written, found by the index, replicated, kept, repaired, exported, and seen from SQL.
+-- Tags: sample=5
 local files = require("spec.helper.files")
 local holt = require("holt")
 local nodes = require("holt.test")
@@ -146,7 +147,7 @@ describe("the index of keys", function()
     return text:match("^(.-)\nVM%-steps"), tonumber(text:match("VM%-steps: (%d+)"))
   end
 
-  it("finds a key, and in SQL a key and a position, without reading the rest", function()
+  it("finds a key, and in SQL a key and a position, without reading the rest #slow", function()
     local a = start("a")
     a:eval("write(1, 10000, 5000) assert(node:journal('other'):emit('A', 'text')) assert(log:compact())")
     local found, reads = reads_of(a, "return numbers('order-17')")
@@ -230,7 +231,7 @@ describe("the index of keys", function()
     assert.same({ 5 }, a:eval("return numbers('order-5')"))
   end)
 
-  it("is completed after a kill or a full disk in the middle of making it, and reading by key works meanwhile", function()
+  it("is completed after a kill or a full disk in the middle of making it, and reading by key works meanwhile #slow", function()
     if trace.problem() then
       return pending(trace.problem())
     end
@@ -259,7 +260,7 @@ describe("the index of keys", function()
   end)
 
   for format = 1, 4 do
-    it(("is added to a folder of format %d, also after a kill at any sync"):format(format), function()
+    it(("is added to a folder of format %d, also after a kill at any sync #slow"):format(format), function()
       if trace.problem() then
         return pending(trace.problem())
       end

@@ -1,9 +1,10 @@
 -- A writer of a journal that is killed at any point, the opening and the midst of bursts among them: whatever emit had returned
 -- is there, once. HOLT_SEED: the first seed; HOLT_SEEDS: how many kills.
 local nodes = require("holt.test")
+local seeds = require("spec.helper.seeds")
 
-local SEED = tonumber(os.getenv("HOLT_SEED") or "1")
-local KILLS = math.max(2, math.floor(tonumber(os.getenv("HOLT_SEEDS") or "10")))
+local SEED = seeds.first
+local KILLS = math.max(4, seeds.count(10)) -- The fourth is the first kill among the writes.
 
 -- Each line is written, unbuffered, behind the return of its emit; at first when the journal is about to be opened.
 local WRITER = [[

@@ -1,4 +1,5 @@
 -- Entries that wait for a majority of the cluster's voters: `keep.confirmed_by` and the option `majority` of an emit.
+-- Tags: sample=2
 local test = require("holt.test")
 
 -- Its arguments are the options of the journal as Lua, or "closed"; and the kind of node.
@@ -67,7 +68,7 @@ local function sell(s, sales)
 end
 
 describe("a client that waits for a majority", function()
-  it("drops its entries through whichever member it is linked to, also those of earlier starts", function()
+  it("drops its entries through whichever member it is linked to, also those of earlier starts #slow", function()
     simulate({}, function(s)
       for round, office in ipairs(OFFICES) do
         s:cut("shop")
@@ -85,7 +86,7 @@ describe("a client that waits for a majority", function()
     end)
   end)
 
-  it("keeps what only its member has, and hands it to the others when that member's disk is lost", function()
+  it("keeps what only its member has, and hands it to the others when that member's disk is lost #slow", function()
     simulate({}, function(s)
       link_shop(s, "office1")
       s:cut("office1", { "office2", "office3" })
@@ -135,7 +136,7 @@ describe("a client that waits for a majority", function()
     end)
   end)
 
-  it("follows the membership", function()
+  it("follows the membership #slow", function()
     simulate({ office3 = "closed" }, function(s)
       link_shop(s, "office1")
       s:add({ name = "office4", args = { "closed", "office" }, connect = OFFICES })
@@ -148,7 +149,7 @@ describe("a client that waits for a majority", function()
     end)
   end)
 
-  it("needs a majority of the old voters too while one of them is being removed", function()
+  it("needs a majority of the old voters too while one of them is being removed #slow", function()
     simulate({ office3 = "closed" }, function(s)
       link_shop(s, "office1")
       s:add({ name = "office4", args = { "closed", "office" }, connect = OFFICES })
@@ -167,7 +168,7 @@ describe("a client that waits for a majority", function()
     end)
   end)
 
-  it("is not kept waiting by entries that the members have dropped", function()
+  it("is not kept waiting by entries that the members have dropped #slow", function()
     local brief = "{ keep = { time = 20 } }"
     simulate({ office1 = brief, office2 = brief, office3 = brief }, function(s)
       sell(s, 50)
@@ -197,7 +198,7 @@ describe("a client that waits for a majority", function()
     end)
   end)
 
-  it("brings its offline copy up to date once its journal has freed the disk", function()
+  it("brings its offline copy up to date once its journal has freed the disk #slow", function()
     simulate({}, function(s)
       s:eval("office1", "prices = node:map('prices') assert(prices:set('tea', 'old'))")
       s:eval("shop", "prices = node:map('prices', { offline = true }) assert(prices:get('tea'))")
@@ -216,7 +217,7 @@ describe("a client that waits for a majority", function()
     end)
   end)
 
-  it("sends hardly more bytes than one that waits for its member", function()
+  it("sends hardly more bytes than one that waits for its member #slow", function()
     local bytes = {}
     for i, confirmers in ipairs({ "'office1'", "{ majority = true }" }) do
       simulate({ shop = ("{ fetch = false, keep = { confirmed_by = %s } }"):format(confirmers) }, function(s)

@@ -1,4 +1,6 @@
 -- Journals that flow one way, and what a newcomer is told of authors whose entries are gone.
+-- Tags: sample=2
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 -- Its argument is the options of the journal, as Lua.
@@ -73,17 +75,17 @@ describe("a journal with fetch = false", function()
   end)
 
   it("receives as many bytes among 100 gateways whether the others write or not #slow", function()
-    local silent = "{ fetch = false, announce = false }"
+    local silent, count = "{ fetch = false, announce = false }", seeds.sample_of(100, 30)
     local function received(each)
-      local nodes, bytes = { holder("centre", "{ keep = { entries = 500 } }") }, nil
-      for i = 1, 99 do
+      local nodes, bytes = { holder("centre", ("{ keep = { entries = %d } }"):format(5 * count)) }, nil
+      for i = 1, count - 1 do
         nodes[i + 1] = holder("g" .. i, silent, { "centre" })
       end
       run(nodes, function(s)
-        s:add(holder("g100", silent, { "centre" }))
+        s:add(holder("g" .. count, silent, { "centre" }))
         s:run(2)
         local before = s:bytes("centre", "g1")
-        for i = 2, 100 do
+        for i = 2, count do
           s:go("g" .. i, ("write(1, %d)"):format(each))
         end
         write(s, "g1", 1, 5)
@@ -91,12 +93,12 @@ describe("a journal with fetch = false", function()
         restart(s, "g1")
         bytes = s:bytes("centre", "g1") - before
         assert.equal(1, s:eval("g1", "return synced"))
-        assert.equal(each > 0 and 99 * (each + 1) + 6 or 6, s:eval("centre", "return log:stats().received"))
+        assert.equal(each > 0 and (count - 1) * (each + 1) + 6 or 6, s:eval("centre", "return log:stats().received"))
       end, { options = { routing = "flood" } })
       return bytes
     end
     local quiet, busy = received(0), received(10)
-    assert(busy < quiet + 1000, ("%d and %d bytes"):format(quiet, busy)) -- the tips of the others alone have 7,227
+    assert(busy < quiet + 1000, ("%d and %d bytes"):format(quiet, busy)) -- The tip of each other gateway has 73 bytes.
   end)
 
   it("refuses at a client to wait for two nodes", function()
@@ -172,7 +174,7 @@ describe("keep.confirmed_by", function()
     end)
   end)
 
-  it("loses nothing under crashes and cuts", function()
+  it("loses nothing under crashes and cuts #slow", function()
     run({ holder("centre"), holder("a", DROPPING, { "centre" }) }, function(s)
       local written = {}
       for round = 0, 19 do
@@ -191,7 +193,7 @@ describe("keep.confirmed_by", function()
         assert(has[n], n .. " is lost")
       end
       assert(#numbers(s, "a") < 64)
-    end, { seeds = 3, faults = { "network", "crash" } })
+    end, { seeds = seeds.count(3), faults = { "network", "crash" } })
   end)
 end)
 
@@ -228,7 +230,7 @@ describe("authors whose entries are all dropped", function()
     end
   end)
 
-  it("reach a newcomer when they write again, and are not sent back by a holder that keeps them", function()
+  it("reach a newcomer when they write again, and are not sent back by a holder that keeps them #slow", function()
     local nodes = { holder("centre", KEEPING), holder("a", GATEWAY, { "centre" }), holder("b", GATEWAY, { "centre" }),
       holder("archive", "{}", { "centre" }), holder("new", "{}", { "centre" }) }
     run(nodes, function(s)

@@ -5,7 +5,7 @@ local sh = require("spec.helper.journal_shell")
 local quoted, shell, fill = sh.quoted, sh.shell, sh.fill
 
 describe("holt journal, used roughly,", function()
-  it("never says that what could not be printed was", function()
+  it("never says that what could not be printed was #slow", function()
     fill(3)
     for _, words in ipairs({ { "export" }, { "tail" }, { "stats" }, { "log" }, { "verify" }, { "--from-scratch" } }) do
       words[#words + 1] = "--db=db"
@@ -16,7 +16,7 @@ describe("holt journal, used roughly,", function()
     assert.matches('"count":1,', (shell("</dev/null", "--db", "db")), 1, true) -- the cursor has not moved
   end)
 
-  it("ends when its input has ended and nobody reads its output any more", function()
+  it("ends when its input has ended and nobody reads its output any more #slow", function()
     fill(3000) -- more than a pipe takes
     local text = shell("</dev/null | (sleep 1; head -1)", "--db", "db", "--from-scratch")
     assert.same('{"name":"Hello","payload":{"count":1,"from":"entry number 00001"}}\nexit 0\n', text)

@@ -1,4 +1,5 @@
 -- Readers that catch up from pages that a worker reads. spec/cluster/sick_process_spec.lua has a disk that hangs.
+-- Tags: sample=2
 local test = require("holt.test")
 
 -- Sale n has the key "shop-(n % 3)". After the restart in `start` no entry is in memory.
@@ -33,7 +34,7 @@ local function range(first, last, step)
 end
 
 describe("a reader that catches up", function()
-  it("lets other tasks run while it looks for a rare name", function()
+  it("lets other tasks run while it looks for a rare name #slow", function()
     local node = start(10000)
     local turns = node:eval([[
       assert(log:emit("Refund", 1))
@@ -160,7 +161,7 @@ describe("a reader that catches up", function()
 end)
 
 describe("a node with 255 journals", function()
-  it("refuses another, says why, and goes on with those that it has", function()
+  it("refuses another, says why, and goes on with those that it has #slow", function()
     local node = test.start({ name = "a", listen = false, script = "node = require('holt').node { handler_warning = 0 }" })
     node:eval("for i = 1, 255 do last = assert(node:journal('shop' .. i)) end return true")
     local err = node:eval("local _, err = node:journal('shop256') return { code = err.code, message = err.message }")

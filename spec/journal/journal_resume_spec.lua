@@ -41,7 +41,7 @@ local function assert_each(count, times)
 end
 
 describe("holt journal import, repeated,", function()
-  it("writes only the lines that were refused and are mended, one after the other", function()
+  it("writes only the lines that were refused and are mended, one after the other #slow", function()
     assert.equal(5, (import(numbered(2500, { [1] = true, [700] = true, [2400] = true }))))
     assert.equal(5, (import(numbered(2500, { [700] = true }))))
     local code, talk = import(numbered(2500))
@@ -50,7 +50,7 @@ describe("holt journal import, repeated,", function()
     assert_each(2500, 1)
   end)
 
-  it("goes on at the line where --strict ended, from the lap before it", function()
+  it("goes on at the line where --strict ended, from the lap before it #slow", function()
     assert.equal(5, (import(numbered(3500, { [3200] = true }), "--strict")))
     local code, talk = import(numbered(3500), "--strict")
     assert.equal(0, code)

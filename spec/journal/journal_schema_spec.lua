@@ -1,5 +1,5 @@
 -- A journal opened with another schema than the one it was written with: told by the schemas alone, whatever is in it.
--- Tags: schemas
+-- Tags: schemas sample=2
 local compatible = require("holt.journal.compatible")
 local nodes = require("holt.test")
 local schemas = require("holt.schema")

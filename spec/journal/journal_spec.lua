@@ -1,5 +1,5 @@
 -- Journals of scripts: writing, handlers, readers, cursors, and what goes wrong, on real processes.
--- Tags: asan tsan
+-- Tags: asan tsan sample=3
 local files = require("spec.helper.files")
 local nodes = require("holt.test")
 
@@ -326,7 +326,7 @@ describe("a journal", function()
     assert.same(1, a:eval("return last"))
   end)
 
-  it("crosses a link by several times its window, while it is written and afterwards", function()
+  it("crosses a link by several times its window, while it is written and afterwards #slow", function()
     local a = start("a", { listen = "127.0.0.1:0" })
     local b = start("b", { connect = { a }, listen = "127.0.0.1:0" })
     a:eval("text = ('x'):rep(4000) for i = 1, 3000 do holt.go(log.emit, log, 'A', text) end") -- 12 MB; a window has 4 MiB
@@ -337,7 +337,7 @@ describe("a journal", function()
     assert.is_true(c:eval("return (log:verify())"))
   end)
 
-  it("goes on after connections that broke under load: what they had not acknowledged holds back no credit", function()
+  it("goes on after connections that broke under load: what they had not acknowledged holds back no credit #slow", function()
     local a = start("a", { listen = "127.0.0.1:0" })
     local b = start("b", { connect = { a } })
     a:eval("text = ('x'):rep(4000) for i = 1, 4000 do holt.go(log.emit, log, 'A', text) end")
@@ -433,7 +433,7 @@ describe("a journal", function()
     assert.same({ author, true }, b:eval(("return { truncated[1], truncated[2] > 500 and truncated[2] <= %d }"):format(horizon)))
   end)
 
-  it("carries the largest entry that max_entry_bytes may allow; a larger one is refused, and the journal goes on", function()
+  it("carries the largest entry that max_entry_bytes may allow; a larger one is refused, and the journal goes on #slow", function()
     local most = 4 << 20
     local script = SCRIPT:gsub('codec = "json" }', "codec = 'raw', max_entry_bytes = " .. most .. " }")
     local a = start("a", { listen = "127.0.0.1:0", script = script })

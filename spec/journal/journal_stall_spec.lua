@@ -47,7 +47,7 @@ describe("at an entry that cannot be read yet", function()
     end)
   end
 
-  test.sim("each member of a group shows the wait, also between its turns", OPTIONS, function(s)
+  test.sim("each member of a group shows the wait, also between its turns #slow", OPTIONS, function(s)
     stall(s, { group = "totals" })
     s:eval("n2", "lock = assert(node:lock('holt.group.sales/totals/Sale', { wait = 60 }))")
     for _ = 1, 70 do
@@ -56,7 +56,7 @@ describe("at an entry that cannot be read yet", function()
     end
   end)
 
-  test.sim("a group goes on at a member that can read it", OPTIONS, function(s)
+  test.sim("a group goes on at a member that can read it #slow", OPTIONS, function(s)
     stall(s, { group = "totals" })
     s:eval("n2", GATHER, { group = "totals" })
     s:run(15)

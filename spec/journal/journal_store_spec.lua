@@ -1,7 +1,9 @@
 -- The files of journals: read with sqlite3, converted from an older release, and on file systems that fill up.
+-- Tags: sample=2
 local files = require("spec.helper.files")
 local holt = require("holt")
 local nodes = require("holt.test")
+local seeds = require("spec.helper.seeds")
 
 local function run(...)
   return assert(holt.process.run({ ... }, { timeout = 100 }))
@@ -51,7 +53,7 @@ describe("the view 'events'", function()
     assert.equal(3, count)
   end)
 
-  it("keeps journals of any names apart, and an open sqlite3 hinders no write and no compaction", function()
+  it("keeps journals of any names apart, and an open sqlite3 hinders no write and no compaction #slow", function()
     local a = start("a", { listen = false, flags = { "--data", data() } })
     local shell <close> = assert(holt.process.spawn({ "sqlite3", data() .. "/journal/journal.db" }))
     shell.stdin:write("BEGIN; SELECT count(*) FROM events;\n")
@@ -69,16 +71,17 @@ describe("the view 'events'", function()
     assert.same({ { rows = 105, own = 4 } }, sql("SELECT count(*) AS rows, sum(CAST(payload AS TEXT) = journal) AS own FROM events"))
   end)
 
-  it("has more journals than can be open at once, also after a rebuild", function()
+  it("has more journals than can be open at once, also after a rebuild #slow", function()
     local a = start("a", { listen = false, flags = { "--data", data() } })
+    local each = seeds.sample_of(170, 86) -- A node opens 255 journals, and SQLite takes 500 terms in one union.
     for round = 1, 3 do
-      a:eval(("for i = 1, 170 do assert(node:journal('%d-' .. i, { codec = 'raw' }):emit('A', '')) end"):format(round), 600)
+      a:eval(("for i = 1, %d do assert(node:journal('%d-' .. i, { codec = 'raw' }):emit('A', '')) end"):format(each, round), 600)
       a:stop()
       assert.is_nil((holt.file.stat(data() .. "/journal/damaged")))
       if round == 3 then files.write(data() .. "/journal/damaged", "") end
       a:restart()
     end
-    assert.equal(510, #sql("SELECT journal FROM events"))
+    assert.equal(3 * each, #sql("SELECT journal FROM events"))
   end)
 
   it("ends at damage in the log of a killed node, which warns of it", function()
@@ -108,7 +111,7 @@ describe("the journal of an older release that was killed", function()
     return sql("SELECT count(DISTINCT payload) AS n FROM events WHERE node = 'keeper'")[1].n
   end
 
-  it("is converted whole, also after a kill at any sync", function()
+  it("is converted whole, also after a kill at any sync #slow", function()
     local kills = 0
     repeat
       local old = unpack()
@@ -131,8 +134,8 @@ describe("the journal of an older release that was killed", function()
     assert.is_truthy(holt.file.stat(data() .. "/journal.damaged-1/redo"))
   end)
 
-  it("gives a store that opens, whichever bytes are changed", function()
-    math.randomseed(tonumber(os.getenv("HOLT_SEED") or "1"))
+  it("gives a store that opens, whichever bytes are changed #slow", function()
+    math.randomseed(seeds.first)
     for round = 1, 20 do
       local old = unpack()
       local file = assert(io.open(round % 2 == 0 and old or data() .. "/journal/redo", "r+b"))
@@ -167,7 +170,7 @@ describe("the journal of an older release that was killed", function()
   end)
 end)
 
-describe("a journal on a disk that is filled to the brim", function()
+describe("a journal on a disk that is filled to the brim #tool", function()
   local SCRIPT = [[
     local holt = require "holt"
     local disk, kept = os.getenv("DISK"), 0

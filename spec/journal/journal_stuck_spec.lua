@@ -7,6 +7,7 @@ local SCRIPT = [[
   sales = assert(node:journal("sales", { codec = "json" }))
   sales.events:on("error", function() end)
   got = {}
+  function block() os.execute("sleep 0.05") end -- This holds the loop as a computation does, and leaves the processor to others.
   function count(given)
     sales:on("Sale", function(n)
       if holt.stash.trouble then holt.stash.trouble(n) end
@@ -53,7 +54,7 @@ describe("a group whose Lua does not return #slow", function()
     it("moves away from a " .. role, function()
       local other = start("other", clusters[1])
       local busy = start("busy", clusters[2], { other })
-      busy:eval(TROUBLE:format(("print('begun') repeat until os.remove(%q)"):format(test.folder() .. "/go")))
+      busy:eval(TROUBLE:format(("print('begun') repeat block() until os.remove(%q)"):format(test.folder() .. "/go")))
       busy:eval("assert(node:ready(600)) count { group = 'totals' }")
       other:eval(SELL)
       busy:wait_output("begun")
@@ -66,7 +67,7 @@ describe("a group whose Lua does not return #slow", function()
 
   it("gets past an entry that always computes for longer than the first turn allows", function()
     local busy = start("busy", "members = 1")
-    busy:eval(TROUBLE:format("local ends = holt.now() + 14 repeat until holt.now() > ends holt.sleep(0.1) print('done')"))
+    busy:eval(TROUBLE:format("local ends = holt.now() + 14 repeat block() until holt.now() > ends holt.sleep(0.1) print('done')"))
     busy:eval("assert(node:ready(600)) " .. SELL .. " count { group = 'totals' }")
     busy:wait_output("done", 120)
     busy:wait_for("got[#got] == 3")

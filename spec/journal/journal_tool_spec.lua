@@ -1,9 +1,11 @@
 -- holt journal under rough use: broken files, bytes, other journals, keys hit at the wrong moment.
+-- Tags: sample=5
 local core = require("holt.core")
 local cli = require("spec.helper.journal_cli")
 local files = require("spec.helper.files")
 local json = require("holt.json")
 local nodes = require("holt.test")
+local seeds = require("spec.helper.seeds")
 
 local db, hellos, run = cli.db, cli.hellos, cli.run
 
@@ -109,7 +111,7 @@ describe("holt journal", function()
   end)
 
   describe("import", function()
-    local TOTAL = 30000
+    local TOTAL = seeds.sample_of(30000, 15000)
 
     -- Begin to import, and kill it once so many entries are there. Returns how many it has written, unless that is all.
     local function import_until(path, some)
@@ -135,7 +137,7 @@ describe("holt journal", function()
       return nodes.wait_until("an import is killed before its end", function() return import_until(path, 2500) end)
     end
 
-    it("that was killed goes on, by whatever path the file is called", function()
+    it("that was killed goes on, by whatever path the file is called #slow", function()
       local path = nodes.write("big.ndjson", hellos(1, TOTAL))
       local written = import_partly(path)
       assert.is_true(written >= 2500)
@@ -149,7 +151,7 @@ describe("holt journal", function()
       end
     end)
 
-    it("takes another file of the same path for another file", function()
+    it("takes another file of the same path for another file #slow", function()
       local path = nodes.write("big.ndjson", hellos(1, TOTAL))
       import_partly(path)
       nodes.write("big.ndjson", hellos(50001, 50500))
@@ -322,7 +324,7 @@ describe("holt journal", function()
       a:wait_output("interrupted")
     end
 
-    it("Ctrl-C ends what holds the loop, and what waits; the prompt goes on", function()
+    it("Ctrl-C ends what holds the loop, and what waits; the prompt goes on #slow", function()
       local a = open_prompt()
       cut_a_loop(a)
       a.process.stdin:write("print('al' .. 'ive') holt.sleep(1000)\r")
@@ -351,7 +353,7 @@ describe("holt journal", function()
       assert.matches("done", a:output())
     end)
 
-    it("Ctrl-C at one line means no later one, however long that holds the loop", function()
+    it("Ctrl-C at one line means no later one, however long that holds the loop #slow", function()
       local a = open_prompt()
       cut_a_loop(a)
       a.process.stdin:write("local t = holt.now() while holt.now() < t + 2 do end print('do' .. 'ne')\r")

@@ -1,4 +1,5 @@
 -- A group at members that keep different parts of a journal.
+-- Tags: sample=3
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -118,7 +119,7 @@ describe("a group that has passed a gap", function()
     end)
   end
 
-  it("acknowledges each entry once over a reload among the late entries", function()
+  it("acknowledges each entry once over a reload among the late entries #slow", function()
     simulate(function(s, step)
       overtake(s, step)
       step("n2", "serve(10)")
@@ -142,7 +143,7 @@ describe("a group that has passed a gap", function()
     end)
   end)
 
-  it("stays at one member while it is busy, until a member that has the entries joins", function()
+  it("stays at one member while it is busy, until a member that has the entries joins #slow", function()
     simulate(function(s, step)
       overtake(s, step)
       step("n3", "open({ entries = 5 }) holt.sleep(4) serve()")
@@ -249,17 +250,21 @@ describe("a group that has passed a gap", function()
       step("n1", "open() serve()")
       step("n1", "log:off('E')")
       step("n2", "open() write(20)")
-      for _ = 1, 256 do
-        s:restart("n3")
-        s:wait_until("n3 runs", function() return s:eval("n3", "once ~= nil") end, 60)
-        s:eval("n3", "open() assert(log:emit('Other', 0))")
-      end
+      s:go("n3", [[open()
+        for _ = 1, 256 do
+          local shop = holt.node { name = "shop", connect = node:status().listen[1], cluster = { client = true } }
+          assert(shop:journal("j", { codec = "json", fetch = false }):emit("Other", 0, { holders = 1 }))
+          shop:close()
+        end
+        has_ended = true]])
+      s:wait_until("all authors have written", function() return s:eval("n3", "has_ended") end, 600)
       s:run(30)
       step("n2", [[
         for _, head in ipairs(log:heads()) do
-          if head.node == "n3" then assert(node:map("holt.places"):set("j/g/E#" .. head.author, { head.sequence, 1 })) end
+          if head.node == "shop" then assert(node:map("holt.places"):set("j/g/E#" .. head.author, { head.sequence, 1 })) end
         end
         write(5)]])
+      assert.is_true(s:eval("n2", "node:map('holt.places'):size() > 256"))
       step("n1", "log:close() open({ entries = 5 })")
       step("n1", "serve()")
       assert.equal(5, s:eval("n1", "calls"))

@@ -1,4 +1,5 @@
 -- The options of a journal change while its node runs.
+-- Tags: sample=4
 local test = require("holt.test")
 
 local SCRIPT = [[
