@@ -1,3 +1,4 @@
+-- Tags: sample=2
 local addresses = require("holt.util.addresses")
 local holt = require("holt")
 local shape = require("holt.topology")

@@ -1,5 +1,6 @@
 local code_lines = require("holt.cli.lib.project.code_lines")
 local paths = require("holt.util.paths")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local NODE = [[
@@ -33,8 +34,8 @@ local function run(spec, ...)
   test.write("prices.lua", PRICES)
   test.write("spec/helper.lua", "return require 'holt.test'")
   test.write("spec/a_spec.lua", "local test = dofile 'spec/helper.lua'\n" .. spec)
-  local program = test.holt { directory = test.folder(), "test", ... }
-  return program:wait(), program:output()
+  local program = test.holt { directory = test.folder(), env = { HOLT_SIM_REPEAT = false }, "test", ... }
+  return program:wait(120), program:output()
 end
 
 -- Returns the hits by file and line, and the output.
@@ -56,7 +57,7 @@ describe("holt test --coverage #slow", function()
     return pending("holt test cannot load a module that has a sanitizer")
   end
 
-  it("counts the lines of a node that is reloaded and killed, in a report that genhtml reads", function()
+  it("counts the lines of a node that is reloaded and killed, in a report that genhtml reads #tool", function()
     local files, output = cover([[it("a", function()
       local a = test.run "node.lua"
       a:eval "node:call('price', 1)"
@@ -99,19 +100,23 @@ describe("holt test --coverage #slow", function()
   it("counts in simulated nodes, and leaves their course as it is", function()
     test.write("busy.lua", [[
       local holt = require "holt"
-      node, course = holt.node {}, 0
+      node, course, made, has_collected = holt.node {}, 0, 0, false
       local weak = setmetatable({}, { __mode = "k" })
       holt.every(0.05, function()
         for i = 1, 300 do weak[{}] = i end
-        for _, i in pairs(weak) do course = course * 31 + i + math.random(9) end
+        local left = 0
+        for _, i in pairs(weak) do course, left = course * 31 + i + math.random(9), left + 1 end
+        made = made + 300
+        has_collected = left < made
       end)
     ]])
-    local spec = [[test.sim("a", { script = "busy.lua", nodes = 2, seeds = 1 }, function(s)
-      s:run(1)
+    local spec = ([[test.sim("a", { script = "busy.lua", nodes = 2, seeds = 1 }, function(s)
+      s:run(0.5)
       s:crash("n1")
-      s:run(3)
+      s:wait_until("the collector has run", function() return s:eval("n2", "has_collected") end)
+      s:run(%g)
       print("course " .. s:eval("n2", "course"))
-    end)]]
+    end)]]):format(seeds.sample_of(3, 0.2))
     local files, output = cover(spec)
     assert.is_true(files["busy.lua"][1] >= 2)
     assert.is_true(files["busy.lua"][5] >= 300)

@@ -1,4 +1,5 @@
 -- The kit keeps out of the data folders of a topology.
+-- Tags: sample=2
 local exists = require("holt.util.paths").exists
 local holt = require "holt"
 local test = require "holt.test"
@@ -37,7 +38,7 @@ describe("the data folder of a topology", function()
       end)
     end]]
 
-  it("is left alone if only the script names it", function()
+  it("is left alone if only the script names it #slow", function()
     assert.equal(UNTOUCHED, files_after("", TWICE, nil, (SCRIPT:gsub("node {", "node { data = 'data/a',"))))
   end)
 
@@ -47,7 +48,7 @@ describe("the data folder of a topology", function()
     ["a variable"] = "env = { HOLT_DATA = 'data' }",
     ["a path with a word from `env`"] = "options = { data = 'data/' .. os.getenv 'REGION' }",
   } do
-    it("is replaced when it is " .. kind, function()
+    it("is replaced when it is " .. kind .. " #slow", function()
       assert.equal(UNTOUCHED, files_after(topology, TWICE, { PROJECT = test.folder() .. "/project" }))
     end)
   end

@@ -52,7 +52,7 @@ describe("the dialer of an encrypted link", function()
     test.stop_all()
   end)
 
-  it("is told from another process that dials from the same port", function()
+  it("is told from another process that dials from the same port #slow", function()
     local port = test.free_port()
     for _, name in ipairs({ "a", "b" }) do
       network:know(name, dial(port, network:door("door of " .. name)))
@@ -61,7 +61,7 @@ describe("the dialer of an encrypted link", function()
     assert.same({ a = true, b = true }, network.dialers)
   end)
 
-  it("is named although it dials before its process is known", function()
+  it("is named although it dials before its process is known #slow", function()
     network:door("starter")
     network:expect("starter")
     local pid = dial(0, network:door("hub"))

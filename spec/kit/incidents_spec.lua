@@ -10,6 +10,12 @@ local function member()
   assert(node:ready())
   return node
 end
+-- The error of a run is reported after its attempt has been written.
+local function fail_run(body)
+  local flow = member():workflow("w", { attempts = 1 }, body)
+  flow:start("r", 1)
+  test.wait_until("the run is stuck", function() return flow:counts().stuck == 1 end)
+end
 local function start(options)
   return test.run("node.lua", { name = "ada", options = options })
 end
@@ -33,7 +39,9 @@ local function run(specs, command)
   test.write("node.lua", SCRIPT)
   test.write("spec/a_spec.lua", table.concat(texts, "\n"))
   command = command or {}
-  local program = test.holt { "test", "-o", "TAP", command[1], env = command.env, directory = test.folder() }
+  local env = command.env or {}
+  env.HOLT_SEEDS, env.HOLT_SIM_REPEAT = false, false
+  local program = test.holt { "test", "-o", "TAP", command[1], env = env, directory = test.folder() }
   local code, results, name = program:wait(waiting.scaled(60)), {}, nil
   for line in program:output("stdout"):gmatch("[^\n]+") do
     local verdict, title = line:match("^(.-ok) %d+ %- (.*)$")
@@ -45,7 +53,7 @@ local function run(specs, command)
   return results, program:output("stderr"), code
 end
 
-describe("a failed matcher", function()
+describe("a failed matcher #slow", function()
   -- Each has `f` called, and waits until `has_run`.
   local KINDS = {
     ["an event's handler"] = [[local node = holt.node { listen = ":0" } node:on("a", f)
@@ -58,9 +66,9 @@ describe("a failed matcher", function()
     ["a listener"] = 'local map = member():map("m") map:on("insert", f) map:set(1, 1)',
     ["a subscriber"] = 'local news = member():emitter("e") news:subscribe("a", f) news:publish("a")',
     ["a worker"] = 'local queue = member():queue("q") queue:work(f) queue:put(1)',
-    ["a step"] = 'member():workflow("w", function(w) w:step("s", f) end):start("r", 1)',
+    ["a step"] = 'fail_run(function(w) w:step("s", f) end)',
     ["a journal's handler"] = 'local log = holt.node { data = test.folder() .. "/d" }:journal("j") log:on("a", f) log:emit("a", "")',
-    ["a workflow"] = 'member():workflow("w", f):start("r", 1)',
+    ["a workflow"] = 'fail_run(f)',
     ["a leader's function"] = "member():on_leader(f)",
     ["a schedule"] = 'member():every({ id = "s", interval = 1 }, f)',
     ["a server's handler"] = 'local server <close> = holt.net.listen(":0", f) local _ <close> = holt.net.connect(server.address)',
@@ -136,7 +144,7 @@ local SHOWN = {
 }
 
 describe("other errors and crashes", function()
-  it("are printed beside a spec that passes", function()
+  it("are printed beside a spec that passes #slow", function()
     local results, printed, code = run(INCIDENTS, { env = { HOLT_TEST_PEDANTIC = false } })
     assert.equal(0, code)
     for name, pattern in pairs(SHOWN) do
@@ -166,7 +174,7 @@ describe("other errors and crashes", function()
   end)
 end)
 
-describe("a pedantic spec", function()
+describe("a pedantic spec #slow", function()
   local SIM = [[test.sim("s", { script = "node.lua", nodes = { "ada" }, seeds = 2 }, function(s) s:eval("ada", "blunder()") end)]]
   local PASSING = {
     ["expects an error"] = 'test.expect_error("blunder", { node = "ada" }) ' .. INCIDENTS.node,
@@ -223,7 +231,7 @@ describe("a project of holt new", function()
     return program:wait(waiting.scaled(30)), program:output()
   end
 
-  it("runs under plain busted, and a new file of specs is pedantic", function()
+  it("runs under plain busted, and a new file of specs is pedantic #slow", function()
     assert.equal(0, (test.holt("new", test.folder()):wait()))
     test.write("spec/more_spec.lua", ('local holt = require "holt" it("raises", function() %s end)'):format(INCIDENTS.own))
     local code, output = busted((core.real_path(package.searchpath("holt.core", package.cpath)):gsub("holt/core%.so$", "?.so;;")))

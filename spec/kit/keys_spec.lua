@@ -1,5 +1,7 @@
 -- A topology with `authority` gives each node keys with its rules: under `holt up`, in `test.up` and in simulations.
+local json = require("holt.json")
 local paths = require("holt.util.paths")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 local topology = require("holt.topology")
 
@@ -28,15 +30,17 @@ describe("the keys of a topology", function()
     test.sim("rules", { topology = write_topology(), seeds = 1 }, check_rules)
   end)
 
-  it("hold in the same scenario on real processes", function()
+  it("hold in the same scenario on real processes #slow", function()
     test.real("rules", { topology = write_topology() }, check_rules)
   end)
 
-  it("give the same run in two processes", function()
+  it("give the same run in two processes #slow", function()
     local path = write_topology()
     local function hash()
-      local sim = test.holt("sim", "--topology", path, "--seeds", "1", "--faults", "all", "--changes", "members", "--strict", "--json")
-      assert.equal(0, (sim:wait()), sim:output())
+      local sim = test.holt("sim", "--topology", path, "--seeds=1", "--seconds=" .. seeds.sample_of(60, 12), "--faults=all",
+        "--changes=members", "--strict", "--json")
+      assert.equal(0, (sim:wait(120)), sim:output())
+      assert.is_number(json.decode(sim:output("stdout")).changes.add)
       return assert(sim:output():match('"hash":%s*"(%w+)"'))
     end
     assert.equal(hash(), hash())
@@ -48,14 +52,14 @@ describe("the keys of a topology", function()
     assert.is_true(report.events < 50000)
   end)
 
-  it("hold in test.up, which leaves the topology's folder alone", function()
+  it("hold in test.up, which leaves the topology's folder alone #slow", function()
     local nodes = test.up(write_topology())
     assert.is_true(nodes.c1:eval(write_to("of.c1")))
     assert.equal("denied", nodes.c2:eval(write_to("of.c1")))
     assert.is_nil((paths.read(test.folder() .. "/own/authority.pem")))
   end)
 
-  it("are made by holt up, again only for other rules, and never for a revoked node", function()
+  it("are made by holt up, again only for other rules, and never for a revoked node #slow", function()
     local own = test.folder() .. "/own"
     local function up(rule, awaited)
       local program = test.holt("up", write_topology(rule))

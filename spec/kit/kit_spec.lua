@@ -1,3 +1,4 @@
+-- Tags: sample=7
 local holt = require "holt"
 local test = require "holt.test"
 local waiting = require "holt.test.waiting"
@@ -200,7 +201,7 @@ describe("a failure of a spec", function()
     return program:wait(waiting.scaled(30)), program:output()
   end
 
-  it("shows what its nodes have printed, and a spec that passes does not", function()
+  it("shows what its nodes have printed, and a spec that passes does not #slow", function()
     local code, text = run([[
       it("passes", function() end)
       it("fails", function() nodes.bob:wait_for("#greeted == 2", 0.1) end)]], "--repeat=2")
@@ -218,7 +219,7 @@ describe("a failure of a spec", function()
     assert.matches("not prepared.*bob printed:\n  ada: hello", text)
   end)
 
-  it("names what was left behind", function()
+  it("names what was left behind #slow", function()
     local file = test.write("left.txt", "")
     local code, text = run(([[
       it("leaves", function()

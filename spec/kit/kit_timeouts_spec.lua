@@ -1,4 +1,5 @@
 -- What the option `timeout` does in the calls of the kit, of a simulation, and of plain Lua.
+-- Tags: sample=3
 local lists = require("holt.util.lists")
 local program = require("holt.test.program")
 local test = require("holt.test")

@@ -1,6 +1,7 @@
--- Tags: twice
+-- Tags: twice sample=5
 local json = require("holt.json")
 local lists = require("holt.util.lists")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local MEMBER = [[
@@ -142,7 +143,7 @@ describe("drawn changes", function()
     return function(s) s:run(seconds) end
   end
 
-  it("come in all kinds, repeat exactly, and leave all nodes healthy", function()
+  it("come in all kinds, repeat exactly, and leave all nodes healthy #slow", function()
     local report = passes(MEMBER, { changes = { "all", every = 1 }, clients = 1, seeds = 4, strict = true }, function(s)
       s:run(30)
       s:calm()
@@ -171,7 +172,7 @@ describe("drawn changes", function()
     end).changes)
   end)
 
-  it("work on nodes without a cluster, of which they remove only the added ones", function()
+  it("work on nodes without a cluster, of which they remove only the added ones #slow", function()
     local report = passes(JOURNAL, { changes = "members" }, function(s)
       s:run(30)
       assert.same({ "n1", "n2", "n3" }, { table.unpack(s.nodes, 1, 3) })
@@ -184,20 +185,21 @@ describe("drawn changes", function()
     assert.same({ add = 2 }, passes(script, { changes = "add", seeds = 1 }, for_seconds(20)).changes)
   end)
 
-  it("fail the run if a new member never joins", function()
+  it("fail the run if a new member never joins #slow", function()
     local script = "node = require('holt').node { cluster = { members = 3, name = require('holt').now() < 1.01 and 'a' or 'b' } }"
     assert.matches("a change is stuck after the last fault: 'n4 is ready'", run(script, { changes = "add" }, for_seconds(3)).failure.text)
   end)
 
-  it("find data that a rollback cannot read, and shrink the story to that", function()
+  it("find data that a rollback cannot read, and shrink the story to that #slow", function()
     local script = MEMBER .. "holt.go(function() holt.sleep(0.5) assert(stock:get(node.name) == nil, 'a newer format') end)"
     local newer = test.write("newer.lua", MEMBER .. "holt.go(function() stock:set(node.name, {}) end)")
     local given = { nodes = 1, args = { "1" }, changes = { "deploy", "rollback", "clock" }, next_script = newer }
-    local failure = run(script, given, for_seconds(30)).failure
+    local scenario = for_seconds(seeds.sample_of(30, 15))
+    local failure = run(script, given, scenario).failure
     assert.equal(2, failure.faults)
     assert.matches("deploy by %a+: n1 gets %S*newer.lua.*rollback by %a+: n1 gets %S*node.lua.*a newer format", failure.text)
     given.seed = failure.seed
-    assert.equal(failure.text, run(script, given, for_seconds(30)).failure.text)
+    assert.equal(failure.text, run(script, given, scenario).failure.text)
   end)
 
   it("are refused if they could never happen", function()
@@ -229,7 +231,7 @@ describe("holt sim", function()
     end
   end)
 
-  it("finds that the two versions of docs/use/simulation.md cannot run side by side", function()
+  it("finds that the two versions of docs/use/simulation.md cannot run side by side #slow", function()
     local old, new, story = table.unpack(require("spec.helper.pages").blocks("docs/use/simulation.md"), 5)
     local program = test.holt("sim", test.write(old.file, old.text), "--changes=all", "--next-script", test.write(new.file, new.text))
     assert.equal(1, (program:wait(120)))

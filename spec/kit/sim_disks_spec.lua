@@ -61,7 +61,7 @@ describe("a copy of a disk", function()
     end))
   end)
 
-  it("must come from s:copy_disk, and needs a data directory", function()
+  it("must come from s:copy_disk, and needs a data directory #slow", function()
     assert.matches("a copy that s:copy_disk has returned", run(function(s) s:restore_disk("a", { node = "a", time = 0 }) end))
     assert.matches("no data directories", run(function(s) s:copy_disk("a") end, false))
   end)
@@ -92,7 +92,7 @@ describe("a disk with a limit", function()
     end))
   end)
 
-  it("refuses a size that is none", function()
+  it("refuses a size that is none #slow", function()
     for _, size in ipairs({ 0, -1, "1MB", 0 / 0 }) do
       assert.matches("a size from 1 to 1e15 bytes", run(function(s) s:limit_disk("a", size) end))
     end

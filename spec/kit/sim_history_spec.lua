@@ -1,4 +1,6 @@
+-- Tags: sample=3
 local scenarios = require("spec.helper.scenarios")
+local seeds = require("spec.helper.seeds")
 
 local passes, fails = scenarios.passes, scenarios.fails
 
@@ -37,10 +39,10 @@ end
 
 describe("a history", function()
   it("finds nothing wrong with transactions and jobs under all faults", function()
-    passes(BANK, { faults = "all", seeds = tonumber(os.getenv("HOLT_SEEDS")) or 4 }, judge("left", "right", "jobs"))
+    passes(BANK, { faults = "all", seeds = seeds.count(4) }, judge("left", "right", "jobs"))
   end)
 
-  it("judges entries, expectations and aborts, and leaves counters alone", function()
+  it("judges entries, expectations and aborts, and leaves counters alone #slow", function()
     passes([[
       holt = require "holt"
       node = holt.node { cluster = { members = 3 } }
@@ -130,7 +132,7 @@ end)
 describe("the seed", function()
   local PLAIN = "node = require('holt').node {} "
 
-  it("shuffles keys of every kind and equal items, but no sequence", function()
+  it("shuffles keys of every kind and equal items, but no sequence #slow", function()
     local seen = { {}, {}, {}, {} }
     passes(PLAIN, { nodes = 1, seeds = 60, strict = true }, function(s)
       local orders = s:eval(1, function()

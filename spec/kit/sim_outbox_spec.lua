@@ -1,4 +1,5 @@
 -- The outbox of the stand-in for PostgreSQL.
+-- Tags: sample=2
 local holt = require "holt"
 local postgres = require "spec.helper.postgres"
 local test = require "holt.test"
@@ -106,7 +107,7 @@ describe("the outbox of a stand-in", function()
     assert.same({ { "kept" }, "from the spec" }, wait_jobs(s, 2))
   end)
 
-  scenario("relays each row once and in order under all faults", { nodes = 3, seeds = 3, faults = "all" }, function(s)
+  scenario("relays each row once and in order under all faults #slow", { nodes = 3, seeds = 3, faults = "all" }, function(s)
     local db, sent = s:stand_in("postgres://db"), {}
     for i = 1, 30 do
       db:commit(function(outbox) outbox:put("mails", i) end)
@@ -137,14 +138,14 @@ describe("the outbox of a stand-in", function()
     end
   end)
 
-  it("passes the spec of docs/use/stand-ins.md", function()
+  it("passes the spec of docs/use/stand-ins.md #slow", function()
     local script, spec = table.unpack(require("spec.helper.pages").blocks("docs/use/stand-ins.md"), 3)
     local path = test.write(spec.file, (spec.text:gsub('"billing.lua"', ("%q"):format(test.write(script.file, script.text)))))
-    local program = test.holt("test", path)
+    local program = test.holt { "test", path, env = { HOLT_SEEDS = false, HOLT_SIM_REPEAT = false } }
     assert.equal(0, program:wait(60), program:output())
   end)
 
-  it("stores and refuses the same calls as a server", function()
+  it("stores and refuses the same calls as a server #server", function()
     finally(postgres.stop_all)
     local CALLS = {
       { "select holt.put('Mails, all', $1, 'm-1', 'k', 'acme', -5, '2 minutes', expires => interval '1 day', traceparent => 'p')",

@@ -1,5 +1,6 @@
--- Tags: twice
+-- Tags: twice sample=4
 local scenarios = require("spec.helper.scenarios")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local passes, fails = scenarios.passes, scenarios.fails
@@ -253,7 +254,7 @@ describe("the outside of a simulation", function()
     end)
   end)
 
-  it("finds with the faults of a seed that a script pays twice, and passes with a key", function()
+  it("finds with the faults of a seed that a script pays twice, and passes with a key #slow", function()
     local script = PLAIN .. [[
       for order = 1, 40 do
         while not holt.http.request("https://pay.example/", { body = { order = order } }) do holt.sleep(1) end
@@ -288,7 +289,7 @@ describe("the outside of a simulation", function()
         while not (store(reading) and nats:request("stored", reading)) do holt.sleep(1) end
       end
       holt.go(function() while not mqtt:subscribe("readings/#", take) do holt.sleep(1) end end)]],
-      { nodes = 1, seeds = 8, strict = true, faults = "all" }, function(s)
+      { nodes = 1, seeds = seeds.count(8), strict = true, faults = "all" }, function(s)
         local is_stored, is_told, count = {}, {}, 0
         local broker = s:stand_in("mqtt")
         s:stand_in("postgres", function(_, values, on_commit) on_commit(function() is_stored[tonumber(values[1])] = true end) end)
@@ -316,11 +317,12 @@ describe("the outside of a simulation", function()
   it("shows the bug of docs/use/stand-ins.md, and passes with the fix of that page #slow", function()
     local script, spec = table.unpack(require("spec.helper.pages").blocks("docs/use/stand-ins.md"))
     local path = test.write(spec.file, (spec.text:gsub('"shop.lua"', ("%q"):format(test.write(script.file, script.text)))))
-    local program = test.holt("test", path)
+    local command = { "test", path, env = { HOLT_SEEDS = false } }
+    local program = test.holt(command)
     assert.equal(1, (program:wait(60)))
     assert.matches("loses the answer.*is paid twice", program:output())
     test.write(script.file, (script.text:gsub("body = order", '%0, headers = { ["Idempotency-Key"] = order.id }')))
-    assert.equal(0, (test.holt("test", path):wait(60)))
+    assert.equal(0, (test.holt(command):wait(60)))
   end)
 
   it("is refused without a stand-in, with advice", function()

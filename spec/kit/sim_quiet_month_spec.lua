@@ -1,4 +1,5 @@
 -- A month in which the nodes only wait costs few events, whatever their options, and whatever has happened before.
+-- Tags: sample=6
 local test = require("holt.test")
 
 local MONTH = 30 * 86400
@@ -157,7 +158,7 @@ describe("a quiet month", function()
   end
 
   for name, steps in pairs(FAULTS) do
-    it("is skipped after a " .. name, function()
+    it("is skipped after a " .. name .. " #slow", function()
       assert_quiet(BUSY, function(s)
         local leader = s:eval("n1", "node:leader()")
         for _, step in ipairs(steps) do
@@ -187,7 +188,7 @@ describe("a quiet month", function()
     end)
   end)
 
-  it("is skipped after drawn faults and changes", function()
+  it("is skipped after drawn faults and changes #slow", function()
     assert_quiet(BUSY, function(s)
       for _ = 1, 20 do
         s:run(2)
@@ -218,7 +219,7 @@ describe("a long wait that cannot skip time", function()
     ["the function of a timer"] = { "holt.every(20, function() end)", "timer at %S*busy.lua:4 %(n1" },
     ["the renewal of a lease"] = { 'node:ready() held = node.name == "n3" and node:lock("door")', "lease of a job or a lock %(n3%)" },
   }) do
-    it("names the node and " .. what, function()
+    it("names the node and " .. what .. " #slow", function()
       assert.matches(row[2], warning_of(row[1]))
     end)
   end

@@ -1,3 +1,5 @@
+-- Tags: sample=5
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local HOUR, DAY = 3600, 86400
@@ -52,8 +54,8 @@ end
 
 describe("quiet time in a simulation", function()
   for _, clients in ipairs { 0, 2 } do
-    it(("is skipped up to a job that is delayed by thirty days, with %d clients"):format(clients), function()
-      costs(150, { clients = clients > 0 and clients or nil, seeds = 4 }, function(s)
+    it(("is skipped up to a job that is delayed by thirty days, with %d clients #slow"):format(clients), function()
+      costs(150, { clients = clients > 0 and clients or nil, seeds = seeds.count(4) }, function(s)
         local began = s:now()
         s:eval(s.nodes[#s.nodes], "assert(mail:put('reminder', { delay = 30 * DAY }))")
         s:run(31 * DAY)
@@ -63,7 +65,7 @@ describe("quiet time in a simulation", function()
     end)
   end
 
-  it("is not skipped in a short run, nor between frequent timers", function()
+  it("is not skipped in a short run, nor between frequent timers #slow", function()
     local function bytes_of(code, seconds)
       local bytes
       costs(math.huge, {}, function(s)
@@ -181,7 +183,7 @@ describe("quiet time in a simulation", function()
 
   for fault, ending in pairs { crash = "restart", cut = "heal", pause = "resume" } do
     for _, victim in ipairs { "leader", "client" } do
-      it(("is skipped for the days of a %s of a %s"):format(fault, victim), function()
+      it(("is skipped for the days of a %s of a %s #slow"):format(fault, victim), function()
         costs(600, { clients = 1 }, function(s)
           local began, name = s:now(), victim == "client" and "c1" or leader_of(s)
           s:eval("n1", "assert(mail:put('first', { delay = 3 * DAY })) assert(mail:put('second', { delay = 9 * DAY }))")

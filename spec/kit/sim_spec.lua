@@ -1,5 +1,7 @@
--- Tags: twice
+-- Tags: twice sample=7
 local holt = require("holt")
+local lists = require("holt.util.lists")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local MEMBER = [[
@@ -131,7 +133,7 @@ for _, kind in ipairs { "sim", "real" } do
 end
 
 describe("drawn deploys", function()
-  it("stop and start nodes, and reload good and bad scripts", function()
+  it("stop and start nodes, and reload good and bad scripts #slow", function()
     local script = PLAIN .. "holt.mark('run') holt.on_stop(function(reason) holt.mark(reason) end)"
     for kind, hook in pairs { stop = "stop", reload = "reload", bad_reload = false } do
       local report = passes(script, { faults = { kind }, seeds = 1 }, function(s)
@@ -144,7 +146,7 @@ describe("drawn deploys", function()
     end
   end)
 
-  it("leave the other faults of a seed as they are", function()
+  it("leave the other faults of a seed as they are #slow", function()
     local without, with = passes(PLAIN, { faults = "network", seeds = 10 }), passes(PLAIN, { faults = { "network", "reload" }, seeds = 10 })
     assert.is_true(with.faults.reload > 0)
     with.faults.reload = nil
@@ -171,7 +173,7 @@ describe("drawn deploys", function()
     end)
   end)
 
-  it("do not show a node that they have closed to a predicate", function()
+  it("do not show a node that they have closed to a predicate #slow", function()
     passes(MEMBER, { faults = "stop" }, function(s)
       s:always("all are open", function() return s:count("not node:is_open()") == 0 end)
       s:run(10)
@@ -221,9 +223,9 @@ describe("a scenario", function()
     fails("a predicate cannot wait", PLAIN, {}, function(s) s:always("slow", function() s:run(1) end) end)
   end)
 
-  it("loses in a crash what was not synced, and nothing else", function()
+  it("loses in a crash what was not synced, and nothing else #slow", function()
     local outcomes = {}
-    passes(PLAIN .. "log = node:journal('log', { codec = 'json' })", { nodes = 1, seeds = 40, strict = true }, function(s)
+    local function crash(s)
       assert(s:eval(1, "log:emit('Synced', { a = 1, b = 2, c = 3 })"))
       s:go(1, "log:emit('Begun', 2) print('acknowledged')")
       s:run(s:random() / 1000)
@@ -231,7 +233,13 @@ describe("a scenario", function()
       s:restart(1)
       local names = s:eval(1, "local all = '' for entry in log:read() do all = all .. entry.name .. ' ' end return all")
       outcomes[names:gsub("EventPeer ", "") .. s:output(1)] = true
-    end)
+    end
+    for seed = 1, 40 do
+      passes(PLAIN .. "log = node:journal('log', { codec = 'json' })", { nodes = 1, seed = seed, seeds = 1, strict = true }, crash)
+      if seeds.is_short_run and #lists.keys(outcomes) >= 3 then
+        break
+      end
+    end
     assert.same({ ["Synced "] = true, ["Synced Begun "] = true, ["Synced Begun acknowledged\n"] = true }, outcomes)
   end)
 
@@ -246,8 +254,8 @@ describe("a scenario", function()
       line:pop()
     end)]]
 
-  it("judges the histories of maps and queues", function()
-    passes(CLIENTS, { faults = "all", seeds = 5 }, function(s)
+  it("judges the histories of maps and queues #slow", function()
+    passes(CLIENTS, { faults = "all", seeds = seeds.count(5) }, function(s)
       local stock, line = s:history("stock"), s:history("line")
       s:run(30)
       assert.is_true(stock.count > 30 and line.count > 10)
@@ -267,19 +275,19 @@ describe("a scenario", function()
     fails("no node has opened a map, record or queue called 'stok'", MEMBER, {}, judge("stok"))
   end)
 
-  it("counts marks over seeds, and demands those that are named", function()
+  it("counts marks over seeds, and demands those that are named #slow", function()
     local script = PLAIN .. "if math.random(4) == 1 then holt.mark('rare') end"
     local mark = passes(script, { seeds = 30, marks = { "rare" } }).marks.rare
     assert.is_true(mark.seeds < 30 and mark.count > mark.seeds)
     fails("none of 2 seeds has met the mark 'never'", script, { marks = { "never" } })
   end)
 
-  it("ends a script that never waits, and lets time pass for one that only yields", function()
+  it("ends a script that never waits, and lets time pass for one that only yields #slow", function()
     fails("node.lua:1: 100 million instructions", "while true do pcall(function() while true do end end) end", { nodes = 1 })
     passes(PLAIN .. "repeat holt.sleep(0) until os.clock() > 0.1 print('over')", {}, function(s) s:wait_output(1, "over") end)
   end)
 
-  it("does not pass for want of something to check", function()
+  it("does not pass for want of something to check #slow", function()
     fails("reads the global 'is_mine', which no node has set", PLAIN .. "local is_mine = true", {}, function(s)
       s:always("one has it", function() return s:count("is_mine") <= 1 end)
       s:run(1)
@@ -333,7 +341,7 @@ describe("a simulated script", function()
     assert.not_equal(outputs[1]:match("%d+"), outputs[2]:match("%d+"))
   end)
 
-  it("names a function in a traceback alike, whichever modules have it", function()
+  it("names a function in a traceback alike, whichever modules have it #slow", function()
     passes(CHATTY, { nodes = 1, seeds = 20 }, function(s)
       s:run(0.1)
       local text = s:eval(1, "return select(2, xpcall(holt.sleep, debug.traceback, 'soon'))")
@@ -341,14 +349,14 @@ describe("a simulated script", function()
     end)
   end)
 
-  it("runs alike in another process, with another zone", function()
+  it("runs alike in another process, with another zone #slow", function()
     local report = passes(CHATTY, { faults = "all" })
     local other = test.holt { "sim", test.folder() .. "/node.lua", "--seeds=2", "--seconds=5", "--json", env = { TZ = "XYZ-9" } }
     assert.equal(0, (other:wait()))
     assert.equal(report.hash, holt.json.decode(other:output("stdout")).hash)
   end)
 
-  it("is kept from the real machine, unless the spec allows it", function()
+  it("is kept from the real machine, unless the spec allows it #slow", function()
     for code, hint in pairs {
       ["io.open('/dev/null')"] = '"files"', ["holt.file.read('/dev/null')"] = '"files"', ["io.popen('true'):close()"] = '"shell"',
       ["os.execute('true')"] = '"shell"', ["require('lfs')"] = '"lfs"', ["holt.http.request('http://127.0.0.1:1')"] = "`setup`",
@@ -370,10 +378,10 @@ describe("a simulated script", function()
 end)
 
 describe("from the shell", function()
-  it("holt test --seed repeats the story of a failure", function()
+  it("holt test --seed repeats the story of a failure #slow", function()
     local spec = test.write("lease_spec.lua", [[
       require("holt.test").sim("the lease", { script = "examples/bugs/expired_lease.lua", faults = "all" }, function(s) s:run(30) end)]])
-    local first = test.holt("test", spec)
+    local first = test.holt { "test", spec, env = { HOLT_SEEDS = false } }
     assert.equal(1, (first:wait()))
     local story, seed = first:output():match("(the lease: seed.*)To repeat it: holt test %S+ %-%-seed (%d+)")
     local again, other = test.holt("test", spec, "--seed", seed), test.holt("test", spec, "--seed", tostring(seed - 1))
@@ -396,7 +404,7 @@ describe("from the shell", function()
     assert.same({ many1 = true, many2 = true, one1 = true }, played)
   end)
 
-  it("HOLT_SIM_REPEAT=off runs the first seed once, unless it fails or the run is strict", function()
+  it("HOLT_SIM_REPEAT=off runs the first seed once, unless it fails or the run is strict #slow", function()
     local script = test.write("node.lua", PLAIN)
     local spec = test.write("count_spec.lua", ([[
       local function seeds(options, bad_seed)
@@ -410,23 +418,24 @@ describe("from the shell", function()
       end
       it("counts", function() print("played", seeds({}), seeds({ strict = true }), seeds({}, 1)) end)]]):format(script))
     for value, expected in pairs({ on = "112\t1122\t11", off = "12\t1122\t11" }) do
-      local program = test.holt({ "test", spec, env = { HOLT_SIM_REPEAT = value } })
+      local program = test.holt({ "test", spec, env = { HOLT_SIM_REPEAT = value, HOLT_SEEDS = false } })
       assert.equal(0, (program:wait()))
       assert.matches("played\t" .. expected .. "\n", program:output())
     end
   end)
 
-  it("the bug of docs/use/simulation.md is told as it stands there, and its fix passes", function()
+  it("the bug of docs/use/simulation.md is told as it stands there, and its fix passes #slow", function()
     local wrong, spec, story, fixed = table.unpack(require("spec.helper.pages").blocks("docs/use/simulation.md"))
     local path = test.write(spec.file, (spec.text:gsub('"printer.lua"', ("%q"):format(test.write(wrong.file, wrong.text)))))
-    local program = test.holt("test", path)
+    local program = test.holt { "test", path, env = { HOLT_SEEDS = false } }
     assert.equal(1, (program:wait(120)))
     assert.matches(story.text:match("(.*)To repeat"), program:output(), 1, true)
     test.write(fixed.file, fixed.text)
-    assert.equal(0, (test.holt("test", path):wait(120)))
+    local only_seed = seeds.sample_of(nil, "--seed=" .. story.text:match("%-%-seed (%d+)"))
+    assert.equal(0, (test.holt { "test", path, only_seed, env = { HOLT_SEEDS = false } }:wait(120)))
   end)
 
-  it("holt sim sums up, and ends with 1 for a failure and 2 for a wrong command", function()
+  it("holt sim sums up, and ends with 1 for a failure and 2 for a wrong command #slow", function()
     local script = test.write("node.lua", "\239\187\191" .. PLAIN .. "holt.mark(os.getenv('WORD') or 'none') assert(not ...)")
     for _, case in ipairs {
       { 0, "3 passed, 0 failed.*mark +up: 15 times, in 3 of 3", script, "--nodes=5", "--seeds=3", "--faults=network", "--env=WORD=up" },
