@@ -1,4 +1,5 @@
 -- The step as the unit of attempts, time-outs, stops and leases.
+-- Tags: sample=5
 local flows = require("spec.helper.flows")
 
 for where, scenario in pairs({ member = flows.at_member, client = flows.at_client }) do
@@ -210,7 +211,7 @@ describe("a client that is frozen between two steps", function()
 end)
 
 describe("a result that the full state has no room for", function()
-  it("is written later, whatever the time-out, and the step is not called again", function()
+  it("is written later, whatever the time-out, and the step is not called again #slow", function()
     flows.at_client([[
       flow = node:workflow("flow", { attempts = 1, timeout = 3, visibility = 2 }, function(w)
         return #w:step("charge", function() did(w.id) holt.sleep(2) return ("x"):rep(60000) end)
@@ -240,7 +241,7 @@ describe("a run that kills its worker", function()
     ["outside a step"] = { deaths = 2 + 1, code = "os.exit(137)" },
   }
   for name, place in pairs(PLACES) do
-    it(name .. " gets stuck, and the others end though they have one attempt", function()
+    it(name .. " gets stuck, and the others end though they have one attempt #slow", function()
       flows.at_client(([[
         node:workflow("flow", { attempts = 1, visibility = 2 }, function(w)
           if w.id == "3" then %s end
@@ -292,7 +293,7 @@ describe("a run that has lost two workers", function()
     end, { errors = "ignore" })
   end
 
-  it("spends no attempt when deadly runs arrive", function()
+  it("spends no attempt when deadly runs arrive #slow", function()
     as_suspect("", function(s, supervise)
       s:eval("n1", "for i = 1, 3 do flow:start('deadly' .. i) end")
       supervise(50)
@@ -307,7 +308,7 @@ describe("a run that has lost two workers", function()
     end)
   end)
 
-  it("gets stuck if it kills its worker after the others have stopped waiting", function()
+  it("gets stuck if it kills its worker after the others have stopped waiting #slow", function()
     as_suspect("flow:start('other' .. node:counter('calls'):get()) holt.sleep(17) os.exit(137)", function(s, supervise)
       supervise(60)
       flows.await(s, "n1", "suspect", "stuck")

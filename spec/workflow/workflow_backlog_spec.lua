@@ -1,4 +1,5 @@
 -- Finishing goes before beginning: the order of runs, their admission near the quota, and what ended runs keep there.
+-- Tags: sample=2
 local flows = require("spec.helper.flows")
 
 local QUOTA, DAY = 256 << 10, 86400
@@ -233,7 +234,7 @@ for _, where in ipairs({ "member", "client" }) do
       end)
     end)
 
-    it("a run whose result has no room is held by the quota", function()
+    it("a run whose result has no room is held by the quota #slow", function()
       flows["at_" .. where](SCRIPT, function(s, at)
         s:eval(at, [[work(function(w) w:step("a", function() holt.sleep(5) return ("x"):rep(50000) end) end)
           flow:start("r") holt.sleep(1)]])

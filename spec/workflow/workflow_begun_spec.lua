@@ -1,4 +1,5 @@
 -- Steps that have begun and have no record: what a run keeps of them, and what a deploy may do with them.
+-- Tags: sample=5
 local flows = require("spec.helper.flows")
 local lists = require("holt.util.lists")
 

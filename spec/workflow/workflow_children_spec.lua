@@ -1,8 +1,9 @@
+-- Tags: sample=3
 local flows = require("spec.helper.flows")
 
 for where, scenario in pairs({ member = flows.at_member, client = flows.at_client }) do
   describe("the children and jobs of a run at a " .. where, function()
-    it("give their results, and wake the parent a few times only", function()
+    it("give their results, and wake the parent a few times only #slow", function()
       scenario([[
         local child = node:workflow("child", function(w, n) w:sleep("rest", 2 + n / 10) return n * n end)
         flow = node:workflow("flow", function(w)

@@ -1,4 +1,5 @@
 -- The option `timeout` of `w:join`, and of `w:each` over children.
+-- Tags: sample=3
 local flows = require("spec.helper.flows")
 
 -- A child sleeps for as many seconds as its input says. The parent joins its children twice, and is replayed after they have ended.

@@ -26,7 +26,7 @@ describe("a deploy", function()
   end
 
   for _, clients in ipairs({ 0, 1 }) do
-    it(("is refused if it does not fit an open run, at a %s"):format(clients > 0 and "client" or "member"), function()
+    it(("is refused if it does not fit an open run, at a %s #slow"):format(clients > 0 and "client" or "member"), function()
       with_waiting_run(function(s, at)
         for code, text in pairs({
           [RENAMED] = "flow.lua:2: run 'r' of workflow 'flow' would be stuck: the code reaches step 'pay' before the recorded step",
@@ -77,7 +77,7 @@ describe("a deploy", function()
     end)
   end)
 
-  it("that has the version of a stuck run, but lacks its step, names that step", function()
+  it("that has the version of a stuck run, but lacks its step, names that step #slow", function()
     flows.at_member(VERSIONED, function(s, at)
       local function deploy(code)
         for _, name in ipairs(s.nodes) do

@@ -1,3 +1,4 @@
+-- Tags: sample=4
 local flows = require("spec.helper.flows")
 local test = require("holt.test")
 

@@ -1,4 +1,5 @@
 -- Ended runs: their lists, reruns, the archive, and deletes.
+-- Tags: sample=3
 local flows = require("spec.helper.flows")
 local test = require("holt.test")
 

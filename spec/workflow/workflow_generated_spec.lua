@@ -1,18 +1,19 @@
 -- Generated workflows keep the promises of docs/reference/guarantees.md. Read generated/generator.lua first, and then model.lua.
--- HOLT_SEED is the first seed. HOLT_SEEDS says how many run in all, an equal share under each of the conditions; 2000 is the long run.
+-- HOLT_SEED is the first seed. HOLT_SEEDS says how many run under each of the conditions; 400 is the long run.
 -- Tags: twice
 local lists = require("holt.util.lists")
 local scenario = require("spec.workflow.generated.scenario")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
-local FIRST, SEEDS = tonumber(os.getenv("HOLT_SEED")) or 1, tonumber(os.getenv("HOLT_SEEDS")) or 50
 local NAMES = lists.keys(scenario.CONDITIONS)
-local SHARE = math.ceil(SEEDS / #NAMES)
+local SHARE = seeds.count(10)
 
 describe("generated workflows keep their promises", function()
   for i, name in ipairs(NAMES) do
     local conditions = scenario.CONDITIONS[name]
-    test.sim("under " .. name, scenario.options(conditions, { seed = FIRST + (i - 1) * SHARE, seeds = SHARE }), function(s)
+    local options = scenario.options(conditions, { seed = seeds.first + (i - 1) * SHARE, seeds = SHARE })
+    test.sim("under " .. name .. (name == "crashes" and "" or " #slow"), options, function(s)
       assert.same({}, (scenario.play(s, conditions)))
     end)
   end

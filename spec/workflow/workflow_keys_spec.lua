@@ -28,7 +28,7 @@ local function assert_keys(s, distinct, uses)
 end
 
 describe("the keys of children and jobs", function()
-  it("are the same when an import makes their parent begin them again", function()
+  it("are the same when an import makes their parent begin them again #slow", function()
     flows.at_member(FAMILY, function(s, at)
       s:eval(at, "flow:start('r', 1, { delay = 2 }); saved = { assert(runs:export()), (assert(jobs:export())) }")
       s:run(10)
@@ -41,7 +41,7 @@ describe("the keys of children and jobs", function()
     end)
   end)
 
-  it("differ between the runs of one id", function()
+  it("differ between the runs of one id #slow", function()
     flows.at_client(FAMILY, function(s, at)
       for _ = 1, 2 do
         assert.is_true(s:eval(at, "flow:start('r', 1)"))

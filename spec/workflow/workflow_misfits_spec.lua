@@ -1,3 +1,4 @@
+-- Tags: sample=5
 local flows = require("spec.helper.flows")
 
 -- Each deploy closes the node's workflow and declares it anew, as a restart does.
@@ -37,7 +38,7 @@ end
 
 describe("a misfit", function()
   for _, at in ipairs({ "n2", "c1" }) do
-    it(("is stuck without a write, and goes on at %s while a nearer worker does not fit"):format(at), function()
+    it(("is stuck without a write, and goes on at %s while a nearer worker does not fit #slow"):format(at), function()
       at_cluster(function(s)
         park(s, 150)
         assert.equal(150, s:eval("n1", "flow:counts().stuck"))
@@ -131,7 +132,7 @@ describe("a misfit", function()
   end)
 
   for _, options in ipairs({ { rate = 5 }, { per_tenant = { rate = 5, workers = 1 } } }) do
-    it(("keeps to the option %s, at a cost that grows with the runs"):format(next(options)), function()
+    it(("keeps to the option %s, at a cost that grows with the runs #slow"):format(next(options)), function()
       local entries = {}
       for _, count in ipairs({ 30, 90 }) do
         at_cluster(function(s)
@@ -259,7 +260,7 @@ describe("new code", function()
     end)
   end)
 
-  it("says when it was checked against a sample", function()
+  it("says when it was checked against a sample #slow", function()
     with_run(function(s, reload)
       s:eval("n1", "assert(node:txn(function(t) for i = 1, 1100 do t:start(node:workflow('flow'), 'r' .. i, 0, { delay = 99 }) end end))")
       assert.matches("only a sample was checked, %d+ of 1101 open runs", reload("")[1])

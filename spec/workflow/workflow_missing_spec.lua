@@ -1,4 +1,5 @@
 -- Runs whose jobs, replies or children are gone.
+-- Tags: sample=2
 local flows = require("spec.helper.flows")
 
 local SCRIPT = [[

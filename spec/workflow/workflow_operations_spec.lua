@@ -1,5 +1,5 @@
 -- Open runs through what operators do: backups, exports, a full state, narrow certificates and stops.
--- Tags: timers
+-- Tags: timers sample=2
 local carry = require("spec.helper.carry")
 local test = require("holt.test")
 

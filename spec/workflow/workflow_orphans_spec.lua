@@ -1,4 +1,5 @@
 -- Workers find the runs that have lost their jobs, without any help from the node that has removed these.
+-- Tags: sample=3
 local flows = require("spec.helper.flows")
 
 -- No node searches after its own removals, as if it had died. Each search of a worker prints a line.
@@ -80,7 +81,7 @@ for where, scenario in pairs({ member = flows.at_member, ["client #slow"] = flow
       end)
     end)
 
-    it("does not search after ordinary work", function()
+    it("does not search after ordinary work #slow", function()
       scenario(SCRIPT, function(s, at)
         s:eval(at, [[
           for _, how in ipairs { "job", "each", "unheeded", "broken", "canceled", "forced", "open" } do assert(flow:start(how, how)) end

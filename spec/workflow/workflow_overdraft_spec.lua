@@ -1,4 +1,5 @@
 -- The results of the jobs of runs in a full state: none is lost, no job is repeated, and the state stays below its ceiling.
+-- Tags: sample=3
 local flows = require("spec.helper.flows")
 
 local QUOTA = 256 << 10
@@ -58,7 +59,7 @@ describe("a backlog of jobs whose results exceed the overdraft", function()
   }
   local EARLIER = "w:join { w:put('a', renders, 0, { key = w.id }), w:put('b', renders, 0, { key = w.id }) }"
   for name, backlog in pairs(BACKLOGS) do
-    it("drains with " .. name, function()
+    it("drains with " .. name .. " #slow", function()
       local first = backlog.earlier and EARLIER or ""
       local script = SCRIPT:format(first, backlog.jobs, backlog.options or "{}", backlog.workers, backlog.seconds)
       flows.at_client(script, function(s, at)
@@ -87,7 +88,7 @@ describe("a worker that holds a result", function()
     flow = node:workflow("flow", function(w) return #w:job("render", renders, 1) end)
     renders:work(function() did("render") holt.sleep(3) return ("x"):rep(60000) end)]]
   for event, calls in pairs { reload = 1, stop = 2 } do
-    it("lets the run end after a " .. event, function()
+    it("lets the run end after a " .. event .. " #slow", function()
       flows.at_client(SCRIPT, function(s, at)
         s:eval(at, "flow:start('a'); holt.sleep(1)")
         s:eval("n1", "for i = 1, 9 do node:map('ballast'):set(i, ('x'):rep(500000)) end node:set_quota(...)", QUOTA)

@@ -5,20 +5,16 @@ local generated = require("spec.workflow.generated.scenario")
 local ledger = require("spec.workflow.generated.ledger.scenario")
 local test = require("holt.test")
 
-local BATCH, SEEDS_MAX = 5, 100
+local SEEDS_MAX = 100
 
 local function is_caught(number, fault)
   local scenario = ledger.CONDITIONS[fault.under] and ledger or generated
   local conditions, complaint = scenario.CONDITIONS[fault.under or "stops"], nil
   local setup = ("require('spec.workflow.generated.planted')[%d].plant()"):format(number)
   local start = fault.seed or 1
-  for first = start, start + SEEDS_MAX - 1, BATCH do
-    local caught_in = math.huge
-    local report = test.sim.run(scenario.options(conditions, { setup = setup, seed = first, seeds = BATCH }), function(s)
-      if s.seed <= caught_in then -- The simulation may run the first seed twice, and compares the runs.
-        complaint = scenario.play(s, conditions)[fault.breaks]
-        caught_in = complaint and s.seed or math.huge
-      end
+  for seed = start, start + SEEDS_MAX - 1 do
+    local report = test.sim.run(scenario.options(conditions, { setup = setup, seed = seed, seeds = 1 }), function(s)
+      complaint = scenario.play(s, conditions)[fault.breaks]
     end)
     assert(not report.failure, report.failure and report.failure.text)
     if complaint then
@@ -30,7 +26,8 @@ end
 
 describe("the model of generated workflows", function()
   for number, fault in ipairs(FAULTS) do
-    it(("complains about '%s' if %s"):format(fault.breaks, fault.name), function()
+    local tag = fault.breaks == "steps" and "" or " #slow"
+    it(("complains about '%s' if %s%s"):format(fault.breaks, fault.name, tag), function()
       assert.is_true(is_caught(number, fault))
     end)
   end

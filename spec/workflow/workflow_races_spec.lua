@@ -1,4 +1,5 @@
 -- Cases in which other workflow engines have lost a signal or a cancel, or left a run waiting for ever.
+-- Tags: sample=2
 local test = require("holt.test")
 
 local SCRIPT = [[

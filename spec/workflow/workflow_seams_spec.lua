@@ -1,4 +1,5 @@
 -- Features of workflows in combination.
+-- Tags: sample=2
 local flows = require("spec.helper.flows")
 
 local CHILD = [[child = node:workflow("child", function(w, seconds) w:sleep("rest", seconds) end) ]]

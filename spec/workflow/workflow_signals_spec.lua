@@ -1,4 +1,5 @@
 -- Many signals at once, large inputs and inboxes, and deadlines.
+-- Tags: sample=2
 local flows = require("spec.helper.flows")
 
 -- luacheck: globals holt node flow answers
@@ -56,7 +57,7 @@ local function rush_everywhere(s, arguments)
 end
 
 describe("signals at once", function()
-  for name, nodes in pairs({ ["five nodes"] = 5, ["fifty nodes #slow"] = 50 }) do
+  for name, nodes in pairs({ ["five nodes #slow"] = 5, ["fifty nodes #slow"] = 50 }) do
     it("cost at most two entries each, from " .. name, function()
       flows.at_member(POLL, function(s)
         start(s, 60000)

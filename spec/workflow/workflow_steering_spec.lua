@@ -1,4 +1,5 @@
 -- What operators see of runs, and how they steer many of them.
+-- Tags: sample=5
 local flows = require("spec.helper.flows")
 
 local SCRIPT = [[
@@ -135,7 +136,7 @@ describe("steering", function()
     end)
   end)
 
-  it("takes or refuses any text as a cursor", function()
+  it("takes or refuses any text as a cursor #slow", function()
     flows.at_member(SCRIPT, function(s, at)
       s:eval(at, [[
         start(3, "ok", "a")
@@ -155,7 +156,7 @@ describe("steering", function()
 end)
 
 describe("the age of the oldest ready run", function()
-  it("counts from the signal that woke the run, and raises an alert", function()
+  it("counts from the signal that woke the run, and raises an alert #slow", function()
     local monitor = " if node.name == 'n1' then node:http { listen = '127.0.0.1:8080', monitor = true, dashboard = true } end"
     flows.at_member(SCRIPT .. monitor, function(s, at)
       local function page(path)
@@ -177,7 +178,7 @@ end)
 
 describe("a forced cancel of many runs", function()
   for _, state in ipairs { "open", "waiting" } do
-    it(("that are %s lets no later run of a key begin"):format(state), function()
+    it(("that are %s lets no later run of a key begin #slow"):format(state), function()
       flows.at_member([[
         flow = node:workflow("flow", function(w)
           w:step("first", function() did(w.id) end)

@@ -1,3 +1,4 @@
+-- Tags: sample=5
 local flows = require("spec.helper.flows")
 local test = require("holt.test")
 
@@ -112,7 +113,7 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
       end, { errors = "ignore" })
     end)
 
-    it("leave a run stuck beyond a limit, and a cancel then undoes it", function()
+    it("leave a run stuck beyond a limit, and a cancel then undoes it #slow", function()
       scenario([[
         flow = node:workflow("flow", function(w, size)
           w:undo("tidy", function() did("tidy " .. w.id) end)
@@ -154,7 +155,7 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
       end)
     end)
 
-    it("are listed by state; a run whose job was removed is stuck until a retry", function()
+    it("are listed by state; a run whose job was removed is stuck until a retry #slow", function()
       scenario([[flow = node:workflow("flow", function(w)
         if w.id:find("^failed") then return nil, "no" elseif not w.id:find("^done") then w:wait("go") end
       end)]], function(s, at)
@@ -180,7 +181,7 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
 end
 
 describe("a run of 1,000 steps", function()
-  it("ends, and one of more is stuck", function()
+  it("ends, and one of more is stuck #slow", function()
     local node <close> = require("holt").node({ cluster = { members = 1 } })
     local flow <close> = node:workflow("long", function(w, count)
       for i = 1, count do

@@ -1,4 +1,5 @@
 -- Undos that call `w`.
+-- Tags: sample=3
 local flows = require("spec.helper.flows")
 
 describe("an undo", function()

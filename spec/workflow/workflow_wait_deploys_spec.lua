@@ -40,7 +40,7 @@ end
 describe("a deploy that changes the signals of a wait", function()
   for _, how in ipairs({ "reload", "restart" }) do
     for place, prefix in pairs({ member = "", client = AT_CLIENTS }) do
-      it(("reaches the waiting runs by a %s at a %s, and so does its rollback"):format(how, place), function()
+      it(("reaches the waiting runs by a %s at a %s, and so does its rollback #slow"):format(how, place), function()
         flows["at_" .. place]("if arg[1] then return load(arg[1])() end " .. OLD, function(s, at)
           local names = place == "client" and { at } or s.nodes
           start(s, at, "basic")

@@ -1,3 +1,4 @@
+-- Tags: sample=2
 local flows = require("spec.helper.flows")
 
 local DAY = 86400
@@ -29,7 +30,7 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
       end)
     end)
 
-    it("times out after two days, and writes nothing to the log meanwhile", function()
+    it("times out after two days, and writes nothing to the log meanwhile #slow", function()
       scenario([[flow = node:workflow("flow", function(w) return w:wait("review", { timeout = 2 * 86400 }) or "late" end)]], function(s, at)
         s:eval(at, "flow:start('r')")
         s:run(100)
@@ -70,7 +71,7 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
       end)
     end)
 
-    it("keeps its inbox through w:again, and refuses signals when that is full", function()
+    it("keeps its inbox through w:again, and refuses signals when that is full #slow", function()
       scenario([[flow = node:workflow("flow", function(w, sum)
         local name, n = w:wait("next", { "add", "stop" })
         if name == "stop" then return sum end

@@ -19,7 +19,7 @@ fault("ends", "a signal wakes no run", function()
   wrap("workflow.engine.writes", "change_head", function(real, run, changes, ...)
     return real(run, tables.merged(changes, { awaited = false }), ...)
   end)
-end)
+end, nil, 2)
 
 fault("ends", "a cancel misses the children of earlier rounds", function()
   wrap("workflow.engine.branches.canceling", "earlier", function(_, run) run.has_no_earlier = true end)
@@ -37,7 +37,7 @@ fault("replay", "each process has its own order of keys", function()
     end
     return keys
   end)
-end)
+end, nil, 3)
 
 fault("transactions", "the writes of a transaction are committed before its record", function()
   wrap("workflow.engine.actions.steps", "txn", function(real, run, call)
@@ -64,7 +64,7 @@ end, nil, 4)
 
 fault("stops", "a worker that is told to stop begins further steps", function()
   wrap("jobs.worker", "is_draining", function() return false end)
-end)
+end, nil, 2)
 
 fault("room", "a result that finds no room is dropped", function()
   wrap("workflow.engine.steps.unrecorded", "hold", function(_, _, _, write) return write() end)
@@ -89,7 +89,7 @@ fault("deadlines", "a sleep ends early", function()
   wrap("workflow.engine.actions.waits", "sleep", function(real, run, call)
     return real(run, tables.merged(call, { seconds = call.seconds and call.seconds / 2 }))
   end)
-end)
+end, nil, 3)
 
 fault("children", "the failure of a job is dropped", function()
   wrap("workflow.store", "note", function(real, run, name, record)
@@ -151,7 +151,7 @@ fault("recipes", "w:began sees only records", function()
   require("holt.workflow.engine.replay")
   local Run = require("holt.workflow.engine.calls.history").Run
   Run.began = Run.has
-end, "deploys", 8)
+end, "deploys", 10)
 
 fault("once", "a start ignores key_seed", function()
   wrap("workflow.store.keys", "seed_of_option", function() end)
