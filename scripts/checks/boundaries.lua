@@ -5,8 +5,10 @@
 ---@class holt.check.Boundary
 ---@field within string[] The rule holds for the paths that match one of these patterns.
 ---@field except? string[] It does not hold for the paths that match one of these.
----@field refuses string[] Patterns that no line may match.
+---@field refuses string[] Patterns that must not occur. None may match a line break.
 ---@field says string What to do instead.
+
+local NUMBER_AND_COMMENT = "= %-?%d[^\n]* %-%- [^\n]*"
 
 ---@type holt.check.Boundary[]
 local BOUNDARIES = {
@@ -28,7 +30,7 @@ local BOUNDARIES = {
   },
   {
     within = { "^lua/holt/" },
-    refuses = { "= %-?%d.* %-%- .*HOLT_[%u_]+_MAX", "= %-?%d.* %-%- .*HOLT_[%u_]+_MIN", "= %-?%d.* %-%- .*enum holt_" },
+    refuses = { NUMBER_AND_COMMENT .. "HOLT_[%u_]+_MAX", NUMBER_AND_COMMENT .. "HOLT_[%u_]+_MIN", NUMBER_AND_COMMENT .. "enum holt_" },
     says = "copies a number of C; take it from core.constants",
   },
   {
@@ -60,6 +62,8 @@ end
 ---@param complain fun(format: string, ...)
 local function check_boundary(source, boundary, complain)
   if not matches_any(source.path, boundary.within) or matches_any(source.path, boundary.except) then
+    return
+  elseif not matches_any(source.text, boundary.refuses) then -- This is much faster than a search of each line.
     return
   end
   local number = 0

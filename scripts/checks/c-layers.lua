@@ -23,26 +23,30 @@ local LIBRARIES = { -- header: the word that stands for it in the table
 }
 local PREFIXES = { lua_ = "Lua", luaL_ = "Lua", uv_ = "libuv" } -- of libraries that headers of ours include
 
+---@class holt.check.CSource
+---@field path string
+---@field folder string
+---@field code string Without comments; each line keeps its number.
+
 ---@param source { path: string, text: string }
----@return string folder
----@return string code Without comments; each line keeps its number.
+---@return holt.check.CSource
 local function parse(source)
   local folder = source.path:match("^runtime/modules/([^/]+)/") or source.path:match("^runtime/([^/]+)/")
-  return folder, (source.text:gsub("/%*.-%*/", function(comment)
+  local code = source.text:gsub("/%*.-%*/", function(comment)
     return (comment:gsub("[^\n]+", ""))
-  end))
+  end)
+  return { path = source.path, folder = folder, code = code }
 end
 
----@param sources { path: string, text: string }[]
+---@param sources holt.check.CSource[]
 ---@return table<string, string> homes The folder that defines each function.
 ---@return table<string, string> paths The file that defines it.
 local function homes_of(sources)
   local homes, paths = {}, {}
   for _, source in ipairs(sources) do
-    local folder, code = parse(source)
-    for before, name in code:gmatch("\n([%w_ *]-)%f[%w_](holt_[%w_]+)%b()%s*{") do
-      if not before:find("^ ") and (not before:find("^static") or source.path:find("%.h$")) then
-        homes[name], paths[name] = folder, source.path
+    for before, name in source.code:gmatch("\n%f[%S]([%w_ *]-)%f[%w_](holt_[%w_]+)%b()%s*{") do
+      if not before:find("^static") or source.path:find("%.h$") then
+        homes[name], paths[name] = source.folder, source.path
       end
     end
   end
@@ -51,14 +55,15 @@ end
 
 ---For each file of the folders of ONE_WAY, the other files of its folder whose functions it calls or passes on. A header counts with
 ---the source file of its name.
----@param sources { path: string, text: string }[]
+---@param sources holt.check.CSource[]
+---@param homes table<string, string>
+---@param paths table<string, string>
 ---@return string[] files Paths without their ending.
 ---@return table<string, { file: string, name: string }[]> uses
-local function uses_of(sources)
-  local homes, paths = homes_of(sources)
+local function uses_of(sources, homes, paths)
   local files, uses = {}, {}
   for _, source in ipairs(sources) do
-    local folder, code = parse(source)
+    local folder, code = source.folder, source.code
     local file = source.path:match("^(.*)%.")
     if ONE_WAY[folder] then
       if not uses[file] then
@@ -132,10 +137,14 @@ local function find_cycles(complain, what, files, uses)
 end
 
 ---@param rows string[][] Of the table: folder, description, uses.
----@param sources { path: string, text: string }[]
+---@param texts { path: string, text: string }[]
 ---@param complain fun(format: string, ...)
-return function(rows, sources, complain)
-  local named, used, homes = {}, {}, homes_of(sources)
+return function(rows, texts, complain)
+  local sources, named, used = {}, {}, {}
+  for i, text in ipairs(texts) do
+    sources[i] = parse(text)
+  end
+  local homes, paths = homes_of(sources)
   local is_library = {}
   for _, word in pairs(LIBRARIES) do
     is_library[word] = true
@@ -152,12 +161,12 @@ return function(rows, sources, complain)
   end
 
   for _, source in ipairs(sources) do
-    local folder, code = parse(source)
-    local number = 0
-    local function use(word, what)
+    local folder, code = source.folder, source.code
+    local function use(word, what, at)
       if word and word ~= folder then
         used[folder][word] = true
         if not named[folder][word] then
+          local number = select(2, code:sub(1, at - 1):gsub("\n", "")) + 1
           complain("%s:%d: %s/ may not use %s: %s (see docs/ARCHITECTURE.md)", source.path, number, folder, word, what)
         end
       end
@@ -166,15 +175,11 @@ return function(rows, sources, complain)
       complain("%s: the folder %s/ has no row in docs/ARCHITECTURE.md", source.path, tostring(folder))
       code = ""
     end
-    for line in code:gmatch("([^\n]*)\n") do
-      number = number + 1
-      local mark, header = line:match('^%s*#%s*include%s*([<"])([^>"]+)')
-      if header then
-        use(mark == '"' and header:match("^([^/]+)/") or LIBRARIES[header] or LIBRARIES[header:match("^%w+/")], header)
-      end
-      for name in line:gmatch("([%w_]+)%(") do
-        use(homes[name] or PREFIXES[name:match("^%a+_")], name)
-      end
+    for at, mark, header in ("\n" .. code):gmatch('()\n[ \t]*#[ \t]*include[ \t]*([<"])([^>"\n]+)') do
+      use(mark == '"' and header:match("^([^/]+)/") or LIBRARIES[header] or LIBRARIES[header:match("^%w+/")], header, at)
+    end
+    for name, at in code:gmatch("%f[%w_]([%w_]+)()%(") do
+      use(homes[name] or PREFIXES[name:match("^%a+_")], name, at)
     end
   end
 
@@ -186,7 +191,7 @@ return function(rows, sources, complain)
       end
     end
   end
-  local files, uses = uses_of(sources)
+  local files, uses = uses_of(sources, homes, paths)
   if not find_cycles(complain, "files", files, uses) then
     find_cycles(complain, "modules", by_module(files, uses))
   end

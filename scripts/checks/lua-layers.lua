@@ -13,8 +13,8 @@ local NATIVE = { ["holt.core"] = true } -- in C, below all layers
 local function each_string(text, visit)
   local at, before = 1, ""
   while true do
-    local first = text:find("[\"'%[%-]", at)
-    if not first then
+    local first = text:match("^[^\"'%[%-]*()", at)
+    if first > #text then
       return visit(nil, before .. text:sub(at), "", #text)
     end
     local is_comment = text:find("^%-%-", first) ~= nil
@@ -55,6 +55,9 @@ end
 ---@param complain fun(format: string, ...)
 local function find_requires(module, modules, complain)
   each_string(module.text, function(value, before, after, at)
+    if not (before .. (value or "")):find("holt", 1, true) then
+      return
+    end
     local function place()
       return ("%s:%d"):format(module.path, select(2, module.text:sub(1, at):gsub("\n", "")) + 1)
     end

@@ -16,26 +16,26 @@ describe("the check of the layers", function()
     file:write(line, "\n")
   end
 
-  local function check()
-    local pipe = assert(io.popen(("cd %s && scripts/check-includes 2>&1"):format(tree)))
+  local function check(part)
+    local pipe = assert(io.popen(("cd %s && scripts/check-includes %s 2>&1"):format(tree, part)))
     local output = pipe:read("a")
     return select(3, pipe:close()), output
   end
 
-  local function fails_with(...)
-    local code, output = check()
+  local function fails_with(part, ...)
+    local code, output = check(part)
     assert.same(1, code)
     for _, words in ipairs({ ... }) do
       assert.matches(words, output, 1, true)
     end
   end
 
-  it("passes on the tree as it is, whatever comments and code for other processes require", function()
+  it("passes on the tree as it is, whatever comments and code for other processes require #slow", function()
     plant("lua/holt/util/planted.lua", [=[
       -- require("holt.node")
       --[[ require("holt.cli") ]]
       return { "a \" -- b", "holt", 'require("holt.node").all()', [[require "holt"]] }]=])
-    assert.same({ 0, "" }, { check() })
+    assert.same({ 0, "" }, { check("lua") })
   end)
 
   it("fails on a require that points up, however it is written", function()
@@ -55,17 +55,17 @@ describe("the check of the layers", function()
       plant("lua/holt/script/" .. name .. ".lua", line)
       expected[#expected + 1] = ("holt.script.%s may not require holt"):format(name)
     end
-    fails_with("lua/holt/script/plain.lua:1: holt.script.plain may not require holt.node,", table.unpack(expected))
+    fails_with("lua", "lua/holt/script/plain.lua:1: holt.script.plain may not require holt.node,", table.unpack(expected))
   end)
 
-  it("fails on a cycle within one folder, and names its modules", function()
+  it("fails on a cycle within one folder, and names its modules #slow", function()
     plant("lua/holt/util/a.lua", 'require("holt.util.b")')
     plant("lua/holt/util/b.lua", 'require("holt.util.c")')
     plant("lua/holt/util/c.lua", 'return function()\n  return require("holt.util.a")\nend')
-    fails_with("lua/holt/util/c.lua:2: a cycle: holt.util.a -> holt.util.b -> holt.util.c -> holt.util.a")
+    fails_with("lua", "lua/holt/util/c.lua:2: a cycle: holt.util.a -> holt.util.b -> holt.util.c -> holt.util.a")
   end)
 
-  it("fails on a cycle between two folders, although their modules have none", function()
+  it("fails on a cycle between two folders, although their modules have none #slow", function()
     plant("lua/holt/schedule/planted.lua", 'require("holt.remote_map.messages")') -- These two folders share a row.
     plant("lua/holt/remote_map/planted.lua", 'require("holt.schedule.cron")')
     assert(os.execute(("cd %s/lua/holt/util && mkdir left right"):format(tree)))
@@ -74,36 +74,36 @@ describe("the check of the layers", function()
     plant("lua/holt/util/right/c.lua", 'require("holt.util.between")')
     plant("lua/holt/util/between.lua", 'require("holt.util.left.d")')
     plant("lua/holt/util/left/d.lua", "")
-    fails_with("a cycle of folders: lua/holt/remote_map/ and lua/holt/schedule/",
+    fails_with("lua", "a cycle of folders: lua/holt/remote_map/ and lua/holt/schedule/",
       "lua/holt/schedule/planted.lua:1 uses lua/holt/remote_map/",
       "a cycle of folders: lua/holt/util/left/ and lua/holt/util/right/",
       "lua/holt/util/between.lua:1 uses lua/holt/util/left/")
   end)
 
-  it("fails on a module without a layer, and on a require of a module that does not exist", function()
+  it("fails on a module without a layer, and on a require of a module that does not exist #slow", function()
     plant("lua/holt/stray.lua", [[return require("holt.scope"), 'require("holt.drain")']])
-    fails_with("stray.lua has no layer", "there is no module holt.scope", "there is no module holt.drain")
+    fails_with("lua", "stray.lua has no layer", "there is no module holt.scope", "there is no module holt.drain")
   end)
 
-  it("fails on C that includes or calls what its row does not name, and on a row that names too much", function()
+  it("fails on C that includes or calls what its row does not name, and on a row that names too much #slow", function()
     plant("runtime/wire/planted.c", '#include <uv.h>\n#include "raft/raft.h"\nvoid f(void) { holt_raft_step(0, 0, 0); }')
     assert(os.execute(("rm %s/runtime/cli/edit.c"):format(tree)))
-    fails_with("planted.c:1: wire/ may not use libuv", "planted.c:2: wire/ may not use raft", "planted.c:3: wire/ may not use raft",
-      "the row of cli/ names libedit, which it does not use")
+    fails_with("c", "planted.c:1: wire/ may not use libuv", "planted.c:2: wire/ may not use raft",
+      "planted.c:3: wire/ may not use raft", "the row of cli/ names libedit, which it does not use")
   end)
 
-  it("fails on a cycle among the files of a folder that must have none, be it by a call or by a callback", function()
+  it("fails on a cycle among the files of a folder that must have none, be it by a call or by a callback #slow", function()
     assert(os.execute(("mkdir -p %s/runtime/calls"):format(tree)))
     plant("runtime/calls/planted.h", "\nvoid holt__one(void);\nvoid holt__two(void);\nvoid holt__three(void);")
     plant("runtime/calls/one.c", "\nvoid holt__one(void) {\n  holt__two();\n}")
     plant("runtime/calls/two.c", "\nvoid holt__two(void) {\n  holt__three(); /* holt__one() */\n}")
     plant("runtime/calls/three.c", "\nvoid holt__three(void) {\n}")
-    assert.is_nil(select(2, check()):match("a cycle[^\n]*"))
+    assert.is_nil(select(2, check("c")):match("a cycle[^\n]*"))
     plant("runtime/calls/three.c", "static void start(void) {\n  later(holt__one);\n}")
-    fails_with("runtime/calls/: a cycle of files: one uses holt__two, two uses holt__three, three uses holt__one")
+    fails_with("c", "runtime/calls/: a cycle of files: one uses holt__two, two uses holt__three, three uses holt__one")
   end)
 
-  it("fails on each rule of the boundaries, with the place and what to do", function()
+  it("fails on each rule of the boundaries, with the place and what to do #slow", function()
     plant("lua/holt/jobs/role.lua", 'return function(node)\n  return node:role() == "client"\nend')
     plant("lua/holt/jobs/proxy.lua", "return function(node) return node.backend.readers ~= nil end")
     plant("lua/holt/jobs/number.lua", "local KEY_MAX = 65535 -- HOLT_KEY_MAX")
@@ -111,14 +111,22 @@ describe("the check of the layers", function()
     plant("lua/holt/net/kafka.lua", 'require("holt.connector.dialer")')
     plant("runtime/binding/planted.c", 'static void load(void) { lua_getglobal(L, "require"); }')
     plant("examples/planted.lua", 'require("holt.core")')
-    fails_with("role.lua:2: asks whether its node is a client", "proxy.lua:1: uses a field that only the backend of a client has",
+    fails_with("boundaries", "role.lua:2: asks whether its node is a client",
+      "proxy.lua:1: uses a field that only the backend of a client has",
       "number.lua:1: copies a number of C", "code.lua: the code 'unheard_of' is not in runtime/base/err.h",
       "kafka.lua: a connector needs spec/outside/conformance/net_conformance_spec.lua", "planted.c:1: loads a Lua module",
       "examples/planted.lua:1: uses holt.core")
   end)
 
-  it("fails on a cycle between two subfolders, although their files have none", function()
+  it("fails on a cycle between two subfolders, although their files have none #slow", function()
     plant("runtime/cluster/storage/planted.c", "static void start(void) {\n  holt__session_ask(0);\n}")
-    fails_with("runtime/cluster/: a cycle of modules: ", "storage uses holt__session_ask")
+    fails_with("c", "runtime/cluster/: a cycle of modules: ", "storage uses holt__session_ask")
+  end)
+
+  it("runs all its parts if none is named #slow", function()
+    plant("runtime/wire/planted.c", "#include <uv.h>")
+    plant("lua/holt/stray.lua", "")
+    plant("examples/planted.lua", 'require("holt.core")')
+    fails_with("", "wire/ may not use libuv", "stray.lua has no layer", "uses holt.core")
   end)
 end)
