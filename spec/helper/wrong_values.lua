@@ -1,5 +1,5 @@
---- A script that calls each C function of holt with wrong values: `holt run wrong_values.lua -- SEED [NAME]`, in an empty folder.
--- It prints the name of each function before its calls (with NAME: only that function, and each call), and "survived" at the end.
+--- A script that calls each C function of holt with wrong values: `holt run wrong_values.lua -- SEED [NAME ...]`, in an empty folder.
+-- It prints the name of each function before its calls (with names: only those functions, and each call), and "survived" at the end.
 --
 -- No text among the values has a slash or a colon, so none names a file outside the folder, or an address.
 local core = require("holt.core")
@@ -20,8 +20,8 @@ LEFT_OUT.forbid_waits = true -- a call without its counterpart would forbid all 
 LEFT_OUT.skew_wall = true -- it would set the clock for all later calls
 LEFT_OUT["libpq.connect"] = true -- it would reach the default server of this machine
 
-local only = arg[2]
-math.randomseed(tonumber(arg[1]))
+local seed = tonumber(arg[1])
+local only = arg[2] and require("holt.util.lists").set({ table.unpack(arg, 2) })
 io.stdout:setvbuf("no")
 core.log_level("silent")
 
@@ -199,7 +199,8 @@ local function try_each(f, prefix, values)
       if only then
         print(table.concat(names, ", "))
       end
-      local ok, err = pcall(f, table.unpack(arguments, 1, #list))
+      -- If pcall called f directly, Lua would search all loaded modules for its name at each refused argument.
+      local ok, err = pcall(function() f(table.unpack(arguments, 1, #list)) end)
       local refused = not ok and type(err) == "string" and tonumber(err:match("bad argument #(%d+)"))
       wants_more = wants_more or refused ~= false
       local is_slow = not ok and type(err) == "string" and err:find("nested too deeply")
@@ -247,8 +248,9 @@ local function try(name, f)
 end
 
 for _, name in ipairs(sorted_keys(functions)) do
-  if not LEFT_OUT[name] and (only or name) == name then
+  if not LEFT_OUT[name] and (not only or only[name]) then
     print(name)
+    math.randomseed(seed) -- A function gets the same calls when it is tried alone.
     try(name, functions[name])
   end
 end
