@@ -98,7 +98,7 @@ describe("the program", function()
     assert_prints("asked", run({ program, "status", "--control", asked.control }))
   end)
 
-  it("uses the sources if Lua refuses the bytecode", function()
+  it("uses the sources if Lua refuses the bytecode #slow", function()
     assert_prints("pears: 7", run_member(damaged_copy(test.executable, "refusing", refused_bytecode)))
     assert_compiles(run_member(damaged_copy(test.executable, "both", broken_sources, refused_bytecode)))
   end)
@@ -115,14 +115,14 @@ describe("the program", function()
 end)
 
 describe("the module for plain Lua", function()
-  it("compiles no module, not even in a simulation", function()
+  it("compiles no module, not even in a simulation #slow", function()
     local module = damaged_copy(MODULE, "core.so", broken_sources)
     assert_prints("pears: 7", run_lua(module, "", MEMBER))
     assert_prints("in the simulation: 42", run_lua(module, "", simulation()))
   end)
 
   for reason, damage in pairs({ ["Lua refuses the bytecode"] = refused_bytecode, ["Lua is another patch release"] = other_release }) do
-    it("uses the sources if " .. reason, function()
+    it("uses the sources if " .. reason .. " #slow", function()
       local module = damaged_copy(MODULE, "core.so", damage)
       assert_prints("pears: 7", run_lua(module, "", MEMBER))
       assert_prints("in the simulation: 42", run_lua(module, "", simulation()))
@@ -145,7 +145,7 @@ describe("the module for plain Lua", function()
     ]])
   end
 
-  it("does not compile an installed file that equals its own, and names that file", function()
+  it("does not compile an installed file that equals its own, and names that file #slow", function()
     local module = damaged_copy(MODULE, "core.so", broken_sources)
     local text = assert(holt.file.read("lua/holt/hex.lua")):sub(1, -2) .. "?"
     for _, name in ipairs({ "short", ("long"):rep(50) }) do -- The length of a long path takes two bytes in bytecode.
@@ -185,7 +185,7 @@ describe("the build", function()
     assert.is_true(first.stdout == second.stdout)
   end)
 
-  it("carries only the sources in a cross build", function() -- The trials of other processors run such a build.
+  it("carries only the sources in a cross build #slow", function() -- The trials of other processors run such a build.
     local generated = output_of([[
       cmake -G Ninja -S . -B "$1" -DHOLT_DEVELOP=OFF -DHOLT_SCHEMAS=OFF -DCMAKE_SYSTEM_NAME=Linux >&2
       ninja -C "$1" lua_sources.c >&2

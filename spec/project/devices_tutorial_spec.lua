@@ -10,7 +10,7 @@ describe(PAGE, function()
     assert.same(tutorials.template_files("devices"), tutorials.shown_files(PAGE))
   end)
 
-  test.sim("reports the outcome of a command", { topology = "templates/devices/topology.lua", seeds = 1 }, function(s)
+  test.sim("reports the outcome of a command #slow", { topology = "templates/devices/topology.lua", seeds = 1 }, function(s)
     local function command(device)
       return s:eval("hub1", ("node:call('command', { device = %q, command = 'defrost' }, { timeout = 70 })"):format(device))
     end
@@ -24,7 +24,7 @@ describe(PAGE, function()
     assert.equal("expired", (command("fridge2")))
   end)
 
-  it("works as it stands, from the template to a rollback and a further device", function()
+  it("works as it stands, from the template to a rollback and a further device #slow", function()
     assert.equal(0, pages.count_not_run(pages.blocks(PAGE)))
     local reader = pages.reader(test.folder())
     local readings = { "celsius", "humidity", '{"celsius":5}' } -- before the deploy, after it, and after the rollback

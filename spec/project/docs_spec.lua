@@ -196,6 +196,9 @@ local ELSEWHERE = {
   ["docs/run/topology.md"] = "below",
 }
 
+-- The pages that are not simply slow.
+local TAGS = { ["docs/use/maps.md"] = "", ["docs/use/nats.md"] = " #server" }
+
 -- One page shows the warning "held the loop"; these words make the runner leave it on.
 describe("the documentation", function()
   local paths = {}
@@ -204,7 +207,7 @@ describe("the documentation", function()
   end
 
   for _, path in ipairs(paths) do
-    it("works as it stands in " .. path, function()
+    it("works as it stands in " .. path .. (TAGS[path] or " #slow"), function()
       local blocks, reader, words = pages.blocks(path), pages.reader(nodes.folder()), WORDS[path] or { begin = start_node }
       assert.equal(words.not_run or 0, pages.count_not_run(blocks))
       if words.begin then
@@ -314,7 +317,7 @@ describe("docs/internals", function()
   end)
 end)
 
-describe("docs/run/shell.md", function()
+describe("docs/run/shell.md #slow", function()
   it("has commands that work, and a session at the prompt as it is shown", function()
     local reader = pages.reader(nodes.folder())
     start_node(reader)

@@ -1,9 +1,11 @@
 -- Every example under all faults, stops and reloads included: no script fails, and no Lua error comes from inside holt.
 -- HOLT_SEEDS=1000 is the long run.
+-- Tags: sample=5
 local lfs = require("lfs")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
-local SEEDS = tonumber(os.getenv("HOLT_SEEDS")) or 3
+local SEEDS = seeds.count(3)
 local SECONDS = 15
 
 -- The options and the scenario of the last simulation in the example's own spec: its scripts, and what stands in for the world outside.

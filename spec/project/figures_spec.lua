@@ -65,7 +65,7 @@ tell "${1:-apples}" "${HOLT##*/}_$BENCH_SECONDS" "${values[$(wc -l <"$work/runs"
 ]])
   end)
 
-  it("finds a measure that is dropped into the folder", function()
+  it("finds a measure that is dropped into the folder #slow", function()
     assert.matches("\n  fresh +Counts apples%.\n", run("scripts/bench --help"))
     assert.matches("scripts/bench fresh [KIND]", run("scripts/bench fresh --help"), 1, true)
     assert.matches("holt 9%.9%.9.*\npears +other_3 kg +70%.00", run("HOLT=./other scripts/bench fresh pears"))

@@ -48,10 +48,15 @@ describe("the shop of docs/start/guide.md", function()
     assert.matches("1 success / 0 failures / 0 errors", shell("IN_SPECS=1 holt test -- -o plainTerminal"))
   end
 
-  it("is stopped in the middle of its jobs, and goes on node by node with the same data and no job repeated", function()
+  before_each(function()
     reader = pages.reader(nodes.folder())
     reader.env.HOLT_DRAIN_TIMEOUT = "60"
     save_shop()
+  end)
+
+  it("passes its specs while none of its nodes runs", run_specs)
+
+  it("is stopped in the middle of its jobs, and goes on node by node with the same data and no job repeated #slow", function()
     reader:launch("holt up topology.lua")
     nodes.wait_until(function() return reader:try("holt get stock apple --node n1") == 0 end)
     for i = 1, ORDERS do

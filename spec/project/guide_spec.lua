@@ -8,7 +8,7 @@ describe("docs/start/guide.md", function()
     assert.same(tutorials.template_files("events"), tutorials.shown_files("docs/start/guide.md"))
   end)
 
-  it("works as it stands, from the template to a rollback and three machines, and leaves other nodes alone", function()
+  it("works as it stands, from the template to a rollback and three machines, and leaves other nodes alone #slow", function()
     local blocks = pages.blocks("docs/start/guide.md")
     assert.equal(1, pages.count_not_run(blocks)) -- a copy to other machines
     local other = bystander.start("n2")

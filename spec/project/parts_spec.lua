@@ -7,7 +7,7 @@ local function shell(script, ...)
   return assert(holt.process.run({ "bash", "-ec", "unset LD_PRELOAD; " .. script, "bash", ... }, { timeout = 200 }))
 end
 
-describe("a build without the optional libraries", function()
+describe("a build without the optional libraries #slow", function()
   -- Configures into a new folder, while CMake and pkg-config do not see the optional libraries.
   local function configure(...)
     local folder = nodes.folder() .. "/build"
@@ -124,7 +124,7 @@ describe("scripts/setup", function()
     assert.matches("libuv.*msgpack%-c.*protobuf.*hiredis", result.stderr)
   end)
 
-  it("installs no optional library and no tool of the tests for the demo, and shows progress", function()
+  it("installs no optional library and no tool of the tests for the demo, and shows progress #slow", function()
     local result, asked = setup("--demo", BARE_DEBIAN)
     assert.is_true(result.ok, result.stderr)
     assert.matches("installed 50 %", result.stderr, 1, true)
@@ -134,7 +134,7 @@ describe("scripts/setup", function()
     end
   end)
 
-  it("installs the program of Redis without its service", function()
+  it("installs the program of Redis without its service #slow", function()
     local _, asked = setup("--test", BARE_DEBIAN)
     assert.matches(" redis-tools ", asked, 1, true)
     assert.is_nil(asked:find("redis-server", 1, true))
@@ -148,7 +148,7 @@ describe("scripts/setup", function()
       exit ${failed:-0}]]):format(names) }
   end
 
-  it("installs the packages that exist, and names the part that will be missing", function()
+  it("installs the packages that exist, and names the part that will be missing #slow", function()
     local result, installed = setup("--program", lacking("libllhttp-dev libnats-dev"))
     assert.is_true(result.ok, result.stderr)
     assert.matches(" libpq%-dev .* node%-llhttp ", installed)

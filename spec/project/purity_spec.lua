@@ -1,5 +1,6 @@
 -- The folders that promise to be pure call nothing but base/ and plain memory functions: shown by the
 -- undefined symbols of their archives.
+-- Tags: sample=2
 
 local build = os.getenv("HOLT_BUILD") or "release"
 

@@ -52,15 +52,17 @@ describe("docs/reference", function()
   end)
 
   it("names each field under its class", function()
-    local all = ""
+    local sections = {}
     for _, text in pairs(texts) do
-      all = all .. text .. "\n## \n"
+      for heading, start in text:gmatch("\n## ([^\n]+)()") do
+        sections[heading] = sections[heading] or text:sub(start, (text:find("\n## ", start, true)))
+      end
     end
     local count = 0
     for _, file in ipairs((annotations.read_folder("lua/holt/types"))) do
       for _, class in ipairs(file.is_core and {} or file.items) do
         for _, field in ipairs(class.kind == "class" and class.name ~= "holt.NodeOptions" and class.fields or {}) do
-          local section = all:match("\n## " .. class.name:gsub("^holt%.", "") .. "\n(.-)\n## ")
+          local section = sections[class.name:gsub("^holt%.", "")]
           assert.matches("`" .. field.name .. "`", section, 1, true)
           count = count + 1
         end

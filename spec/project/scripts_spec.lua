@@ -1,4 +1,5 @@
 -- The commands of docs/HACKING.md, with stand-ins for all that installs or compiles.
+-- Tags: sample=5
 local holt = require("holt")
 local test = require("holt.test")
 
@@ -65,7 +66,7 @@ describe("the command", function()
 end)
 
 describe("the tiers", function()
-  it("have every test file between them", function()
+  it("have every test file between them #slow", function()
     local quick, slow = lines_of("scripts/test --list"), lines_of("scripts/test --slow --list")
     for path in pairs(lines_of("find spec examples -name '*_spec.lua' -o -name 'test_*.c' -o -name 'fuzz_*.c'")) do
       assert.is_true(quick[path] or slow[path], path)
@@ -73,7 +74,7 @@ describe("the tiers", function()
     end
   end)
 
-  it("leave the further seeds of a simulation to --long", function()
+  it("leave the further seeds of a simulation to --long #slow", function()
     local quick, long = lines_of("scripts/test --list"), lines_of("scripts/test --long --list")
     for _, path in ipairs({ "spec/unit/raft/test_raft_sim.c", "examples/shop/shop_sim_spec.lua" }) do
       assert.is_true(quick[path] and long[path], path)
@@ -157,7 +158,7 @@ describe("scripts/test", function()
 end)
 
 describe("the type checker", function()
-  it("covers the files that came after it, though a release has them", function()
+  it("covers the files that came after it, though a release has them #slow", function()
     if not select(2, shell('. scripts/checks/release.sh; has_commit "$untyped" x')).ok then
       return pending("this clone lacks the history")
     end

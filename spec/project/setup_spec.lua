@@ -162,19 +162,19 @@ describe("the test runner, with a build that left out a part,", function()
     return "2 successes / 0 failures / 1 error / 0 pending : 0.1 seconds\n\nError -> a_spec.lua @ 1\nbridges\nit ended\n" .. message
   end
 
-  it("skips the files of that part", function()
+  it("skips the files of that part #slow", function()
     local result = run("spec/outside/nats_spec.lua", log_of("a fault"))
     assert.matches("nats_spec.lua: the whole file %(built without libnats 3.4 or later.*\n0 passed, 0 failed, 1 skipped", result.stdout)
     assert.is_true(result.ok)
   end)
 
-  it("counts a spec of another file as skipped if it needs the part", function()
+  it("counts a spec of another file as skipped if it needs the part #slow", function()
     local result = run("a_spec.lua", log_of(NOTE .. "\n" .. NOTE))
     assert.matches("a_spec.lua: bridges %(built without libnats.*\n2 passed, 0 failed, 1 skipped", result.stdout)
     assert.is_true(result.ok)
   end)
 
-  it("still fails for any other reason", function()
+  it("still fails for any other reason #slow", function()
     local result = run("a_spec.lua", log_of("this holt was built without LMDB: install it"))
     assert.matches("\n2 passed, 1 failed, 0 skipped", result.stdout)
     assert.is_false(result.ok)

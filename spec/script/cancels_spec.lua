@@ -38,23 +38,29 @@ local function simulate(...)
   assert.equal("", result_of(...))
 end
 
+local QUICK = lists.set { "locks at a member", "channels" }
+
+local function tagged(name)
+  return QUICK[name] and name or name .. " #slow"
+end
+
 teardown(certificates.remove)
 
 describe("a cancel at any wait leaves nothing behind:", function()
   for where, subject in pairs(SUBJECTS) do
     for _, group in ipairs(lists.keys(calls.shared)) do
-      it(("%s %s"):format(group, where), function() simulate(subject, 1, "cancel", "shared", group) end)
+      it(tagged(group .. " " .. where), function() simulate(subject, 1, "cancel", "shared", group) end)
     end
   end
 
   for _, group in ipairs(lists.keys(calls.simulated)) do
-    it(group, function() simulate("n1", 1, "cancel", "simulated", group) end)
+    it(tagged(group), function() simulate("n1", 1, "cancel", "simulated", group) end)
   end
 
-  it("membership", function() simulate("n1", 3, "cancel", "members", "membership") end)
+  it("membership #slow", function() simulate("n1", 3, "cancel", "members", "membership") end)
 
   for _, group in ipairs(lists.keys(calls.real)) do
-    it(group, function()
+    it(tagged(group), function()
       local rows, held = calls.real[group](test.folder())
       local _ <close> = held
       assert.equal("", trial.each(rows, function(row) trial.cancel(HERE, row) end))
@@ -62,7 +68,7 @@ describe("a cancel at any wait leaves nothing behind:", function()
   end
 end)
 
-describe("a close leaves nothing behind:", function()
+describe("a close leaves nothing behind: #slow", function()
   for where, subject in pairs(SUBJECTS) do
     it("handlers and shared objects " .. where, function() simulate(subject, 1, "close", "shared") end)
   end
@@ -87,7 +93,7 @@ describe("a close leaves nothing behind:", function()
   end)
 end)
 
-describe("the rows", function()
+describe("the rows #slow", function()
   local NO_ROW = {
     untimed[#untimed], -- They do not wait.
     { -- They are parts of the call that runs them: of `node:txn`, or of a worker's turn at a run.

@@ -1,4 +1,5 @@
 -- Loops over `channel:values()` in a reload and in a stop, in virtual time.
+-- Tags: sample=8
 local test = require("holt.test")
 
 -- A round takes a second. `inbox` and `middle` outlive a reload.

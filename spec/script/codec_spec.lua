@@ -2,6 +2,7 @@
 local codec = require("holt.codec")
 local core = require("holt.core")
 local holt = require("holt")
+local seeds = require("spec.helper.seeds")
 
 local encode, decode = codec.msgpack.encode, codec.msgpack.decode
 
@@ -15,6 +16,13 @@ local function hex(text)
   return (text:gsub(".", function(c)
     return ("%02x"):format(c:byte())
   end))
+end
+
+-- For long loops, in which an assertion of busted would take most of the time.
+local function assert_bytes(expected, found)
+  if expected ~= found then
+    assert.equal(hex(expected), hex(found))
+  end
 end
 
 -- A seeded source of values of every kind a message may hold.
@@ -224,7 +232,7 @@ describe("msgpack", function()
     [65535] = "deffff",
     [65536] = "df00010000",
   }) do
-    it(("writes a map of %d entries under the header %s"):format(count, header), function()
+    it(("writes a map of %d entries under the header %s%s"):format(count, header, count > 100 and " #slow" or ""), function()
       local map = {}
       for i = 1, count do
         map["key" .. i] = i % 2 == 0
@@ -237,7 +245,10 @@ describe("msgpack", function()
       assert.equal("behind", behind)
       local last = ""
       for key in text:gmatch("key%d+") do
-        assert.is_true(#last < #key or (#last == #key and last < key)) -- the length stands in the first byte
+        local is_in_order = #last < #key or (#last == #key and last < key) -- the length stands in the first byte
+        if not is_in_order then
+          error(("%s stands before %s"):format(last, key))
+        end
         last = key
       end
     end)
@@ -278,8 +289,7 @@ describe("msgpack", function()
 
   -- Shapes are remembered by their first key; these share first keys, come again, and differ in one place.
   it("writes a table of a shape it has seen, or nearly that shape, as if it were the first #slow", function()
-    local first = tonumber(os.getenv("HOLT_SEED")) or 1
-    for seed = first, first + 3 do
+    for seed = seeds.first, seeds.first + seeds.count(4) - 1 do
       local _, below = generator(seed)
       local made = {}
       local function make(depth)
@@ -343,20 +353,20 @@ describe("msgpack", function()
         local inner = { [first] = 1, kkk = 2, lll = 3 }
         local outer = { id = inner, kkk = { inner, inner, inner }, lll = inner }
         for _ = 1, 2 do
-          assert.equal(hex(by_hand(outer)), hex(encode(outer)))
+          assert_bytes(by_hand(outer), encode(outer))
         end
       end
     end
   end)
 
-  it("knows no key again whose string was collected meanwhile", function()
+  it("knows no key again whose string was collected meanwhile #slow", function()
     for round = 1, 300 do
       local t = {}
       for i = 1, 4 do
         t["key" .. (round * 7 + i * i) % 400] = i
       end
-      assert.equal(hex(by_hand(t)), hex(encode(t)))
-      assert.equal(hex(by_hand(t)), hex(encode(t)))
+      assert_bytes(by_hand(t), encode(t))
+      assert_bytes(by_hand(t), encode(t))
       collectgarbage() -- what is not held any more gives its address to another
     end
   end)
@@ -377,9 +387,9 @@ describe("msgpack", function()
         for _ = 1, 3 do
           local ok, back, map = decode(message)
           assert.is_true(ok)
-          assert.equal(hex(text), hex(back))
-          assert.equal(hex(text), hex(map[text .. "k"]))
-          assert.equal(hex(text), hex(map[1]))
+          assert_bytes(text, back)
+          assert_bytes(text, map[text .. "k"])
+          assert_bytes(text, map[1])
         end
       end
       collectgarbage()
@@ -399,7 +409,7 @@ describe("msgpack", function()
     assert.equal(90, levels)
   end)
 
-  it("gives random values back as they were", function()
+  it("gives random values back as they were #slow", function()
     local first = tonumber(os.getenv("HOLT_SEED")) or 1
     for seed = first, first + 2000 do
       local value = generator(seed)(0)

@@ -51,12 +51,12 @@ describe("the garbage collector", function()
     ]]))
   end)
 
-  it("keeps the mode that a script has chosen", function()
+  it("keeps the mode that a script has chosen #slow", function()
     assert.equal("generational", printed_by('collectgarbage("generational") grow() print(mode())'))
     assert.equal("incremental", printed_by('collectgarbage("incremental") grow() mode() rows = nil collectgarbage() print(mode())'))
   end)
 
-  it("keeps the parameters that a script has set", function()
+  it("keeps the parameters that a script has set #slow", function()
     assert.equal("incremental\t120\t400", printed_by([[
       collectgarbage("setpause", 120)
       collectgarbage("setstepmul", 400)
@@ -65,7 +65,7 @@ describe("the garbage collector", function()
     ]]))
   end)
 
-  it("stays stopped until the script restarts it", function()
+  it("stays stopped until the script restarts it #slow", function()
     assert.equal("false\tincremental", printed_by([[
       collectgarbage("stop")
       grow()

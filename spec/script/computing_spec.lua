@@ -13,7 +13,7 @@ local function start(name, cluster, connect)
 end
 
 for _, role in ipairs { "member", "client" } do
-  describe("a " .. role .. " that computes", function()
+  describe("a " .. role .. " that computes #slow", function()
     local busy, other
 
     before_each(function()
@@ -70,7 +70,7 @@ for _, role in ipairs { "member", "client" } do
   end)
 end
 
-describe("a job that makes several C calls, each a quarter of its lease, keeps that lease and its lock", function()
+describe("a job that makes several C calls, each a quarter of its lease, keeps that lease and its lock #slow", function()
   -- The cluster of the busy node, and that of a second node. All roles run at the same time.
   local ROLES = {
     follower = { "members = 2, election_timeout = 3, can_lead = false", "members = 2, election_timeout = 3" },

@@ -1,4 +1,5 @@
 -- Every kind of handler against every line of their contract, on the sending node, on another member and on a client.
+-- Tags: sample=12
 local kinds = require("spec.helper.handler_kinds")
 local lists = require("holt.util.lists")
 local records = require("holt.script.records")
@@ -194,6 +195,7 @@ local LINES = {
       os.remove(path)
       cell:await(1)
     end,
+    is_slow = true,
     unless = function(kind) return not kind.is_kept end,
     places = function(kind) return { members[2], kind.is_kept == true and client or nil } end,
   },
@@ -211,6 +213,7 @@ local LINES = {
       end
       assert.is_true(cell:await(kind.burst).turns > 0)
     end,
+    is_slow = true,
     unless = function(kind) return type(kind.burst) == "string" end,
   },
   {
@@ -251,7 +254,7 @@ describe("the contract of handlers", function()
 
   for _, name in ipairs(lists.keys(kinds)) do
     local kind = kinds[name]
-    describe("holds for the kind '" .. name .. "', which", function()
+    describe("holds for the kind '" .. name .. "', which" .. (kind.server and " #server" or ""), function()
       local servers, url = kind.server and require("spec.helper." .. kind.server), nil
       setup(function()
         url = servers and servers.start(kind.server == "mosquitto" and "allow_anonymous true" or nil).url
@@ -264,7 +267,7 @@ describe("the contract of handlers", function()
 
       for _, line in ipairs(LINES) do
         if not (line.unless and line.unless(kind)) then
-          it(line[1], function()
+          it(line[1] .. (line.is_slow and " #slow" or ""), function()
             for _, at in ipairs((line.places or places)(kind)) do
               serial = serial + 1
               local cell = setmetatable({ name = name, id = ("h%dx"):format(serial), url = url, at = at }, Cell)

@@ -1,4 +1,5 @@
 -- `holt.exit` waits for accepted events, and runs no code of the script meanwhile.
+-- Tags: sample=3
 local holt = require("holt")
 local test = require("holt.test")
 

@@ -3,12 +3,12 @@
 local generator = require("spec.script.generated.generator")
 local lists = require("holt.util.lists")
 local search = require("spec.script.generated.search")
+local seeds = require("spec.helper.seeds")
 
-local QUICK = 6 -- The first seeds, which always run.
 local PER_SPEC = 25
-local FIRST = tonumber(os.getenv("HOLT_SEED"))
-local LAST = (FIRST or 1) + (tonumber(os.getenv("HOLT_SEEDS")) or 36) - 1
-local REPEAT = "To repeat it: HOLT_SEED=%d HOLT_SEEDS=1 busted --lua=lua5.4 spec/script/generated_programs_spec.lua --tags=slow"
+local COUNT_MIN = os.getenv("HOLT_SEED") and 1 or 6 -- One program has only a few kinds of places and acts.
+local LAST = seeds.first + math.max(seeds.count(36), COUNT_MIN) - 1
+local REPEAT = "To repeat it: HOLT_SEED=%d HOLT_SEEDS=1 busted --lua=lua5.4 spec/script/generated_programs_spec.lua --filter=lose"
 
 local function lose_nothing(defaults)
   local function define(first, last, tag)
@@ -21,8 +21,8 @@ local function lose_nothing(defaults)
       end
     end)
   end
-  define(1, QUICK, "")
-  for first = FIRST or QUICK + 1, LAST, PER_SPEC do
+  define(seeds.first, seeds.first, "")
+  for first = seeds.first + 1, LAST, PER_SPEC do
     define(first, math.min(first + PER_SPEC - 1, LAST), " #slow")
   end
 end

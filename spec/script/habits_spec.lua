@@ -1,4 +1,5 @@
 --- The habits of "Programming in Lua" and of Penlight: each works, or gets a message with its line.
+-- Tags: sample=6
 local test = require("holt.test")
 
 local HEAD = 'local holt = require "holt" local node = holt.node { cluster = { members = 1 }, frame_max = 65536 } '

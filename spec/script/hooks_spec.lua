@@ -1,3 +1,4 @@
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local PLAIN_LUA = { LUA_PATH = package.path, LUA_CPATH = package.cpath, LD_PRELOAD = os.getenv("LD_PRELOAD") }
@@ -40,7 +41,8 @@ describe("debug.sethook", function()
     { "cr", 1001, 3e5 }, { "crl", 250001, 2e5 },
   }) do
     it(("gives the events of plain Lua for the mask '%s' and the count %d #slow"):format(case[1], case[2]), function()
-      local source = EVENTS:format(table.unpack(case))
+      local mask, count, rounds = table.unpack(case)
+      local source = EVENTS:format(mask, count, seeds.sample_of(rounds, rounds // 4)) -- A quarter still takes many ticks.
       assert.equal(assert(output_of(test.program { "lua5.4", test.write("plain.lua", source) })), run(source))
     end)
   end

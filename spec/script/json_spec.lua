@@ -133,7 +133,7 @@ describe("json tables with numbers as keys", function()
   end)
 end)
 
-describe("json that is too much is refused at once:", function()
+describe("json that is too much is refused at once: #slow", function()
   it("a table that holds another one twice, and so on", function()
     local value = {}
     for _ = 1, 90 do

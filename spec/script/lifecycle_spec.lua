@@ -1,5 +1,7 @@
 -- Each kind of resource, idle and in the middle of its work, against each event of its life. spec/helper/lifecycle.lua is the table.
+-- Tags: sample=60
 local matrix = require("spec.helper.lifecycle")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local EVENTS = { "sigterm", "close", "reload", "refused", "leader", "stall" }
@@ -195,7 +197,7 @@ local function check_cell(row, name, is_busy)
     { name = "b", script = others, args = { "other" }, connect = { "a" } },
     { name = "c", script = others, args = { "other" }, connect = { "a", "b" } },
   }
-  test.sim(name, { nodes = nodes, seeds = tonumber(os.getenv("HOLT_SEEDS")) or 1, options = { backoff_max = 0.5 } }, function(s)
+  test.sim(name, { nodes = nodes, seeds = seeds.count(1), options = { backoff_max = 0.5 } }, function(s)
     local seen = play(s, row, event, is_busy)
     local ok, problem = pcall(function()
       check_pieces(seen, row, row.cells[name == "kept" and "refused" or name], is_busy)
@@ -296,7 +298,7 @@ local real_events = {
 }
 
 for _, cell in ipairs(matrix.CHILD) do
-  it("child, idle and busy: " .. cell.event, function()
+  it("child, idle and busy: " .. cell.event .. " #slow", function()
     local plans = require("holt.topology").mesh { "a", "b", "c" }
     local nodes = test.up { script = test.write("parent.lua", PARENT), nodes = plans, args = { test.folder() } }
     nodes.b:eval("node:flush()")
@@ -338,7 +340,7 @@ local COMPUTER = [[
 ]]
 
 for _, cell in ipairs(matrix.COMPUTING) do
-  it(("worker, computing: %s, drain_timeout %g"):format(cell.event, cell.drain_timeout), function()
+  it(("worker, computing: %s, drain_timeout %g #slow"):format(cell.event, cell.drain_timeout), function()
     local hub = test.start { name = "hub", script = 'node = require("holt").node { cluster = { members = 1 } }' }
     hub:eval("assert(node:ready(600)) queue = node:queue('pieces', { backoff = 0 })")
     local source = COMPUTER:format(test.folder(), cell.drain_timeout, cell.visibility or 600)
@@ -393,7 +395,7 @@ local REDIS_USER = [[
 ]]
 
 for _, cell in ipairs(matrix.REDIS) do
-  it("Redis client, idle and busy: " .. cell.event, function()
+  it("Redis client, idle and busy: " .. cell.event .. " #server", function()
     local redis = require("spec.helper.redis")
     finally(redis.stop_all)
     local server = redis.start()
@@ -437,7 +439,7 @@ local NATS_USER = [[
 ]]
 
 for _, cell in ipairs(matrix.NATS) do
-  it("NATS subscription, idle and busy: " .. cell.event, function()
+  it("NATS subscription, idle and busy: " .. cell.event .. " #server", function()
     local nats = require("spec.helper.nats")
     finally(nats.stop_all)
     local server = nats.start()

@@ -26,7 +26,7 @@ local function pid_of(node)
   return node:eval("return require('holt.core').pid()")
 end
 
-describe("a member's folder that belongs to another user", function()
+describe("a member's folder that belongs to another user #slow", function()
   it("keeps it from starting, in words, and from changing anything; then it is the same member", function()
     local node = member {}
     assert.is_true(node:eval("assert(node:ready(600)) for i = 1, 120 do assert(map:set(i, i)) end return true"))
@@ -62,7 +62,7 @@ describe("a member's folder that belongs to another user", function()
   end)
 end)
 
-describe("a process without another descriptor", function()
+describe("a process without another descriptor #slow", function()
   it("still writes its log, new segments and snapshots included", function()
     local node = member {
       prefix = { "prlimit", "--nofile=64:64" },

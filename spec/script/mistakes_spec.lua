@@ -1,4 +1,5 @@
 -- What a newcomer does wrong in the first hour, and the exact words that answer it. More in bad_input_spec.
+-- Tags: sample=4
 local nodes = require("holt.test")
 
 describe("a newcomer is told what to do about", function()

@@ -1,3 +1,4 @@
+-- Tags: sample=3
 local nodes = require("holt.test")
 
 -- Stands for the service manager: prints each datagram as a line.

@@ -254,7 +254,7 @@ describe("holt.file", function()
     assert.equal("invalid", code_of(file.write(folder .. "/loop", "new")))
   end)
 
-  it("keeps the owner and the group of a file that it replaces", function()
+  it("keeps the owner and the group of a file that it replaces #slow", function()
     local path = nodes.write("theirs", "old")
     local owner = "1234:4321"
     if not process.run({ "chown", owner, path }).ok then -- Without root, a file can go only to another group of its user.
@@ -269,7 +269,7 @@ describe("holt.file", function()
     assert.equal(owner .. "\n", process.run({ "stat", "-c%u:%g", path }).stdout)
   end)
 
-  it("keeps the extended attributes and the access list of a file that it replaces", function()
+  it("keeps the extended attributes and the access list of a file that it replaces #slow", function()
     local path = nodes.write("labeled", "old")
     local ACL = "0200000001000600ffffffff02000400d204000004000400ffffffff10000400ffffffff20000000ffffffff" -- user 1234 may read
     local function python(code)
@@ -285,7 +285,7 @@ describe("holt.file", function()
     assert.same({ "new", "shop " .. ACL .. "\n" }, { file.read(path), got.stdout })
   end)
 
-  it("says that a mounted file cannot be replaced, and leaves it whole", function()
+  it("says that a mounted file cannot be replaced, and leaves it whole #slow", function()
     local outside, inside = nodes.write("outside", "old"), nodes.write("inside", "")
     local script = nodes.write("write.lua", 'print(require("holt").file.write(..., "new"))')
     local mounted = { "unshare", "-rm", "sh", "-c", 'mount --bind "$0" "$1" && echo bound && "$2" run "$3" -- "$1"' }

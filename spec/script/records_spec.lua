@@ -1,4 +1,5 @@
 -- The records of handlers, the fields of their log lines, and `settle`.
+-- Tags: sample=4
 local lists = require("holt.util.lists")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
@@ -75,7 +76,7 @@ describe("the kinds of handlers", function()
 
   for _, resource in ipairs(lists.keys(HANDLERS)) do
     for kind, code in pairs(HANDLERS[resource]) do
-      it(("count calls and errors: %s of %s #slow"):format(kind, resource), function()
+      it(("count calls and errors: %s of %s%s"):format(kind, resource, SERVERS[resource] and " #server" or ""), function()
         local url = ""
         if SERVERS[resource] then
           local servers = require("spec.helper." .. SERVERS[resource])

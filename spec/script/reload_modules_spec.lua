@@ -1,4 +1,5 @@
 --- What a reload keeps of modules that it does not run again, and what it frees.
+-- Tags: sample=4
 local test = require("holt.test")
 
 local HEAD = 'holt = require "holt"\nnode = holt.node { cluster = { members = 1 } }\n'
@@ -244,7 +245,7 @@ it("a reload reads the files of time zones again", function()
   assert.equal("+0500", a:eval("offset"))
 end)
 
-describe("a kept module keeps, on the script's client of NATS,", function()
+describe("a kept module keeps, on the script's client of NATS, #server", function()
   for what, module in pairs({
     ["its subscription"] = "local nats = nats nats:subscribe('in', function(n) nats:publish('done', n) end)",
     ["its bridge"] = "node:bridge(nats, { import = 'in', export = 'done' }) node:on('in', function(n) node:emit('done', n) end)",

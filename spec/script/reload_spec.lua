@@ -1,4 +1,5 @@
 --- A running node takes its script anew: `holt reload`, SIGHUP, holt.stash.
+-- Tags: sample=3
 local nodes = require("holt.test")
 local programs = require("holt.test.program")
 

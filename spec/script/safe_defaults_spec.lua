@@ -1,4 +1,5 @@
 -- The option `defaults`: where it comes from, and the rows that stand for an option of a call.
+-- Tags: sample=3
 local flows = require("spec.helper.flows")
 local holt = require("holt")
 local json = require("holt.json")

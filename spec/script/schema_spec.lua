@@ -824,7 +824,7 @@ end)
 describe("an installed holt", function()
   local build = "build/" .. (os.getenv("HOLT_BUILD") or "release")
 
-  it("has schemas in plain Lua and in the program, from any folder, also when it was moved", function()
+  it("has schemas in plain Lua and in the program, from any folder, also when it was moved #slow", function()
     local folder = os.tmpname()
     os.remove(folder)
     assert(os.execute(("cmake --install %s --prefix %s/first >/dev/null && mv %s/first %s/second"):format(build, folder, folder, folder)))

@@ -1,5 +1,5 @@
 --- The steps of a stop, and what passes from one run of a script to the next.
--- Tags: asan timers
+-- Tags: asan timers sample=3
 local holt = require("holt")
 local nodes = require("holt.test")
 local timers = require("spec.helper.timers")

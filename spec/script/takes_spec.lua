@@ -1,4 +1,5 @@
 -- A canceled `pop`, `reserve`, `lock`, watch or cursor loses nothing, at a member and at a client.
+-- Tags: sample=11
 local test = require("holt.test")
 
 local SCRIPT = [[

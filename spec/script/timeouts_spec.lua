@@ -17,7 +17,7 @@ local function assert_times_out(s, name, calls)
 end
 
 describe("the option timeout", function()
-  it("ends the waits of tasks, sockets and journals", function()
+  it("ends the waits of tasks, sockets and journals #slow", function()
     simulate(function(s)
       s:eval("n1", [[
         function long() holt.sleep(100) has_ended = true end
