@@ -244,6 +244,11 @@ describe("a loop over a channel in a stop", function()
     end)
   end
 
+  it("is counted with what its starting script has sent itself", function()
+    local _, warnings = play("middle:send('work') holt.sleep(8) consume(middle)", stop, SAFE)
+    assert.matches("values that were left: 1", table.concat(warnings), 1, true)
+  end)
+
   it("needs no warning for the tokens that the top level has put into another channel", function()
     assert_quiet(ALL, play("middle:send('token') holt.go(consume)", stop, SAFE))
   end)

@@ -14,6 +14,7 @@ local options = require("holt.util.options")
 local reach = require("holt.script.reach")
 local scope = require("holt.script.scope")
 local semaphore = require("holt.util.semaphore")
+local startup = require("holt.script.startup")
 
 local M = {}
 
@@ -229,11 +230,15 @@ local function retire(group, channel)
   table.insert(retired[group], channel)
 end
 
----holt.script.channel_loop counts the values of a loop only once that has begun. What the top level has sent may be a pool of tokens.
+local is_start_cut_short = false -- The stop has come before the script had started.
+
+---holt.script.channel_loop counts the values of a loop only once that has begun. What a finished top level has sent may be a pool of tokens.
 ---@param group holt.ResourceGroup
 local function warn_of_unread(group)
   for channel in pairs(group.members) do
-    if channel.is_fed and not channel.has_receiver then
+    local is_unread = #channel > 0 and not channel.has_receiver
+    local has_work = channel.is_fed or is_start_cut_short
+    if has_work and is_unread then
       local text = "%s: the stop has come before any task received from this channel; values that were left: %d"
       core.log("warn", text:format(channel.place, #channel))
     end
@@ -243,6 +248,7 @@ end
 local CHANNELS = scope.kind({
   name = "channel",
   drain = function(group, reason)
+    is_start_cut_short = reason == "stop" and not startup.has_started()
     if reason ~= "reload" then
       return
     end
