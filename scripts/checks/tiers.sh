@@ -4,7 +4,7 @@
 #   quick    the specs without a tag in their name, or a sample of them, with one seed
 #   slow     the other specs, with one seed
 #   whole    all specs, with one seed
-#   long     all specs, with all their seeds
+#   long     all specs, with all their seeds and sizes
 #   timers   all specs, with the default timers
 #
 # The caller has read tags.sh.
@@ -30,9 +30,8 @@ slow_tier() {
 
 all_tier() { { echo scripts/check-includes && all_tests; } | sed 's/^/whole /'; }
 
-# Only a file that has seeds or a simulation does more here than in the other tiers.
 long_tier() {
   echo long scripts/checks/raft-bugs
-  { all_tests | xargs -r grep -liE 'seeds|sample_(of|step)|\bsim\b' && all_tests | grep '^spec/fuzz/'; } | sort -u | sed 's/^/long /'
+  all_tests | sed 's/^/long /'
   tagged timers | sed 's/^/timers /'
 }

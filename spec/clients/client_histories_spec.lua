@@ -68,7 +68,7 @@ local function judged(faults)
 end
 
 local function options(given)
-  given.script, given.clients, given.seeds = SCRIPT, #CLIENTS, given.seeds or SEEDS
+  given.script, given.clients, given.seeds = SCRIPT, #CLIENTS, given.seeds or 3
   given.marks = { "job", "lock", "transfer", "change", table.unpack(given.marks or {}) }
   return given
 end

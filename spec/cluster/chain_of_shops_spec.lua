@@ -214,7 +214,7 @@ describe("the chain of shops", function()
       for name in DRAWS:gmatch("%S+") do
         table.insert(names, name)
       end
-      live(names, os.getenv("HOLT_SEEDS") and SEEDS or #names)
+      live(names, os.getenv("HOLT_SEED") and SEEDS or math.max(SEEDS, #names)) -- Each seed takes the next draw.
     end)
 
     if SEEDS >= 100 then

@@ -73,7 +73,7 @@ describe("the view 'events'", function()
 
   it("has more journals than can be open at once, also after a rebuild #slow", function()
     local a = start("a", { listen = false, flags = { "--data", data() } })
-    local each = seeds.sample_of(170, 86) -- A node opens 255 journals, and SQLite takes 500 terms in one union.
+    local each = 170 -- A node opens 255 journals, and SQLite takes 500 terms in one union.
     for round = 1, 3 do
       a:eval(("for i = 1, %d do assert(node:journal('%d-' .. i, { codec = 'raw' }):emit('A', '')) end"):format(each, round), 600)
       a:stop()
