@@ -249,6 +249,10 @@ describe("a loop over a channel in a stop", function()
     assert.matches("values that were left: 1", table.concat(warnings), 1, true)
   end)
 
+  it("needs no warning for a slot that a task holds in another channel", function()
+    assert_quiet(ALL, play("holt.go(function() middle:send(true) holt.sleep(600) end) holt.go(consume)", stop, SAFE))
+  end)
+
   it("needs no warning for the tokens that the top level has put into another channel", function()
     assert_quiet(ALL, play("middle:send('token') holt.go(consume)", stop, SAFE))
   end)

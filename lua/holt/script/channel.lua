@@ -29,7 +29,7 @@ local WEAK_KEYS = { __mode = "k" }
 ---@field capacity integer
 ---@field is_closed boolean
 ---@field serves_task? boolean A background task has sent or received, and a reload cancels such a task.
----@field is_fed? boolean Other code than the top level has sent a value.
+---@field is_fed? boolean Other code than the top level has sent a value, and not `true`, which is a signal or takes a slot.
 ---@field has_receiver? boolean A task has begun to receive.
 ---@field is_retired? boolean A reload has closed it.
 ---@field place string Where the script has made it.
@@ -96,7 +96,7 @@ function Channel:send(value, opts)
   elseif not has_room then
     return errors.fail("timeout", ("channel:send: the channel is still full after %g s"):format(timeout))
   end
-  if not self.is_fed then
+  if not self.is_fed and value ~= true then
     self.is_fed = (scope.context() or {}).role ~= "top"
   end
   self.last = self.last + 1
@@ -232,7 +232,8 @@ end
 
 local is_start_cut_short = false -- The stop has come before the script had started.
 
----holt.script.channel_loop counts the values of a loop only once that has begun. What a finished top level has sent may be a pool of tokens.
+---holt.script.channel_loop counts the values of a loop only once that has begun.
+---What a finished top level has sent may be a pool of tokens.
 ---@param group holt.ResourceGroup
 local function warn_of_unread(group)
   for channel in pairs(group.members) do
