@@ -15,7 +15,7 @@ read_unit() {
 
 # A skip has three lines: its place, its name, and why. A failure has its place, its name, and a message of any length.
 read_spec() {
-  LEFT_OUT=$(left_out) awk '
+  LEFT_OUT=${left_out_notes:-} awk '
     BEGIN { split(ENVIRON["LEFT_OUT"], notes, "\n") }
     /^[0-9]+ success(es)? \/ [0-9]+ failures? \/ [0-9]+ errors? / { passed = $1; failed = $4 + $7; has_ended = 1 }
     /^Pending -> / { getline name; getline why; sub(/^[^ ]+:[0-9]+: /, "", why); names = names "\n" name (why ? " (" why ")" : "") }

@@ -38,11 +38,10 @@ find_busted() {
   BUSTED=(lua5.4 "$(command -v busted)" -o plainTerminal)
 }
 
-log_of() { echo "$work/${1//\//_}${2:+.$2}.log"; } # LABEL PART
-
 start() {
   local why
-  if why=$(why_skipped "$2"); then
+  [ -v left_out_notes ] || left_out_notes=$(left_out) # The build is done by now.
+  if [ -n "$left_out_notes" ] && why=$(why_skipped "$2"); then
     skips+=("$2: the whole file ($why)")
     ended=$((ended + 1))
     printf '  %-5s %s\n' skip "$2"
@@ -51,13 +50,13 @@ start() {
   await_fewer "$test_jobs"
   running=$((running + 1))
   {
-    local log TIMEFORMAT='%3R %3U %3S' status
-    log=$(log_of "$2" "$part")
+    local log=$work/${2//\//_}.$part.log TIMEFORMAT='%3R %3U %3S' status times
     # On a busy machine any code holds the loop for long, and that warning would be in the output that specs compare.
     [ "$1" != spec ] || grep -qE 'held the loop|handler_warning|slow_handler' "$2" || export HOLT_HANDLER_WARNING=0
     { time timeout -k 10 "$test_limit" "${@:3}" >"$log" 2>&1 </dev/null {ends}>&-; } 2>"$log.time"
     status=$?
-    echo "$1|$part|$2|$status|$(tail -n 1 "$log.time" | tr -d .,)" >&"$ends"
+    mapfile -t times <"$log.time" # The shell may have named a signal first.
+    echo "$1|$part|$2|$status|${times[-1]//[.,]/}" >&"$ends"
   } &
 }
 
@@ -73,8 +72,7 @@ await_fewer() {
 finish() { await_fewer 1; }
 
 report() { # KIND PART LABEL STATUS TIMES
-  local label=$3 status=$4 log clock user system ok bad excused lines name verdict=ok more='' progress=''
-  log=$(log_of "$label" "$2")
+  local label=$3 status=$4 log=$work/${3//\//_}.$2.log clock user system ok bad excused lines name verdict=ok more='' progress=''
   read -r clock user system <<<"$5"
   local clock_ms=$((10#$clock)) processor_ms=$((10#$user + 10#$system))
   mapfile -t lines < <("read_$1" "$log")
