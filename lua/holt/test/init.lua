@@ -64,7 +64,7 @@ end
 ---@param ... string|holt.test.Words
 ---@return holt.test.Program
 function M.holt(...)
-  local command = type((...)) == "table" and ... or { ... }
+  local command = type((...)) == "table" and merged((...)) or { ... }
   table.insert(command, 1, program.holt)
   command.name = command.name or "holt " .. tostring(command[2])
   return M.program(command)
