@@ -98,6 +98,9 @@ if(is_built)
   target_link_libraries(holt_schema_so PRIVATE ${PROTOBUF} $<TARGET_NAME_IF_EXISTS:utf8_range::utf8_validity>)
   set_target_properties(holt_schema_so PROPERTIES PREFIX "" OUTPUT_NAME holt_schema C_VISIBILITY_PRESET hidden
                         CXX_VISIBILITY_PRESET hidden LIBRARY_OUTPUT_DIRECTORY ${PARTS})
+  if(NOT HOLT_FUZZ) # Reading the headers of protobuf takes most of the time. clang-tidy, which uses that build, needs each file.
+    set_target_properties(holt_schema_so PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
+  endif()
   if(HOLT_SANITIZE) # programs in C do not bring what these checks of C++ call
     target_compile_options(holt_schema_so PRIVATE -fno-sanitize=vptr,function)
   endif()

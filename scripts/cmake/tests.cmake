@@ -58,6 +58,13 @@ if(CMOCKA)
   holt_seed_bugs(test_bus_sim OPTIONS -DHOLT_BUS_BUGS FOLDERS graph events clients server)
 endif()
 
+# With the sanitizers, optimising a file takes four times as long as compiling it. That pays only where the tests spend their time.
+if(HOLT_SANITIZE AND NOT HOLT_FUZZ)
+  foreach(folder access admin binding calls cli clients cluster dispatch jobs journal lease node overlay runs server transport)
+    target_compile_options(holt_${folder} PRIVATE -O0)
+  endforeach()
+endif()
+
 # clang's sanitizers come with libFuzzer, so their build has the fuzz targets too. Counters in the folders that read foreign bytes guide
 # the fuzzer, and hardly slow the other tests.
 set(COUNTERS "")
