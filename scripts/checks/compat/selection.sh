@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2034 # for the caller
+# shellcheck shell=bash disable=SC2034,SC2154 # for the caller
 # Which files and specs of the last release `scripts/check released` runs. The functions filter the paths on standard input.
 
 # These files are not about public behaviour.
@@ -19,7 +19,7 @@ SPECS_LEFT_OUT=(
   '%(HOLT_OLD' '%(HOLT_PREVIOUS' '^the programs of release '
 )
 
-# The continuous build has six minutes on two cores for these.
+# The continuous build has three minutes on two cores for these.
 files_of_ci=(
   'examples/[a-z]+/[a-z_]+' 'project/(docs|guide|readme)'
   'http/(libraries[a-z_]*|api|api_values|api_workflows|http_client|http_server)'
@@ -35,5 +35,29 @@ files_of_ci=(
 
 public_files() { grep '_spec\.lua$' | grep -vE -f <(printf '^spec/%s_spec\n' "${files_left_out[@]}"); }
 
+without_tags() { sed -E 's/ #(slow|server|browser|tool)//g'; }
+
+# loses_lines PATH: whether today's file or folder lacks a line of the release.
+loses_lines() {
+  local file
+  for file in $(git diff --name-only --diff-filter=a --no-renames "$released" -- "$1"); do
+    [ -e "$file" ] || return 0
+    [[ $'\n'$(diff <(git show "$released:$file" | without_tags) <(without_tags <"$file")) != *$'\n<'* ]] || return 0
+  done
+  return 1
+}
+
+# Today's tiers run a file again that has only grown. The specs of the manual, the examples and the libraries read further files.
+not_run_today() {
+  local path
+  while read -r path; do
+    case $path in
+      spec/project/* | spec/http/libraries*) echo "$path" ;;
+      examples/*) ! loses_lines "${path%/*}" || echo "$path" ;;
+      *) ! loses_lines "$path" || echo "$path" ;;
+    esac
+  done
+}
+
 # The example of bugs searches many seeds for each bug.
-ci_files() { public_files | grep -E -f <(printf '^(spec/)?%s_spec\n' "${files_of_ci[@]}") | grep -v '^examples/bugs/'; }
+ci_files() { public_files | grep -E -f <(printf '^(spec/)?%s_spec\n' "${files_of_ci[@]}") | grep -v '^examples/bugs/' | not_run_today; }
