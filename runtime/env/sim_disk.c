@@ -8,11 +8,18 @@
 #include "base/assert.h"
 #include "base/mem.h"
 
+/* A sparse file. A log reserves megabytes that most runs never write, so the zeros at the end are not stored.
+ */
+struct content {
+  struct holt_writer stored;
+  size_t len; /* At least stored.len. */
+};
+
 /* The bytes of a file, whatever its names. */
 struct inode {
-  struct holt_writer now, kept; /* read by programs; on the disk */
-  unsigned refs;                /* names, kept names and changes that hold it */
-  unsigned number;              /* for cloning */
+  struct content now, kept; /* read by programs; on the disk */
+  unsigned refs;            /* names, kept names and changes that hold it */
+  unsigned number;          /* for cloning */
 };
 
 struct name {
@@ -54,6 +61,54 @@ struct holt_sim_disk {
   struct holt_sim_disk_stats stats;
 };
 
+/* --- Contents ------------------------------------------------------------------------------------- */
+
+/* Make it at least `len` long, with zeros. */
+static void extend(struct content *content, size_t len) {
+  if (len > content->len) content->len = len;
+}
+
+static void shorten(struct content *content, size_t len) {
+  if (len < content->len) content->len = len;
+  if (len < content->stored.len) content->stored.len = len;
+}
+
+/* Returns its first `len` bytes, which are then all stored. */
+static uint8_t *store_up_to(struct content *content, size_t len) {
+  extend(content, len);
+  if (len > content->stored.len) {
+    size_t more = len - content->stored.len;
+    memset(holt_writer_grow(&content->stored, more), 0, more);
+  }
+  return content->stored.data;
+}
+
+static void put_bytes(struct content *content, size_t offset, const void *data, size_t len) {
+  uint8_t *bytes = store_up_to(content, offset + len);
+  if (len > 0) memcpy(bytes + offset, data, len);
+}
+
+static void get_bytes(const struct content *content, size_t offset, uint8_t *into, size_t len) {
+  size_t stored = offset < content->stored.len ? content->stored.len - offset : 0;
+  if (stored > len) stored = len;
+  if (stored > 0) memcpy(into, content->stored.data + offset, stored);
+  if (stored < len) memset(into + stored, 0, len - stored);
+}
+
+static struct holt_buf all_bytes(struct content *content) {
+  return holt_buf(store_up_to(content, content->len), content->len);
+}
+
+static void assign(struct content *to, const struct content *from) {
+  shorten(to, 0);
+  put_bytes(to, 0, from->stored.data, from->stored.len);
+  extend(to, from->len);
+}
+
+static void flip_bit(struct content *content, size_t offset, unsigned bit) {
+  if (offset < content->len) store_up_to(content, offset + 1)[offset] ^= (uint8_t)(1u << bit);
+}
+
 /* --- Files and names ------------------------------------------------------------------------------ */
 
 static struct inode *hold(struct inode *inode) {
@@ -63,22 +118,9 @@ static struct inode *hold(struct inode *inode) {
 
 static void let_go(struct inode *inode) {
   if (--inode->refs > 0) return;
-  holt_writer_free(&inode->now);
-  holt_writer_free(&inode->kept);
+  holt_writer_free(&inode->now.stored);
+  holt_writer_free(&inode->kept.stored);
   free(inode);
-}
-
-/* Make it at least `len` long, with zeros. */
-static void extend(struct holt_writer *w, size_t len) {
-  if (len > w->len) {
-    size_t more = len - w->len;
-    memset(holt_writer_grow(w, more), 0, more);
-  }
-}
-
-static void put_bytes(struct holt_writer *w, size_t offset, const void *data, size_t len) {
-  extend(w, offset + len);
-  if (len > 0) memcpy(w->data + offset, data, len);
 }
 
 /* Where `text` is, or would be. */
@@ -302,7 +344,7 @@ static int run_op(struct holt_sim_disk *disk, const struct holt_file_op *op, int
     return op_write(disk, inode, op, SIZE_MAX);
   case HOLT_FILE_READ:
     if (op->offset > inode->now.len || op->len > inode->now.len - op->offset) return HOLT_EEOF;
-    if (op->len > 0) memcpy(op->into, inode->now.data + op->offset, op->len);
+    get_bytes(&inode->now, (size_t)op->offset, op->into, op->len);
     return 0;
   case HOLT_FILE_SYNC:
     disk->stats.syncs++;
@@ -363,7 +405,7 @@ int holt_sim_disk_list(const struct holt_sim_disk *disk, char ***names, size_t *
 int holt_sim_disk_view(const struct holt_sim_disk *disk, const char *name, struct holt_buf *bytes) {
   struct inode *inode = name_find(&disk->now, name);
   if (inode == NULL) return HOLT_ENOTFOUND;
-  *bytes = holt_buf(inode->now.data, inode->now.len);
+  *bytes = all_bytes(&inode->now);
   return 0;
 }
 
@@ -434,8 +476,7 @@ void holt_sim_disk_crash(struct holt_sim_disk *disk, struct holt_rand *rand, enu
   names_free(&disk->now);
   for (size_t i = 0; i < disk->kept.count; i++) {
     struct inode *inode = disk->kept.items[i].inode;
-    inode->now.len = 0;
-    put_bytes(&inode->now, 0, inode->kept.data, inode->kept.len);
+    assign(&inode->now, &inode->kept);
     name_set(&disk->now, disk->kept.items[i].text, inode);
   }
 }
@@ -468,8 +509,8 @@ int holt_sim_disk_flip(struct holt_sim_disk *disk, const char *name, uint64_t bi
   struct inode *inode = name_find(&disk->now, name);
   if (inode == NULL) return HOLT_ENOTFOUND;
   if (bit / 8 >= inode->now.len) return HOLT_EINVAL;
-  inode->now.data[bit / 8] ^= (uint8_t)(1u << (bit % 8));
-  if (bit / 8 < inode->kept.len) inode->kept.data[bit / 8] ^= (uint8_t)(1u << (bit % 8));
+  flip_bit(&inode->now, (size_t)(bit / 8), bit % 8);
+  flip_bit(&inode->kept, (size_t)(bit / 8), bit % 8);
   return 0;
 }
 
@@ -477,8 +518,8 @@ int holt_sim_disk_truncate(struct holt_sim_disk *disk, const char *name, uint64_
   struct inode *inode = name_find(&disk->now, name);
   if (inode == NULL) return HOLT_ENOTFOUND;
   if (size_bytes > inode->now.len) return HOLT_EINVAL;
-  inode->now.len = (size_t)size_bytes;
-  if (inode->kept.len > size_bytes) inode->kept.len = (size_t)size_bytes;
+  shorten(&inode->now, (size_t)size_bytes);
+  shorten(&inode->kept, (size_t)size_bytes);
   return 0;
 }
 
@@ -517,8 +558,8 @@ struct holt_sim_disk *holt_sim_disk_copy(const struct holt_sim_disk *disk) {
   for (size_t i = 0; i < disk->now.count; i++) {
     const struct name *name = &disk->now.items[i];
     struct inode *inode = holt_alloc(sizeof *inode);
-    put_bytes(&inode->now, 0, name->inode->now.data, name->inode->now.len);
-    put_bytes(&inode->kept, 0, name->inode->now.data, name->inode->now.len);
+    assign(&inode->now, &name->inode->now);
+    assign(&inode->kept, &name->inode->now);
     name_set(&copy->now, name->text, inode);
     name_set(&copy->kept, name->text, inode);
   }
@@ -530,8 +571,8 @@ static struct inode *clone_inode(struct inode *inode, struct inode ***copies, un
   /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): what was grown is where *copies points */
   if (inode->number < *count && (*copies)[inode->number] != NULL) return (*copies)[inode->number];
   struct inode *copy = holt_alloc(sizeof *copy);
-  put_bytes(&copy->now, 0, inode->now.data, inode->now.len);
-  put_bytes(&copy->kept, 0, inode->kept.data, inode->kept.len);
+  assign(&copy->now, &inode->now);
+  assign(&copy->kept, &inode->kept);
   inode->number = (*count)++;
   *copies = holt_realloc(*copies, *count * sizeof **copies);
   (*copies)[inode->number] = copy;
@@ -580,7 +621,8 @@ uint64_t holt_sim_disk_hash(const struct holt_sim_disk *disk) {
   for (size_t i = 0; i < disk->now.count; i++) {
     const struct name *name = &disk->now.items[i];
     hash = holt_hash_bytes(hash, name->text, strlen(name->text));
-    hash = holt_hash_bytes(hash, name->inode->now.data, name->inode->now.len);
+    struct holt_buf bytes = all_bytes(&name->inode->now);
+    hash = holt_hash_bytes(hash, bytes.data, bytes.len);
   }
   return hash;
 }

@@ -406,6 +406,38 @@ static void a_failed_sync_loses_what_it_should_have_saved_even_if_the_next_one_s
   holt_sim_disk_free(disk);
 }
 
+/* No machine has the memory for a file of this size. */
+static void reserved_room_is_zeros_that_take_no_memory(void **state) {
+  (void)state;
+  const size_t size = SIZE_MAX / 4;
+  struct holt_sim_disk *disk = holt_sim_disk_new();
+  make_file(disk, "f");
+  run1(disk, (struct holt_file_op){.type = HOLT_FILE_ALLOCATE, .name = "f", .len = size});
+  put(disk, "f", 1, "ab", 2);
+  run1(disk, (struct holt_file_op){.type = HOLT_FILE_SYNC, .name = "f"});
+  put(disk, "f", 3, "lost", 4);
+  holt_sim_disk_crash(disk, NULL, HOLT_SIM_LOSS_ALL);
+  struct holt_sim_disk *clone = holt_sim_disk_clone(disk), *copy = holt_sim_disk_copy(clone);
+  assert_int_equal(holt_sim_disk_used(copy), size);
+
+  char first[] = "?????", last[] = "??";
+  run1(copy, (struct holt_file_op){.type = HOLT_FILE_READ, .name = "f", .into = first, .len = 5});
+  assert_memory_equal(first, "\0ab\0\0", 5);
+  run1(copy, (struct holt_file_op){
+                 .type = HOLT_FILE_READ, .name = "f", .into = last, .offset = size - 2, .len = 2});
+  assert_memory_equal(last, "\0\0", 2);
+
+  struct holt_buf bytes = {0};
+  assert_int_equal(holt_sim_disk_flip(copy, "f", 32), 0);
+  assert_int_equal(holt_sim_disk_truncate(copy, "f", 6), 0);
+  assert_int_equal(holt_sim_disk_view(copy, "f", &bytes), 0);
+  assert_int_equal(bytes.len, 6);
+  assert_memory_equal(bytes.data, "\0ab\0\1\0", 6);
+  holt_sim_disk_free(copy);
+  holt_sim_disk_free(clone);
+  holt_sim_disk_free(disk);
+}
+
 static void a_full_disk_takes_what_fits_and_says_so(void **state) {
   (void)state;
   struct holt_sim_disk *disk = holt_sim_disk_new();
@@ -519,6 +551,7 @@ int main(void) {
       cmocka_unit_test(what_was_not_synced_is_lost_whole_in_part_or_by_sectors),
       cmocka_unit_test(names_may_be_lost_until_their_folder_is_synced),
       cmocka_unit_test(a_failed_sync_loses_what_it_should_have_saved_even_if_the_next_one_succeeds),
+      cmocka_unit_test(reserved_room_is_zeros_that_take_no_memory),
       cmocka_unit_test(a_full_disk_takes_what_fits_and_says_so),
       cmocka_unit_test(a_full_disk_is_told_with_the_room_that_was_needed),
       cmocka_unit_test(a_stalled_disk_ends_its_job_when_it_goes_on),
