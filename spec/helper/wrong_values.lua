@@ -4,7 +4,9 @@
 -- No text among the values has a slash or a colon, so none names a file outside the folder, or an address.
 local core = require("holt.core")
 local holt = require("holt")
+local lists = require("holt.util.lists")
 local native = require("holt.util.native")
+local seeds = require("seeds") -- It lies beside this script.
 
 local PLACES, PREFIXES = 7, 3 -- arguments of a call; lists of accepted arguments that each value follows
 
@@ -20,8 +22,12 @@ LEFT_OUT.forbid_waits = true -- a call without its counterpart would forbid all 
 LEFT_OUT.skew_wall = true -- it would set the clock for all later calls
 LEFT_OUT["libpq.connect"] = true -- it would reach the default server of this machine
 
+-- These make keys, sync a file or search all processes. A short run gives them only so many arguments; they read no more.
+local COSTLY = { ["holt.room.keys"] = 4, keys_authority = 1, ["holt.keys_folder.write"] = 3,
+  ["holt.process.__index.upvalue.adopt_writers"] = 1 }
+
 local seed = tonumber(arg[1])
-local only = arg[2] and require("holt.util.lists").set({ table.unpack(arg, 2) })
+local only = arg[2] and lists.set({ table.unpack(arg, 2) })
 io.stdout:setvbuf("no")
 core.log_level("silent")
 
@@ -49,8 +55,12 @@ end
 
 --- Values ------------------------------------------------------------------------------------------------------------
 
--- One of each userdata, by name, and a function that closes them.
-local function new_objects()
+local function new_process()
+  return assert(core.spawn({ "true" }))
+end
+
+-- One of each userdata, by name, and a function that closes them. A given process is used, and stays open.
+local function new_objects(process)
   local cluster = { members = 1, election_timeout = 0.01, heartbeat = 0.002 }
   local node = holt.node({ transport = "memory", drain_timeout = 0, cluster = cluster })
   assert(node:ready(20))
@@ -67,7 +77,7 @@ local function new_objects()
     txn_draft = draft, inbox = core.inbox_new({}), subscriber = core.subscriber_new(nothing, nil, "nothing", {}),
     renewal = core.renewal(queue[1], core.gate()),
     listener = listener, stream = assert(core.connect(listener:address(), 20)), transport = core.transport_new(nothing),
-    process = assert(core.spawn({ "true" })), descriptor = select(5, core.fs("open", arg[0])), folder = core.keys_folder("keys"),
+    process = process or new_process(), descriptor = select(5, core.fs("open", arg[0])), folder = core.keys_folder("keys"),
     tls_context = core.tls_context(), rules = core.rules_read("allow read a"),
     room = core.sim_room(1, 100, 100), multi = multi, transfer = multi:start(1, {}), talk = MODULES["replies."].new(nothing),
     nats_line = MODULES["nats."].line(),
@@ -77,7 +87,9 @@ local function new_objects()
   }
   return objects, function()
     for _, name in ipairs(sorted_keys(objects)) do
-      pcall(function() objects[name]:close() end)
+      if objects[name] ~= process then
+        pcall(function() objects[name]:close() end)
+      end
     end
     core.object_close(map[1])
     core.object_close(queue[1])
@@ -184,32 +196,55 @@ end
 
 --- Calls -------------------------------------------------------------------------------------------------------------
 
--- Call f with the prefix and each value, in tasks that are canceled if they wait. Returns the lists that f does not refuse,
--- and whether it refused any.
+local function extended(prefix, value)
+  local list = table.move(prefix, 1, #prefix, 1, {})
+  list[#list + 1] = value
+  return list
+end
+
+-- Call f with the prefix and each value. If a call waits, a new task makes the next ones; in the end all tasks are canceled.
+-- Returns the lists that f does not refuse, and whether it refused any.
 local function try_each(f, prefix, values)
-  local tasks, accepted, wants_more = {}, {}, false
-  for i, value in ipairs(values) do
-    local list = table.move(prefix, 1, #prefix, 1, {})
-    list[#list + 1] = value
-    tasks[i] = core.go_quiet(function()
-      local names, arguments = {}, {}
-      for place, pair in ipairs(list) do
-        names[place], arguments[place] = pair[1], pair[2]
-      end
-      if only then
-        print(table.concat(names, ", "))
-      end
-      -- If pcall called f directly, Lua would search all loaded modules for its name at each refused argument.
-      local ok, err = pcall(function() f(table.unpack(arguments, 1, #list)) end)
-      local refused = not ok and type(err) == "string" and tonumber(err:match("bad argument #(%d+)"))
-      wants_more = wants_more or refused ~= false
-      local is_slow = not ok and type(err) == "string" and err:find("nested too deeply")
-      if not is_slow and (not refused or refused > #list) then
-        accepted[#accepted + 1] = list
-      end
-    end)
+  local accepted, wants_more = {}, false
+  local arguments, last = {}, #prefix + 1
+  for place, pair in ipairs(prefix) do
+    arguments[place] = pair[2]
   end
-  holt.sleep(0)
+
+  -- If pcall called f directly, Lua would search all loaded modules for its name at each refused argument.
+  local function call(value)
+    arguments[last] = value[2]
+    f(table.unpack(arguments, 1, last))
+  end
+
+  local function try_value(value)
+    if only then
+      print(table.concat(lists.pluck(extended(prefix, value), 1), ", "))
+    end
+    local ok, err = pcall(call, value)
+    local message = ""
+    if not ok and type(err) == "string" then
+      message = err
+    end
+    local refused = tonumber(message:match("bad argument #(%d+)"))
+    wants_more = wants_more or message ~= ""
+    local is_slow = message:find("nested too deeply", 1, true)
+    if not is_slow and (not refused or refused > last) then
+      accepted[#accepted + 1] = extended(prefix, value)
+    end
+  end
+
+  local tasks, begun = {}, 0
+  local function try_rest()
+    while begun < #values do
+      begun = begun + 1
+      try_value(values[begun])
+    end
+  end
+  while begun < #values do
+    tasks[#tasks + 1] = core.go_quiet(try_rest)
+    holt.sleep(0)
+  end
   for _, task in ipairs(tasks) do
     task:cancel()
   end
@@ -217,9 +252,12 @@ local function try_each(f, prefix, values)
   return accepted, wants_more
 end
 
+-- A fork costs more than all calls of a function. Those that are not about processes see only its type, so they share one.
+local shared_process = new_process()
+
 -- Give each value at each place, after arguments that f accepts, until two places in a row accept all.
 local function try(name, f)
-  local open, close_all = new_objects()
+  local open, close_all = new_objects(not name:find("process") and shared_process or nil)
   local values = new_values(open)
   if name:find("__gc$") then -- only the collector finalises a live value
     for i = #values, 1, -1 do
@@ -230,7 +268,7 @@ local function try(name, f)
     end
   end
   local prefixes, idle = { {} }, 0
-  for _ = 1, PLACES do
+  for _ = 1, seeds.sample_of(nil, COSTLY[name]) or PLACES do
     local checked, unchecked = {}, {} -- after a closed object f often looks at nothing more: prefer the other lists
     for _ = 1, math.min(PREFIXES, #prefixes) do
       local accepted, wants_more = try_each(f, table.remove(prefixes, math.random(#prefixes)), values)
