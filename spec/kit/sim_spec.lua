@@ -350,8 +350,10 @@ describe("a simulated script", function()
   end)
 
   it("runs alike in another process, with another zone #slow", function()
-    local report = passes(CHATTY, { faults = "all" })
-    local other = test.holt { "sim", test.folder() .. "/node.lua", "--seeds=2", "--seconds=5", "--json", env = { TZ = "XYZ-9" } }
+    local given = seeds.sample_of({ faults = "all", seeds = 2, nodes = 3 }, { faults = "all", seeds = 1, nodes = 2 })
+    local report = passes(CHATTY, given)
+    local other = test.holt { "sim", given.script, "--seeds=" .. given.seeds, "--nodes=" .. given.nodes, "--seconds=5", "--json",
+      env = { TZ = "XYZ-9" } }
     assert.equal(0, (other:wait()))
     assert.equal(report.hash, holt.json.decode(other:output("stdout")).hash)
   end)

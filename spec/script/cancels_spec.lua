@@ -17,7 +17,8 @@ local HERE = { go = core.go, blocked = 0.02, patience = 30, tasks = core.task_co
 local function result_of(subject, members, ...)
   local result
   test.sim("the rows", {
-    script = "spec/helper/cancels/script.lua", args = { subject, tostring(members), ... }, env = { HOLT_ONLY = os.getenv("HOLT_ONLY") },
+    script = "spec/helper/cancels/script.lua", args = { subject, tostring(members), ... },
+    env = { HOLT_ONLY = os.getenv("HOLT_ONLY"), HOLT_SEEDS = os.getenv("HOLT_SEEDS") },
     nodes = members, clients = subject == "c1" and 1 or nil, seeds = 1,
     allow = { "files" }, -- Such a run is not repeated for comparison. This one follows the size of the heap, which no seed decides.
   }, function(s)

@@ -1,8 +1,11 @@
 -- Finishing goes before beginning: the order of runs, their admission near the quota, and what ended runs keep there.
 -- Tags: sample=2
 local flows = require("spec.helper.flows")
+local seeds = require("spec.helper.seeds")
 
-local QUOTA, DAY = 256 << 10, 86400
+-- The thresholds are shares of the quota, and neither reserve has room for a further permit. The smaller quota holds over 100 runs.
+local LARGE_QUOTA = 256 << 10
+local QUOTA, DAY = seeds.sample_of(LARGE_QUOTA, 96 << 10), 86400
 
 -- `fill` starts runs until the state is full, and returns their number. `step` has a result of so many bytes.
 local SCRIPT = [[
@@ -21,7 +24,7 @@ local SCRIPT = [[
   end
 ]]
 
--- Each run calls two steps.
+-- Each run calls two steps. With `quota` the backlog at a member is so long that its results together would pass the ceiling.
 local BACKLOGS = {
   { "grow between sleeps", [[work(function(w)
       step(w, "a", 500) w:sleep("first", 0.5) step(w, "b", 3000) w:sleep("second", 0.5)
@@ -64,7 +67,8 @@ local BACKLOGS = {
   { "wait for jobs with large results", [[
     local prints = node:queue("prints")
     prints:work(function() holt.sleep(0.1) return ("x"):rep(20000) end, { workers = 4 })
-    work(function(w) step(w, "a", 500) assert(#w:job("print", prints, 1) == 20000) step(w, "b", 500) end)]] },
+    work(function(w) step(w, "a", 500) assert(#w:job("print", prints, 1) == 20000) step(w, "b", 500) end)]],
+    quota = LARGE_QUOTA },
   { "fan out over children with jobs", [[
     local prints = node:queue("prints")
     prints:work(function() holt.sleep(0.1) return ("x"):rep(3000) end, { workers = 8 })
@@ -86,18 +90,22 @@ local function run_until(s, at, condition)
   error(("%s does not hold: %d runs are open"):format(condition, s:eval(at, "open()")), 2)
 end
 
+local CHILDREN = seeds.sample_of(100, 34) -- The admission looks at 32 jobs for the next child.
+
 -- The runs take a short nap first, so that many have begun before any grows. `grow` is called once for each step that a run needs.
+-- A short run has `few` runs, which together still grow by 3 MB: more than the half of the overdraft that they may use.
 local OVERDRAFTS = {
   { "grow and then sleep for a day", 2, [[grow(w, "a", 30000) w:sleep("day", 86400) grow(w, "b", 3000)]] },
-  { "have the largest results", 3, [[grow(w, "a", 65000) grow(w, "b", 65000) w:sleep("short", 1) grow(w, "c", 65000)]] },
-  { "fan out over slow children", 4, [[grow(w, "a", 60000) assert(w:each("items", parts, { 1, 2, 3 }))]] },
+  { "have the largest results", 3, [[grow(w, "a", 65000) grow(w, "b", 65000) w:sleep("short", 1) grow(w, "c", 65000)]], few = 25 },
+  { "fan out over slow children", 4, [[grow(w, "a", 60000) assert(w:each("items", parts, { 1, 2, 3 }))]], few = 50 },
   { "wait for slow children of their own workflow", 3, [[
-    grow(w, "a", 60000) w:join({ w:start("one", flow), w:start("two", flow) })]] },
-  { "start many children by hand", 100, [[
+    grow(w, "a", 60000) w:join({ w:start("one", flow), w:start("two", flow) })]], few = 50 },
+  { "start many children by hand", CHILDREN, ([[
     local children = {}
-    for i = 1, 100 do children[i] = w:start("child " .. i, parts) end
-    w:join(children)]], runs = 5 },
-  { "wait for jobs that write and have large results", 1, [[grow(w, "a", 60000) assert(#w:job("print", prints, 1) == 60000)]] },
+    for i = 1, %d do children[i] = w:start("child " .. i, parts) end
+    w:join(children)]]):format(CHILDREN), runs = 5, child_bytes = 600000 // CHILDREN },
+  { "wait for jobs that write and have large results", 1, [[
+    grow(w, "a", 60000) assert(#w:job("print", prints, 1) == 60000)]], few = 50 },
 }
 
 local OVERDRAWING = [[
@@ -108,7 +116,7 @@ local OVERDRAWING = [[
       return ("x"):rep(bytes)
     end)
   end
-  local function child(w) grow(w, "a", 6000) w:sleep("hours", 7200) end
+  local function child(w) grow(w, "a", %d) w:sleep("hours", 7200) end
   node:workflow("part", { keep = 1 }, child)
   prints:work(function(_, job) holt.sleep(1) assert(node:map("printed"):set(job.id, true)) return ("x"):rep(60000) end)
   work(function(w, number)
@@ -123,9 +131,9 @@ describe("beyond the reserve", function()
   for _, shape in ipairs(OVERDRAFTS) do
     it(("runs that %s drain #slow"):format(shape[1]), function()
       flows.at_member(SCRIPT, function(s, at)
-        local runs = shape.runs or 100
+        local runs = seeds.sample_of(nil, shape.few) or shape.runs or 100
         s:eval(at, "assert(node:set_quota(...)) fill()", QUOTA)
-        s:eval(at, OVERDRAWING:format(runs, shape[3]))
+        s:eval(at, OVERDRAWING:format(shape.child_bytes or 6000, runs, shape[3]))
         for _ = 1, 200 do
           s:run(DAY)
           if s:eval(at, "open() == 0") then
@@ -140,7 +148,7 @@ describe("beyond the reserve", function()
 
   it("runs whose kept results fill the state go on when `keep` has passed #slow", function()
     flows.at_member(SCRIPT, function(s, at)
-      local count = s:eval(at, "assert(node:set_quota(...)) return fill()", QUOTA)
+      local count = s:eval(at, "assert(node:set_quota(...)) return fill()", LARGE_QUOTA)
       s:eval(at, [[work(function(w) step(w, "a", 10) return ("x"):rep(20000) end, { keep = 30 })]])
       run_until(s, at, "open() == 0")
       assert.equal(count, s:eval(at, "calls"))
@@ -149,9 +157,9 @@ describe("beyond the reserve", function()
 end)
 
 for _, where in ipairs({ "member", "client" }) do
-  local function scenario(f)
+  local function scenario(f, quota)
     flows["at_" .. where](SCRIPT, function(s, at)
-      s:eval("n1", ("assert(node:set_quota(%d))"):format(QUOTA))
+      s:eval("n1", ("assert(node:set_quota(%d))"):format(quota or QUOTA))
       f(s, at)
     end)
   end
@@ -164,7 +172,7 @@ for _, where in ipairs({ "member", "client" }) do
           s:eval(at, backlog[2])
           run_until(s, at, "open() == 0")
           assert.equal(2 * count, s:eval(at, "calls"))
-        end)
+        end, where == "member" and backlog.quota)
       end)
     end
 
@@ -215,7 +223,7 @@ for _, where in ipairs({ "member", "client" }) do
         s:eval(at, [[work(function(w, i) step(w, "a", 10) if i <= 20 then w:sleep("week", 7 * 86400) end end)]])
         run_until(s, at, "open() == 20")
         assert.equal(count, s:eval(at, "calls"))
-      end)
+      end, LARGE_QUOTA) -- The sleeping runs must fit into half of the reserve.
     end)
 
     it("runs without room write nothing, say why, let begun runs pass, and begin when there is room #slow", function()

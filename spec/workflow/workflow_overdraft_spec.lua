@@ -1,6 +1,7 @@
 -- The results of the jobs of runs in a full state: none is lost, no job is repeated, and the state stays below its ceiling.
 -- Tags: sample=3
 local flows = require("spec.helper.flows")
+local seeds = require("spec.helper.seeds")
 
 local QUOTA = 256 << 10
 local CEILING = QUOTA + (4 << 20)
@@ -36,6 +37,7 @@ end)
 
 describe("a backlog of jobs whose results exceed the overdraft", function()
   local RUNS = 120
+  local JOBS_MIN = 80 -- The results of so many jobs exceed the ceiling.
   local SCRIPT = [[
     renders, calls = node:queue("renders"), 0
     flow = node:workflow("flow", { keep = 1 }, function(w, number)
@@ -60,10 +62,12 @@ describe("a backlog of jobs whose results exceed the overdraft", function()
   local EARLIER = "w:join { w:put('a', renders, 0, { key = w.id }), w:put('b', renders, 0, { key = w.id }) }"
   for name, backlog in pairs(BACKLOGS) do
     it("drains with " .. name .. " #slow", function()
+      local jobs_per_run = backlog.jobs + (backlog.earlier or 0)
+      local runs = seeds.sample_of(RUNS, jobs_per_run == 1 and JOBS_MIN or JOBS_MIN // 2)
       local first = backlog.earlier and EARLIER or ""
       local script = SCRIPT:format(first, backlog.jobs, backlog.options or "{}", backlog.workers, backlog.seconds)
       flows.at_client(script, function(s, at)
-        s:eval(at, "for i = 1, ... do assert(flow:start('r/' .. i, i)) end holt.sleep(2)", RUNS)
+        s:eval(at, "for i = 1, ... do assert(flow:start('r/' .. i, i)) end holt.sleep(2)", runs)
         assert(s:eval("n1", "return node:set_quota(...)", QUOTA))
         s:eval(at, "work()")
         local counts
@@ -76,7 +80,7 @@ describe("a backlog of jobs whose results exceed the overdraft", function()
           end
         end
         assert.same({ 0, 0, 0 }, { counts.running, counts.waiting, counts.stuck })
-        assert.equal(RUNS * (backlog.jobs + (backlog.earlier or 0)), s:eval(at, "calls"))
+        assert.equal(runs * jobs_per_run, s:eval(at, "calls"))
       end)
     end)
   end

@@ -4,6 +4,7 @@ local closes = require("spec.helper.cancels.closes")
 local core = require("holt.core")
 local holt = require("holt")
 local lists = require("holt.util.lists")
+local seeds = require("spec.helper.seeds")
 local tables = require("holt.util.tables")
 local trial = require("spec.helper.cancels.trial")
 
@@ -54,8 +55,15 @@ function actions.close()
     ["a task"] = function() assert(holt.go(work):join()) end,
     ["a handler"] = function() assert(node:call("work", nil, { timeout = 3600 })) end,
   }
+  local function in_turn()
+    for _, run in pairs(within) do
+      run()
+    end
+  end
+  -- To measure the heap costs more than a round. A leak in any of the places also shows in a round that visits them all.
+  local places = seeds.sample_of(within, { ["the top level, a task or a handler"] = in_turn })
   return trial.each(closes[section](node), function(open)
-    for where, run in pairs(within) do
+    for where, run in pairs(places) do
       trial.close(place, open, where, function(f)
         work = f
         run()
