@@ -131,6 +131,7 @@ static int open_new(struct holt_journals *all, const struct holt_journal_config 
   if (rc == 0 && config->can_retry) rc = look_obstacle(all, config->name, err);
   if (rc == 0 && uses_worker) rc = holt__creation_write(all, config->name, err);
   if (rc != 0) return rc;
+  holt__creation_write_now(all, config->name);
   struct holt_journal *j = *out = journal_new(all, config);
   rc = load(j, err);
   if (rc != 0) holt__journal_abandon(j);

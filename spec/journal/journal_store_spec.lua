@@ -19,6 +19,40 @@ local function sql(query)
   return holt.json.decode(result.stdout)
 end
 
+-- How often the schema has changed in the write-ahead log. Each change writes page 1, which has the schema's version at offset 40.
+local function count_schemas()
+  local wal, versions, count = files.read(data() .. "/journal/journal.db-wal"), {}, 0
+  local page_bytes, salt = string.unpack(">I4 xxxx c8", wal, 9)
+  for at = 33, #wal - page_bytes - 23, 24 + page_bytes do
+    local page, frame_salt = string.unpack(">I4 xxxx c8", wal, at)
+    local version = string.unpack(">I4", wal, at + 24 + 40)
+    if page == 1 and frame_salt == salt and not versions[version] then
+      versions[version], count = true, count + 1
+    end
+  end
+  return count
+end
+
+-- Copies the tables of a journal, in one commit. A node takes one for each journal, and each costs more than the one before.
+local function copy_journal(name, times)
+  local definitions = sql(("SELECT type, name, sql FROM sqlite_schema WHERE tbl_name GLOB '%s/*'"):format(name))
+  local statements = { "BEGIN" }
+  for i = 1, times do
+    local function renamed(text)
+      return (text:gsub(name:gsub("%p", "%%%0") .. "/", ("%s.%d/"):format(name, i)))
+    end
+    for _, definition in ipairs(definitions) do
+      table.insert(statements, renamed(definition.sql))
+      if definition.type == "table" then
+        table.insert(statements, ('INSERT INTO "%s" SELECT * FROM "%s"'):format(renamed(definition.name), definition.name))
+      end
+    end
+  end
+  local script = nodes.write("copy.sql", table.concat(statements, ";\n") .. ";\nCOMMIT;\n")
+  local result = run("sqlite3", "-bail", data() .. "/journal/journal.db", ".read " .. script)
+  assert(result.ok, result.stderr)
+end
+
 describe("the view 'events'", function()
   local function start(name, given)
     given.name, given.script = name, [[
@@ -71,13 +105,25 @@ describe("the view 'events'", function()
     assert.same({ { rows = 105, own = 4 } }, sql("SELECT count(*) AS rows, sum(CAST(payload AS TEXT) = journal) AS own FROM events"))
   end)
 
+  it("gets a new journal in the commit that makes its tables", function()
+    local a = start("a", { listen = false, flags = { "--data", data() } })
+    for _, name in ipairs({ "zones", "bills", "orders-2", "orders2" }) do
+      local before = count_schemas()
+      a:eval(("assert(node:journal(%q, { codec = 'raw' }):emit('A', ''))"):format(name))
+      assert.equal(before + 1, count_schemas(), name)
+      assert.same({ { name = "A" } }, sql(("SELECT name FROM events WHERE journal = '%s'"):format(name)))
+    end
+  end)
+
   it("has more journals than can be open at once, also after a rebuild #slow", function()
     local a = start("a", { listen = false, flags = { "--data", data() } })
     local each = 170 -- A node opens 255 journals, and SQLite takes 500 terms in one union.
+    local opened = seeds.sample_of(each, 1) -- The others are copies.
     for round = 1, 3 do
-      a:eval(("for i = 1, %d do assert(node:journal('%d-' .. i, { codec = 'raw' }):emit('A', '')) end"):format(each, round), 600)
+      a:eval(("for i = 1, %d do assert(node:journal('%d-' .. i, { codec = 'raw' }):emit('A', '')) end"):format(opened, round), 600)
       a:stop()
       assert.is_nil((holt.file.stat(data() .. "/journal/damaged")))
+      copy_journal(round .. "-1", each - opened)
       if round == 3 then files.write(data() .. "/journal/damaged", "") end
       a:restart()
     end

@@ -2,7 +2,10 @@
  *
  * - The store is not open: a worker probes the disk first, since the store itself opens on the loop.
  * - The journal is new: one job makes its tables, and the next one the view. The opening then only reads.
- * - A job fails: the disk has answered, so the opening tries on the loop, and reports the error. */
+ * - A job fails: the disk has answered, so the opening tries on the loop, and reports the error.
+ *
+ * An opening on the loop makes a new journal and the view in one commit. After each commit that changes the
+ * schema, SQLite parses the tables of all journals again. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -83,7 +86,7 @@ static void submit(struct holt_journals *all) {
 /* Other journals may have been made during the last job. `written` is the view of that job, if it had one. */
 static int update_view(struct holt_journals *all, const char *written) {
   struct holt_err ignored;
-  int rc = holt__view_query(all, &all->creation->view, &ignored);
+  int rc = holt__view_query(all, NULL, &all->creation->view, &ignored);
   if (rc != 0) return rc;
   const char *query = (const char *)all->creation->view.data;
   bool is_written = written != NULL && strcmp(written, query) == 0;
@@ -117,6 +120,29 @@ int holt__creation_write(struct holt_journals *all, const char *name, struct hol
   snprintf(c->name, sizeof c->name, "%s", name);
   submit(all);
   return busy(all, err);
+}
+
+struct new_journal {
+  struct holt_logstore *log;
+  struct holt_writer view;
+};
+
+static int write_whole(void *arg, struct holt_kv_txn *txn) {
+  const struct new_journal *made = arg;
+  int rc = holt_logstore_create(made->log, txn);
+  return rc == 0 ? holt_kv_put_view(txn, HOLT__VIEW, (const char *)made->view.data) : rc;
+}
+
+void holt__creation_write_now(struct holt_journals *all, const char *name) {
+  struct holt_err ignored;
+  /* The tables of a running job may appear at any moment, and that job brings the view up to date. */
+  if (all->directory == NULL || all->creation->is_writing) return;
+  struct new_journal made = {.log = holt_logstore_plan(all->kv, name)};
+  if (made.log == NULL) return;
+  if (holt__view_query(all, name, &made.view, &ignored) == 0)
+    (void)holt_kv_run(all->kv, write_whole, &made, NULL);
+  holt_logstore_close(made.log);
+  holt_writer_free(&made.view);
 }
 
 bool holt__creation_is_probing(const struct holt_journals *all) {

@@ -55,7 +55,7 @@ void holt__compactions_init(struct holt_journals *all);
 void holt__compactions_stop(struct holt_journals *all);
 void holt__compactions_free(struct holt_journals *all);
 
-/* --- create.c: the writes of an opening that run off the loop ------------------------------------------- */
+/* --- create.c: the writes of an opening ----------------------------------------------------------------- */
 
 void holt__creation_init(struct holt_journals *all);
 void holt__creation_free(struct holt_journals *all);
@@ -64,13 +64,17 @@ void holt__creation_free(struct holt_journals *all);
 int holt__creation_probe(struct holt_journals *all, void (*done)(void *all), struct holt_err *err);
 int holt__creation_write(struct holt_journals *all, const char *name, struct holt_err *err);
 void holt__creation_probed(struct holt_journals *all);
+/* Makes the journal on the loop, if it is new. After a failure the opening tries itself, and reports. */
+void holt__creation_write_now(struct holt_journals *all, const char *name);
 bool holt__creation_is_probing(const struct holt_journals *all);
 bool holt__creation_is_writing(const struct holt_journals *all);
 
 /* --- view.c: the SQL view ------------------------------------------------------------------------------- */
 
 #define HOLT__VIEW "events"
-int holt__view_query(struct holt_journals *all, struct holt_writer *sql, struct holt_err *err);
+/* `added` is NULL, or names a journal that is made in the same commit as the view. */
+int holt__view_query(struct holt_journals *all, const char *added, struct holt_writer *sql,
+                     struct holt_err *err);
 int holt__view_define(struct holt_journals *all, struct holt_err *err);
 /* These two run on the worker. */
 int holt__view_proven(const struct holt_journals *all, struct holt_kv_txn *txn, const char *author_hex,

@@ -71,7 +71,21 @@ struct logs {
   struct holt_journals *all;
   struct holt_writer *sql;
   unsigned count;
+  const char *added; /* The journal that is about to be made, until its term is written. */
 };
+
+enum { TABLE_BYTES = HOLT_LOGSTORE_NAME_MAX + 8 };
+
+static const char *log_table(const char *journal, char out[TABLE_BYTES]) {
+  snprintf(out, TABLE_BYTES, "%s/log", journal);
+  return out;
+}
+
+/* The store lists journals in the order of their tables. */
+static bool is_listed_before(const char *journal, const char *other) {
+  char table[TABLE_BYTES], other_table[TABLE_BYTES];
+  return strcmp(log_table(journal, table), log_table(other, other_table)) < 0;
+}
 
 /* Asking the store costs a statement, for each journal at each opening. */
 static bool has_index(const struct holt_journals *all, const char *name) {
@@ -82,15 +96,13 @@ static bool has_index(const struct holt_journals *all, const char *name) {
   return holt_logstore_keys_state(all->kv, name) == HOLT_KV_KEYS_WHOLE;
 }
 
-static void write_log(void *arg, const char *journal) {
-  struct logs *logs = arg;
+static void write_term(struct logs *logs, const char *journal, const char *term) {
   struct holt_writer *w = logs->sql;
   if (++logs->count % UNION_MAX == 0) write_text(w, ") UNION ALL SELECT * FROM (");
-  char table[HOLT_LOGSTORE_NAME_MAX + 8], name[HOLT_KV_SQL_NAME];
-  snprintf(table, sizeof table, "%s/log", journal);
-  holt_kv_sql_name(table, name);
+  char table[TABLE_BYTES], name[HOLT_KV_SQL_NAME];
+  holt_kv_sql_name(log_table(journal, table), name);
   if (w->data[w->len - 1] != '(') write_text(w, "\n  UNION ALL ");
-  for (const char *at = has_index(logs->all, journal) ? INDEXED : UNINDEXED; *at != '\0'; at++) {
+  for (const char *at = term; *at != '\0'; at++) {
     if (*at == '?')
       write_escaped(w, journal, '\'');
     else if (*at == '@')
@@ -100,7 +112,18 @@ static void write_log(void *arg, const char *journal) {
   }
 }
 
-int holt__view_query(struct holt_journals *all, struct holt_writer *sql, struct holt_err *err) {
+static void write_log(void *arg, const char *journal) {
+  struct logs *logs = arg;
+  if (logs->added != NULL && is_listed_before(logs->added, journal)) {
+    write_term(logs, logs->added, INDEXED);
+    logs->added = NULL;
+  }
+  write_term(logs, journal, has_index(logs->all, journal) ? INDEXED : UNINDEXED);
+}
+
+int holt__view_query(struct holt_journals *all, const char *added, struct holt_writer *sql,
+                     struct holt_err *err) {
+  struct logs logs = {.all = all, .sql = sql, .added = added};
   char digits[3];
   write_text(sql, "WITH logs AS (SELECT *, x'");
   for (unsigned byte = 1; byte <= UINT8_MAX; byte++) {
@@ -108,7 +131,8 @@ int holt__view_query(struct holt_journals *all, struct holt_writer *sql, struct 
     write_text(sql, digits);
   }
   write_text(sql, "' AS bytes\n  FROM (SELECT * FROM (");
-  int rc = holt_journals_each(all, write_log, &(struct logs){.all = all, .sql = sql}, err);
+  int rc = holt_journals_each(all, write_log, &logs, err);
+  if (logs.added != NULL) write_term(&logs, logs.added, INDEXED);
   write_text(sql, ")))\n");
   holt_write_bytes(sql, EVENTS, sizeof EVENTS);
   return rc;
@@ -116,7 +140,7 @@ int holt__view_query(struct holt_journals *all, struct holt_writer *sql, struct 
 
 int holt__view_define(struct holt_journals *all, struct holt_err *err) {
   struct holt_writer sql = {0};
-  int rc = holt__view_query(all, &sql, err);
+  int rc = holt__view_query(all, NULL, &sql, err);
   if (rc == 0) rc = holt_kv_view(all->kv, HOLT__VIEW, (const char *)sql.data, err);
   holt_writer_free(&sql);
   return rc;
