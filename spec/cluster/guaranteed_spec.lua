@@ -273,6 +273,21 @@ describe("a write", function()
   end)
 end)
 
+describe("a member that lacks only the last write", function()
+  scenario("applies it before it answers a linearizable read or a barrier, also of a client", function(s)
+    s:slow_disk("n2", 0.2) -- It learns the read index before it has stored the entry.
+    for _, reader in ipairs({ "n2", "w2" }) do
+      for _, read in ipairs({ "stock:get('apple', { linearizable = true })", "node:barrier() and stock:get('apple')" }) do
+        local value = reader .. " " .. read
+        assert(s:eval("n1", "stock:set('apple', ...)", value))
+        assert.not_equal(value, (s:eval("n2", "stock:get('apple')")))
+        assert.equal(value, (s:eval(reader, read)))
+        s:run(1)
+      end
+    end
+  end)
+end)
+
 describe("a record", function()
   scenario("is written and read as a whole, whatever max_batch_bytes says", function(s)
     s:each("record = node:record('prices', { max_batch_bytes = 100 })")
