@@ -73,9 +73,38 @@ static void run_fleet(uint64_t seed, enum kind kind, struct holt_bus_sim_result 
     holt_bus_sim_run_fleet(seed, kind == FAULTS, result);
 }
 
-/* Each kind has half of HOLT_SEEDS. A seed takes a tenth of a second, so a usual run has few. */
+/* Rare meetings of faults, beyond the seeds of a usual run. Returns how many are of this kind. */
+static unsigned run_rare_fleets(enum kind kind) {
+  static const struct {
+    uint64_t seed;
+    enum kind kind;
+  } rare[] = {
+      {139, FAULTS},      /* the chosen pool of a closing member has had only the origin */
+      {5101, FAULTS},     /* a client dies at its next member before its events are handed over */
+      {5215, FAULTS},     /* the former member of a client returns during the takeover */
+      {525, FAULTS},      /* the same, and its greeting is still on the way */
+      {386, ORDERLY},     /* a member stops again while a hole below its last checkpoint is open */
+      {209, SLOW_STARTS}, /* a member has started before it knows the topics of clients */
+      {718, SLOW_STARTS}, /* it stops again before it knows them */
+      {848, SLOW_STARTS_UNDER_FAULTS}, /* a client moves to a member that has just started */
+  };
+  unsigned count = 0;
+  for (size_t i = 0; i < sizeof rare / sizeof rare[0]; i++) {
+    if (rare[i].kind != kind) continue;
+    struct holt_bus_sim_result result;
+    run_fleet(rare[i].seed, kind, &result);
+    if (!result.is_ok) fail_msg("seed %llu: %s", (unsigned long long)rare[i].seed, result.what);
+    count++;
+  }
+  return count;
+}
+
+/* Each kind has half of HOLT_SEEDS. A seed takes a tenth of a second, so a usual run has few. In a short run
+ * the rare seeds count among them. */
 static void run_fleets(enum kind kind) {
   unsigned count = (unsigned)(seeds_or(80) + 1) / 2;
+  unsigned rare_count = run_rare_fleets(kind);
+  if (is_short_run() && !has_first_seed()) count -= rare_count < count ? rare_count : count;
   uint64_t first = first_seed();
   unsigned long long handled = 0, lost = 0, failed = 0;
   for (uint64_t seed = first; seed < first + count; seed++) {
@@ -136,28 +165,6 @@ static void rare_seeds_keep_them_too(void **state) {
   }
 }
 
-static void rare_seeds_of_a_fleet_keep_them_too(void **state) {
-  (void)state;
-  static const struct {
-    uint64_t seed;
-    enum kind kind;
-  } rare[] = {
-      {139, FAULTS},      /* the chosen pool of a closing member has had only the origin */
-      {5101, FAULTS},     /* a client dies at its next member before its events are handed over */
-      {5215, FAULTS},     /* the former member of a client returns during the takeover */
-      {525, FAULTS},      /* the same, and its greeting is still on the way */
-      {386, ORDERLY},     /* a member stops again while a hole below its last checkpoint is open */
-      {209, SLOW_STARTS}, /* a member has started before it knows the topics of clients */
-      {718, SLOW_STARTS}, /* it stops again before it knows them */
-      {848, SLOW_STARTS_UNDER_FAULTS}, /* a client moves to a member that has just started */
-  };
-  for (size_t i = 0; i < sizeof rare / sizeof rare[0]; i++) {
-    struct holt_bus_sim_result result;
-    run_fleet(rare[i].seed, rare[i].kind, &result);
-    if (!result.is_ok) fail_msg("seed %llu: %s", (unsigned long long)rare[i].seed, result.what);
-  }
-}
-
 static void two_hundred_nodes_with_flapping_links_converge(void **state) {
   (void)state;
   unsigned count = seeds() / 600 + 1;
@@ -179,6 +186,10 @@ static unsigned first_seed_for(int bug) {
   switch (bug) {
   case HOLT_BUS_BUG_IGNORE_OLD_NODES:
     return 74;
+  case HOLT_BUS_BUG_TREE_NEVER:
+    return 2;
+  case HOLT_BUS_BUG_ACCEPT_TWICE:
+    return 4;
   case HOLT_BUS_BUG_CLOSE_EARLY:
     return 547;
   case HOLT_BUS_BUG_NO_DOUBT:
@@ -253,7 +264,6 @@ int main(void) {
       cmocka_unit_test(every_seeded_bug_of_stops_and_moves_is_noticed),
       cmocka_unit_test(two_seeds_give_two_runs),
       cmocka_unit_test(rare_seeds_keep_them_too),
-      cmocka_unit_test(rare_seeds_of_a_fleet_keep_them_too),
       cmocka_unit_test(two_hundred_nodes_with_flapping_links_converge),
       cmocka_unit_test(every_seed_keeps_the_promises_of_the_bus),
       cmocka_unit_test(every_seed_keeps_them_with_trace_contexts),

@@ -491,14 +491,14 @@ static void introduce_liar(void) {
   }
 }
 
-static void run_seed(uint64_t seed, bool is_throttled) {
+static void run_seed(uint64_t seed, unsigned holder_count, bool is_throttled) {
   struct holt_sim_config config = {
       .seed = seed, .delay_min_us = 100, .delay_max_us = 20000, .disk_min_us = 50, .disk_max_us = 5000};
   room = holt_sim_new(&config);
   chance = holt_sim_rand(room);
   emit_count = 0;
   repair_asks = 0;
-  holders = holt_spec_is_brief() ? BRIEF_HOLDERS : HOLDERS;
+  holders = holt_spec_is_brief() ? BRIEF_HOLDERS : holder_count;
   is_keeping = seed % 4 == 3;
   memset(h, 0, sizeof h);
   draw_graph();
@@ -524,8 +524,10 @@ static void run_seed(uint64_t seed, bool is_throttled) {
   settle();
   check_all();
   if (liar != NULL) assert_true(liar->asked <= liar->told); /* nothing is damaged yet */
-  for (int i = 0; i < 2 && !is_keeping; i++) rot((unsigned)holt_rand_below(chance, holders));
-  check_all();
+  if (!is_keeping) {
+    for (int i = 0; i < 2; i++) rot((unsigned)holt_rand_below(chance, holders));
+    check_all();
+  }
   if (liar != NULL) check_lies();
   for (unsigned i = 0; i < holders; i++) die(i);
   if (liar != NULL) liar_free(liar);
@@ -540,10 +542,11 @@ static void all_holders_end_up_with_everything_that_was_acknowledged(void **stat
       351,        /* a run that waited was cut into by the retention of its only source */
       2196};      /* what had been mended was without the signature that another needed to be mended */
   for (size_t i = 0; !has_first_seed() && i < sizeof ONCE_BROKEN / sizeof ONCE_BROKEN[0]; i++)
-    run_seed(ONCE_BROKEN[i], false);
+    run_seed(ONCE_BROKEN[i], HOLDERS, false);
+  unsigned holder_count = has_first_seed() ? HOLDERS : sample_of(HOLDERS, BRIEF_HOLDERS);
   for (uint64_t seed = first; seed < first + count; seed++) {
     print_message("seed %llu\r", (unsigned long long)seed);
-    run_seed(seed, holt_spec_is_throttled(seed));
+    run_seed(seed, holder_count, holt_spec_is_throttled(seed));
     emitted += emit_count;
   }
   print_message("%llu seeds, %llu emits, %u deaths, %u entries damaged\n", (unsigned long long)count,
