@@ -56,8 +56,10 @@ describe("events in a graph with loops", function()
     return bytes
   end
 
-  it("cost among 30 nodes at most twice the bytes that they cost among 3 #slow", function()
-    local small, large = bytes_of_one { nodes = 3 }, bytes_of_one { nodes = 30 }
+  local MANY = seeds.sample_of(30, 15)
+
+  it(("cost among %d nodes at most twice the bytes that they cost among 3 #slow"):format(MANY), function()
+    local small, large = bytes_of_one { nodes = 3 }, bytes_of_one { nodes = MANY }
     assert(small < 2 * 64 + 32 and large <= 2 * small, ("%d and %d bytes"):format(small // 1, large // 1))
   end)
 

@@ -323,22 +323,20 @@ describe("an offline copy", function()
 
   scenario("costs under a byte a second while nothing changes #slow", {}, function(s)
     s:go("c1", "while true do holt.sleep(1) end") -- No time is skipped, so all bytes are counted.
-    local function bytes_of_an_hour()
+    local seconds = seeds.sample_of(HOUR, 600) -- A poll for changes lasts 600 s.
+    local function idle_bytes()
       s:run(120)
       local before = s:bytes()
-      s:run(HOUR)
+      s:run(seconds)
       return s:bytes() - before
     end
-    local with_copy = bytes_of_an_hour()
+    local with_copy = idle_bytes()
     s:eval("c1", "prices:close()")
-    local cost = with_copy - bytes_of_an_hour()
-    assert(cost < HOUR, cost)
+    local cost = with_copy - idle_bytes()
+    assert(cost < seconds, cost)
   end)
 
-  scenario("fetches under 1 % after 10 of 100,000 prices have changed, and the history is gone #slow", {}, function(s)
-    behind_its_back(s, "fill(100000)")
-    s:heal()
-    catch_up(s)
+  local function check_cost_without_history(s)
     behind_its_back(s, [[
       for i = 1, 5 do
         prices:set(("sku%06d"):format(i * 19000), i)
@@ -354,12 +352,9 @@ describe("an offline copy", function()
     local cost = s:bytes() - before
     assert(cost < 100000 * (10 + 3) / 100, cost)
     assert.same({ 100003 - 5, 2 }, s:eval("c1", "return { prices:size(), prices:get('sku038000'), prices:get('sku010000') }"))
-  end)
+  end
 
-  scenario("fetches under 1 % however often 10 of 100,000 prices have changed #slow", {}, function(s)
-    behind_its_back(s, "fill(100000)")
-    s:heal()
-    catch_up(s)
+  local function check_cost_of_repeated_changes(s)
     for _, times in ipairs({ 1, 15, 20, 30, 1000 }) do
       s:cut("c1")
       s:run(120)
@@ -376,6 +371,14 @@ describe("an offline copy", function()
       assert(cost < 100000 * (10 + 3) / 100, cost)
       assert.equal(times, s:eval("c1", "return prices:get('sku009000')"))
     end
+  end
+
+  scenario("fetches under 1 % however often 10 of 100,000 prices have changed, also if the history is gone #slow", {}, function(s)
+    behind_its_back(s, "fill(100000)")
+    s:heal()
+    catch_up(s)
+    check_cost_of_repeated_changes(s)
+    check_cost_without_history(s)
   end)
 
   scenario("completes a transfer that takes longer than any connection lasts #slow", {}, function(s)
@@ -391,7 +394,7 @@ describe("an offline copy", function()
 
   scenario("equals the map after random changes to keys of all types #slow", { seeds = seeds.count(2) }, function(s)
     local model = { apple = 1, apricot = 2, fig = 3 }
-    for round = 1, 5 do
+    for _, round in ipairs(seeds.sample_of({ 1, 2, 3, 4, 5 }, { 1, 2, 5 })) do
       local set, removed = {}, {}
       for _ = 1, 6000 // round ^ 3 do
         local number = s:random(3000)
@@ -419,7 +422,7 @@ describe("an offline copy", function()
       assert(found.a >= latest, "it went back")
       latest = found.a
     end
-    for round = 1, 20 do
+    for round = 1, seeds.sample_of(20, 8) do
       s:heal()
       s:cut("n" .. 2 + round % 2, { "n1", "n" .. 3 - round % 2 }) -- This member lags.
       s:run(4 * s:random())

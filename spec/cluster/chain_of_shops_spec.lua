@@ -2,6 +2,7 @@
 -- Three shops meet more faults each than twelve, at a lower cost; HOLT_SHOPS=12 runs the whole chain.
 -- Over the years the chain also meets the draws of spec/helper/shops/draws.lua. HOLT_DRAWS="restore narrow" takes only those two.
 local paths = require("holt.util.paths")
+local sample_of = require("spec.helper.seeds").sample_of
 local test = require("holt.test")
 local years = require("spec.helper.shops")
 
@@ -225,7 +226,9 @@ describe("the chain of shops", function()
   end)
 
   describe("is caught #slow", function()
-    local function failure_with(planted, right)
+    local STEPS_WITH_BOOTS, STEPS = 40, sample_of(40, 15) -- A shop boots at every twentieth step.
+
+    local function failure_with(steps, planted, right)
       local topology = test.write("topology.lua", ([[
         local file = dofile(%q)
         for _, node in ipairs(file.nodes) do
@@ -233,12 +236,12 @@ describe("the chain of shops", function()
           table.insert(node.allow or {}, %q)
         end
         return file]]):format(FOLDER .. "topology.lua", require("holt.core").real_path(FOLDER), right or "use chain"))
-      local report = simulate(40, 1, { topology = topology, seeds = 1, errors = "ignore", env = { SHOPS = "2", PLANTED = planted } })
+      local report = simulate(steps, 1, { topology = topology, seeds = 1, errors = "ignore", env = { SHOPS = "2", PLANTED = planted } })
       return assert(report.failure, "the planted fault is not found").message
     end
 
     it("if t:ack records nothing, and the answer to a commit is lost", function()
-      assert.matches("is counted 2 times", failure_with [[
+      assert.matches("is counted 2 times", failure_with(STEPS, [[
         local acks, txn = require("holt.journal.acks"), require("holt.objects.txn.commit")
         local run, count, doomed = txn.run, 0, nil
         function acks.ack(t) count = count + 1 doomed = count == 1 and t end
@@ -246,19 +249,19 @@ describe("the chain of shops", function()
           local outcome, err = run(t, ...)
           assert(t ~= doomed, "the answer is lost")
           return outcome, err
-        end]])
+        end]]))
     end)
 
     it("if a shop boots with its first price", function()
-      assert.matches("goes back", failure_with [[if arg[1] == "pry" then function price() return 1 end end]])
+      assert.matches("goes back", failure_with(STEPS_WITH_BOOTS, [[if arg[1] == "pry" then function price() return 1 end end]]))
     end)
 
     it("if a shop may fetch the sales", function()
-      assert.matches("reads a sale of another shop", failure_with("", "fetch sales"))
+      assert.matches("reads a sale of another shop", failure_with(STEPS_WITH_BOOTS, "", "fetch sales"))
     end)
 
     it("if the office believes the name that an entry claims", function()
-      assert.matches("has a forged sale", failure_with([[
+      assert.matches("has a forged sale", failure_with(STEPS, [[
         local acks = require("holt.journal.acks")
         local offer = acks.offer
         function acks.offer(entry, place)

@@ -1,6 +1,7 @@
 -- Members with slow and hanging disks, in a simulation.
 -- Tags: sample=8
 local json = require("holt.json")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -203,7 +204,13 @@ describe("a member whose disk hangs", function()
 
   scenario("is stalled while it stores a snapshot, and then catches up", { args = { "3", "50" } }, function(s, roles)
     s:cut(roles.follower)
-    s:eval(roles.leader, "for i = 1, 1200 do assert(stock:set(i, i)) end")
+    s:eval(roles.leader, [[
+      local count, writers = ..., {}
+      for first = 1, count do
+        writers[first] = function() for i = first, 1200, count do assert(stock:set(i, i)) end end
+      end
+      assert(holt.all(writers))]], seeds.sample_of(1, 20))
+    assert.is_true(s:eval(roles.leader, "node:status().cluster.first") > s:eval(roles.follower, "node:status().cluster.last") + 1)
     s:hang_disk(roles.follower)
     s:heal()
     s:wait_until("it is stalled", function() return health(s, roles.follower) == "stalled" end, 20)

@@ -73,6 +73,17 @@ local function contents(folder)
   return holt.process.run({ "sh", "-c", "find . -type f | sort | xargs cksum" }, { directory = folder }).stdout
 end
 
+-- For waits of a second or more, which the kit would fill with 200 evaluations a second.
+local function wait_slowly(node, condition)
+  node:wait_for(function()
+    local is_met = node:eval(condition)
+    if not is_met then
+      holt.sleep(0.05)
+    end
+    return is_met
+  end, 60)
+end
+
 describe("a held upgrade", function()
   releases.recent("goes back and up again under load, and loses nothing", function(OLD, NEW, HELD)
     local members, tills, acknowledged, starts = {}, {}, {}, 0
@@ -91,8 +102,12 @@ describe("a held upgrade", function()
       table.move(ids, 1, #ids, #acknowledged + 1, acknowledged)
     end
     local function let_work()
-      for _, till in ipairs(tills) do
-        till:wait_for("rounds >= " .. till:eval("rounds") + ROUNDS, 60)
+      local goals = {}
+      for i, till in ipairs(tills) do
+        goals[i] = till:eval("rounds") + ROUNDS
+      end
+      for i, till in ipairs(tills) do
+        wait_slowly(till, "rounds >= " .. goals[i])
       end
     end
     -- The second member is killed, so that the other release also meets a log that was not closed.
@@ -148,7 +163,9 @@ describe("a held upgrade", function()
     replace_till(NEW)
     expect(HELD)
     local snapshot = members[1]:eval("node:status().cluster.last")
-    test.group(members):wait_for("node:status().cluster.snapshot > " .. snapshot, 60)
+    for _, member in ipairs(members) do
+      wait_slowly(member, "node:status().cluster.snapshot > " .. snapshot)
+    end
     local restore = back_up("held")
     assert.is_true(restore.ok, restore.stderr)
 

@@ -78,4 +78,15 @@ function Authority:revoke(name)
   run(("mv %s/new.crl %s/revoked.crl"):format(self.folder, self.folder))
 end
 
+---What `holt keys init` and `holt keys issue NAME` make, without starting a program for each. It adds only what is missing.
+---@param folder string
+---@param ... string The names of nodes that get all permissions.
+function M.provide(folder, ...)
+  local grants = {}
+  for i, name in ipairs({ ... }) do
+    grants[i] = { name = name, file = name .. ".keys", rules = "" }
+  end
+  require("holt.cli.keys.provide")(folder, grants)
+end
+
 return M

@@ -42,9 +42,7 @@ local function keys(verb, ...)
 end
 
 local function issue(...)
-  for _, name in ipairs({ ... }) do
-    keys("issue", name)
-  end
+  outside.provide(folder, ...)
 end
 
 local function start(name, given)
@@ -81,7 +79,7 @@ describe("a journal with keys", function()
   before_each(function()
     count = count + 1
     folder = test.folder() .. "/keys" .. count
-    keys("init")
+    outside.provide(folder)
   end)
   after_each(test.stop_all)
 
@@ -202,7 +200,7 @@ describe("a journal with keys", function()
     keys("revoke", "shop")
     shop:wait_for("log:stats().holders == 0", { timeout = 30 })
     shop:eval("write(3)")
-    issue("shop")
+    keys("issue", "shop")
     shop:wait_for("log:stats().holders == 1", { timeout = 60 })
     shop:eval("write(4)")
     for _, node in ipairs({ shop, office, strict }) do
@@ -255,7 +253,7 @@ describe("a journal with keys", function()
     local strict = start("strict", { to = office, options = "{ authors = { 'shop', 'office', 'third' } }" })
     assert.same({ "shop proven", "shop unproven" }, { author(office, 1), author(third, 1) })
     assert_refused(strict, 1, "office")
-    issue("shop")
+    keys("issue", "shop")
     start("shop", { to = office })
     for _, node in ipairs({ office, third, strict }) do
       assert.equal("shop proven", author(node, 2))

@@ -3,6 +3,7 @@
 local files = require("spec.helper.files")
 local holt = require("holt")
 local nodes = require("holt.test")
+local seeds = require("spec.helper.seeds")
 local shell = require("spec.helper.journal_shell")
 local trace = require("spec.helper.syscalls")
 
@@ -265,10 +266,12 @@ describe("the index of keys", function()
         return pending(trace.problem())
       end
       local stats, kills = { nodes.executable, "journal", "stats", "--db", data("a"), "--name", "orders" }, 0
+      local stride = seeds.sample_of(1, 2) -- In a short run one format is killed at the odd syncs, and the next at the even ones.
       repeat
         assert(run("sh", "-c", 'rm -rf "$0"; mkdir "$0"; tar -xJf "spec/formats/$1.tar.xz" -C "$0"', data("a"), tostring(format)).ok)
         kills = kills + 1
-        local first = run("strace", "-o/dev/null", "-etrace=fdatasync", "-einject=fdatasync:signal=KILL:when=" .. kills,
+        local sync = kills * stride - format % stride
+        local first = run("strace", "-o/dev/null", "-etrace=fdatasync", "-einject=fdatasync:signal=KILL:when=" .. sync,
           table.unpack(stats))
         assert.is_true(run(table.unpack(stats)).ok)
         assert.equal("20", sql("a", [[SELECT count(*) FROM events JOIN "orders/log/keys" USING (position) WHERE name = 'Ordered']]))

@@ -147,7 +147,9 @@ describe("holt journal", function()
       local list = counts((run("", "export", "--db", db())))
       assert.same(TOTAL, #list)
       for i, count in ipairs(list) do
-        assert.same(i, count)
+        if count ~= i then
+          assert.same(i, count)
+        end
       end
     end)
 

@@ -1,5 +1,6 @@
 -- A group at members that keep different parts of a journal.
 -- Tags: sample=3
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -16,14 +17,14 @@ function write(count)
     assert(log:emit("E", last, { key = "k" }))
   end
 end
-function serve(hang_at)
+function serve(hang_at, seconds)
   log:on("E", function(n, entry)
     calls = calls + 1
     assert(node:txn(function(t)
       t:set(times, n, (t:get(times, n) or 0) + 1)
       t:ack(entry)
     end))
-    if n == hang_at then holt.sleep(1000) end
+    if n == hang_at then holt.sleep(seconds or 1000) end
   end, { group = "g" })
 end
 function once(count)
@@ -86,7 +87,7 @@ describe("a group that has passed a gap", function()
   it("acknowledges each entry once under faults #slow", function()
     local script = SCRIPT .. "open(({ n1 = { entries = 3 }, n3 = { entries = 10 } })[node.name]) serve()"
     test.sim("missed", { script = test.write("node.lua", script), seeds = 3, faults = "all" }, function(s)
-      for round = 1, 30 do
+      for round = 1, seeds.sample_of(30, 15) do
         s:go("n2", "for n = ..., ... + 19 do log:emit('E', n) end", 20 * round)
         s:run(1.5)
       end
@@ -122,10 +123,11 @@ describe("a group that has passed a gap", function()
   it("acknowledges each entry once over a reload among the late entries #slow", function()
     simulate(function(s, step)
       overtake(s, step)
-      step("n2", "serve(10)")
+      local hang = seeds.sample_of(1000, 60) -- It outlasts the reload, which waits for 5 s.
+      step("n2", ("serve(10, %d)"):format(hang))
       s:reload("n2")
       step("n2", "log = node:journal('j') log:off('E') serve()")
-      s:run(1100)
+      s:run(hang + 100)
       assert.equal(true, s:eval("n2", "once(41)"))
     end)
   end)

@@ -1,3 +1,4 @@
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -31,6 +32,18 @@ for _, name in ipairs({ "journal_authors", "journal_tips", "journal_tip", "journ
 end
 ]]
 
+-- Each start of a client is a new author, as each start of a member is, and costs less. The clients write to `node`.
+local function write_through_clients(s, node, starts)
+  s:go(node, [[for _ = 1, ... do
+    local shop = holt.node { name = "shop", connect = node:status().listen[1], cluster = { client = true } }
+    assert(shop:journal("j", { codec = "json", fetch = false }):emit("E", 1, { holders = 1 }))
+    shop:close()
+  end
+  has_ended = true]], starts)
+  s:wait_until("all starts have written", function() return s:eval(node, "has_ended") end, 600)
+  s:eval(node, "has_ended = false")
+end
+
 local function simulate(scenario)
   test.sim("place", { script = test.write("node.lua", SCRIPT), seeds = 1 }, function(s)
     s:ready()
@@ -45,13 +58,15 @@ describe("the place of a group", function()
   it("remembers 300 starts of a writer whose dropped entries come again at a new member #slow", function()
     simulate(function(s, step)
       step("n1", "open({ time = 300 }) serve('g')")
-      for _ = 1, 300 do
+      local restarts = seeds.sample_of(300, 10)
+      for _ = 1, restarts do
         s:eval("n2", "open() write(1)")
         s:stop("n2")
         s:restart("n2")
         s:wait_until("n2 runs", function() return s:eval("n2", "serve ~= nil") end)
       end
       step("n2", "open()")
+      write_through_clients(s, "n2", 300 - restarts)
       s:run(700)
       step("n2", "write(1)")
       assert.equal(301, s:eval("n1", "totals:get('g')"))
@@ -73,14 +88,7 @@ describe("the place of a group", function()
         return s:eval(node, "looks")
       end
       local function costs_after(starts)
-        s:go("n3", [[for _ = 1, ... do
-          local shop = holt.node { name = "shop", connect = node:status().listen[1], cluster = { client = true } }
-          assert(shop:journal("j", { codec = "json", fetch = false }):emit("E", 1, { holders = 1 }))
-          shop:close()
-        end
-        has_ended = true]], starts)
-        s:wait_until("all starts have written", function() return s:eval("n3", "has_ended") end, 600)
-        s:eval("n3", "has_ended = false")
+        write_through_clients(s, "n3", starts)
         s:run(10)
         step("n1", "log:off('E')")
         step("n2", "serve('g')")

@@ -1,5 +1,6 @@
 -- Remote verbs on real processes: operator - office - relay - shop, and a client of the office.
 local json = require("holt.json")
+local provide = require("spec.helper.keys").provide
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
@@ -20,6 +21,9 @@ describe("remote verbs", function()
   end
 
   local function issue(name, ...)
+    if not ... then
+      return provide(test.folder() .. "/keys", name)
+    end
     assert.equal(0, (holt("keys", "issue", name, "--dir", test.folder() .. "/keys", ...)))
   end
 
@@ -55,7 +59,7 @@ describe("remote verbs", function()
   end
 
   before_each(function()
-    assert.equal(0, (holt("keys", "init", "--dir", test.folder() .. "/keys")))
+    provide(test.folder() .. "/keys")
     issue("ops", "--allow", "call _holt.admin.*")
     office = start("office", nil, { script = MEMBER })
     office:eval("assert(node:ready(60))")

@@ -1,5 +1,7 @@
 -- What happens to a chain of shops over the years. Each draw takes its details from the seed, and leaves all nodes running and linked.
 -- One that measures time or work ends the faults first.
+local seeds = require("spec.helper.seeds")
+
 local M = {}
 
 local ENTRY_BYTES = 160 -- An entry without its payload, and its signature: see docs/internals/journal.md.
@@ -139,8 +141,8 @@ end
 
 -- A node fills its disk with sales during an outage. Once they are confirmed, it must sell as much again, on the same disk.
 local function fill_and_free(chain, name)
-  local s, room = chain.s, chain:any { 500000, 1500000, 3000000 }
-  local size, count = room // chain:any { 50, 150 }, 0
+  local s, room = chain.s, chain:any(seeds.sample_of({ 500000, 1500000, 3000000 }, { 500000 }))
+  local size, count = room // chain:any(seeds.sample_of({ 50, 150 }, { 50 })), 0
   chain:sell_all(name, 1, 10)
   chain:unplug(name)
   s:limit_disk(name, s:disk_usage(name) + room)
@@ -241,7 +243,7 @@ end
 function M.boots(chain, days)
   chain:calm()
   local early = work_for_a_sale(chain, chain.shops[1])
-  days = days or chain.s:random(10, 30)
+  days = days or chain.s:random(10, seeds.sample_of(30, 16))
   boot_daily(chain, days)
   local late = work_for_a_sale(chain, chain.shops[1])
   chain.s:note("work for a sale: %d instructions, and %d after %d days", early, late, days)
