@@ -205,6 +205,8 @@ describe("an HTTP server", function()
     local name = url .. holt.http.escape("ä b.bin")
     assert.is_true(large == curl(name))
     assert.same({ "234", "89", "" }, { curl("-r", "2-4", name), curl("-r", "-2", name), curl(url .. "empty") })
+    local rest = assert(request(name, { headers = { Range = "bytes=2999998-" } }))
+    assert.same({ "89", "bytes 2999998-2999999/3000000" }, { rest.body, rest.headers["content-range"] })
     assert.matches("416", curl("-i", "-r", "9000000-", name))
     for _, path in ipairs({ ".env", "link", "pipe", "../public2", "..%2fpublic2", "empty%00", "absent", "", "/empty", "%2Fempty" }) do
       assert.matches("^HTTP/1.1 40[04]", curl("-i", "--path-as-is", url .. path))
