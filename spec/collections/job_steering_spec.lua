@@ -2,6 +2,7 @@
 local cluster = require("spec.helper.cluster")
 local test = require("holt.test")
 local holt = require("holt")
+local virtual = require("spec.helper.virtual")
 
 local PATIENCE = require("holt.test.waiting").timeout
 
@@ -13,9 +14,12 @@ local function ids(queue, state)
   return list
 end
 
-local function by_state(queue)
-  local counts = assert(queue:counts())
+local function figures(counts)
   return { counts.ready, counts.leased, counts.delayed, counts.waiting, counts.dead, failing = counts.failing }
+end
+
+local function by_state(queue)
+  return figures(assert(queue:counts()))
 end
 
 describe("the jobs of a queue", function()
@@ -99,19 +103,6 @@ describe("the jobs of a queue", function()
     assert.same({ "urgent", "failing", "waiting", "timed", "5", "later" }, order)
   end)
 
-  it("stop their worker when they are canceled", function()
-    local queue, ended = node:queue("slow", { visibility = 0.6 }), nil
-    assert(queue:put("x", { id = "x" }))
-    local _ <close> = queue:work(function()
-      ended = false
-      ended = select(2, pcall(holt.sleep, 600))
-    end)
-    test.wait_until("its start", function() return ended == false end)
-    assert.is_true(queue:cancel("x"))
-    assert.equal("canceled", test.wait_until("its end", function() return ended end).code)
-    assert.same({ 0, 0, 0, 0, 0, failing = 0 }, by_state(queue))
-  end)
-
   it("refuse misuse at the script's line, and a closed handle", function()
     for message, f in pairs({
       ["queue:cancel: .*got table; give its id"] = function() mail:cancel(leased) end,
@@ -127,6 +118,26 @@ describe("the jobs of a queue", function()
       assert.equal("closed", select(2, mail[method](mail, "timed")).code)
     end
     assert.equal("closed", select(2, mail:counts()).code)
+  end)
+end)
+
+describe("a running job", function()
+  it("stops its worker when it is canceled", function()
+    virtual(1, function(s, name)
+      s:eval(name, [[
+        queue = node:queue("slow", { visibility = 0.6 })
+        assert(queue:put("x", { id = "x" }))
+        queue:work(function()
+          has_begun = true
+          ended = select(2, pcall(holt.sleep, 600)).code
+        end)]])
+      s:run(1)
+      assert.is_true(s:eval(name, "has_begun"))
+      assert.is_true(s:eval(name, "queue:cancel('x')"))
+      s:run(1)
+      assert.equal("canceled", s:eval(name, "ended"))
+      assert.same({ 0, 0, 0, 0, 0, failing = 0 }, figures(s:eval(name, "assert(queue:counts())")))
+    end)
   end)
 end)
 

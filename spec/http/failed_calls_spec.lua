@@ -56,20 +56,6 @@ describe("a call whose handler has returned an error", function()
     assert.equal(2, shop:eval("charges"))
   end)
 
-  it("keeps the key of a call that is cut off for its Idempotency-TTL, not for an hour #slow", function()
-    test.expect_error("handler_timeout")
-    local hasty = shop:eval([[
-      node:serve("report", function() require("holt").sleep(2) end)
-      return node:http { listen = "127.0.0.1:0", api = true, handler_timeout = 0.2 }.url]])
-    local options = { body = { value = 1 }, headers = { ["Idempotency-Key"] = "monday", ["Idempotency-TTL"] = "60" } }
-    assert.equal(504, assert(holt.http.request(hasty .. "/v1/calls/report", options)).status)
-    assert.equal(409, assert(holt.http.request(url .. "/v1/calls/report", options)).status)
-    local left = shop:eval([[
-      local records = assert(node:object "holt.requests")
-      for key in records:keys() do return records:ttl_of(key) end]])
-    assert.is_true(left <= 61, left)
-  end)
-
   it("has the status that the error names", function()
     assert.same({ 402, "unpaid", true }, post("unpaid"))
   end)
@@ -90,4 +76,31 @@ describe("a call whose handler has returned an error", function()
       assert.equal(1, shop:eval("charges"))
     end)
   end
+end)
+
+describe("a call that is cut off", function()
+  local TOKEN = "reports-0123456789abcdef"
+  local REPORTS = [[
+    local holt = require "holt"
+    node = holt.node { cluster = { members = 1 } }
+    node:serve("report", function() holt.sleep(2) end)
+    node:http { listen = "127.0.0.1:8080", api_tokens = %q, handler_timeout = 0.2 }
+    node:http { listen = "127.0.0.1:8081", api_tokens = %q }]]
+
+  it("keeps its key for its Idempotency-TTL, not for an hour", function()
+    test.expect_error("handler_timeout")
+    local tokens = test.write("tokens", "reports " .. TOKEN)
+    local script = test.write("reports.lua", REPORTS:format(tokens, tokens))
+    test.sim("on the virtual clock", { script = script, nodes = 1, seeds = 1 }, function(s)
+      s:ready()
+      local options = { method = "POST", body = '{"value":1}',
+        headers = { Authorization = "Bearer " .. TOKEN, ["Idempotency-Key"] = "monday", ["Idempotency-TTL"] = "60" } }
+      assert.equal(504, assert(s:request(1, ":8080/v1/calls/report", options)).status)
+      assert.equal(409, assert(s:request(1, ":8081/v1/calls/report", options)).status)
+      local left = s:eval(1, [[
+        local records = assert(node:object "holt.requests")
+        for key in records:keys() do return records:ttl_of(key) end]])
+      assert.is_true(left <= 61, left)
+    end)
+  end)
 end)

@@ -7,6 +7,18 @@ local paths = require("holt.util.paths")
 local test = require("holt.test")
 
 local PRICE = 250
+local TIMEOUT = require("holt.test.waiting").timeout
+local STARVED = 0.5 -- Seconds without the processor, after which a node may rightly lose its links.
+
+-- Computes for longer than a client bears silence, and returns the longest time for which it did not run.
+local COMPUTE = [[
+  local now = require("holt.core").now
+  local began, last, longest = now(), now(), 0
+  while last < began + 3 do
+    local time = now()
+    last, longest = time, math.max(longest, time - last)
+  end
+  return longest]]
 
 -- An nginx in front of three HTTP ports from `first_port` on; returns it and its port.
 local function start_nginx(first_port)
@@ -38,7 +50,7 @@ describe("the chain of shops behind nginx", function()
   end
 
   local function await_total(office, count)
-    office:wait_for(("(node:map('totals'):get('shop1') or 0) >= %d"):format(count * PRICE), 20)
+    office:wait_for(("(node:map('totals'):get('shop1') or 0) >= %d"):format(count * PRICE))
     assert.equal(count * PRICE, office:wait_for("node:map('totals'):get('shop1', { linearizable = true })"))
   end
 
@@ -71,7 +83,7 @@ describe("the chain of shops behind nginx", function()
     sell(20)
     local survivor = via == "office1" and nodes.office2 or nodes.office1
     await_total(survivor, sold + 20)
-    assert.equal("shown at shop2", survivor:eval("select(2, tell('shop2', 'hello'))", { timeout = 20 }))
+    assert.equal("shown at shop2", survivor:eval("select(2, tell('shop2', 'hello'))", { timeout = TIMEOUT }))
     assert.equal(url, nodes.shop1:status().peers[1].address)
   end)
 
@@ -82,11 +94,18 @@ describe("the chain of shops behind nginx", function()
     await_total(nodes.office1, 5)
     assert.equal(url:match("//([^/]*)"), proxy.targets[2])
 
-    local before = connects()
-    local COMPUTE = "local ends = os.time() + 3 repeat until os.time() >= ends"
-    nodes[nodes.shop1:wait_for("node:status().cluster.via")]:eval(COMPUTE, { timeout = 20 })
-    nodes.shop1:eval(COMPUTE, { timeout = 20 })
-    assert.equal(before, connects())
+    local sold = 5
+    test.wait_until("the link outlasts a trial", function()
+      local member, before = nodes[nodes.shop1:wait_for("node:status().cluster.via")], connects()
+      local pause = math.max(member:eval(COMPUTE, { timeout = TIMEOUT }), nodes.shop1:eval(COMPUTE, { timeout = TIMEOUT }))
+      if connects() == before then
+        return true
+      end
+      assert(pause > STARVED, "the link was cut, although both ends had the processor")
+      sell(1) -- An idle client would bear a longer silence in the next trial.
+      sold = sold + 1
+      await_total(nodes.office1, sold)
+    end, { timeout = 4 * TIMEOUT })
 
     local keys = nodes.office3:eval("node:settings().keys.value")
     local command = test.program({ test.executable, "get", "prices", "tea", "--connect", url, "--keys", keys, "--proxy",
