@@ -25,9 +25,12 @@ local BIN = os.getenv("HOLT_TEST_POSTGRES") or shell([[
 local IS_ROOT = shell("id -u") == "0"
 
 -- The server refuses to run as root. It gets a copy of unpacked programs, because its user may not reach the checkout.
+-- What initdb makes is saved in build/ for later servers.
 local AS_USER = IS_ROOT and "setpriv --reuid nobody --regid nogroup --clear-groups --pdeathsig QUIT" or "setpriv --pdeathsig QUIT"
 local PREPARE = [[
-  folder=$(mktemp -d /tmp/holt-postgres.XXXXXX) bin=$1 && cd "$folder"
+  folder=$(mktemp -d /tmp/holt-postgres.XXXXXX) bin=$1 options='-U holt -A trust -E UTF8 --locale C --no-sync --wal-segsize 1'
+  saved=$PWD/build/postgres-$({ echo "$options $TZ"; stat -c '%n %s %Y' "$bin/postgres"; } | cksum | cut -d ' ' -f 1).tar
+  cd "$folder"
   if [ "${bin#*/build/tools/postgresql/}" != "$bin" ]; then cp -a "${bin%/usr/lib/*}/usr" . && bin=$folder/usr/lib/${bin##*/usr/lib/}; fi
   ln -s "$bin" bin
   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -days 2 -keyout key.pem -out cert.pem
@@ -36,7 +39,12 @@ local PREPARE = [[
     $2 bin/pg_basebackup -h "$4" -p "$5" -U holt -D data -R -c fast --no-sync
     echo "unix_socket_directories = '$folder'" >>data/postgresql.conf && echo "$folder" && exit
   fi
-  $2 bin/initdb -D data -U holt -A trust -E UTF8 --locale C --no-sync --wal-segsize 1 >/dev/null
+  if [ -e "$saved" ]; then
+    $2 tar -x <"$saved"
+  else
+    $2 bin/initdb -D data $options >/dev/null
+    tar -cf "$saved.$$" data && mv "$saved.$$" "$saved"
+  fi
   printf 'host all guarded all scram-sha-256\nhost all holt all trust\nlocal all,replication holt trust\n' >data/pg_hba.conf
   printf "%s\n" "listen_addresses = '127.0.0.1'" "unix_socket_directories = '$folder'" "ssl = on" "ssl_cert_file = '$folder/cert.pem'" \
     "ssl_key_file = '$folder/key.pem'" "fsync = $3" "shared_buffers = 32MB" "jit = off" "dynamic_shared_memory_type = mmap" \
@@ -78,6 +86,21 @@ function Postgres:psql(sql)
     self.folder, tostring(self.port), sql)
 end
 
+local WAIT = [[
+  do $wait$ begin
+    while (%s) is not true loop
+      assert clock_timestamp() < statement_timestamp() + interval '%g s', 'the condition has not come true';
+      commit;
+      perform pg_sleep(0.02);
+    end loop;
+  end $wait$]]
+
+---Wait until a condition is true. One session polls for it, which costs much less than a psql for each look.
+---@param condition string An expression of SQL.
+function Postgres:wait_for(condition)
+  self:psql(WAIT:format(condition, waiting.timeout))
+end
+
 ---Write a file that only the server's user may read.
 ---@param name string Within the server's folder.
 ---@param text string
@@ -114,8 +137,9 @@ end
 function Postgres:restart()
   local command = ('cd "$0" && unset LD_PRELOAD && exec %s bin/postgres -D data -p %d >>log 2>&1'):format(AS_USER, self.port)
   self.process = assert(core.spawn({ "bash", "-c", command, self.folder }))
-  test.wait_until(function()
-    return shell('"$1/pg_isready" -q -d "$2" && echo ready || true', self.bin, self.url) == "ready"
+  test.wait_until(function() -- pg_ctl reads the same file.
+    local status <close> = io.open(self.folder .. "/data/postmaster.pid")
+    return status and status:read("a"):find("^" .. self.process:pid() .. "\n.*\nready")
   end, PATIENCE, function()
     return "PostgreSQL has not started:\n" .. shell('cat "$1/log"', self.folder)
   end)

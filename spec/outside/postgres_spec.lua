@@ -26,9 +26,7 @@ describe("holt.postgres", function()
   end
 
   local function wait_for_sleepers(count)
-    test.wait_until(count .. " statements sleep", function()
-      return server:psql("select count(*) from pg_stat_activity where wait_event = 'PgSleep'") == tostring(count)
-    end)
+    server:wait_for(("select count(*) = %d from pg_stat_activity where wait_event = 'PgSleep'"):format(count))
   end
 
   local function end_sessions()
@@ -458,9 +456,7 @@ describe("holt.postgres", function()
       leader:wait(PATIENCE)
       server:psql("truncate holt_entries, holt_steps")
     end)
-    test.wait_until("the server cannot send", function()
-      return db:query("select from pg_stat_activity where wait_event = 'ClientWrite'")[1]
-    end)
+    server:wait_for("exists (select from pg_stat_activity where wait_event = 'ClientWrite')")
     return store, map
   end
 
@@ -488,9 +484,7 @@ describe("holt.postgres", function()
     stall_leader(socket, "delete from holt_steps where map = 'stall'")
     assert(client():transaction(function(operator)
       assert(operator:execute("select from holt_steps where map = 'held' for update; insert into holt_steps values ('new', 0, 0, '')"))
-      test.wait_until("both have waited for long", function()
-        return db:query("select from pg_stat_activity where backend_xid is not null and state_change < now() - interval '5s'")[2]
-      end)
+      server:wait_for("select count(*) >= 2 from pg_stat_activity where backend_xid is not null and state_change < now() - interval '5s'")
       assert.same({}, { answers("held"), answers("new") })
       assert.equal(1, #db:query("select from pg_stat_activity where wait_event = 'ClientWrite'"))
     end))
