@@ -1,5 +1,6 @@
 --- Programs in Python and Node. Specs start hundreds of them, so this leaves out what makes a start slow.
 local holt = require("holt")
+local seeds = require("spec.helper.seeds")
 local tables = require("holt.util.tables")
 local test = require("holt.test")
 local waiting = require("holt.test.waiting")
@@ -17,9 +18,15 @@ local function output(command, input)
   return exit.stdout
 end
 
--- The python3 of the PATH may be a shell script of a version manager.
+-- A version manager's python3 is a shell script, and its Python is usually built without optimisation. So a short run prefers the
+-- system's Python, if that is new enough for the library.
+local FIND_PYTHON = [[
+  for python; do
+    "$python" -S -c 'import sys; assert sys.version_info >= (3, 11); print(sys.executable, end="")' && exit
+  done]]
+
 local function find_python()
-  python = python or output({ "python3", "-c", "import sys; print(sys.executable, end='')" })
+  python = python or output({ "sh", "-c", FIND_PYTHON, "sh", seeds.sample_of("python3", "/usr/bin/python3"), "python3" })
   return python
 end
 
@@ -29,6 +36,7 @@ end
 function M.program(command)
   if command[1] == "python3" then
     command[1] = find_python()
+    table.insert(command, 2, "-S") -- The library needs no installed package.
   end
   command.env = tables.merged(M.ENV, command.env)
   return test.program(command)
@@ -40,7 +48,7 @@ function M.python_path()
   if not python_path then
     python_path = output({ "mktemp", "-d" }):match("[^\n]+")
     output({ "cp", "-r", "examples/languages/python/holt", python_path })
-    output({ find_python(), "-m", "compileall", "-q", python_path })
+    output({ find_python(), "-S", "-m", "compileall", "-q", python_path })
   end
   return python_path
 end

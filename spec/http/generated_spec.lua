@@ -17,8 +17,8 @@ local RUN = [[
   cp spec/http/generated/{client.ts,package.json} "$1"
   ln -s "$PWD/$2" "$1/node_modules"
   cd "$1"
-  node_modules/.bin/openapi-typescript openapi.json --output api.d.ts >&2
-  node_modules/.bin/tsc --strict --skipDefaultLibCheck --module nodenext --target es2022 client.ts >&2
+  node_modules/.bin/openapi-typescript openapi.json --output api.ts >&2 # The flag --skipLibCheck would skip an api.d.ts.
+  node_modules/.bin/tsc --strict --skipLibCheck --module nodenext --target es2022 --lib es2022,dom client.ts >&2
   node client.js "${@:3}" >answers.json
 ]]
 

@@ -1,5 +1,5 @@
 -- What both libraries owe to the programs that use them. The drivers are in spec/http/libraries/conformance, and run with the
--- python3, node, gunicorn, pytest and esbuild of the PATH. Specs that need such a tool are tagged as slow, and skipped without it,
+-- python3, node, gunicorn, pytest and esbuild of this machine. Specs that need such a tool are tagged as slow, and skipped without it,
 -- because `scripts/test _conformance_spec` runs this file and must install only the servers.
 -- Tags: http sample=8
 local files = require("spec.helper.files")
@@ -7,6 +7,7 @@ local holt = require("holt")
 local languages = require("spec.helper.languages")
 local lists = require("holt.util.lists")
 local releases = require("spec.helper.releases")
+local seeds = require("spec.helper.seeds")
 local tables = require("holt.util.tables")
 local test = require("holt.test")
 local values = require("spec.http.libraries.conformance.values")
@@ -671,8 +672,7 @@ describe("a host: #slow", function()
   end
 
   with_tool(LINTERS .. "/.bin/tsc", "Node with tsc --strict has the types of the library", function()
-    shell([["$1/.bin/tsc" --strict --noEmit --skipDefaultLibCheck --module nodenext --target es2022 --lib es2022 \
-      --typeRoots "$1/@types" --types node "$2/typed.mts"]], LINTERS, folder)
+    succeed(languages.program { "node", folder .. "/check_types.cjs", LINTERS, folder .. "/typed.mts" })
   end)
 end)
 
@@ -738,45 +738,48 @@ for _, library in ipairs { PYTHON, NODE } do
   end)
 end
 
-local function old_programs(commit)
+local OWN, PRESENT = "its own", "the present"
+local EVERY_PAIR = { { OWN, PYTHON }, { OWN, NODE }, { PRESENT, PYTHON }, { PRESENT, NODE } }
+
+-- A short run tries only the rows of `few`.
+local function old_programs(commit, few)
   before_each(prepare)
 
-  for _, age in ipairs { "its own", "the present" } do
-    for _, library in ipairs { PYTHON, NODE } do
-      it(("with %s library for %s, work unchanged"):format(age, library.name), function()
-        if not has("git cat-file -e " .. commit) then
-          return pending("this copy lacks the commit of that release")
-        end
-        shell([[git archive "$1" examples/languages spec/http/libraries | tar -xC "$2"]], commit, folder)
-        if age == "the present" then
-          shell([[rm -r "$1"/{python,node} && cp -r examples/languages/{python,node} "$1"]], folder .. "/examples/languages")
-        end
-        local function drive(command, name, items)
-          local program = start({ library.program, "spec/http/libraries/driver." .. library.ending, command, name, "{}", input = true },
-            { PYTHONPATH = "examples/languages/python" })
-          program:write(items)
-          program:close_input()
-          return program
-        end
-        member:eval([[node:workflow("order", function(w)
-          return w:job("pack", node:queue("packs"), { size = select(2, w:wait("size")) }).text
-        end) return true]])
-        local workers = { start { library.program, "examples/languages/worker." .. library.ending }, drive("work", "packs", "") }
-        assert.same({ { value = "w" } }, report_of(drive("put", "words", '[{"body": "an otter has a holt", "id": "w"}]')))
-        assert.equal(5, member:wait_for("node:map('counts'):get('w')", TIMEOUT))
-        local calls = '[["start", ["r"], {}], ["signal", ["r", "size", 3], {}], ["result", ["r"], {"wait": 600}]]'
-        assert.same({ { value = true }, { value = true }, { value = "xxx" } }, report_of(drive("workflow", "order", calls)))
-        for _, worker in ipairs(workers) do
-          worker.process:kill("TERM")
-        end
-        for _, worker in ipairs(workers) do
-          succeed(worker)
-        end
-      end)
-    end
+  for _, row in ipairs(seeds.sample_of(EVERY_PAIR, few)) do
+    local age, library = table.unpack(row)
+    it(("with %s library for %s, work unchanged"):format(age, library.name), function()
+      if not has("git cat-file -e " .. commit) then
+        return pending("this copy lacks the commit of that release")
+      end
+      shell([[git archive "$1" examples/languages spec/http/libraries | tar -xC "$2"]], commit, folder)
+      if age == PRESENT then
+        shell([[rm -r "$1"/{python,node} && cp -r examples/languages/{python,node} "$1"]], folder .. "/examples/languages")
+      end
+      local env = { PYTHONPATH = "examples/languages/python", PYTHONDONTWRITEBYTECODE = false }
+      local function drive(command, name, items)
+        local program = start({ library.program, "spec/http/libraries/driver." .. library.ending, command, name, "{}", input = true }, env)
+        program:write(items)
+        program:close_input()
+        return program
+      end
+      member:eval([[node:workflow("order", function(w)
+        return w:job("pack", node:queue("packs"), { size = select(2, w:wait("size")) }).text
+      end) return true]])
+      local workers = { start { library.program, "examples/languages/worker." .. library.ending }, drive("work", "packs", "") }
+      assert.same({ { value = "w" } }, report_of(drive("put", "words", '[{"body": "an otter has a holt", "id": "w"}]')))
+      assert.equal(5, member:wait_for("node:map('counts'):get('w')", TIMEOUT))
+      local calls = '[["start", ["r"], {}], ["signal", ["r", "size", 3], {}], ["result", ["r"], {"wait": 600}]]'
+      assert.same({ { value = true }, { value = true }, { value = "xxx" } }, report_of(drive("workflow", "order", calls)))
+      for _, worker in ipairs(workers) do
+        worker.process:kill("TERM")
+      end
+      for _, worker in ipairs(workers) do
+        succeed(worker)
+      end
+    end)
   end
 end
 
 -- `scripts/check released` covers the last release.
-describe("the programs of release 0.4, #slow", function() old_programs(RELEASE_0_4) end)
-describe("the programs of release 0.3, #slow", function() old_programs(RELEASE_0_3) end)
+describe("the programs of release 0.4, #slow", function() old_programs(RELEASE_0_4, { { OWN, PYTHON }, { PRESENT, NODE } }) end)
+describe("the programs of release 0.3, #slow", function() old_programs(RELEASE_0_3, { { OWN, NODE }, { PRESENT, PYTHON } }) end)

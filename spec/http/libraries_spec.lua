@@ -4,10 +4,13 @@ local holt = require("holt")
 local keys = require("spec.helper.keys")
 local languages = require("spec.helper.languages")
 local pages = require("spec.helper.pages")
+local seeds = require("spec.helper.seeds")
+local tables = require("holt.util.tables")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
 local DRIVERS = { Python = { "python3", "spec/http/libraries/driver.py" }, Node = { "node", "spec/http/libraries/driver.mjs" } }
+local COMPUTE_PAUSE = seeds.sample_of(0, 0.01) -- In a short run, a handler that computes blocks its thread without using the processor.
 local MEMBER = [[
   node = require("holt").node { cluster = { members = %d } }
   node:http { listen = "127.0.0.1:" .. %d + tonumber(node.name:sub(2)) - 1, api = true, %s }
@@ -35,7 +38,8 @@ for language, driver in pairs(DRIVERS) do
 
   local function start(command, queue, options)
     return languages.program { driver[1], driver[2], command, queue, options and holt.json.encode(options) or "{}", input = true,
-      env = { PYTHONPATH = languages.python_path(), HOLT_URL = env.url, HOLT_TOKEN = env.token or false, HOLT_CA = env.ca or false } }
+      env = { PYTHONPATH = languages.python_path(), HOLT_URL = env.url, HOLT_TOKEN = env.token or false, HOLT_CA = env.ca or false,
+        COMPUTE_PAUSE = COMPUTE_PAUSE } }
   end
 
   -- One call for each item, all at once. Each gives `value`, or `code` and `message`.
@@ -55,8 +59,8 @@ for language, driver in pairs(DRIVERS) do
     nodes.n1:eval(("assert(node:queue(%q):put(holt.json.decode(%q), { id = %q }))"):format(queue, holt.json.encode(body), id))
   end
 
-  local function result(queue, id)
-    return call("result", queue, { id }, { wait = PATIENCE })[1]
+  local function result(queue, ...)
+    return table.unpack(call("result", queue, { ... }, { wait = PATIENCE }))
   end
 
   describe("the library for " .. language, function()
@@ -98,9 +102,10 @@ for language, driver in pairs(DRIVERS) do
       worker:wait_output(("began.*"):rep(3))
       open("late")
       test.write("go", "")
-      assert.equal("xxx", result("late", "plain").value.text)
-      assert.is_nil(result("late", "odd").code)
-      assert.is_nil(result("late", "huge").code)
+      local plain, odd, huge = result("late", "plain", "odd", "huge")
+      assert.equal("xxx", plain.value.text)
+      assert.is_nil(odd.code)
+      assert.is_nil(huge.code)
       assert.equal(0, (worker:stop()))
     end)
 
@@ -230,9 +235,10 @@ for language, driver in pairs(DRIVERS) do
       put("busy", "first", { compute = test.folder() .. "/enough" })
       start("work", "busy", { workers = 2 }):wait_output("began first")
       put("busy", "second", { compute = test.folder() .. "/enough" })
-      nodes.n1:wait_for("node:queue('busy'):get('second').age > 6")
+      nodes.n1:eval("repeat require('holt').sleep(0.1) until node:queue('busy'):get('second').age > 6", { timeout = 2 * PATIENCE })
       test.write("enough", "")
-      assert.same({ 1, 1 }, { result("busy", "first").value.attempts, result("busy", "second").value.attempts })
+      local first, second = result("busy", "first", "second")
+      assert.same({ 1, 1 }, { first.value.attempts, second.value.attempts })
     end)
 
     it("finishes what it can at SIGTERM, and gives the rest back without spending an attempt", function()
@@ -271,9 +277,9 @@ for language, driver in pairs(DRIVERS) do
         .. "return job.unique_key")
       call("put", "unique", { { body = body, id = "late", expires = 0 }, { body = body, id = "past", expires_at = 1e9 } })
       start("work", "unique")
-      assert.equal(key, result("unique", "timely").value)
-      for _, id in ipairs({ "late", "past" }) do
-        local found = result("unique", id)
+      local timely, late, past = result("unique", "timely", "late", "past")
+      assert.equal(key, timely.value)
+      for _, found in ipairs({ late, past }) do
         assert.same({ "failed", "expired" }, { found.code, found.reason })
         assert.matches("has failed: it expired before it could begin", found.message)
       end
@@ -442,6 +448,7 @@ describe("docs/use/languages.md", function()
     local reader = pages.reader(test.folder())
     reader.env.PATH, reader.env.npm_config_offline = reader.env.PATH:gsub(":", ":" .. reader.folder .. "/bin:", 1), "true"
     reader.env.npm_config_audit, reader.env.npm_config_update_notifier = "false", "false"
+    tables.assign(reader.env, languages.ENV)
     if reader:try("command -v npm && /usr/bin/python3 -c 'import ensurepip, setuptools, wheel'") ~= 0 then
       return pending("npm, python3-venv, python3-setuptools or python3-wheel is missing")
     end
@@ -451,7 +458,11 @@ describe("docs/use/languages.md", function()
     local tests = { table.remove(blocks), table.remove(blocks) }
     local booking = table.remove(blocks)
     local asking = table.move(blocks, #blocks - 1, #blocks, 1, {})
-    local installing = test.program { "bash", "-euc", blocks[1].text, directory = reader.folder, env = reader.env }
+    local install = blocks[1].text
+    if seeds.is_short_run and reader:try("/usr/bin/python3 -c 'import pip'") == 0 then -- Most of the time goes into a copy of pip.
+      install = install:gsub("%-m venv", "%0 --without-pip"):gsub("venv/bin/pip", "venv/bin/python -m pip")
+    end
+    local installing = test.program { "bash", "-euc", install, directory = reader.folder, env = reader.env }
     assert.equal(0, (installing:wait(10 * PATIENCE)), installing:output())
     reader:follow(table.move(blocks, 2, #blocks - 2, 1, {}))
     reader:type("rm -r examples")

@@ -1,5 +1,6 @@
 -- Lookups and the monitor beside many queues. The cost of a call is the memory that it takes in Lua.
 -- Tags: http
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -165,12 +166,13 @@ describe("beside many queues", function()
   end)
 
   sim("metrics and the dashboard's search reach every object #slow", function(s)
-    s:eval("n1", "make('busy-', 10100) assert(node:counter('last'):add(1))")
-    assert.equal(10101, s:eval("n1", "return count_series('holt_object_size{')"))
+    local queues = seeds.sample_of(10100, 2100) -- The monitor reads objects in pages of 1000.
+    s:eval("n1", "make('busy-', ...) assert(node:counter('last'):add(1))", queues)
+    assert.equal(queues + 1, s:eval("n1", "return count_series('holt_object_size{')"))
     local found = s:eval("n1", "return search('las')")
-    assert.same({ 1, "last", 10101 }, { #found.list, found.list[1].name, found.count })
+    assert.same({ 1, "last", queues + 1 }, { #found.list, found.list[1].name, found.count })
     found = s:eval("n1", "return search('')")
-    assert.same({ 100, 10101 }, { #found.list, found.count })
+    assert.same({ 100, queues + 1 }, { #found.list, found.count })
     found = s:eval("n1", "return search('', '^last')")
     assert.same({ 1, 1 }, { #found.list, found.count })
     assert.equal(200, #s:eval("c1", "return complete(...)", 'node:queue("'))

@@ -8,11 +8,12 @@ import { connect, HoltError } from "../../../examples/languages/node/holt.mjs";
 const [command, name] = process.argv.slice(2);
 const { patience = 60, listens, ...options } = JSON.parse(process.argv[4]);
 const queue = connect([], { timeout: patience }).queue(name);
+const unchanging = new Int32Array(new SharedArrayBuffer(4));
 
 async function handle(job) {
   const body = job.body;
   console.log(`began ${job.id} attempt ${job.attempts}`);
-  while (body.compute && !existsSync(body.compute));
+  while (body.compute && !existsSync(body.compute)) Atomics.wait(unchanging, 0, 0, 1000 * process.env.COMPUTE_PAUSE);
   while (body.until && !existsSync(body.until)) {
     await sleep(10);
     if (job.signal.aborted) return console.log("lost", job.id);

@@ -4,6 +4,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import holt
 
+COMPUTE_PAUSE = float(os.environ["COMPUTE_PAUSE"])
+
 command, name, options = sys.argv[1], sys.argv[2], json.loads(sys.argv[3])
 queue = holt.connect(timeout=options.pop("patience", 60)).queue(name)
 
@@ -16,7 +18,8 @@ def handle(job):
     body = job.body
     say("began", job.id, "attempt", job.attempts)
     while "compute" in body and not os.path.exists(body["compute"]):
-        pass
+        if COMPUTE_PAUSE:
+            time.sleep(COMPUTE_PAUSE)
     while "until" in body and not os.path.exists(body["until"]):
         if job.signal.wait(0.01):
             return say("lost", job.id)
