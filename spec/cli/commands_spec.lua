@@ -1,5 +1,6 @@
 -- Tags: tsan sample=3
 local nodes = require("holt.test")
+local seeds = require("spec.helper.seeds")
 
 describe("the command line", function()
   local function output_of(...)
@@ -244,7 +245,7 @@ describe("the command line", function()
   end)
 
   it("measures between two processes #slow", function()
-    local code, out = output_of("bench", "bus", "--json", "--seconds", "0.2")
+    local code, out = output_of("bench", "bus", "--json", "--seconds", seeds.sample_of("0.2", "0.1"))
     assert.same(0, code)
     local json = require("holt.json")
     local got = {}

@@ -17,24 +17,30 @@ local function output_of(script, ...)
   return result.stdout
 end
 
-local function replace(bytes, old, new)
-  local replaced, count = bytes:gsub(old, new)
-  assert(count > 0, "there is nothing to damage")
-  return replaced
+-- Write `new` over the bytes at each place where `old` begins. A plain search is many times faster than `gsub`.
+local function overwrite(bytes, old, new)
+  local pieces, from = {}, 1
+  for at in function() return bytes:find(old, from, true) end do
+    pieces[#pieces + 1] = bytes:sub(from, at - 1)
+    from = at + #new
+  end
+  assert(#pieces > 0, "there is nothing to damage")
+  pieces[#pieces + 1] = bytes:sub(from)
+  return table.concat(pieces, new)
 end
 
 -- Each source ends with a newline and a zero byte, and its bytecode follows.
 local function broken_sources(bytes)
-  return replace(bytes, "\n\0" .. SIGNATURE, "?\0" .. SIGNATURE)
+  return overwrite(bytes, "\n\0" .. SIGNATURE, "?\0" .. SIGNATURE)
 end
 
 local function refused_bytecode(bytes)
-  return replace(bytes, SIGNATURE, "\27Lua\x54\1")
+  return overwrite(bytes, SIGNATURE, "\27Lua\x54\1")
 end
 
 -- The module holds no Lua, so the only release that it names is that of its bytecode.
 local function other_release(bytes)
-  return replace(bytes, "%$LuaVersion: Lua 5%.4%.%d", "$LuaVersion: Lua 5.4.x")
+  return overwrite(bytes, "$LuaVersion: Lua 5.4.", "$LuaVersion: Lua 5.4.x")
 end
 
 local function damaged_copy(original, name, ...)

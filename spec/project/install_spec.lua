@@ -1,6 +1,7 @@
 -- Tags: alone
 local cli = require("holt.cli")
 local nodes = require("holt.test")
+local seeds = require("spec.helper.seeds")
 
 local BUILD = "build/" .. (os.getenv("HOLT_BUILD") or "release")
 
@@ -71,7 +72,8 @@ describe("holt, installed into a folder that was moved since,", function()
   end)
 
   it("begins a project with the booking, whose specs pass", function()
-    local said = as_documented("holt new trips --from booking && cd trips && HOLT_TEST_TIMEOUT=60 holt test")
+    local size = seeds.sample_of("", "HOLT_SEEDS=1 HOLT_SIM_REPEAT=off")
+    local said = as_documented(("holt new trips --from booking && cd trips && HOLT_TEST_TIMEOUT=60 %s holt test"):format(size))
     assert.matches("\n5 successes / 0 failures / 0 errors", said, 1, true)
     assert.equal(output_of("find -L examples/booking -type f ! -name '*.pyc' -printf '%f\\n' | sort"),
       as_documented("find trips -type f ! -name .luarc.json ! -name .busted ! -name holt_helper.lua -printf '%f\\n' | sort"))

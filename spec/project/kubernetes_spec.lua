@@ -4,27 +4,34 @@ local Cluster = require("spec.project.kubernetes.cluster")
 local files = require("spec.helper.files")
 local holt = require("holt")
 local lan = require("spec.helper.lan")
+local languages = require("spec.helper.languages")
 local lists = require("holt.util.lists")
 local test = require("holt.test")
 
 local MANIFEST = files.read("examples/fleet/kubernetes.yaml")
 local TOOLS = "build/tools/kubernetes/node_modules"
 local VALIDATE = [[
-  cp spec/project/kubernetes/{validate.js,package.json} examples/fleet/{member,worker}.lua "$1"
+  cp spec/project/kubernetes/{validate.js,package.json} "$1"
   ln -sfn "$PWD/$2" "$1/node_modules"
   node "$1/validate.js" "$3"]]
 
 local function validate(text)
-  return assert(holt.process.run({ "bash", "-ec", VALIDATE, "bash", test.folder(), TOOLS, test.write("kubernetes.yaml", text) }))
+  local command = { "bash", "-ec", VALIDATE, "bash", test.folder(), TOOLS, test.write("kubernetes.yaml", text) }
+  return assert(holt.process.run(command, { env = languages.ENV }))
 end
 
+local validated
+
 local function objects()
-  local result = validate(MANIFEST)
-  assert.is_true(result.ok, result.stderr)
-  return holt.json.decode(result.stdout)
+  validated = validated or validate(MANIFEST)
+  assert.is_true(validated.ok, validated.stderr)
+  return holt.json.decode(validated.stdout)
 end
 
 local function follow_page(cluster)
+  for _, name in ipairs { "member.lua", "worker.lua" } do
+    test.write(name, files.read("examples/fleet/" .. name))
+  end
   for block in files.read("docs/run/kubernetes.md"):gmatch("```sh\n(.-)```") do
     if not block:find("^kubectl") then
       local shell = test.program({ "sh", "-ec", block, directory = test.folder() })
@@ -40,7 +47,7 @@ local function assert_serves(cluster, count, photos)
   cluster:kubectl("rollout status statefulset/member")
   cluster:kubectl("rollout status deployment/worker")
   for number = 0, count - 1 do
-    test.wait_until(("%d members and %d thumbnails at member-%d"):format(count, photos, number), function()
+    Cluster.wait_until(("%d members and %d thumbnails at member-%d"):format(count, photos, number), function()
       local code = ("#node:members() == %d and node:map('thumbnails'):size() == %d"):format(count, photos)
       return cluster:holt("member-" .. number, "eval", code) == "true"
     end)

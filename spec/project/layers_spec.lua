@@ -1,3 +1,4 @@
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 -- scripts/check-includes on a copy of the tree, into which each spec plants one fault.
@@ -14,6 +15,14 @@ describe("the check of the layers", function()
   local function plant(path, line)
     local file <close> = assert(io.open(tree .. "/" .. path, "a"))
     file:write(line, "\n")
+  end
+
+  -- A short run checks planted files among empty ones, if the fault does not involve the real sources.
+  local function empty_sources(folders)
+    if seeds.is_short_run then
+      local sources = [[\( -name '*.lua' -o -name '*.[ch]' \) ! -name err.h]]
+      assert(os.execute(("cd %s && find %s -type f %s -exec truncate -s 0 {} +"):format(tree, folders, sources)))
+    end
   end
 
   local function check(part)
@@ -39,6 +48,7 @@ describe("the check of the layers", function()
   end)
 
   it("fails on a require that points up, however it is written", function()
+    empty_sources("lua")
     local ways = {
       plain = 'require("holt.node")',
       bare = "require 'holt'",
@@ -59,6 +69,7 @@ describe("the check of the layers", function()
   end)
 
   it("fails on a cycle within one folder, and names its modules #slow", function()
+    empty_sources("lua")
     plant("lua/holt/util/a.lua", 'require("holt.util.b")')
     plant("lua/holt/util/b.lua", 'require("holt.util.c")')
     plant("lua/holt/util/c.lua", 'return function()\n  return require("holt.util.a")\nend')
@@ -66,6 +77,7 @@ describe("the check of the layers", function()
   end)
 
   it("fails on a cycle between two folders, although their modules have none #slow", function()
+    empty_sources("lua")
     plant("lua/holt/schedule/planted.lua", 'require("holt.remote_map.messages")') -- These two folders share a row.
     plant("lua/holt/remote_map/planted.lua", 'require("holt.schedule.cron")')
     assert(os.execute(("cd %s/lua/holt/util && mkdir left right"):format(tree)))
@@ -81,6 +93,7 @@ describe("the check of the layers", function()
   end)
 
   it("fails on a module without a layer, and on a require of a module that does not exist #slow", function()
+    empty_sources("lua")
     plant("lua/holt/stray.lua", [[return require("holt.scope"), 'require("holt.drain")']])
     fails_with("lua", "stray.lua has no layer", "there is no module holt.scope", "there is no module holt.drain")
   end)
@@ -104,6 +117,7 @@ describe("the check of the layers", function()
   end)
 
   it("fails on each rule of the boundaries, with the place and what to do #slow", function()
+    empty_sources("lua runtime")
     plant("lua/holt/jobs/role.lua", 'return function(node)\n  return node:role() == "client"\nend')
     plant("lua/holt/jobs/proxy.lua", "return function(node) return node.backend.readers ~= nil end")
     plant("lua/holt/jobs/number.lua", "local KEY_MAX = 65535 -- HOLT_KEY_MAX")
@@ -124,6 +138,7 @@ describe("the check of the layers", function()
   end)
 
   it("runs all its parts if none is named #slow", function()
+    empty_sources("lua runtime")
     plant("runtime/wire/planted.c", "#include <uv.h>")
     plant("lua/holt/stray.lua", "")
     plant("examples/planted.lua", 'require("holt.core")')

@@ -1,6 +1,7 @@
 -- scripts/package in a repository of its own, where mocks take the place of the build; and the archive of the existing build.
 -- Tags: tool
 local quote = require("holt.util.shell").quote
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local STAND_INS = {
@@ -178,15 +179,18 @@ describe("the archive, unpacked,", function()
     printf 'Package: holt\nVersion: 1-1\nArchitecture: all\nMaintainer: otter\nDescription: holt\n' >"$work/deb/DEBIAN/control"
     chmod 755 "$work/deb/DEBIAN"
     dpkg-deb -Znone --build "$work/deb" "$work/holt.deb"
-    XZ_OPT=-0 scripts/packaging/archive/make "$work/holt.deb" "$work"
+    PATH=$work/mocks:$PATH XZ_OPT=-0 scripts/packaging/archive/make "$work/holt.deb" "$work"
     tar -xf "$work"/holt-1-*.tar.xz -C "$work/a folder"
     ln -s "$work/a folder"/*/bin/holt "$work/bin"
     for name in sh mkdir mktemp rm true; do ln -s "/bin/$name" "$work/bin"; done]]
 
+  -- A short run leaves the archive uncompressed, and tar notices that.
+  local MOCK_XZ = [[mkdir "$work/mocks"; printf '#!/bin/sh\nexec cat\n' >"$work/mocks/xz"; chmod +x "$work/mocks/xz"]]
+
   local work, top
   lazy_setup(function()
     work = must("realpath $(mktemp -d /tmp/holt-archive-XXXXXX)")
-    must(("work=%s; %s"):format(work, UNPACK))
+    must(("work=%s; %s; %s"):format(work, seeds.sample_of(":", MOCK_XZ), UNPACK))
     top = must(("echo '%s/a folder'/*"):format(work))
   end)
   lazy_teardown(function()

@@ -12,6 +12,18 @@ local function path_of(...)
   return table.concat({ test.folder(), ... }, "/")
 end
 
+local PROBE_PERIOD = 0.2 -- seconds
+
+---As `test.wait_until`, for a check that starts a program.
+function Cluster.wait_until(what, check)
+  test.wait_until(what, function()
+    if check() then
+      return true
+    end
+    holt.sleep(PROBE_PERIOD)
+  end)
+end
+
 ---@param objects table[] Those of the manifest.
 function Cluster.new(objects)
   local self = setmetatable({ lan = lan.new(), objects = {}, pods = {}, logs = {} }, Cluster)
@@ -98,7 +110,7 @@ end
 function Cluster:wait_ready(name)
   local pod = self.pods[name]
   for _, kind in ipairs({ "startupProbe", "livenessProbe", "readinessProbe" }) do
-    test.wait_until(("the %s of %s"):format(kind, name), function()
+    Cluster.wait_until(("the %s of %s"):format(kind, name), function()
       assert(pod.program:is_running(), pod.program:output())
       return not pod.container[kind] or self:probe(name, kind) == 200
     end)
@@ -113,7 +125,7 @@ function Cluster:start_pod(owner, name)
   pod.program = run_holt(pod, pod.container.args)
   self.pods[name] = pod
   table.insert(self.logs, pod.program)
-  test.wait_until(name .. " listens", function()
+  Cluster.wait_until(name .. " listens", function()
     assert(pod.program:is_running(), pod.program:output())
     return self:probe(name, "livenessProbe") ~= 0
   end)
