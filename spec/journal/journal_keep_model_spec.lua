@@ -128,10 +128,8 @@ local function holders(count, script)
 end
 
 describe("retention under changes", function()
-  local by_entries, by_bytes, by_time = table.unpack(LIMITS)
-  local sample = { [1] = LIMITS, [2] = { by_bytes, by_time }, [5] = { by_entries }, [15] = { by_time }, [50] = {} }
-  for _, count in ipairs({ 1, 2, 5, 15, 50 }) do
-    for _, limit in ipairs(seeds.sample_of(LIMITS, sample[count])) do
+  for _, count in ipairs(seeds.sample_of({ 1, 2, 5, 15, 50 }, { 1, 2, 5, 15 })) do
+    for _, limit in ipairs(LIMITS) do
       it(("follows the model with %d holders and %s%s"):format(count, limit.keep, count > 1 and " #slow" or ""), function()
         local script = test.write("holder.lua", SCRIPT:format(limit.keep))
         test.sim("retention", { script = script, nodes = holders(count, script), seed = seeds.first, seeds = seeds.count(1) }, function(s)

@@ -216,18 +216,9 @@ local ROWS = require("holt.util.tables").merged(matrix.ROWS, matrix.USES)
 local KINDS = require("holt.util.lists").keys(ROWS)
 table.sort(KINDS)
 
--- A short run has all busy cells. Of the idle ones it has those that end otherwise, and one more for each kind, with the events in turn.
-local function states_of(row_number, event)
-  local has_turn = event == EVENTS[row_number % #EVENTS + 1]
-  if has_turn or ROWS[KINDS[row_number]].cells[event].idle then
-    return { "idle", "busy" }
-  end
-  return seeds.sample_of({ "idle", "busy" }, { "busy" })
-end
-
-for row_number, kind in ipairs(KINDS) do
+for _, kind in ipairs(KINDS) do
   for _, name in ipairs(EVENTS) do
-    for _, state in ipairs(states_of(row_number, name)) do
+    for _, state in ipairs { "idle", "busy" } do
       it(("%s, %s: %s"):format(kind, state, name), function()
         check_cell(ROWS[kind], name, state == "busy")
       end)
