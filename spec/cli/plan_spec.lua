@@ -44,6 +44,11 @@ describe("the links of a plan", function()
     end
   end)
 
+  it("quote no password of an entry that they leave out", function()
+    local plan = plan_of(topology.mesh({ { name = "a", connect = { "wss://me:secret@office/holt" } }, "b" }))
+    assert.matches("its link to 'wss://office/holt'", plan.warnings[1], 1, true)
+  end)
+
   it("warn of the options that a row's fields replace", function()
     local plan = plan_of({ "a" }, { listen = ":9000" })
     assert.same({ "127.0.0.1:7001" }, topology.settings(plan, "a").listen)

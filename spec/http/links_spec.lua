@@ -133,6 +133,14 @@ describe("a link", function()
     end
   end)
 
+  it("quotes no password with a slash, nor one behind another scheme", function()
+    for _, address in ipairs({ "wss://me:secret/x@localhost/holt", "tcp://me:secret@localhost:1" }) do
+      local _, err = node_of("shop"):connect(address)
+      assert.equal("bad_address", err.code)
+      assert.not_matches("secret", err.message)
+    end
+  end)
+
   it("shares its path with a page of the script or of the dashboard", function()
     local url, web, node = office()
     web:get("/holt", function() return "a page" end)

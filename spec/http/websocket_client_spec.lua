@@ -122,6 +122,13 @@ describe("the client of a WebSocket", function()
     end)
   end
 
+  it("names the host of a URL with an @ in its query, and nothing of that query", function()
+    local url = answering("HTTP/1.1 404 No\r\n\r\n") .. "/feed"
+    local _, err = holt.http.websocket(url .. "?user=ada@example.org&token=hunter2")
+    assert.equal(url, err.message:match("^(%S+): "))
+    assert.not_matches("hunter2", select(2, webs.request("http://ada:hunter2/x@127.0.0.1:1/")).message)
+  end)
+
   it("refuses bad input before it connects", function()
     for _, url in ipairs({ "http://localhost/", "ws:///", "ws://localhost/a b", "ws://local%0Ahost/", "ws://localhost:0/" }) do
       assert.equal("bad_address", select(2, holt.http.websocket(url)).code, url)

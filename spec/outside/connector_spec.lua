@@ -1,3 +1,4 @@
+local secret = require("holt.util.secret")
 local settings = require("holt.connector.settings")
 local test = require("holt.test")
 local url = require("holt.connector.url")
@@ -39,6 +40,37 @@ describe("the URL of a service", function()
       end
       local parsed, problem = url.parse(text, PORTS)
       assert.is_true(type(problem) == "string" or parsed.port >= 1 and parsed.port <= 65535, text)
+    end
+  end)
+end)
+
+describe("a URL in a message", function()
+  it("has no login and no query, wherever an @ stands", function()
+    for text, shown in pairs {
+      ["wss://ada:hunter2@host/feed?token=hunter2#hunter2"] = "wss://host/feed",
+      ["ws://host:81/feed?user=ada@example.org&token=hunter2"] = "ws://host:81/feed",
+      ["WS://[::1]?user=ada@example.org&token=hunter2"] = "WS://[::1]",
+      ["https://ada@example.org:hunter2@host/@scope/a@2x.png#@hunter2"] = "https://host/@scope/a@2x.png",
+      ["http://host/fetch/http://ada:hunter2@other/"] = "http://host/fetch/http://other/",
+      ["/users/@ada?next=a@hunter2"] = "/users/@ada",
+      ["http://ada:hunter2/x@host/a"] = "http://host/a",
+      ["http://ada:/hunter2@host"] = "http://host",
+      ["http://ada:hunter2?x@host"] = "http://(hidden)",
+      ["ws://host:8o/?user=ada@example.org&token=hunter2"] = "ws://(hidden)",
+      ["nats://hunter2/x@host"] = "nats://host",
+      [" mqtt://ada:p@ss/hunter2@host"] = "mqtt://host",
+      ["redis://host?password=a@hunter2"] = "redis://(hidden)",
+      ["ada:hunter2@host:1883"] = "host:1883",
+    } do
+      assert.equal(shown, secret.hide_url(text))
+    end
+  end)
+
+  it("of a proxy shows only that there is a login", function()
+    for text, shown in pairs { ["http://ada:1/hunter2@proxy:3128"] = "http://(hidden)@proxy:3128", ["a:b@c@proxy"] = "(hidden)@proxy" } do
+      local of_node = { proxy = text }
+      assert.equal(text, secret.take_proxy(of_node))
+      assert.equal(shown, of_node.proxy)
     end
   end)
 end)

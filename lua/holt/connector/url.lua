@@ -2,6 +2,7 @@
 -- Pure. No message quotes a password.
 -- @module holt.connector.url
 local lists = require("holt.util.lists")
+local secret = require("holt.util.secret")
 
 local M = {}
 
@@ -26,15 +27,6 @@ local function unescape(text)
 end
 M.unescape = unescape
 
----The URL without what could be a secret: all in front of the last `@`, and the query. It also takes a text that is no URL.
----@param text string
----@return string
-function M.hide(text)
-  local scheme, rest = text:match("^%s*(%a[%w+.-]*://)(.*)$")
-  rest = (rest or text):gsub("^.*@", "")
-  return (scheme or "") .. rest:match("^[^?#]*")
-end
-
 ---"host:port", as `holt.net` takes it.
 ---@param host string
 ---@param port integer
@@ -53,7 +45,7 @@ function M.parse(text, ports)
   if text:find("://[^/?#]*[/?#].*@") and not (authority or ""):find("@", 1, true) or text:find("#", 1, true) then
     return nil, "in a URL, write the characters / ? # @ of a user, a password or a value as %2F %3F %23 %40"
   elseif not ports[scheme] then
-    return nil, ("a URL begins with %s://, but got %q"):format(table.concat(lists.keys(ports), ":// or "), M.hide(text))
+    return nil, ("a URL begins with %s://, but got %q"):format(table.concat(lists.keys(ports), ":// or "), secret.hide_url(text))
   end
   local login, place = authority:match("^(.*)@(.*)$")
   place = place or authority
@@ -64,7 +56,7 @@ function M.parse(text, ports)
   local number = port == "" and ports[scheme] or math.tointeger(tonumber(port or ""))
   if not number or number < 1 or number > 65535 then
     return nil, ("a URL names one host and a port from 1 to 65535, such as %s://example.org:%d or %s://[::1]; got %q")
-      :format(scheme, ports[scheme], scheme, M.hide(text))
+      :format(scheme, ports[scheme], scheme, secret.hide_url(text))
   end
   local url = { scheme = scheme, host = host ~= "" and unescape(host) or "127.0.0.1", port = number, query = {} }
   url.path = unescape(path:match("^.*%S") or "")

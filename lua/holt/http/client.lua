@@ -16,6 +16,7 @@ local link_tls = require("holt.link.tls")
 local native = require("holt.util.native")
 local options = require("holt.util.options")
 local pem = require("holt.util.pem")
+local secret = require("holt.util.secret")
 local syntax = require("holt.http.syntax")
 local tables = require("holt.util.tables")
 local tls = require("holt.connector.tls")
@@ -428,7 +429,7 @@ function M.request(url, opts)
   local call = { source = body, timeout = opts.timeout or defaults.http_request.timeout, number = started + 1 }
   local closing <close> = defer(close, call)
   started, call.deadline = call.number, core.now() + call.timeout
-  call.label = method .. " " .. url:match("^[^?#]*"):gsub("//[^/]*@", "//", 1) -- without password and query, which may be secret
+  call.label = method .. " " .. secret.hide_url(url)
   if not url:lower():find("^https?://") or url:find("[%c ]") then
     return fail(call, "bad_address", "a URL begins with http:// or https:// and has no spaces; holt.http.escape encodes its parts")
   elseif given_tls and not url:lower():find("^https:") then

@@ -48,7 +48,7 @@ end
 function M.parse(text)
   local scheme = text:match("^%s*(%a[%w+.-]*)://")
   if scheme and scheme:lower() ~= "http" then
-    return nil, ("a WebSocket passes only proxies with http://, not %s"):format(urls.hide(text))
+    return nil, ("a WebSocket passes only proxies with http://, not with %s://"):format(scheme)
   end
   local proxy, problem = urls.parse(scheme and text or ("http://" .. text), PORTS)
   if not proxy then

@@ -11,6 +11,7 @@ local errors = require("holt.errors")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
 local proxies = require("holt.http.proxy")
+local secret = require("holt.util.secret")
 local show = require("holt.util.show")
 local sockets = require("holt.http.socket")
 local syntax = require("holt.http.syntax")
@@ -126,7 +127,7 @@ local function refusal(stream, answer, who, deadline)
   local status, location = answer.status, answer.headers.location
   local cause = read_reason(stream, answer.headers, deadline) or CAUSES[status]
   if location and status // 100 == 3 then
-    cause = ("it redirects to %s; the URL may be wrong, or %s"):format(quote(urls.hide(location)), PORTAL)
+    cause = ("it redirects to %s; the URL may be wrong, or %s"):format(quote(secret.hide_url(location)), PORTAL)
   end
   local usual_code = status >= 500 and "unreachable" or "protocol"
   local code = CODES[status] or usual_code

@@ -1,6 +1,7 @@
 --- Addresses of links that are URLs: ws:// and wss://. holt.http.links dials them.
 -- @module holt.link.urls
 local core = require("holt.core")
+local secret = require("holt.util.secret")
 
 local M = {}
 
@@ -12,6 +13,13 @@ M.NO_KEYS = "a link through HTTP needs keys, so that no proxy can read or forge 
 ---@return boolean
 function M.is_url(address)
   return address:lower():find("^wss?://") ~= nil
+end
+
+---Whether it is written as a URL of any kind, and so may have a password.
+---@param address string
+---@return boolean
+function M.has_scheme(address)
+  return address:find("^%a+://") ~= nil and not address:find("^unix:")
 end
 
 ---Whether the node's addresses are host:port or URLs. Other transports give a URL their own meaning.
@@ -34,9 +42,9 @@ end
 ---@return string|nil
 function M.problem(address)
   if address:lower():find("^https?://") then
-    return core.address_problem(require("holt.connector.url").hide(address)) .. "; a link through HTTPS is wss://HOST/holt"
+    return core.address_problem(secret.hide_url(address)) .. "; a link through HTTPS is wss://HOST/holt"
   elseif not M.is_url(address) then
-    return core.address_problem(address)
+    return core.address_problem(M.has_scheme(address) and secret.hide_url(address) or address)
   end
   local url, problem = require("holt.net.websocket_url").parse(address)
   if not url then

@@ -3,6 +3,7 @@
 local arguments = require("holt.util.arguments")
 local credentials = require("holt.nats.credentials")
 local defaults = require("holt.util.defaults")
+local hide_url = require("holt.util.secret").hide_url
 local lists = require("holt.util.lists")
 local pem = require("holt.util.pem")
 local settings = require("holt.connector.settings")
@@ -73,7 +74,7 @@ local function read_server(text, given)
   local parts, problem = url.parse(text, PORTS)
   parts = parts or arguments.refuse(WHAT, "%s", problem) --[[@as holt.ServiceUrl]]
   if parts.path ~= "" or next(parts.query) then
-    arguments.refuse(WHAT, "a URL of NATS has no path and no query: %s", url.hide(text))
+    arguments.refuse(WHAT, "a URL of NATS has no path and no query: %s", hide_url(text))
   end
   return { address = url.address(parts.host, parts.port), host = parts.host, port = parts.port,
     tls = tls.terms(WHAT, given.tls, parts.host, parts.scheme == "tls" and "tls"), user = parts.user, password = parts.password }

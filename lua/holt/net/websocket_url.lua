@@ -23,9 +23,9 @@ function M.parse(text)
   if not front or text:find("[%c ]") then
     return nil, "a URL such as wss://example.org/path names a host, and has neither spaces nor a #"
   end
-  local url, problem = urls.parse(front, PORTS)
+  local url = urls.parse(front, PORTS)
   if not url then
-    return nil, problem
+    return nil, select(2, urls.parse(text, PORTS)) -- Only the whole text shows whether `front` ends within a password.
   elseif #url.host > 253 or not url.host:find("^[%w_:][%w_:.-]*$") then
     return nil, ("%q is not a host name; write a name with other letters in Punycode"):format(url.host)
   end

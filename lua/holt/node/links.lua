@@ -136,7 +136,7 @@ end
 function Node:connect(address, opts)
   check_address("connect", address)
   opts = options.check("node:connect", opts, CONNECT_RULES)
-  local is_url = urls.is_tcp(self[fields.SETTINGS]) and address:lower():find("^[hw]%a*://")
+  local is_url = urls.is_tcp(self[fields.SETTINGS]) and urls.has_scheme(address)
   local refusal = is_url and url_error(self, address)
   if refusal then
     return nil, refusal

@@ -9,10 +9,10 @@ local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local records = require("holt.otlp.record")
 local request = require("holt.otlp.request")
+local secret = require("holt.util.secret")
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")
 local trace = require("holt.trace")
-local urls = require("holt.connector.url")
 local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
@@ -283,7 +283,7 @@ function Exporter:status()
   for _, count in pairs(self.dropped_by) do
     dropped = dropped + count
   end
-  return { endpoint = urls.hide(self.settings.url), exported = self.exported, queued = self.added - self.settled, dropped = dropped,
+  return { endpoint = secret.hide_url(self.settings.url), exported = self.exported, queued = self.added - self.settled, dropped = dropped,
     dropped_by = tables.merged(self.dropped_by), problem = self.problem }
 end
 

@@ -8,6 +8,7 @@ local merged = require("holt.util.tables").merged
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local rows = require("holt.topology.rows")
+local secret = require("holt.util.secret")
 local urls = require("holt.link.urls")
 
 local M = {}
@@ -251,7 +252,11 @@ local function add_link(plan, node, wanted)
     why = problem and ("which is no address: " .. problem)
   end
   if why then
-    table.insert(plan.warnings, ("node '%s' leaves out its link to '%s', %s"):format(node.name, tostring(wanted), why))
+    local shown = tostring(wanted)
+    if urls.has_scheme(shown) then
+      shown = secret.hide_url(shown)
+    end
+    table.insert(plan.warnings, ("node '%s' leaves out its link to '%s', %s"):format(node.name, shown, why))
   elseif not lists.find(node.listen, address) and not lists.find(node.connect, address) then
     table.insert(node.connect, address)
   end

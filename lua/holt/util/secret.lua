@@ -125,13 +125,46 @@ function M.take(settings, origins)
   return is_read and own or (M.read("secret", { option = "secret", text = own }))
 end
 
+local WEB_SCHEMES = { ["http://"] = true, ["https://"] = true, ["ws://"] = true, ["wss://"] = true }
+
+---Whether an `@` behind the host is a part of the path or the query, as RFC 3986 says. HTTP and WebSockets read a URL that way.
+---@param scheme string
+---@param rest string
+---@return boolean
+local function is_web_url(scheme, rest)
+  if scheme == "" then
+    return rest:find("^/") ~= nil
+  end
+  local place = rest:match("^[^/?#]*"):gsub("^.*@", "")
+  local host = place:gsub(":%d+$", "")
+  local is_host = host:find("^[^:]+$") or host:find("^%[.*%]$")
+  return WEB_SCHEMES[scheme:lower()] and is_host ~= nil
+end
+
+---A URL without its user, password, query and fragment. It also takes a malformed URL, in which any `@` may end a password.
+---@param text string
+---@return string
+function M.hide_url(text)
+  local scheme = text:match("^%s*(%a[%w+.-]*://)") or ""
+  local rest = text:match("^%s*(.*)$"):sub(#scheme + 1)
+  local front, query = rest:match("^([^?#]*)(.*)$")
+  if is_web_url(scheme, rest) then
+    return ((scheme .. front):gsub("//[^/]*@", "//"))
+  elseif query:find("@", 1, true) then -- A password may lie in front of this `@`, or the rest of a query behind it.
+    return scheme .. M.HIDDEN
+  end
+  return scheme .. front:gsub("^.*@", "")
+end
+
 ---Take the option `proxy` out of a node's settings, since its URL may have a password.
 ---@param settings table Changed: shows M.HIDDEN in place of the user and the password.
 ---@return string|nil
 function M.take_proxy(settings)
   local proxy = settings.proxy
   if proxy and proxy:find("@", 1, true) then
-    settings.proxy = (proxy:match("^%a+://") or "") .. M.HIDDEN .. proxy:match("@[^@]*$")
+    local scheme = proxy:match("^%a+://") or ""
+    local place = M.hide_url("proxy://" .. proxy:sub(#scheme + 1)):match("//(.*)") -- It has no path, so any `@` ends a password.
+    settings.proxy = scheme .. M.HIDDEN .. "@" .. place
   end
   return proxy
 end

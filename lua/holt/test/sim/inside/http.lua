@@ -7,6 +7,7 @@
 local core = require("holt.core")
 local lines = require("holt.test.sim.inside.lines")
 local options = require("holt.util.options")
+local secret = require("holt.util.secret")
 local syntax = require("holt.http.syntax")
 local urls = require("holt.connector.url")
 
@@ -271,7 +272,7 @@ function Multi:start(number, settings, ...)
     if self.real then
       return self.real:start(number, settings, ...)
     elseif url and not machine_of(url) then
-      error(lines.advice("holt.http.request", urls.hide(url.site)), options.script_level())
+      error(lines.advice("holt.http.request", secret.hide_url(url.site)), options.script_level())
     end
   end
   local transfer = setmetatable({ settings = settings, moved = core.gate(), taken = "" }, Transfer)

@@ -8,6 +8,7 @@ local dice = require("holt.test.sim.dice")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local parcel = require("holt.test.sim.parcel")
+local secret = require("holt.util.secret")
 local urls = require("holt.connector.url")
 local waiting = require("holt.test.waiting")
 
@@ -280,7 +281,7 @@ local function place_of(name)
   local url = KINDS[scheme] and urls.parse(scheme .. "://" .. host, { [scheme] = 1 })
   if type(name) ~= "string" or not url or url.path ~= "" or url.user then
     refuse('s:stand_in takes a server such as "https://api.example.org" or "postgres://db:5432", without user and path; or one of '
-      .. '"http", "postgres", "redis", "mqtt" and "nats" for all servers of that kind; got %s', urls.hide(tostring(name)))
+      .. '"http", "postgres", "redis", "mqtt" and "nats" for all servers of that kind; got %s', secret.hide_url(tostring(name)))
   end
   ---@cast url -nil
   return { name = name, kind = KINDS[scheme], host = host ~= "" and url.host:gsub("^localhost$", "127.0.0.1") or nil,
