@@ -39,6 +39,8 @@ local STATUSES = {
 ---@field since_request number When its latest request began to arrive.
 ---@field bytes string Read; those from `at` on are not parsed yet.
 ---@field at integer
+---@field peer string
+---@field label? string That of its route.
 ---@field watcher? holt.Task Of `watch_departure`.
 ---@field recheck? fun() The server calls it once a second or more often, until the request has its answer. It must not wait.
 local Connection = {}
@@ -58,6 +60,8 @@ function Connection:breathe()
     core.sleep(0)
   end
 end
+
+Connection.PIECE = PIECE
 
 ---Send; a failure resets the connection. Up to PIECE bytes go out as one, whatever other tasks send.
 ---@param text string

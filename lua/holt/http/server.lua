@@ -48,6 +48,7 @@ local CODES = { [403] = "denied", [408] = "unreachable", [413] = "too_large", [4
 ---@field departed holt.WaitQueue Woken when a connection has ended.
 ---@field expires? integer The earliest end in the chain of its certificate, in seconds since 1970.
 ---@field keys_problem? string Why it keeps its former keys.
+---@field socket_warnings? holt.LogLimit
 ---@field answers table<integer, integer> How many had each status.
 ---@field answer fun(request: holt.HttpRequest, path: string, connection: holt.HttpConnection): ... Set by its routes.
 ---@field route_of fun(request: holt.HttpRequest, path: string): holt.Route?, holt.RouteOwner Set by its routes.

@@ -3,13 +3,19 @@
 -- - A task of its own reads, so pings and the close are answered while the script waits.
 -- - Messages wait in an inbox, also past the close. A full one holds up the reading, and so the other side, for `idle_timeout` at most.
 -- - A silent side is pinged after half of `idle_timeout`, and cut after all of it.
+-- - After its own close the connection lingers: it reads on until the other side's close, for `idle_timeout` at most. The system answers
+--   data for a closed socket with a reset, and then forgets the messages that it has not delivered.
 -- @module holt.http.socket
+local Connection = require("holt.http.connection")
 local arguments = require("holt.util.arguments")
+local closing = require("holt.util.closing")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local semaphore = require("holt.util.semaphore")
+local show = require("holt.util.show")
 local syntax = require("holt.http.syntax")
+local tables = require("holt.util.tables")
 local timed = require("holt.util.timed")
 local unsendable = require("holt.util.unsendable")
 local wait_queue = require("holt.util.wait_queue")
@@ -17,20 +23,27 @@ local wait_queue = require("holt.util.wait_queue")
 local M = {}
 
 local GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" -- RFC 6455
-local NORMAL, ABNORMAL = 1000, 1006
+local NORMAL, ABNORMAL, POLICY_VIOLATION = 1000, 1006, 1008
 local BROKE_A_RULE = { [1002] = true, [1007] = true, [1009] = true }
 local NEVER_SENT = { [1005] = true, [1006] = true, [1015] = true } -- they say that a close had no code
 local READ_BYTES = 16 * 1024
 local INBOX_BYTES, MESSAGE_COST = 256 * 1024, 64
-local LINGER = 0.1 -- seconds that a side which has broken a rule has to read the reason
-local FAREWELL = 1 -- seconds that the other side has to confirm a close
+local LAST_WORD = 0.1 -- seconds that a side which has broken a rule has to read the reason
+local FAREWELL = 1 -- seconds that the other side has to confirm a close if this side is in a hurry
 
----@class holt.OpenWebSocket The private side of a holt.WebSocket.
+---@class holt.WebSocketParts
 ---@field connection holt.HttpConnection
 ---@field framer any
+---@field warn fun(problem: string) Writes to the log, with the name of the socket.
 ---@field protocol? string
 ---@field is_client? boolean
+
+---@class holt.OpenWebSocket: holt.WebSocketParts The private side of a holt.WebSocket.
 ---@field code? integer The close code.
+---@field reason? string That of the other side's close.
+---@field cause? string Why it has closed, for the error.
+---@field has_sent? boolean
+---@field was_canceled? boolean Its latest write was canceled while the other side took nothing.
 ---@field reader? holt.Task
 ---@field turns any A semaphore, so that messages are sent one by one.
 ---@field inbox any[] The messages from `at` to `last`, which cost `held` bytes.
@@ -43,14 +56,45 @@ local Socket = {}
 Socket.__index = Socket
 Socket.__name = "holt.websocket"
 
+---The sockets that wait for the other side's close, each with the time of its own.
+---@type table<holt.OpenWebSocket, number>
+local lingering = setmetatable({}, {
+  __mode = "k",
+  __gc = function(left) -- The process ends. Only a close that is overdue shows that the other side is behind.
+    local count = 0
+    for socket, since in pairs(left) do
+      if socket.has_sent and core.now() - since > FAREWELL then
+        count = count + 1
+      end
+    end
+    if count > 0 then
+      core.log("warn", ("the process ends, and the close of %d WebSockets is not confirmed; their last messages may be lost"):format(count))
+    end
+  end,
+})
+
+local function idle_timeout(self)
+  return self.connection.server.settings.idle_timeout
+end
+
 local function over(self, code)
   self.code = self.code or code
   self.arrived:open()
   self.taken:wake_all(true)
 end
 
+-- A full inbox stalls both directions in the end, so it is the likely cause of whichever failure comes first.
+local function fail(self)
+  if self.held > INBOX_BYTES and not self.code then
+    local unread = (self.last - self.at + 1) // 2
+    self.cause = ("its inbox was full, with %d unread messages; a script must receive them, even if it only sends"):format(unread)
+    self.warn("has closed: " .. self.cause)
+  end
+  over(self, ABNORMAL)
+end
+
 local function closed(self)
-  return errors.fail("closed", ("the WebSocket is closed (%d)"):format(self.code))
+  return errors.fail("closed", ("the WebSocket is closed (%d)%s"):format(self.code, self.cause and ": " .. self.cause or ""))
 end
 
 local function write(self, bytes, timeout)
@@ -58,14 +102,16 @@ local function write(self, bytes, timeout)
   if not turn then
     return errors.fail("timeout", ("an earlier message has not gone out within %g s; this one was not sent"):format(timeout))
   end
-  local ok, is_sent = pcall(self.connection.write, self.connection, bytes, timeout)
-  if ok and is_sent then
+  local has_returned, result = pcall(self.connection.write, self.connection, bytes, timeout)
+  self.was_canceled = not has_returned
+  if has_returned and result then
     return true
+  elseif has_returned or #bytes > Connection.PIECE then -- A cancel leaves a smaller frame unsent, but may cut a larger one.
+    self.connection.stream:close()
+    fail(self)
   end
-  self.connection.stream:close(true) -- a frame may have gone out in part
-  over(self, ABNORMAL)
-  if not ok then
-    error(is_sent, 0)
+  if not has_returned then
+    error(result, 0)
   end
   return closed(self)
 end
@@ -90,39 +136,83 @@ local function keep(self, messages)
   end
 end
 
+---Wait so long for the other side's close, and end the connection.
+local function linger(self, seconds)
+  local has_ended = self.reader:join(seconds)
+  if lingering[self] and self.has_sent and not has_ended then
+    self.warn(("has got no answer to its close within %g s; its last messages may be lost"):format(seconds))
+  end
+  lingering[self] = nil
+  self.connection.stream:close()
+end
+
+---Send a close frame and begin to linger, even if the caller is canceled.
+---@return true|nil is_sent
+local function send_close(self, bytes, seconds)
+  lingering[self] = core.now()
+  return closing.complete(function()
+    local is_sent = write(self, bytes)
+    core.go(linger, self, seconds)
+    return is_sent
+  end)
+end
+
 local function await_room(self)
   while self.held > INBOX_BYTES and not self.code do
-    if not self.taken:wait(core.now() + self.connection.server.settings.idle_timeout) then
-      return false
+    if not self.taken:wait(core.now() + idle_timeout(self)) and not self.code then
+      fail(self)
+      core.go(send_close, self, frame(self, "close", "the receiver's inbox is full", POLICY_VIOLATION), idle_timeout(self))
     end
   end
-  return true
+end
+
+local function is_timeout(err)
+  return err ~= nil and err.code == "timeout"
+end
+
+---@return string|nil bytes Nil: the connection has ended, or the other side is silent.
+local function read_more(self)
+  local stream, silence = self.connection.stream, idle_timeout(self) / 2
+  local bytes, err = stream:read_between(1, READ_BYTES, silence)
+  if is_timeout(err) and write(self, frame(self, "ping", "")) then
+    bytes, err = stream:read_between(1, READ_BYTES, silence)
+  end
+  if is_timeout(err) and self.code then -- No ping follows a close, so `linger` limits this wait.
+    bytes = stream:read_between(1, READ_BYTES)
+  end
+  return bytes
+end
+
+local function note_close(self, code, reason)
+  if reason and not self.code then
+    self.reason = reason
+    self.cause = ("the other side says: %s"):format((show.utf8(reason):gsub("%c", " ")))
+  end
+  over(self, code)
 end
 
 local function read(self)
-  local connection = self.connection
-  local bytes, silence = connection.bytes:sub(connection.at), connection.server.settings.idle_timeout / 2
+  local bytes = self.connection.bytes:sub(self.connection.at) ---@type string|nil
   while bytes do
     stir(self) -- The framer answers pings by itself.
-    local answer, messages, code = self.framer:feed(bytes)
+    local answer, messages, code, reason = self.framer:feed(bytes)
+    keep(self, messages)
+    if code then
+      note_close(self, code, reason)
+    end
     if answer ~= "" then
       write(self, answer)
     end
-    keep(self, messages)
     if code then
-      return over(self, code)
-    elseif not await_room(self) then
-      break
-    elseif #bytes == READ_BYTES then
+      return
+    end
+    await_room(self)
+    if #bytes == READ_BYTES then
       core.sleep(0)
     end
-    local err
-    bytes, err = connection.stream:read_between(1, READ_BYTES, silence)
-    if err and err.code == "timeout" and write(self, frame(self, "ping", "")) then
-      bytes = connection.stream:read_between(1, READ_BYTES, silence)
-    end
+    bytes = read_more(self)
   end
-  over(self, ABNORMAL)
+  fail(self)
 end
 
 function Socket:receive(opts)
@@ -170,15 +260,15 @@ function Socket:send(value, is_binary, opts)
     return closed(self)
   end
   local is_text = not is_binary and utf8.len(text)
+  self.has_sent = true
   return write(self, frame(self, is_text and "text" or "binary", text), timeout)
 end
 
----Let the other side confirm the close, and end the connection.
----@param self table A socket.
-local function finish(self)
-  self.reader:join(FAREWELL)
-  self.connection.stream:close()
-  self.reader:join()
+local function close_within(self, bytes, timeout)
+  local seconds = math.min(idle_timeout(self), math.max(timeout or math.huge, FAREWELL))
+  if not timed.call("socket:close", timeout, send_close, self, bytes, seconds) then
+    self.connection.stream:close(true)
+  end
 end
 
 function Socket:__close()
@@ -195,10 +285,10 @@ function Socket:close(code, reason, opts)
   elseif not self.code then
     over(self, code)
     local last = frame(self, "close", reason, NEVER_SENT[code] and 0 or code)
-    if not timed.call("socket:close", timeout, write, self, last) then
-      self.connection.stream:close(true)
-    elseif self.is_client then
-      core.go(finish, self)
+    if self.was_canceled then -- The cleanup of a canceled task must not hold up a stop or a reload.
+      core.go(close_within, self, last, timeout)
+    else
+      close_within(self, last, timeout)
     end
   end
 end
@@ -221,14 +311,11 @@ function M.check_protocols(what, protocols)
   end
 end
 
----@param connection holt.HttpConnection
----@param framer userdata
----@param protocol? string
----@param is_client? boolean
+---@param parts holt.WebSocketParts
 ---@return holt.WebSocket
-function M.new(connection, framer, protocol, is_client)
-  local self = { connection = connection, framer = framer, protocol = protocol, is_client = is_client, turns = semaphore.new(1),
-    inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(), taken = wait_queue.new() }
+function M.new(parts)
+  local self = tables.merged(parts, { turns = semaphore.new(1), inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(),
+    taken = wait_queue.new() })
   return setmetatable(self, Socket) --[[@as holt.WebSocket]]
 end
 
@@ -240,13 +327,31 @@ function M.start(self)
     local _ <close> = self.framer
     read(self)
     if BROKE_A_RULE[self.code] then -- it may be sending still, and a reset would overtake the reason
-      core.sleep(LINGER)
+      core.sleep(LAST_WORD)
     end
     self.connection.stream:close()
   end)
   return self.reader
 end
 
-M.finish = finish
+---Close the socket of a handler that has ended, and wait for the end of its connection. A server that closes cancels this task, and
+---then waits only briefly.
+---@param self table A socket.
+---@param code integer
+function M.finish(self, code)
+  core.go(self.close, self, code)
+  if not self.connection.server.is_closed then
+    pcall(self.reader.join, self.reader)
+  end
+  linger(self, FAREWELL)
+  self.reader:join()
+end
+
+---End the connections that linger. For holt.test, which counts sockets.
+function M.release()
+  for socket in pairs(lingering) do
+    core.go(linger, socket, FAREWELL)
+  end
+end
 
 return M

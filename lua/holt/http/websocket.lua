@@ -5,6 +5,7 @@
 -- @module holt.http.websocket
 local Connection = require("holt.http.connection")
 local core = require("holt.core")
+local log_limit = require("holt.script.log_limit")
 local origins = require("holt.http.origins")
 local responses = require("holt.http.response")
 local sockets = require("holt.http.socket")
@@ -38,9 +39,23 @@ function M.agree(connection, request, protocol)
     sockets.accept_of(request.headers["sec-websocket-key"]), protocol and ("Sec-WebSocket-Protocol: %s\r\n"):format(protocol) or ""))
 end
 
+local function warn(connection, problem)
+  local server = connection.server
+  local node = server.node
+  server.socket_warnings = server.socket_warnings or log_limit.new(node, node.name, "warnings about WebSockets")
+  if server.socket_warnings:admits(connection.peer) then
+    core.log("warn", ("%s: the WebSocket of %s at %s %s"):format(node.name, connection.peer, connection.label, problem))
+  end
+end
+
 local function serve(connection, request, handler, protocol)
   local server = connection.server
-  local socket = sockets.new(connection, server.wire.framer(server.settings.max_body_bytes), protocol)
+  local socket = sockets.new({
+    connection = connection,
+    framer = server.wire.framer(server.settings.max_body_bytes),
+    protocol = protocol,
+    warn = function(problem) warn(connection, problem) end,
+  })
   M.agree(connection, request, protocol)
   local reader = sockets.start(socket)
   local watcher = core.go(function()
@@ -50,8 +65,7 @@ local function serve(connection, request, handler, protocol)
   local ok = connection:protect(handler, socket, request)
   watcher:cancel()
   local outcome = ok and NORMAL or FAILED
-  socket:close(server.is_closed and GOING_AWAY or outcome)
-  sockets.finish(socket)
+  sockets.finish(socket, server.is_closed and GOING_AWAY or outcome)
 end
 
 -- The first of the route's subprotocols that the client offers.

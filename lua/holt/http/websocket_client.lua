@@ -32,7 +32,6 @@ local RULES = {
   idle_timeout = { "seconds", min = 0.01 },
 }
 local GOING_AWAY = 1001
-local GOODBYE = { timeout = 1 }
 
 local SOCKETS = scope.kind({
   name = "connection",
@@ -41,7 +40,7 @@ local SOCKETS = scope.kind({
     local stashed = reason ~= "stop" and scope.stashed() or {}
     for socket in pairs(group.members) do
       if not stashed[socket] then
-        core.go(socket.close, socket, GOING_AWAY, "", GOODBYE)
+        core.go(socket.close, socket, GOING_AWAY)
       end
     end
   end,
@@ -58,12 +57,17 @@ local function check_headers(headers)
 end
 
 ---@return holt.WebSocket
-local function start(wire, stream, protocol, opts)
+local function start(wire, stream, label, protocol, opts)
   -- A connection takes its timeouts from its server, and needs nothing else of it for writing.
   local settings = { idle_timeout = opts.idle_timeout or defaults.websocket.idle_timeout, write_timeout = defaults.web.write_timeout }
   local server = { settings = settings } ---@type any
-  local connection = Connection.new(server, stream)
-  local socket = sockets.new(connection, wire.framer(opts.max_bytes or defaults.websocket.max_bytes, true), protocol, true)
+  local socket = sockets.new({
+    connection = Connection.new(server, stream),
+    framer = wire.framer(opts.max_bytes or defaults.websocket.max_bytes, true),
+    protocol = protocol,
+    is_client = true,
+    warn = function(problem) core.log("warn", ("the WebSocket %s %s"):format(label, problem)) end,
+  })
   sockets.start(socket)
   local run = scope.current()
   if run and run.state ~= "closed" then
@@ -102,7 +106,7 @@ function M.open(text, opts)
     local details = { status = answer.status, hint = client_tls.HINTS[answer.code] }
     return errors.fail(answer.code, ("%s: %s"):format(label, answer.message), details)
   end
-  return start(wire, stream, answer["sec-websocket-protocol"], opts)
+  return start(wire, stream, label, answer["sec-websocket-protocol"], opts)
 end
 
 return M

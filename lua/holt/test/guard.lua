@@ -41,6 +41,9 @@ local function end_nodes(scope)
   if package.loaded["holt.http.client"] then
     require("holt.http.client").release()
   end
+  if package.loaded["holt.http.socket"] then
+    require("holt.http.socket").release()
+  end
   if package.loaded["holt.postgres.library"] then
     require("holt.postgres.library").release()
   end

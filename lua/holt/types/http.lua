@@ -225,6 +225,7 @@ function Request:form() end
 ---A WebSocket, as a handler of the server and `holt.http.websocket` get it.
 ---@class holt.WebSocket
 ---@field code? integer The close code, once the socket is closed.
+---@field reason? string The reason that the other side has given, if it closed first.
 ---@field protocol? string The agreed subprotocol; nil if the client asked for none.
 local Socket = {}
 
@@ -247,7 +248,7 @@ function Socket:messages(options) end
 ---@return holt.Error? err closed, codec, timeout
 function Socket:send(value, is_binary, options) end
 
----Close it.
+---Close it, without waiting for the answer. The connection lingers until the other side confirms, for `idle_timeout` at most.
 ---@param code? integer Default 1000.
 ---@param reason? string
 ---@param options? { timeout?: number } After this time the connection is cut.

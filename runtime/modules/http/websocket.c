@@ -3,7 +3,8 @@
  * wslay joins fragments, checks masks and UTF-8, and answers pings, closes and broken rules by itself. */
 #include "http/frames.h"
 
-#define FRAMER "holt.http.framer"
+#define FRAMER       "holt.http.framer"
+#define REASON_BYTES 123 /* A close frame has at most 125 bytes, two of which are its code. */
 
 struct framer {
   struct holt__frames frames;  /* It comes first, for wslay's callbacks. Its context is NULL once closed. */
@@ -11,12 +12,17 @@ struct framer {
   struct holt_writer out;
   unsigned code_bytes_left; /* of the code of a close frame that is arriving */
   uint16_t code;
+  bool is_closing; /* The frame that is arriving is a close. */
+  size_t reason_len;
+  char reason[REASON_BYTES];
 };
 
 static void on_frame(wslay_event_context_ptr context, const struct wslay_event_on_frame_recv_start_arg *frame,
                      void *arg) {
+  struct framer *f = arg;
   (void)context;
-  ((struct framer *)arg)->code_bytes_left = frame->opcode == WSLAY_CONNECTION_CLOSE ? 2 : 0;
+  f->is_closing = frame->opcode == WSLAY_CONNECTION_CLOSE;
+  f->code_bytes_left = 2;
 }
 
 /* wslay takes the codes that were registered after RFC 6455 for a broken rule. The first close in its queue
@@ -25,7 +31,11 @@ static void on_chunk(wslay_event_context_ptr context, const struct wslay_event_o
                      void *arg) {
   enum { SERVICE_RESTART = 1012, BAD_GATEWAY = 1014 };
   struct framer *f = arg;
-  for (size_t i = 0; i < chunk->data_length && f->code_bytes_left > 0; i++) {
+  for (size_t i = 0; i < chunk->data_length && f->is_closing; i++) {
+    if (f->code_bytes_left == 0) {
+      if (f->reason_len < REASON_BYTES) f->reason[f->reason_len++] = (char)chunk->data[i];
+      continue;
+    }
     f->code = (uint16_t)(f->code << 8 | chunk->data[i]);
     if (--f->code_bytes_left == 0 && f->code >= SERVICE_RESTART && f->code <= BAD_GATEWAY)
       (void)wslay_event_queue_close(context, f->code, NULL, 0); /* fails if this side has closed first */
@@ -61,7 +71,8 @@ static int push_output(lua_State *L, struct framer *f) {
   return 1;
 }
 
-/* framer:feed(bytes) -> bytes to send, { message, is_binary, … }, the code of the close or nothing */
+/* framer:feed(bytes) -> bytes to send, { message, is_binary, … }; after a close also its code, and
+ * the reason if the other side has given one */
 static int l_feed(lua_State *L) {
   struct framer *f = check_framer(L);
   size_t len;
@@ -79,8 +90,11 @@ static int l_feed(lua_State *L) {
   }
   empty(&f->messages);
   if (wslay_event_want_read(f->frames.context)) return 2;
-  lua_pushinteger(L, wslay_event_get_status_code_sent(f->frames.context));
-  return 3;
+  uint16_t code = wslay_event_get_status_code_sent(f->frames.context);
+  lua_pushinteger(L, code);
+  if (f->reason_len == 0 || code != f->code) return 3;
+  lua_pushlstring(L, f->reason, f->reason_len);
+  return 4;
 }
 
 /* framer:frame("text" | "binary" | "ping" | "close", bytes, code) -> bytes to send; none after a close */
