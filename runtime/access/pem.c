@@ -11,8 +11,9 @@ static bool ends_with(const char *text, const char *end) {
   return len >= end_len && strcmp(text + len - end_len, end) == 0;
 }
 
-/* One part; false: it is damaged. Parts of other kinds, such as EC PARAMETERS, are passed over. */
-static bool take(struct holt_pem *pem, const char *kind, const uint8_t *der, long len) {
+/* One part; false: it is damaged. A private key goes to `*key`, which the caller frees. Parts of other kinds,
+ * such as EC PARAMETERS, are passed over. */
+static bool take(struct holt_pem *pem, const char *kind, const uint8_t *der, long len, EVP_PKEY **key) {
   if (strcmp(kind, PEM_STRING_X509) == 0 || strcmp(kind, PEM_STRING_X509_OLD) == 0) {
     X509 *certificate = d2i_X509(NULL, &der, len);
     return certificate != NULL && sk_X509_push(pem->certificates, certificate) > 0;
@@ -22,15 +23,25 @@ static bool take(struct holt_pem *pem, const char *kind, const uint8_t *der, lon
     return list != NULL && sk_X509_CRL_push(pem->lists, list) > 0;
   }
   if (ends_with(kind, "PRIVATE KEY")) {
-    pem->key = d2i_AutoPrivateKey(NULL, &der, len);
-    return pem->key != NULL;
+    *key = d2i_AutoPrivateKey(NULL, &der, len);
+    return *key != NULL;
   }
   return true;
 }
 
-static int check(const struct holt_pem *pem, const char *kind, const char *header, struct holt_err *err) {
+/* `key` is taken. A text has its key twice if one file was named as both the certificate and the key. */
+static int keep_key(struct holt_pem *pem, EVP_PKEY *key, struct holt_err *err) {
+  if (pem->key == NULL) {
+    pem->key = key;
+    return 0;
+  }
+  bool is_same = EVP_PKEY_eq(pem->key, key) == 1;
+  EVP_PKEY_free(key);
+  return is_same ? 0 : holt_err_set(err, HOLT_EINVAL, "there is more than one private key in it");
+}
+
+static int check(const char *kind, const char *header, struct holt_err *err) {
   if (!ends_with(kind, "PRIVATE KEY")) return 0;
-  if (pem->key != NULL) return holt_err_set(err, HOLT_EINVAL, "there is more than one private key in it");
   if (strstr(header, "ENCRYPTED") == NULL && strstr(kind, "ENCRYPTED") == NULL) return 0;
   return holt_err_set(err, HOLT_EINVAL,
                       "the private key has a passphrase; take it off: openssl pkey -in FILE -out NEW");
@@ -52,9 +63,11 @@ static int read_parts(BIO *bio, struct holt_pem *pem, struct holt_err *err) {
         return holt_err_set(err, HOLT_ECORRUPT, "part %zu of the PEM text is cut or garbled", count + 1);
       return count > 0 ? 0 : holt_err_set(err, HOLT_EINVAL, "there is no PEM text (-----BEGIN …) in it");
     }
-    int rc = check(pem, kind, header, err);
-    if (rc == 0 && !take(pem, kind, der, len))
+    EVP_PKEY *key = NULL;
+    int rc = check(kind, header, err);
+    if (rc == 0 && !take(pem, kind, der, len, &key))
       rc = holt_err_set(err, HOLT_ECORRUPT, "part %zu of the PEM text, %.40s, is damaged", count + 1, kind);
+    if (key != NULL) rc = keep_key(pem, key, err);
     OPENSSL_free(kind);
     OPENSSL_free(header);
     OPENSSL_clear_free(der, (size_t)len);

@@ -16,8 +16,8 @@ struct holt_pem {
   EVP_PKEY *key; /* NULL: none */
 };
 
-/* Errors: HOLT_ECORRUPT a part is cut or garbled; HOLT_EINVAL there is no PEM in it, or more than one private
- * key, or one with a passphrase; HOLT_ETOOLARGE. On success release `out` with holt_pem_free. */
+/* Errors: HOLT_ECORRUPT a part is cut or garbled; HOLT_EINVAL there is no PEM in it, or two different private
+ * keys, or one with a passphrase; HOLT_ETOOLARGE. On success release `out` with holt_pem_free. */
 int holt_pem_read(struct holt_buf text, struct holt_pem *out, struct holt_err *err);
 void holt_pem_free(struct holt_pem *pem); /* harmless for one of zeros */
 /* The certificate that belongs to the private key, borrowed; NULL: none does. */

@@ -2,6 +2,7 @@
 local certificates = require("spec.helper.certificates")
 local files = require("spec.helper.files")
 local holt = require("holt")
+local net_tls = require("holt.net.tls")
 local pem = require("holt.util.pem")
 local saved = require("spec.helper.saved")
 local test = require("holt.test")
@@ -18,6 +19,24 @@ describe("a file of PEM", function()
       local url = webs.serve({ tls = keys }).url:gsub("127.0.0.1", certificates.NAME)
       assert.equal(200, assert(holt.http.request(url .. "/live", { authority = made.authority, proxy = "" })).status, name)
     end
+  end)
+
+  it("may be named as both the certificate and the key, in either order", function()
+    local made = certificates.get()
+    local certificate, key = files.read(made.certificate), files.read(made.key)
+    for _, text in ipairs({ certificate .. key, key .. certificate }) do
+      local both = test.write("both.pem", text)
+      local tls = { certificate = both, key = both }
+      local url = webs.serve({ tls = tls }).url:gsub("127.0.0.1", certificates.NAME)
+      assert.equal(200, assert(holt.http.request(url .. "/live", { authority = made.authority, proxy = "" })).status)
+      assert(net_tls.context(net_tls.check_server("listen", tls)))
+    end
+  end)
+
+  it("is refused with two different private keys", function()
+    local made = certificates.get()
+    local plan = net_tls.check_server("listen", { certificate = made.client_keys, key = made.key })
+    assert.matches("more than one private key", select(2, net_tls.context(plan)).message)
   end)
 
   it("is mended for a library only while it needs that, and follows a renewal", function()

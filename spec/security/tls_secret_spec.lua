@@ -52,6 +52,14 @@ describe("a folder of keys", function()
     assert.not_matches("chmod", a:output())
   end)
 
+  it("may have the certificate and the key in both of their files", function()
+    local texts = issue("hub")
+    local both = texts["tls.crt"] .. texts["tls.key"]
+    texts["tls.crt"], texts["tls.key"] = both, both
+    local hub = test.start { name = "hub", script = SCRIPT, flags = { "--keys", mount("hub", texts) } }
+    assert.is_number((hub:eval("node:status().certificate.expires")))
+  end)
+
   it("keeps the former keys while the secret is damaged, and takes a revocation list #slow", function()
     local texts = issue("a")
     local a = start("a", texts)

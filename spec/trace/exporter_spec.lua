@@ -198,6 +198,18 @@ describe("a collector", function()
     shop:eval("make(1)")
     assert.same(1, settled(shop).exported)
   end)
+
+  it("with mutual TLS takes one file as both the certificate and the key", function()
+    local files = certificates.get()
+    finally(certificates.remove)
+    local keys = test.write("server.pem", paths.read(files.certificate) .. paths.read(files.key))
+    local collector = collectors.start({ keys = keys, authority = files.authority })
+    local shop = start(collector, { OTEL_EXPORTER_OTLP_ENDPOINT = (collector.url:gsub("127.0.0.1", certificates.NAME)),
+      OTEL_EXPORTER_OTLP_CERTIFICATE = files.authority, OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE = files.client_keys,
+      OTEL_EXPORTER_OTLP_CLIENT_KEY = files.client_keys })
+    shop:eval("make(1)")
+    assert.same(1, settled(shop).exported)
+  end)
 end)
 
 describe("a script that ends", function()

@@ -39,7 +39,7 @@ function net.connect(address, options) end
 ---@class holt.ServerTls
 ---@field keys? string Its certificate, intermediate certificates and private key.
 ---@field certificate? string With `key`, in the place of `keys`.
----@field key? string The private key of `certificate`.
+---@field key? string The private key of `certificate`. Both may name the same file.
 ---@field authority? string Clients must show a certificate of one of these authorities.
 
 ---@class holt.ListenOptions
