@@ -2,6 +2,7 @@
 -- @module holt.cli.keys.grant
 local folder = require("holt.cli.keys.folder")
 local index = require("holt.cli.keys.index")
+local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
 
@@ -12,50 +13,102 @@ M.FLAGS = {
   folder.FLAG,
   { "days", value = "N", help = "days for which the certificate is valid (default: 365)", kind = "integer", min = 1 },
   { "allow", value = "RULE", is_repeatable = true,
-    help = 'add an allow rule, written "PERMISSION PATTERN"; anything that is not allowed is then denied' },
-  { "deny", value = "RULE", help = 'add a deny rule, written "PERMISSION PATTERN"', is_repeatable = true },
-  { "no-rules", help = "grant all permissions, regardless of the rules in the node's previous certificate" },
+    help = 'an allow rule, written "PERMISSION PATTERN"; anything that is not allowed is then denied, and the previous rules are dropped' },
+  { "deny", value = "RULE", is_repeatable = true,
+    help = 'a deny rule, written "PERMISSION PATTERN"; without --allow and --no-rules, it is added to the previous rules' },
+  { "no-rules", help = "drop the rules of the node's previous certificate; the new one allows everything that no --deny forbids" },
 }
 
----The rules that the flags give, as one text. "": all is allowed; nil: the flags do not say.
+---@class holt.GivenRules
+---@field list string[]
+---@field replaces boolean The rules of the previous certificate are dropped.
+
+---The rules that the flags give.
 ---@param values table
----@return string|nil
+---@return holt.GivenRules
 function M.rules(values)
-  local rules = {}
+  local list = {}
   for _, word in ipairs({ "allow", "deny" }) do
     for _, rule in ipairs(values[word] or {}) do
       if rule:find("[;\n]") then
         transfer.fail("--%s '%s': one rule at a time; give --%s again for the next one", word, rule, word)
       end
-      rules[#rules + 1] = word .. " " .. rule
+      list[#list + 1] = word .. " " .. rule
     end
   end
-  if values.no_rules and rules[1] then
-    transfer.fail("--no-rules does not go with --allow and --deny; give one or the other")
-  elseif not values.no_rules and not rules[1] then
-    return nil
+  local allows = (values.allow or {})[1] ~= nil
+  if values.no_rules and allows then
+    transfer.fail("--no-rules does not go with --allow, which drops the previous rules itself; give one or the other")
   end
-  return table.concat(rules, ";")
+  return { list = list, replaces = allows or values.no_rules == true }
 end
 
----The rules of a new certificate: the given ones, or else those of the last certificate of that name.
----@param given? string
----@param before? holt.Issued
+---A rule with single spaces, so that equal rules have equal texts.
+---@param rule string
 ---@return string
-function M.inherit(given, before)
-  if given or not (before and before.rules) then
-    return given or ""
-  end
-  local rules = before.rules:gsub("[;\n]%s*", "; ")
-  term.note("%s keeps its rules: %s\nOther rules need --allow and --deny, or --no-rules.", before.name, rules)
-  return before.rules
+local function normalize(rule)
+  return table.concat(lists.matches(rule, "%S+"), " ")
 end
 
----Print where the node's file is, and what to type next.
----@param path string
+---@param entry? holt.Issued
+---@return string[]
+local function rules_of(entry)
+  local text = entry and entry.rules
+  return lists.matches(text or "", "[^;%s][^;\n]*")
+end
+
+---The rules that `others` lacks, each once.
+---@param rules string[]
+---@param others string[]
+---@return string[]
+local function difference(rules, others)
+  local is_known, list = {}, {}
+  for i, rule in ipairs(lists.joined(others, rules)) do
+    if i > #others and not is_known[normalize(rule)] then
+      list[#list + 1] = rule
+    end
+    is_known[normalize(rule)] = true
+  end
+  return list
+end
+
+---The rules of a new certificate, as one text. The empty text allows everything.
+---@param given holt.GivenRules
+---@param before? holt.Issued The last certificate of that name.
+---@return string
+local function rules_after(given, before)
+  if given.replaces then
+    return table.concat(given.list, ";")
+  end
+  local inherited = rules_of(before)
+  return table.concat(lists.joined(inherited, difference(given.list, inherited)), ";")
+end
+
 ---@param entry holt.Issued
-function M.tell(path, entry)
+---@param before? holt.Issued
+local function tell_rules(entry, before)
+  local rules = rules_of(entry)
+  local dropped = difference(rules_of(before), rules)
+  if rules[1] then
+    term.note("%s has these rules: %s", entry.name, table.concat(rules, "; "))
+  else
+    term.note("%s has no rules, so it has all permissions", entry.name)
+  end
+  if dropped[1] then
+    term.note("these rules of its previous certificate are dropped: %s", table.concat(dropped, "; "))
+  end
+end
+
+---Issue a certificate. Print where the node's file is, its rules, and what to type next.
+---@param authority holt.KeysFolder
+---@param name string
+---@param given holt.GivenRules
+---@param days? integer
+function M.issue(authority, name, given, days)
+  local before = index.newest(authority.issued, name)
+  local path, entry = authority:issue(name, rules_after(given, before), days or M.DAYS)
   term.print(path)
+  tell_rules(entry, before)
   term.note("%s holds all that node %s needs, until %s. Copy it to the node's machine, and start the node with it:\n"
     .. "  scp %s HOST:\n  holt run node.lua --name %s --keys %s", path, entry.name, index.date(entry.expires):sub(1, 10),
     folder.quote(path), folder.quote(entry.name), folder.quote(path:match("[^/]*$")))

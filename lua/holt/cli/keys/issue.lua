@@ -9,7 +9,7 @@ return {
   name = "keys issue",
   usage = "holt keys issue NAME [options]",
   summary = "Issue a certificate for a node. The command writes NAME.keys, the only file that a node with that name needs. If the node's "
-    .. "previous certificate was revoked or has expired, its permission rules carry over unless you give new ones.",
+    .. "previous certificate was revoked or has expired, its permission rules carry over unless you give --allow or --no-rules.",
   examples = {
     { "holt keys issue n2", "create keys/n2.keys, valid for a year" },
     { "holt keys issue gauge --allow \"emit readings.>\"", "issue a certificate that only permits publishing readings" },
@@ -25,7 +25,7 @@ return {
       transfer.fail("%s has a certificate, good until %s; %s makes a new one", name, index.date(before.expires):sub(1, 10),
         folder.command(authority.path, "renew " .. folder.quote(name)))
     end
-    grant.tell(authority:issue(name, grant.inherit(rules, before), values.days or grant.DAYS))
+    grant.issue(authority, name, rules, values.days)
     return 0
   end,
 }

@@ -7,10 +7,12 @@ return {
   name = "keys renew",
   usage = "holt keys renew NAME [options]",
   summary = "Renew a node's certificate. The command replaces NAME.keys with a new certificate and private key. The permission rules carry "
-    .. "over unless you give new ones. The old certificate stays valid until it expires. A running node does not need a restart.",
+    .. "over unless you give --allow or --no-rules. The old certificate stays valid until it expires. A running node does not need a "
+    .. "restart.",
   examples = {
     { "holt keys renew n2", "renew the certificate for another year" },
     { "holt keys renew gauge --allow \"emit readings.>\" --days 30", "renew it for 30 days, with different permissions" },
+    { "holt keys renew gauge --deny \"emit readings.test\"", "keep its rules, and add a deny rule" },
   },
   flags = grant.FLAGS,
   arguments = { min = 1, max = 1, names = "NAME" },
@@ -21,7 +23,7 @@ return {
     if before.revoked then
       transfer.fail("%s was revoked; if the node is to return: %s", name, folder.command(authority.path, "issue " .. folder.quote(name)))
     end
-    grant.tell(authority:issue(name, grant.inherit(rules, before), values.days or grant.DAYS))
+    grant.issue(authority, name, rules, values.days)
     return 0
   end,
 }
