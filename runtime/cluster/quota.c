@@ -15,6 +15,7 @@
 
 #include "base/log.h"
 #include "cluster/agreed.h"
+#include "cluster/peers/peers.h"
 #include "cluster/storage/storage.h"
 #include "env/memory.h"
 
@@ -153,6 +154,7 @@ static void agree(struct holt_cluster *c) {
 
 int holt_cluster_set_quota(struct holt_cluster *c, uint64_t max_bytes, struct holt_err *err) {
   HOLT_ASSERT(max_bytes <= HOLT_CLUSTER_QUOTA_MAX);
+  if (!holt_cluster_is_leader(c) && holt__rights_check_own(c, err) != 0) return HOLT_EDENIED;
   int rc = holt_cluster_knows(c, 3, err);
   if (rc == 0 && c->raft) propose(c, HOLT__QUOTA_SET, max_bytes);
   return rc;

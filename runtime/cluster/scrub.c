@@ -8,10 +8,7 @@ int holt_cluster_scrub(struct holt_cluster *c, struct holt_err *err) {
   static const uint8_t entry[] = {HOLT__ENTRY_SCRUB};
   if (!c->raft || !holt_cluster_has_state(c))
     return holt_err_set(err, HOLT_EAGAIN, "this node does not have the cluster's state yet");
-  if (holt__rights_are_own_limited(c))
-    return holt_err_set(err, HOLT_EDENIED,
-                        "the certificate of node '%s' does not allow 'write >'; ask at a voter",
-                        c->node_name);
+  if (holt__rights_check_own(c, err) != 0) return HOLT_EDENIED;
   int rc = holt_cluster_knows(c, HOLT__SCRUB_VERSION, err);
   if (rc != 0) return rc;
   if (holt_collections_is_finalizing(c->machine.collections))

@@ -175,10 +175,7 @@ int holt_cluster_lift_hold(struct holt_cluster *c, struct holt_err *err) {
   if (!c->raft || !holt_cluster_has_state(c))
     return holt_err_set(err, HOLT_EAGAIN, "this node does not have the cluster's state yet");
   if (agreed(c) == HOLT_COLLECTIONS_VERSION) return 0;
-  if (holt__rights_are_own_limited(c))
-    return holt_err_set(err, HOLT_EDENIED,
-                        "the certificate of node '%s' does not allow 'write >'; ask at a voter",
-                        c->node_name);
+  if (holt__rights_check_own(c, err) != 0) return HOLT_EDENIED;
   struct support all = known_by_all(c);
   if (all.oldest != 0 && holt__neighbour_by_id(c, all.oldest))
     return holt_err_set(err, HOLT_EVERSION, "member '%s' runs an older holt; update it first",

@@ -96,7 +96,7 @@ describe("a node whose certificate has rules", function()
     assert.is_true(clerk:eval([[return (node:map("stock"):destroy())]]))
   end)
 
-  it("is told that it may not lift a hold, remove a member or move the lead #slow", function()
+  it("is told that it may not lift a hold, set the quota, remove a member or move the lead #slow", function()
     local hub = start("hub", { cluster = "hold_version = true, cluster = { name = 'shop', members = 1 }" })
     local viewer = start("viewer", {
       cluster = ("cluster = { name = 'shop', join = { %q } }"):format(hub:address()),
@@ -104,7 +104,7 @@ describe("a node whose certificate has rules", function()
     })
     viewer:eval("assert(node:ready(20))", 30)
     for _, call in ipairs { "lift_hold({ timeout = 3 })", "remove_member('hub', { timeout = 3 })", "transfer(nil, { timeout = 3 })",
-      "scrub({ timeout = 3 })" } do
+      "scrub({ timeout = 3 })", "set_quota(1 << 24, { timeout = 3 })" } do
       local code, message = viewer:eval("return fails(node:" .. call .. ")")
       assert.equal("denied", code, call)
       assert.matches("node 'viewer' does not allow 'write >'", message, 1, true)

@@ -158,14 +158,14 @@ function Node:remove_member(name, options) end
 ---@param bytes integer|nil At least 64 KiB; nil restores the default, the smallest `max_state_bytes` of the voters.
 ---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err no_quorum, timeout, wrong_version, closed
+---@return holt.Error? err no_quorum, timeout, wrong_version, denied, closed
 function Node:set_quota(bytes, options) end
 
 ---Lift the hold of `hold_version`: the members agree on the newest version, and the previous release refuses their folders from then on.
 ---All members must be connected and upgraded. Without a hold it only waits for that version. See docs/run/upgrade.md.
 ---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err no_quorum, timeout, wrong_version, closed
+---@return holt.Error? err no_quorum, timeout, wrong_version, denied, closed
 function Node:lift_hold(options) end
 
 ---@class holt.ScrubOptions

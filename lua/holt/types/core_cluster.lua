@@ -57,7 +57,7 @@ function core.cluster_time(node) end
 ---@param node holt.Node
 ---@param bytes integer
 ---@return true|nil ok
----@return holt.Error? err again, wrong_version, closed
+---@return holt.Error? err again, wrong_version, denied, closed
 function core.cluster_set_quota(node, bytes) end
 
 ---Ask the leader for the newest version in spite of a hold. The request can be lost.

@@ -137,6 +137,8 @@ bool holt__invitation_explain(struct holt_cluster *c, const struct holt__neighbo
 bool holt__rights_are_full(const struct holt__neighbour *next);
 /* Whether a neighbour has said that the rules of this node do not. */
 bool holt__rights_are_own_limited(const struct holt_cluster *c);
+/* HOLT_EDENIED with a sentence if they are, else 0. */
+int holt__rights_check_own(const struct holt_cluster *c, struct holt_err *err);
 /* Whether they let it into this cluster. If not, both sides have been told. */
 bool holt__rights_allow_join(struct holt_cluster *c, struct holt__neighbour *next);
 /* Whether the neighbour may send this message of the cluster. `rest` stands behind the kind. */

@@ -30,6 +30,12 @@ bool holt__rights_are_own_limited(const struct holt_cluster *c) {
   return false;
 }
 
+int holt__rights_check_own(const struct holt_cluster *c, struct holt_err *err) {
+  if (!holt__rights_are_own_limited(c)) return 0;
+  return holt_err_set(err, HOLT_EDENIED,
+                      "the certificate of node '%s' does not allow 'write >'; ask at a voter", c->node_name);
+}
+
 /* The handshake has refused an instance only if it said there that it is a member. */
 static int check_joiner(const struct holt_cluster *c, struct holt_link *link, struct holt_err *err) {
   size_t len = strlen(c->name);
