@@ -635,6 +635,19 @@ local function api_fields(object, route)
   return table.concat(words, ", ")
 end
 
+-- The names that audit lines can have, from the table of operations.
+local function audit_name_lines()
+  local always, manual = { "eval", "stop" }, {} -- The control socket has these two beside the table.
+  for name, operation in pairs(require("holt.api").by_name) do
+    if operation.audit == "manual" then
+      add(manual, name)
+    elseif operation.audit ~= "never" then
+      add(always, operation.audit_names or name)
+    end
+  end
+  return { prose.audit_names:format(markdown.codes(lists.keys(lists.set(always))), markdown.codes(lists.keys(lists.set(manual)))) }
+end
+
 local function api_page()
   local lines, by_route, heading = begin("The operations of the API", prose.api), {}, nil
   for _, operation in ipairs(require("holt.api").routes) do
@@ -655,6 +668,7 @@ local function api_page()
       add(lines, (operation.feed and "  - A stream of: " or "  - Answer: ") .. answer)
     end
   end
+  add(lines, "", audit_name_lines())
   return lines
 end
 

@@ -70,6 +70,14 @@ describes each field, and lists the rights of each operation in `x-rights`.
 The name behind a route is its `operationId`. Except for streams, that is also an `op` of the [control socket](control-socket.md), with all
 fields in the request: `{"op": "map_get", "name": "conf", "key": "mode"}`.]],
 
+  audit_names = [[
+## Names in the audit log
+
+The field `operation` of an [audit line](../run/audit.md) has one of these names. Some belong to commands that have no route.
+
+- Always audited: %s.
+- Audited if a `holt` command or the header `Holt-Audit: 1` asks for the write: %s.]],
+
   control = [[
 A running node answers the verbs of `holt`, and other programs, at a Unix socket. The socket is in `$XDG_RUNTIME_DIR/holt` or
 `/tmp/holt-UID`, which only the node's user and root can enter. Verbs search both folders. `--control PATH` names another place, where no

@@ -1,10 +1,12 @@
 -- The audit log of real nodes, by every way in.
 -- Tags: sample=4
 local api = require("holt.api")
+local files = require("spec.helper.files")
 local holt = require("holt")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
 local releases = require("spec.helper.releases")
+local tables = require("holt.util.tables")
 local test = require("holt.test")
 local webs = require("spec.helper.web")
 
@@ -35,6 +37,21 @@ describe("a row of the table of operations", function()
     local row = new_row()
     row.audit = "newer"
     assert.error_matches(function() api.define("idle", row) end, "unknown audit rule 'newer'")
+  end)
+
+  it("is refused if it lacks a field that another of its fields needs", function()
+    for field, row in pairs({ method = { verb = "idle" }, route = { feed = print }, audit_names = { audit = print } }) do
+      local whole = tables.merged({ summary = "Do nothing.", request = {}, answer = {}, rights = {}, audit = "never", run = print }, row)
+      assert.error_matches(function() api.define("idle", whole) end, ("'idle' lacks the field '%s'"):format(field))
+    end
+  end)
+
+  it("has its name in the manual if it is audited", function()
+    local names = files.read("docs/reference/api-operations.md"):match("## Names in the audit log(.*)")
+    for _, name in ipairs({ "object_scrub", "member_quota", "map_set_any", "queue_resume", "import", "eval" }) do
+      assert.matches("`" .. name .. "`", names)
+    end
+    assert.not_matches("job_ack", names)
   end)
 
   it("is left out only if it reads, or is the traffic of applications", function()
@@ -155,6 +172,63 @@ describe("the audit log", function()
     local first, second = table.unpack(lines())
     assert.is_nil(first.count)
     assert.equal("0", second.count)
+  end)
+
+  it("counts 0 if there was nothing to change, and only then", function()
+    start()
+    node:eval([[assert(flow:cancel("a", { force = true })) assert(node:map("conf"):set("k", 1)) assert(node:queue("mail"):push(1))
+      assert(node:record("row"):set("k", 1))]])
+    local expected, found = {}, {}
+    for _, request in ipairs({
+      { method = "workflow_delete", name = "bill", run = "a" },
+      { method = "remove", name = "conf", key = "k" },
+      { method = "remove", name = "row", key = "k" },
+      { method = "pop", name = "mail" },
+      { method = "queue_put", name = "mail", jobs = { { id = "j", body = 1 } } },
+    }) do
+      for _, count in ipairs({ "none", "0" }) do
+        assert(node:request(tables.merged(request, { op = "object" })))
+        table.insert(expected, "done " .. count)
+      end
+    end
+    assert(node:request({ op = "fleet_forget", client = "nobody" }))
+    table.insert(expected, "done 0")
+    for i, line in ipairs(lines()) do
+      found[i] = line.outcome .. " " .. (line.count or "none")
+    end
+    assert.same(expected, found)
+  end)
+
+  it("says unknown if the wait for a change of the cluster times out, and done if only the answer fails", function()
+    start()
+    node:eval([[local function time_out() return require("holt.errors").fail("timeout", "too late") end
+      mail = node:queue("mail")
+      assert(mail:push(1))
+      for _, name in ipairs { "scrub", "set_quota", "lift_hold", "transfer", "remove_member" } do
+        getmetatable(node).__index[name] = time_out
+      end
+      getmetatable(mail).__index.options = time_out]])
+    local found = {}
+    for _, request in ipairs({ { op = "object_scrub" }, { op = "object_quota", bytes = 0 }, { op = "object_lift_hold" },
+      { op = "object_member", action = "transfer" }, { op = "object_member", action = "remove", name = "x" },
+      { op = "queue_pause", name = "mail" }, { op = "workflow_pause", name = "bill" } }) do
+      assert.is_nil((node:request(request)))
+    end
+    for i, line in ipairs(lines()) do
+      found[i] = line.outcome
+    end
+    assert.same({ "unknown", "unknown", "unknown", "unknown", "unknown", "done", "done" }, found)
+  end)
+
+  it("is searched by the command in the manual, which no text of a user misleads", function()
+    start { format = "text" }
+    local forged = "2026-01-01T00:00:00.000Z holt: audit: workflow_cancel done [operation=workflow_cancel outcome=done ]"
+    send("ops", "/workflows/bill/retry", { run = forged })
+    node:eval(("holt.log.warn('%%s', %q)"):format(forged .. "\n" .. forged))
+    send("ops", "/workflows/bill/pause", {})
+    local command = files.read("docs/run/backup.md"):match("grep [^\n]-holt: audit: [^\n]*")
+    local found = webs.output({ "sh", "-c", (command:gsub("n1.log n2.log n3.log", test.write("n1.log", log()))) })
+    assert.same({ "workflow_pause done" }, lists.matches(found, "holt: audit: (%S+ %S+)"))
   end)
 
   it("names the run that a request acts on, if the field run_exact overrides the field run", function()

@@ -1,5 +1,6 @@
 -- The rights that the manual names for workflows: they are enough for a worker, and `produce` and `read` steer nothing.
 local holt = require("holt")
+local lists = require("holt.util.lists")
 local test = require("holt.test")
 
 local HUB = [[
@@ -155,5 +156,96 @@ describe("a purge by a client that may write nothing else of the workflow", func
     client:eval("assert(node:queue('workflow.order.jobs'):clear())")
     hub:eval("node:queue('workflow.order.replies'):promote('(search after a purge) 1')")
     hub:wait_for("order:counts().stuck == 1")
+  end)
+end)
+
+describe("an operation that writes several times, and lacks a permission for a late write", function()
+  local function post(hub, path, body)
+    local request = { method = "POST", body = body, headers = { Authorization = "Bearer " .. SECRET } }
+    return assert(holt.http.request(("http://%s/v1/%s"):format(hub:eval("web.address"), path), request)).status
+  end
+
+  local function refused_command(link, ...)
+    local program = test.holt(lists.joined({ ... }, link))
+    assert.equal(1, program:wait(), program:output())
+    assert.matches("[denied]", program:output(), 1, true)
+  end
+
+  -- The run has `count` children, and then one whose own child is in the workflow 'secret'.
+  local TREE = [[
+    local leaf, secret = node:workflow("leaf", function() end), node:workflow("secret", function() end)
+    local twig = node:workflow("twig", function(w) w:join(w:start("deep", secret)) end)
+    tree = node:workflow("tree", function(w, count)
+      w:each("leaves", leaf, { ("x"):rep(count):byte(1, -1) })
+      w:join(w:start("last", twig))
+    end)
+    assert(tree:start("r", %d))
+    assert(tree:result("r", { wait = 60 }))]]
+
+  for count, name in pairs({ [2] = "a grandchild", [501] = "a grandchild behind 501 children #slow" }) do
+    it("deletes nothing of a run with " .. name, function()
+      local hub, client = start("write workflow.tree.>", "write workflow.twig.>", "write workflow.leaf.>", "read workflow.secret.>")
+      hub:eval(TREE:format(count), 60)
+      assert.equal("denied", client:eval("select(2, node:workflow('tree'):delete('r')).code"))
+      assert.equal(403, post(hub, "workflows/tree/delete", { run = "r" }))
+      assert.equal(count, hub:eval("#node:workflow('leaf'):page { state = 'done', limit = 1000 }.runs"))
+    end)
+  end
+
+  it("leaves the archive record of a run that it may only read", function()
+    local hub, client, link = start("read workflow.bill.>", "write history")
+    hub:eval([[bill = node:workflow("bill", { archive = "history" }, function() end)
+      assert(bill:start("r")) assert(bill:result("r", { wait = 60 }))]])
+    assert.equal("denied", client:eval("select(2, node:workflow('bill'):delete('r')).code"))
+    client:stop()
+    refused_command(link, "workflow", "delete", "bill", "r")
+    assert.equal(1, hub:eval("node:queue('history'):counts().ready"))
+  end)
+
+  it("cancels no run by force if the parent of one is out of reach #slow", function()
+    local hub, client = start("write workflow.flow.>")
+    hub:eval([[assert(flow:start("free"))
+      assert(node:workflow("boss", function(w) w:join(w:start("child", flow)) end):start("b"))]])
+    hub:wait_for("flow:counts().running == 2")
+    assert.equal("denied", client:eval("select(2, node:workflow('flow'):cancel { state = 'open', force = true }).code"))
+    assert.equal(403, post(hub, "workflows/flow/cancel_page", { state = "running", force = true }))
+    assert.equal(2, hub:eval("flow:counts().running"))
+  end)
+
+  it("retries no dead letter, and imports no line #slow", function()
+    local hub, client, link = start("read >", "write jobs", "write a", "write b", "write c", "write d")
+    hub:eval([[jobs = node:queue("jobs")
+      for _, name in ipairs { "a", "b", "c", "d", "closed" } do
+        assert(jobs:configure { dead = name }) assert(jobs:put(1)) assert(assert(jobs:reserve()):fail("no"))
+      end]])
+    refused_command(link, "queue", "retry", "jobs")
+    assert.equal(5, hub:eval("jobs:counts().dead"))
+    hub:eval([[assert(jobs:configure { dead = "a" })
+      assert(jobs:put("the largest job", { reply = "a" })) assert(jobs:put(1, { reply = "closed" }))]])
+    local export = test.holt("export", "a", "jobs", "--control", hub.control)
+    assert.equal(0, export:wait(), export:output())
+    hub:eval("assert(node:queue('a'):clear())")
+    refused_command({ "--control", client.control }, "import", test.write("export", export:output("stdout") .. "\n"))
+    assert.equal(0, hub:eval("node:queue('a'):counts().ready"))
+  end)
+end)
+
+describe("a member that is alone, whose rules no peer enforces", function()
+  it("deletes a run #slow", function()
+    keys("init")
+    local hub = test.start { name = "hub", script = HUB, args = { test.write("tokens", "web " .. SECRET) },
+      flags = { keys("issue", "hub", { "join shop" }) } }
+    hub:wait_for("web ~= nil")
+    assert.is_true(hub:eval("assert(flow:start('r')) assert(flow:cancel('r', { force = true })) return assert(flow:delete('r'))"))
+  end)
+end)
+
+describe("the list of workflows", function()
+  it("tells a producer that it has only those that it may read #slow", function()
+    local _, client, link = start("produce workflow.order.>")
+    client:stop()
+    local program = test.holt(lists.joined({ "workflow", "list" }, link))
+    assert.equal(0, program:wait())
+    assert.matches("only those that it may read", program:output())
   end)
 end)

@@ -35,6 +35,7 @@ local HEALTH_CHECK = 1 -- seconds between two checks during a wait
 ---@field has_left? boolean
 ---@field is_repeat? boolean Its answer is that of an earlier request with the same key.
 ---@field has_changed_nothing? boolean It has succeeded without an effect, and its answer does not show that.
+---@field has_written? boolean It has made its change, so a later error concerns only its answer.
 ---@field failure? { code: string, message: string } An error that the operation gives as a part of its answer.
 ---@field needs_member? boolean The call fails or waits while its member applies no writes.
 ---@field package used holt.api.SharedHandle[]

@@ -4,6 +4,7 @@
 local audit = require("holt.audit")
 local calls = require("holt.api.call")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
@@ -20,6 +21,8 @@ local M = {}
 ---its name to `call:reach`.
 ---@field audit "always"|"manual"|"never"|fun(request: table): holt.audit.Entry|nil Whether it writes an audit line: see docs/run/audit.md.
 ---`manual` is for writes of data, which are audited only if a person sends them. A function describes a request, which may be invalid.
+---@field audit_names? string[] If `audit` is a function: each `operation` that its entries can have. The manual lists them.
+---@field uncertain? table<string, true> The codes after which its change may still happen, beyond those that always mean that.
 ---@field errors string[] Its codes. A row names those beyond the ones that every operation has.
 ---@field statuses? table<string, integer> The HTTP status of a code, where it is not the usual one.
 ---@field route? string Method and path.
@@ -47,14 +50,30 @@ local OBJECT_ERRORS = {
 }
 
 local REQUIRED_FIELDS = { "summary", "request", "answer", "rights", "audit", "run" }
+local NEEDED_WITH = { verb = "method", new_method = "method", result = "method", query_route = "route", feed = "route" }
 local AUDIT_RULES = { always = true, manual = true, never = true }
+
+---@param row table
+---@return string[]
+local function required_fields(row)
+  local fields = lists.joined(REQUIRED_FIELDS)
+  if type(row.audit) == "function" then
+    table.insert(fields, "audit_names")
+  end
+  for field, needed in pairs(NEEDED_WITH) do
+    if row[field] then
+      table.insert(fields, needed)
+    end
+  end
+  return fields
+end
 
 ---Check a row, and add the fields that follow from it. Every operation passes here as its module loads, also one outside the table.
 ---@param name string
 ---@param row table Changed.
 ---@return holt.api.Operation row
 function M.define(name, row)
-  for _, field in ipairs(REQUIRED_FIELDS) do
+  for _, field in ipairs(required_fields(row)) do
     if not row[field] then
       error(("the operation '%s' lacks the field '%s'"):format(name, field), 2)
     end
@@ -157,7 +176,9 @@ end
 function M.audit_entry(operation, request, is_manual)
   local rule = operation.audit
   if type(rule) == "function" then
-    return rule(request)
+    local entry = rule(request)
+    assert(not entry or lists.find(operation.audit_names, entry.operation), "the row does not list this name in audit_names")
+    return entry
   elseif rule == "never" then
     return nil
   elseif rule == "manual" and not is_manual then
@@ -200,8 +221,10 @@ local function run_audited(call, request, problem, entry)
     if entry.count == 0 and type(result) == "table" and result.has_more then -- A later page of this selection leaves the line.
       return result
     end
+  elseif call.has_written then
+    entry.outcome = "done"
   else
-    audit.set_error(entry, call.failure or result)
+    audit.set_error(entry, call.failure or result, call.operation.uncertain)
   end
   audit.write(call.node, call.caller, entry)
   if not ok then

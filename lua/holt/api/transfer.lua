@@ -22,7 +22,7 @@ local M = {}
 local OPEN_MAX, IDLE, LOOK = 8, 60, 1 -- views at a time; seconds without a request until a view is closed; seconds between two checks
 local PIECE = 192 * 1024
 local WRITTEN = core.constants.touch.written
-local NEVER = { 1, object.IF.unchanged, false, false, math.maxinteger } -- a condition that no object meets
+local NEVER = require("holt.objects.permission").NEVER
 
 local open, last_id = {}, 0
 

@@ -88,9 +88,10 @@ end
 ---Set the outcome of an entry whose operation has raised `err`.
 ---@param entry holt.audit.Entry
 ---@param err any
-function M.set_error(entry, err)
+---@param uncertain? table<string, true> Further codes after which this operation may still take effect.
+function M.set_error(entry, err, uncertain)
   entry.code = errors.is(err) and err.code or "internal"
-  if not errors.has_changed_nothing(err) then
+  if (uncertain or {})[entry.code] or not errors.has_changed_nothing(err) then
     entry.outcome = "unknown"
   elseif REFUSALS[entry.code] then
     entry.outcome = "refused"

@@ -25,6 +25,7 @@ local transfer = require("holt.cli.lib.transfer")
 local STEP_BYTES, STEP_LINES = 128 * 1024, 1000
 local LONGEST = 64 * 1024 * 1024 -- bytes of a line: the largest entry, with every byte escaped
 local GUARDED_TRIES = 3
+local REACHED_QUEUES = { "reply", "own_dead" } -- A job needs the permission to write the queues in these fields, so each is tried.
 local TOLD_MAX = 20 -- wrong lines, and warnings
 local IN_USE = "queue '%s' has been in use: the import replaces its jobs (%d now), and jobs of the input that have finished here run again"
 local HALF_DONE = "a part was imported, and the workflows of the input may be paused; fix the cause, and import again to finish"
@@ -61,15 +62,22 @@ end
 
 -- A job with an expiry, a tenant, a reply or a history has operations that other jobs lack.
 ---@param item string
----@return string
+---@return string sort
+---@return table? job
 local function sort_of(item)
   local sort, fields = string.unpack("<s1s4", item)
   if sort == "job" then
     local _, job = core.msgpack_decode(fields)
     if job.expires_at then
-      return "job with an expiry"
+      return "job with an expiry", job
+    elseif job.tenant then
+      return "job of a tenant", job
+    elseif job.reply then
+      return "job with a reply", job
+    elseif job.history then
+      return "job with a history", job
     end
-    return job.tenant and "job of a tenant" or job.reply and "job with a reply" or job.history and "job with a history" or sort
+    return sort, job
   elseif sort == "settings" then
     local _, given = core.msgpack_decode(fields)
     if given.settings and given.settings.concurrency then
@@ -88,7 +96,13 @@ function Import:add(number, item)
   self.items[#self.items + 1], self.lines[#self.lines + 1] = item, string.pack("<i8", number)
   self.bytes = self.bytes + #item
   import_runs.note(self.objects[#self.objects], item)
-  local largest, sort = self.largest[self.objects[#self.objects]], sort_of(item)
+  local largest, sort, job = self.largest[self.objects[#self.objects]], sort_of(item)
+  for _, field in ipairs(REACHED_QUEUES) do
+    local queue = job and job[field]
+    if queue and not largest["names " .. queue] then
+      largest["names " .. queue] = { line = number, item = item }
+    end
+  end
   if not largest[sort] or #item > #largest[sort].item then
     largest[sort] = { line = number, item = item }
   end

@@ -123,7 +123,7 @@ texts.list = {
     if not values.json and answer.workflows[1] then
       term.print(("%8s %8s %8s  %s"):format("running", "waiting", "stuck", "workflow"))
     elseif not values.json then
-      term.say("there is no workflow; a script declares one with node:workflow")
+      term.say("there is no workflow to list; a script declares one with node:workflow, and a client sees only those that it may read")
     end
     for _, one in ipairs(answer.workflows) do
       term.print(values.json and assert(json.encode(one)) or ("%8d %8d %8d  %s%s"):format(one.running, one.waiting, one.stuck, one.name,

@@ -9,6 +9,7 @@ local jsonable = require("holt.util.jsonable")
 local listing = require("holt.jobs.listing")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
+local permission = require("holt.objects.permission")
 local schema = require("holt.api.schema")
 local steering = require("holt.jobs.steering")
 local tables = require("holt.util.tables")
@@ -203,8 +204,10 @@ local function retry_all(call, request)
   moves[queue.name] = origins[1] and origins
   for name, from in pairs(moves) do
     call:reach("dead_letters", name)
+    permission.check_write(call.node, "queue", name, call.timeout)
     for _, origin in ipairs(from) do
       call:reach("origin", origin)
+      permission.check_write(call.node, "queue", origin, call.timeout)
     end
   end
   for name, from in pairs(moves) do
@@ -329,7 +332,7 @@ return {
   },
   object_queue_pause = {
     method = "queue_pause", verb = "queue pause QUEUE", rights = { name = "write", counted = "read" }, errors = { "not_found" },
-    audit = pause_entry,
+    audit = pause_entry, audit_names = { "queue_pause", "queue_resume" },
     summary = "Pause a queue: no job can be reserved. With `is_over` resume it.",
     request = schema.object({ name = NAME, is_over = schema.boolean(""),
       with_counts = schema.boolean("Answer with the counts, if the caller may read them.") }, "name"), answer = {},

@@ -8,6 +8,7 @@ local schema = require("holt.api.schema")
 local fail = calls.fail
 
 local BACKUP_IDLE = 300 -- seconds that one piece of a backup may take on a slow link
+local UNCONFIRMED = { timeout = true, closed = true } -- These end the wait for a proposal, which the cluster may still apply.
 
 ---@param call holt.api.Call
 ---@param what string
@@ -66,7 +67,8 @@ end
 return {
   object_member = {
     method = "member", is_remote = true, rights = {}, errors = { "not_found" },
-    audit = member_entry,
+    audit = member_entry, audit_names = { "member_remove", "member_transfer" },
+    uncertain = { timeout = true, no_quorum = true, closed = true },
     summary = "List the members, remove a member, or transfer leadership.",
     request = schema.object({ action = { type = "string", enum = { "remove", "transfer" } }, name = schema.text("") }), answer = {},
     run = function(call, request)
@@ -79,7 +81,7 @@ return {
   },
   object_quota = {
     method = "quota", is_remote = true, rights = {},
-    audit = quota_entry,
+    audit = quota_entry, audit_names = { "member_quota" }, uncertain = UNCONFIRMED,
     summary = "The size of the state and its quota. With `bytes` it sets the quota first; 0 restores the voters' own quota.",
     request = schema.object({ bytes = schema.integer("", 0) }),
     answer = schema.object({ state_bytes = schema.integer(""), max_state_bytes = schema.integer(""), quota_source = schema.text(""),
@@ -94,7 +96,7 @@ return {
   },
   object_lift_hold = {
     method = "lift_hold", is_remote = true, rights = {}, errors = { "wrong_version" },
-    audit = "always",
+    audit = "always", uncertain = UNCONFIRMED,
     summary = "Lift the hold of `--hold-version`: the members agree on the newest version.",
     request = schema.object({}), answer = schema.object({ version = schema.integer("") }),
     run = function(call)
@@ -105,7 +107,7 @@ return {
   },
   object_scrub = {
     method = "scrub", is_remote = true, rights = {}, errors = { "wrong_version" },
-    audit = "always",
+    audit = "always", uncertain = UNCONFIRMED,
     summary = "Take deleted data off the disks: every member writes a new snapshot, and removes its older log and snapshots.",
     request = schema.object({}), answer = schema.object({ members = schema.list("", schema.text("")) }),
     run = function(call)
@@ -114,7 +116,7 @@ return {
   },
   cluster_backup = {
     is_remote = true, rights = {}, errors = { "not_found" },
-    audit = backup_entry,
+    audit = backup_entry, audit_names = { "accept_lost" },
     summary = "`copy` opens a snapshot of the whole state, `copy_all` also one of the journals. `read` gives the next piece of a `view`. "
       .. "`accept_lost` records that the handled journal entries which no member has are lost.",
     request = schema.object({ action = schema.text(""), view = schema.integer("", 1), pin = schema.integer("", 1),
@@ -132,7 +134,7 @@ return {
   },
   object_transfer = {
     method = "transfer", rights = {}, errors = { "not_found" },
-    audit = transfer_entry,
+    audit = transfer_entry, audit_names = { "accept_lost", "import" },
     summary = "Parts of objects and of the whole state, for `holt export`, `import` and `backup`. Another version of holt can change it.",
     request = schema.object({}), answer = {},
     run = function(call, request)

@@ -73,6 +73,7 @@ return {
       if err then
         error(err, 0)
       end
+      call.has_changed_nothing = not was_listed
       return { found = was_listed }
     end,
   },

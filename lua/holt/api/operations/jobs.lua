@@ -4,6 +4,7 @@ local calls = require("holt.api.call")
 local core = require("holt.core")
 local jobs = require("holt.jobs.job")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
@@ -80,6 +81,7 @@ local function put(call, request)
     has_nameless = has_nameless or not ids[i]
     ids[i], duplicates[i], numbers[i] = receipt.id, receipt.is_duplicate, receipt.number
   end
+  call.has_changed_nothing = may_be_duplicate and not lists.find(duplicates, false)
   if is_recorded and not recorded.duplicates then
     once.amend(call, { ids = ids, duplicates = duplicates })
   end

@@ -91,6 +91,7 @@ local function write(call, request)
   local opts = { ttl = request.ttl, fence = request.fence, timeout = call.timeout, with_revision = true }
   if request.value == nil then
     local is_done, old = must(map:remove(request.key, opts))
+    call.has_changed_nothing = not is_done
     return { is_done = is_done, old = old }
   end
   local _, old, revision = must(map:set(request.key, request.value, opts))

@@ -91,6 +91,7 @@ local function remove(call, request)
     return { found = answer.is_done, value = answer.old }
   end
   local is_done, old = must(handle:remove(request.key, { timeout = call.timeout }))
+  call.has_changed_nothing = not is_done
   return { found = is_done, value = old }
 end
 
@@ -203,7 +204,9 @@ return {
     request = schema.object({ name = NAME, wait = schema.seconds("Wait for an item (0).", 0) }, "name"), answer = FOUND,
     run = function(call, request)
       local queue = call:find(request, { kinds = QUEUE, default = (request.wait or 0) > 0 and "queue" or nil })
-      return found(pop(queue, { wait = request.wait, timeout = call.timeout }, call.caller.is_gone))
+      local item = pop(queue, { wait = request.wait, timeout = call.timeout }, call.caller.is_gone)
+      call.has_changed_nothing = item == nil
+      return found(item)
     end,
   },
   object_keys = {

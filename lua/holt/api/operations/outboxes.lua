@@ -36,7 +36,9 @@ return {
     request = schema.object({ outbox = OUTBOX, forget = schema.boolean("Do not hold them again, until a row is relayed to them.") }),
     answer = schema.object({ workflows = schema.list("", schema.text("")) }, "workflows"),
     run = function(call, request)
-      return { workflows = reach(call).release(call:cluster(), request.outbox or "main", request.forget) }
+      local workflows = reach(call).release(call:cluster(), request.outbox or "main", request.forget)
+      call.has_changed_nothing = not (workflows[1] or request.forget)
+      return { workflows = workflows }
     end,
   },
   outbox_resume = {
@@ -46,7 +48,9 @@ return {
     request = schema.object({ outbox = OUTBOX }),
     answer = schema.object({ was_stopped = schema.boolean("") }, "was_stopped"),
     run = function(call, request)
-      return { was_stopped = reach(call).resume(call:cluster(), request.outbox or "main") }
+      local was_stopped = reach(call).resume(call:cluster(), request.outbox or "main")
+      call.has_changed_nothing = not was_stopped
+      return { was_stopped = was_stopped }
     end,
   },
 }

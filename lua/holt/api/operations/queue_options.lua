@@ -53,6 +53,15 @@ local function read(call, request)
     paused_tenant_count = counts.paused_tenant_count }
 end
 
+---The answer of an operation that has made its change.
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function read_back(call, request)
+  call.has_written = true
+  return read(call, { name = request.name, stale = true })
+end
+
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
@@ -63,7 +72,7 @@ local function configure(call, request)
   end
   call:reach("dead_letters", request.options.dead or nil)
   must(call:find(request, QUEUE):configure(request.options, { timeout = call.timeout }))
-  return read(call, { name = request.name, stale = true })
+  return read_back(call, request)
 end
 
 ---@type table<string, table>
@@ -92,7 +101,7 @@ return {
         fail("invalid", "'seconds' must be at least 0")
       end
       must(call:find(request, QUEUE):pause({ seconds = request.seconds, timeout = call.timeout }))
-      return read(call, { name = request.name, stale = true })
+      return read_back(call, request)
     end,
   },
   queue_resume = {
@@ -102,7 +111,7 @@ return {
     request = schema.object({ name = NAME }, "name"), answer = STORED,
     run = function(call, request)
       must(call:find(request, QUEUE):resume({ timeout = call.timeout }))
-      return read(call, { name = request.name, stale = true })
+      return read_back(call, request)
     end,
   },
 }

@@ -292,14 +292,16 @@ end
 ---@return table answer
 local function delete(call, request)
   local workflow = open(call, request) --[[@as any]]
-  local how = { timeout = call.timeout }
+  local how = { timeout = call.timeout, has_rules = call.caller.may ~= nil }
   function how.check_workflow(name)
     call:reach_workflow(name)
   end
   function how.check_queue(name)
     call:reach("queue", name)
   end
-  return { was_kept = must(deletion.run(workflow.store, request.run, how)) }
+  local was_kept = must(deletion.run(workflow.store, request.run, how))
+  call.has_changed_nothing = not was_kept
+  return { was_kept = was_kept }
 end
 
 ---@param call holt.api.Call
@@ -325,12 +327,9 @@ local function cancel_page(call, request)
   local workflow = open(call, request) --[[@as any]]
   local how = { after = request.after }
   reach_archive(call, request)
-  if request.force and call.caller.may then -- A forced end is written into the parent's record.
-    function how.check(id)
-      local head = must(store.find(workflow.store, id))
-      if head and head.parent then
-        call:reach_workflow(head.parent.workflow)
-      end
+  if request.force and call.caller.may then
+    function how.check_workflow(name)
+      call:reach_workflow(name)
     end
   end
   return (must(steering.cancel_selected(workflow, call:actor(), tables.merged(request, { timeout = call.timeout }), how)))
@@ -366,6 +365,7 @@ local function configure(call, request)
     fail("invalid", "%s", problem)
   end
   must(open(call, request):configure(request.options, { timeout = call.timeout }))
+  call.has_written = true
   return read_options(call, { name = request.name, stale = true })
 end
 
@@ -375,6 +375,7 @@ local function pausing(method)
   return function(call, request)
     local workflow = open(call, request)
     must(workflow[method](workflow, { tenant = request.tenant, seconds = request.seconds, timeout = call.timeout }))
+    call.has_written = true
     return read_options(call, { name = request.name, stale = true })
   end
 end

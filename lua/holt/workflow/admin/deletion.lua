@@ -1,5 +1,7 @@
 --- Deleting an ended run with all that it has left, so that a customer's data can be erased.
 --
+-- If the caller's permissions are limited, they are checked for all of that before the first write.
+--
 -- Its children and its jobs' remains go first, and its own entry last. So a delete that has failed leaves the run listed, and a repeat
 -- does the rest. The last write is a mark, at which each member forgets the run's values in the changes that it retains for watches:
 -- see runtime/runs/erasure.c.
@@ -13,6 +15,7 @@ local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local objects = require("holt.objects.txn.objects")
 local options = require("holt.util.options")
+local permission = require("holt.objects.permission")
 local quota = require("holt.cluster.quota")
 local remains = require("holt.workflow.admin.remains")
 local requests = require("holt.workflow.store.requests")
@@ -27,6 +30,7 @@ local AT_ONCE = { ttl = 0.001 }
 
 ---@class holt.workflow.Deletion
 ---@field timeout? number For each read and write.
+---@field has_rules? boolean The caller has a token with rules.
 ---@field check_workflow? fun(name: string) It may raise to refuse the workflow of a child.
 ---@field check_queue? fun(name: string) The same for a queue.
 
@@ -81,6 +85,65 @@ local function remove_entries(t, self, id, former)
   t:set(self.runs, "deleted:" .. id, true, AT_ONCE)
 end
 
+---One page of a run's remains, without the children in `passed`. Raises unless they can be deleted.
+---@param self holt.workflow.Store
+---@param id string
+---@param how holt.workflow.Deletion
+---@param passed table<string, true>
+---@param page? integer
+---@return holt.workflow.Remains
+local function find_deletable(self, id, how, passed, page)
+  local found = remains.of(self, id, how.timeout, page)
+  if found.obstacle then
+    error(refusal(self, id, found.obstacle), 0)
+  end
+  found.children = lists.filter(found.children, function(child) return not passed[child.workflow .. "/" .. child.id] end)
+  if how.check_queue and how.check_workflow then
+    for _, name in ipairs(lists.keys(found.jobs)) do
+      how.check_queue(name)
+    end
+    for _, child in ipairs(found.children) do
+      how.check_workflow(child.workflow)
+    end
+  end
+  return found
+end
+
+---Read all that a delete would remove, and note the objects that it would write.
+---@param self holt.workflow.Store
+---@param id string
+---@param how holt.workflow.Deletion
+---@param seen table<string, true> The runs that were read.
+---@param written table<string, string> The kind of each object, by its name.
+local function survey(self, id, how, seen, written)
+  seen[self.name .. "/" .. id] = true
+  written[self.runs.name] = "map"
+  local page = 0
+  repeat
+    core.sleep(0) -- At a member nothing else here waits, and a run may have thousands of children.
+    page = page + 1
+    local found = find_deletable(self, id, how, seen, page)
+    for name in pairs(found.jobs) do
+      written[name] = "queue"
+    end
+    for _, child in ipairs(found.children) do
+      survey(store.open(self.node, child.workflow), child.id, how, seen, written)
+    end
+  until not found.has_more
+end
+
+---@param self holt.workflow.Store
+---@param id string
+---@param how holt.workflow.Deletion
+local function check_permissions(self, id, how)
+  must(self.node:barrier(how.timeout))
+  local written = {}
+  survey(self, id, how, {}, written)
+  for _, name in ipairs(lists.keys(written)) do
+    permission.check_write(self.node, written[name], name, how.timeout)
+  end
+end
+
 ---@param self holt.workflow.Store
 ---@param id string
 ---@param how holt.workflow.Deletion
@@ -90,20 +153,8 @@ local function delete(self, id, how, under_way)
   local head = must(store.find(self, id, { linearizable = true, timeout = how.timeout }))
   under_way[self.name .. "/" .. id] = true
   repeat
-    local found = remains.of(self, id, how.timeout)
-    if found.obstacle then
-      error(refusal(self, id, found.obstacle), 0)
-    end
-    local queues = lists.keys(found.jobs)
-    local children = lists.filter(found.children, function(child) return not under_way[child.workflow .. "/" .. child.id] end)
-    if how.check_queue and how.check_workflow then
-      for _, name in ipairs(queues) do
-        how.check_queue(name)
-      end
-      for _, child in ipairs(children) do
-        how.check_workflow(child.workflow)
-      end
-    end
+    local found = find_deletable(self, id, how, under_way)
+    local queues, children = lists.keys(found.jobs), found.children
     for _, child in ipairs(children) do
       delete(store.open(self.node, child.workflow), child.id, how, under_way)
     end
@@ -123,7 +174,12 @@ end
 ---@return holt.Error? err
 function M.run(self, id, how)
   local _ <close> = quota.use_reserve()
-  local was_kept, err = object.caught(pcall(delete, self, id, how, {}))
+  local was_kept, err = object.caught(pcall(function()
+    if how.has_rules or self.node.own_rules then
+      check_permissions(self, id, how)
+    end
+    return delete(self, id, how, {})
+  end))
   if err then
     rawset(err, "outcome", nil) -- It would tell of one write, and not of the whole delete.
   end

@@ -9,7 +9,7 @@ local store = require("holt.workflow.store")
 
 local M = {}
 
-local FINDS_MAX = 500 -- of children, and again of jobs; the caller asks again once it has removed them
+local FINDS_MAX = 500 -- A page has this many children, and this many jobs.
 local FORMS = { "job", "letter", "result" }
 local REPLY_STATES = { "ready", "leased", "failing", "dead" }
 
@@ -17,6 +17,7 @@ local REPLY_STATES = { "ready", "leased", "failing", "dead" }
 ---@field obstacle? string Why the run cannot be deleted yet.
 ---@field children { workflow: string, id: string }[]
 ---@field jobs table<string, { number: integer, is_result?: boolean }[]> By queue.
+---@field has_more? boolean A further page may have more. A member of release 0.5 has only the first page.
 
 -- The records in what a search of `core` returns.
 ---@param format string
@@ -58,20 +59,40 @@ end
 ---@param remains holt.workflow.Remains
 ---@param self holt.workflow.Store
 ---@param id string
-local function find_jobs(remains, self, id)
-  local prefix = ("%s/%s/"):format(self.name, id)
-  for queue, job_id, form, number in unpacked("<s4s4Bi8", must(core.runs_jobs(self.node, prefix, FINDS_MAX))) do
+---@param skip integer So many of the run's own jobs belong to earlier pages.
+local function find_jobs(remains, self, id, skip)
+  local prefix, count = ("%s/%s/"):format(self.name, id), 0
+  for queue, job_id, form, number in unpacked("<s4s4Bi8", must(core.runs_jobs(self.node, prefix, skip + FINDS_MAX))) do
     local workflow, role = store.workflow_of(queue)
     local is_own = not job_id:find("/", #prefix + 1, true)
     local is_work = FORMS[form] == "job" and not (workflow or archive.is_id(job_id))
+    if is_own then
+      count = count + 1
+    end
     if role == "jobs" or role == "dead" then
       check_child(remains, self, id, { target = assert(workflow), id = job_id })
     elseif is_own and is_work then
       remains.obstacle = ("its job '%s' in queue '%s' is open"):format(job_id, queue)
-    elseif is_own then
+    elseif is_own and count > skip then
       add_job(remains, queue, { number = number, is_result = FORMS[form] == "result" })
     end
   end
+  remains.has_more = remains.has_more or count == skip + FINDS_MAX
+end
+
+---@param remains holt.workflow.Remains
+---@param self holt.workflow.Store
+---@param id string
+---@param skip integer So many children belong to earlier pages.
+local function find_children(remains, self, id, skip)
+  local count = 0
+  for map, child_id in unpacked("<s4s4", must(core.runs_children(self.node, self.name, id, skip + FINDS_MAX))) do
+    count = count + 1
+    if count > skip then
+      table.insert(remains.children, { workflow = store.workflow_of(map), id = child_id })
+    end
+  end
+  remains.has_more = remains.has_more or count == skip + FINDS_MAX
 end
 
 -- A reply has the result of a job until a worker of the workflow takes it.
@@ -92,8 +113,9 @@ end
 ---At a member. Raises error tables.
 ---@param self holt.workflow.Store
 ---@param id string
+---@param page? integer Default 1.
 ---@return holt.workflow.Remains
-function M.search(self, id)
+function M.search(self, id, page)
   local remains, head = { children = {}, jobs = {} }, must(store.find(self, id))
   if head and not head.state then
     remains.obstacle = "it is open"
@@ -104,11 +126,10 @@ function M.search(self, id)
       check_child(remains, self, id, step)
     end
   end
-  find_jobs(remains, self, id)
+  local skip = ((page or 1) - 1) * FINDS_MAX
+  find_jobs(remains, self, id, skip)
   find_replies(remains, self, id)
-  for map, child_id in unpacked("<s4s4", must(core.runs_children(self.node, self.name, id, FINDS_MAX))) do
-    table.insert(remains.children, { workflow = store.workflow_of(map), id = child_id })
-  end
+  find_children(remains, self, id, skip)
   return remains
 end
 
@@ -116,12 +137,13 @@ end
 ---@param self holt.workflow.Store
 ---@param id string
 ---@param timeout? number
+---@param page? integer
 ---@return holt.workflow.Remains
-function M.of(self, id, timeout)
+function M.of(self, id, timeout, page)
   if self.node.backend.reads_locally then
-    return M.search(self, id)
+    return M.search(self, id, page)
   end
-  return (must(ask.call(self.node, timeout or self.node.cluster_settings.request_timeout, "runs.remains", self.name, id)))
+  return (must(ask.call(self.node, timeout or self.node.cluster_settings.request_timeout, "runs.remains", self.name, id, page or 1)))
 end
 
 return M

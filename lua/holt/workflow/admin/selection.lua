@@ -25,6 +25,7 @@ local PAGE_JOBS, AT_ONCE = 256, 32
 ---@field tenant? string
 ---@field timeout? number For each run.
 ---@field frees_keys? boolean `act` ends runs.
+---@field check? fun(id: string) It is called for each run of a page before the first of them is changed, and may raise to refuse the page.
 ---@field act fun(id: string): boolean|nil, holt.Error? Returns whether it has changed the run.
 
 ---@class holt.workflow.Progress
@@ -91,20 +92,15 @@ local function is_selected(state, job)
   return FIRST_LIST[state] ~= "live" or listing.STATES[job.state] == state
 end
 
--- Do one page, and note it in `progress`. After an error no further run is begun, and the error is raised.
----@param self holt.workflow.Store
----@param selection holt.workflow.Selection
----@param progress holt.workflow.Progress
-local function advance(self, selection, progress)
-  local names = lists_of(selection)
-  local cursor = progress.cursor or names[1]
-  if lists.find(names, cursor) then
-    cursor = start_of(self, selection, cursor)
-  end
-  local jobs, following = read(self, selection, cursor)
+-- Call `f` for the selected runs among the jobs, several at once. After an error no further run is begun, and the error is raised.
+---@param state string
+---@param jobs holt.JobInfo[]
+---@param f fun(id: string): boolean|nil, holt.Error?
+---@param progress holt.workflow.Progress It counts the runs that `f` has changed.
+local function for_each(state, jobs, f, progress)
   local at, failure = 0, nil
   local function act(id)
-    local is_changed, err = object.caught(pcall(selection.act, id))
+    local is_changed, err = object.caught(pcall(f, id))
     if is_changed then
       progress.count = progress.count + 1
     elseif err and err.code == "unknown" then
@@ -116,7 +112,7 @@ local function advance(self, selection, progress)
   local function work()
     while at < #jobs and not failure do
       at = at + 1
-      if is_selected(selection.state, jobs[at]) then
+      if is_selected(state, jobs[at]) then
         act(jobs[at].id)
       end
     end
@@ -129,6 +125,23 @@ local function advance(self, selection, progress)
   if failure then
     error(failure, 0)
   end
+end
+
+-- Do one page, and note it in `progress`. Raises error tables.
+---@param self holt.workflow.Store
+---@param selection holt.workflow.Selection
+---@param progress holt.workflow.Progress
+local function advance(self, selection, progress)
+  local names = lists_of(selection)
+  local cursor = progress.cursor or names[1]
+  if lists.find(names, cursor) then
+    cursor = start_of(self, selection, cursor)
+  end
+  local jobs, following = read(self, selection, cursor)
+  if selection.check then
+    for_each(selection.state, jobs, selection.check, progress)
+  end
+  for_each(selection.state, jobs, selection.act, progress)
   progress.cursor, progress.has_more = following, following ~= nil
 end
 

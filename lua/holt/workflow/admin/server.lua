@@ -55,10 +55,11 @@ end
 ---@param asker holt.Asker
 ---@param name string
 ---@param id string
+---@param page? integer
 ---@return holt.workflow.Remains
-function M.later.remains(asker, name, id)
+function M.later.remains(asker, name, id, page)
   local self = open(asker, name, { "runs" })
-  return self and remains.search(self, id) or { children = {}, jobs = {} }
+  return self and remains.search(self, id, page) or { children = {}, jobs = {} }
 end
 
 return M

@@ -15,6 +15,7 @@ local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local orphans = require("holt.workflow.store.orphans")
+local permission = require("holt.objects.permission")
 local quota = require("holt.cluster.quota")
 local requests = require("holt.workflow.store.requests")
 local revival = require("holt.workflow.store.revival")
@@ -169,20 +170,41 @@ function M.cancel(self, actor, id, opts)
   return cancel(self, actor, run_id, options.check("workflow:cancel", opts, CANCEL_RULES))
 end
 
+-- A forced end is written into the record of the run's parent. Raises unless the caller may do that.
+---@param self holt.workflow.Handle
+---@param id string
+---@param timeout? number
+---@param check_workflow? fun(name: string)
+local function check_parent(self, id, timeout, check_workflow)
+  local head = must(self.store.runs:get(store.head_key(id), { timeout = timeout }))
+  if not (head and head.parent) then
+    return
+  elseif check_workflow then
+    check_workflow(head.parent.workflow)
+  end
+  permission.check_write(self.node, "map", store.names(head.parent.workflow).runs, timeout)
+end
+
 ---@param self holt.workflow.Handle
 ---@param actor string
 ---@param opts holt.CancelSelection
----@param how { after?: string, is_whole?: boolean, check?: fun(id: string) } `check` may raise to refuse a run.
+---@param how { after?: string, is_whole?: boolean, check_workflow?: fun(name: string) } That may raise to refuse a parent's workflow.
 ---@return holt.workflow.Progress|nil
 ---@return holt.Error? err
 function M.cancel_selected(self, actor, opts, how)
-  local function act(id)
-    if how.check then
-      how.check(id)
+  local selection = { state = opts.state or "open", tenant = opts.tenant, timeout = opts.timeout, frees_keys = true }
+  function selection.act(id)
+    if how.check_workflow then -- Another run may have taken the id since the page was checked.
+      check_parent(self, id, opts.timeout, how.check_workflow)
     end
     return cancel(self, actor, id, opts, true)
   end
-  local selection = { state = opts.state or "open", tenant = opts.tenant, timeout = opts.timeout, frees_keys = true, act = act }
+  local is_limited = how.check_workflow or self.node.own_rules
+  if opts.force and is_limited then
+    function selection.check(id)
+      check_parent(self, id, opts.timeout, how.check_workflow)
+    end
+  end
   return selections.apply(self.store, selection, how)
 end
 
