@@ -83,6 +83,26 @@ describe("a session of PostgreSQL", function()
     end
   end)
 
+  it("runs a statement that writes under an advisory lock, with a warning, and releases the lock", function()
+    local log = stub(require("holt.core"), "log")
+    finally(function()
+      log:revert()
+      server:psql("drop table mails; drop function claim")
+    end)
+    server:psql("create table mails (n int); create function claim(n int) returns bool return pg_try_advisory_lock(n)")
+    local direct <close> = client()
+    local pooled <close> = client(server:bouncer().url)
+    assert.equal(1, direct:execute("insert into mails select $1::int where pg_try_advisory_lock(1)", 1))
+    assert.equal(1, pooled:execute("update mails set n = n + 1 where pg_try_advisory_lock(2)"))
+    assert.same({ { n = 2 } }, direct:query("with taken as (delete from mails where claim(3) returning n) table taken"))
+    assert.stub(log).called(3)
+    for _, call in ipairs(log.calls) do
+      assert.matches("the advisory lock ends with this call", call.vals[2])
+    end
+    assert.equal("invalid", select(2, direct:query("select n from mails where pg_try_advisory_lock(n) for update")).code)
+    test.wait_until("the locks are free", function() return locks() == 0 end)
+  end)
+
   it("reports an advisory lock that a function or a DO block has left", function()
     local log = stub(require("holt.core"), "log")
     finally(function()

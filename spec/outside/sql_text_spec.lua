@@ -28,6 +28,14 @@ describe("the text of a statement for PostgreSQL", function()
         "grant execute on function pg_advisory_lock(int8) to shop", "create view v as select pg_advisory_lock(1)", "-- advisory_lock" })
   end)
 
+  it("ends with a write if its last statement changes rows, and does not only lock them", function()
+    check(sql.ends_with_write,
+      { "UPDATE t SET n = 1", "insert into t values (1)", "select 1; delete from t", "begin; merge into t using u on true; commit",
+        "with d as (delete from t returning n) table d", "with l as (select 1) update only t as u set n = 1", "select 1 into t" },
+      { "", "select 1 from t for update", "select 1 from t for no key update of t", "select 'insert into t'", "delete from t; select 1",
+        "select 1 -- update t set n = 1", "select (updated) from t" })
+  end)
+
   it("commits on its way if it is CREATE INDEX CONCURRENTLY or its kin", function()
     check(sql.commits_on_its_way,
       { "CREATE UNIQUE INDEX /**/ CONCURRENTLY ON t(n)", "drop index concurrently i", "reindex (concurrently) table t", "vacuum",

@@ -65,7 +65,8 @@ end
 ---@return holt.Error? err
 local function run(pool, call)
   transaction.check_outside(pool)
-  if pool.reset and sql_text.ends_with_lock(call.sql) then
+  local ends_with_lock = pool.reset and sql_text.ends_with_lock(call.sql)
+  if ends_with_lock and not sql_text.ends_with_write(call.sql) then -- A write may need the lock only for itself.
     core.sleep(0) -- A loop that tries the lock must not hold the process.
     return pool:fail("invalid", LOCK_DROPPED)
   end

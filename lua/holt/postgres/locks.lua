@@ -64,14 +64,14 @@ function M.are_held(pool, connection)
   return not connection.is_spent and connection:run(HELD, deadline, math.huge).rows[1] ~= nil
 end
 
----Whether the call ends with a function that takes a lock and does no work under it. Such a lock is for later calls.
+---Whether the call ends with a function that takes a lock, and nothing is written under it. Such a lock is for later calls.
 ---@param pool holt.PostgresPool
 ---@param sql string
 ---@return boolean
 function M.is_for_later(pool, sql)
   for _, locker in ipairs(pool.lockers or {}) do
     if locker.is_bare and sql_text.ends_with_call(sql, locker.name) then
-      return true
+      return not sql_text.ends_with_write(sql)
     end
   end
   return false

@@ -12,6 +12,7 @@ local LOCK = " pg_[try_]*advisory_lock[_shared]* %("
 local TEMPORARY = { "^create [%a ]-temp[orary]* table ", "^create [%a ]-temp[orary]* view ", "^create temp[orary]* sequence ",
   "^select .* into temp[orary]* " }
 local OBJECTS = { "^listen ", "^declare .* with hold for ", LOCK, " pg_temp %. ", " into temp[orary]* ", table.unpack(TEMPORARY) }
+local WRITES = { " into ", "[()] delete from ", "[()] update .+ set " } -- INTO is a part of INSERT, MERGE and SELECT INTO.
 local NAME = "[%a_\128-\255][%w_$\128-\255]*%.[%w_$.\128-\255]+" -- The name of a custom setting has a dot.
 local QUERY_VERBS = { select = true, insert = true, update = true, delete = true, merge = true, with = true, values = true,
   table = true, [""] = true } -- A query in brackets has no verb.
@@ -251,7 +252,20 @@ function M.ends_with_call(text, name)
   return (last_query(text) or ""):find((" %s ("):format(name), 1, true) ~= nil
 end
 
----Whether the last statement of the text takes more advisory locks of the session than it releases. Such a lock is for later calls.
+---Whether the last statement of the text is a query that writes, also within its WITH.
+---@param text string
+---@return boolean
+function M.ends_with_write(text)
+  local last = "( " .. (last_query(text) or "")
+  for _, pattern in ipairs(WRITES) do
+    if last:find(pattern) then
+      return true
+    end
+  end
+  return false
+end
+
+---Whether the last statement of the text takes more advisory locks of the session than it releases.
 ---@param text string
 ---@return boolean
 function M.ends_with_lock(text)
