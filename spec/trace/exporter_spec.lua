@@ -125,6 +125,47 @@ describe("a collector", function()
     assert.equal("retry", send())
   end)
 
+  it("says why it refuses, as a Status or as plain text, and no secret is repeated", function()
+    local answers = {
+      { status = 400, body = "\8\3\18\9no tenant", reason = "no tenant" },
+      { status = 429, body = '{"message":"over quota"}', headers = { ["content-type"] = "application/json" }, reason = "over quota" },
+      { status = 500, body = "Cannot POST\n  /?key=k%33y as k3y, pass, t0ken\n", headers = { ["content-type"] = "text/plain" },
+        reason = "Cannot POST /?key=(hidden) as (hidden), (hidden), (hidden)" },
+    }
+    local collector = collectors.start({ answers = answers })
+    local env = { OTEL_EXPORTER_OTLP_ENDPOINT = collector.url:gsub("//", "//me:pass@") .. "?key=k%33y",
+      OTEL_EXPORTER_OTLP_HEADERS = "x-key=t0ken" }
+    local settings = settings_of.read(function(name) return env[name] end)
+    for _, answer in ipairs(answers) do
+      local _, outcome = assert(holt.go(request.send, settings, ""):join())
+      assert.equal(("the collector answers with status %d: %s"):format(answer.status, answer.reason), outcome.problem)
+    end
+  end)
+
+  it("that fails at the port 4317 is suspected of speaking gRPC", function()
+    local post = stub(require("holt.http.client"), "request", nil, holt.errors.new("protocol", "no HTTP"))
+    finally(function() post:revert() end)
+    for port, is_named in pairs({ [4317] = true, [4318] = false, [43170] = false }) do
+      local env = { OTEL_EXPORTER_OTLP_ENDPOINT = "http://127.0.0.1:" .. port }
+      local _, outcome = assert(holt.go(request.send, settings_of.read(function(name) return env[name] end), ""):join())
+      assert.equal(is_named, outcome.problem:find("gRPC") ~= nil, port)
+    end
+  end)
+
+  it("gets a batch that is too large in halves, and only a span that is too large alone is dropped", function()
+    local too_large = { status = 413 }
+    local answers = { too_large, { status = 400, body = "request body too large" }, {}, too_large, { status = 503 } }
+    local collector = collectors.start({ answers = answers })
+    local shop = start(collector, PATIENT, { OTEL_BSP_MAX_EXPORT_BATCH_SIZE = "5" })
+    shop:eval("make(5)")
+    local status = settled(shop)
+    assert.same({ 4, 1, 1 }, { status.exported, status.dropped, status.dropped_by.rejected })
+    collector:wait("span 5")
+    assert.same("span 1\nspan 3\nspan 4\nspan 5", collector:tree())
+    shop:stop()
+    assert.matches("dropped 1 span: the collector answers with status 413", shop:output(), 1, true)
+  end)
+
   it("gets a batch again after a broken connection, and nothing during its Retry-After, not even at a stop", function()
     local collector = collectors.start({ answers = { { fault = "reset" }, { status = 429, headers = { ["retry-after"] = "200" } } } })
     local shop = start(collector, { OTEL_BSP_EXPORT_TIMEOUT = "0" })

@@ -1,7 +1,9 @@
 local otlp_json = require("holt.otlp.json")
 local protobuf = require("holt.otlp.protobuf")
+local records = require("holt.otlp.record")
 local request = require("holt.otlp.request")
 local settings_of = require("holt.otlp.settings")
+local show = require("holt.util.show")
 local syntax = require("holt.http.syntax")
 local tables = require("holt.util.tables")
 
@@ -105,6 +107,20 @@ describe("the OTEL variables", function()
       for key, value in pairs(settings.resource) do
         assert.is_truthy(utf8.len(key .. " " .. value), SEED)
       end
+    end
+  end)
+end)
+
+describe("a long attribute", function()
+  it("is cut before its bytes are escaped, and by whole characters", function()
+    local escape = spy.on(show, "utf8")
+    finally(function() escape:revert() end)
+    local attributes = { photo = ("\xFF"):rep(100000), faces = ("\u{1F600}"):rep(9) }
+    local span = { context = ("\1"):rep(25), name = "resize", attributes = attributes, links = {}, start_ns = 0 }
+    local record = records.of(span, { attributes = 2, value_length = 8, links = 0 })
+    assert.same({ photo = "\\xff\\xff", faces = ("\u{1F600}"):rep(8) }, record.attributes)
+    for _, call in ipairs(escape.calls) do
+      assert.is_true(#call.vals[1] <= 4 * 8)
     end
   end)
 end)

@@ -3,6 +3,7 @@
 -- - A span ends: the sink encodes it and appends it to the queue. The sink never waits; if the queue is full, the span is dropped.
 -- - A batch is full, the delay is over, or a flush asks for it: the task sends one batch. One request is in flight at a time.
 -- - The collector is away or busy: the task tries again with exponential backoff, until the batch's timeout. Then the batch is dropped.
+-- - The collector finds a batch too large: the task sends its halves, within the same timeout.
 -- - No wait of the task keeps the process alive. A process that ends calls `flush`, which gives up at the first failure.
 -- @module holt.otlp.exporter
 local backoff = require("holt.util.backoff")
@@ -18,7 +19,7 @@ local wait_queue = require("holt.util.wait_queue")
 local M = {}
 
 local QUEUE_BYTES_MAX = 16 * 1024 * 1024
-local BATCH_BYTES_MAX = 1024 * 1024
+local BATCH_BYTES_MAX = records.BYTES_MAX
 local BACKOFF_MIN, BACKOFF_MAX = 0.5, 10 -- seconds
 local FLUSH_TIMEOUT = 2 -- seconds
 local WARNING_INTERVAL = 60 -- seconds between two warnings of one kind
@@ -213,22 +214,38 @@ local function attempt(self, body)
   end
   self.retry_at = 0
   self.backoff:reset()
-  if outcome.problem then
+  if outcome.problem and outcome.state ~= "oversized" then
     warn(self, outcome.state, outcome.problem)
+  end
+  return outcome
+end
+
+---Send the body, and again after each failure that may pass. No request begins after the deadline.
+---@param self holt.Exporter
+---@param body string
+---@param deadline number
+---@return holt.OtlpOutcome
+local function persist(self, body, deadline)
+  local outcome = { state = "retry" } ---@type holt.OtlpOutcome
+  while outcome.state == "retry" and math.max(core.now(), self.retry_at, self.not_before) < deadline do
+    await_backoff(self)
+    outcome = attempt(self, body)
   end
   return outcome
 end
 
 ---@param self holt.Exporter
 ---@param batch string[]
-local function export(self, batch)
-  local body = body_of(self, batch)
-  local deadline = core.now() + self.settings.export_timeout
-  local outcome = attempt(self, body)
-  while outcome.state == "retry" and math.max(self.retry_at, self.not_before) < deadline do
-    await_backoff(self)
-    outcome = attempt(self, body)
+---@param deadline number
+local function export(self, batch, deadline)
+  local outcome = persist(self, body_of(self, batch), deadline)
+  if outcome.state == "oversized" and #batch > 1 then
+    warn(self, "split", outcome.problem .. "; holt splits the batch, which a lower OTEL_BSP_MAX_EXPORT_BATCH_SIZE avoids")
+    local half = #batch // 2
+    export(self, table.move(batch, 1, half, 1, {}), deadline)
+    return export(self, table.move(batch, half + 1, #batch, 1, {}), deadline)
   end
+  self.settled = self.settled + #batch
   if outcome.state == "accepted" then
     local rejected = math.min(outcome.rejected or 0, #batch)
     self.exported = self.exported + #batch - rejected
@@ -236,6 +253,9 @@ local function export(self, batch)
   elseif outcome.state == "retry" then
     drop(self, "expired", #batch)
     warn(self, "expired", ("dropped %s: no retry has succeeded within OTEL_BSP_EXPORT_TIMEOUT"):format(spans(#batch)))
+  elseif outcome.state == "oversized" then
+    drop(self, "rejected", 1)
+    warn(self, "oversized", ("dropped 1 span: %s; set OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT"):format(outcome.problem))
   else
     drop(self, "rejected", #batch)
   end
@@ -248,9 +268,9 @@ local function run(self)
     pause(self, math.huge, has_spans)
     pause(self, core.now() + self.settings.delay, is_due)
     await_backoff(self)
-    export(self, take_batch(self))
+    self.retry_at = 0 -- A flush may have cut the backoff short.
+    export(self, take_batch(self), core.now() + self.settings.export_timeout)
     warn_of_losses(self)
-    self.settled = self.taken
     self.progress:wake_all()
   end
 end

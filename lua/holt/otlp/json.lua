@@ -84,4 +84,14 @@ function M.partial_success(body)
   return rejected, type(partial.errorMessage) == "string" and partial.errorMessage or ""
 end
 
+---@param body string A Status, or any other bytes.
+---@return string|nil
+function M.status_message(body)
+  local status = json.decode(body)
+  if type(status) == "table" and type(status.message) == "string" then
+    return status.message
+  end
+  return nil
+end
+
 return M

@@ -193,4 +193,10 @@ function M.partial_success(body)
   return fields[1 << 3 | VARINT] --[[@as integer]] or 0, fields[2 << 3 | BYTES] --[[@as string]] or ""
 end
 
+---@param body string A Status, or any other bytes.
+---@return string|nil
+function M.status_message(body)
+  return read_fields(body)[2 << 3 | BYTES] --[[@as string|nil]]
+end
+
 return M

@@ -7,6 +7,10 @@ local show = require("holt.util.show")
 local M = {}
 
 local FLAGS_AT = 25 -- The place of the flags in a context.
+local CHARACTER_BYTES_MAX = 4
+
+---The exporter drops a larger span.
+M.BYTES_MAX = 1024 * 1024
 
 ---The numbers of OTLP for the kinds of spans, and for the status of a failed one.
 M.KINDS = { internal = 1, server = 2, client = 3, producer = 4, consumer = 5 }
@@ -39,6 +43,9 @@ local function scalar_of(value, length_max)
     return value
   elseif type(value) ~= "string" then
     return nil
+  end
+  if #value > (length_max or M.BYTES_MAX) then -- Escaping is slow, so it gets only what can be exported.
+    value = value:sub(1, math.min(CHARACTER_BYTES_MAX * (length_max or M.BYTES_MAX), M.BYTES_MAX))
   end
   local text = show.utf8(value)
   if length_max and #text > length_max then

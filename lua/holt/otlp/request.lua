@@ -2,6 +2,7 @@
 --
 -- - 2xx: the collector has the spans, except those that it reports as rejected.
 -- - 429, 502, 503 or 504, or no answer: the batch may be sent again. If only the answer was lost, the collector gets it twice.
+-- - 413, or 400 with "too large", as OpenTelemetry's Collector answers: the batch may be sent in parts.
 -- - Any other status: the batch is rejected. A redirect is not followed, since the headers hold secrets.
 -- @module holt.otlp.request
 local client = require("holt.http.client")
@@ -11,6 +12,7 @@ local lists = require("holt.util.lists")
 local paths = require("holt.util.paths")
 local secret = require("holt.util.secret")
 local show = require("holt.util.show")
+local syntax = require("holt.http.syntax")
 local tables = require("holt.util.tables")
 local time = require("holt.time")
 
@@ -25,14 +27,15 @@ local ADVICE = {
   [401] = CHECK_HEADERS,
   [403] = CHECK_HEADERS,
   [404] = "; OTEL_EXPORTER_OTLP_ENDPOINT gets the path /v1/traces added, and OTEL_EXPORTER_OTLP_TRACES_ENDPOINT does not",
-  [413] = "; lower OTEL_BSP_MAX_EXPORT_BATCH_SIZE",
 }
+local GRPC_URL = "^%a+://[^/?#]*:4317%f[/?#\0]"
+local GRPC_ADVICE = "; 4317 is usually a collector's port for gRPC, and holt needs the one for HTTP, 4318"
 
 ---The encodings, by protocol.
 M.ENCODINGS = { ["http/protobuf"] = require("holt.otlp.protobuf"), ["http/json"] = require("holt.otlp.json") }
 
 ---@class holt.OtlpOutcome
----@field state "accepted"|"retry"|"rejected"
+---@field state "accepted"|"retry"|"oversized"|"rejected"
 ---@field problem? string
 ---@field rejected? integer Of an accepted batch.
 ---@field retry_after? number Seconds.
@@ -59,16 +62,30 @@ function M.retry_after(headers)
   return seconds and math.max(0, math.min(seconds, RETRY_AFTER_MAX))
 end
 
----A collector's words for the log, without the values of our headers.
+---The values of our headers, and the password and the query's values of the URL.
+---@param settings holt.OtlpSettings
+---@return string[]
+local function secrets_of(settings)
+  local url = assert(settings.url)
+  local secrets = lists.matches(url, "[?&][^=&]*=([^&#]+)")
+  secrets[#secrets + 1] = url:match("://[^:/]*:(.+)@")
+  for i = 1, #secrets do
+    table.insert(secrets, syntax.unescape(secrets[i]))
+  end
+  for _, value in pairs(settings.headers) do
+    secrets[#secrets + 1] = value:match("(%S+)%s*$") -- It may follow a scheme, such as Bearer.
+  end
+  table.sort(secrets, function(a, b) return #a > #b end) -- A short one may be a part of a longer one.
+  return secrets
+end
+
+---A collector's words for the log. They may repeat parts of the request.
 ---@param message string
----@param headers table<string, string>
+---@param settings holt.OtlpSettings
 ---@return string
-local function quote(message, headers)
-  for _, value in pairs(headers) do
-    local token = value:match("(%S+)%s*$") -- It may follow a scheme, such as Bearer.
-    if token then
-      message = message:gsub(token:gsub("%p", "%%%0"), secret.HIDDEN)
-    end
+local function quote(message, settings)
+  for _, hidden in ipairs(secrets_of(settings)) do
+    message = message:gsub(hidden:gsub("%p", "%%%0"), secret.HIDDEN)
   end
   return show.line(show.cut(message, MESSAGE_BYTES_MAX))
 end
@@ -90,23 +107,38 @@ end
 
 ---@param settings holt.OtlpSettings
 ---@param response holt.HttpResponse
+---@param reason string
+---@return holt.OtlpOutcome
+local function judge_refusal(settings, response, reason)
+  local status = response.status
+  local problem = ("the collector answers with status %d"):format(status)
+  if reason:find("%S") then
+    problem = ("%s: %s"):format(problem, quote(reason:gsub("%s+", " "):match("^ ?(.-) ?$"), settings))
+  end
+  if RETRYABLE[status] then
+    return { state = "retry", problem = problem, retry_after = M.retry_after(response.headers) }
+  elseif status == 413 or (status == 400 and reason:find("too large", 1, true)) then
+    return { state = "oversized", problem = problem }
+  end
+  return { state = "rejected", problem = problem .. (ADVICE[status] or "") }
+end
+
+---@param settings holt.OtlpSettings
+---@param response holt.HttpResponse
 ---@param deadline number
 ---@return holt.OtlpOutcome
 local function judge(settings, response, deadline)
-  local status = response.status
-  local problem = ("the collector answers with status %d%s"):format(status, ADVICE[status] or "")
-  if RETRYABLE[status] then
-    return { state = "retry", problem = problem, retry_after = M.retry_after(response.headers) }
-  elseif not response.ok then
-    return { state = "rejected", problem = problem }
-  end
   local is_json = (response.headers["content-type"] or ""):lower():find("json", 1, true)
-  local rejected, message = M.ENCODINGS[is_json and "http/json" or "http/protobuf"].partial_success(read_body(response, deadline))
+  local encoding, body = M.ENCODINGS[is_json and "http/json" or "http/protobuf"], read_body(response, deadline)
+  if not response.ok then
+    return judge_refusal(settings, response, encoding.status_message(body) or body) -- A proxy answers with plain text.
+  end
+  local rejected, message = encoding.partial_success(body)
   if rejected > 0 then
-    problem = ("the collector has rejected %d of the spans: %s"):format(rejected, quote(message, settings.headers))
+    local problem = ("the collector has rejected %d of the spans: %s"):format(rejected, quote(message, settings))
     return { state = "accepted", rejected = rejected, problem = problem }
   elseif message ~= "" then
-    return { state = "accepted", problem = "the collector warns: " .. quote(message, settings.headers) }
+    return { state = "accepted", problem = "the collector warns: " .. quote(message, settings) }
   end
   return { state = "accepted" }
 end
@@ -153,12 +185,14 @@ end
 function M.send(settings, body)
   local _ <close> = client.as_daemon()
   local ok, outcome = pcall(post, settings, body) ---@type boolean, any
-  if ok then
-    return outcome
-  elseif errors.is(outcome) and outcome.code == "canceled" then
+  if not ok and errors.is(outcome) and outcome.code == "canceled" then
     error(outcome, 0)
+  elseif not ok then
+    return { state = "retry", problem = errors.text(outcome) } -- A file of keys is missing, or libcurl.
+  elseif outcome.state ~= "accepted" and settings.url:find(GRPC_URL) then
+    outcome.problem = outcome.problem .. GRPC_ADVICE
   end
-  return { state = "retry", problem = errors.text(outcome) } -- A file of keys is missing, or libcurl.
+  return outcome
 end
 
 return M
