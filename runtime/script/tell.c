@@ -104,6 +104,18 @@ static bool is_told_apart(lua_State *L, int key) {
   return false;
 }
 
+/* An error within a table shows its message alone, as it does by itself. Its other fields may have a
+ * database's values, and the text may reach a span. Returns whether the table is such an error. */
+static bool add_message(lua_State *L, int at, struct text *text, int number) {
+  if (!holt__is_err(L, at)) return false;
+  lua_pushliteral(L, "message");
+  lua_pushvalue(L, -1);
+  bool has_message = lua_rawget(L, at) == LUA_TSTRING;
+  if (has_message) add_field(L, lua_gettop(L) - 1, lua_gettop(L), text, number);
+  lua_pop(L, 2);
+  return has_message;
+}
+
 /* code = "sold_out", left = 3: the code first, and some fields. Returns how many. */
 static int add_fields(lua_State *L, int at, struct text *text) {
   int count = 0;
@@ -115,6 +127,10 @@ static int add_fields(lua_State *L, int at, struct text *text) {
   if (lua_rawget(L, at) != LUA_TNIL && !is_error)
     add_field(L, lua_gettop(L) - 1, lua_gettop(L), text, count++);
   lua_pop(L, 2);
+  if (add_message(L, at, text, count)) {
+    text->depth--;
+    return count + 1;
+  }
   lua_pushnil(L);
   while (lua_next(L, at) != 0) {
     int key = lua_gettop(L) - 1;

@@ -27,6 +27,7 @@ describe("what was raised", function()
     ['{ err = { { "none left", {…} } } }'] = { err = { { "none left", { 2 } } } },
     ["{ me = {…} } [sold_out]"] = own,
     ["none left [sold_out]\n  caused by: { left = 3 }"] = errors.new("sold_out", "none left", { cause = { left = 3 } }),
+    ['{ why = { code = "exists", message = "taken" } }'] = { why = errors.new("exists", "taken", { detail = "Key (id)=(7)" }) },
     ["in a circle [loop]"] = circle,
     ["a table whose __tostring raises an error"] = setmetatable({}, { __tostring = error }),
     ["mine"] = setmetatable({ code = "x" }, { __tostring = function() return "mine" end }),
