@@ -16,6 +16,7 @@ local reload = require("holt.script.reload")
 local spawn = require("holt.script.spawn")
 local startup = require("holt.script.startup")
 local tasks = require("holt.script.tasks")
+local trace = require("holt.trace")
 
 local IDLE_CHECK_INTERVAL = 0.02 -- seconds
 
@@ -96,7 +97,7 @@ setmetatable(M.net, {
 
 local first_exit_code ---@type integer|nil
 
----Send the spans that wait. Other tasks run meanwhile, so the first call decides the exit code.
+---End the open spans, and send all that wait. Other tasks run meanwhile, so the first call decides the exit code.
 ---@param code any
 ---@return any code
 local function flush_spans(code)
@@ -105,6 +106,7 @@ local function flush_spans(code)
     return code
   end
   first_exit_code = first_exit_code or number
+  trace.end_open(first_exit_code == 0)
   pcall(otlp.flush) -- The process also ends if this task is canceled, or cannot wait.
   return first_exit_code
 end
@@ -119,7 +121,7 @@ end
 ---End the process with this code, after the present turn and the wait for accepted events. The caller does not go on.
 ---@param code? integer
 function M.exit(code)
-  if otlp.status() then
+  if trace.is_on then
     code = flush_spans(code)
   end
   local has_nodes = next(nodes.open) ~= nil

@@ -306,7 +306,7 @@ end
 
 local function expect_outcomes(report)
   local wanted = each("alone unsampled breaks_start breaks_end from_lua", "secret")
-  wanted = tables.merged(wanted, each("raises gives_up odd hangs", "failed"))
+  wanted = tables.merged(wanted, each("raises gives_up relays odd hangs", "failed"))
   wanted.run = "go"
   for i = 1, 20 do
     wanted["job" .. i] = "secret"
@@ -417,6 +417,7 @@ describe("with OpenTelemetry, #slow", function()
     end
     assert.same({ library == NODE and "RangeError" or "ValueError", "declined" }, failure_of("process traced", "raises"))
     assert.same({ "failed", "no such account" }, failure_of("process traced", "gives_up"))
+    assert.equal("job 7 has failed: postgres db:5432/…", failure_of("process traced", "relays")[2])
     assert.same({ "failed", "its result is no JSON value" }, failure_of("process traced", "odd"))
     assert.same({ "canceled", "job hangs did not end within 0.3 s (option 'timeout')" }, failure_of("process timed", "hangs"))
     assert.equal("invalid", failure_of("send traced", nil)[1])

@@ -4,6 +4,7 @@ local holt = require("holt")
 local postgres = require("spec.helper.postgres")
 local spans_of = require("spec.helper.spans")
 local sql_text = require("holt.postgres.sql")
+local test = require("holt.test")
 
 describe("the spans of PostgreSQL", function()
   local server, db, spans
@@ -41,6 +42,24 @@ describe("the spans of PostgreSQL", function()
     end
     assert.same({ type = "22P02", message = "" }, spans.named.SELECT.error)
     assert.same({ type = "22P02", message = "" }, transaction.error)
+  end)
+
+  it("keep the server's message out of a transaction that raises it", function()
+    assert.has_error(function()
+      db:transaction(function(tx) error("cannot store: " .. select(2, tx:query("select $1::text::int", "secret")), 0) end)
+    end)
+    assert.equal(("cannot store: postgres 127.0.0.1:%d/… (SQLSTATE 22P02)"):format(server.port), spans.named.TRANSACTION.error.message)
+  end)
+
+  it("name the server that has run them, if the URL lists several", function()
+    local url = server.url:gsub("127.0.0.1:", ("127.0.0.1:%d,%%0"):format(test.free_port()), 1)
+    local second <close> = holt.postgres(url, { timeout = require("holt.test.waiting").timeout })
+    assert(second:query("select 1"))
+    assert(second:transaction(function(tx) return tx:execute("delete from t") end))
+    for _, name in ipairs({ "SELECT", "TRANSACTION", "DELETE" }) do
+      local attributes = spans.named[name].attributes
+      assert.same({ "127.0.0.1", server.port }, { attributes["server.address"], attributes["server.port"] }, name)
+    end
   end)
 
   it("leave out each kind of literal, and keep names", function()

@@ -114,6 +114,18 @@ describe("holt.span", function()
     assert.equal(1, names_under("00", { ratio = 1, is_parent_based = false }))
   end)
 
+  it("hands a new span id on if it changes the flag sampled, and otherwise that of its unsampled parent", function()
+    trace.set_sampler({ ratio = 0, is_parent_based = false })
+    local function sent_under(flags)
+      local _ <close> = trace.within(context.parse(TRACEPARENT:sub(1, -3) .. flags))
+      return holt.span("child", trace.current)
+    end
+    assert.equal(SPAN_ID, context.span_id(sent_under("00")))
+    local changed = sent_under("01")
+    assert.same({ TRACE_ID, false }, { context.trace_id(changed), context.is_sampled(changed) })
+    assert.not_equal(SPAN_ID, context.span_id(changed))
+  end)
+
   it("samples about the given share of new traces, each as a whole", function()
     trace.set_sampler({ ratio = 0.25, is_parent_based = true })
     for _ = 1, 4000 do
@@ -132,6 +144,33 @@ describe("holt.span", function()
     assert.error_matches(function() holt.span("x", { order = {} }, nothing) end, "the attribute 'order' must be a string, a number")
     assert.error_matches(function() holt.span("x") end, "holt.span: expected a function")
   end)
+end)
+
+describe("a span that is open when its process ends", function()
+  after_each(test.stop_all)
+
+  local function run(body)
+    local script = ('local holt = require "holt" holt.node {} holt.span("nightly", function() %s end)'):format(body)
+    return test.holt("run", test.write("batch.lua", script))
+  end
+
+  it("is canceled by a stop, also at the top level", function()
+    local traces = test.trace()
+    local program = run('holt.span("part", function() print "working" holt.sleep(3600) end)')
+    program:wait_output("working")
+    assert.equal(0, (program:stop()))
+    assert.same({ "canceled", "canceled" }, { traces:wait("nightly").error.type, traces:wait("part").error.type })
+  end)
+
+  for ending, expected in pairs({ ["holt.exit(0)"] = false, ["holt.exit(3)"] = "canceled", ["error 'no'"] = "script_error" }) do
+    it("is reported after " .. ending, function()
+      local traces = test.trace()
+      run('holt.go(holt.span, "beside", holt.sleep, 3600) holt.sleep(0) ' .. ending):wait()
+      local failure = traces:wait("nightly").error
+      assert.equal(expected, failure ~= nil and failure.type)
+      assert.equal("canceled", traces:wait("beside").error.type)
+    end)
+  end
 end)
 
 describe("a line of the log", function()
@@ -180,6 +219,14 @@ describe("the W3C headers", function()
     assert.same({ TRACEPARENT }, again(TRACEPARENT, "a=1,b=x\r\nHost: y"))
     assert.same({ TRACEPARENT }, again(TRACEPARENT, ("a=1,"):rep(33)))
     assert.same({ TRACEPARENT, "a=1,c=3" }, again(TRACEPARENT, "a=1,b=" .. ("x"):rep(600) .. ",c=3"))
+  end)
+
+  it("take keys and values of up to 256 characters", function()
+    local longest = ("k"):rep(256)
+    assert.same({ TRACEPARENT, "a=1," .. longest .. "=2" }, again(TRACEPARENT, "a=1," .. longest .. "=2"))
+    assert.same({ TRACEPARENT }, again(TRACEPARENT, "a=1,k" .. longest .. "=2"))
+    assert.same({ TRACEPARENT, "a=1,b=" .. longest }, again(TRACEPARENT, "a=1,b=" .. longest))
+    assert.same({ TRACEPARENT, "a=1" }, again(TRACEPARENT, "a=1,b=k" .. longest))
   end)
 
   it("give a valid context or none, whatever the bytes", function()

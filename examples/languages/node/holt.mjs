@@ -776,6 +776,8 @@ const STATUS_ERROR = 2;
 const TRACEPARENT = /^00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})$/;
 const TRACESTATE = /^[ -~]{1,512}$/;
 const STATUS_MESSAGE_MAX = 1000;
+// A failed job or run may have a database's message, which may quote values. holt names the database in front of it.
+const DATABASE_MESSAGE = /(postgres \S*?:\d+\/|postgres \S*?\/.*?:\d+\/|redis \S+:\d+|its store refused).+/s;
 
 /**
  * @typedef {{ getValue(key: symbol): any, setValue(key: symbol, value: unknown): Context, deleteValue(key: symbol): Context }} Context
@@ -883,7 +885,7 @@ class JobSpan {
       if (this.#failures.length > 0) {
         const { type, message } = describeFailure(this.#failures[0]);
         span?.setAttribute("error.type", type);
-        span?.setStatus({ code: STATUS_ERROR, message: message.slice(0, STATUS_MESSAGE_MAX) });
+        span?.setStatus({ code: STATUS_ERROR, message: message.slice(0, STATUS_MESSAGE_MAX).replace(DATABASE_MESSAGE, "$1…") });
       }
       span?.end();
     } catch {
@@ -1466,6 +1468,7 @@ const STATUS_ERROR = 2;
 const TRACEPARENT = /^00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})$/;
 const TRACESTATE = /^[ -~]{1,512}$/;
 const STATUS_MESSAGE_MAX = 1000;
+const DATABASE_MESSAGE = /(postgres \\S*?:\\d+\\/|postgres \\S*?\\/.*?:\\d+\\/|redis \\S+:\\d+|its store refused).+/s;
 const registered = () => /** @type {any} */ (globalThis)[OTEL_API];
 const newContext = (values) => ({
   getValue: (key) => values.get(key),
@@ -1537,7 +1540,7 @@ class JobSpan {
       if (this.#failures.length > 0) {
         const { type, message } = describeFailure(this.#failures[0]);
         span?.setAttribute("error.type", type);
-        span?.setStatus({ code: STATUS_ERROR, message: message.slice(0, STATUS_MESSAGE_MAX) });
+        span?.setStatus({ code: STATUS_ERROR, message: message.slice(0, STATUS_MESSAGE_MAX).replace(DATABASE_MESSAGE, "$1…") });
       }
       span?.end();
     } catch {

@@ -19,6 +19,7 @@ local secret = require("holt.util.secret")
 local signals = require("holt.cli.lib.launch.signals")
 local term = require("holt.cli.lib.term")
 local text = require("holt.util.text")
+local trace = require("holt.trace")
 local under_test = require("holt.node.under_test")
 
 local verb = {
@@ -329,6 +330,7 @@ function verb.run(values, arguments, rest)
       return nil -- the shutdown that is under way sets the exit code
     end
     term.say("the script raised an error: %s%s", message, script_lines(raised.traceback, message))
+    trace.end_open()
     otlp.flush()
     require("holt.node.exit").await_notifications()
     return 1

@@ -442,7 +442,7 @@ function M.request(url, opts)
     local made, descriptor = native("holt.http.curl", WHAT, 2)()
     multi, poller = made, assert(core.poller(descriptor))
   end
-  local span <close> = trace.is_on and require("holt.http.spans").begin_call(method, call.label:sub(#method + 2))
+  local span <close> = trace.is_on and require("holt.http.spans").enter_call(method, call.label:sub(#method + 2))
   call.span = span
   local settings = settings_of(url, method, body or HAS_BODY[method], body_type, opts, span)
   if given_tls then

@@ -107,8 +107,8 @@ end
 ---@param method string
 ---@param url string Without password and query.
 ---@return holt.InnerSpan
-function M.begin_call(method, url)
-  return trace.begin(trace.current(), describe_call, method, url)
+function M.enter_call(method, url)
+  return trace.enter(trace.current(), describe_call, method, url)
 end
 
 ---@param span holt.InnerSpan

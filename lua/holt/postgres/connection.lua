@@ -55,6 +55,7 @@ M.ROLES = {
 ---@class holt.PostgresConnection: holt.PostgresSocket
 ---@field label string
 ---@field dialer? holt.Dialer From the login on.
+---@field host holt.PostgresHost
 ---@field address string
 ---@field wanted? holt.PostgresRole
 ---@field has_pooler? boolean

@@ -91,7 +91,7 @@ local function log_in(target, host, address)
   if state == "failed" then
     return nil, failure_of(connection.conn)
   end
-  connection.address, connection.wanted = address, connections.ROLES[host.wanted]
+  connection.host, connection.address, connection.wanted = host, address, connections.ROLES[host.wanted]
   attempt:dismiss()
   return connection
 end

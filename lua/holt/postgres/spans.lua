@@ -1,5 +1,6 @@
 --- The spans of statements and transactions. They hold no parameters, and no literals of the SQL.
 -- @module holt.postgres.spans
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local sql_text = require("holt.postgres.sql")
 local trace = require("holt.trace")
@@ -8,12 +9,17 @@ local M = {}
 
 local SQL_BYTES_MAX = 4096
 
+---@param span holt.InnerSpan
+---@param host holt.PostgresHost That of the connection. Without one it is the first of the URL.
+function M.set_server(span, host)
+  span:set("server.address", host.host:match(".+"))
+  span:set("server.port", math.tointeger(tonumber(host.port)))
+end
+
 ---@param target holt.PostgresTarget
 ---@return table
 local function attributes_of(target)
-  local first = target.hosts[1]
-  return { ["db.system.name"] = "postgresql", ["db.namespace"] = target.database,
-    ["server.address"] = first.host ~= "" and first.host or nil, ["server.port"] = math.tointeger(tonumber(first.port)) }
+  return { ["db.system.name"] = "postgresql", ["db.namespace"] = target.database }
 end
 
 ---@param target holt.PostgresTarget
@@ -36,8 +42,6 @@ local function fail(span, err)
   if errors.is(err) and err.sqlstate then
     span:set("db.response.status_code", err.sqlstate)
     span:fail({ code = err.sqlstate })
-  elseif errors.is(err) and err.code == "codec" then
-    span:fail({ code = err.code })
   else
     span:fail(err)
   end
@@ -51,6 +55,9 @@ end
 ---@return holt.Error? err
 function M.statement(run, owner, call)
   local span <close> = trace.begin(trace.current(), describe_statement, owner.pool.target, call.sql)
+  local _ <close> = span.is_sampled and defer(function()
+    M.set_server(span, call.host or owner.pool.target.hosts[1])
+  end)
   local answer, err = run(owner, call)
   if not answer then
     fail(span, err)
@@ -70,7 +77,9 @@ end
 ---@param pool holt.PostgresPool
 ---@return holt.InnerSpan
 function M.enter_transaction(pool)
-  return trace.enter(trace.current(), describe_transaction, pool.target)
+  local span = trace.enter(trace.current(), describe_transaction, pool.target)
+  M.set_server(span, pool.target.hosts[1])
+  return span
 end
 
 ---@param span holt.InnerSpan Of a transaction.

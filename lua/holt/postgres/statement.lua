@@ -44,6 +44,7 @@ select start, oid, is_array from chain order by depth]]
 ---@field batch? integer
 ---@field may_lock? boolean The session's advisory locks are read after it.
 ---@field is_sent? boolean
+---@field host? holt.PostgresHost That of its connection.
 
 ---Check the arguments of a method. Raises at the script's line.
 ---@param what string
@@ -228,6 +229,7 @@ end
 ---@return holt.PostgresAnswer|nil
 ---@return holt.Error? err
 function M.run(pool, connection, call, may_commit)
+  call.host = connection.host
   local problem = values.text_problem(call.sql)
   if problem then
     return errors.fail("codec", ("%s: the SQL %s; pass values as parameters"):format(connection.label, problem))

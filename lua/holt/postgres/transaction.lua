@@ -355,6 +355,8 @@ function M.run(pool, f, given, kept)
   local begun, err = begin(pool, kept or assert(lease), opts, limit)
   if not begun then
     return conclude(span, nil, err)
+  elseif span then
+    require("holt.postgres.spans").set_server(span, assert(begun.connection).host)
   end
   local _ <close> = M.enter(pool, "transaction")
   local self <close> = begun

@@ -28,7 +28,7 @@ function M.call(sessions, pool, words)
     span:set("db.response.status_code", prefix)
     span:fail({ code = prefix })
   elseif err then
-    span:fail(err.code == "remote_error" and { code = err.code } or err)
+    span:fail(err)
   end
   return reply, err
 end

@@ -25,6 +25,7 @@ local reach = require("holt.script.reach")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
+local trace = require("holt.trace")
 
 local M = {}
 
@@ -471,6 +472,7 @@ function M.stop(nodes, timeout)
     end
   end
   core.sleep(0) -- in which they close their variables
+  trace.end_open()
   M.before_exit()
 end
 

@@ -8,12 +8,13 @@ local M = {}
 local FIXED_BYTES = 25
 local STATE_BYTES_MAX = 512
 local MEMBERS_MAX = 32
+local KEY_BYTES_MAX, VALUE_BYTES_MAX = 256, 256
 local LONG_MEMBER_BYTES = 128 -- W3C drops longer members first when a state is too long.
 local KNOWN_FLAGS = 0x03 -- sampled, and random trace id
 
 local HEX = "[0-9a-f]"
 local TRACEPARENT = ("^(%s)%%-(%s)%%-(%s)%%-(%s)(.?)"):format(HEX:rep(2), HEX:rep(32), HEX:rep(16), HEX:rep(2))
-local MEMBER = "^[a-z0-9][a-z0-9_*/@-]*=[ -+%-.-<>-~]+$"
+local MEMBER = "^([a-z0-9][a-z0-9_*/@-]*)=([ -+%-.-<>-~]+)$"
 
 ---@param text string
 ---@return string
@@ -36,7 +37,7 @@ local function fit(members)
   return table.concat(members, ",")
 end
 
----A malformed state is dropped as a whole, and the trace goes on.
+---A malformed state is dropped as a whole, and the trace goes on. A value that is too long costs only its member.
 ---@param tracestate any
 ---@return string
 local function parse_state(tracestate)
@@ -47,10 +48,12 @@ local function parse_state(tracestate)
   for piece in tracestate:gmatch("[^,]+") do
     local member = trim(piece)
     if member ~= "" then
-      if #members == MEMBERS_MAX or not member:find(MEMBER) then
+      local key, value = member:match(MEMBER)
+      if #members == MEMBERS_MAX or not key or #key > KEY_BYTES_MAX then
         return ""
+      elseif #value <= VALUE_BYTES_MAX then
+        table.insert(members, member)
       end
-      table.insert(members, member)
     end
   end
   return fit(members)

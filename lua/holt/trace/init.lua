@@ -20,6 +20,8 @@ local contexts = M.contexts
 
 local sinks = {} ---@type fun(span: holt.SpanRecord)[]
 local switch_listeners = {} ---@type fun(is_on: boolean)[]
+---@module "holt.trace.span"
+local sampled -- It is loaded with the first sink.
 local root_ratio = 1.0
 local child_ratio ---@type number|nil Without it, a span is sampled if its parent is.
 
@@ -120,8 +122,8 @@ function M.enter(parent, describe, a, b, c)
   end
   local span
   if is_sampled then
-    span = require("holt.trace.span").new(sinks, context, parent, describe(a, b, c))
-    span.task, span.previous = task, previous
+    span = sampled.new(sinks, context, parent, describe(a, b, c))
+    span:enter(task, previous)
   else
     span = setmetatable({ task, previous, context = context }, Unsampled)
   end
@@ -147,7 +149,7 @@ function M.begin(parent, describe, a, b, c)
     context, is_sampled = trace_root(root_ratio)
   end
   if is_sampled then
-    return require("holt.trace.span").new(sinks, context, parent, describe(a, b, c))
+    return sampled.new(sinks, context, parent, describe(a, b, c))
   end
   return setmetatable({ context = context }, Unsampled)
 end
@@ -169,7 +171,7 @@ function M.begin_if_traced(describe, a, b)
     is_sampled = context ~= nil
   end
   if context and is_sampled then
-    return require("holt.trace.span").new(sinks, context, parent or nil, describe(a, b)), context
+    return sampled.new(sinks, context, parent or nil, describe(a, b)), context
   end
   return nil, context
 end
@@ -180,6 +182,16 @@ end
 function M.has_sampled_children(parent)
   local _, is_sampled = trace_child(parent, child_ratio)
   return is_sampled
+end
+
+---The process ends without unwinding every task. End their spans, so that the exported children have their parents.
+---@param has_succeeded? boolean The running task ends the process because its work is done, so its spans do not fail.
+function M.end_open(has_succeeded)
+  if M.is_on and has_succeeded then
+    sampled.end_entered(current() or true)
+  elseif M.is_on then
+    sampled.end_entered()
+  end
 end
 
 --- Settings ------------------------------------------------------------------------------------------------------------
@@ -199,6 +211,7 @@ end
 ---@param sink fun(span: holt.SpanRecord)
 ---@return fun() remove
 function M.add_sink(sink)
+  sampled = require("holt.trace.span")
   table.insert(sinks, sink)
   update_switch()
   return function()

@@ -8,7 +8,17 @@ local M = {}
 local LINKS_MAX = 128
 local MESSAGE_BYTES_MAX = 1024
 
+-- How holt names a database in front of its message. The libraries for Python and Node look for the same.
+local DATABASE_LABELS = {
+  "postgres %S-:%d+/",
+  "postgres %S-/.-:%d+/", -- The directory of a Unix socket may have spaces.
+  "redis %S+:%d+",
+  "its store refused", -- This is the store of a remote map.
+}
+
 local contexts = core.trace_contexts
+local entered = setmetatable({}, { __mode = "k" }) ---@type table<holt.SampledSpan, integer> The open ones, with their order.
+local entered_count = 0
 
 ---@alias holt.SpanKind "server"|"client"|"producer"|"consumer"|"internal"
 
@@ -82,6 +92,21 @@ local function describe_error(err)
   return "script_error", ""
 end
 
+---A database's message may quote values. It is recognised in the text, because an error arrives here also wrapped, stored or cut.
+---@param message string
+---@return string
+local function without_database_message(message)
+  local kept = message
+  for _, label in ipairs(DATABASE_LABELS) do
+    local _, last = kept:find(label)
+    kept = kept:sub(1, last)
+  end
+  if kept == message then
+    return message
+  end
+  return kept .. "…" .. (message:match(".*( %(SQLSTATE [%u%d][%u%d][%u%d][%u%d][%u%d]%))") or "")
+end
+
 ---Mark the span as failed. Its first failure stays.
 ---@param err any
 function Span:fail(err)
@@ -92,7 +117,7 @@ function Span:fail(err)
   if #message > MESSAGE_BYTES_MAX then
     message = message:sub(1, MESSAGE_BYTES_MAX):gsub("[\xC2-\xF4][\x80-\xBF]*$", "") .. "…"
   end
-  self.error = { type = kind, message = message }
+  self.error = { type = kind, message = without_database_message(message) }
   self.attributes["error.type"] = kind
 end
 
@@ -130,8 +155,17 @@ function Span:finish()
   end
 end
 
+---The span becomes the current one of this task, until it is closed.
+---@param task lightuserdata|true
+---@param previous string|nil
+function Span:enter(task, previous)
+  entered_count = entered_count + 1
+  self.task, self.previous, entered[self] = task, previous, entered_count
+end
+
 ---@param err any What was raised through the span, if anything.
 function Span:__close(err)
+  entered[self] = nil
   if contexts[self.task] == self.context then -- It is not, if its coroutine has yielded.
     contexts[self.task] = self.previous
   end
@@ -139,6 +173,22 @@ function Span:__close(err)
     self:fail(err)
   end
   self:finish()
+end
+
+---End the spans that are entered and not closed, the newest first.
+---@param done_task? lightuserdata|true Its spans have succeeded. All others are canceled.
+function M.end_entered(done_task)
+  local spans = {}
+  for span in pairs(entered) do
+    table.insert(spans, span)
+  end
+  table.sort(spans, function(a, b) return entered[a] > entered[b] end)
+  for _, span in ipairs(spans) do
+    if span.task ~= done_task then
+      span:fail(errors.new("canceled", "the process has ended"))
+    end
+    span:finish()
+  end
 end
 
 ---@param sinks fun(span: holt.SpanRecord)[]

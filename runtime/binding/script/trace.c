@@ -58,7 +58,7 @@ static int l_trace_sampled_root(lua_State *L) {
 }
 
 /* trace_child(parent, [ratio]) -> context, is_sampled. Without a ratio the parent decides. A span that is not
- * sampled is never exported, so it needs no id of its own. */
+ * sampled is never exported, so it needs an id of its own only if it changes the flag, as W3C demands. */
 static int l_trace_child(lua_State *L) {
   size_t len;
   const uint8_t *parent = (const uint8_t *)luaL_checklstring(L, 1, &len);
@@ -69,7 +69,7 @@ static int l_trace_child(lua_State *L) {
     luaL_Buffer buffer;
     uint8_t *child = (uint8_t *)luaL_buffinitsize(L, &buffer, len);
     memcpy(child, parent, len);
-    if (is_sampled) draw(L, child + SPAN_AT);
+    draw(L, child + SPAN_AT);
     child[FLAGS_AT] = (uint8_t)((parent[FLAGS_AT] & ~SAMPLED) | (is_sampled ? SAMPLED : 0));
     luaL_pushresultsize(&buffer, len);
   } else {

@@ -12,6 +12,8 @@ const STATUS_ERROR = 2;
 const TRACEPARENT = /^00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})$/;
 const TRACESTATE = /^[ -~]{1,512}$/;
 const STATUS_MESSAGE_MAX = 1000;
+// A failed job or run may have a database's message, which may quote values. holt names the database in front of it.
+const DATABASE_MESSAGE = /(postgres \S*?:\d+\/|postgres \S*?\/.*?:\d+\/|redis \S+:\d+|its store refused).+/s;
 
 /**
  * @typedef {{ getValue(key: symbol): any, setValue(key: symbol, value: unknown): Context, deleteValue(key: symbol): Context }} Context
@@ -119,7 +121,7 @@ export class JobSpan {
       if (this.#failures.length > 0) {
         const { type, message } = describeFailure(this.#failures[0]);
         span?.setAttribute("error.type", type);
-        span?.setStatus({ code: STATUS_ERROR, message: message.slice(0, STATUS_MESSAGE_MAX) });
+        span?.setStatus({ code: STATUS_ERROR, message: message.slice(0, STATUS_MESSAGE_MAX).replace(DATABASE_MESSAGE, "$1…") });
       }
       span?.end();
     } catch {

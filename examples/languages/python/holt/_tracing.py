@@ -17,6 +17,8 @@ Carrier = dict[str, str]  # A context as headers, or as fields of holt's API. It
 _TRACEPARENT = re.compile("00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})")
 _TRACESTATE = re.compile("[ -~]{1,512}")
 _STATUS_MESSAGE_MAX = 1000
+# A failed job or run may have a database's message, which may quote values. holt names the database in front of it.
+_DATABASE_MESSAGE = re.compile(r"(postgres \S*?:\d+/|postgres \S*?/.*?:\d+/|redis \S+:\d+|its store refused).+", re.DOTALL)
 
 
 class _Sdk:
@@ -125,7 +127,8 @@ class JobSpan:
             span, trace = self._unended.pop(), self._sdk.trace
             if self._failures:
                 kind, message = _describe_failure(self._failures[0])
-                message = message[:_STATUS_MESSAGE_MAX].encode(errors="replace").decode()  # OTLP takes only UTF-8.
+                message = _DATABASE_MESSAGE.sub(r"\1…", message[:_STATUS_MESSAGE_MAX])
+                message = message.encode(errors="replace").decode()  # OTLP takes only UTF-8.
                 span.set_attribute("error.type", kind)
                 span.set_status(trace.Status(trace.StatusCode.ERROR, message))
             span.end()

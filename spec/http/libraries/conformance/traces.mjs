@@ -21,6 +21,7 @@ async function handle(job) {
   tracer.startSpan("inner").end();
   if (job.id === "raises") throw new RangeError("declined");
   if (job.id === "gives_up") job.fail("no such account");
+  if (job.id === "relays") throw new Error('job 7 has failed: postgres db:5432/shop: invalid input syntax: "secret"');
   if (job.id === "hangs") await new Promise(() => {});
   return job.id === "odd" ? new Set([job.body]) : job.body;
 }
@@ -37,7 +38,7 @@ async function jobs() {
   await asCaller(100, () => run(queue, "alone"));
   await asCaller(200, () => run(queue, "unsampled"), 0);
   await asCaller(300, async () => {
-    for (const id of ["raises", "gives_up", "odd", "breaks_start", "breaks_end"]) await run(queue, id);
+    for (const id of ["raises", "gives_up", "relays", "odd", "breaks_start", "breaks_end"]) await run(queue, id);
     await run(timed, "hangs");
     await queue.put("secret", { priority: "high" }).catch(() => {});
     await timed.put(undefined).catch(() => {});

@@ -55,6 +55,8 @@ def handle(job):
         raise ValueError("declined")
     if job.id == "gives_up":
         job.fail("no such account")
+    if job.id == "relays":
+        raise ValueError('job 7 has failed: postgres db:5432/shop: invalid input syntax: "secret"')
     if job.id == "hangs" and not is_async:
         threading.Event().wait()
     return {job.body} if job.id == "odd" else job.body
@@ -87,7 +89,7 @@ async def jobs():
     await asyncio.gather(*(run(i, queue, f"job{i}") for i in range(1, 21)))
     await run(100, queue, "alone")
     await run(200, queue, "unsampled", 0)
-    for id in ("raises", "gives_up", "odd", "breaks_start", "breaks_end"):
+    for id in ("raises", "gives_up", "relays", "odd", "breaks_start", "breaks_end"):
         await run(300, queue, id)
     await run(300, timed, "hangs")
     with as_caller(300), suppress(holt.HoltError):
