@@ -74,17 +74,22 @@ static void keep_all_holds(struct holt_cluster *c) {
   }
 }
 
-/* An operator who forgets a hold lacks the new features, so each start says it once. */
+/* An operator who forgets a hold lacks the new features, so each start says it once. One who sets it
+ * too late counts on a downgrade that is impossible. The flag may stay after a lift. */
 static void tell_hold(struct holt_cluster *c) {
   if (c->version->is_hold_told || holt__version_barred(c) == 0) return;
   if (!holt_cluster_is_ready(c) || !holt_cluster_has_state(c) || agreed(c) == 1) return;
   c->version->is_hold_told = true;
-  if (is_held(c))
+  if (is_held(c)) {
+    c->identity.was_held = true; /* It is saved with the layout of the new version. */
     holt_log(HOLT_LOG_WARN, "%s: the cluster is held at version %u; `holt member lift-hold` ends the upgrade",
              c->node_name, agreed(c));
-  else if (c->config.holds_version)
-    holt_log(HOLT_LOG_INFO, "%s: --hold-version holds nothing: the cluster has version %u already",
+  } else if (c->config.holds_version) {
+    holt_log(c->identity.was_held ? HOLT_LOG_INFO : HOLT_LOG_WARN,
+             "%s: --hold-version (HOLT_HOLD_VERSION) holds nothing: the cluster has version %u already, so a "
+             "downgrade needs a backup from before the upgrade",
              c->node_name, agreed(c));
+  }
 }
 
 /* --- What the members support -------------------------------------------------------------------------- */

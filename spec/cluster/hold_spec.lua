@@ -86,6 +86,22 @@ describe("a hold", function()
     end)
   end)
 
+  for name, case in pairs({
+    ["gets a warning if it comes after the rise"] = { first = {}, warns = true },
+    ["gets no warning if its flag stays after the lift"] = { first = { "hold" }, warns = false },
+  }) do
+    it(name, function()
+      simulate({ nodes = 3, args = case.first }, function(s)
+        expect(s, case.warns and NEWEST or HELD)
+        assert.is_true(s:eval("n1", LIFT))
+        expect(s, NEWEST)
+        s:restart("n2", { args = { "hold" } })
+        expect(s, NEWEST)
+        assert.equal(case.warns, s:output("n2"):find("HOLT_HOLD_VERSION) holds nothing", 1, true) ~= nil)
+      end)
+    end)
+  end
+
   it("keeps a directory of 0.4.0 at its version, and refuses later features in words, at a member and at a client", function()
     local renew = [[
       local object, lock <close> = require "holt.objects.object", assert(node:lock(node.name))

@@ -5,7 +5,7 @@
 #include "base/crc32c.h"
 #include "cluster/core/identity.h"
 
-enum { IDENTITY_MAGIC = 0x44494c48, WAS_MEMBER = 1, RENEWED = 2, FILE_BYTES_MAX = 65536 };
+enum { IDENTITY_MAGIC = 0x44494c48, WAS_MEMBER = 1, RENEWED = 2, WAS_HELD = 4, FILE_BYTES_MAX = 65536 };
 
 /* Later layouts have the fields of layout 2. They mark a folder with a version of the shared objects. */
 enum { OLDEST_WRITTEN = 2, VERSION = 4 };
@@ -47,6 +47,14 @@ static void write_pledge(const struct holt__identity *identity, struct holt_writ
   holt_write_u64(out, identity->pledge.set);
 }
 
+static uint8_t flags_of(const struct holt__identity *identity) {
+  uint8_t flags = 0;
+  if (identity->was_member) flags |= WAS_MEMBER;
+  if (identity->is_renewed) flags |= RENEWED;
+  if (identity->was_held) flags |= WAS_HELD;
+  return flags;
+}
+
 static void write_hold(uint8_t barred, struct holt_writer *out) {
   if (barred > HOLT__FIRST_BARRED_MAX) holt_write_u8(out, HOLT__FIRST_BARRED_MAX);
   if (barred != 0) holt_write_u8(out, barred);
@@ -73,7 +81,7 @@ int holt__identity_write(struct holt_dir *dir, const struct holt__identity *iden
   holt_write_u32(&bytes, identity->layout > OLDEST_WRITTEN ? identity->layout : OLDEST_WRITTEN);
   holt_write_text8(&bytes, identity->cluster);
   holt_write_u64(&bytes, id);
-  holt_write_u8(&bytes, (identity->was_member ? WAS_MEMBER : 0) | (identity->is_renewed ? RENEWED : 0));
+  holt_write_u8(&bytes, flags_of(identity));
   holt_write_u32(&bytes, identity->voided_round);
   write_pledge(identity, &bytes);
   holt_write_text8(&bytes, identity->owner);
@@ -155,6 +163,7 @@ static int parse(struct holt__identity *identity, uint64_t *id, const char *path
   uint8_t flags = holt_read_u8(&in);
   identity->was_member = flags & WAS_MEMBER;
   identity->is_renewed = flags & RENEWED;
+  identity->was_held = version == VERSION && flags & WAS_HELD; /* An older layout may mean an older hold. */
   identity->voided_round = holt_read_u32(&in);
   read_pledge(identity, &in, version);
   identity->round =
