@@ -79,6 +79,7 @@ end
 core.on_signal("SIGINT", stop)
 core.on_signal("SIGTERM", stop)
 core.on_signal("SIGHUP", function() end) -- holt test gets it too, and decides
+package.preload["busted.outputHandlers.junit"] = function() return require("holt.test.junit") end
 run({ standalone = false })
 ]]
 

@@ -7,6 +7,7 @@ local core = require("holt.core")
 local dry_run = require("holt.cli.lib.workflows.dry_run")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
+local print_aside = require("holt.util.print_aside")
 local questions = require("holt.control.questions")
 local show = require("holt.util.show")
 local store = require("holt.workflow.store")
@@ -122,18 +123,10 @@ local function load_script(path)
   return chunk or term.stop(1, "the script is broken: %s", broken)
 end
 
--- Standard output belongs to the report.
-local function print_aside(...)
-  local words = table.pack(...)
-  for i = 1, words.n do
-    words[i] = tostring(words[i])
-  end
-  io.stderr:write(table.concat(words, "\t"), "\n")
-end
-
 function verb.run(values, arguments, rest)
   local path, workflows = arguments[1], {}
   local chunk = load_script(path)
+  values.takes_any_member = true
   local client = asking.connect(values)
   core.log_level("warn")
   rawset(_G, "print", print_aside)
