@@ -6,7 +6,7 @@ local show = require("holt.util.show")
 
 local M = {}
 
-M.ADVICE = "Give a cloned device a name and keys of its own. If its keys were stolen, revoke them: holt keys revoke NAME"
+M.ADVICE = "Give a cloned device a name and keys of its own. If its keys were stolen, revoke them: `holt keys revoke NAME`"
 
 ---@param name string
 ---@param value any From the map.

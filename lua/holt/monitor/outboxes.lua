@@ -10,7 +10,7 @@ local M = {}
 local LATE, LONG_WAIT = 60, 900 -- seconds
 local MAP, STATE, LOCK = "holt.outbox", "state:", "lock:holt.outbox." -- See holt.outbox.state, which a node without an outbox never loads.
 local CODECS = string.char(codec.ids.raw, codec.ids.msgpack) -- The stored options of that map.
-local NO_RELAY = "no node is its relay; start one that calls node:outbox, or give the outbox up with: holt outbox release %s --forget"
+local NO_RELAY = "no node is its relay; start one that calls node:outbox, or give the outbox up with `holt outbox release %s --forget`"
 
 ---@class holt.Node
 ---@field package relays_missed? table<string, { fence: integer, since: number }> By outbox: the last relay, and since when it is missed.

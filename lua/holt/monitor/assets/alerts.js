@@ -1,5 +1,5 @@
 // The alerts. Those of one code fold into one line, and the gravest come first.
-/* global $, counted, make, marked, show */
+/* global $, counted, make, marked, show, withCode */
 /* exported showAlerts */
 
 /**
@@ -28,12 +28,12 @@ const alertCount = alerts => alerts.reduce((total, alert) => total + (alert.coun
  * @param {boolean} isOpen
  */
 function alertCard([first, ...others], isOpen) {
-  const title = make("b", {}, first.message);
-  const advice = make("p", { class: "dim" }, `${first.code}: ${first.explain ?? "an error of the script"}`);
+  const title = make("b", {}, ...withCode(first.message));
+  const advice = make("p", { class: "dim" }, `${first.code}: `, ...withCode(first.explain ?? "an error of the script"));
   if (others.length === 0) return make("section", { class: first.level }, make("p", {}, title), advice);
   const details = make("details", { "data-code": first.code },
     make("summary", {}, title, ` (and ${alertCount(others)} more of this kind)`),
-    make("ul", { class: "scrolls" }, ...others.map(alert => make("li", {}, alert.message))));
+    make("ul", { class: "scrolls" }, ...others.map(alert => make("li", {}, ...withCode(alert.message)))));
   details.toggleAttribute("open", isOpen);
   return make("section", { class: first.level }, details, advice);
 }

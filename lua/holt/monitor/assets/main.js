@@ -25,6 +25,7 @@
  */
 
 const STATE_MS = 250, OBJECTS_MS = 1000, ANSWER_MS = 2000, POINTS = 60, DRAWN_MAX = 60;
+const KINDS_WITH_CONTENTS = new Set(["map", "queue", "record", "counter"]);
 
 /** @type {(key: string) => (a: Figures, b: Figures) => number} */
 const by = key => (a, b) => String(a[key]).localeCompare(b[key], "en", { numeric: true });
@@ -155,7 +156,8 @@ async function showObjects() {
   /** @type {{ list: { name: string, kind: string, size: number }[], count: number }} */
   const { list, count } = await get("objects", { find: field("find-object").value });
   table("objects", ["name", "kind", "size"], list.sort(by("name")).map(({ name, kind, size }) =>
-    [make("button", { "data-name": name, "data-kind": kind }, name), kind, kind === "counter" ? null : size]));
+    [KINDS_WITH_CONTENTS.has(kind) ? make("button", { "data-name": name, "data-kind": kind }, name) : name, kind,
+      kind === "counter" ? null : size]));
   show("objects-note", list.length < count ? `${list.length} of ${count} objects.` : "");
   const asked = chosen;
   if (!asked) return;

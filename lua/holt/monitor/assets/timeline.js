@@ -132,6 +132,29 @@ function noteOf(step, run) {
 }
 
 /**
+ * The lengths of the cuts, as many as have room above the axis. The note below it has all.
+ * @param {ReturnType<typeof axisOf>} axis
+ */
+function cutLabels({ cuts }) {
+  const labels = [];
+  let free = 0;
+  for (const { x, width, gap } of cuts) {
+    if (x < free) continue;
+    labels.push(make("text", { x: `${x + width / 2}%`, y: 15 }, span(gap)));
+    free = x + LABEL_WIDTH;
+  }
+  return labels;
+}
+
+/** @param {ReturnType<typeof axisOf>} axis */
+function cutsNote({ cuts, linear }) {
+  if (cuts.length === 0) return "";
+  const lengths = new Intl.ListFormat("en").format(cuts.map(cut => span(cut.gap)));
+  if (cuts.length === 1) return `The shaded stretch lasts ${lengths}, and is not to scale; the rest takes ${duration(linear)}. `;
+  return `The shaded stretches last ${lengths}, and are not to scale; the rest takes ${duration(linear)}. `;
+}
+
+/**
  * @param {Run} run
  * @param {number} now
  */
@@ -147,8 +170,6 @@ function showTimeline(run, now) {
     const width = Math.max(right - x, 0.1), height = THIN.has(kind) ? 1 : 5;
     return make("rect", { x, width, y: 5 - height / 2, height, class: `${kind} ${part.ended ? "" : "pending"}` }, make("title", {}, title));
   };
-  const labels = axis.cuts.filter(cut => cut.width >= LABEL_WIDTH)
-    .map(cut => make("text", { x: `${cut.x + cut.width / 2}%`, y: 15 }, span(cut.gap)));
   const rows = folded(steps).map(step => {
     const name = step.fold ? make("button", { "data-fold": step.fold, "aria-expanded": unfolded.has(step.fold) }, step.name)
       : step.link ? make("a", { href: "#" + step.link }, step.name) : step.name;
@@ -164,9 +185,9 @@ function showTimeline(run, now) {
     line.classList.toggle("inner", Boolean(step.isInner));
     return line;
   });
-  show("timeline", ...rows.length ? [row("th", ["step", "took", make("svg", {}, ...labels), ""]), ...rows] : []);
+  show("timeline", ...rows.length ? [row("th", ["step", "took", make("svg", {}, ...cutLabels(axis)), ""]), ...rows] : []);
   show("timeline-note", !rows.length ? "No step is recorded." : `The axis spans ${duration(end - run.started)}. `
-    + (axis.cuts.length ? `Shaded stretches are not to scale; the others take ${duration(axis.linear)} together. ` : "")
+    + cutsNote(axis)
     + (run.steps.some(step => !step.ended) ? "Hollow bars have not ended. " : ""),
   ...[...THIN].filter(state => run.timeline.some(phase => phase.state === state)).map(state => marked(state, `━ ${PHASES[state]} `)));
 }

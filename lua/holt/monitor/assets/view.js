@@ -1,5 +1,5 @@
 // Elements and formats for the other scripts. Nothing here parses markup, so users' text stays text.
-/* exported brief, code, counted, duration, facts, field, short, sizeText, stateMark, table, targetOf, timeText */
+/* exported brief, code, counted, duration, facts, field, short, sizeText, stateMark, table, targetOf, timeText, withCode */
 "use strict";
 
 /** @typedef {Node | string | number} Content */
@@ -71,6 +71,9 @@ const stateMark = state => marked(`state ${LEVELS.get(state) ?? ""}`, state);
 
 /** @param {string | undefined} text */
 const code = text => text && make("code", {}, text);
+
+/** @param {string} text What stands between backticks, such as a command, becomes code. */
+const withCode = text => text.split(/`([^`]+)`/).map((part, i) => i % 2 === 1 ? make("code", {}, part) : part);
 
 /** @param {string | undefined} text A long one is cut off after a few lines. */
 const brief = text => text && make("span", { class: "brief" }, text);
