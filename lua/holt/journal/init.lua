@@ -6,6 +6,7 @@ local authors = require("holt.journal.authors")
 local closing = require("holt.util.closing")
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
+local equal_by = require("holt.util.equal_by")
 local errors = require("holt.errors")
 local gaps = require("holt.journal.gaps")
 local habits = require("holt.util.habits")
@@ -74,6 +75,7 @@ local OPEN_PAUSE, LOCK_WAIT = 0.02, 5 -- seconds between two attempts to open; o
 local Log = {}
 Log.__index = Log
 habits.no_table(Log, "read it with: for entry in log:read() do")
+equal_by(Log, 1)
 
 --- Writing -----------------------------------------------------------------------------------------------------------
 

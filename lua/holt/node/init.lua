@@ -10,6 +10,7 @@ local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local drain = require("holt.script.drain")
 local emitter = require("holt.script.emitter")
+local equal_by = require("holt.util.equal_by")
 local errors = require("holt.errors")
 local events = require("holt.node.events")
 local fields = require("holt.node.fields")
@@ -60,6 +61,7 @@ local MSGPACK = core.constants.codec.msgpack
 local Node = {}
 Node.__index = Node
 habits.no_list(Node, "node:status() lists its peers")
+equal_by(Node, 1)
 for _, part in ipairs({ cluster, links, pubsub, requests, shutdown, status }) do -- links.methods.ready replaces the cluster's
   tables.assign(Node, part.methods)
 end

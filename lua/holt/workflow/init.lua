@@ -26,6 +26,7 @@ local controls = require("holt.workflow.admin.controls")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local deletion = require("holt.workflow.admin.deletion")
+local equal_by = require("holt.util.equal_by")
 local errors = require("holt.errors")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
@@ -75,6 +76,7 @@ local WAIT_RULES = { timeout = { "seconds" } }
 ---@field is_closed? boolean
 local Workflow = { kind = "workflow" }
 Workflow.__index = Workflow
+equal_by(Workflow, "identity")
 
 tables.assign(Workflow, (require("holt.workflow.starting")))
 tables.assign(Workflow, require("holt.workflow.admin.steering").methods)
@@ -172,7 +174,7 @@ function M.new(node, name, opts, f)
   arguments.refuse_if("node:workflow", queue_values.problem(name, of_queue))
   local self = setmetatable({ node = node, name = name, f = f, keep = opts.keep or defaults.workflow.keep, workers = {},
     version = math.tointeger(opts.version) or f and defaults.workflow.version,
-    archive = archive_name(node, opts.archive),
+    archive = archive_name(node, opts.archive), identity = function() end,
     store = store.open(node, name, next(of_queue) and of_queue) }, Workflow)
   if f then
     self.is_strict = opts.strict
