@@ -397,6 +397,7 @@ local function run(values, arguments)
     term.say("%s: all lines are good, nothing was changed", told)
     return 0
   end
+  values.takes_any_member = true
   return transfer.run("import", values, function(carrier)
     import:try(carrier, values.strict)
     import:write(carrier)

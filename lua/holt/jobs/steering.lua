@@ -34,8 +34,11 @@ local function set_paused(self, method, rules, opts)
   end)
 end
 
----Stop all members from reserving jobs.
+---Stop all members from reserving jobs. A number stands for the option `seconds`.
 function M.pause(self, opts)
+  if type(opts) == "number" then
+    opts = { seconds = opts }
+  end
   return set_paused(self, "pause", PAUSE_RULES, opts)
 end
 

@@ -16,6 +16,7 @@ local arguments = require("holt.util.arguments")
 local closing = require("holt.util.closing")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local equal_by = require("holt.util.equal_by")
 local errors = require("holt.errors")
 local failures = require("holt.jobs.failures")
 local invoke = require("holt.script.invoke")
@@ -23,6 +24,7 @@ local jobs = require("holt.jobs.job")
 local lease_watch = require("holt.jobs.lease_watch")
 local log_context = require("holt.script.log_context")
 local object = require("holt.objects.object")
+local options = require("holt.util.options")
 local pieces = require("holt.script.pieces")
 local quota = require("holt.cluster.quota")
 local records = require("holt.script.records")
@@ -67,6 +69,7 @@ local worker_of_task = {}
 ---@field entry holt.ScopeEntry
 local Workers = {}
 Workers.__index = Workers
+equal_by(Workers, "closing")
 Workers.__name = "holt.workers"
 
 ---@param err any
@@ -642,8 +645,11 @@ end
 Workers.__close = closing.metamethod(Workers.close)
 
 ---Take no job for so many seconds. Jobs under way go on.
----@param seconds number
+---@param seconds number|{ seconds: number }
 function Workers:pause(seconds)
+  if type(seconds) == "table" then
+    seconds = options.check("workers:pause", seconds, { seconds = { "seconds" } }).seconds
+  end
   if type(seconds) ~= "number" or seconds < 0 or seconds ~= seconds then
     arguments.refuse("workers:pause", "expected a number of seconds, 0 or more, got %s", tostring(seconds))
   end

@@ -30,6 +30,36 @@ function M.is_tcp(settings)
   return transport == "tcp" or transport == "tls"
 end
 
+-- Whether the text after a comma is the next address, and not the rest of a URL's path.
+---@param text string
+---@return boolean
+local function is_address(text)
+  return M.is_url(text) or text:find("^[^/=]*:%d+$") ~= nil
+end
+
+---The addresses of repeated --connect flags, each of which may be a list with commas. Other transports have paths, which stay whole.
+---@param flags string|string[]
+---@param settings table
+---@return string|string[]
+function M.split(flags, settings)
+  if type(flags) == "string" or not M.is_tcp(settings) then
+    return flags
+  end
+  local addresses = {}
+  for _, flag in ipairs(flags) do
+    local is_in_url = false
+    for part in (flag .. ","):gmatch("([^,]*),") do
+      local trimmed = part:match("^%s*(.-)%s*$")
+      if is_in_url and not is_address(trimmed) then
+        addresses[#addresses] = addresses[#addresses] .. "," .. part
+      elseif trimmed ~= "" then
+        addresses[#addresses + 1], is_in_url = trimmed, M.is_url(trimmed)
+      end
+    end
+  end
+  return addresses[1] and addresses or flags -- Flags without an address are refused later.
+end
+
 ---A simulation that has taken the node's keys away replaces this function.
 ---@param settings table
 ---@return boolean

@@ -7,6 +7,7 @@ local options = require("holt.util.options")
 local safe_defaults = require("holt.util.safe_defaults")
 local secret = require("holt.util.secret")
 local under_test = require("holt.node.under_test")
+local urls = require("holt.link.urls")
 
 local M = {}
 
@@ -185,6 +186,9 @@ function M.resolve(script)
     for name, value in pairs(layers[order[i]] or {}) do
       values[name], origins[name] = value, order[i]
     end
+  end
+  if origins.connect == "flags" then -- Only now is the transport known.
+    values.connect = urls.split(values.connect, values)
   end
   if own_cluster and (values.client or values.join_only) then
     values.cluster = own_cluster

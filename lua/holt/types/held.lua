@@ -165,7 +165,7 @@ local Workers = {}
 function Workers:close(options) end
 
 ---Take no job at this node for this many seconds.
----@param seconds number
+---@param seconds number|{ seconds: number }
 function Workers:pause(seconds) end
 
 ---@class holt.LockOptions

@@ -159,7 +159,7 @@ function Queue:configure(changes, options) end
 ---@field tenant? string Pause only the jobs of this tenant.
 
 ---Stop all reserving of jobs until `resume`, or for `seconds`.
----@param options? holt.PauseOptions
+---@param options? holt.PauseOptions|number A number means `seconds`.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
 function Queue:pause(options) end

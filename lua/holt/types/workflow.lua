@@ -247,7 +247,7 @@ function Workflow:runs(options) end
 function Workflow:page(options) end
 
 ---Stop all workers from taking runs, or those of `tenant`, until `resume` or for `seconds`.
----@param options? { tenant?: string, seconds?: number, timeout?: number }
+---@param options? { tenant?: string, seconds?: number, timeout?: number }|number A number means `seconds`.
 ---@return true|nil
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Workflow:pause(options) end

@@ -1,4 +1,5 @@
 --- What the verbs of holt journal share: their flags, opening the journal of a folder.
+local config = require("holt.node.config")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local exists = require("holt.util.paths").exists
@@ -9,6 +10,7 @@ local progress_bar = require("holt.util.progress")
 local schemas = require("holt.schema")
 local secret = require("holt.util.secret")
 local term = require("holt.cli.lib.term")
+local urls = require("holt.link.urls")
 
 local M = {}
 
@@ -127,7 +129,7 @@ local function begin(values, is_old)
   if schema and values.folder then
     schema = must(schemas.new(schema, { folders = values.folder }))
   end
-  values.connect = addresses(values.connect)
+  values.connect = values.connect and addresses(urls.split(values.connect, (config.resolve({}))))
   local made = node.new({
     name = values.node,
     data = values.db,

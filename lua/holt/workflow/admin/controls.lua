@@ -45,10 +45,13 @@ end
 local Workflow = {}
 M.methods = Workflow
 
----@param opts? { tenant?: string, seconds?: number, timeout?: number }
+---@param opts? number|{ tenant?: string, seconds?: number, timeout?: number }
 ---@return true|nil
 ---@return holt.Error? err
 function Workflow:pause(opts)
+  if type(opts) == "number" then
+    opts = { seconds = opts }
+  end
   local given = listing.check("workflow:pause", opts, PAUSE_RULES)
   local ok, err = self.store.jobs:pause(given)
   if not ok then

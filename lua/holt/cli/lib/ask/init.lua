@@ -1,5 +1,6 @@
 --- Running nodes from the shell: find them, choose the one that the flags name, and ask it over its control socket or with --connect.
 -- @module holt.cli.lib.ask
+local any_member = require("holt.cli.lib.ask.any_member")
 local control = require("holt.control")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -297,12 +298,15 @@ function M.tell_namesakes(list)
   end
 end
 
--- The first running node; the connections to the others are closed.
-local function choose(list)
-  for i = 2, #list do
-    list[i].client:close()
+-- The connection to one of the running nodes, by default the first; those to the others are closed.
+local function choose(list, chosen)
+  chosen = chosen or list[1]
+  for _, found in ipairs(list) do
+    if found ~= chosen then
+      found.client:close()
+    end
   end
-  return list[1].client
+  return chosen.client
 end
 
 local function client_by_path(path)
@@ -361,9 +365,27 @@ local function client_by_address(values, given, is_for_subjects)
   return client
 end
 
+---@param values table
+---@param list holt.Running[] Several nodes.
+---@param is_complete boolean No node that runs here is missing from the list.
+---@return holt.ControlClient|nil
+---@return string? problem
+---@return integer? exit
+local function client_among(values, list, is_complete)
+  local may_choose = values.takes_any_member and is_complete and not from_environment("HOLT_CONNECT")
+  local member = may_choose and any_member(list, values.timeout or CALL)
+  if not member then
+    choose(list):close()
+    return nil, ("which node? %s run here; give --node NAME, or --control PATH"):format(names_of(list)), 2
+  end
+  term.say("asking the member %s; --node NAME chooses another node", member.name)
+  values.control = member.path -- The command's further requests go to the same member.
+  return choose(list, member)
+end
+
 ---A connection to the chosen node; or nil, the message, and the exit code. HOLT_CONNECT may be meant for a node that runs here, so it
 ---counts only where none does.
----@param values table
+---@param values table Flags. With `takes_any_member`, all members of a cluster give the same answer.
 ---@param is_for_subjects? boolean With --connect, the verb can do without shared objects.
 ---@return holt.ControlClient|nil
 ---@return string? problem
@@ -381,7 +403,7 @@ function M.client(values, is_for_subjects)
   elseif name then
     return client_by_name(name, values)
   end
-  local list = M.running(nil, values)
+  local list, unreachable, has_doubt = M.running(nil, values)
   if #list == 1 then
     if addresses then
       term.say("warning: %s runs here and is asked, although HOLT_CONNECT is set; give --node or --connect", list[1].name)
@@ -393,8 +415,7 @@ function M.client(values, is_for_subjects)
     return nil, ("which node? none of yours was found running %s; give --node NAME, or --control PATH%s"):format(M.where(values),
       values.connect and ", or --connect HOST:PORT" or ""), 2
   end
-  choose(list):close()
-  return nil, ("which node? %s run here; give --node NAME, or --control PATH"):format(names_of(list)), 2
+  return client_among(values, list, not (unreachable or has_doubt))
 end
 
 ---The same, but it stops the verb if there is none.

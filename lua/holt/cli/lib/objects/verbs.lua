@@ -81,6 +81,7 @@ function M.new(words, text)
     flags = asking.remote_flags(table.unpack(flags)),
     arguments = { min = count - optional, max = names:find("...", 1, true) and 1000 or count, names = names },
     run = function(values, arguments)
+      values.takes_any_member = not values["local"]
       local request = request_of(operation, names, values, arguments)
       local problem = text.prepare and text.prepare(request, values, arguments)
       if problem then
