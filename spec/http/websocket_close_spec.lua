@@ -130,6 +130,26 @@ describe("the close of a WebSocket", function()
     end)
   end
 
+  it("warns if the connection breaks before the other side has confirmed", function()
+    simulate(function(s)
+      s:eval(1, "web:websocket('/deaf', function() holt.sleep(1000) end) return")
+      s:eval(2, [[local socket = open("/deaf")
+        while holt.timeout(1, socket.send, socket, ("7"):rep(100000)) do end
+        socket:close({ timeout = 2 })]])
+      s:run(5)
+      assert.matches("ws://n1:8080/deaf has broken off before its close was confirmed", s:output(2), 1, true)
+    end)
+  end)
+
+  it("does not warn of a server that reads everything, and then ends the connection without a close", function()
+    simulate(function(s)
+      s:eval(2, MUTE:gsub("holt.go%(.-1000 }", "connection:read_exactly(15)") .. " socket:close()")
+      s:run(30)
+      assert.is_true(s:eval(2, "seen.is_cut"))
+      assert.not_matches("may be lost", s:output(2))
+    end)
+  end)
+
   for name, path in pairs({ ["has returned"] = "/sends", ["waits in a send"] = "/floods" }) do
     it("holds up a closing server for a second only, if the handler " .. name, function()
       simulate(function(s)
@@ -170,7 +190,23 @@ describe("a WebSocket that only sends", function()
   end)
 end)
 
-describe("a process whose WebSocket lingers", function()
+describe("a process whose WebSocket is not confirmed", function()
+  -- The server answers one message, and then freezes.
+  local function start()
+    local server = test.start({ name = "server", script = [[web = require("holt").node {}:http { listen = ":0" }
+      web:websocket("/", function(socket) for text in socket:messages() do socket:send(text) end end)]] })
+    local client = test.start({ name = "client", script = "holt = require 'holt' node = holt.node {}" })
+    client:eval(("socket = holt.http.websocket('ws://%s', { proxy = '', idle_timeout = 3600 })"):format(server:eval("web.address")))
+    assert.equal("a", (client:eval("socket:send('a') return socket:receive()")))
+    server:pause()
+    finally(function() server:resume() end)
+    return client
+  end
+
+  local function assert_warning(client)
+    assert.matches("the close of 1 WebSockets is not confirmed", client:output(), 1, true)
+  end
+
   for name, finish in pairs({
     ["stops"] = function(client) return client:stop() end,
     ["calls holt.exit"] = function(client)
@@ -178,19 +214,28 @@ describe("a process whose WebSocket lingers", function()
       return client:wait()
     end,
   }) do
-    it("does not wait for a frozen server when it " .. name .. ", and warns", function()
-      local server = test.start({ name = "server", script = [[
-        web = require("holt").node {}:http { listen = ":0" }:websocket("/", function(socket) socket:receive() end)]] })
-      local client = test.start({ name = "client", script = "holt = require 'holt' node = holt.node {}" })
-      client:eval(("socket = holt.http.websocket('ws://%s', { proxy = '', idle_timeout = 3600 })"):format(server:eval("web.address")))
-      server:pause()
-      client:eval("socket:send('a') socket:close() holt.after(1.1, function() is_overdue = true end) return")
+    it("does not wait for a frozen server when it " .. name .. ", and warns of an overdue close", function()
+      local client = start()
+      client:eval("socket:close() holt.after(1.1, function() is_overdue = true end) return")
       client:wait_for("is_overdue")
       assert.equal(0, finish(client))
-      assert.matches("the close of 1 WebSockets is not confirmed", client:output(), 1, true)
-      server:resume()
+      assert_warning(client)
+    end)
+
+    it("warns of a message without an answer when it " .. name, function()
+      local client = start()
+      client:eval("socket:send('b')")
+      assert.equal(0, finish(client))
+      assert_warning(client)
     end)
   end
+
+  it("does not warn if each message has its answer", function()
+    local client = start()
+    client:eval("holt.after(0, function() holt.exit(0) end) return")
+    assert.equal(0, (client:wait()))
+    assert.not_matches("WebSocket", client:output())
+  end)
 end)
 
 describe("a spec whose WebSocket lingers", function()

@@ -43,6 +43,8 @@ local FAREWELL = 1 -- seconds that the other side has to confirm a close if this
 ---@field reason? string That of the other side's close.
 ---@field cause? string Why it has closed, for the error.
 ---@field has_sent? boolean
+---@field unanswered integer Each sent message adds one, and each message of the other side takes one off, down to 0.
+---@field has_ended_in_order? boolean The other side has sent a close, or has ended the connection without a reset.
 ---@field was_canceled? boolean Its latest write was canceled while the other side took nothing.
 ---@field reader? holt.Task
 ---@field turns any A semaphore, so that messages are sent one by one.
@@ -56,14 +58,23 @@ local Socket = {}
 Socket.__index = Socket
 Socket.__name = "holt.websocket"
 
----The sockets that wait for the other side's close, each with the time of its own.
----@type table<holt.OpenWebSocket, number>
-local lingering = setmetatable({}, {
+---@type table<holt.OpenWebSocket, number> The sockets that wait for the other side's close, each with the time of its own.
+local lingering = setmetatable({}, { __mode = "k" })
+
+---The protocol confirms no single message. So these are the only signs that the other side has not read everything.
+---@return boolean
+local function may_be_behind(self)
+  local is_overdue = lingering[self] ~= nil and core.now() - lingering[self] > FAREWELL
+  return is_overdue or self.unanswered > 0
+end
+
+---@type table<holt.OpenWebSocket, true> The sockets that have sent a message, until their connections end.
+local senders = setmetatable({}, {
   __mode = "k",
-  __gc = function(left) -- The process ends. Only a close that is overdue shows that the other side is behind.
+  __gc = function(left) -- The process ends.
     local count = 0
-    for socket, since in pairs(left) do
-      if socket.has_sent and core.now() - since > FAREWELL then
+    for socket in pairs(left) do
+      if may_be_behind(socket) then
         count = count + 1
       end
     end
@@ -129,6 +140,7 @@ local function frame(self, kind, bytes, code)
 end
 
 local function keep(self, messages)
+  self.unanswered = math.max(0, self.unanswered - #messages // 2)
   for i = 1, self.code and 0 or #messages, 2 do
     self.inbox[self.last + 1], self.inbox[self.last + 2] = messages[i], messages[i + 1]
     self.last, self.held = self.last + 2, self.held + #messages[i] + MESSAGE_COST
@@ -139,8 +151,12 @@ end
 ---Wait so long for the other side's close, and end the connection.
 local function linger(self, seconds)
   local has_ended = self.reader:join(seconds)
-  if lingering[self] and self.has_sent and not has_ended then
-    self.warn(("has got no answer to its close within %g s; its last messages may be lost"):format(seconds))
+  if lingering[self] and self.has_sent and not self.has_ended_in_order then
+    local problem = ("has got no answer to its close within %g s"):format(seconds)
+    if has_ended then
+      problem = "has broken off before its close was confirmed"
+    end
+    self.warn(problem .. "; its last messages may be lost")
   end
   lingering[self] = nil
   self.connection.stream:close()
@@ -178,12 +194,14 @@ local function read_more(self)
     bytes, err = stream:read_between(1, READ_BYTES, silence)
   end
   if is_timeout(err) and self.code then -- No ping follows a close, so `linger` limits this wait.
-    bytes = stream:read_between(1, READ_BYTES)
+    bytes, err = stream:read_between(1, READ_BYTES)
   end
+  self.has_ended_in_order = err ~= nil and err.code == "end_of_stream"
   return bytes
 end
 
 local function note_close(self, code, reason)
+  self.has_ended_in_order = true
   if reason and not self.code then
     self.reason = reason
     self.cause = ("the other side says: %s"):format((show.utf8(reason):gsub("%c", " ")))
@@ -260,7 +278,7 @@ function Socket:send(value, is_binary, opts)
     return closed(self)
   end
   local is_text = not is_binary and utf8.len(text)
-  self.has_sent = true
+  self.has_sent, self.unanswered, senders[self] = true, self.unanswered + 1, true
   return write(self, frame(self, is_text and "text" or "binary", text), timeout)
 end
 
@@ -314,8 +332,8 @@ end
 ---@param parts holt.WebSocketParts
 ---@return holt.WebSocket
 function M.new(parts)
-  local self = tables.merged(parts, { turns = semaphore.new(1), inbox = {}, at = 1, last = 0, held = 0, arrived = core.gate(),
-    taken = wait_queue.new() })
+  local self = tables.merged(parts, { turns = semaphore.new(1), inbox = {}, at = 1, last = 0, held = 0, unanswered = 0,
+    arrived = core.gate(), taken = wait_queue.new() })
   return setmetatable(self, Socket) --[[@as holt.WebSocket]]
 end
 
@@ -326,6 +344,7 @@ function M.start(self)
   self.reader = core.go(function()
     local _ <close> = self.framer
     read(self)
+    senders[self] = nil
     if BROKE_A_RULE[self.code] then -- it may be sending still, and a reset would overtake the reason
       core.sleep(LAST_WORD)
     end
