@@ -353,8 +353,8 @@ static bool is_v6(const char *text, size_t len) {
   return span >= len || text[span] == '%';
 }
 
-int holt_address_split(const char *address, char host[HOLT_HOST_BYTES], uint16_t *port,
-                       struct holt_err *err) {
+static int split_address(const char *address, char host[HOLT_HOST_BYTES], uint16_t *port,
+                         struct holt_err *err) {
   const char *colon = strrchr(address, ':');
   const char *start = address;
   size_t len = colon == NULL ? 0 : (size_t)(colon - address);
@@ -388,6 +388,14 @@ int holt_address_split(const char *address, char host[HOLT_HOST_BYTES], uint16_t
   host[len] = '\0';
   if (len == 0) snprintf(host, HOLT_HOST_BYTES, "127.0.0.1");
   return 0;
+}
+
+int holt_address_split(const char *address, char host[HOLT_HOST_BYTES], uint16_t *port,
+                       struct holt_err *err) {
+  int rc = split_address(address, host, port, err);
+  if (rc == 0 || strchr(address, '@') == NULL) return rc;
+  /* An @ may end a password, so this message quotes nothing. */
+  return holt_err_set(err, rc, "an address has no user and password: write host:port, as in 127.0.0.1:7001");
 }
 
 bool holt_address_is_local(const char *address) {

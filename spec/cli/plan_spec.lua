@@ -45,7 +45,8 @@ describe("the links of a plan", function()
   end)
 
   it("quote no password of an entry that they leave out", function()
-    local plan = plan_of(topology.mesh({ { name = "a", connect = { "wss://me:secret@office/holt" } }, "b" }))
+    local plan = plan_of(topology.mesh({ { name = "a", connect = { "wss://me:secret@office/holt", "me:secret@office:1" } }, "b" }))
+    assert.not_matches("secret", plan.warnings[2])
     assert.matches("its link to 'wss://office/holt'", plan.warnings[1], 1, true)
   end)
 

@@ -133,11 +133,12 @@ describe("a link", function()
     end
   end)
 
-  it("quotes no password with a slash, nor one behind another scheme", function()
-    for _, address in ipairs({ "wss://me:secret/x@localhost/holt", "tcp://me:secret@localhost:1" }) do
+  it("quotes no password with a slash, nor one behind another scheme or none", function()
+    for _, address in ipairs({ "wss://me:secret/x@localhost/holt", "tcp://me:secret@localhost:1", "me:secret@localhost:1" }) do
       local _, err = node_of("shop"):connect(address)
       assert.equal("bad_address", err.code)
       assert.not_matches("secret", err.message)
+      assert.not_matches("secret", select(2, holt.net.connect(address)).message)
     end
   end)
 

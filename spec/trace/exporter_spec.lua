@@ -131,6 +131,7 @@ describe("a collector", function()
       { status = 429, body = '{"message":"over quota"}', headers = { ["content-type"] = "application/json" }, reason = "over quota" },
       { status = 500, body = "Cannot POST\n  /?key=k%33y as k3y, pass, t0ken\n", headers = { ["content-type"] = "text/plain" },
         reason = "Cannot POST /?key=(hidden) as (hidden), (hidden), (hidden)" },
+      { status = 502, body = "Authorization: Basic bWU6cGFzcw==", reason = "Authorization: Basic (hidden)" },
     }
     local collector = collectors.start({ answers = answers })
     local env = { OTEL_EXPORTER_OTLP_ENDPOINT = collector.url:gsub("//", "//me:pass@") .. "?key=k%33y",

@@ -62,7 +62,7 @@ function M.retry_after(headers)
   return seconds and math.max(0, math.min(seconds, RETRY_AFTER_MAX))
 end
 
----The values of our headers, and the password and the query's values of the URL.
+---The values of our headers, and the login and the query's values of the URL.
 ---@param settings holt.OtlpSettings
 ---@return string[]
 local function secrets_of(settings)
@@ -71,6 +71,10 @@ local function secrets_of(settings)
   secrets[#secrets + 1] = url:match("://[^:/]*:(.+)@")
   for i = 1, #secrets do
     table.insert(secrets, syntax.unescape(secrets[i]))
+  end
+  local user, password = url:match("://([^:/?#]*):?([^/?#]*)@")
+  if user then -- libcurl sends them in the header Authorization.
+    table.insert(secrets, core.to_base64(syntax.unescape(user .. ":" .. password)))
   end
   for _, value in pairs(settings.headers) do
     secrets[#secrets + 1] = value:match("(%S+)%s*$") -- It may follow a scheme, such as Bearer.

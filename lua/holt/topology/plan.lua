@@ -253,7 +253,7 @@ local function add_link(plan, node, wanted)
   end
   if why then
     local shown = tostring(wanted)
-    if urls.has_scheme(shown) then
+    if urls.has_scheme(shown) or shown:find(":.*@") then
       shown = secret.hide_url(shown)
     end
     table.insert(plan.warnings, ("node '%s' leaves out its link to '%s', %s"):format(node.name, shown, why))

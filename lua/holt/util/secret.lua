@@ -142,13 +142,18 @@ local function is_web_url(scheme, rest)
 end
 
 ---A URL without its user, password, query and fragment. It also takes a malformed URL, in which any `@` may end a password.
+---A password with a slash can make a valid URL: `ws://me:12/x@host` names the host `me`. So a path that may be its rest is hidden too.
 ---@param text string
+---@param keeps_path? boolean The result is data for programs, and must have the path that the server gets.
 ---@return string
-function M.hide_url(text)
+function M.hide_url(text, keeps_path)
   local scheme = text:match("^%s*(%a[%w+.-]*://)") or ""
   local rest = text:match("^%s*(.*)$"):sub(#scheme + 1)
   local front, query = rest:match("^([^?#]*)(.*)$")
   if is_web_url(scheme, rest) then
+    if not keeps_path then
+      front = front:gsub("^([^/:]*:[^/]*/).+@", "%1" .. M.HIDDEN .. "@")
+    end
     return ((scheme .. front):gsub("//[^/]*@", "//"))
   elseif query:find("@", 1, true) then -- A password may lie in front of this `@`, or the rest of a query behind it.
     return scheme .. M.HIDDEN
