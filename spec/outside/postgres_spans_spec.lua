@@ -51,6 +51,15 @@ describe("the spans of PostgreSQL", function()
     assert.equal(("cannot store: postgres 127.0.0.1:%d/… (SQLSTATE 22P02)"):format(server.port), spans.named.TRANSACTION.error.message)
   end)
 
+  it("keep the server's message out of a span that raises the error of a login", function()
+    local refused <close> = holt.postgres(server.url:gsub("/[^/]*$", "/secret"), {})
+    assert.is_nil((refused:query("select 1")))
+    local err = refused:status().error
+    assert.matches("secret", err.message)
+    pcall(holt.span, "check", error, err)
+    assert.matches("port %d+ failed: FATAL: 3D000…$", spans.named.check.error.message)
+  end)
+
   it("name the server that has run them, if the URL lists several", function()
     local url = server.url:gsub("127.0.0.1:", ("127.0.0.1:%d,%%0"):format(test.free_port()), 1)
     local second <close> = holt.postgres(url, { timeout = require("holt.test.waiting").timeout })

@@ -77,6 +77,8 @@ describe("a database's message", function()
       ["postgres :5432/: secret of redis a:1"] = "postgres :5432/…",
       ["redis a:1 answered: ERR secret of postgres b:2/"] = "redis a:1…",
       ["remote_map 'm': its store refused: ERR secret"] = "remote_map 'm': its store refused…",
+      ['connection to server on socket "/s" failed: FATAL: 28000: secret'] = 'connection to server on socket "/s" failed: FATAL: 28000…',
+      ['connection to server at "db" failed: Connection refused'] = 'connection to server at "db" failed: Connection refused',
       ["postgres is slow at 12:30/13:00, and redis too"] = "postgres is slow at 12:30/13:00, and redis too",
     }) do
       pcall(holt.span, "work", error, message, 0)

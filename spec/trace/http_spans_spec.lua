@@ -44,6 +44,25 @@ describe("a trace over HTTP", function()
     }, server.attributes)
   end)
 
+  it("keeps a path with an @ whole", function()
+    local url = web.url .. "/orders/ada@example.org"
+    assert(holt.http.request(url))
+    assert.equal(url, spans.named.GET.attributes["url.full"])
+  end)
+
+  it("has a redirected request beside the first one", function()
+    web:put("/orders", function() return 303, "", { Location = "/orders/7" } end)
+    assert(holt.span("checkout", holt.http.request, web.url .. "/orders", { method = "PUT", body = "tea" }))
+    assert.equal(spans.named.checkout.span_id, spans.named.PUT.parent_id)
+    assert.equal(spans.named.checkout.span_id, spans.named.GET.parent_id)
+  end)
+
+  it("cancels the span of a request that is in flight when the process ends", function()
+    web:get("/exit", function() return trace.end_open() end)
+    assert(holt.http.request(web.url .. "/exit"))
+    assert.equal("canceled", spans.named.GET.error.type)
+  end)
+
   it("passes the caller's state and its decision not to sample on to the next service", function()
     web:get("/front", function() return holt.http.request(web.url .. "/orders/1"):json() end)
     local headers = { traceparent = spans_of.TRACEPARENT:gsub("01$", "00"), tracestate = "rojo=1" }

@@ -434,15 +434,14 @@ function M.request(url, opts)
     return fail(call, "bad_address", "a URL begins with http:// or https:// and has no spaces; holt.http.escape encodes its parts")
   elseif given_tls and not url:lower():find("^https:") then
     return fail(call, "no_tls", "the option 'tls' asks for TLS, but this URL has none")
-  elseif opts.query then
-    url = with_query(url, opts.query)
   end
-  url = syntax.ascii_url(url)
+  local given_url = url
+  url = syntax.ascii_url(opts.query and with_query(url, opts.query) or url)
   if not multi then
     local made, descriptor = native("holt.http.curl", WHAT, 2)()
     multi, poller = made, assert(core.poller(descriptor))
   end
-  local span <close> = trace.is_on and require("holt.http.spans").enter_call(method, call.label:sub(#method + 2))
+  local span <close> = trace.is_on and require("holt.http.spans").begin_call(method, given_url)
   call.span = span
   local settings = settings_of(url, method, body or HAS_BODY[method], body_type, opts, span)
   if given_tls then

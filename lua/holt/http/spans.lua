@@ -1,6 +1,7 @@
 --- The spans of HTTP requests, at the server and at the client. A query is left out, because it may hold secrets.
 -- @module holt.http.spans
 local context = require("holt.trace.context")
+local secret = require("holt.util.secret")
 local trace = require("holt.trace")
 
 local M = {}
@@ -95,9 +96,10 @@ end
 --- The client ----------------------------------------------------------------------------------------------------------
 
 ---@param method string
----@param url string Without password and query.
+---@param whole_url string
 ---@return string, holt.SpanKind, table
-local function describe_call(method, url)
+local function describe_call(method, whole_url)
+  local url = secret.hide_url(whole_url, true)
   local scheme, place = url:match("^(%a+)://([^/]*)")
   local host, port = split_place(place)
   local attributes = { ["url.full"] = url, ["server.address"] = host, ["server.port"] = port or PORTS[scheme:lower()] }
@@ -105,10 +107,12 @@ local function describe_call(method, url)
 end
 
 ---@param method string
----@param url string Without password and query.
+---@param url string
 ---@return holt.InnerSpan
-function M.enter_call(method, url)
-  return trace.enter(trace.current(), describe_call, method, url)
+function M.begin_call(method, url)
+  local span = trace.begin(trace.current(), describe_call, method, url)
+  span:end_at_exit() -- The server's span is its child.
+  return span
 end
 
 ---@param span holt.InnerSpan

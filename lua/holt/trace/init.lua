@@ -39,10 +39,11 @@ local function nothing() end
 ---@field rename fun(self: holt.InnerSpan, name: string)
 ---@field discard fun(self: holt.InnerSpan)
 ---@field finish fun(self: holt.InnerSpan)
+---@field end_at_exit fun(self: holt.InnerSpan)
 ---@field pass fun(self: holt.InnerSpan, ...: any): ...
 local Unsampled = { is_sampled = false, set = nothing, fail = nothing, link = nothing, rename = nothing, discard = nothing }
 Unsampled.__index = Unsampled
-Unsampled.finish = nothing
+Unsampled.finish, Unsampled.end_at_exit = nothing, nothing
 Unsampled.pass = function(_, ...) return ... end
 
 -- A span in a coroutine has stopped being the current one if that coroutine has yielded.
@@ -123,7 +124,8 @@ function M.enter(parent, describe, a, b, c)
   local span
   if is_sampled then
     span = sampled.new(sinks, context, parent, describe(a, b, c))
-    span:enter(task, previous)
+    span.task, span.previous = task, previous
+    span:end_at_exit()
   else
     span = setmetatable({ task, previous, context = context }, Unsampled)
   end
@@ -188,9 +190,9 @@ end
 ---@param has_succeeded? boolean The running task ends the process because its work is done, so its spans do not fail.
 function M.end_open(has_succeeded)
   if M.is_on and has_succeeded then
-    sampled.end_entered(current() or true)
+    sampled.end_open(current() or true)
   elseif M.is_on then
-    sampled.end_entered()
+    sampled.end_open()
   end
 end
 

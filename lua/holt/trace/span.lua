@@ -12,13 +12,14 @@ local MESSAGE_BYTES_MAX = 1024
 local DATABASE_LABELS = {
   "postgres %S-:%d+/",
   "postgres %S-/.-:%d+/", -- The directory of a Unix socket may have spaces.
+  "connection to server .- failed: %S+: %w%w%w%w%w", -- With these words libpq passes on the refusal of a login.
   "redis %S+:%d+",
   "its store refused", -- This is the store of a remote map.
 }
 
 local contexts = core.trace_contexts
-local entered = setmetatable({}, { __mode = "k" }) ---@type table<holt.SampledSpan, integer> The open ones, with their order.
-local entered_count = 0
+local open = setmetatable({}, { __mode = "k" }) ---@type table<holt.SampledSpan, integer> Those that an exit ends, with their order.
+local open_count = 0
 
 ---@alias holt.SpanKind "server"|"client"|"producer"|"consumer"|"internal"
 
@@ -155,17 +156,15 @@ function Span:finish()
   end
 end
 
----The span becomes the current one of this task, until it is closed.
----@param task lightuserdata|true
----@param previous string|nil
-function Span:enter(task, previous)
-  entered_count = entered_count + 1
-  self.task, self.previous, entered[self] = task, previous, entered_count
+---Have the span ended with the process, unless it is closed before.
+function Span:end_at_exit()
+  open_count = open_count + 1
+  open[self] = open_count
 end
 
 ---@param err any What was raised through the span, if anything.
 function Span:__close(err)
-  entered[self] = nil
+  open[self] = nil
   if contexts[self.task] == self.context then -- It is not, if its coroutine has yielded.
     contexts[self.task] = self.previous
   end
@@ -175,16 +174,16 @@ function Span:__close(err)
   self:finish()
 end
 
----End the spans that are entered and not closed, the newest first.
+---End the spans that `end_at_exit` has noted, the newest first.
 ---@param done_task? lightuserdata|true Its spans have succeeded. All others are canceled.
-function M.end_entered(done_task)
+function M.end_open(done_task)
   local spans = {}
-  for span in pairs(entered) do
+  for span in pairs(open) do
     table.insert(spans, span)
   end
-  table.sort(spans, function(a, b) return entered[a] > entered[b] end)
+  table.sort(spans, function(a, b) return open[a] > open[b] end)
   for _, span in ipairs(spans) do
-    if span.task ~= done_task then
+    if not done_task or span.task ~= done_task then
       span:fail(errors.new("canceled", "the process has ended"))
     end
     span:finish()

@@ -13,7 +13,8 @@ const TRACEPARENT = /^00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-
 const TRACESTATE = /^[ -~]{1,512}$/;
 const STATUS_MESSAGE_MAX = 1000;
 // A failed job or run may have a database's message, which may quote values. holt names the database in front of it.
-const DATABASE_MESSAGE = /(postgres \S*?:\d+\/|postgres \S*?\/.*?:\d+\/|redis \S+:\d+|its store refused).+/s;
+const DATABASE_MESSAGE =
+  /(postgres \S*?:\d+\/|postgres \S*?\/.*?:\d+\/|connection to server .*? failed: \S+: \w{5}|redis \S+:\d+|its store refused).+/s;
 
 /**
  * @typedef {{ getValue(key: symbol): any, setValue(key: symbol, value: unknown): Context, deleteValue(key: symbol): Context }} Context

@@ -18,7 +18,9 @@ _TRACEPARENT = re.compile("00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([
 _TRACESTATE = re.compile("[ -~]{1,512}")
 _STATUS_MESSAGE_MAX = 1000
 # A failed job or run may have a database's message, which may quote values. holt names the database in front of it.
-_DATABASE_MESSAGE = re.compile(r"(postgres \S*?:\d+/|postgres \S*?/.*?:\d+/|redis \S+:\d+|its store refused).+", re.DOTALL)
+_DATABASE_MESSAGE = re.compile(
+    r"(postgres \S*?:\d+/|postgres \S*?/.*?:\d+/|connection to server .*? failed: \S+: \w{5}|redis \S+:\d+|its store refused).+", re.DOTALL
+)
 
 
 class _Sdk:
