@@ -28,6 +28,7 @@ local BROKE_A_RULE = { [1002] = true, [1007] = true, [1009] = true }
 local NEVER_SENT = { [1005] = true, [1006] = true, [1015] = true } -- they say that a close had no code
 local READ_BYTES = 16 * 1024
 local INBOX_BYTES, MESSAGE_COST = 256 * 1024, 64
+local NEGLECT = 5 -- seconds without a `receive`, after which a full inbox counts as the cause of a failure
 local LAST_WORD = 0.1 -- seconds that a side which has broken a rule has to read the reason
 local FAREWELL = 1 -- seconds that the other side has to confirm a close if this side is in a hurry
 
@@ -52,6 +53,7 @@ local FAREWELL = 1 -- seconds that the other side has to confirm a close if this
 ---@field at integer
 ---@field last integer
 ---@field held integer
+---@field received_at number When the script last took a message.
 ---@field arrived holt.Gate
 ---@field taken any A wait queue: the reader waits there while the inbox is full.
 local Socket = {}
@@ -94,9 +96,11 @@ local function over(self, code)
   self.taken:wake_all(true)
 end
 
--- A full inbox stalls both directions in the end, so it is the likely cause of whichever failure comes first.
+-- A full inbox that nobody empties stalls both directions in the end, so it is the likely cause of whichever failure comes first.
 local function fail(self)
-  if self.held > INBOX_BYTES and not self.code then
+  local is_neglected = core.now() - self.received_at >= math.min(NEGLECT, idle_timeout(self) / 2)
+  local is_stalled = is_neglected and self.held > INBOX_BYTES
+  if is_stalled and not self.code then
     local unread = (self.last - self.at + 1) // 2
     self.cause = ("its inbox was full, with %d unread messages; a script must receive them, even if it only sends"):format(unread)
     self.warn("has closed: " .. self.cause)
@@ -248,6 +252,7 @@ function Socket:receive(opts)
   local message, is_binary = self.inbox[self.at], self.inbox[self.at + 1]
   self.inbox[self.at], self.inbox[self.at + 1] = nil, nil
   self.at, self.held = self.at + 2, self.held - #message - MESSAGE_COST
+  self.received_at = core.now()
   self.taken:wake_all(true)
   return message, is_binary
 end
@@ -333,7 +338,7 @@ end
 ---@return holt.WebSocket
 function M.new(parts)
   local self = tables.merged(parts, { turns = semaphore.new(1), inbox = {}, at = 1, last = 0, held = 0, unanswered = 0,
-    arrived = core.gate(), taken = wait_queue.new() })
+    received_at = -math.huge, arrived = core.gate(), taken = wait_queue.new() })
   return setmetatable(self, Socket) --[[@as holt.WebSocket]]
 end
 
