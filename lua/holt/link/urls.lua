@@ -37,7 +37,7 @@ local function is_address(text)
   return M.is_url(text) or text:find("^[^/=]*:%d+$") ~= nil
 end
 
----The addresses of repeated --connect flags, each of which may be a list with commas. Other transports have paths, which stay whole.
+---The addresses of repeated --connect flags, each of which may be a list with commas. The path of a socket stays whole.
 ---@param flags string|string[]
 ---@param settings table
 ---@return string|string[]
@@ -48,9 +48,12 @@ function M.split(flags, settings)
   local addresses = {}
   for _, flag in ipairs(flags) do
     local is_in_url = false
-    for part in (flag .. ","):gmatch("([^,]*),") do
+    for at, part in (flag .. ","):gmatch("()([^,]*),") do
       local trimmed = part:match("^%s*(.-)%s*$")
-      if is_in_url and not is_address(trimmed) then
+      if trimmed:find("^unix:") then
+        addresses[#addresses + 1] = flag:match("%S.*", at)
+        break
+      elseif is_in_url and not is_address(trimmed) then
         addresses[#addresses] = addresses[#addresses] .. "," .. part
       elseif trimmed ~= "" then
         addresses[#addresses + 1], is_in_url = trimmed, M.is_url(trimmed)
