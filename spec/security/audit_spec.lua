@@ -199,6 +199,17 @@ describe("the audit log", function()
     assert.same(expected, found)
   end)
 
+  it("counts 0 for the removal of a missing key with an Idempotency-Key, and only then", function()
+    start()
+    node:eval([[assert(node:map("conf"):set("k", 1))]])
+    for _, key in ipairs({ "first", "second" }) do
+      local headers = { Authorization = "Bearer ops-0123456789abcdef", ["Holt-Audit"] = "1", ["Idempotency-Key"] = key }
+      assert.equal(200, assert(webs.request(url .. "/v1/maps/conf/entries/k", { method = "DELETE", headers = headers })).status)
+    end
+    local first, second = table.unpack(lines())
+    assert.same({ "done", "none", "done", "0" }, { first.outcome, first.count or "none", second.outcome, second.count })
+  end)
+
   it("says unknown if the wait for a change of the cluster times out, and done if only the answer fails", function()
     start()
     node:eval([[local function time_out() return require("holt.errors").fail("timeout", "too late") end

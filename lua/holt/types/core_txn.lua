@@ -128,7 +128,8 @@ function Draft:keep_ttl() end
 
 ---@param place integer
 ---@param key string
-function Draft:remove(place, key) end
+---@param on_result? fun(is_done: boolean) For `settle`. The body must then not read the key again.
+function Draft:remove(place, key, on_result) end
 
 ---@return integer count Of the operations so far.
 function Draft:op_count() end

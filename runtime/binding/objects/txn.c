@@ -296,16 +296,23 @@ static int l_keep_ttl(lua_State *L) {
   return 0;
 }
 
+/* `settle` gives the result of the last operation to the function at this index. */
+static void await_result(lua_State *L, struct lua_draft *self, int at) {
+  set_note(L, OP_NOTES, self->draft.ops[self->draft.op_count - 1].id, at);
+  self->has_receipts = true;
+}
+
 void holt__txn_remove(lua_State *L, struct lua_draft *self, uint8_t object, struct holt_buf key) {
   struct draft_span kept = holt__draft_keep(&self->draft, key);
   add_op(L, self, object, HOLT_OP_REMOVE)->key = kept;
 }
 
-/* remove(place, key) */
+/* remove(place, key, on_result | nil) */
 static int l_remove(lua_State *L) {
   struct lua_draft *self = holt__txn_check(L);
   uint8_t object = check_place(L, self);
   holt__txn_remove(L, self, object, check_key(L, 3));
+  if (lua_isfunction(L, 4)) await_result(L, self, 4);
   return 0;
 }
 
@@ -318,10 +325,7 @@ static int l_operate(lua_State *L) {
   struct draft_op *op = add_op(L, self, object, lua_tointeger(L, 3));
   op->value = holt__draft_keep(&self->draft, to_bytes(L, 5));
   take_args(L, &self->draft, op, 6, lua_gettop(L));
-  if (lua_isfunction(L, 4)) {
-    set_note(L, OP_NOTES, op->id, 4);
-    self->has_receipts = true;
-  }
+  if (lua_isfunction(L, 4)) await_result(L, self, 4);
   lua_pushinteger(L, (lua_Integer)op->id);
   return 1;
 }

@@ -5,6 +5,7 @@ local must = require("holt.util.must")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
+local txn_entries = require("holt.objects.txn.entries")
 
 local fail = calls.fail
 local PAGE_BYTES = 1 << 20 -- of the entries in one list; the entry that passes it is the last
@@ -66,7 +67,7 @@ local function write_in_txn(call, map, request)
     if is_set then
       t:set(map, key, request.value, { ttl = request.ttl })
     else
-      t:discard(map, key)
+      txn_entries.discard(t --[[@as any]], map, key, function(is_done) call.has_changed_nothing = not is_done end)
     end
   end)
   if err and err.code == "contended" and (revision or request.if_none_match) then

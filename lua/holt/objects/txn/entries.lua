@@ -167,9 +167,17 @@ function Txn.remove(t, handle, key)
 end
 
 ---@param t holt.TxnRun
-function Txn.discard(t, handle, key)
+---@param handle any
+---@param key any
+---@param on_result? fun(is_done: boolean) The commit tells it whether the key had an entry. The body must then not read the key again.
+function M.discard(t, handle, key, on_result)
   local draft, place, box = enter_key(t, handle, "discard", key)
-  draft:remove(place, must(core.object_encode(box, key, true)))
+  draft:remove(place, must(core.object_encode(box, key, true)), on_result)
+end
+
+---@param t holt.TxnRun
+function Txn.discard(t, handle, key)
+  M.discard(t, handle, key)
 end
 
 return M
