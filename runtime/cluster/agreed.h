@@ -43,6 +43,8 @@ void holt__version_reset(struct holt_cluster *c);
 void holt__version_note(struct holt_cluster *c, const struct holt__neighbour *next);
 /* The version that a hold keeps the cluster from; 0: this node knows of no hold. */
 uint8_t holt__version_barred(const struct holt_cluster *c);
+/* The present version if a hold has barred it before, else 0. */
+uint8_t holt__version_lifted(const struct holt_cluster *c);
 void holt__version_on_lift(struct holt_cluster *c, struct holt_reader *in);
 /* Add the version, and what holds it, to a status that has its members. */
 void holt__version_status(struct holt_cluster *c, struct holt_cluster_status *out);

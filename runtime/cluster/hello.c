@@ -8,7 +8,9 @@
  * - the size of the state that it allows u64 (default 0);
  * - its load u32, see holt__serving_load (default 0);
  * - the version that a hold keeps the cluster from u8, see version.c (default 0);
- * - the index of the last scrub that it has finished u64, see scrub.h (left out while it is 0). */
+ * - the index of the last scrub that it has finished u64, see scrub.h (default 0);
+ * - the barred version again u8, see write_hold_and_scrub;
+ * - the version to which the lift of a hold has led u8 (default 0). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -84,11 +86,12 @@ static struct holt_writer new_head(struct holt_cluster *c, const struct holt__ne
 
 /* A hold that bars a later version than HOLT__FIRST_BARRED_MAX has a second field, behind the scrub. */
 static void write_hold_and_scrub(struct holt_cluster *c, struct holt_writer *body) {
-  uint8_t barred = holt__version_barred(c);
-  bool is_later = barred > HOLT__FIRST_BARRED_MAX;
+  uint8_t barred = holt__version_barred(c), lifted = holt__version_lifted(c);
+  bool is_later = barred > HOLT__FIRST_BARRED_MAX, has_tail = is_later || lifted != 0;
   holt_write_u8(body, is_later ? HOLT__FIRST_BARRED_MAX : barred);
-  if (is_later || holt__scrubber_done(c) != 0) holt_write_u64(body, holt__scrubber_done(c));
-  if (is_later) holt_write_u8(body, barred);
+  if (has_tail || holt__scrubber_done(c) != 0) holt_write_u64(body, holt__scrubber_done(c));
+  if (has_tail) holt_write_u8(body, barred);
+  if (lifted != 0) holt_write_u8(body, lifted);
 }
 
 void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
@@ -172,6 +175,7 @@ void holt__hello_read_rest(struct holt_cluster *c, struct holt__neighbour *next,
   next->barred_version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 0;
   uint64_t scrubbed = holt_reader_left(in) >= 8 ? holt_read_u64(in) : 0;
   if (holt_reader_left(in) > 0) next->barred_version = holt_read_u8(in);
+  next->lifted_version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 0;
   holt__version_note(c, next);
   bool has_scrubbed = scrubbed != next->scrubbed;
   next->scrubbed = scrubbed;

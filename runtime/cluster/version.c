@@ -48,6 +48,10 @@ uint8_t holt__version_barred(const struct holt_cluster *c) {
   return c->config.holds_version ? HOLT_COLLECTIONS_VERSION : c->identity.barred_version;
 }
 
+uint8_t holt__version_lifted(const struct holt_cluster *c) {
+  return c->identity.was_held && agreed(c) == HOLT_COLLECTIONS_VERSION ? HOLT_COLLECTIONS_VERSION : 0;
+}
+
 static bool is_held(const struct holt_cluster *c) {
   return holt__version_barred(c) > agreed(c);
 }
@@ -71,6 +75,16 @@ static void keep_all_holds(struct holt_cluster *c) {
   if (agreed(c) == HOLT_COLLECTIONS_VERSION) return;
   HOLT__EACH_NEIGHBOUR(c, next) {
     if (holt__neighbour_is_ours(c, next) && is_fellow(c, next)) keep_hold(c, next->barred_version);
+  }
+}
+
+/* A member that has joined after the lift, or has no data directory, hears of the hold from the others. */
+static void keep_lift(struct holt_cluster *c) {
+  struct holt_err err;
+  HOLT__EACH_NEIGHBOUR(c, next) {
+    if (c->identity.was_held || next->lifted_version != agreed(c) || !is_fellow(c, next)) continue;
+    c->identity.was_held = true;
+    if (holt__disk_save_identity(c, &err) != 0) holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &err);
   }
 }
 
@@ -157,6 +171,7 @@ static bool leads(const struct holt_cluster *c) {
 void holt__version_tick(struct holt_cluster *c) {
   if (c->identity.barred_version <= agreed(c)) c->identity.barred_version = 0; /* It was lifted. */
   keep_all_holds(c);
+  if (agreed(c) == HOLT_COLLECTIONS_VERSION) keep_lift(c);
   tell_hold(c);
   if (!leads(c)) {
     c->version->index = 0;

@@ -86,21 +86,35 @@ describe("a hold", function()
     end)
   end)
 
-  for name, case in pairs({
-    ["gets a warning if it comes after the rise"] = { first = {}, warns = true },
-    ["gets no warning if its flag stays after the lift"] = { first = { "hold" }, warns = false },
-  }) do
-    it(name, function()
-      simulate({ nodes = 3, args = case.first }, function(s)
-        expect(s, case.warns and NEWEST or HELD)
-        assert.is_true(s:eval("n1", LIFT))
-        expect(s, NEWEST)
-        s:restart("n2", { args = { "hold" } })
-        expect(s, NEWEST)
-        assert.equal(case.warns, s:output("n2"):find("HOLT_HOLD_VERSION) holds nothing", 1, true) ~= nil)
-      end)
-    end)
+  local function has_warned(s, name)
+    return s:output(name):find("HOLT_HOLD_VERSION) holds nothing", 1, true) ~= nil
   end
+
+  it("gets a warning if it comes after the rise", function()
+    simulate({ nodes = 3 }, function(s)
+      expect(s, NEWEST)
+      s:restart("n2", { args = { "hold" } })
+      expect(s, NEWEST)
+      assert.is_true(has_warned(s, "n2"))
+    end)
+  end)
+
+  it("gets no warning if its flag stays after the lift, also at a member that joins later", function()
+    simulate({ nodes = 3, args = { "hold" } }, function(s)
+      expect(s, HELD)
+      assert.is_true(s:eval("n1", LIFT))
+      expect(s, NEWEST)
+      for _, name in ipairs(s.nodes) do
+        s:crash(name)
+      end
+      for _, name in ipairs(s.nodes) do
+        s:restart(name)
+      end
+      s:add("n4")
+      expect(s, NEWEST)
+      assert.same({ false, false }, { has_warned(s, "n2"), has_warned(s, "n4") })
+    end)
+  end)
 
   it("keeps a directory of 0.4.0 at its version, and refuses later features in words, at a member and at a client", function()
     local renew = [[

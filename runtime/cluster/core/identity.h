@@ -37,7 +37,7 @@ struct holt__identity {
   uint32_t voided_round;
 
   uint8_t barred_version; /* a hold keeps the cluster from this version, see version.c; 0: none */
-  bool was_held;          /* This member has seen a hold keep the cluster from the newest version. */
+  bool was_held;          /* A hold has kept the cluster from the newest version. */
   uint32_t layout;        /* of the file; 0: the oldest that is still written */
 };
 

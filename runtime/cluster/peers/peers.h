@@ -55,6 +55,7 @@ struct holt__neighbour {
   uint8_t state, priority;
   uint8_t version;          /* that the neighbour supports, see version.c */
   uint8_t barred_version;   /* by a hold that it knows of; 0: none */
+  uint8_t lifted_version;   /* to which the lift of a hold has led, as far as it knows; 0: none */
   uint64_t state_bytes_max; /* that it allows, see quota.c; 0: it does not say */
   uint32_t load;            /* see holt__serving_load; also 0 if it does not say */
   uint64_t scrubbed;        /* see holt__scrubber_done */
