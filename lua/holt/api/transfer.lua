@@ -402,6 +402,8 @@ local function write_all(node, request, conditions)
   elseif request.merges and conditions ~= NEVER then
     must(node:barrier(step.timeout))
     finish = merging.keep_known(node, request.name, step.items)
+  elseif request.merges and node.own_rules then
+    merging.check_permissions(node, request.name, step.items, step.timeout)
   end
   step.box = core.object_new(node, object.number(request.kind), request.name, options, 0, 0, step.timeout)
   local done, err = write(step, 1, #step.items)

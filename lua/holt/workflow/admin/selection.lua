@@ -25,7 +25,8 @@ local PAGE_JOBS, AT_ONCE = 256, 32
 ---@field tenant? string
 ---@field timeout? number For each run.
 ---@field frees_keys? boolean `act` ends runs.
----@field check? fun(id: string) It is called for each run of a page before the first of them is changed, and may raise to refuse the page.
+---@field check? fun(id: string) It may raise to refuse a run. It sees each page before any run of that page is changed, and the first page
+---of each list before any change.
 ---@field act fun(id: string): boolean|nil, holt.Error? Returns whether it has changed the run.
 
 ---@class holt.workflow.Progress
@@ -127,11 +128,26 @@ local function for_each(state, jobs, f, progress)
   end
 end
 
+-- Call `check` for the first page of each list but the first. Raises error tables.
+---@param self holt.workflow.Store
+---@param selection holt.workflow.Selection
+---@param progress holt.workflow.Progress
+local function check_later_lists(self, selection, progress)
+  local names = lists_of(selection)
+  for i = 2, #names do
+    local jobs = read(self, selection, start_of(self, selection, names[i]))
+    for_each(selection.state, jobs, selection.check, progress)
+  end
+end
+
 -- Do one page, and note it in `progress`. Raises error tables.
 ---@param self holt.workflow.Store
 ---@param selection holt.workflow.Selection
 ---@param progress holt.workflow.Progress
 local function advance(self, selection, progress)
+  if selection.check and not progress.cursor then
+    check_later_lists(self, selection, progress)
+  end
   local names = lists_of(selection)
   local cursor = progress.cursor or names[1]
   if lists.find(names, cursor) then

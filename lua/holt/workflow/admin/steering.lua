@@ -68,10 +68,18 @@ local function drop_entries(t, self, id)
   end
 end
 
+-- With this condition the cluster checks the permissions for a transaction, and then refuses it with `contended`.
+---@param t holt.Txn
+---@param self holt.workflow.Handle
+---@param id string
+local function make_trial(t, self, id)
+  t:expect(self.store.runs, store.head_key(id), math.maxinteger)
+end
+
 -- End a run without its function. The transaction depends on all entries of the run. If a busy worker overtakes it several times, it
 -- depends only on the head, and a second one removes what the worker has added.
 ---@param self holt.workflow.Handle
----@param order { id: string, reason: string, actor: string, timeout?: number }
+---@param order { id: string, reason: string, actor: string, timeout?: number, is_trial?: boolean }
 ---@param is_too_large? boolean For the archive.
 ---@return boolean|nil was_open
 ---@return holt.Error? err
@@ -81,6 +89,9 @@ local function terminate(self, order, is_too_large)
   local run, removal, ending ---@type any, any, any
   local was_open, err = change(self, timeout, function(t)
     require_run(t, self, id)
+    if order.is_trial then
+      make_trial(t, self, id)
+    end
     run = t:get(self.store.runs, key) and must(store.load(self.store, id))
     if not run then
       return false
@@ -134,16 +145,20 @@ end
 ---@param id string
 ---@param opts holt.CancelOptions
 ---@param is_once? boolean It gives false for a run that is undoing its steps already.
+---@param is_trial? boolean It changes nothing: see `make_trial`.
 ---@return boolean|nil was_open
 ---@return holt.Error? err
 ---@return boolean? is_unchanged The run was being canceled already.
-local function cancel(self, actor, id, opts, is_once)
+local function cancel(self, actor, id, opts, is_once, is_trial)
   local reason = store.text_of(opts.reason or "it was canceled")
   if opts.force then
-    return archive.fitting(terminate, self, { id = id, reason = reason, actor = actor, timeout = opts.timeout })
+    return archive.fitting(terminate, self, { id = id, reason = reason, actor = actor, timeout = opts.timeout, is_trial = is_trial })
   end
   local was_stuck, is_repeat
   local was_open, err = change(self, opts.timeout, function(t)
+    if is_trial then
+      make_trial(t, self, id)
+    end
     local head = t:get(self.store.runs, store.head_key(id))
     is_repeat = head ~= nil and head.cancel ~= nil
     if not store.cancel(t, self.store, id, reason, actor) then
@@ -170,19 +185,32 @@ function M.cancel(self, actor, id, opts)
   return cancel(self, actor, run_id, options.check("workflow:cancel", opts, CANCEL_RULES))
 end
 
--- A forced end is written into the record of the run's parent. Raises unless the caller may do that.
+-- Whether the node's certificate may forbid a write to an object of this workflow.
+---@param node holt.Node
+---@param name? string
+---@return boolean
+local function is_in_doubt(node, name)
+  for _, object_name in pairs(name and store.names(name) or {}) do
+    if permission.is_in_doubt(node, object_name) then
+      return true
+    end
+  end
+  return false
+end
+
+-- A forced end is written into the record of the run's parent.
 ---@param self holt.workflow.Handle
 ---@param id string
 ---@param timeout? number
----@param check_workflow? fun(name: string)
-local function check_parent(self, id, timeout, check_workflow)
+---@param check_workflow? fun(name: string) It may raise to refuse the parent's workflow.
+---@return string|nil name Of the parent's workflow.
+local function reach_parent(self, id, timeout, check_workflow)
   local head = must(self.store.runs:get(store.head_key(id), { timeout = timeout }))
-  if not (head and head.parent) then
-    return
-  elseif check_workflow then
-    check_workflow(head.parent.workflow)
+  local name = head and head.parent and head.parent.workflow
+  if name and check_workflow then
+    check_workflow(name)
   end
-  permission.check_write(self.node, "map", store.names(head.parent.workflow).runs, timeout)
+  return name
 end
 
 ---@param self holt.workflow.Handle
@@ -195,15 +223,21 @@ function M.cancel_selected(self, actor, opts, how)
   local selection = { state = opts.state or "open", tenant = opts.tenant, timeout = opts.timeout, frees_keys = true }
   function selection.act(id)
     if how.check_workflow then -- Another run may have taken the id since the page was checked.
-      check_parent(self, id, opts.timeout, how.check_workflow)
+      reach_parent(self, id, opts.timeout, how.check_workflow)
     end
     return cancel(self, actor, id, opts, true)
   end
-  local is_limited = how.check_workflow or self.node.own_rules
-  if opts.force and is_limited then
-    function selection.check(id)
-      check_parent(self, id, opts.timeout, how.check_workflow)
+  local has_own_doubt = is_in_doubt(self.node, self.name)
+  local function check(id)
+    local parent = opts.force and reach_parent(self, id, opts.timeout, how.check_workflow) or nil
+    if has_own_doubt or is_in_doubt(self.node, parent) then
+      local _, err = cancel(self, actor, id, opts, true, true)
+      permission.heed(err)
     end
+  end
+  local is_limited = how.check_workflow or self.node.own_rules
+  if has_own_doubt or opts.force and is_limited then
+    selection.check = check
   end
   return selections.apply(self.store, selection, how)
 end

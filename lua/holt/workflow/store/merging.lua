@@ -6,6 +6,7 @@ local import_pause = require("holt.workflow.store.import_pause")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local outbox_hold = require("holt.workflow.store.outbox_hold")
+local permission = require("holt.objects.permission")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local values = require("holt.jobs.option_values")
@@ -53,6 +54,24 @@ end
 ---@return boolean
 local function is_of_one_cluster(key)
   return key:find("^" .. import_pause.PREFIX) ~= nil or key:find("^" .. outbox_hold.PREFIX) ~= nil
+end
+
+---Raises `denied` unless this node may use the workflow's other objects as `keep_known` does for such items.
+---@param node holt.Node
+---@param object_name string Of an object of a workflow.
+---@param items any[][] As in holt.api.transfer.
+---@param timeout number
+function M.check_permissions(node, object_name, items, timeout)
+  local name, role = store.workflow_of(object_name)
+  local self = store.open(node, assert(name))
+  if role == "jobs" or role == "replies" then -- The map of runs gets a note about the queue's pause.
+    permission.check_write(node, "map", self.runs.name, timeout)
+  end
+  for _, item in ipairs(items) do
+    if item[1] == "job" and role ~= "replies" then
+      knows_job(self, item[2])
+    end
+  end
 end
 
 ---Replace those items of an import that would remove or overwrite a run. Raises error tables.
