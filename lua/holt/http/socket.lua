@@ -23,7 +23,7 @@ local wait_queue = require("holt.util.wait_queue")
 local M = {}
 
 local GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" -- RFC 6455
-local NORMAL, ABNORMAL, POLICY_VIOLATION = 1000, 1006, 1008
+local NORMAL, GOING_AWAY, ABNORMAL, POLICY_VIOLATION = 1000, 1001, 1006, 1008
 local BROKE_A_RULE = { [1002] = true, [1007] = true, [1009] = true }
 local NEVER_SENT = { [1005] = true, [1006] = true, [1015] = true } -- they say that a close had no code
 local READ_BYTES = 16 * 1024
@@ -63,11 +63,15 @@ Socket.__name = "holt.websocket"
 ---@type table<holt.OpenWebSocket, number> The sockets that wait for the other side's close, each with the time of its own.
 local lingering = setmetatable({}, { __mode = "k" })
 
----The protocol confirms no single message. So these are the only signs that the other side has not read everything.
+---The protocol confirms only a close. A stop closes idle sockets too and does not wait, so such a close needs a further sign of a loss.
 ---@return boolean
 local function may_be_behind(self)
-  local is_overdue = lingering[self] ~= nil and core.now() - lingering[self] > FAREWELL
-  return is_overdue or self.unanswered > 0
+  if self.unanswered > 0 then
+    return true
+  elseif not lingering[self] then
+    return false
+  end
+  return self.code ~= GOING_AWAY or core.now() - lingering[self] > FAREWELL
 end
 
 ---@type table<holt.OpenWebSocket, true> The sockets that have sent a message, until their connections end.
