@@ -253,10 +253,16 @@ const struct holt_raft_entry *holt_cluster_committed(struct holt_cluster *c,
 
 /* --- Deadlines ----------------------------------------------------------------------------------------- */
 
+/* A member's first write waits for its session, which only a leader with a majority opens. */
+static bool has_reached_leader(const struct holt_cluster *c) {
+  if (c->leader == 0 || c->requests->outbox.has_leader_resigned) return false;
+  return c->raft == NULL || c->requests->is_session_open;
+}
+
 static void expire_op(struct holt_cluster *c, struct holt__op *op) {
   struct holt_cluster_request *request = op->request;
   if (op->tries_open == 0) { /* nothing of it is anywhere */
-    holt__op_end(c, op, c->leader ? HOLT_EBUSY : HOLT_ENOLEADER, holt_buf(NULL, 0));
+    holt__op_end(c, op, has_reached_leader(c) ? HOLT_EBUSY : HOLT_ENOLEADER, holt_buf(NULL, 0));
     return;
   }
   if (op->is_relayed) { /* its client has a deadline of its own, and wants the outcome */

@@ -221,11 +221,13 @@ bool holt__outbox_answered(struct holt_cluster *c, struct holt__op *op, const st
     outbox->moved_ms = holt__cluster_now(c);
     if (op->sent_ms > outbox->answered_ms) outbox->answered_ms = op->sent_ms;
     outbox->refusals = outbox->silences = 0;
+    outbox->has_leader_resigned = false;
     return false;
   }
   if (done->code != HOLT_EUNKNOWN && op->tries_open > 0) op->tries_open--; /* definitely not appended */
   if (done->code == HOLT_EDENIED) return op->place != OP_APPENDED && is_denied(c, op);
   if (op->place != OP_SENT) return false; /* the answer to an earlier proposal */
+  outbox->has_leader_resigned = done->code == HOLT_ENOTLEADER;
   holt__outbox_bring_back(c, op);
   pause_sending(c);
   return false;

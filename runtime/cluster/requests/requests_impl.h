@@ -45,6 +45,7 @@ struct holt__outbox {
   uint64_t period_ms;          /* when the present period ends */
   uint64_t ended_bytes[2];     /* of the operations that left the window: in this period, in the last one */
   uint32_t refusals, silences; /* in a row */
+  bool has_leader_resigned;    /* The last answer said so, before this node's own timeout. */
 };
 
 /* claim.c */
