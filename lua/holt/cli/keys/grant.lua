@@ -1,5 +1,6 @@
 --- What a certificate is asked for with: the flags of `holt keys issue` and `renew`.
 -- @module holt.cli.keys.grant
+local core = require("holt.core")
 local folder = require("holt.cli.keys.folder")
 local index = require("holt.cli.keys.index")
 local lists = require("holt.util.lists")
@@ -96,6 +97,11 @@ local function tell_rules(entry, before)
   end
   if dropped[1] then
     term.note("these rules of its previous certificate are dropped: %s", table.concat(dropped, "; "))
+  end
+  local has_changed = dropped[1] or difference(rules, rules_of(before))[1]
+  if has_changed and before and index.is_good(before, core.wall()) then
+    term.note("the previous certificate keeps its rules until %s; to end it now, revoke the name, and then issue it again",
+      index.date(before.expires):sub(1, 10))
   end
 end
 
