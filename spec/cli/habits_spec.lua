@@ -72,6 +72,7 @@ describe("a command without --node", function()
     local code, _, said = shell(...)
     assert.equal(2, code)
     assert.matches("which node?", said, 1, true)
+    return said
   end
 
   it("asks a member about shared objects, and names it on standard error", function()
@@ -99,7 +100,7 @@ describe("a command without --node", function()
   it("is refused beside a silent node, and beside another cluster of the same name", function()
     local client = start_cluster()
     client:pause()
-    assert_refused("workflow", "list", "--timeout", "0.2")
+    assert.matches("here, and .*%f[%w]c%f[%W].* ?did not answer", assert_refused("workflow", "list", "--timeout", "0.2"))
     client:resume()
     start("other", MEMBER)
     assert_refused("workflow", "list")

@@ -18,22 +18,26 @@ end
 ---@param list holt.Running[]
 ---@param timeout number
 ---@return holt.Running|nil
+---@return string[] silent The names of the nodes that did not answer.
 return function(list, timeout)
-  local tasks, clusters = {}, {}
+  local tasks, clusters, silent = {}, {}, {}
   for i, found in ipairs(list) do
     tasks[i] = core.go(found.client.request, found.client, { op = "status" }, timeout)
   end
   for i, task in ipairs(tasks) do
     local _, status = task:join()
     clusters[i] = status and status.cluster or {}
+    if not status then
+      table.insert(silent, list[i].name)
+    end
   end
   local best, best_rank = nil, 0
   for i, cluster in ipairs(clusters) do
     if not cluster.id or cluster.id ~= clusters[1].id then
-      return nil
+      return nil, silent
     elseif rank_of(cluster) > best_rank then
       best, best_rank = list[i], rank_of(cluster)
     end
   end
-  return best
+  return best, silent
 end

@@ -373,10 +373,14 @@ end
 ---@return integer? exit
 local function client_among(values, list, is_complete)
   local may_choose = values.takes_any_member and is_complete and not from_environment("HOLT_CONNECT")
-  local member = may_choose and any_member(list, values.timeout or CALL)
+  local member, silent = nil, {}
+  if may_choose then
+    member, silent = any_member(list, values.timeout or CALL)
+  end
   if not member then
     choose(list):close()
-    return nil, ("which node? %s run here; give --node NAME, or --control PATH"):format(names_of(list)), 2
+    local reason = silent[1] and (", and %s did not answer"):format(table.concat(silent, ", ")) or ""
+    return nil, ("which node? %s run here%s; give --node NAME, or --control PATH"):format(names_of(list), reason), 2
   end
   term.say("asking the member %s; --node NAME chooses another node", member.name)
   values.control = member.path -- The command's further requests go to the same member.
