@@ -9,7 +9,8 @@ local SPECS = [[
   bytes = table.concat(bytes) .. "\u{FFFE}\u{FFFF}\u{D800}\u{110000}]" .. "]>&#27;\27[3"
   it("fails " .. bytes, function()
     print("printed <")
-    io.write("written &\n")
+    io.write("written ")
+    io.stdout:write("&\n")
     assert(false, "\27[32mgrün\27[0m \0\xff " .. bytes)
   end)
   it("raises", function() error({ bytes }) end)

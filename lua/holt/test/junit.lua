@@ -34,13 +34,14 @@ end
 ---@param options { arguments?: string[] } The first argument names a file for the report.
 ---@return table handler
 return function(options)
-  local xml = require("pl.xml")
+  local xml, stdout = require("pl.xml"), io.stdout
   if not (options.arguments or {})[1] then -- Standard output belongs to the report.
     rawset(_G, "print", print_aside)
+    rawset(io, "stdout", io.stderr)
     io.output(io.stderr)
   end
   return load_handler(function(...)
-    io.output(io.stdout)
+    io.output(stdout)
     return well_formed(xml.tostring(...))
   end)(options)
 end
