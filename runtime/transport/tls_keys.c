@@ -182,6 +182,9 @@ static void set_chain(SSL_CTX *context, X509 *own, const struct holt_pem *pem, b
 
 static int fill(struct holt_tls_keys *keys, const struct holt_pem *pem, bool is_web, struct holt_err *err) {
   X509 *own = holt_pem_own(pem);
+  if (pem->key == NULL && is_web)
+    return holt_err_set(err, HOLT_EINVAL,
+                        "there is no private key in it; add the certificate's key, or name both files");
   if (pem->key == NULL)
     return holt_err_set(
         err, HOLT_EINVAL,

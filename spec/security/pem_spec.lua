@@ -33,6 +33,11 @@ describe("a file of PEM", function()
     end
   end)
 
+  it("is refused without a private key, with advice for a server", function()
+    local plan = net_tls.check_server("listen", certificates.get().certificate)
+    assert.matches("add the certificate's key", select(2, net_tls.context(plan)).message, 1, true)
+  end)
+
   it("is refused with two different private keys", function()
     local made = certificates.get()
     local plan = net_tls.check_server("listen", { certificate = made.client_keys, key = made.key })
