@@ -152,7 +152,7 @@ static void name_remove(struct names *names, const char *text) {
   bool is_there;
   size_t at = name_place(names, text, &is_there);
   if (!is_there) return;
-  let_go(names->items[at].inode);
+  let_go(names->items[at].inode); /* NOLINT(clang-analyzer-unix.Malloc): each name holds a reference */
   names->count--;
   memmove(names->items + at, names->items + at + 1, (names->count - at) * sizeof *names->items);
 }
