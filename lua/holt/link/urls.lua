@@ -51,7 +51,7 @@ function M.split(flags, settings)
     for at, part in (flag .. ","):gmatch("()([^,]*),") do
       local trimmed = part:match("^%s*(.-)%s*$")
       if trimmed:find("^unix:") then
-        addresses[#addresses + 1] = flag:match("%S.*", at)
+        addresses[#addresses + 1] = flag:match("%S.*", at --[[@as integer]])
         break
       elseif is_in_url and not is_address(trimmed) then
         addresses[#addresses] = addresses[#addresses] .. "," .. part
