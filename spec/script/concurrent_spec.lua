@@ -174,9 +174,12 @@ describe("a value that a nested call has taken", function()
     for _, order in ipairs { { "ride", "tick" }, { "tick", "ride" } } do
       it(("through holt.%s reaches the caller or stays, if the %s comes first"):format(name, order[1]), function()
         local channels = { ride = holt.channel(1), tick = holt.channel(1) }
-        holt.after(0.001, function() return channels[order[1]]:send(order[1]) and channels[order[2]]:send(order[2]) end)
+        local function await_ride() -- The values come only when the innermost call waits.
+          holt.after(0.001, function() return channels[order[1]]:send(order[1]) and channels[order[2]]:send(order[2]) end)
+          return receiver(channels.ride)()
+        end
         local function nested()
-          return wrap(function() return wrap(receiver(channels.ride)) end)
+          return wrap(function() return wrap(await_ride) end)
         end
         assert.same(order, in_task(function()
           local _, first = holt.race { nested, receiver(channels.tick) }
