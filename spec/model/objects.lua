@@ -634,7 +634,7 @@ define("queue", "write", {
     return {}
   end,
   configure = function(_, queue, step)
-    queue.exists = true
+    queue.exists, queue.has_default_backoff = true, false
     for _, name in ipairs({ "timeout", "remember", "keep", "per_tenant", "concurrency" }) do
       if step.changes[name] ~= nil then
         queue.options[name] = step.changes[name] or nil
@@ -738,6 +738,7 @@ define(nil, "write", {
     wipe(world, object)
     purge(world, object)
     reset(object)
+    object.has_default_backoff = true -- The API goes by the stored options, which are gone.
     return { done = existed }
   end,
 })

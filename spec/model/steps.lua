@@ -256,8 +256,9 @@ local DRAWS = {
   progress = { 5, leased },
   nack = { 40, function(d)
     local step = leased(d)
+    local usual_delay = d.object.has_default_backoff and M.HOUR or nil -- The default of a second may end during a run.
     return step and (step.lease.job.lease or d.dice:roll(8) == 1)
-      and { lease = step.lease, error = d.dice:pick({ "no", "é\n" }), delay = d.dice:rarely(2, { 0, 0, M.HOUR }) }
+      and { lease = step.lease, error = d.dice:pick({ "no", "é\n" }), delay = d.dice:rarely(2, { 0, 0, M.HOUR }) or usual_delay }
   end },
   cancel = { 4, job_id },
   promote = { 3, job_id },
