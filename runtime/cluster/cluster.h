@@ -319,6 +319,9 @@ static inline bool holt_cluster_ids_are_related(uint64_t a, uint64_t b) {
  * a client with a session. */
 uint64_t holt_cluster_member_id(struct holt_cluster *cluster, const char *name);
 const char *holt_cluster_member_name(struct holt_cluster *cluster, uint64_t id);
+/* At a member: call `cb`, before returning, for each member and each client with a session of that name. */
+typedef void (*holt_cluster_id_cb)(void *arg, uint64_t id);
+void holt_cluster_each_named(struct holt_cluster *c, const char *name, void *arg, holt_cluster_id_cb cb);
 
 /* Fill the empty writer with the checkpoint of the last close, if there is one. False: there is no folder. */
 bool holt_cluster_load_checkpoint(struct holt_cluster *cluster, struct holt_writer *into);

@@ -28,6 +28,17 @@ const char *holt__member_name(struct holt_cluster *c, uint64_t id) {
   return label ? label->name : "";
 }
 
+void holt_cluster_each_named(struct holt_cluster *c, const char *name, void *arg, holt_cluster_id_cb cb) {
+  const struct holt_raft_conf *conf = &c->machine.conf;
+  for (uint32_t i = 0; i < conf->count; i++)
+    if (strcmp(holt_cluster_member_name(c, conf->members[i].id), name) == 0) cb(arg, conf->members[i].id);
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, &c->machine.roster.by_name, holt_buf_text(name));
+  const struct holt_item *item;
+  while ((item = holt_cursor_next(&cursor)) != NULL && strcmp((const char *)item->bytes, name) == 0)
+    cb(arg, holt_get_u64(item->bytes + item->key_len - 8));
+}
+
 size_t holt_cluster_voters(struct holt_cluster *c, struct holt_cluster_voter out[HOLT_RAFT_MEMBERS_MAX],
                            bool *has_quorum) {
   size_t count = 0;

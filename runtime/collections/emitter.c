@@ -1,4 +1,6 @@
-/* emitter.c - subscriptions: metadata under the event's name, a zero byte and the subscribed member's id. */
+/* emitter.c - subscriptions: metadata under the event's name, a zero byte and the subscribed member's id.
+ *
+ * The index has each key once more, behind its id, so the subscriptions of a node are adjacent there. */
 #include <string.h>
 
 #include "collections/kind.h"
@@ -11,13 +13,23 @@ static bool is_fitting(const struct holt__op *op) {
   return op->key.len >= KEY_TAIL && op->key.data[op->key.len - KEY_TAIL] == 0;
 }
 
+static void index_item(struct holt_object *object, const struct holt_item *item, int sign) {
+  if (item->key_len < KEY_TAIL) return; /* It is from a damaged snapshot. */
+  struct holt_writer bytes = {0};
+  holt_write_bytes(&bytes, item->bytes + item->key_len - 8, 8);
+  holt_write_bytes(&bytes, item->bytes, item->key_len);
+  struct holt_buf key = holt_buf(bytes.data, bytes.len);
+  holt_item_drop(sign > 0 ? holt_tree_put(&object->index, holt_item_new(key, holt_buf(NULL, 0), 0))
+                          : holt_tree_remove(&object->index, key));
+  holt_writer_free(&bytes);
+}
+
 static void member_left(struct holt__run *run, struct holt_object *object, const uint8_t id[8]) {
-  struct holt_tree before = holt_tree_share(&object->tree);
+  struct holt_tree before = holt_tree_share(&object->index);
   struct holt_cursor cursor;
-  holt_cursor_seek(&cursor, &before, holt_buf(NULL, 0));
-  for (struct holt_item *item; (item = holt_cursor_next(&cursor)) != NULL;)
-    if (memcmp(item->bytes + item->key_len - 8, id, 8) == 0)
-      holt__run_take(run, object, holt_item_key(item), HOLT_CHANGE_REMOVE);
+  holt_cursor_seek(&cursor, &before, holt_buf(id, 8));
+  for (struct holt_item *item; (item = holt_cursor_next(&cursor)) != NULL && memcmp(item->bytes, id, 8) == 0;)
+    holt__run_take(run, object, holt_buf(item->bytes + 8, item->key_len - 8), HOLT_CHANGE_REMOVE);
   holt_tree_clear(&before);
 }
 
@@ -39,5 +51,6 @@ const struct holt__kind holt__emitter = {
             [HOLT_OP_CLEAR] = &holt__op_clear,
             [HOLT_OP_WITHDRAW] = &WITHDRAW},
     .is_fitting = is_fitting,
+    .index_item = index_item,
     .member_left = member_left,
 };

@@ -87,6 +87,8 @@ struct holt__kind {
                    const struct holt_item *item);
   /* The weight of an item of a side (-1: of the tree). It may come from a damaged snapshot. NULL: none. */
   struct holt__weight (*weigh)(int side, const struct holt_item *item);
+  /* An item was added (`sign` is 1) or removed (-1): update `object->index`. NULL: nothing. */
+  void (*index_item)(struct holt_object *object, const struct holt_item *item, int sign);
   /* Whether the object counts as busy in the catalog. It needs `weigh`. NULL: it is neither busy nor idle. */
   bool (*has_work)(const struct holt_object *object);
   /* Set the fields of a new object that do not begin at 0. NULL: none. */

@@ -201,6 +201,7 @@ void holt__object_weigh(struct holt_collections *c, struct holt_object *object, 
                         const struct holt_item *item, int sign) {
   const struct holt__kind *kind = object->type;
   holt__quota_count(c, object);
+  if (kind->index_item) kind->index_item(object, item, sign);
   if (!kind->weigh) return;
   if (kind->has_work) holt__catalog_update(c, object, kind->has_work(object));
   struct holt__weight weight = kind->weigh(side, item);

@@ -58,6 +58,17 @@ describe("a client with rules", function()
     end
   end)
 
+  it("subscribes with a warning that names the rule, if it may not be called", function()
+    keys("init")
+    local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }
+    local script = [[for _, event in ipairs { "fire", "flood" } do assert(node:emitter("alarms"):subscribe(event, os.time)) end]]
+    local panel = start("panel", hub, script, keys("issue", "panel", "use shop", "write alarms"))
+    assert.same({ "panel" }, hub:eval([[node:barrier() and node:emitter("alarms").subscriptions:nodes("flood")]]))
+    assert.same({ "panel" }, (panel:eval([[node:emitter("alarms"):publish("fire")]])))
+    test.wait_until("the warning", function() return panel:output():find("'serve _holt.emitter.*'", 1, true) end)
+    assert.equal(1, select(2, panel:output():gsub("emitter:subscribe: 'panel'", "")))
+  end)
+
   it("tells the exports of a far node from foreign messages, with no right but to use the cluster", function()
     keys("init")
     local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }

@@ -30,6 +30,10 @@ describe("emitters of two releases", function()
     local all = test.group(nodes)
     all:wait_for("is_up and news.subscriptions:size() == 12")
     for _, node in ipairs(nodes) do
+      assert.same({ { "count", "fail" }, names, names, true, true, false, true, false }, { node:eval([[
+        local all = news.subscriptions
+        return all:events(), all:nodes(), all:nodes("fail"), all:has("fail"), all:has("fail", "c2"), all:has("fail", "c5"),
+          news:has_subscribers("fail", { own = true }), news:has_subscribers("fai")]]) })
       assert.same({ names, {} }, { node:eval("local handled, silent = send(1, 50) return handled, silent") })
       assert.same(names, (node:eval("send(51, 50)")))
     end

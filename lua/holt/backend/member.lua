@@ -94,14 +94,10 @@ function M.holders(box)
   return names
 end
 
----A function that gives event, id, the node's name if it is known, and metadata of the next subscription, and what to close after the last.
----@type fun(shared: holt.SharedEmitter, only: holt.SubscriptionFilter): function|nil, any
+---The subscriptions, as `core.emitter_list` gives them.
+---@type fun(shared: holt.SharedEmitter, only: holt.SubscriptionFilter): any[]|nil, holt.Error?
 function M.subscriptions(shared, only)
-  local next_entry, err, _, view = core.object_pairs(shared[1], false, only.event and only.event .. "\0")
-  return next_entry and function()
-    local event, id, meta = next_entry()
-    return event, id, nil, meta
-  end, view or err
+  return core.emitter_list(shared[1], only.event, only.id or only.node, only.one_per, only.has_meta)
 end
 
 ---The subjects with this prefix that other nodes serve, and that `core.node_subjects` lacks.

@@ -536,8 +536,15 @@ function core.priority_of_key(key) end
 ---@type fun(id: integer, event: string): string
 function core.subscription_key(id, event) end
 
----@type fun(key: string): string, integer
-function core.subscription_of(key) end
+---At a member: event, id, node name and encoded metadata of each subscription, in one flat list. An unknown name is false.
+---@param box holt.Box
+---@param event? string
+---@param who? integer|string The id or the name of a node.
+---@param one_per? "event"|"node"
+---@param has_meta? boolean Without it, or with `who`, the metadata is false.
+---@return any[]|nil
+---@return holt.Error? err
+function core.emitter_list(box, event, who, one_per, has_meta) end
 
 ---@type fun(id: integer): boolean
 function core.is_member_id(id) end

@@ -203,6 +203,13 @@ static int l_object_ttl(lua_State *L) {
   return 1;
 }
 
+static void push_or_false(lua_State *L, bool is_there, struct holt_buf bytes) {
+  if (is_there)
+    lua_pushlstring(L, bytes.len > 0 ? (const char *)bytes.data : "", bytes.len);
+  else
+    lua_pushboolean(L, 0);
+}
+
 struct telling {
   lua_State *L;
   lua_Integer count;
@@ -226,10 +233,7 @@ static void tell_past(void *arg, struct holt_object *object, enum holt_change_ty
   lua_pushstring(L, holt_change_name(type));
   lua_rawseti(L, -2, ++telling->count);
   for (int i = 0; i < 3; i++) {
-    if (has[i])
-      lua_pushlstring(L, parts[i].len > 0 ? (const char *)parts[i].data : "", parts[i].len);
-    else
-      lua_pushboolean(L, 0);
+    push_or_false(L, has[i], parts[i]);
     lua_rawseti(L, -2, ++telling->count);
   }
   lua_pushinteger(L, (lua_Integer)revision);
@@ -363,6 +367,84 @@ static int l_object_ends(lua_State *L) {
   return 2;
 }
 
+/* --- Subscriptions of an emitter ----------------------------------------------------------------------- */
+
+struct listing {
+  lua_State *L; /* The list is on top of its stack. */
+  struct lua_node *node;
+  const struct holt_object *emitter;
+  struct holt_buf event; /* With its zero byte. Empty: any event. */
+  bool is_by_node;       /* It reads the index, whose keys begin with an id: see collections/emitter.c. */
+  bool is_distinct;      /* It takes the first subscription of each event, or of each node. */
+  bool has_meta;
+};
+
+/* Append the subscriptions whose keys begin with `prefix`. */
+static void list_from(const struct listing *listing, struct holt_buf prefix) {
+  lua_State *L = listing->L;
+  const struct holt_tree *tree = listing->is_by_node ? &listing->emitter->index : &listing->emitter->tree;
+  size_t id_len = listing->is_by_node ? 8 : 0;
+  struct holt_key_filter filter = {.form = HOLT_KEYS_RAW, .has_prefix = true, .prefix = prefix};
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, tree, prefix);
+  const struct holt_item *item;
+  while ((item = holt_cursor_next(&cursor)) != NULL && holt_key_filter_passes(&filter, holt_item_key(item))) {
+    lua_Integer count = (lua_Integer)lua_rawlen(L, -1);
+    holt__subscription_push(L, holt_buf(item->bytes + id_len, item->key_len - id_len));
+    uint64_t id = (uint64_t)lua_tointeger(L, -1);
+    const char *name = holt_cluster_member_name(holt__open_cluster(listing->node, NULL), id);
+    push_or_false(L, name[0] != '\0', holt_buf_text(name));
+    push_or_false(L, listing->has_meta, holt_item_value(item));
+    for (int i = 4; i > 0; i--) lua_rawseti(L, -1 - i, count + i);
+    if (!listing->is_distinct) continue;
+    struct holt_writer *next = &listing->node->scratch.parts[1]; /* The least key after this event or node. */
+    next->len = 0;
+    holt_write_bytes(next, item->bytes, listing->is_by_node ? 8 : item->key_len - 8);
+    while (next->len > 0 && ++next->data[next->len - 1] == 0) next->len--;
+    if (next->len == 0) return;
+    holt_cursor_seek(&cursor, tree, holt_buf(next->data, next->len));
+  }
+}
+
+static void list_of_node(void *arg, uint64_t id) {
+  const struct listing *listing = arg;
+  luaL_Buffer prefix;
+  luaL_buffinit(listing->L, &prefix);
+  for (int i = 0; i < 8; i++) luaL_addchar(&prefix, (char)(id >> (56 - 8 * i)));
+  luaL_addlstring(&prefix, (const char *)listing->event.data, listing->event.len);
+  luaL_pushresult(&prefix);
+  lua_replace(listing->L, 6);
+  list_from(listing, holt_buf(lua_tostring(listing->L, 6), 8 + listing->event.len));
+}
+
+/* emitter_list(box, event, id or name, one_per, has_meta) -> { event, id, name, metadata, … } | nil, err */
+static int l_emitter_list(lua_State *L) {
+  static const char *const GROUPS[] = {"", "event", "node", NULL};
+  lua_settop(L, 6); /* The last place holds a prefix. */
+  struct lua_object *object = holt__check_object(L, 1);
+  luaL_argcheck(L, object->kind == HOLT_KIND_EMITTER, 1, "not an emitter");
+  const char *event = luaL_optstring(L, 2, NULL);
+  int one_per = luaL_checkoption(L, 4, "", GROUPS);
+  struct holt_object *there;
+  struct holt_err err;
+  if (holt__object_find(object, &there, &err) != 0)
+    return fail_or_wait(L, object, &err, l_emitter_list, "emitter_list", 5);
+  struct listing listing = {.L = L, .node = object->node, .emitter = there, .is_distinct = one_per > 0};
+  listing.event = event != NULL ? holt_buf(event, strlen(event) + 1) : holt_buf("", 0);
+  listing.is_by_node = !lua_isnil(L, 3) || (one_per == 2 && event == NULL);
+  listing.has_meta = lua_toboolean(L, 5) && !listing.is_by_node;
+  lua_newtable(L);
+  if (there == NULL) return 1;
+  if (lua_isnil(L, 3))
+    list_from(&listing, listing.event);
+  else if (lua_isinteger(L, 3))
+    list_of_node(&listing, (uint64_t)lua_tointeger(L, 3));
+  else
+    holt_cluster_each_named(holt__open_cluster(object->node, NULL), luaL_checkstring(L, 3), &listing,
+                            list_of_node);
+  return 1;
+}
+
 /* --- Looping over a view that does not change ---------------------------------------------------------- */
 
 struct view {
@@ -398,8 +480,8 @@ static const struct holt_item *next_item(struct view *view) {
   return view->range != NULL ? holt_key_range_next(view->range) : holt_cursor_next(&view->cursor);
 }
 
-/* next(with_revision) -> key, value | place, item | event, id, metadata; nothing at the end. The revision
- * follows if it is asked for, or the view is raw. */
+/* next(with_revision) -> key, value | place, item; nothing at the end. The revision follows if it is asked
+ * for, or the view is raw. */
 static int l_view_next(lua_State *L) {
   struct view *view = lua_touserdata(L, lua_upvalueindex(1));
   bool with_revision = view->is_raw || lua_toboolean(L, 1);
@@ -416,8 +498,6 @@ static int l_view_next(lua_State *L) {
     lua_pushlstring(L, (const char *)key.data, key.len);
   else if (view->object->kind == HOLT_KIND_QUEUE)
     lua_pushinteger(L, view->count);
-  else if (view->object->kind == HOLT_KIND_EMITTER)
-    holt__subscription_push(L, key);
   else
     rc = holt__key_push(L, view->object, key, &err);
   if (rc == 0) rc = holt__value_push(L, view->object, holt_item_value(item), &err);
@@ -575,6 +655,7 @@ void holt__binding_look(lua_State *L) {
                                        {"object_size", l_object_size},
                                        {"object_ends", l_object_ends},
                                        {"object_pairs", l_object_pairs},
+                                       {"emitter_list", l_emitter_list},
                                        {"object_page", l_object_page},
                                        {"object_number", l_object_number},
                                        {"object_ttl", l_object_ttl},

@@ -143,14 +143,6 @@ void holt__subscription_push(lua_State *L, struct holt_buf key) {
   lua_pushinteger(L, (lua_Integer)id);
 }
 
-/* subscription_of(key) -> event, id */
-static int l_subscription_of(lua_State *L) {
-  struct holt_reader in = check_reader(L, 1);
-  luaL_argcheck(L, holt_reader_left(&in) > sizeof(uint64_t), 1, "not the key of a subscription");
-  holt__subscription_push(L, holt_read_bytes(&in, holt_reader_left(&in)));
-  return 2;
-}
-
 /* is_member_id(id): else it is that of a client */
 static int l_is_member_id(lua_State *L) {
   lua_pushboolean(L, !holt_cluster_is_client_id((uint64_t)luaL_checkinteger(L, 1)));
@@ -190,7 +182,6 @@ void holt__binding_records(lua_State *L) {
                                        {"lease_key", l_lease_key},
                                        {"priority_of_key", l_priority_of_key},
                                        {"subscription_key", l_subscription_key},
-                                       {"subscription_of", l_subscription_of},
                                        {"is_member_id", l_is_member_id},
                                        {"page_entry", l_page_entry},
                                        {"view_entry", l_view_entry},

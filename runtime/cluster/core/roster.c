@@ -8,6 +8,8 @@
 #include "base/rand.h"
 #include "cluster/proxy.h"
 
+enum { NAME_KEY_MAX = HOLT_NAME_MAX + 1 + 8 };
+
 static uint64_t hash_of(const struct holt__enrolled *client) {
   uint64_t seed = holt_hash_u64(client->session ^ holt_hash_u64(client->id)) + client->has_subscribed;
   return holt_hash_bytes(seed, client->name, strlen(client->name));
@@ -17,6 +19,14 @@ bool holt_cluster_is_client_id(uint64_t id) {
   return id % 2 == 0;
 }
 
+/* The name, a zero byte and the id. */
+static struct holt_buf name_key(const struct holt__enrolled *client, uint8_t out[NAME_KEY_MAX]) {
+  size_t len = strlen(client->name) + 1;
+  memcpy(out, client->name, len);
+  holt_put_u64(out + len, client->id);
+  return holt_buf(out, len + 8);
+}
+
 void holt__roster_free(struct holt__roster *roster) {
   size_t cursor = 0;
   uint64_t session;
@@ -24,6 +34,7 @@ void holt__roster_free(struct holt__roster *roster) {
   while (holt_map_next(&roster->by_session, &cursor, &session, &client)) free(client);
   holt_map_free(&roster->by_session);
   holt_map_free(&roster->by_id);
+  holt_tree_clear(&roster->by_name);
   holt_sessions_free(&roster->sessions);
   *roster = (struct holt__roster){0};
 }
@@ -37,6 +48,8 @@ static bool enrol(struct holt__roster *roster, uint64_t session, uint64_t id, co
   snprintf(client->name, sizeof client->name, "%.64s", name);
   holt_map_set(&roster->by_session, session, client);
   holt_map_set(&roster->by_id, id, client);
+  uint8_t key[NAME_KEY_MAX];
+  holt_item_drop(holt_tree_put(&roster->by_name, holt_item_new(name_key(client, key), holt_buf(NULL, 0), 0)));
   roster->hash += hash_of(client);
   return true;
 }
@@ -66,6 +79,8 @@ void holt__roster_close(struct holt__roster *roster, uint64_t session, struct ho
   if (!client) return;
   if (client->has_subscribed) holt_collections_member_left(collections, index, client->id);
   holt_map_remove(&roster->by_id, client->id);
+  uint8_t key[NAME_KEY_MAX];
+  holt_item_drop(holt_tree_remove(&roster->by_name, name_key(client, key)));
   holt_sessions_close(&roster->sessions, session);
   roster->hash -= hash_of(client);
   roster->closes++;

@@ -22,8 +22,9 @@ struct holt__enrolled {
 struct holt__roster {
   struct holt_sessions sessions;
   struct holt_map by_session, by_id;
-  uint64_t hash;   /* of the enrolled */
-  uint64_t closes; /* so far, here */
+  struct holt_tree by_name; /* Its keys are the name, a zero byte and the id u64. */
+  uint64_t hash;            /* of the enrolled */
+  uint64_t closes;          /* so far, here */
 };
 
 void holt__roster_free(struct holt__roster *roster);

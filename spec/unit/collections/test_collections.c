@@ -413,6 +413,37 @@ static void a_snapshot_is_the_state_when_it_was_frozen_and_restores_to_it(void *
   }
 }
 
+static void a_member_leaves_a_restored_or_cleared_emitter_as_any_other(void **state) {
+  struct bench *b = *state;
+  subscribe(b, "quake", 1, HOLT_OP_SET);
+  one(b, HOLT_KIND_EMITTER, "e", HOLT_OP_CLEAR, NULL, NULL, NULL);
+  subscribe(b, "fire", 1, HOLT_OP_SET);
+  subscribe(b, "fire", 1, HOLT_OP_UPDATE);
+  subscribe(b, "fire", 2, HOLT_OP_SET);
+  subscribe(b, "flood", 1, HOLT_OP_SET);
+  subscribe(b, "storm", 1, HOLT_OP_SET);
+  subscribe(b, "storm", 1, HOLT_OP_REMOVE);
+  struct holt_rand rand;
+  holt_rand_seed(&rand, 5);
+  struct holt_frozen *frozen = holt_collections_freeze(b->c);
+  struct holt_writer bytes = {0};
+  all_bytes(frozen, &bytes, &rand);
+  holt_frozen_free(frozen);
+  struct holt_restore *restore = holt_restore_new(&holt_plain_model);
+  struct holt_collections *twin = NULL;
+  assert_int_equal(feed_all(restore, holt_buf(bytes.data, bytes.len), &rand), 0);
+  assert_int_equal(holt_restore_finish(restore, &twin), 0);
+  holt_restore_free(restore);
+  holt_writer_free(&bytes);
+
+  holt_collections_member_left(b->c, ++b->revision, 1);
+  holt_collections_member_left(twin, b->revision, 1);
+  assert_int_equal(holt_collections_find(twin, "e")->tree.count, 1);
+  assert_int_equal(holt_collections_find(twin, "e")->index.count, 1);
+  assert_int_equal(holt_collections_hash(twin), holt_collections_hash(b->c));
+  holt_collections_free(twin);
+}
+
 static void a_damaged_snapshot_is_refused(void **state) {
   struct bench *b = *state;
   struct holt_rand rand;
@@ -498,6 +529,7 @@ int main(void) {
       STORY(a_name_means_one_kind_and_one_set_of_options),
       STORY(watchers_are_told_of_changes_in_their_order),
       STORY(a_snapshot_is_the_state_when_it_was_frozen_and_restores_to_it),
+      STORY(a_member_leaves_a_restored_or_cleared_emitter_as_any_other),
       STORY(a_damaged_snapshot_is_refused),
       STORY(a_kind_that_the_model_lacks_makes_a_command_invalid),
       STORY(bytes_that_are_no_command_are_answered_and_change_nothing),

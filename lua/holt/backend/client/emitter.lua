@@ -18,21 +18,11 @@ local AGAIN = 1 -- seconds after a failure
 ---@param only holt.SubscriptionFilter
 ---@return any[]|nil
 ---@return holt.Error? err
-local function list_of(self, only)
+function M.subscriptions(self, only)
   if self.closed then
     return object.fail(self, "closed", "this handle is closed")
   end
   return snapshots.ask(targets.of(self[1]), "emitters.list", self.name, self.agreement, only)
-end
-
----@type fun(self: holt.SharedEmitter, only: holt.SubscriptionFilter): function|nil, holt.Error?
-function M.subscriptions(self, only)
-  local list, err = list_of(self, only)
-  local at = -3
-  return list and function()
-    at = at + 4
-    return list[at], list[at + 1], list[at + 2] or nil, object.decode(self[1], list[at + 3])
-  end, err
 end
 
 ---Remove all subscriptions under an id that this client has no more, or that its former process had.
@@ -52,7 +42,7 @@ end
 -- A process that was killed keeps its session for a while, and publishers would wait for it under the name of its successor.
 ---@param self holt.SharedEmitter
 local function withdraw_namesakes(self)
-  local list, seen = list_of(self, { node = self.node.name }) or {}, {}
+  local list, seen = M.subscriptions(self, { node = self.node.name, one_per = "node" }) or {}, {}
   for i = 2, #list, 4 do
     local id = list[i]
     if not seen[id] and not core.is_member_id(id) and id ~= core.cluster_self(self.node) then

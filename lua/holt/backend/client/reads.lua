@@ -220,9 +220,6 @@ function M.object_pairs(box, is_raw, prefix, after, limit)
     count = count + 1
     if is_raw then
       return key, decoded(box, value), changed
-    elseif target.kind == "emitter" then
-      local event, id = core.subscription_of(key)
-      return event, id, decoded(box, value)
     elseif with_revision then
       return decoded(box, key, true), decoded(box, value), changed
     end

@@ -22,25 +22,16 @@ local RULES = {
   end,
 }
 
----Event, id, name of the node and encoded metadata of each subscription, in one flat list; false for a name that is not known.
+---The subscriptions, as `core.emitter_list` gives them.
 ---@param asker holt.Asker
 ---@param name string
 ---@param agreement string
----@param only { event?: string, node?: string, id?: integer, has_meta?: boolean }
----@return any[]
+---@param only holt.SubscriptionFilter
+---@return any[]|nil
+---@return holt.Error? err
 function M.later.list(asker, name, agreement, only)
   local box = wait_queues.box(asker, RULES, name, agreement)
-  local next_entry, _, _, view = must(core.object_pairs(box, false, only.event and only.event .. "\0"))
-  local list, _ <close> = {}, view
-  for event, id, meta in next_entry do
-    if id == (only.id or id) then
-      local node, n = core.cluster_member(asker.node, id) or false, #list
-      if node == (only.node or node) then
-        list[n + 1], list[n + 2], list[n + 3], list[n + 4] = event, id, node, only.has_meta and meta or false
-      end
-    end
-  end
-  return list
+  return core.emitter_list(box, only.event, only.id or only.node, only.one_per, only.has_meta)
 end
 
 ---Whether it is certain that no node answers for the subscriptions under this id. The member calls, so the client needs no right to.

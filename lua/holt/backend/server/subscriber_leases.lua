@@ -44,24 +44,26 @@ function Lease:close()
   emitter.changed:wake_all()
 end
 
----Recall the leases on an event, if it has no subscription.
+---Whether an event has leases, but no subscription.
 ---@param emitter holt.LeasedEmitter
 ---@param event string
----@return boolean are_recalled
-local function check(emitter, event)
+---@return boolean
+local function is_recalled(emitter, event)
   if not emitter.leases[event] then
     return false
-  elseif core.object_size(emitter.box, true) then
-    local next_entry, _, _, view = core.object_pairs(emitter.box, true, event .. "\0")
-    local _ <close> = view
-    if next_entry and next_entry() then
-      return false
+  end
+  local list = core.object_size(emitter.box, true) and core.emitter_list(emitter.box, event, nil, "event")
+  return not list or not list[1]
+end
+
+---@param emitter holt.LeasedEmitter
+---@param event string
+local function check(emitter, event)
+  if is_recalled(emitter, event) then
+    for lease in pairs(emitter.leases[event]) do
+      lease.recalled:open()
     end
   end
-  for lease in pairs(emitter.leases[event]) do
-    lease.recalled:open()
-  end
-  return true
 end
 
 ---@param emitter holt.LeasedEmitter
@@ -104,8 +106,9 @@ function M.hold(asker, name, event, id)
   emitter.leases[event] = emitter.leases[event] or {}
   emitter.leases[event][lease] = true
   core.object_watch(emitter.box, emitter, on_change)
-  check(emitter, event)
-  lease.recalled:wait()
+  if not is_recalled(emitter, event) then
+    lease.recalled:wait()
+  end
   return true
 end
 
@@ -116,8 +119,9 @@ end
 function M.await_recall(node, name, events)
   local emitter, deadline = (by_node[node] or {})[name], core.now() + RECALL
   for _, event in ipairs(emitter and events or {}) do
-    emitter.changed:wait_until(function() return not check(emitter, event) end, deadline)
-    while check(emitter, event) do
+    check(emitter, event) -- The notice of the removal may be behind.
+    emitter.changed:wait_until(function() return not is_recalled(emitter, event) end, deadline)
+    while is_recalled(emitter, event) do
       next(emitter.leases[event]):close()
     end
   end

@@ -7,7 +7,6 @@ local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local inbox = require("holt.objects.emitter.inbox")
-local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local outbox = require("holt.objects.emitter.outbox")
@@ -63,6 +62,14 @@ local function warn_of_wildcards(method, event)
   end
 end
 
+-- Such a subscriber still shows that its node is present, and gets the node's own events.
+local function warn_if_unreachable(node)
+  if node.own_rules and not node.own_rules:allow("serve", outbox.SUBJECT:format(core.cluster_self(node) or 0)) then
+    local text = "emitter:subscribe: '%s' will get no events from other nodes, since its certificate does not allow 'serve %s'"
+    options.warn(text:format(node.name, "_holt.emitter.*"))
+  end
+end
+
 -- `on`, `once` and `off` are for the events of the handle itself.
 local function advise(method, event)
   local meant = method == "off" and "unsubscribe" or "subscribe"
@@ -84,6 +91,7 @@ function Emitter:subscribe(event, f, opts)
   f = arguments.handler("emitter:subscribe", f)
   opts = options.check("emitter:subscribe", opts, SUBSCRIBE_RULES)
   warn_of_wildcards("subscribe", event)
+  warn_if_unreachable(self.node)
   return subscribing.subscribe(self, event, f, opts)
 end
 
@@ -133,13 +141,15 @@ function Emitter:has_subscribers(event, opts)
       return nil, err
     end
   end
-  local receivers, err = subscriptions.receivers(self, event)
-  if not receivers then
-    return nil, err
-  elseif not opts.own then
-    return #receivers > 0
+  local only = { event = event, one_per = "event" }
+  if opts.own then
+    only.id = core.cluster_self(self.node) or 0
   end
-  return lists.find_by(receivers, "id", core.cluster_self(self.node)) ~= nil
+  local list, err = self.node.backend.subscriptions(self, only)
+  if not list then
+    return nil, err
+  end
+  return list[1] ~= nil
 end
 
 ---@param method "publish"|"notify"

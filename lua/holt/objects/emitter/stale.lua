@@ -18,29 +18,22 @@ local function has_listener(node, name, event)
   return inbox and inbox.subscribers[event]
 end
 
--- The events that have a subscription of any node, as a set.
-local function events_of(box)
-  local next_entry, err, _, view = core.object_pairs(box)
-  if not next_entry then
-    return nil, err
-  end
-  local events, _ <close> = {}, view
-  for event in next_entry do
-    events[event] = true
-  end
-  return events
-end
-
 -- Each removal is conditional on the entry's revision, which a new subscription changes. A read may wait, so the listener is
 -- looked for after it.
 local function withdraw_from(node, emitter, events)
   local box = core.object_new(node, object.number("emitter"), emitter.name, emitter.options, codecs.raw.core, codecs.raw.core)
   local _ <close> = defer(core.object_close, box)
-  local err
   if not events then
-    events, err = events_of(box)
+    local list, err = core.emitter_list(box, nil, core.cluster_self(node) or 0)
+    if not list then
+      return nil, err
+    end
+    events = {}
+    for i = 1, #list, 4 do
+      events[list[i]] = true
+    end
   end
-  for event in pairs(events or {}) do
+  for event in pairs(events) do
     local key = core.subscription_key(core.cluster_self(node) or 0, event)
     local revision, found = core.object_item(box, key)
     if revision and not has_listener(node, emitter.name, event) then
@@ -51,7 +44,7 @@ local function withdraw_from(node, emitter, events)
       return nil, found
     end
   end
-  return not err, err
+  return true
 end
 
 local function try(node, emitter, events)

@@ -5,7 +5,6 @@ local core = require("holt.core")
 local emitter = require("holt.script.emitter")
 local habits = require("holt.util.habits")
 local lists = require("holt.util.lists")
-local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local outbox = require("holt.objects.emitter.outbox")
@@ -15,8 +14,10 @@ local M = {}
 local object_size = core.object_size
 
 local EVENTS = { "added", "updated", "removed", "resync" }
+local UNNAMED = "^" .. ("%x"):rep(16) .. "$" -- A node whose name is not known is shown by its id.
 
----@alias holt.SubscriptionFilter { event?: string, node?: string, id?: integer, has_meta?: boolean }
+---With `one_per`, the first subscription of each event or node is enough. A member of 0.5 gives the others too.
+---@alias holt.SubscriptionFilter { event?: string, node?: string, id?: integer, one_per?: "event"|"node", has_meta?: boolean }
 
 ---@class holt.Subscriptions
 local Subscriptions = { __name = "holt.subscriptions" }
@@ -31,17 +32,26 @@ local function name_of(node, id)
   return name or node.member_names[id] or ("%016x"):format(id)
 end
 
--- A function that gives event, id, name and metadata of the next subscription, and what to close after the last; or nil, err.
-local function open_view(shared, only)
-  local next_entry, view = shared.node.backend.subscriptions(shared, only)
-  return next_entry and function()
-    local event, id, name, meta = next_entry()
-    return event, id, name or id and name_of(shared.node, id), meta
-  end, view
+-- Iterate over event, id, node name and encoded metadata of the subscriptions in a list of the backend.
+local function entries(node, list)
+  local at = -3
+  return function()
+    at = at + 4
+    local id = list[at + 1]
+    if id then
+      return list[at], id, list[at + 2] or name_of(node, id), list[at + 3]
+    end
+  end
 end
 
 local function each(self, only)
-  return loop.over(must(open_view(self.emitter, only)))
+  local node = self.emitter.node
+  return entries(node, must(node.backend.subscriptions(self.emitter, only)))
+end
+
+-- The filter for an event that a script names. A value that is no string names none.
+local function filter_for(event)
+  return { event = type(event) == "string" and event or "" }
 end
 
 ---A node that subscribes to an event.
@@ -76,13 +86,13 @@ function M.receivers(shared, event)
   if kept[event] then
     return kept[event]
   end
-  local next_entry, view = open_view(shared, { event = event })
-  if not next_entry then
-    return nil, view
+  local list, err = shared.node.backend.subscriptions(shared, { event = event })
+  if not list then
+    return nil, err
   end
-  local receivers, _ <close> = {}, view
-  for _, id, name in next_entry do
-    table.insert(receivers, M.receiver(shared.node, id, name))
+  local receivers = {}
+  for i = 1, #list, 4 do
+    receivers[#receivers + 1] = M.receiver(shared.node, list[i + 1], list[i + 2] or nil)
   end
   if size and receivers[1] then
     kept[event] = receivers
@@ -94,9 +104,8 @@ end
 
 -- The cluster forgets the name of a client together with its subscriptions, so `names` keeps it for each subscription until `removed`.
 local function learn_names(self, only)
-  local next_entry, view = open_view(self.emitter, only)
-  local _ <close> = next_entry and view or nil
-  for event, id, name in next_entry or function() end do
+  local node = self.emitter.node
+  for event, id, name in entries(node, node.backend.subscriptions(self.emitter, only) or {}) do
     self.names[event .. "\0" .. id] = name
   end
 end
@@ -195,7 +204,7 @@ end
 function Subscriptions:events(opts)
   must(limit(self, "events", opts))
   local list, last = {}, nil
-  for event in each(self, {}) do
+  for event in each(self, { one_per = "event" }) do
     if event ~= last then
       list[#list + 1], last = event, event
     end
@@ -206,21 +215,23 @@ end
 ---For each event, node and metadata, as they were when the loop began.
 function Subscriptions:pairs(opts)
   must(limit(self, "pairs", opts))
-  local next_entry, view = must(open_view(self.emitter, { has_meta = true }))
-  return loop.over(function()
+  local next_entry = each(self, { has_meta = true })
+  return function()
     local event, _, name, meta = next_entry()
     if event ~= nil then
-      return event, name, meta
+      return event, name, object.decode(self.emitter[1], meta)
     end
-  end, view)
+  end
 end
 
 ---Who listens to an event: metadata by node; holt.null where it has none.
 function Subscriptions:get(event, opts)
   must(limit(self, "get", opts))
-  local found = {}
-  for its_event, _, name, meta in each(self, { event = type(event) == "string" and event or "", has_meta = true }) do
+  local found, only = {}, filter_for(event)
+  only.has_meta = true
+  for its_event, _, name, bytes in each(self, only) do
     if its_event == event then
+      local meta = object.decode(self.emitter[1], bytes)
       if meta == nil then
         meta = core.null
       end
@@ -234,11 +245,18 @@ end
 function Subscriptions:has(event, node, opts)
   node, opts = arguments.skip_optional(node, opts)
   must(limit(self, "has", opts))
-  local found = self:get(event)
+  local only = filter_for(event)
   if node == nil then
-    return next(found) ~= nil
+    only.one_per = "event"
+  elseif type(node) == "string" and not node:find(UNNAMED) then
+    only.node = node
   end
-  return found[node] ~= nil
+  for its_event, _, name in each(self, only) do
+    if its_event == event and (node == nil or name == node) then
+      return true
+    end
+  end
+  return false
 end
 
 ---The nodes that listen to an event, or to anything at all.
@@ -246,8 +264,10 @@ function Subscriptions:nodes(event, opts)
   event, opts = arguments.skip_optional(event, opts)
   must(limit(self, "nodes", opts))
   local seen = {}
-  for name, node in self:pairs() do
-    seen[node] = seen[node] or event == nil or name == event or nil
+  for its_event, _, name in each(self, event == nil and { one_per = "node" } or filter_for(event)) do
+    if event == nil or its_event == event then
+      seen[name] = true
+    end
   end
   return lists.keys(seen)
 end

@@ -1,0 +1,126 @@
+-- The replicated subscriptions of an emitter: what members and clients find in them, and what that costs among many.
+local cluster = require("spec.helper.cluster")
+local core = require("holt.core")
+local test = require("holt.test")
+
+local function subscribe(node, ...)
+  for _, event in ipairs { ... } do
+    assert(node:emitter("rooms"):subscribe(event, os.time, { meta = node.name }))
+  end
+end
+
+describe("the subscriptions of an emitter", function()
+  cluster.guard(before_each, after_each)
+
+  it("tell apart events and nodes whose names begin alike, and clients of one name", function()
+    local members = cluster.start(2)
+    local ann, anna, namesake = cluster.client("ann"), cluster.client("anna"), cluster.client("ann", 2)
+    subscribe(members[2], "a", "\255")
+    subscribe(ann, "a", "a\1")
+    subscribe(anna, "ab", "\255\255")
+    subscribe(namesake, "b")
+    for _, node in ipairs { members[1], ann } do
+      assert(node:barrier())
+      local rooms = node:emitter("rooms")
+      local all = rooms.subscriptions
+      assert.same({ "a", "a\1", "ab", "b", "\255", "\255\255" }, all:events())
+      assert.same({ "ann", "anna", "n2" }, all:nodes())
+      assert.same({ { "ann", "n2" }, {}, {}, {} }, { all:nodes("a"), all:nodes("c"), all:nodes("a\0"), all:nodes(1) })
+      assert.same({ ann = "ann", n2 = "n2" }, all:get("a"))
+      assert.same({ true, true, true, true }, { all:has("a"), all:has("a", "n2"), all:has("a", "ann"), all:has("b", "ann") })
+      assert.same({ false, false, false, false }, { all:has("c"), all:has("a", "anna"), all:has("ab", "ann"), all:has("a", "an") })
+      assert.same({ false, false, false }, { all:has("a\0"), all:has("a", "ann\0"), all:has("a", 1) })
+      assert.equal(node == ann, rooms:has_subscribers("a", { own = true }))
+      assert.is_false(rooms:has_subscribers("b", { own = true }))
+    end
+    ann:close()
+    local all = members[1]:emitter("rooms").subscriptions
+    test.wait_until("the end of its session", function() return not all:has("a", "ann") end)
+    assert.same({ "a", "ab", "b", "\255", "\255\255" }, all:events())
+    assert.is_true(all:has("b", "ann"))
+  end)
+
+  it("have a node whose name is not known under its id", function()
+    local member = cluster.start(1)[1]
+    local rooms, set = member:emitter("rooms"), require("holt.objects.object").ops("emitter").set
+    assert(core.command(member, 60, false, { rooms[1] }, {}, { 1, set, core.subscription_key(-1, "a"), "\1", false }))
+    for _, node in ipairs { member, cluster.client("c") } do
+      local all = node:emitter("rooms").subscriptions
+      assert.same({ ("f"):rep(16) }, all:nodes())
+      assert.is_true(all:has("a", ("f"):rep(16)))
+    end
+  end)
+
+  it("stay as they were for a loop, also after its handle is closed", function()
+    local member, seen = cluster.start(1)[1], {}
+    subscribe(member, "a", "b")
+    local rooms = member:emitter("rooms")
+    for event, name, meta in rooms.subscriptions:pairs() do
+      seen[event] = name .. meta
+      rooms:close()
+    end
+    assert.same({ a = "n1n1", b = "n1n1" }, seen)
+  end)
+
+  describe("among many", function()
+    local ROOMS, GUESTS = 30, 10
+    local list, member, guests, listed = core.emitter_list, nil, nil, 0
+
+    -- The number of subscriptions that the member has listed for `f`.
+    local function cost(f, ...)
+      listed = 0
+      f(...)
+      return listed
+    end
+
+    before_each(function()
+      member, guests = cluster.start(1)[1], {}
+      for i = 1, ROOMS do
+        subscribe(member, "room" .. i)
+      end
+      for i = 1, GUESTS do
+        guests[i] = cluster.client("guest" .. i)
+        subscribe(guests[i], "hall", "room1")
+      end
+      for _, guest in ipairs(guests) do
+        assert(guest:barrier())
+      end
+      core.emitter_list = function(...)
+        local found, err = list(...)
+        listed = listed + #found // 4
+        return found, err
+      end
+    end)
+
+    after_each(function()
+      core.emitter_list = list
+    end)
+
+    it("are listed only as far as the answer needs them", function()
+      for _, node in ipairs { member, guests[1] } do
+        local rooms = node:emitter("rooms")
+        local all = rooms.subscriptions
+        assert.equal(1, cost(all.nodes, all, "room2"))
+        assert.equal(1, cost(all.get, all, "room2"))
+        assert.equal(1, cost(all.has, all, "hall"))
+        assert.equal(1, cost(all.has, all, "hall", "guest7"))
+        assert.equal(1, cost(rooms.has_subscribers, rooms, "hall"))
+        assert.equal(1, cost(rooms.has_subscribers, rooms, "room1", { own = true }))
+        assert.equal(1, cost(rooms.publish, rooms, "room2"))
+        assert.equal(ROOMS + 1, cost(all.events, all))
+        assert.equal(GUESTS + 1, cost(all.nodes, all))
+      end
+    end)
+
+    it("are not listed for a client that joins, nor for one that follows the changes", function()
+      local told = cluster.record(guests[1]:emitter("rooms").subscriptions, { "added" })
+      assert(guests[1]:barrier())
+      subscribe(member, "marker")
+      test.wait_until("the marker", function() return told[1] end)
+      listed = 0
+      subscribe(cluster.client("late"), "hall")
+      test.wait_until("its look for namesakes, and its name", function() return listed >= 2 and told[2] end)
+      assert.equal(2, listed)
+    end)
+  end)
+end)
