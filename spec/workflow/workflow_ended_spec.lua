@@ -73,14 +73,18 @@ for _, place in ipairs { "member", "client" } do
       end)
     end
 
-    it("are not in a loop over the open runs, which releases its views at the member when it is left early #slow", function()
+    it("are not in a loop over the open runs, which can go on after it was left early, until it is collected #slow", function()
       scenario(function(eval, s)
         local TASKS = "require('holt.core').task_count()"
         eval("finish('ended', 'ok') for i = 1, 300 do assert(flow:start('r' .. i, 'waits')) end")
         s:run(100)
         local before = s:eval("n1", TASKS)
-        assert.matches("^r", eval("kept = { flow:runs() } for run in table.unpack(kept, 1, 3) do return run.id end"))
-        eval("holt.sleep(2)") -- Ended loops are found after a turn of the node.
+        assert.same({ 1, 1 }, eval("return { select('#', flow:runs()), select('#', flow:runs { state = 'ended' }) }"))
+        assert.equal("r1", eval("kept = { flow:runs() } for run in table.unpack(kept, 1, 3) do return run.id end"))
+        eval("holt.sleep(2)") -- Other iterators are closed by now.
+        assert.equal(299, eval("local count = 0 for _ in kept[1] do count = count + 1 end return count"))
+        assert.equal("r1", eval("for run in flow:runs() do return run.id end"))
+        eval("collectgarbage() assert(flow:counts())") -- A client tells its member with the next read.
         s:run(1)
         assert.equal(before, s:eval("n1", TASKS))
       end)

@@ -9,7 +9,6 @@ local core = require("holt.core")
 local counts = require("holt.jobs.counts")
 local cursors = require("holt.jobs.cursor")
 local defaults = require("holt.util.defaults")
-local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
@@ -192,25 +191,6 @@ function M.read_page(queue, opts, is_last)
   return { jobs = jobs, has_more = reader:next() ~= nil, cursor = after and cursors.encode(opts.state, after) }
 end
 
----Begin a list of jobs, or raise an error table.
----@param queue holt.Queue
----@param opts holt.JobListOptions
----@return fun(): holt.JobInfo|nil next_job
----@return holt.JobReader reader The caller closes it.
-function M.open(queue, opts)
-  local reader = new_reader(queue, "jobs", opts)
-  local unless_open <close> = defer(Reader.__close, reader)
-  reader:open()
-  unless_open:dismiss()
-  return function()
-    for job, holder in reader.next, reader do
-      if reader:has_prefix(job) then
-        return reader:describe(job, holder)
-      end
-    end
-  end, reader
-end
-
 --- Methods ------------------------------------------------------------------------------------------------------------
 
 ---@param self holt.Queue
@@ -223,7 +203,15 @@ function M.jobs(self, opts)
   if opts.tenant then
     tenants.check("queue:jobs", opts.tenant)
   end
-  return loop.over(M.open(self, opts))
+  local reader = new_reader(self, "jobs", opts)
+  reader:open()
+  return loop.over(function()
+    for job, holder in reader.next, reader do
+      if reader:has_prefix(job) then
+        return reader:describe(job, holder)
+      end
+    end
+  end, reader)
 end
 
 ---@param self holt.Queue

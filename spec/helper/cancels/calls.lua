@@ -7,6 +7,8 @@ local certificates = require("spec.helper.certificates")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local holt = require("holt")
+local trial = require("spec.helper.cancels.trial")
+local views = require("holt.backend.client.view")
 
 local M = {}
 
@@ -412,7 +414,11 @@ function M.shared.workflows(node)
     ["Workflow:result"] = running(function(id) return flow:result(id, WAIT) end, true),
     ["Workflow:retry"] = plain(idle, "retry"),
     ["Workflow:get"] = plain(idle, "get", "first", FRESH),
-    ["Workflow:runs"] = loop(idle, "runs", FRESH),
+    ["Workflow:runs"] = function(try)
+      loop(idle, "runs", FRESH)(try)
+      trial.collect() -- A script may keep this iterator and go on later, so only the collector releases its views.
+      views.tidy()
+    end,
     ["Workflow:page"] = plain(idle, "page", FRESH),
     ["Workflow:counts"] = plain(idle, "counts", FRESH),
     ["Workflow:options"] = plain(idle, "options", FRESH),

@@ -22,6 +22,7 @@ local SMALLEST_OBJECT = 32 -- bytes
 
 -- In a simulation `collectgarbage` is a wrapper that counts a constant.
 local collect = select(2, debug.getupvalue(collectgarbage, 1)) or collectgarbage
+M.collect = collect
 
 -- The stacks of pooled coroutines differ with what they have run. Use up the pool, and start as many tasks again. The latest are
 -- finalised first, so their new coroutines fill the pool.

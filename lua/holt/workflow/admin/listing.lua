@@ -6,13 +6,11 @@
 -- @module holt.workflow.admin.listing
 local arguments = require("holt.util.arguments")
 local ask = require("holt.backend.client.ask")
-local defer = require("holt.util.defer")
 local ended = require("holt.workflow.admin.ended")
 local errors = require("holt.errors")
 local hex = require("holt.hex")
 local job_listing = require("holt.jobs.listing")
 local lists = require("holt.util.lists")
-local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
@@ -117,26 +115,14 @@ end
 
 --- Loops --------------------------------------------------------------------------------------------------------------
 
----@param readers holt.JobReader[]
-local function close_all(readers)
-  for _, reader in ipairs(readers) do
-    local _ <close> = reader
-  end
-end
-
 ---@param self holt.workflow.Store
 ---@param opts holt.RunListOptions
----@return fun(): holt.RunSummary|nil iterator
----@return nil state
----@return table control
+---@return fun(): holt.RunSummary|nil
 local function open_runs(self, opts)
-  local loops, readers, place = {}, {}, 1
-  local unless_open <close> = defer(close_all, readers)
+  local loops, place = {}, 1
   for i, list in ipairs(JOB_LISTS[opts.state or "open"]) do
-    local selection = i == 1 and opts or { tenant = opts.tenant, prefix = opts.prefix }
-    loops[i], readers[i] = job_listing.open(self.jobs, M.job_options(list, selection))
+    loops[i] = self.jobs:jobs(M.job_options(list, i == 1 and opts or { tenant = opts.tenant, prefix = opts.prefix }))
   end
-  unless_open:dismiss()
   local batch_max = self.node.backend.reads_locally and 1 or PAGE_RUNS
   local batch, versions, at = {}, {}, 0
   local function read_batch()
@@ -148,13 +134,13 @@ local function open_runs(self, opts)
     end
     versions = batch[1] and M.versions(self, lists.pluck(batch, "id")) or {}
   end
-  return loop.over(function()
+  return function()
     if at >= #batch then
       read_batch()
     end
     at = at + 1
     return batch[at] and summary_of(batch[at], versions[batch[at].id])
-  end, defer(close_all, readers))
+  end
 end
 
 ---@param self holt.workflow.Store
@@ -323,9 +309,7 @@ end
 
 ---@param self holt.workflow.Handle
 ---@param opts? holt.RunListOptions
----@return fun(): holt.RunSummary|nil iterator
----@return nil state
----@return table? control
+---@return fun(): holt.RunSummary|nil
 function M.runs(self, opts)
   opts = M.check("workflow:runs", opts, RUNS_RULES)
   if JOB_LISTS[opts.state or "open"] then
