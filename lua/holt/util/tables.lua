@@ -60,7 +60,19 @@ end
 ---@param t table
 ---@return any[]
 function M.keys(t)
-  return lists.keys(t, function(a, b) return tostring(a) < tostring(b) end)
+  local keys, by_text = {}, {}
+  for key in pairs(t) do
+    local text = tostring(key)
+    if by_text[text] ~= nil then -- Two keys have one text, as 1 and "1" do.
+      return lists.keys(t, function(a, b) return tostring(a) < tostring(b) end)
+    end
+    keys[#keys + 1], by_text[text] = text, key
+  end
+  table.sort(keys) -- It is several times faster without a function.
+  for i, text in ipairs(keys) do
+    keys[i] = by_text[text]
+  end
+  return keys
 end
 
 ---Sort a list by one field of its items, and return it.
