@@ -1,7 +1,7 @@
 --- Lists of the jobs of a queue, by state, tenant and prefix: the loop `queue:jobs`, and `queue:page`.
 --
 -- Both read views of the member, which has an index for states and tenants. Dead letters have one view for each queue that holds some.
--- Ids have no sorted index, so a prefix is compared job by job. A page ends early when it has passed over many jobs.
+-- Ids have no sorted index, so a prefix is compared job by job. After passing over many jobs, a page ends and a loop lets others run.
 -- A member of release 0.3 filters only by the state of a job, and has no cursors; its client applies the rest of the filter.
 -- @module holt.jobs.listing
 local clock = require("holt.cluster.clock")
@@ -203,13 +203,14 @@ function M.jobs(self, opts)
   if opts.tenant then
     tenants.check("queue:jobs", opts.tenant)
   end
-  local reader = new_reader(self, "jobs", opts)
+  local reader, pace = new_reader(self, "jobs", opts), loop.pacer()
   reader:open()
   return loop.over(function()
     for job, holder in reader.next, reader do
       if reader:has_prefix(job) then
         return reader:describe(job, holder)
       end
+      pace(1 + #job.bytes // 1024) -- A large body counts as several jobs.
     end
   end, reader)
 end

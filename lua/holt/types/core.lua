@@ -103,6 +103,9 @@ function core.call(f, ...) end
 ---@return boolean
 function core.is_in_coroutine() end
 
+---@return boolean can_wait False where a wait would raise `cannot_block`.
+function core.can_wait() end
+
 ---A function that cancels the running task from elsewhere: true; false once it has ended. nil on the main thread.
 ---@return (fun(): boolean)|nil
 function core.canceler() end

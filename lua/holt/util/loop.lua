@@ -16,6 +16,7 @@ local M = {}
 
 local PERIOD = 1 -- seconds between two sweeps while loops are registered
 local SPARE = 8 -- new loops between two sweeps, beyond the number of loops that are running
+local TURN_ITEMS = 1000 -- A long loop lets other tasks run after this many items.
 
 local getinfo, getlocal, running, status = debug.getinfo, debug.getlocal, coroutine.running, coroutine.status
 
@@ -148,6 +149,23 @@ function M.over(step, held)
     return step()
   end
   return iterator, nil, FIRST
+end
+
+---A function that a long loop calls for each item, or for `count` items. Now and then it lets other tasks run, if the caller can wait.
+---It never waits in a script's own coroutine, because another task may resume that coroutine meanwhile.
+---@return fun(count?: integer)
+function M.pacer()
+  local left = TURN_ITEMS
+  return function(count)
+    left = left - (count or 1)
+    if left > 0 then
+      return
+    end
+    left = TURN_ITEMS
+    if core.can_wait() and not core.is_in_coroutine() then
+      core.sleep(0)
+    end
+  end
 end
 
 ---An iterator over the lines of a file, a pipe or a connection. It raises the error of a read.

@@ -449,6 +449,11 @@ static int l_is_in_coroutine(lua_State *L) {
   return 1;
 }
 
+static int l_can_wait(lua_State *L) {
+  lua_pushboolean(L, holt_wait_is_possible(L));
+  return 1;
+}
+
 static int call_end(lua_State *L, int status, lua_KContext context) {
   (void)status;
   (void)context;
@@ -745,6 +750,7 @@ void holt_binding_tasks(lua_State *L) {
                                        {"current", l_current},
                                        {"call", l_call},
                                        {"is_in_coroutine", l_is_in_coroutine},
+                                       {"can_wait", l_can_wait},
                                        {"canceler", l_canceler},
                                        {"raise_if_canceled", l_raise_if_canceled},
                                        {"force_cancel", l_force_cancel},

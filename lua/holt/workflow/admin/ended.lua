@@ -5,6 +5,7 @@
 -- @module holt.workflow.admin.ended
 local core = require("holt.core")
 local errors = require("holt.errors")
+local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local store = require("holt.workflow.store")
 
@@ -25,7 +26,6 @@ local NO_TIMES = "this client's member runs an older holt, which cannot list run
 ---@field heads table<string, holt.workflow.Head> By position, if that read has given them.
 ---@field at integer The next one of `positions`.
 ---@field has_more boolean
----@field yields? boolean
 
 ---@param opts holt.RunListOptions
 ---@return boolean
@@ -80,9 +80,6 @@ end
 ---@return string|nil position
 local function peek(list)
   if list.at > #list.positions and list.has_more then
-    if list.yields then
-      core.sleep(0)
-    end
     read(list)
   end
   return list.positions[list.at]
@@ -128,9 +125,8 @@ end
 ---@param self holt.workflow.Store
 ---@param opts holt.RunListOptions
 ---@param after? string
----@param yields? boolean Other tasks run between two reads.
 ---@return fun(): holt.RunSummary|nil, string?
-function M.runs(self, opts, after, yields)
+function M.runs(self, opts, after)
   local is_by_time, prefix = M.is_by_time(opts), opts.prefix or ""
   if is_by_time and not self.node.backend.reads_locally then
     error(errors.new("wrong_version", NO_TIMES), 0)
@@ -145,9 +141,10 @@ function M.runs(self, opts, after, yields)
   end
   local lists, limit = {}, opts.before and time_position(opts.before)
   for i, state in ipairs(M.STATES[opts.state]) do
-    lists[i] = { store = self, state = state, opts = opts, from = from, yields = yields }
+    lists[i] = { store = self, state = state, opts = opts, from = from }
     read(lists[i])
   end
+  local pace = loop.pacer()
   return function()
     for list, position in take_first, lists do
       ---@cast position string
@@ -162,6 +159,7 @@ function M.runs(self, opts, after, yields)
       if run then
         return run, position
       end
+      pace()
     end
   end
 end

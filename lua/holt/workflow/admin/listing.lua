@@ -11,6 +11,7 @@ local errors = require("holt.errors")
 local hex = require("holt.hex")
 local job_listing = require("holt.jobs.listing")
 local lists = require("holt.util.lists")
+local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
@@ -127,10 +128,11 @@ local function open_runs(self, opts)
   local batch, versions, at = {}, {}, 0
   local function read_batch()
     batch, at = {}, 0
-    while loops[place] and #batch < batch_max do
-      local job = loops[place]()
+    while loops[place] and #batch < at + batch_max do
+      local asked = place
+      local job = loops[asked]() -- It may wait, while another task calls this iterator.
       batch[#batch + 1] = job
-      place = job and place or place + 1
+      place = job and place or math.max(place, asked + 1)
     end
     versions = batch[1] and M.versions(self, lists.pluck(batch, "id")) or {}
   end
@@ -219,13 +221,15 @@ end
 ---@param digits? string Of a position.
 local function fill_with_ended(self, opts, filling, place, digits)
   local after = digits and (hex.decode(digits) or M.refuse_cursor())
-  for run, position in ended.runs(self, opts, after, true) do
+  local pace = loop.pacer()
+  for run, position in ended.runs(self, opts, after) do
     if is_full(filling) then
       filling.page.has_more = true
       return
     end
     add(filling, run)
     filling.page.cursor = ("%s.%d.%s"):format(opts.state, place, hex.encode(position --[[@as string]]))
+    pace()
   end
 end
 

@@ -4,6 +4,7 @@
 local archive = require("holt.workflow.store.archive")
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
+local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local store = require("holt.workflow.store")
 
@@ -100,12 +101,17 @@ end
 ---@param self holt.workflow.Store
 ---@param id string
 local function find_replies(remains, self, id)
-  for _, state in ipairs(REPLY_STATES) do
-    for reply in store.replies(self):jobs({ state = state, or_bytes = true }) do
+  local loops, pace = {}, loop.pacer()
+  for i, state in ipairs(REPLY_STATES) do -- All snapshots are of one moment, so a reply that changes its state is not missed.
+    loops[i] = store.replies(self):jobs({ state = state, or_bytes = true })
+  end
+  for _, replies in ipairs(loops) do
+    for reply in replies do
       local job_id = type(reply.body) == "table" and reply.body.id
       if type(job_id) == "string" and store.parent_of(job_id) == id then
         add_job(remains, reply.queue, { number = reply.number })
       end
+      pace()
     end
   end
 end

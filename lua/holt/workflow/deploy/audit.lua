@@ -6,6 +6,7 @@ local core = require("holt.core")
 local crashes = require("holt.workflow.engine.steps.crashes")
 local errors = require("holt.errors")
 local fit = require("holt.workflow.deploy.fit")
+local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local passing = require("holt.workflow.engine.replay.passing")
 local recall = require("holt.workflow.engine.steps.recall")
@@ -157,13 +158,14 @@ local function draw(workflow)
   if total == 0 then
     return sample
   end
-  local deadline = core.now() + SAMPLE_SECONDS
+  local deadline, pace = core.now() + SAMPLE_SECONDS, loop.pacer()
   for job in queue:jobs() do
     if #sample * total <= seen * SAMPLE then
       table.insert(sample, job)
       core.sleep(0)
     end
     seen = seen + 1
+    pace()
     if core.now() > deadline then
       return sample
     end

@@ -3,6 +3,7 @@
 -- @module holt.workflow.store.missing
 local core = require("holt.core")
 local lookup = require("holt.jobs.lookup")
+local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local store = require("holt.workflow.store")
 
@@ -78,7 +79,7 @@ end
 ---@param only? string The id of the one run to look at.
 ---@return table<string, table<string, holt.workflow.Record>> found By the id of the run, and by name.
 function M.find(self, only)
-  local found, has_jobs = {}, false
+  local found, has_jobs, pace = {}, false, loop.pacer()
   local range = { prefix = only and store.head_key(only) or "open:", limit = READ_ENTRIES }
   repeat
     local page = must(self.runs:page(range))
@@ -101,6 +102,7 @@ function M.find(self, only)
     if name and found[id] then
       found[id][name] = nil
     end
+    pace()
   end
   return found
 end

@@ -11,6 +11,7 @@ local links = require("holt.workflow.store.links")
 local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
 local missing = require("holt.workflow.store.missing")
+local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local quota = require("holt.cluster.quota")
@@ -33,9 +34,10 @@ local NO_RUN = ("-"):rep(core.constants.limit.job_text) -- Only a child has so l
 ---@param self holt.workflow.Store
 ---@return { id: string, started: number }[] orphans The oldest first, which is also the order within a key.
 local function find(self)
-  local has_job, found = {}, {}
+  local has_job, found, pace = {}, {}, loop.pacer()
   for job in self.jobs:jobs({ linearizable = true }) do
     has_job[job.id] = true
+    pace()
   end
   local range = { prefix = "open:", limit = READ_ENTRIES }
   repeat
