@@ -5,6 +5,7 @@
  *
  *   core     publish to subscribe, and request to reply, two connections, one server
  *   many     a hundred subscribing connections, of which one listens, then all
+ *   bursts   FOLDER is a number of subscribing connections, which all receive a burst before the next one
  *   members  URL lists the servers of a cluster: a publisher at the first; one other listens, then all
  *   tls      as core, with TLS on both sides; FOLDER has the keys of `holt keys issue beside`
  *   source   publish SECONDS messages, here a count; with FOLDER, each has that as its header Holt-Origin
@@ -19,7 +20,7 @@
 #include <string.h>
 #include <time.h>
 
-enum { SIZE = 64 };
+enum { SIZE = 64, BURST = 256 };
 enum { EVENTS = 1000000, REQUESTS = 5000, PUTS = 20000, JOBS = 30000 }; /* for each of SECONDS */
 
 static const char value[SIZE];
@@ -161,6 +162,26 @@ static void many(const char *url) {
   flow(source, "nats_uninterested_100", scaled(EVENTS), 1);
   for (int i = 1; i < SINKS; i++) listen_to(sinks[i], "events");
   flow(source, "nats_fanout_100", scaled(EVENTS / 40), SINKS);
+}
+
+static void send_burst(natsConnection *source, long listeners) {
+  received = 0;
+  for (int i = 0; i < BURST; i++) must(natsConnection_Publish(source, "events", value, SIZE), "publish");
+  must(natsConnection_FlushTimeout(source, 60000), "flush");
+  for (double began = now(); received < BURST * listeners; nanosleep(&(struct timespec){0, 100000}, NULL))
+    if (now() - began > 60) must(NATS_TIMEOUT, "a burst at all subscribers");
+}
+
+static void bursts(const char *url, long listeners) {
+  natsConnection *source = connect_to(url, false);
+  for (long i = 0; i < listeners; i++) listen_to(connect_to(url, false), "events");
+  send_burst(source, listeners); /* This is the warm-up. */
+  long count = 0;
+  double began = now();
+  for (; now() - began < seconds; count++) send_burst(source, listeners);
+  char workload[64];
+  snprintf(workload, sizeof workload, "nats_clients_%ld", listeners);
+  tell(workload, "received", (double)(count * BURST * listeners) / (now() - began), "events/s");
 }
 
 /* Subscriptions take a while to reach the other servers. */
@@ -381,6 +402,8 @@ int main(int argc, char **argv) {
     sink(url, argv[4]);
   else if (strcmp(mode, "many") == 0)
     many(url);
+  else if (strcmp(mode, "bursts") == 0 && argc == 5)
+    bursts(url, atol(argv[4]));
   else if (strcmp(mode, "members") == 0)
     members(argv[3]);
   else if (strcmp(mode, "stream") == 0 || strcmp(mode, "queue") == 0)
