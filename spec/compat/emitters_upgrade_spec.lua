@@ -19,7 +19,7 @@ local SCRIPT = [[
 ]]
 
 describe("emitters of two releases", function()
-  releases.one("HOLT_OLD", "reach each other in order, through members of both", function(OLD, NEW)
+  local function reach_each_other(OLD, NEW)
     local script, nodes, names = test.write("node.lua", SCRIPT), {}, { "c1", "c2", "c3", "c4", "new", "old" }
     for i, program in ipairs { NEW, OLD, NEW, NEW, OLD, OLD } do
       test.executable = program
@@ -44,7 +44,11 @@ describe("emitters of two releases", function()
     assert.equal("no pump", nodes[1]:eval("select(4, news:publish('fail')).c1"))
     all:eval("assert(news:unsubscribe('count'))")
     all:wait_for("not news:notify('count')")
-  end)
+  end
+
+  for _, release in ipairs { "HOLT_PREVIOUS", "HOLT_OLD" } do
+    releases.one(release, "reach each other in order, through members of both", reach_each_other)
+  end
 
   releases.one("HOLT_OLD", "lose no event of a batch at a member that has gone back to the last release", function(OLD, NEW)
     local script, data = test.write("node.lua", SCRIPT), test.folder()
