@@ -2,6 +2,7 @@
 -- Tags: release server postgres
 local postgres = require("spec.helper.postgres")
 local releases = require("spec.helper.releases")
+local slow_commit = require("spec.helper.slow_commit")
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -82,6 +83,16 @@ describe("the outbox across releases", function()
     assert.is_true(node:eval("outbox:install()"))
     commit(2)
     check(node, { "6 months", "180 days" })
+  end)
+
+  releases.one("HOLT_PREVIOUS", "wakes the relay of that release for each commit on the new schema", function(old, new)
+    server:write("data/situation.conf", slow_commit.SETTINGS)
+    server:kill()
+    server:restart()
+    install(new)
+    test.executable = old
+    local node = test.run(test.write("node.lua", (SCRIPT:gsub("poll = 0.05", "poll = 3600"))), { name = "n1", env = { URL = server.url } })
+    slow_commit.check_wakeups(server, function(count) node:wait_for("outbox:status().relayed == " .. count) end)
   end)
 
   describe("with a wait that times out", function()

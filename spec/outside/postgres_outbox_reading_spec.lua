@@ -3,6 +3,7 @@
 local holt = require("holt")
 local holt_postgres = require("holt.postgres")
 local postgres = require("spec.helper.postgres")
+local slow_commit = require("spec.helper.slow_commit")
 local statements = require("holt.outbox.sql")
 local test = require("holt.test")
 
@@ -78,7 +79,7 @@ describe("the outbox's database", function()
 
   setup(function()
     server = postgres.start()
-    server:write("data/situation.conf", "max_prepared_transactions = 1")
+    server:write("data/situation.conf", "max_prepared_transactions = 1\n" .. slow_commit.SETTINGS)
     server:kill()
     server:restart()
   end)
@@ -238,23 +239,78 @@ describe("the outbox's database", function()
     assert.equal(111, #node:workflow("tab"):get("t").inbox)
   end)
 
-  it("notifies at a commit, unless another commit is doing so", function()
+  it("notifies at a commit, unless another commit is doing so, or a silent transaction is open", function()
     local function notifies_beside()
       return select(2, assert(holt.go(notifies, put):join()))
     end
-    assert(db:transaction(function(first)
+    assert(keep(holt.postgres(server.url)):transaction(function(first)
       assert(first:execute("select holt.put('mail', '0')"))
-      assert(first:execute("set constraints all immediate"))
       assert.is_true(notifies_beside())
-      return keep(holt.postgres(server.url)):transaction(function(other)
+      assert(keep(holt.postgres(server.url)):transaction(function(other)
         assert(other:execute("select holt.put('mail', '0')"))
         assert.is_true(notifies_beside())
-        assert(other:execute("set constraints all immediate")) -- This runs the trigger, as the commit would.
+        return true
+      end))
+      return keep(holt.postgres(server.url)):transaction(function(silent)
+        assert(silent:execute("savepoint before"))
+        slow_commit.during(server, function() assert(silent:execute("select holt.put('mail', '0')")) end)
         assert.is_false(notifies_beside())
+        assert(silent:execute("rollback to before"))
+        assert.is_true(notifies_beside())
         return true
       end)
     end))
   end)
+
+  it("lets transactions commit while the commit of another one lasts", function()
+    slow_commit.during(server, function()
+      put()
+      put()
+      assert.equal(2, first_row("select count(*) from holt.outbox").count)
+    end)
+  end)
+
+  it("wakes the relay for each commit, beside transactions that stay open or roll back", function()
+    local outbox = relay(db, 3600)
+    slow_commit.check_wakeups(server, function(count)
+      test.wait_until(count .. " rows are relayed", function() return outbox:status().relayed == count end)
+    end)
+  end)
+
+  it("asks the relay for another look only while a transaction may be silent", function()
+    local function look()
+      sql(statements.NUMBER, -1, 0, 0, nil, false)
+    end
+    local function looks_again()
+      return select(2, assert(holt.go(notifies, look):join()))
+    end
+    assert(keep(holt.postgres(server.url)):transaction(function(first)
+      assert(first:execute("select holt.put('mail', '0')"))
+      assert.is_false(looks_again())
+      assert(keep(holt.postgres(server.url)):transaction(function(silent)
+        slow_commit.during(server, function() assert(silent:execute("select holt.put('mail', '0')")) end)
+        assert.is_true(looks_again())
+        return true
+      end))
+      assert.is_false(looks_again())
+      return true
+    end))
+  end)
+
+  for _, right in ipairs { "execute on function pg_try_advisory_xact_lock(int, int)", "execute on function pg_sleep",
+    "execute on function pg_try_advisory_xact_lock_shared(int, int)", "select on pg_locks" } do
+    it("notifies at each commit, and is relayed, if roles lack " .. right, function()
+      sql(("revoke %s from public; grant insert on holt.outbox to guarded"):format(right))
+      finally(function() server:psql(("grant %s to public"):format(right)) end)
+      local guarded = as_relay_role()
+      slow_commit.during(server, function() -- PostgreSQL refuses to prepare a transaction that has notified.
+        local _, err = guarded:execute("begin; select holt.put('mail', '1'); prepare transaction 'p'")
+        assert.matches("NOTIFY", err.message)
+      end)
+      relay(guarded)
+      assert.same({ 0 }, await_jobs(1))
+    end)
+  end
 
   it("may be truncated, altered and dropped by a lone transaction that has written to it", function()
     for _, change in ipairs { "truncate holt.outbox", "alter table holt.outbox add note text", "drop schema holt cascade" } do
@@ -305,31 +361,38 @@ describe("the outbox's database", function()
     end
   end)
 
-  it("is installed beside an open transaction, and gets its trigger later", function()
-    local TRIGGERS = "select count(*) from pg_trigger where tgrelid = 'holt.outbox'::regclass"
-    sql("drop function holt.outbox_wake cascade")
+  it("is installed beside an open transaction", function()
     assert(db:transaction(function(open)
       assert(open:execute("select holt.put('mail', '0')"))
-      assert.equal("0", server:psql(statements.SCHEMA .. TRIGGERS))
+      assert.equal("7s", server:psql("set lock_timeout = '7s';" .. statements.SCHEMA .. "show lock_timeout"))
       return true
     end))
     assert.is_true(notifies(put))
-    assert.equal("1\n7s", server:psql("set lock_timeout = '7s';" .. statements.SCHEMA .. TRIGGERS .. "; show lock_timeout"):sub(-4))
   end)
 
-  it("gets its trigger from a script's install only under the defaults of 0.6", function()
-    sql("drop schema holt cascade")
-    assert(relay():install())
-    assert(keep(holt.postgres(server.url)):transaction(function(other)
-      assert(other:execute("select pg_advisory_xact_lock(hashtext('holt.outbox'), 0)")) -- as a transaction that has written does
-      sql("select holt.put('mail', '1'); alter table holt.outbox add note text")
-      sql("create materialized view restricted as select holt.put('mail', '2'); drop materialized view restricted")
-      return true
-    end))
-    local safe = keep(holt.node { transport = "memory", cluster = { members = 1 }, defaults = "0.6" })
-    assert(keep(safe:outbox(db)):install())
-    assert.equal("outbox_wake", server:psql("select tgname from pg_trigger where tgrelid = 'holt.outbox'::regclass"))
-  end)
+  for name, use in pairs {
+    ["truncate it"] = "select holt.put('mail', '1'); truncate holt.outbox",
+    ["alter it"] = "select holt.put('mail', '1'); alter table holt.outbox add note text",
+    ["write from a materialized view"] = "create materialized view restricted as select holt.put('mail', '1'); drop materialized view "
+      .. "restricted",
+    ["use COPY FREEZE"] = "select holt.put('mail', '1'); create table frozen (n int); copy frozen from '/dev/null' (freeze); drop table "
+      .. "frozen",
+  } do
+    it(("lets a transaction beside others %s, whether it notifies or not"):format(name), function()
+      local HOLD = "select pg_advisory_xact_lock(hashtext('holt.outbox'), 0)" -- These take the locks of writers, but none on the table.
+      local HOLD_SILENT = "select pg_advisory_xact_lock_shared(hashtext('holt.outbox'), 2)"
+      local function notifies_beside()
+        return select(2, assert(holt.go(notifies, function() sql(use .. "; alter table holt.outbox drop if exists note") end):join()))
+      end
+      assert(keep(holt.postgres(server.url)):transaction(function(other)
+        assert(other:execute(HOLD))
+        assert.is_true(notifies_beside())
+        assert(other:execute(HOLD_SILENT))
+        assert.is_false(notifies_beside())
+        return true
+      end))
+    end)
+  end
 
   it("is installed by the relay's role if nothing is missing, and only then", function()
     local outbox = relay(as_relay_role())

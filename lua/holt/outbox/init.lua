@@ -33,7 +33,6 @@ local must = require("holt.util.must")
 local options = require("holt.util.options")
 local postgres = require("holt.postgres")
 local relay = require("holt.outbox.relay")
-local safe_defaults = require("holt.util.safe_defaults")
 local scope = require("holt.script.scope")
 local show = require("holt.util.show")
 local sql = require("holt.outbox.sql")
@@ -249,8 +248,7 @@ end
 ---@return holt.Error? err
 function Outbox:install(opts)
   local timeout = options.check("outbox:install", opts, INSTALL_RULES).timeout
-  local script = safe_defaults.is_on("outbox_trigger", self.node) and sql.SCHEMA or sql.WITHOUT_TRIGGER
-  local count, err = self.db:execute({ script, timeout = timeout })
+  local count, err = self.db:execute({ sql.SCHEMA, timeout = timeout })
   if err and err.code == "permission" then -- Only their owner may replace the functions.
     local found = self.db:query({ sql.IS_COMPLETE, timeout = timeout })
     if found and found[1].is_complete then

@@ -408,7 +408,7 @@ function Relay:rest(notification, began)
   if self.is_busy then -- A turn for each notification would take processor time from the applications.
     core.sleep(math.min(GATHER, outbox.poll))
   end
-  -- The commits beside the one that has notified send no notification, and may end later. So the pauses double from a wake-up on.
+  -- Under repeatable read, a turn can miss a silent commit that ends as the turn begins. So the pauses double from a wake-up on.
   local pause = math.max(PAUSE_MIN, ended - outbox.woken_at)
   if pause < outbox.poll then
     notification:wait(ended + pause)

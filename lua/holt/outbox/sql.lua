@@ -1,4 +1,5 @@
 --- The outbox in PostgreSQL: its schema, and the statements of the relay. None needs a session, so all pass a pooler.
+-- docs/internals/outbox.md explains which commits notify.
 -- @module holt.outbox.sql
 local M = {}
 
@@ -17,8 +18,8 @@ local IN_DAYS = [[case
         when greatest(abs(date_part('epoch', $span)), abs(date_part('epoch', date_trunc('month', $span)))) > 1e11 then $span
         else $span - date_trunc('month', $span) + (utc + date_trunc('month', $span) - utc) end]]
 
----The tables and functions. With these alone, every commit notifies.
-M.WITHOUT_TRIGGER = [[
+---What `holt outbox sql` prints.
+M.SCHEMA = [[
 -- The outbox of holt, for PostgreSQL 13 or later. This script is safe to run again.
 -- An application needs USAGE on the schema holt and INSERT on holt.outbox.
 -- The relay needs USAGE, and SELECT, UPDATE and DELETE on both tables.
@@ -107,6 +108,9 @@ create or replace function holt.outbox_add(kind text, target text, body jsonb, r
 returns uuid language plpgsql as $$
 declare
   row_id uuid := gen_random_uuid();
+  -- Advisory locks: the first open transaction holds number 0, the others share 1, and those that do not notify also share 2.
+  locks integer := hashtext('holt.outbox');
+  is_silent boolean := false;
   problem text := case
     when kind <> 'put' and target !~ '^[A-Za-z0-9_-]+$' then 'the name of a workflow has only letters, digits, _ and -'
     when kind = 'put' and body is null then 'the body of a job is NULL; for an empty body, pass the JSON value null'
@@ -120,12 +124,32 @@ begin
   if problem is not null then
     raise invalid_parameter_value using message = 'holt: ' || problem;
   end if;
-  -- Beside another open transaction, the trigger notifies. A transaction that is alone avoids it, because it forbids TRUNCATE.
-  if current_setting('holt.notify', true) is distinct from 'off' then
-    if pg_try_advisory_xact_lock(hashtext('holt.outbox'), 0) or to_regproc('holt.outbox_wake') is null then
+  -- PostgreSQL commits the transactions that notify one at a time. So stay silent if the relay is bound to look after lock 1 is taken.
+  if current_setting('holt.notify', true) is distinct from 'off' and current_setting('holt.wakes', true) is distinct from 'yes' then
+    begin
+      perform set_config('holt.wakes', 'yes', true);
+      if not pg_try_advisory_xact_lock(locks, 0) and has_function_privilege('public', 'pg_sleep(float8)', 'execute')
+        and has_function_privilege('public', 'pg_try_advisory_xact_lock(int, int)', 'execute') -- The relay needs these two.
+        and pg_try_advisory_xact_lock_shared(locks, 1) then
+        begin -- Is another transaction silent? The first try also fails beside one that asks the same.
+          is_silent := not pg_try_advisory_xact_lock(locks, 2) and pg_try_advisory_xact_lock_shared(locks, 2)
+            and not pg_try_advisory_xact_lock(locks, 2);
+          if not is_silent then
+            raise no_data_found; -- This releases lock 2.
+          end if;
+        exception when no_data_found then -- Is another one committing its notification?
+          is_silent := exists (select from pg_locks where granted group by pid
+            having bool_or(locktype = 'object' and classid = 'pg_database'::regclass and objid = 0)
+              and bool_or(locktype = 'advisory' and classid = locks::oid and objsubid = 2
+                and database = (select oid from pg_database where datname = current_database())));
+          perform pg_try_advisory_xact_lock_shared(locks, 2) where is_silent;
+        end;
+      end if;
+    exception when insufficient_privilege then
+      is_silent := false;
+    end;
+    if not is_silent then
       perform pg_notify('holt_outbox', '');
-    else
-      perform set_config('holt.waking_row', row_id::text, true);
     end if;
   end if;
   -- A wrong trace context must not fail the transaction. One that is too long is left out, and the relay ignores a malformed one.
@@ -179,9 +203,26 @@ create or replace function holt.outbox_number(last_read bigint, most integer, cl
 language plpgsql set enable_seqscan = off set jit = off as $$
 declare
   utc timestamp := to_timestamp(cluster_time) at time zone 'UTC';
+  must_look_again boolean := false; -- A transaction that may be silent is open.
+  pauses integer := 0;
 begin
+  begin
+    must_look_again := not pg_try_advisory_xact_lock(hashtext('holt.outbox'), 1);
+    raise no_data_found; -- This releases the lock.
+  exception when no_data_found or insufficient_privilege then
+    if must_look_again then
+      notify holt_outbox;
+    end if;
+  end;
   select n.last, n.trimmed into strict last, trimmed from holt.outbox_numbers n;
-  if last <> last_read or not exists (select from holt.outbox o where o.number is null) then
+  if last <> last_read then
+    return;
+  elsif not exists (select from holt.outbox o where o.number is null) then
+    while must_look_again and pauses < 5 loop -- Delay the notification until a row comes, or for 25 ms.
+      perform pg_sleep(0.005);
+      exit when exists (select from holt.outbox o where o.number is null);
+      pauses := pauses + 1;
+    end loop;
     return;
   end if;
   select n.last, n.trimmed into strict last, trimmed from holt.outbox_numbers n for update;
@@ -206,29 +247,6 @@ begin
   select coalesce(max(number), last_read) into last from numbered;
   update holt.outbox_numbers set last = outbox_number.last;
 end $$;
-]]
-
----What `holt outbox sql` prints.
-M.SCHEMA = M.WITHOUT_TRIGGER .. [[
-
--- Wake the relay. PostgreSQL commits the transactions that notify one at a time, so this notifies for only one of them.
-do $install$ declare former_timeout text := current_setting('lock_timeout'); begin
-  if exists (select from pg_trigger where tgrelid = 'holt.outbox'::regclass and tgname = 'outbox_wake') then
-    return;
-  end if;
-  create or replace function holt.outbox_wake() returns trigger language plpgsql as $$ begin
-    if pg_try_advisory_xact_lock(hashtext('holt.outbox'), 1) then
-      perform pg_notify('holt_outbox', '');
-    end if;
-    return null;
-  end $$;
-  perform set_config('lock_timeout', '1s', true); -- While this waits for an open transaction, all other applications wait too.
-  create constraint trigger outbox_wake after insert on holt.outbox deferrable initially deferred for each row
-    when (new.id::text = current_setting('holt.waking_row', true)) execute function holt.outbox_wake();
-  perform set_config('lock_timeout', former_timeout, true);
-exception when lock_not_available or insufficient_privilege then
-  raise warning 'holt: the outbox works, but its commits wait for each other until this script runs again (%)', sqlerrm;
-end $install$;
 ]]
 
 ---One row, with `is_complete`: whether the database has all that applications and the relay need.

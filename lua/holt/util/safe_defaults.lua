@@ -37,8 +37,6 @@ M.ROWS = {
     with = "it waits for the relay" },
   { name = "late_signals_stick", since = "0.6", when = "after a restore, a signal may have been late",
     without = "it is taken, and a warning names the run", with = "the run is stuck" },
-  { name = "outbox_trigger", since = "0.6", when = "`outbox:install()` finds no trigger `outbox_wake`",
-    without = "commits that write to the outbox wait for each other", with = "it adds the trigger, as `holt outbox sql` does" },
   { name = "options_raise", since = "0.6", when = "a call gets an option that it would ignore",
     without = "a warning", with = "an error" },
 }

@@ -96,7 +96,6 @@ local STATEMENTS = {}
 STATEMENTS[sql.SCHEMA] = function()
   return 0
 end
-STATEMENTS[sql.WITHOUT_TRIGGER] = STATEMENTS[sql.SCHEMA]
 
 STATEMENTS[sql.NUMBER] = function(self, last_read, most, cluster_time, last_relayed, is_held)
   local relayed, fresh = self.numbered[last_relayed], self.fresh
