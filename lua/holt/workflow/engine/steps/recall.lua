@@ -169,7 +169,10 @@ local function keep_lost_lease(run)
   lease = lease or { started = clock.now(run.store.node), duration = 0 } -- A full state keeps no history.
   local version = not run.version and version_of(lease) or nil
   run.version = run.version or version
-  local former = releases and releases[releases[1] == code_of(run.workflow.request) and 2 or 1]
+  local former = releases and releases[1]
+  if former and former == code_of(run.workflow.request) then
+    former = releases[2]
+  end
   local has_gap = former and lease.worker and former ~= code_of(lease)
   return write(run, function(head)
     head.lost = tables.merged(noted, { attempt = job.attempts, lease = lease, has_gap = has_gap or nil })
