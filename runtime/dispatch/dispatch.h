@@ -37,6 +37,7 @@ struct holt_handler {
 struct holt_handler_config {
   struct holt_buf pattern;
   const char *group;
+  const void *function; /* lua_topointer of the function, by which the handler is found */
   struct holt_record *record;
   bool is_once, hears_own;
   unsigned concurrency;
@@ -125,8 +126,13 @@ struct holt_handler *holt_dispatcher_next(struct holt_dispatcher *dispatcher, st
 /* The same among the handlers of one pattern. */
 struct holt_handler *holt_dispatcher_next_of(struct holt_dispatcher *dispatcher, struct holt_buf pattern,
                                              struct holt_handler *handler);
+/* The oldest handler with this pattern and function that has not resigned, or NULL. */
+struct holt_handler *holt_dispatcher_find(struct holt_dispatcher *dispatcher, struct holt_buf pattern,
+                                          const void *function);
+/* The same for the handler with this id. */
+struct holt_handler *holt_dispatcher_find_id(struct holt_dispatcher *dispatcher, int64_t id);
 
-/* Give it the record, concurrency, run and id of `config`. It keeps the events that wait for it. */
+/* Give it the function, record, concurrency, run and id of `config`. It keeps the events that wait for it. */
 void holt_handler_replace(struct holt_handler *handler, const struct holt_handler_config *config);
 /* It leaves its group, and takes the events that are on their way until its batch is turned off. */
 void holt_handler_resign(struct holt_handler *handler, int64_t batch);

@@ -2,6 +2,7 @@
 #ifndef HOLT_DISPATCH_DISPATCH_IMPL_H
 #define HOLT_DISPATCH_DISPATCH_IMPL_H
 
+#include "base/map.h"
 #include "dispatch/dispatch.h"
 #include "dispatch/queue.h"
 
@@ -13,8 +14,9 @@ struct holt_dispatcher {
   enum dispatcher_state state;
   unsigned refs; /* the owner, and each subscription */
   struct delivery_queue queue;
-  struct holt_list subs;  /* struct subscription that are not off */
-  struct holt_list lanes; /* whose next event may run */
+  struct holt_list subs;         /* struct subscription that are not off */
+  struct holt_map by_id, by_key; /* the subscriptions that are on; by key, the oldest one */
+  struct holt_list lanes;        /* whose next event may run */
   struct holt_list work;
   struct holt_dispatch_limits limits;
   bool is_crowded;                   /* Events wait until a parked handler has ended. */
@@ -34,6 +36,9 @@ struct subscription {
   enum sub_state state;
   unsigned refs; /* the dispatcher's list, deliveries that wait, and handlers that run */
   int64_t batch; /* in which it has resigned */
+  const void *function;
+  uint64_t key;              /* the hash of its pattern and its function */
+  struct holt_list same_key; /* a ring without a head, in the order of age */
   struct holt_list node;
   struct holt_list lanes;
 };

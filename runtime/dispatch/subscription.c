@@ -5,6 +5,7 @@
 
 #include "base/cold.h"
 #include "base/mem.h"
+#include "base/rand.h"
 #include "base/state.h"
 #include "dispatch/dispatch_impl.h"
 #include "script/ref.h"
@@ -65,6 +66,59 @@ void holt__lane_free(struct lane *lane) {
   free(lane);
 }
 
+/* --- The index ------------------------------------------------------------------------------------------ */
+
+static uint64_t key_of(struct holt_buf pattern, const void *function) {
+  return holt_hash_bytes((uintptr_t)function, pattern.data, pattern.len);
+}
+
+static struct subscription *sub_in_ring(struct holt_list *at) {
+  return HOLT_CONTAINER(at, struct subscription, same_key);
+}
+
+static void index_add(struct subscription *sub) {
+  struct holt_dispatcher *dispatcher = sub->dispatcher;
+  if (sub->handler.id != 0) holt_map_set(&dispatcher->by_id, (uint64_t)sub->handler.id, sub);
+  holt_list_init(&sub->same_key);
+  struct subscription *oldest = holt_map_get(&dispatcher->by_key, sub->key);
+  if (oldest == NULL || sub->sub->number < oldest->sub->number)
+    holt_map_set(&dispatcher->by_key, sub->key, sub);
+  if (oldest == NULL) return;
+  struct holt_list *next = &oldest->same_key;
+  if (sub->sub->number >
+      oldest->sub->number) /* One that a reload has given this function may be older than some. */
+    while (sub_in_ring(next->prev)->sub->number > sub->sub->number) next = next->prev;
+  holt_list_push(next, &sub->same_key);
+}
+
+static void index_remove(struct subscription *sub) {
+  struct holt_dispatcher *dispatcher = sub->dispatcher;
+  holt_map_remove(&dispatcher->by_id, (uint64_t)sub->handler.id);
+  if (holt_list_is_empty(&sub->same_key))
+    holt_map_remove(&dispatcher->by_key, sub->key);
+  else if (holt_map_get(&dispatcher->by_key, sub->key) == sub)
+    holt_map_set(&dispatcher->by_key, sub->key, sub_in_ring(sub->same_key.next));
+  holt_list_remove(&sub->same_key);
+}
+
+struct holt_handler *holt_dispatcher_find(struct holt_dispatcher *dispatcher, struct holt_buf pattern,
+                                          const void *function) {
+  struct subscription *oldest = holt_map_get(&dispatcher->by_key, key_of(pattern, function)), *sub = oldest;
+  if (oldest == NULL) return NULL;
+  do {
+    struct holt_handler *handler = &sub->handler;
+    bool may_match = sub->function == function && handler->pattern_len == pattern.len;
+    if (may_match && memcmp(handler->pattern, pattern.data, pattern.len) == 0) return handler;
+    sub = sub_in_ring(sub->same_key.next);
+  } while (sub != oldest);
+  return NULL;
+}
+
+struct holt_handler *holt_dispatcher_find_id(struct holt_dispatcher *dispatcher, int64_t id) {
+  struct subscription *sub = holt_map_get(&dispatcher->by_id, (uint64_t)id);
+  return sub == NULL ? NULL : &sub->handler;
+}
+
 /* --- Turning on ----------------------------------------------------------------------------------------- */
 
 static void on_event(void *arg, struct holt_event *event) {
@@ -104,6 +158,9 @@ static void configure(struct holt_handler *handler, const struct holt_handler_co
   handler->concurrency = config->concurrency;
   handler->run = config->run;
   handler->id = config->id;
+  struct subscription *sub = holt__sub_of(handler);
+  sub->function = config->function;
+  sub->key = key_of(config->pattern, config->function);
 }
 
 void holt_dispatcher_on(struct holt_dispatcher *dispatcher, const struct holt_handler_config *config,
@@ -128,6 +185,7 @@ void holt_dispatcher_on(struct holt_dispatcher *dispatcher, const struct holt_ha
   dispatcher->refs++;
   dispatcher->limits.subscriptions.used++;
   sub->sub = holt_events_subscribe(events, handler->pattern, handler->pattern_len, on_event, sub);
+  index_add(sub);
   if (has_group(sub)) holt_events_enrol(events, sub->sub, handler->group);
   if (handler->hears_own) holt_events_hear_own(events, sub->sub);
 }
@@ -136,7 +194,9 @@ void holt_handler_replace(struct holt_handler *handler, const struct holt_handle
   struct subscription *sub = holt__sub_of(handler);
   HOLT_ASSERT(sub->state == SUB_ON);
   if (has_group(sub)) holt_events_set_leaving(sub->dispatcher->config.events, sub->sub, false);
+  index_remove(sub);
   configure(handler, config);
+  index_add(sub);
   free(handler->place);
   handler->place = NULL;
 }
@@ -175,6 +235,7 @@ bool holt_dispatcher_leave_groups(struct holt_dispatcher *dispatcher, int64_t ru
 void holt_handler_resign(struct holt_handler *handler, int64_t batch) {
   struct subscription *sub = holt__sub_of(handler);
   holt_events_resign(sub->dispatcher->config.events, sub->sub);
+  index_remove(sub);
   sub->batch = batch;
   move(sub, SUB_RESIGNED);
 }
@@ -187,6 +248,7 @@ HOLT_COLD void holt_handler_off(struct holt_handler *handler) {
   struct subscription *sub = holt__sub_of(handler);
   struct holt_dispatcher *dispatcher = sub->dispatcher;
   if (sub->state == SUB_OFF) return;
+  if (sub->state == SUB_ON) index_remove(sub);
   holt_events_unsubscribe(dispatcher->config.events, sub->sub);
   holt_limit_give(&dispatcher->limits.subscriptions);
   sub->sub = NULL;
@@ -231,6 +293,8 @@ void holt_dispatcher_close(struct holt_dispatcher *dispatcher) {
   }
   while (dispatcher->queue.count > 0) holt__delivery_end(holt__queue_shift(&dispatcher->queue));
   holt__queue_free(&dispatcher->queue);
+  holt_map_free(&dispatcher->by_id);
+  holt_map_free(&dispatcher->by_key);
   dispatcher->config =
       (struct holt_dispatcher_config){.script = dispatcher->config.script, .ops = dispatcher->config.ops};
   holt__dispatcher_move(dispatcher, DISPATCHER_CLOSED);

@@ -4,9 +4,11 @@
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local indexed_list = require("holt.util.indexed_list")
 local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
 local log = require("holt.log")
+local log_limit = require("holt.script.log_limit")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
@@ -15,10 +17,13 @@ local spawn = require("holt.script.spawn")
 local M = {}
 
 local WEAK_KEYS = { __mode = "k" }
+local BY_FUNCTION, EMPTY = { field = "f" }, indexed_list.EMPTY
 
 ---@class holt.Emitter
----@field private handlers table<string, table[]>
----@field private retired? table<table, true> Listeners that have left without `off`. Calls that have yet to begin keep them alive.
+---@field private handlers table<string, holt.IndexedList> By name. No list is empty.
+---@field private retired? table<string, table<function, table<table, true>>> By name and function: the listeners that have left without
+---`off`. Calls that have yet to begin keep them alive.
+---@field package log_limit? holt.LogLimit
 ---@field private names string[]
 ---@field private what string
 ---@field node? holt.Node Its close waits for the handlers under way.
@@ -36,32 +41,37 @@ function M.new(what, names, on_change)
   return setmetatable({ handlers = {}, names = names, what = what, on_change = on_change }, Emitter)
 end
 
-local function set_handlers(self, name, list)
-  self.handlers[name] = list
+-- The listeners of this name have changed.
+local function note_change(self, name)
+  local count = (self.handlers[name] or EMPTY).count
+  if count == 0 then
+    self.handlers[name] = nil
+  end
   if self.on_change then
-    self.on_change(name, #list)
+    self.on_change(name, count)
   end
 end
 
 -- The listener hears no further event. Its pending calls still run, unless `off` follows.
 local function retire(self, listener)
-  self.retired = self.retired or setmetatable({}, WEAK_KEYS)
-  self.retired[listener] = true
+  self.handlers[listener.name]:remove(listener)
+  self.retired = self.retired or {}
+  local by_function = self.retired[listener.name] or setmetatable({}, WEAK_KEYS)
+  local set = by_function[listener.f] or setmetatable({}, WEAK_KEYS)
+  self.retired[listener.name], by_function[listener.f], set[listener] = by_function, set, true
 end
 
 -- Take away the handlers of a run of the script.
 local function forget(self, run)
   for name, list in pairs(self.handlers) do
-    local kept = {}
-    for _, handler in ipairs(list) do
+    local count = list.count
+    for _, handler in ipairs(list:items()) do
       if handler.owner == run then
         retire(self, handler)
-      else
-        kept[#kept + 1] = handler
       end
     end
-    if #kept < #list then
-      set_handlers(self, name, kept)
+    if list.count < count then
+      note_change(self, name)
     end
   end
 end
@@ -87,18 +97,16 @@ local function check_name(self, method, name)
 end
 
 local function is_listening(listener)
-  return lists.find(listener.emitter.handlers[listener.name] or {}, listener)
+  return (listener.emitter.handlers[listener.name] or EMPTY):has(listener)
 end
 
 -- The events of a listener that wait for the bound.
 local function backlog_of(listener)
-  local bound, count = listener.emitter.bounded, 0
-  for _, event in pairs(bound and bound.waiting or {}) do
-    if event[1] == listener.name then
-      count = count + 1
-    end
+  local bound = listener.emitter.bounded
+  if not bound or not is_listening(listener) then
+    return 0
   end
-  return is_listening(listener) and count or 0
+  return bound.counts[listener.name] or 0
 end
 
 ---@param self holt.Emitter
@@ -109,18 +117,19 @@ local function add(self, method, name, f)
   local what, is_once = ("%s:%s"):format(self.what, method), method == "once"
   check_name(self, method, name)
   f = arguments.handler(what, f)
-  local list, run = self.handlers[name] or {}, scope.current()
+  local run = scope.current()
   run = run and (run.state == "preparing" or run.state == "active") and run or nil
   local owner = run or scope.process
   local listener = { f = f, is_once = is_once, what = "listener", owner = owner, node = self.node, emitter = self, name = name }
   listener.record = records.of_script(self.node, "listener", ("%s %s"):format(self.what, name), f, owner)
   records.add_backlog(listener.record, listener, backlog_of)
   records.tie(listener.record, listener, is_listening)
-  list[#list + 1] = listener -- It is a holt.Spawner.
+  self.handlers[name] = self.handlers[name] or indexed_list.new(BY_FUNCTION)
+  self.handlers[name]:add(listener) -- It is a holt.Spawner.
   if run then
     scope.group(run, LISTENER).members[self] = true
   end
-  set_handlers(self, name, list)
+  note_change(self, name)
 end
 
 ---Give a class the methods `on`, `once` and `off` of the emitter that each of its objects has.
@@ -158,11 +167,12 @@ end
 
 -- Withdraw the pending calls of retired listeners. Returns whether the call of a `once` was among them.
 local function silence_retired(self, name, f)
-  local was_due = false
-  for listener in pairs(self.retired or {}) do
-    if listener.name == name and listener.f == (f or listener.f) then
+  local by_function, was_due = (self.retired or {})[name] or {}, false
+  for its_f, set in pairs(f and { [f] = by_function[f] } or by_function) do
+    by_function[its_f] = nil
+    for listener in pairs(set) do
       was_due = was_due or listener.is_due == true
-      listener.is_off, self.retired[listener] = true, nil
+      listener.is_off = true
     end
   end
   return was_due
@@ -178,28 +188,24 @@ function Emitter:off(name, f)
   if f ~= nil then
     f = arguments.handler(what, f)
   end
-  local list = self.handlers[name] or {}
-  local first = lists.find_by(list, "f", f)
-  local kept = {}
-  for _, handler in ipairs(list) do
-    if f == nil or handler == first then
-      handler.is_off = true
-    else
-      kept[#kept + 1] = handler
-    end
+  local list = self.handlers[name] or EMPTY
+  local meant = f and { list:with(f):next() } or list:items()
+  for _, handler in ipairs(meant) do
+    handler.is_off = true
+    list:remove(handler)
   end
-  set_handlers(self, name, kept)
-  if f and first then
+  note_change(self, name)
+  if f and meant[1] then
     return true
   end
-  return silence_retired(self, name, f) or #kept < #list
+  return silence_retired(self, name, f) or meant[1] ~= nil
 end
 
 ---Take all handlers away, without telling `on_change`.
 ---@param self holt.Emitter
 function M.clear(self)
   for _, list in pairs(self.handlers) do
-    for _, handler in ipairs(list) do
+    for _, handler in ipairs(list:items()) do
       retire(self, handler)
     end
   end
@@ -208,21 +214,19 @@ end
 
 -- The handlers that hear an event now; those of `once` are taken away. Handlers of a reload that has not succeeded yet hear nothing.
 local function take_hearers(self, name)
-  local list, hearers, kept = self.handlers[name] or {}, {}, {}
-  for _, handler in ipairs(list) do
-    local is_silent = handler.owner.state == "preparing"
-    if not is_silent then
+  local list, hearers = self.handlers[name] or EMPTY, {}
+  local count = list.count
+  for _, handler in ipairs(list:items()) do
+    if handler.owner.state ~= "preparing" then
       hearers[#hearers + 1] = handler
-    end
-    if is_silent or not handler.is_once then
-      kept[#kept + 1] = handler
-    else
-      handler.is_due = true
-      retire(self, handler)
+      if handler.is_once then
+        handler.is_due = true
+        retire(self, handler)
+      end
     end
   end
-  if #kept < #list then
-    set_handlers(self, name, kept)
+  if list.count < count then
+    note_change(self, name)
   end
   return hearers
 end
@@ -237,8 +241,7 @@ function Emitter:has(name, surplus)
   if type(self) ~= "table" then
     error("has is a method: call it with a colon, events:has(…)", 2)
   end
-  local list = self.handlers[name]
-  return list ~= nil and #list > 0
+  return self.handlers[name] ~= nil
 end
 
 -- Call a listener in the task that was made for it.
@@ -296,20 +299,35 @@ end
 
 --- A bound for handlers that are slow ------------------------------------------------------------------------------
 
--- Run the handlers of one event, counted. Each gets values of its own from `decode`.
+---Write a line that a backlog could repeat for each of its events. The log gets one a minute about each subject.
+---@param self holt.Emitter It must have a node.
+---@param level "warn"|"error"
+---@param subject string
+---@param text string
+function M.log(self, level, subject, text)
+  local node = assert(self.node)
+  self.log_limit = self.log_limit or log_limit.new(node, ("%s: %s"):format(node.name, self.what), "lines about its listeners")
+  if self.log_limit:admits(subject) then
+    core.log(level, text)
+  end
+end
+
+local function decode_and_run(bound, handler, decode, ...)
+  return bound.run(handler, pcall(decode, ...))
+end
+
+-- Run the handlers of one event, counted. Each gets values of its own from `decode`; all but the first get them in their tasks.
 local function begin(self, name, decode, ...)
   local bound, values = self.bounded, table.pack(pcall(decode, ...))
   if not values[1] then
-    core.log("error", ("%s: reporting a change failed: %s"):format(self.what, core.error_text(values[2])))
-    return
+    return M.log(self, "error", "decode", ("%s: reporting a change failed: %s"):format(self.what, core.error_text(values[2])))
   end
   for i, handler in ipairs(take_hearers(self, name)) do
-    if i > 1 then
-      values = table.pack(pcall(decode, ...))
-    end
-    if values[1] then
-      bound.running = bound.running + 1
-      core.name_task(core.go(bound.run, handler, table.unpack(values, 2, values.n)), "task", handler.f)
+    bound.running = bound.running + 1
+    if i == 1 then
+      core.name_task(core.go(bound.run, handler, table.unpack(values, 1, values.n)), "task", handler.f)
+    else
+      core.name_task(core.go(decode_and_run, bound, handler, decode, ...), "task", handler.f)
     end
   end
 end
@@ -318,7 +336,7 @@ local function go_on(self)
   local bound = self.bounded
   while bound.running < bound.tasks and bound.first <= bound.last do
     local event = bound.waiting[bound.first]
-    bound.waiting[bound.first] = nil
+    bound.waiting[bound.first], bound.counts[event[1]] = nil, bound.counts[event[1]] - 1
     bound.first, bound.bytes = bound.first + 1, bound.bytes - event.bytes
     begin(self, table.unpack(event, 1, event.n))
   end
@@ -345,6 +363,7 @@ function Emitter:bound(limits)
     on_missed = limits.on_missed,
     running = 0,
     waiting = {},
+    counts = {}, -- How many events of each name wait.
     first = 1,
     last = 0,
     bytes = 0,
@@ -354,9 +373,11 @@ function Emitter:bound(limits)
     bound.running = bound.running - 1
     go_on(self)
   end)
-  function bound.run(handler, ...)
+  function bound.run(handler, is_decoded, ...)
     local _ <close> = ending
-    call(handler, ...)
+    if is_decoded then
+      call(handler, ...)
+    end
   end
   self.bounded = bound
 end
@@ -392,7 +413,7 @@ function Emitter:fire_encoded(bytes, name, decode, ...)
     local event = table.pack(name, decode, ...)
     event.bytes = bytes
     bound.last, bound.bytes = bound.last + 1, bound.bytes + bytes
-    bound.waiting[bound.last] = event
+    bound.waiting[bound.last], bound.counts[name] = event, (bound.counts[name] or 0) + 1
   end
 end
 

@@ -10,6 +10,7 @@
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
+local indexed_list = require("holt.util.indexed_list")
 local lists = require("holt.util.lists")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
@@ -19,6 +20,7 @@ local M = {}
 local FLUSH_TIMEOUT = 1 -- seconds for which a node that leaves its groups waits for a silent one
 local RETURN_TIMEOUT = 300 -- seconds for which a client without a member keeps a leaving handler, for the events that wait there
 local QUIET = 0.05 -- seconds, besides a round trip, in which it must hear no event from before it left
+local NOTED_INDEX = { field = "pattern", next = { field = "f" } }
 
 ---A handler of events.
 ---@class holt.NotedHandler
@@ -29,8 +31,11 @@ local QUIET = 0.05 -- seconds, besides a round trip, in which it must hear no ev
 ---@field group? string
 ---@field hears_own? boolean
 ---@field id? integer Tells it from other handlers with the same function.
----@field noted? holt.NotedHandler[] The list in which it waits while its scope prepares.
+---@field noted? holt.IndexedList The list in which it waits while its scope prepares.
 ---@field counters? userdata Of its record.
+
+---@class holt.ResourceGroup
+---@field noted? holt.IndexedList The handlers of events that wait while the scope prepares.
 
 ---What a script holds of a service.
 ---@class holt.Served
@@ -89,27 +94,30 @@ end
 
 -- The subscriptions of the runs before this one, by key.
 ---@param group holt.ResourceGroup
----@return table<string, holt.NotedHandler[]>
+---@return holt.IndexedList
 local function former_subscriptions(group)
-  local by_pattern = {}
+  local formers = indexed_list.new({ field = "key" })
   for _, run in ipairs(scope.preceding(group.scope)) do
     for _, handler in ipairs(core.node_subscriptions(group.node, run.number)) do
-      local key = key_of(handler)
-      by_pattern[key] = by_pattern[key] or {}
-      table.insert(by_pattern[key], handler)
+      handler.key = key_of(handler)
+      formers:add(handler)
     end
   end
-  return by_pattern
+  return formers
 end
 
 ---@param group holt.ResourceGroup
 local function start_handlers(group)
-  local node, run, noted = assert(group.node), group.scope, group.members
-  local formers, more = noted[1] and former_subscriptions(group) or {}, {}
-  for _, handler in ipairs(noted) do
+  local noted = group.noted
+  if not noted then
+    return
+  end
+  local node, run, formers, more = assert(group.node), group.scope, former_subscriptions(group), {}
+  for _, handler in ipairs(noted:items()) do
     handler.noted = nil
-    local former = table.remove(formers[key_of(handler)] or {}, 1)
-    local is_replaced = former and core.node_resubscribe(node, handler.pattern, former.f, handler.f, handler.concurrency, run.number,
+    local former = formers:with(key_of(handler)):next()
+    formers:remove(former)
+    local is_replaced = former and core.node_resubscribe(node, handler.pattern, former.id, handler.f, handler.concurrency, run.number,
       handler.group, handler.counters, handler.id, handler.hears_own)
     if not is_replaced then
       more[#more + 1] = handler
@@ -121,7 +129,7 @@ local function start_handlers(group)
       table.insert(run.notes, ("the handler of '%s' is missing: %s"):format(handler.pattern, tostring(err)))
     end
   end
-  group.members = {}
+  group.noted = nil
 end
 
 local leaving = setmetatable({}, { __mode = "k" }) ---@type table<holt.ResourceGroup, holt.Task>
@@ -213,8 +221,9 @@ function M.on(node, handler)
   if run.state ~= "preparing" then
     return subscribe(node, handler, run)
   end
-  handler.noted = group.members
-  table.insert(handler.noted, handler)
+  group.noted = group.noted or indexed_list.new(NOTED_INDEX)
+  group.noted:add(handler)
+  handler.noted = group.noted
   return true
 end
 
@@ -257,14 +266,13 @@ function M.off(node, pattern, f)
   if run.state ~= "preparing" then
     return unsubscribe(node, pattern, f)
   end
-  local noted, found = scope.group(run, HANDLER, node).members, false
-  for i = #noted, 1, -1 do
-    if noted[i].pattern == pattern and (f == nil or noted[i].f == f) and not (found and f) then
-      table.remove(noted, i)
-      found = true
-    end
+  local noted = scope.group(run, HANDLER, node).noted or indexed_list.EMPTY
+  local same = noted:with(pattern):with(f)
+  local meant = f and { same:last() } or same:items()
+  for _, handler in ipairs(meant) do
+    noted:remove(handler)
   end
-  return found
+  return meant[1] ~= nil
 end
 
 ---Take away the very handler that `on` was given.
@@ -273,7 +281,7 @@ end
 ---@return boolean found
 function M.remove(node, handler)
   if handler.noted then
-    return lists.remove(handler.noted, handler) ~= nil
+    return handler.noted:remove(handler)
   end
   return unsubscribe(node, handler.pattern, handler.id)
 end

@@ -95,13 +95,13 @@ function core.node_off_batch(node, batch) end
 ---The subscriptions that end with a run of the script, the oldest first.
 ---@param node table
 ---@param run? integer Without it: the subscriptions with a group, of any run.
----@return { pattern: string, f: function, is_once: boolean, group?: string }[]
+---@return { pattern: string, id: integer, is_once: boolean, group?: string, [string]: any }[]
 function core.node_subscriptions(node, run) end
 
 ---Give a subscription another handler: events that wait go to that one.
 ---@param node table
 ---@param pattern string
----@param f function
+---@param former integer The id of its present handler.
 ---@param new function
 ---@param concurrency? integer
 ---@param run integer The run of the script that it ends with from now on.
@@ -110,7 +110,7 @@ function core.node_subscriptions(node, run) end
 ---@param id? integer Names the handler for `node_off`.
 ---@param hears_own? boolean
 ---@return boolean found
-function core.node_resubscribe(node, pattern, f, new, concurrency, run, group, counters, id, hears_own) end
+function core.node_resubscribe(node, pattern, former, new, concurrency, run, group, counters, id, hears_own) end
 
 ---Have origins prefer other members to the handlers with a group.
 ---@param node table

@@ -87,6 +87,7 @@ static struct holt_buf check_pattern(lua_State *L) {
 static struct holt_handler_config check_config(lua_State *L, int at) {
   struct holt_handler_config config = {.pattern = check_pattern(L)};
   luaL_checktype(L, at, LUA_TFUNCTION);
+  config.function = lua_topointer(L, at);
   config.concurrency = (unsigned)luaL_optinteger(L, at + 1, 1);
   config.run = luaL_optinteger(L, at + 2, 0);
   config.group = luaL_optstring(L, at + 3, "");
@@ -127,15 +128,6 @@ static int l_once(lua_State *L) {
   return subscribe(L, true);
 }
 
-/* Whether the handler has the function, or the id, at this index. */
-static bool is_named_by(lua_State *L, int index, const struct holt_handler *handler) {
-  if (lua_isinteger(L, index)) return handler->id == lua_tointeger(L, index);
-  lua_rawgeti(L, LUA_REGISTRYINDEX, handler->ref);
-  bool is_same = lua_rawequal(L, -1, index);
-  lua_pop(L, 1);
-  return is_same;
-}
-
 /* off(node, pattern, handler | id | nil, batch | nil) -> whether there was one, whether one is leaving.
  * Without a handler all of the pattern go. With a batch, a handler with a group only leaves it, and ends in
  * off_batch. */
@@ -145,11 +137,16 @@ static int l_off(lua_State *L) {
   bool is_all = lua_isnoneornil(L, 3), found = false, is_leaving = false;
   lua_Integer batch = luaL_optinteger(L, 4, 0);
   if (!is_all && !lua_isinteger(L, 3)) luaL_checktype(L, 3, LUA_TFUNCTION);
-  struct holt_handler *handler = holt_dispatcher_next_of(dispatcher, pattern, NULL);
+  struct holt_handler *handler;
+  if (is_all)
+    handler = holt_dispatcher_next_of(dispatcher, pattern, NULL);
+  else if (lua_isinteger(L, 3))
+    handler = holt_dispatcher_find_id(dispatcher, lua_tointeger(L, 3));
+  else
+    handler = holt_dispatcher_find(dispatcher, pattern, lua_topointer(L, 3));
   for (struct holt_handler *next; handler != NULL; handler = next) {
-    next = holt_dispatcher_next_of(dispatcher, pattern, handler);
+    next = is_all ? holt_dispatcher_next_of(dispatcher, pattern, handler) : NULL;
     if (holt_handler_has_resigned(handler)) continue;
-    if (!is_all && !is_named_by(L, 3, handler)) continue;
     if (batch != 0 && handler->group[0] != '\0') {
       holt_handler_resign(handler, batch);
       is_leaving = true;
@@ -157,7 +154,6 @@ static int l_off(lua_State *L) {
       holt_handler_off(handler);
     }
     found = true;
-    if (!is_all) break;
   }
   lua_pushboolean(L, found);
   lua_pushboolean(L, is_leaving);
@@ -182,8 +178,8 @@ static void push_handler(lua_State *L, const struct holt_handler *handler) {
   lua_createtable(L, 0, 5);
   lua_pushlstring(L, handler->pattern, handler->pattern_len);
   lua_setfield(L, -2, "pattern");
-  lua_rawgeti(L, LUA_REGISTRYINDEX, handler->ref);
-  lua_setfield(L, -2, "f");
+  lua_pushinteger(L, handler->id);
+  lua_setfield(L, -2, "id");
   lua_pushboolean(L, handler->is_once);
   lua_setfield(L, -2, "is_once");
   lua_pushboolean(L, handler->hears_own);
@@ -193,8 +189,8 @@ static void push_handler(lua_State *L, const struct holt_handler *handler) {
   lua_setfield(L, -2, "group");
 }
 
-/* subscriptions(node, run) -> { { pattern =, f =, is_once =, hears_own =, group = } … }, those of this run of
- * the script, the oldest first */
+/* subscriptions(node, run) -> { { pattern =, id =, is_once =, hears_own =, group = } … }, those of this run
+ * of the script, the oldest first */
 static int l_subscriptions(lua_State *L) {
   struct holt_dispatcher *dispatcher = holt__check_node(L, 1)->dispatcher;
   bool wants_groups = lua_isnoneornil(L, 2); /* those with a group, of any run */
@@ -209,28 +205,18 @@ static int l_subscriptions(lua_State *L) {
   return 1;
 }
 
-/* Whether the handler is of another run, and takes the same events. */
-static bool is_replaceable(struct holt_handler *handler, const struct holt_handler_config *config) {
-  if (holt_handler_has_resigned(handler) || handler->run == config->run) return false;
-  if (handler->pattern_len != config->pattern.len) return false;
-  if (memcmp(handler->pattern, config->pattern.data, config->pattern.len) != 0) return false;
-  return strcmp(handler->group, config->group) == 0 && handler->hears_own == config->hears_own;
-}
-
-/* resubscribe(node, pattern, handler, new handler, concurrency, run, group, counters, id, hears_own) ->
+/* resubscribe(node, pattern, former id, new handler, concurrency, run, group, counters, id, hears_own) ->
  * whether there was one. Events that wait go to the new handler, in their order; a handler that runs goes on.
  */
 static int l_resubscribe(lua_State *L) {
   struct holt_dispatcher *dispatcher = holt__check_node(L, 1)->dispatcher;
   struct holt_handler_config config = check_config(L, 4);
   luaL_checkinteger(L, 6);
-  struct holt_handler *handler = NULL;
-  while ((handler = holt_dispatcher_next(dispatcher, handler)) != NULL) {
-    if (!is_replaceable(handler, &config) || !is_named_by(L, 3, handler)) continue;
+  struct holt_handler *handler = holt_dispatcher_find_id(dispatcher, luaL_checkinteger(L, 3));
+  if (handler != NULL) {
     lua_pushvalue(L, 4);
     lua_rawseti(L, LUA_REGISTRYINDEX, handler->ref);
     holt_handler_replace(handler, &config);
-    break;
   }
   lua_pushboolean(L, handler != NULL);
   return 1;

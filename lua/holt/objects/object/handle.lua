@@ -92,7 +92,7 @@ local function resync(self, events, missed)
   is_heard = node.events:fire("changes_missed", self, missed) or is_heard
   if not is_heard then
     local text = "%s: %s '%s': its listeners are too slow, and missed %d changes"
-    core.log("warn", text:format(node.name, self.kind, self.name, missed))
+    emitter.log(events, "warn", "missed", text:format(node.name, self.kind, self.name, missed))
   end
 end
 
