@@ -2,6 +2,7 @@
  *
  * - An event becomes a message for the subscribers that it has now. Between turns they are called in order,
  *   in a coroutine of the pool. A call that parks holds up no other.
+ * - A message has more than BATCH subscribers: the loop turns between their calls, and later messages wait.
  * - CALLS_MAX calls are parked: events of notify stay in the queue. Those of publish go ahead.
  * - The sender waits until its messages have begun; for publish, until their calls have ended. That bounds
  *   the queue. This node's own notify waits only beyond CALLS_MAX calls or BYTES_MAX bytes.
@@ -32,14 +33,11 @@ struct holt_inbox_message {
   size_t context_len;
   enum state state;
   bool is_publication;
-  size_t unfinished; /* calls, and one more while they are begun */
-  size_t count;
-  struct holt_subscriber *subscribers[]; /* The payload follows, and then the context. */
+  size_t unfinished; /* calls, and one more until all have begun */
+  size_t begun;      /* calls */
+  struct holt_inbox_audience *audience;
+  uint8_t bytes[]; /* the payload, and then the context */
 };
-
-static void subscriber_release(struct holt_subscriber *subscriber, struct holt_script *script) {
-  if (--subscriber->uses == 0) holt_script_unref(script, &subscriber->ref);
-}
 
 /* --- Messages ------------------------------------------------------------------------------------------- */
 
@@ -54,49 +52,54 @@ static void leave_sender(struct holt_inbox_message *message) {
 static void leave_queue(struct holt_inbox *inbox, struct holt_inbox_message *message, enum state next) {
   HOLT_MOVE(MOVES, message->state, next);
   holt_list_remove(&message->node);
-  inbox->queued -= message->count;
+  inbox->queued -= message->audience->count;
   inbox->bytes -= message->payload.len;
   inbox->publications -= message->is_publication;
   HOLT_ASSERT((inbox->queued == 0) == holt_list_is_empty(&inbox->messages));
 }
 
-static void message_release(struct holt_inbox_message *message) {
-  if (--message->unfinished > 0) return;
+/* So many of its `unfinished` have ended. */
+static void message_release(struct holt_inbox *inbox, struct holt_inbox_message *message, size_t count) {
+  message->unfinished -= count;
+  if (message->unfinished > 0) return;
   leave_sender(message);
+  if (--message->audience->uses == 0) holt_script_unref(inbox->script, &message->audience->ref);
   free(message);
 }
 
+/* No further call of it begins. Its subscribers count it together, so a drain waits once for all of them. */
+static void message_finish(struct holt_inbox *inbox, struct holt_inbox_message *message) {
+  const struct holt_inbox_audience *audience = message->audience;
+  for (size_t i = 0; i < audience->count; i++) audience->subscribers[i]->begun++;
+  message_release(inbox, message, audience->count - message->begun + 1);
+}
+
+/* Give up the calls that have not begun. No sender is woken. */
 static void message_drop(struct holt_inbox *inbox, struct holt_inbox_message *message) {
-  leave_queue(inbox, message, DROPPED);
-  for (size_t i = 0; i < message->count; i++) {
-    message->subscribers[i]->begun++;
-    subscriber_release(message->subscribers[i], inbox->script);
-  }
-  free(message);
+  if (message->sender != NULL) holt_list_remove(&message->of_sender);
+  message->sender = NULL;
+  if (message->state == QUEUED) leave_queue(inbox, message, DROPPED);
+  message_finish(inbox, message);
 }
 
-void holt_inbox_push(struct holt_inbox *inbox, struct holt_buf payload, struct holt_buf context, size_t count,
-                     int64_t number, bool is_publication) {
-  struct holt_inbox_message *message =
-      holt_alloc(sizeof *message + count * sizeof(struct holt_subscriber *) + payload.len + context.len);
+void holt_inbox_push(struct holt_inbox *inbox, struct holt_inbox_audience *audience, struct holt_buf payload,
+                     struct holt_buf context, int64_t number, bool is_publication) {
+  struct holt_inbox_message *message = holt_alloc(sizeof *message + payload.len + context.len);
   *message = (struct holt_inbox_message){.state = QUEUED, .number = number, .is_publication = is_publication};
-  uint8_t *bytes = memcpy(&message->subscribers[count], payload.data, payload.len);
-  message->payload = holt_buf(bytes, payload.len);
+  message->audience = audience;
+  message->unfinished = audience->count + 1;
+  message->payload = holt_buf(memcpy(message->bytes, payload.data, payload.len), payload.len);
   if (context.len > 0) {
-    memcpy(bytes + payload.len, context.data, context.len);
+    memcpy(message->bytes + payload.len, context.data, context.len);
     message->context_len = context.len;
   }
+  audience->uses++;
+  for (size_t i = 0; i < audience->count; i++) audience->subscribers[i]->received++;
   holt_list_push(&inbox->messages, &message->node);
+  inbox->queued += audience->count;
   inbox->bytes += payload.len;
   inbox->publications += is_publication;
   holt_source_ready(inbox->script, &inbox->source);
-}
-
-void holt_inbox_address(struct holt_inbox *inbox, struct holt_subscriber *subscriber) {
-  struct holt_inbox_message *message = HOLT_CONTAINER(inbox->messages.prev, struct holt_inbox_message, node);
-  message->subscribers[message->count++] = subscriber;
-  subscriber->received++;
-  inbox->queued++;
 }
 
 bool holt_inbox_has_room(const struct holt_inbox *inbox) {
@@ -125,8 +128,7 @@ static void call_ended(void *arg, struct holt_task *task, lua_State *co, bool ok
   struct holt_inbox_call *call = arg;
   struct holt_inbox *inbox = call->inbox;
   inbox->ops->ended(call, co, ok, count);
-  message_release(call->message);
-  subscriber_release(call->subscriber, inbox->script);
+  message_release(inbox, call->message, 1);
   if (call->task == NULL) return;
   holt_list_remove(&call->node);
   free(call);
@@ -162,24 +164,30 @@ bool holt_inbox_call_is_last(const struct holt_inbox_call *call) {
   return call->message->unfinished <= (call->task == NULL ? 2u : 1u);
 }
 
-static void begin(struct holt_inbox *inbox, struct holt_inbox_message *message) {
-  leave_queue(inbox, message, BEGUN);
-  message->unfinished = message->count + 1;
-  for (size_t i = 0; i < message->count; i++) {
-    struct holt_subscriber *subscriber = message->subscribers[i];
-    struct holt_inbox_call call = {
-        .inbox = inbox, .message = message, .subscriber = subscriber, .number = ++subscriber->begun};
+/* Begin the next calls of a message, at most BATCH. Returns how many. */
+static size_t begin(struct holt_inbox *inbox, struct holt_inbox_message *message) {
+  const struct holt_inbox_audience *audience = message->audience;
+  if (message->state == QUEUED) leave_queue(inbox, message, BEGUN);
+  size_t count = 0;
+  for (; count < BATCH && message->begun < audience->count; count++) {
+    struct holt_inbox_call call = {.inbox = inbox, .message = message, .audience = audience};
+    call.place = message->begun++;
+    call.subscriber = audience->subscribers[call.place];
+    call.number = call.subscriber->begun + 1;
     if (holt_task_run(inbox->script, &call_job, &call, NULL) != HOLT_ENOMEM) continue;
-    holt_log(HOLT_LOG_ERROR, "no memory to run the %s", subscriber->place);
+    holt_log(HOLT_LOG_ERROR, "no memory to run the %s", call.subscriber->place);
     message->unfinished--;
-    subscriber_release(subscriber, inbox->script);
   }
+  inbox->current = message->begun < audience->count ? message : NULL;
+  if (inbox->current != NULL) return count;
   if (!message->is_publication) leave_sender(message);
-  message_release(message);
+  message_finish(inbox, message);
+  return count;
 }
 
 /* The message that may begin now, or NULL. */
 static struct holt_inbox_message *next_message(const struct holt_inbox *inbox) {
+  if (inbox->current != NULL) return inbox->current;
   bool is_crowded = inbox->parked >= CALLS_MAX;
   if (is_crowded && inbox->publications == 0) return NULL;
   /* A message leaves the list before it is freed. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
@@ -193,14 +201,9 @@ static struct holt_inbox_message *next_message(const struct holt_inbox *inbox) {
 static bool run(struct holt_script *script, struct holt_script_source *source) {
   struct holt_inbox *inbox = HOLT_CONTAINER(source, struct holt_inbox, source);
   struct holt_inbox_message *message = next_message(inbox);
-  if (message == NULL) return false;
-  struct holt_subscriber *anchor = message->subscribers[0]; /* It keeps the inbox alive. */
-  anchor->uses++;
-  for (size_t begun = 0; message != NULL && begun < BATCH; message = next_message(inbox)) {
-    begun += message->count;
-    begin(inbox, message);
-  }
-  subscriber_release(anchor, script);
+  (void)script;
+  for (size_t begun = 0; message != NULL && begun < BATCH; message = next_message(inbox))
+    begun += begin(inbox, message);
   return message != NULL;
 }
 
@@ -249,9 +252,9 @@ void holt_inbox_init(struct holt_inbox *inbox, struct holt_script *script, const
 /* Messages are left only when the state closes. */
 void holt_inbox_close(struct holt_inbox *inbox) {
   holt_source_remove(&inbox->source);
+  if (inbox->current != NULL) message_drop(inbox, inbox->current);
+  inbox->current = NULL;
   HOLT_LIST_EACH(&inbox->messages, at, next) {
-    struct holt_inbox_message *message = HOLT_CONTAINER(at, struct holt_inbox_message, node);
-    if (message->sender != NULL) holt_list_remove(&message->of_sender);
-    message_drop(inbox, message);
+    message_drop(inbox, HOLT_CONTAINER(at, struct holt_inbox_message, node));
   }
 }

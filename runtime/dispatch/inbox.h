@@ -1,7 +1,7 @@
 /* inbox.h - the events of one shared emitter, from their arrival at a node to the end of its subscribers.
  *
- * The caller owns the memory of inboxes, subscribers and senders. It only reads their fields, unless a
- * comment says otherwise. */
+ * The caller owns the memory of inboxes, subscribers, audiences and senders. It only reads their fields,
+ * unless a comment says otherwise. */
 #ifndef HOLT_DISPATCH_INBOX_H
 #define HOLT_DISPATCH_INBOX_H
 
@@ -20,20 +20,28 @@ struct holt_inbox {
   struct holt_script *script;
   const struct holt_inbox_ops *ops;
   struct holt_script_source source;
-  struct holt_list messages; /* that have not begun */
-  size_t queued, bytes;      /* their calls, and their size */
-  size_t publications;       /* among them */
-  size_t parked;             /* calls */
+  struct holt_list messages;          /* that have not begun */
+  size_t queued, bytes;               /* their calls, and their size */
+  size_t publications;                /* among them */
+  size_t parked;                      /* calls */
+  struct holt_inbox_message *current; /* It has left the queue, and only some of its calls have begun. */
 };
 
-/* The caller initialises it, and keeps the inbox alive while `ref` is held. */
+/* The caller initialises it. */
 struct holt_subscriber {
   struct holt_record *record; /* a reference, or NULL */
   const char *place;          /* borrowed */
   struct holt_list parked;    /* struct holt_inbox_call */
-  int64_t received, begun;
-  unsigned uses; /* Calls that have not ended. The caller adds one before holt_inbox_address. */
-  int ref;       /* The caller anchors the subscriber for its first use; the end of the last one lets go. */
+  int64_t received, begun;    /* messages */
+};
+
+/* The subscribers that an event has for a while, in their order. Its messages share it, so it never changes.
+ * The caller initialises it, and keeps its subscribers and their inbox alive while `ref` is held. */
+struct holt_inbox_audience {
+  unsigned uses; /* messages that have not ended */
+  int ref;       /* The caller anchors the audience for its first use; the end of the last one lets go. */
+  size_t count;  /* above 0 */
+  struct holt_subscriber *subscribers[];
 };
 
 /* A task that waits for its messages. */
@@ -50,6 +58,8 @@ struct holt_inbox_call {
   struct holt_inbox *inbox;
   struct holt_inbox_message *message;
   struct holt_subscriber *subscriber;
+  const struct holt_inbox_audience *audience;
+  size_t place;           /* of the subscriber in the audience */
   struct holt_task *task; /* NULL until it has parked */
   int64_t number;         /* among the calls of its subscriber */
   bool is_decoded;        /* The caller sets it when the values are pushed. */
@@ -63,10 +73,9 @@ void holt_inbox_close(struct holt_inbox *inbox);
 /* Whether an event of notify may be queued without a wait. */
 bool holt_inbox_has_room(const struct holt_inbox *inbox);
 /* Queue a message; `payload` and its trace `context` are copied. `number` is its place among the events of
- * its sender. Call holt_inbox_address at once for each of its `count` subscribers. */
-void holt_inbox_push(struct holt_inbox *inbox, struct holt_buf payload, struct holt_buf context, size_t count,
-                     int64_t number, bool is_publication);
-void holt_inbox_address(struct holt_inbox *inbox, struct holt_subscriber *subscriber);
+ * its sender. */
+void holt_inbox_push(struct holt_inbox *inbox, struct holt_inbox_audience *audience, struct holt_buf payload,
+                     struct holt_buf context, int64_t number, bool is_publication);
 
 /* Wake the sender when the last `count` messages of the queue have begun, or ended if they are publications.
  * `timeout_ms` UINT64_MAX: no time limit. */

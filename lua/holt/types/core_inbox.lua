@@ -5,9 +5,13 @@
 ---@class holt.core
 local core = {}
 
----@param subscribers table<string, userdata[]> By event. The caller keeps it up to date.
+---@param audiences table<string, userdata> By event. The caller keeps it up to date, and may do that by `__index`.
 ---@return userdata inbox
-function core.inbox_new(subscribers) end
+function core.inbox_new(audiences) end
+
+---@param subscribers userdata[] The caller must not change the list afterwards.
+---@return userdata|nil audience None without subscribers.
+function core.audience_new(subscribers) end
 
 ---Queue events of `notify`, and wait until their subscribers have begun.
 ---@param inbox userdata

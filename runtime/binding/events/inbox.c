@@ -5,7 +5,7 @@
  * - A subscriber raises: an error event. That, a returned error, and values that cannot be decoded are also
  *   noted for the sender. A returned error that may reach no sender is logged.
  *
- * Upvalues 1 and 2 of each function are the metatables of inboxes and of subscribers. */
+ * The upvalues of each function are the metatables of inboxes, subscribers and audiences. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -18,8 +18,8 @@
 #include "script/record.h"
 #include "script/ref.h"
 
-enum { INBOX_TYPE = 1, SUBSCRIBER_TYPE };
-enum { INBOX_SUBSCRIBERS = 1 };                                                         /* user values */
+enum { INBOX_TYPE = 1, SUBSCRIBER_TYPE, AUDIENCE_TYPE };
+enum { INBOX_AUDIENCES = 1 };                                                           /* user values */
 enum { SUBSCRIBER_HANDLER = 1, SUBSCRIBER_DECODE, SUBSCRIBER_PLACE, SUBSCRIBER_OWNER }; /* user values */
 
 /* A task that waits for its messages. */
@@ -31,9 +31,10 @@ struct sender {
 static char note_key; /* place of the function of on_subscriber_failure in the registry */
 
 static void *check_box(lua_State *L, int index, int type) {
+  static const char *const NAMES[] = {NULL, "an inbox", "a subscriber", "an audience"};
   void *box = lua_touserdata(L, index);
   if (box == NULL || !lua_getmetatable(L, index) || !lua_rawequal(L, -1, lua_upvalueindex(type)))
-    luaL_error(L, "%s expected", type == INBOX_TYPE ? "an inbox" : "a subscriber");
+    luaL_error(L, "%s expected", NAMES[type]);
   lua_pop(L, 1);
   return box;
 }
@@ -41,7 +42,7 @@ static void *check_box(lua_State *L, int index, int type) {
 /* --- Messages ------------------------------------------------------------------------------------- */
 
 /* Queue the event whose name and bytes are on top, and pop them. False: it has no subscriber. The table of
- * subscribers is at `index`. */
+ * audiences is at `index`. */
 static bool enqueue(lua_State *L, struct holt_inbox *inbox, int index, lua_Integer number,
                     struct holt_buf context, bool is_publication) {
   int name = lua_gettop(L) - 1;
@@ -49,27 +50,25 @@ static bool enqueue(lua_State *L, struct holt_inbox *inbox, int index, lua_Integ
   if (lua_type(L, -1) != LUA_TSTRING) luaL_error(L, "the bytes of an event must be a string");
   const char *bytes = lua_tolstring(L, -1, &len);
   lua_pushvalue(L, name);
-  size_t count = lua_rawget(L, index) == LUA_TTABLE ? lua_rawlen(L, -1) : 0;
-  for (size_t i = 1; i <= count; i++) { /* All that may raise comes first. */
-    lua_rawgeti(L, name + 2, (lua_Integer)i);
-    struct holt_subscriber *subscriber = check_box(L, -1, SUBSCRIBER_TYPE);
-    if (subscriber->uses == 0)
-      subscriber->ref = luaL_ref(L, LUA_REGISTRYINDEX);
-    else
-      lua_pop(L, 1);
-    subscriber->uses++;
-  }
-  if (count > 0) holt_inbox_push(inbox, holt_buf(bytes, len), context, count, number, is_publication);
-  for (size_t i = 1; i <= count; i++) {
-    lua_rawgeti(L, name + 2, (lua_Integer)i);
-    holt_inbox_address(inbox, lua_touserdata(L, -1));
-    lua_pop(L, 1);
+  bool is_heard = lua_gettable(L, index) != LUA_TNIL;
+  if (is_heard) {
+    struct holt_inbox_audience *audience = check_box(L, -1, AUDIENCE_TYPE);
+    if (audience->uses == 0) audience->ref = luaL_ref(L, LUA_REGISTRYINDEX);
+    holt_inbox_push(inbox, audience, holt_buf(bytes, len), context, number, is_publication);
   }
   lua_settop(L, name - 1);
-  return count > 0;
+  return is_heard;
 }
 
 /* --- Calls ---------------------------------------------------------------------------------------- */
+
+static inline void push_subscriber(lua_State *L, const struct holt_inbox_call *call) {
+  lua_rawgeti(L, LUA_REGISTRYINDEX, call->audience->ref);
+  lua_getiuservalue(L, -1, 1);
+  lua_rawgeti(L, -1, (lua_Integer)call->place + 1);
+  lua_copy(L, -1, -3);
+  lua_pop(L, 2);
+}
 
 /* The results of the decoder on top are true and the values, or nil and an error. */
 static int push_by_lua(lua_State *L, struct holt_buf bytes) {
@@ -90,7 +89,7 @@ static int push_msgpack(lua_State *L, struct holt_buf bytes) {
 }
 
 static inline int push_subscriber_call(lua_State *L, struct holt_inbox_call *call, struct holt_buf payload) {
-  lua_rawgeti(L, LUA_REGISTRYINDEX, call->subscriber->ref);
+  push_subscriber(L, call);
   lua_getiuservalue(L, -1, SUBSCRIBER_HANDLER);
   bool has_decoder = lua_getiuservalue(L, -2, SUBSCRIBER_DECODE) != LUA_TNIL;
   lua_remove(L, -3);
@@ -110,7 +109,7 @@ static int l_run_traced(lua_State *L) {
 static int call_push(lua_State *L, struct holt_inbox_call *call, struct holt_buf payload) {
   if (!holt_script_is_traced(call->inbox->script)) return push_subscriber_call(L, call, payload);
   holt__trace_push_wrapper(L, "subscriber", holt_inbox_call_context(call), l_run_traced, call);
-  lua_rawgeti(L, LUA_REGISTRYINDEX, call->subscriber->ref);
+  push_subscriber(L, call);
   lua_getiuservalue(L, -1, SUBSCRIBER_OWNER);
   lua_remove(L, -2);
   return HOLT_WRAPPER_ARGS + 1;
@@ -131,7 +130,7 @@ static void note_failure(lua_State *L, void *arg) {
     lua_newtable(L);
     sender->failures_ref = luaL_ref(L, LUA_REGISTRYINDEX);
   }
-  lua_rawgeti(L, LUA_REGISTRYINDEX, call->subscriber->ref);
+  push_subscriber(L, call);
   lua_rawgetp(L, LUA_REGISTRYINDEX, &note_key);
   lua_rawgeti(L, LUA_REGISTRYINDEX, sender->failures_ref);
   lua_pushinteger(L, holt_inbox_call_event(call));
@@ -209,7 +208,7 @@ static int await(lua_State *L, struct holt_inbox *inbox, lua_Integer count, uint
 /* Queue the event at 2 and 3, in the trace of the running task. Returns the number of messages. */
 static int enqueue_one(lua_State *L, struct holt_inbox *inbox, bool is_publication) {
   struct holt_buf context = holt_script_is_traced(inbox->script) ? holt__trace_current(L) : holt_buf(NULL, 0);
-  lua_getiuservalue(L, 1, INBOX_SUBSCRIBERS);
+  lua_getiuservalue(L, 1, INBOX_AUDIENCES);
   lua_pushvalue(L, 2);
   lua_pushvalue(L, 3);
   return enqueue(L, inbox, lua_gettop(L) - 2, 1, context, is_publication) ? 1 : 0;
@@ -234,7 +233,7 @@ static int l_take(lua_State *L) {
   holt_wait_check(L);
   lua_settop(L, 4);
   bool has_contexts = lua_istable(L, 4);
-  lua_getiuservalue(L, 1, INBOX_SUBSCRIBERS);
+  lua_getiuservalue(L, 1, INBOX_AUDIENCES);
   lua_Integer count = 0, events = (lua_Integer)lua_rawlen(L, 2) / 2;
   for (lua_Integer number = 1; number <= events; number++) {
     struct holt_buf context = has_contexts ? context_in(L, 4, number) : holt_buf(NULL, 0);
@@ -276,7 +275,7 @@ static int l_room(lua_State *L) {
 
 /* --- Life ----------------------------------------------------------------------------------------- */
 
-/* inbox_new({ [event] = { subscriber … } }) -> inbox. The caller keeps the table up to date. */
+/* inbox_new({ [event] = audience }) -> inbox. The caller keeps the table up to date. */
 static int l_inbox_new(lua_State *L) {
   luaL_checktype(L, 1, LUA_TTABLE);
   struct holt_inbox *inbox = lua_newuserdatauv(L, sizeof *inbox, 1);
@@ -284,7 +283,7 @@ static int l_inbox_new(lua_State *L) {
   lua_pushvalue(L, lua_upvalueindex(INBOX_TYPE));
   lua_setmetatable(L, -2);
   lua_pushvalue(L, 1);
-  lua_setiuservalue(L, -2, INBOX_SUBSCRIBERS);
+  lua_setiuservalue(L, -2, INBOX_AUDIENCES);
   return 1;
 }
 
@@ -316,6 +315,26 @@ static int l_subscriber_new(lua_State *L) {
 static int l_subscriber_gc(lua_State *L) {
   holt_record_assign(&((struct holt_subscriber *)lua_touserdata(L, 1))->record, NULL);
   return 0;
+}
+
+/* audience_new({ subscriber … }) -> audience | nil without subscribers. The list is taken. */
+static int l_audience_new(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TTABLE);
+  size_t count = lua_rawlen(L, 1);
+  if (count == 0) return 0;
+  struct holt_inbox_audience *audience =
+      lua_newuserdatauv(L, sizeof *audience + count * sizeof(struct holt_subscriber *), 1);
+  *audience = (struct holt_inbox_audience){.count = count};
+  for (size_t i = 0; i < count; i++) {
+    lua_rawgeti(L, 1, (lua_Integer)i + 1);
+    audience->subscribers[i] = check_box(L, -1, SUBSCRIBER_TYPE);
+    lua_pop(L, 1);
+  }
+  lua_pushvalue(L, lua_upvalueindex(AUDIENCE_TYPE));
+  lua_setmetatable(L, -2);
+  lua_pushvalue(L, 1);
+  lua_setiuservalue(L, -2, 1);
+  return 1;
 }
 
 /* subscriber_counts(subscriber) -> the events that it has received, those of them that have left the queue */
@@ -372,6 +391,7 @@ void holt__binding_inboxes(lua_State *L) {
                                        {"inbox_notify", l_notify},
                                        {"inbox_publish", l_publish},
                                        {"inbox_room", l_room},
+                                       {"audience_new", l_audience_new},
                                        {"subscriber_new", l_subscriber_new},
                                        {"subscriber_counts", l_subscriber_counts},
                                        {"subscriber_calls", l_subscriber_calls},
@@ -382,5 +402,6 @@ void holt__binding_inboxes(lua_State *L) {
   holt_lua_set_finalizer(L, l_inbox_gc);
   luaL_newmetatable(L, "holt.subscriber");
   holt_lua_set_finalizer(L, l_subscriber_gc);
-  luaL_setfuncs(L, functions, 2);
+  luaL_newmetatable(L, "holt.audience");
+  luaL_setfuncs(L, functions, 3);
 }

@@ -3,8 +3,9 @@
 local core = require("holt.core")
 local early = require("holt.objects.emitter.early")
 local errors = require("holt.errors")
+local indexed_list = require("holt.util.indexed_list")
 local invoke = require("holt.script.invoke")
-local lists = require("holt.util.lists")
+local log_limit = require("holt.script.log_limit")
 local trace = require("holt.trace")
 
 local M = {}
@@ -34,27 +35,67 @@ local inbox_publish = core.inbox_publish
 ---@field node holt.Node
 ---@field name string
 ---@field box userdata
----@field subscribers table<string, holt.Subscriber[]> By event. No list is empty.
+---@field subscribers table<string, holt.IndexedList> By event. No list is empty.
 ---@field entries table<string, { id: integer, meta: any }> By event: the subscription that the cluster has.
 ---@field writes table<string, holt.Gate> By event: opens when the write of its subscription has ended.
----@field package boxes table<string, userdata[]> By event: those of the subscribers that are not muted.
+---@field package audiences table<string, userdata> By event: the subscribers that are not muted. The first event after a change makes it.
 ---@field package count integer Of its subscribers.
+---@field package log_limit holt.LogLimit
 local Inbox = {}
 Inbox.__index = Inbox
 
----@param event string
----@param subscribers holt.Subscriber[]
-function Inbox:set_subscribers(event, subscribers)
-  local change = #subscribers - #(self.subscribers[event] or NONE)
-  core.subscriptions_add(self.node, change)
-  self.count = self.count + change
+---@param subscriber holt.Subscriber
+function Inbox:add(subscriber)
+  local event = subscriber.event
+  self.subscribers[event] = self.subscribers[event] or indexed_list.new()
+  self.subscribers[event]:add(subscriber)
+  self.count, self.audiences[event], self.node.subscribed_inboxes[self] = self.count + 1, nil, true
+  core.subscriptions_add(self.node, 1)
+end
+
+---@param subscriber holt.Subscriber It must have been added.
+---@return boolean was_last Of its event.
+function Inbox:remove(subscriber)
+  local event = subscriber.event
+  self.subscribers[event]:remove(subscriber)
+  self.count, self.audiences[event] = self.count - 1, nil
   self.node.subscribed_inboxes[self] = self.count > 0 or nil
-  if subscribers[1] then
-    self.subscribers[event] = subscribers
-    self.boxes[event] = lists.pluck(lists.filter(subscribers, function(subscriber) return not subscriber.is_muted end), "box")
-  else
-    self.subscribers[event], self.boxes[event], self.entries[event] = nil, nil, nil
+  core.subscriptions_add(self.node, -1)
+  if self.subscribers[event].count > 0 then
+    return false
   end
+  self.subscribers[event], self.entries[event] = nil, nil
+  return true
+end
+
+---@param subscriber holt.Subscriber
+---@param is_muted boolean
+function Inbox:mute(subscriber, is_muted)
+  subscriber.is_muted, self.audiences[subscriber.event] = is_muted, nil
+end
+
+---Log a warning that each event or subscriber could repeat. The log gets one a minute about each subject.
+---@param subject string
+---@param text string
+function Inbox:warn(subject, text)
+  if self.log_limit:admits(subject) then
+    core.log("warn", ("%s: emitter '%s': %s"):format(self.node.name, self.name, text))
+  end
+end
+
+---@param self holt.Inbox
+---@param event string
+---@return userdata|nil
+local function make_audience(self, event)
+  local boxes = {}
+  for _, subscriber in ipairs((self.subscribers[event] or indexed_list.EMPTY):items()) do
+    if not subscriber.is_muted then
+      table.insert(boxes, subscriber.box)
+    end
+  end
+  local audience = core.audience_new(boxes)
+  self.audiences[event] = audience
+  return audience
 end
 
 ---The inbox of an emitter. The handles of the emitter keep it alive, and so does the node while it has subscribers.
@@ -67,8 +108,10 @@ function M.of(node, name)
   end
   local self = node.inboxes[name]
   if not self then
-    self = setmetatable({ node = node, name = name, subscribers = {}, boxes = {}, entries = {}, writes = {}, count = 0 }, Inbox)
-    self.box, node.inboxes[name] = core.inbox_new(self.boxes), self
+    self = setmetatable({ node = node, name = name, subscribers = {}, entries = {}, writes = {}, count = 0 }, Inbox)
+    self.audiences = setmetatable({}, { __index = function(_, event) return make_audience(self, event) end })
+    self.log_limit = log_limit.new(node, ("%s: emitter '%s'"):format(node.name, name), "warnings")
+    self.box, node.inboxes[name] = core.inbox_new(self.audiences), self
   end
   return self
 end
@@ -135,6 +178,7 @@ local function tally(self, count, heard, failures, first_late)
     refused = refused or {}
     for number = first_late, count do
       refused[number] = err
+      self:warn("late", "an event of notify was given up at its time-out: " .. err.message)
     end
   end
   return heard, refused
@@ -171,12 +215,18 @@ function Inbox:publish(event, bytes)
   return heard > 0, failures and failures.bytes
 end
 
+-- Fail the request that the running task handles. Its sender gets the error, and this node does not report it.
+---@param err holt.Error
+local function refuse(err)
+  error({ code = err.code, message = err.message, is_refusal = true })
+end
+
 -- The reply to a `publish` whose subscribers have failed.
 ---@param failures holt.InboxFailures
 ---@param takes_errors? boolean A node of 0.4 does not.
 local function reply_with(failures, takes_errors)
   if failures.refused then
-    error(failures.refused[1], 0)
+    refuse(failures.refused[1])
   elseif failures.log and not (takes_errors and core.event().left > 0) then
     failures.log()
   end
@@ -211,7 +261,7 @@ local function take(self, request, contexts)
   end
   local heard, refused = tally(self, 1, core.inbox_take(self.box, { request[2], request[3] }, left, contexts))
   if refused then
-    error(refused[1], 0)
+    refuse(refused[1])
   end
   return heard > 0, nil, true
 end

@@ -7,6 +7,7 @@ local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local inbox = require("holt.objects.emitter.inbox")
+local indexed_list = require("holt.util.indexed_list")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local outbox = require("holt.objects.emitter.outbox")
@@ -25,6 +26,7 @@ local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_ma
 local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" } }
 local HAS_RULES = { own = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local EVENTS = { "dropped", "close" }
+local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 
 ---@class holt.SharedEmitter: holt.Object
 ---@field subscriptions holt.Subscriptions
@@ -38,7 +40,7 @@ local EVENTS = { "dropped", "close" }
 ---@field events table
 ---@field payloads table<string, table> The codecs of events that have their own.
 ---@field received integer The events of its subscribers that have left.
----@field subscriber_count integer
+---@field own_subscribers holt.IndexedList By event and function.
 ---@field sent integer
 ---@field dropped integer
 ---@field untold integer Dropped events that wait for their warning.
@@ -214,15 +216,13 @@ Emitter.__close = Emitter.close
 ---Counters: subscriptions, received, sent (taken by a listener), dropped (of notify: did not get there, or nobody can tell).
 function Emitter:stats()
   local stats = { subscriptions = 0, received = self.received, sent = self.sent, dropped = self.dropped }
-  for event, subscribers in pairs(self.inbox.subscribers) do
+  for event in pairs(self.own_subscribers.by) do
     if subscribing.find(self, event) then
       stats.subscriptions = stats.subscriptions + 1
     end
-    for _, subscriber in ipairs(subscribers) do
-      if subscriber.emitter == self then
-        stats.received = stats.received + core.subscriber_counts(subscriber.box)
-      end
-    end
+  end
+  for _, subscriber in ipairs(self.own_subscribers:items()) do
+    stats.received = stats.received + core.subscriber_counts(subscriber.box)
   end
   return stats
 end
@@ -317,7 +317,7 @@ function M.new(node, name, given, level)
   })
   self.events.advise = advise
   self.payloads, self.inbox, self.index, self.tasks = payloads, inbox.of(node, name), { receivers = {} }, {}
-  self.received, self.sent, self.dropped, self.untold, self.subscriber_count = 0, 0, 0, 0, 0
+  self.received, self.sent, self.dropped, self.untold, self.own_subscribers = 0, 0, 0, 0, indexed_list.new(SUBSCRIBER_INDEX)
   self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - outbox.FRAME_REST
   self.sender = node.backend.emitter_sender()
   self.subscriptions = subscriptions.new(self)

@@ -10,6 +10,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local inboxes = require("holt.objects.emitter.inbox")
+local indexed_list = require("holt.util.indexed_list")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
@@ -22,7 +23,7 @@ local stale = require("holt.objects.emitter.stale")
 local M = {}
 
 local OP = object.ops("emitter")
-local NONE = {}
+local NONE, EMPTY = {}, indexed_list.EMPTY
 
 ---@param self holt.SharedEmitter
 ---@return nil
@@ -39,55 +40,46 @@ end
 ---@param f? function
 ---@return holt.Subscriber|nil
 function M.find(self, event, f)
-  for _, subscriber in ipairs(self.inbox.subscribers[event] or NONE) do
-    if subscriber.emitter == self and not subscriber.is_muted and (not f or subscriber.f == f) then
-      return subscriber
-    end
+  local list = self.own_subscribers:with(event):with(f)
+  local subscriber = list:next()
+  while subscriber and subscriber.is_muted do
+    subscriber = list:next(subscriber)
   end
-  return nil
+  return subscriber
 end
 
 ---@param subscriber holt.Subscriber
 local function add(subscriber)
-  local inbox, event = subscriber.emitter.inbox, subscriber.event
-  inbox:set_subscribers(event, lists.joined(inbox.subscribers[event] or NONE, { subscriber }))
-  inbox:release_early(event)
-  subscriber.emitter.subscriber_count = subscriber.emitter.subscriber_count + 1
+  local self = subscriber.emitter
+  self.own_subscribers:add(subscriber)
+  self.inbox:add(subscriber)
+  self.inbox:release_early(subscriber.event)
 end
 
----@param subscriber holt.Subscriber
-local function on_removed(subscriber)
+---@param subscriber holt.Subscriber It may have been removed already.
+---@return boolean was_last
+local function remove_one(subscriber)
   local self = subscriber.emitter
+  if not self.own_subscribers:remove(subscriber) then
+    return false
+  end
   subscriber.has_left = true
-  self.received, self.subscriber_count = self.received + core.subscriber_counts(subscriber.box), self.subscriber_count - 1
-  if self.subscriber_count == 0 and self.tasks.sentry then
+  self.received = self.received + core.subscriber_counts(subscriber.box)
+  if self.own_subscribers.count == 0 and self.tasks.sentry then
     self.tasks.sentry:cancel()
     self.tasks.sentry = nil
   end
+  return self.inbox:remove(subscriber)
 end
 
----@param inbox holt.Inbox
----@param event string
----@param is_meant? fun(subscriber: holt.Subscriber): boolean By default all are.
----@return boolean was_last
-local function remove(inbox, event, is_meant)
-  local before = inbox.subscribers[event] or NONE
-  local kept = {}
-  for _, subscriber in ipairs(before) do
-    if is_meant and not is_meant(subscriber) then
-      table.insert(kept, subscriber)
-    else
-      on_removed(subscriber)
-    end
+---@param subscribers holt.Subscriber[]
+---@return boolean was_last An event has no subscriber left.
+local function remove(subscribers)
+  local was_last = false
+  for _, subscriber in ipairs(subscribers) do
+    was_last = remove_one(subscriber) or was_last
   end
-  inbox:set_subscribers(event, kept)
-  return before[1] ~= nil and not kept[1]
-end
-
----@param subscriber holt.Subscriber
----@return boolean was_last
-local function remove_one(subscriber)
-  return remove(subscriber.emitter.inbox, subscriber.event, function(other) return other == subscriber end)
+  return was_last
 end
 
 ---Drop the subscribers of an event whose subscription has gone, with the emitter or by a late write. A client waits here.
@@ -98,10 +90,10 @@ function M.forget_if_gone(inbox, event)
   if not id or not entry or entry.id ~= id or inbox.writes[event] then
     return
   end
-  local revision, err = core.object_item(inbox.subscribers[event][1].emitter[1], core.subscription_key(id, event))
+  local revision, err = core.object_item(inbox.subscribers[event]:next().emitter[1], core.subscription_key(id, event))
   local is_gone = not revision and (not err or err.code == "wrong_kind" or err.code == "option_conflict")
   if is_gone and inbox.entries[event] == entry and not inbox.writes[event] and core.cluster_self(inbox.node) == id then
-    remove(inbox, event)
+    remove(inbox.subscribers[event]:items())
   end
 end
 
@@ -263,7 +255,7 @@ local SUBSCRIBER = scope.kind({
     if not opts then -- It has subscribed already.
       return
     end
-    local other = (self.inbox.subscribers[event] or NONE)[1]
+    local other = (self.inbox.subscribers[event] or EMPTY):next()
     local may_join = other and not other.is_muted and other.emitter.agreement == self.agreement
     if may_join and not self.inbox.writes[event] and not self.closed then
       add(subscriber)
@@ -276,7 +268,7 @@ local SUBSCRIBER = scope.kind({
     core.go(function()
       local ok, err = subscribe(subscriber, opts)
       if not ok then
-        core.log("warn", ("%s: emitter '%s': the listener of '%s' is missing: %s"):format(self.node.name, self.name, event, tostring(err)))
+        self.inbox:warn("missing " .. event, ("the listener of '%s' is missing: %s"):format(event, tostring(err)))
       end
     end)
   end,
@@ -356,21 +348,12 @@ end
 local function withdraw(self, events, on_end, write)
   local inbox, leaving = self.inbox, {}
   for _, event in ipairs(events) do
-    for _, subscriber in ipairs(inbox.subscribers[event]) do
-      leaving[subscriber] = true
-    end
+    local subscribers = inbox.subscribers[event]:items()
+    table.move(subscribers, 1, #subscribers, #leaving + 1, leaving)
   end
   local function mute(is_muted)
-    for subscriber in pairs(leaving) do
-      subscriber.is_muted = is_muted
-    end
-    for _, event in ipairs(events) do
-      inbox:set_subscribers(event, inbox.subscribers[event] or NONE)
-    end
-  end
-  local function remove_all()
-    for _, event in ipairs(events) do
-      remove(inbox, event, function(subscriber) return leaving[subscriber] end)
+    for _, subscriber in ipairs(leaving) do
+      inbox:mute(subscriber, is_muted)
     end
   end
   local function settle_late(err)
@@ -383,7 +366,7 @@ local function withdraw(self, events, on_end, write)
   local function run()
     local done, err = write()
     if done ~= nil then
-      remove_all()
+      remove(leaving)
       on_end()
       self.node.backend.unsubscribed(self, events)
       return true
@@ -399,7 +382,7 @@ local function withdraw(self, events, on_end, write)
   mute(true)
   return shield(run, function(is_done)
     if not is_done then
-      remove_all()
+      remove(leaving)
       stale.withdraw(self.node, self, lists.set(events))
     end
   end)
@@ -414,15 +397,18 @@ end
 ---@return holt.Error? err
 function M.unsubscribe(self, event, only, timeout)
   local inbox = self.inbox
-  local function is_meant(subscriber)
-    return subscriber == only or not only and subscriber.emitter == self
+  local function meant()
+    return only and { only } or self.own_subscribers:with(event):items()
   end
   local function are_last()
-    local subscribers = inbox.subscribers[event]
-    return subscribers and #lists.filter(subscribers, is_meant) == #subscribers
+    local all = inbox.subscribers[event]
+    if all and only then
+      return all.count == 1 and all:has(only)
+    end
+    return all and all.count == self.own_subscribers:with(event).count
   end
   if are_last() then
-    local on_cancel <close> = defer(function() return remove(inbox, event, is_meant) and tidy(self, event) end)
+    local on_cancel <close> = defer(function() return remove(meant()) and tidy(self, event) end)
     local ok, err = await_writes(inbox, event, timeout)
     on_cancel:dismiss()
     if not ok then
@@ -432,7 +418,7 @@ function M.unsubscribe(self, event, only, timeout)
   if are_last() then
     return withdraw(self, { event }, begin_write(inbox, event), function() return M.write(self, OP.remove, event, timeout) end)
   end
-  remove(inbox, event, is_meant)
+  remove(meant())
   return true
 end
 
@@ -452,8 +438,8 @@ end
 ---@param self holt.SharedEmitter
 function M.close(self)
   local unheard = {}
-  for event in pairs(self.inbox.subscribers) do
-    unheard[event] = remove(self.inbox, event, function(subscriber) return subscriber.emitter == self end) or nil
+  for _, subscriber in ipairs(self.own_subscribers:items()) do
+    unheard[subscriber.event] = remove_one(subscriber) or nil
   end
   if next(unheard) and self.node:is_open() then
     stale.withdraw(self.node, self, unheard)
@@ -467,7 +453,7 @@ local RENEW_AGAIN = 0.1 -- seconds after a write that has failed
 -- The node has a new id, under which it subscribes again.
 local function renew(inbox, event)
   while inbox.subscribers[event] do
-    local self, entry = inbox.subscribers[event][1].emitter, inbox.entries[event]
+    local self, entry = inbox.subscribers[event]:next().emitter, inbox.entries[event]
     if inbox.writes[event] then
       await_writes(inbox, event)
     elseif entry and M.write(self, OP.set, event, self.timeout, entry.meta) ~= nil then
