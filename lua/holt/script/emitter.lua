@@ -214,11 +214,14 @@ end
 
 -- The handlers that hear an event now; those of `once` are taken away. Handlers of a reload that has not succeeded yet hear nothing.
 local function take_hearers(self, name)
-  local list, hearers = self.handlers[name] or EMPTY, {}
-  local count = list.count
-  for _, handler in ipairs(list:items()) do
+  local list = self.handlers[name] or EMPTY
+  local count, hearers, heard = list.count, list:items(), 0
+  for i = 1, count do
+    local handler = hearers[i]
+    hearers[i] = nil
     if handler.owner.state ~= "preparing" then
-      hearers[#hearers + 1] = handler
+      heard = heard + 1
+      hearers[heard] = handler
       if handler.is_once then
         handler.is_due = true
         retire(self, handler)
