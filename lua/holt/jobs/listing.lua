@@ -21,6 +21,7 @@ local tenants = require("holt.jobs.tenants")
 local M = {}
 
 local READ_BYTES = 16 * 1024 -- of one read from a view
+local JOB_BYTES = 256 -- The first read of a page takes this much for each job of its limit.
 local SKIPPED_JOBS, SKIPPED_BYTES = 1000, 1 << 20 -- A page ends when it has passed over this many jobs, or bytes of their bodies.
 
 ---What a list of jobs can be limited to: a state, or the failing jobs, which can be in several states.
@@ -47,6 +48,7 @@ M.NO_PAGES = "this client's member runs an older holt, which cannot list jobs in
 ---@field sources holt.JobSource[] Those that are not read to their end.
 ---@field batch holt.StoredJob[] The last read from the first source.
 ---@field at integer How many jobs of the batch were looked at.
+---@field read_bytes integer The size of the next read.
 local Reader = {}
 Reader.__index = Reader
 
@@ -123,11 +125,11 @@ function Reader:next()
     self.at = self.at + 1
     local source, job = self.sources[1], self.batch[self.at]
     if not job then
-      local batch = source.view:jobs(READ_BYTES)
+      local batch = source.view:jobs(self.read_bytes)
       if not batch then
         table.remove(self.sources, 1).view:close()
       end
-      self.batch, self.at = batch or {}, 0
+      self.batch, self.at, self.read_bytes = batch or {}, 0, READ_BYTES
     elseif source.is_filtered or matches(job, source.filter) then
       return job, source.holder
     end
@@ -157,7 +159,7 @@ end
 ---@return holt.JobReader
 local function new_reader(queue, method, opts)
   must(lookup.prepare(queue, method, opts))
-  return setmetatable({ queue = queue, opts = opts, sources = {}, batch = {}, at = 0 }, Reader)
+  return setmetatable({ queue = queue, opts = opts, sources = {}, batch = {}, at = 0, read_bytes = READ_BYTES }, Reader)
 end
 
 ---Read one page, or raise an error table. A page from a member of release 0.3 has no cursor.
@@ -173,6 +175,7 @@ function M.read_page(queue, opts, is_last)
   local reader <close> = new_reader(queue, "page", opts)
   reader:open(after)
   local jobs, limit = {}, opts.limit or defaults.job_page.limit
+  reader.read_bytes = math.min(limit, READ_BYTES // JOB_BYTES) * JOB_BYTES
   local skipped_jobs, skipped_bytes = 0, 0
   for job, holder in reader.next, reader do
     after = job.position and { bytes = job.position, holder = holder }
