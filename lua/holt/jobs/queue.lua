@@ -86,9 +86,9 @@ function Queue:push(...)
   if count > 1 then
     put.doubt_push("queue:push", select(count - 1, ...))
   end
-  local list = {}
+  local list = { ... }
   for i = 1, count do
-    local item = select(i, ...)
+    local item = list[i]
     object.check_value(self, "push", item, "item")
     list[i] = { op = OP.push, value = item }
   end
