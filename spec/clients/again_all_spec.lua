@@ -3,6 +3,7 @@ local files = require("holt.file")
 
 local LEFT_OUT = {
   carry = "it is about the folders and backups of members; client_verbs_spec.lua exports through a client",
+  costs = "it counts at a member and at a client",
   cron = "it calculates times, and has no node",
   dispatch = "it starts its own clients beside the workers of members",
   kept = "it is about the folders and backups of members; client_reads_spec.lua exports and imports its rows through a client",
