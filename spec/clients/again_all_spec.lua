@@ -7,11 +7,13 @@ local LEFT_OUT = {
   cron = "it calculates times, and has no node",
   dispatch = "it starts its own clients beside the workers of members",
   kept = "it is about the folders and backups of members; client_reads_spec.lua exports and imports its rows through a client",
+  long_loops = "it is about the tasks of a member; a client waits for each read anyway",
   off = "it runs its listeners at a member and at a client",
   redis = "it is about the client of Redis, and has no cluster",
   remote_map_leader = "it is about the leader, which runs the store",
   schedule = "it needs a leader, or no cluster; client_waits_spec.lua and client_sim_waits_spec.lua run schedules at clients",
   schedule_times = "it is about the times of one node",
+  subscriptions = "it asks at a member and at a client",
   zone = "it calculates times, and has no node",
 }
 
