@@ -107,6 +107,7 @@ describe("the outbox's database", function()
     finally(function() standby:kill() end)
     standby:psql("select pg_wal_replay_pause()")
     local balancer, lagging = keep(holt.postgres(server.url)), keep(holt.postgres(standby.url))
+    assert.matches("INSERT in a read-only transaction", select(2, lagging:execute("select holt.put('mail', '0')")).message, 1, true)
     local is_refused = {}
     function balancer.query(_, statement, ...)
       local text = statement[1] or statement
@@ -287,6 +288,11 @@ describe("the outbox's database", function()
     assert(keep(holt.postgres(server.url)):transaction(function(first)
       assert(first:execute("select holt.put('mail', '0')"))
       assert.is_false(looks_again())
+      assert(keep(holt.postgres(server.url)):transaction(function(notifying)
+        assert(notifying:execute("select holt.put('mail', '0')"))
+        assert.is_false(looks_again())
+        return true
+      end))
       assert(keep(holt.postgres(server.url)):transaction(function(silent)
         slow_commit.during(server, function() assert(silent:execute("select holt.put('mail', '0')")) end)
         assert.is_true(looks_again())
@@ -297,12 +303,25 @@ describe("the outbox's database", function()
     end))
   end)
 
+  it("is scanned once in a turn that waits for a silent transaction", function()
+    local SCANS = "select pg_stat_get_xact_numscans('holt.outbox_order'::regclass) as count"
+    assert(keep(holt.postgres(server.url)):transaction(function(silent)
+      assert(silent:execute("select pg_advisory_xact_lock_shared(hashtext('holt.outbox'), 1)"))
+      return keep(holt.postgres(server.url)):transaction(function(turn)
+        assert(turn:execute("select holt.outbox_number(0, 10, 0, false)"))
+        assert.equal(1, assert(turn:query(SCANS))[1].count)
+        return true
+      end)
+    end))
+  end)
+
   for _, right in ipairs { "execute on function pg_try_advisory_xact_lock(int, int)", "execute on function pg_sleep",
     "execute on function pg_try_advisory_xact_lock_shared(int, int)", "select on pg_locks" } do
     it("notifies at each commit, and is relayed, if roles lack " .. right, function()
       sql(("revoke %s from public; grant insert on holt.outbox to guarded"):format(right))
       finally(function() server:psql(("grant %s to public"):format(right)) end)
       local guarded = as_relay_role()
+      assert(guarded:query(statements.NUMBER, 0, 10, 0, nil, false)) -- This is a turn that finds no row.
       slow_commit.during(server, function() -- PostgreSQL refuses to prepare a transaction that has notified.
         local _, err = guarded:execute("begin; select holt.put('mail', '1'); prepare transaction 'p'")
         assert.matches("NOTIFY", err.message)

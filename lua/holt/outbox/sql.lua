@@ -108,9 +108,8 @@ create or replace function holt.outbox_add(kind text, target text, body jsonb, r
 returns uuid language plpgsql as $$
 declare
   row_id uuid := gen_random_uuid();
-  -- Advisory locks: the first open transaction holds number 0, the others share 1, and those that do not notify also share 2.
-  locks integer := hashtext('holt.outbox');
-  is_silent boolean := false;
+  locks integer := hashtext('holt.outbox'); -- 0 is the first writer's. The others share 1 and 2 if they are silent, or else 3.
+  is_committing boolean;
   problem text := case
     when kind <> 'put' and target !~ '^[A-Za-z0-9_-]+$' then 'the name of a workflow has only letters, digits, _ and -'
     when kind = 'put' and body is null then 'the body of a job is NULL; for an empty body, pass the JSON value null'
@@ -124,39 +123,43 @@ begin
   if problem is not null then
     raise invalid_parameter_value using message = 'holt: ' || problem;
   end if;
-  -- PostgreSQL commits the transactions that notify one at a time. So stay silent if the relay is bound to look after lock 1 is taken.
-  if current_setting('holt.notify', true) is distinct from 'off' and current_setting('holt.wakes', true) is distinct from 'yes' then
-    begin
-      perform set_config('holt.wakes', 'yes', true);
-      if not pg_try_advisory_xact_lock(locks, 0) and has_function_privilege('public', 'pg_sleep(float8)', 'execute')
-        and has_function_privilege('public', 'pg_try_advisory_xact_lock(int, int)', 'execute') -- The relay needs these two.
-        and pg_try_advisory_xact_lock_shared(locks, 1) then
-        begin -- Is another transaction silent? The first try also fails beside one that asks the same.
-          is_silent := not pg_try_advisory_xact_lock(locks, 2) and pg_try_advisory_xact_lock_shared(locks, 2)
-            and not pg_try_advisory_xact_lock(locks, 2);
-          if not is_silent then
-            raise no_data_found; -- This releases lock 2.
-          end if;
-        exception when no_data_found then -- Is another one committing its notification?
-          is_silent := exists (select from pg_locks where granted group by pid
-            having bool_or(locktype = 'object' and classid = 'pg_database'::regclass and objid = 0)
-              and bool_or(locktype = 'advisory' and classid = locks::oid and objsubid = 2
-                and database = (select oid from pg_database where datname = current_database())));
-          perform pg_try_advisory_xact_lock_shared(locks, 2) where is_silent;
-        end;
-      end if;
-    exception when insufficient_privilege then
-      is_silent := false;
-    end;
-    if not is_silent then
-      perform pg_notify('holt_outbox', '');
-    end if;
-  end if;
   -- A wrong trace context must not fail the transaction. One that is too long is left out, and the relay ignores a malformed one.
   insert into holt.outbox (id, kind, target, run, signal, body, given_id, key, tenant, priority, delay, at, expires, key_seed,
     traceparent, tracestate)
   values (row_id, kind, target, run, signal, body::json, given_id, key, tenant, priority, delay, at, expires, key_seed,
     case when octet_length(traceparent) <= 255 then traceparent end, case when octet_length(tracestate) <= 16384 then tracestate end);
+  if current_setting('holt.notify', true) = 'off' or current_setting('holt.wakes', true) = 'yes' then
+    return row_id;
+  end if;
+  begin -- PostgreSQL commits the transactions that notify one at a time. So return in silence if the relay is bound to test lock 1 again.
+    perform set_config('holt.wakes', 'yes', true); -- A transaction decides only once.
+    if not pg_try_advisory_xact_lock(locks, 0)
+      and has_function_privilege('public', 'pg_sleep(float8)', 'execute') -- The relay needs these two.
+      and has_function_privilege('public', 'pg_try_advisory_xact_lock(int, int)', 'execute') then
+      begin -- Each error no_data_found releases the locks of the blocks that it leaves.
+        if not pg_try_advisory_xact_lock_shared(locks, 1) then
+          raise no_data_found;
+        end if;
+        begin -- Does no other transaction hold lock 2? CASE fixes the order of the tries.
+          if (case when pg_try_advisory_xact_lock(locks, 2) then true
+            when not pg_try_advisory_xact_lock_shared(locks, 2) then true
+            else pg_try_advisory_xact_lock(locks, 2) end) then -- The first try may have met a transaction that only asked the same.
+            raise no_data_found;
+          end if;
+        exception when no_data_found then -- None is silent. Is another writer committing its notification?
+          select distinct true into strict is_committing from pg_locks where granted group by pid -- If none is, this raises.
+          having bool_or((locktype, classid, objid) = ('object', 'pg_database'::regclass, 0)) -- This is the lock of NOTIFY.
+            and bool_or((classid, objsubid, database) = (locks::oid, 2, (select oid from pg_database where datname = current_database())));
+          perform pg_try_advisory_xact_lock_shared(locks, 2);
+        end;
+        return row_id;
+      exception when no_data_found then
+        perform pg_try_advisory_xact_lock_shared(locks, 3);
+      end;
+    end if;
+  exception when insufficient_privilege then null;
+  end;
+  perform pg_notify('holt_outbox', '');
   return row_id;
 end $$;
 
@@ -203,8 +206,7 @@ create or replace function holt.outbox_number(last_read bigint, most integer, cl
 language plpgsql set enable_seqscan = off set jit = off as $$
 declare
   utc timestamp := to_timestamp(cluster_time) at time zone 'UTC';
-  must_look_again boolean := false; -- A transaction that may be silent is open.
-  pauses integer := 0;
+  must_look_again boolean := false; -- An open transaction is silent, or has yet to decide.
 begin
   begin
     must_look_again := not pg_try_advisory_xact_lock(hashtext('holt.outbox'), 1);
@@ -218,11 +220,9 @@ begin
   if last <> last_read then
     return;
   elsif not exists (select from holt.outbox o where o.number is null) then
-    while must_look_again and pauses < 5 loop -- Delay the notification until a row comes, or for 25 ms.
-      perform pg_sleep(0.005);
-      exit when exists (select from holt.outbox o where o.number is null);
-      pauses := pauses + 1;
-    end loop;
+    if must_look_again then
+      perform pg_sleep(0.025); -- This delays the notification, and so paces the turns.
+    end if;
     return;
   end if;
   select n.last, n.trimmed into strict last, trimmed from holt.outbox_numbers n for update;
