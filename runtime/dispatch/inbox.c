@@ -3,6 +3,7 @@
  * - An event becomes a message for the subscribers that it has now. Between turns they are called in order,
  *   in a coroutine of the pool. A call that parks holds up no other.
  * - A message has more than BATCH subscribers: the loop turns between their calls, and later messages wait.
+ *   An exit leaves no further turn, so then all are called at once.
  * - CALLS_MAX calls are parked: events of notify stay in the queue. Those of publish go ahead.
  * - The sender waits until its messages have begun; for publish, until their calls have ended. That bounds
  *   the queue. This node's own notify waits only beyond CALLS_MAX calls or BYTES_MAX bytes.
@@ -67,19 +68,14 @@ static void message_release(struct holt_inbox *inbox, struct holt_inbox_message 
   free(message);
 }
 
-/* No further call of it begins. Its subscribers count it together, so a drain waits once for all of them. */
-static void message_finish(struct holt_inbox *inbox, struct holt_inbox_message *message) {
-  const struct holt_inbox_audience *audience = message->audience;
-  for (size_t i = 0; i < audience->count; i++) audience->subscribers[i]->begun++;
-  message_release(inbox, message, audience->count - message->begun + 1);
-}
-
 /* Give up the calls that have not begun. No sender is woken. */
 static void message_drop(struct holt_inbox *inbox, struct holt_inbox_message *message) {
   if (message->sender != NULL) holt_list_remove(&message->of_sender);
   message->sender = NULL;
   if (message->state == QUEUED) leave_queue(inbox, message, DROPPED);
-  message_finish(inbox, message);
+  const struct holt_inbox_audience *audience = message->audience;
+  for (size_t i = message->begun; i < audience->count; i++) audience->subscribers[i]->begun++;
+  message_release(inbox, message, audience->count - message->begun + 1);
 }
 
 void holt_inbox_push(struct holt_inbox *inbox, struct holt_inbox_audience *audience, struct holt_buf payload,
@@ -164,16 +160,17 @@ bool holt_inbox_call_is_last(const struct holt_inbox_call *call) {
   return call->message->unfinished <= (call->task == NULL ? 2u : 1u);
 }
 
-/* Begin the next calls of a message, at most BATCH. Returns how many. */
+/* Begin the next calls of a message. Returns how many. */
 static size_t begin(struct holt_inbox *inbox, struct holt_inbox_message *message) {
   const struct holt_inbox_audience *audience = message->audience;
   if (message->state == QUEUED) leave_queue(inbox, message, BEGUN);
   size_t count = 0;
-  for (; count < BATCH && message->begun < audience->count; count++) {
+  for (; message->begun < audience->count; count++) {
+    if (count >= BATCH && !holt_script_is_exiting(inbox->script, NULL)) break;
     struct holt_inbox_call call = {.inbox = inbox, .message = message, .audience = audience};
     call.place = message->begun++;
     call.subscriber = audience->subscribers[call.place];
-    call.number = call.subscriber->begun + 1;
+    call.number = ++call.subscriber->begun;
     if (holt_task_run(inbox->script, &call_job, &call, NULL) != HOLT_ENOMEM) continue;
     holt_log(HOLT_LOG_ERROR, "no memory to run the %s", call.subscriber->place);
     message->unfinished--;
@@ -181,7 +178,7 @@ static size_t begin(struct holt_inbox *inbox, struct holt_inbox_message *message
   inbox->current = message->begun < audience->count ? message : NULL;
   if (inbox->current != NULL) return count;
   if (!message->is_publication) leave_sender(message);
-  message_finish(inbox, message);
+  message_release(inbox, message, 1);
   return count;
 }
 

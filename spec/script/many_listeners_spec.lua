@@ -59,6 +59,23 @@ describe("among many others, it costs as much as among few to add and remove", f
     end)
   end
 
+  it("a subscriber while all are leaving", function()
+    virtual(1, function(s, name)
+      s:eval(name, COUNT)
+      local code = [[
+        local name, count = ...
+        local e = node:emitter(name)
+        for _ = 1, count do assert(e:subscribe("x", print)) end
+        local leaving = holt.go(e.unsubscribe, e, "x")
+        while e:stats().subscriptions > 0 do holt.sleep(0) end
+        assert(leaving:status() == "waiting")
+        return instructions(function()
+          for _ = 1, 20 do assert(select(2, e:unsubscribe("x", print)).code == "not_subscribed") end
+        end)]]
+      assert.is_true(s:eval(name, code, "large", 1000) < 2 * s:eval(name, code, "small", 20))
+    end)
+  end)
+
   it("a handler in a reload", function()
     local script = test.write("a.lua", "holt = require 'holt' node = holt.node {} " .. COUNT .. [[
       local function add(f) node:on("x", f) end
@@ -163,6 +180,71 @@ describe("an event with a thousand subscribers", function()
         return count]]))
     end)
   end)
+
+  for place, code in pairs { ["its sender"] = "holt.exit(0)", ["its first subscriber"] = "leave = holt.exit" } do
+    it("reaches them all if holt.exit is called by " .. place, function()
+      local program = test.holt("run", test.write("a.lua", [[
+        local holt = require "holt"
+        local node, leave = holt.node { cluster = { members = 1 } }, nil
+        assert(node:ready())
+        local e = node:emitter("e")
+        for i = 1, 1000 do
+          assert(e:subscribe("x", function()
+            io.write("called\n")
+            if i == 1 and leave then leave(0) end
+          end))
+        end
+        assert(e:notify("x")) ]] .. code), "--control", "none")
+      assert.equal(0, program:wait())
+      assert.equal(1000, count_lines(program:output(), "called"))
+    end)
+  end
+
+  it("is not in the backlog of a subscriber that it has reached", function()
+    virtual(1, function(s, name)
+      assert.equal(999, s:eval(name, [[
+        local e, backlog = node:emitter("e"), 0
+        assert(e:subscribe("x", function()
+          for _, record in ipairs(require("holt.script.records").list(node)) do backlog = backlog + (record.backlog or 0) end
+        end))
+        for _ = 1, 999 do assert(e:subscribe("x", type)) end
+        e:publish("x", 1)
+        return backlog]]))
+    end)
+  end)
+
+  it("makes the next one late, and the error blames no listener that has ended", function()
+    virtual(1, function(s, name)
+      local err = s:eval(name, [[
+        local e = node:emitter("e")
+        for _ = 1, 1000 do assert(e:subscribe("x", type)) end
+        assert(e:notify("x", 1))
+        return select(2, e.inbox:notify("x", "", 0))]])
+      assert.same({ "busy", "emitter 'e' got no turn there in time" }, { err.code, err.message })
+    end)
+  end)
+end)
+
+describe("the receiver gets the event error", function()
+  it("for an event of notify that comes too late, and for one that it cannot decode", function()
+    virtual(2, function(s, sender, listener)
+      s:eval(listener, [[
+        codes = {}
+        node.events:on("error", function(err) codes[#codes + 1] = err.code end)
+        e = node:emitter("e", { codecs = { torn = { tostring, function() error("torn") end } } })
+        assert(e:subscribe("torn", print))
+        assert(e:subscribe("x", function() holt.sleep(30) end))]])
+      s:eval(sender, [[
+        e = node:emitter("e", { request_timeout = 2, codecs = { torn = { tostring, tostring } } })
+        assert(node:barrier())
+        e:publish("torn", 1)
+        for _ = 1, 1000 do assert(e:notify("x")) end
+        holt.sleep(5)
+        assert(e:notify("x"))]])
+      s:run(5)
+      assert.same({ "codec", "codec", "busy" }, s:eval(listener, "codes")) -- The subscriber and the request each report the first.
+    end, "ignore")
+  end)
 end)
 
 describe("the log gets one line", function()
@@ -182,7 +264,7 @@ describe("the log gets one line", function()
       assert.equal(20, s:eval(sender, "dropped"))
       assert.equal(1, count_lines(s:output(listener), "run there already"))
       assert.matches("19 more warnings", s:output(listener))
-    end)
+    end, "ignore")
   end)
 
   it("for changes that cannot be decoded", function()

@@ -163,13 +163,16 @@ function M.describe(report)
   return ("%s raised an error: %s\n%s"):format(report.what, text, report.traceback)
 end
 
+---The errors that holt has logged before it raised them.
+M.logged = setmetatable({}, { __mode = "k" }) ---@type table<any, true|nil>
+
 ---As `announce`; an error that no listener hears is logged.
 ---@param raised holt.Raised
 ---@param what string
 ---@param tell? holt.ErrorTeller
 function M.report(raised, what, tell)
   local report = M.announce(raised, what, tell)
-  if not report.is_heard then
+  if not report.is_heard and not M.logged[raised.value] then
     core.log("error", M.describe(report))
   end
 end

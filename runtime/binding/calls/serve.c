@@ -163,7 +163,6 @@ static void run_parked(void *arg, struct holt_task *task) {
 struct reason {
   lua_State *co;
   char text[300], code[65];
-  bool is_refusal; /* One of holt's own services raises it only to tell the caller, so it is not reported. */
 };
 
 /* What a handler raised: message and code of an error table, else a text for it. */
@@ -174,8 +173,6 @@ static void reason_body(lua_State *L, void *arg) {
   if (lua_istable(L, 1)) lua_getfield(L, 1, "value");
   int value = lua_gettop(L);
   if (lua_istable(L, value)) {
-    lua_pushliteral(L, "is_refusal");
-    reason->is_refusal = lua_rawget(L, value) != LUA_TNIL;
     lua_pushliteral(L, "code");
     if (lua_rawget(L, value) == LUA_TSTRING)
       snprintf(reason->code, sizeof reason->code, "%s", lua_tostring(L, -1));
@@ -217,8 +214,7 @@ static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok,
     struct holt_request *request = serving->request;
     serving->request = NULL;
     if (request != NULL) holt_request_fail(request, reason.text, reason.code);
-    if (serve->record != NULL || !reason.is_refusal)
-      holt_script_report(node->script, co, what, node->self_ref);
+    holt_script_report(node->script, co, what, node->self_ref);
   } else if (holt_lua_has_failed(co, count)) {
     holt_script_log_failure(node->script, co, count, NULL);
   }

@@ -174,7 +174,8 @@ local function tally(self, count, heard, failures, first_late)
   end
   if first_late then
     local _, waiting = core.inbox_room(self.box)
-    local err = errors.new("busy", ("%d listeners of emitter '%s' run there already"):format(waiting, self.name))
+    local cause = waiting > 0 and waiting .. " listeners of emitter '%s' run there already" or "emitter '%s' got no turn there in time"
+    local err = errors.new("busy", cause:format(self.name))
     refused = refused or {}
     for number = first_late, count do
       refused[number] = err
@@ -215,18 +216,12 @@ function Inbox:publish(event, bytes)
   return heard > 0, failures and failures.bytes
 end
 
--- Fail the request that the running task handles. Its sender gets the error, and this node does not report it.
----@param err holt.Error
-local function refuse(err)
-  error({ code = err.code, message = err.message, is_refusal = true })
-end
-
 -- The reply to a `publish` whose subscribers have failed.
 ---@param failures holt.InboxFailures
 ---@param takes_errors? boolean A node of 0.4 does not.
 local function reply_with(failures, takes_errors)
   if failures.refused then
-    refuse(failures.refused[1])
+    error(failures.refused[1], 0)
   elseif failures.log and not (takes_errors and core.event().left > 0) then
     failures.log()
   end
@@ -261,7 +256,8 @@ local function take(self, request, contexts)
   end
   local heard, refused = tally(self, 1, core.inbox_take(self.box, { request[2], request[3] }, left, contexts))
   if refused then
-    refuse(refused[1])
+    invoke.logged[refused[1]] = refused[1].code == "busy" or nil
+    error(refused[1], 0)
   end
   return heard > 0, nil, true
 end

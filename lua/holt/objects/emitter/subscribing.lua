@@ -41,11 +41,11 @@ end
 ---@return holt.Subscriber|nil
 function M.find(self, event, f)
   local list = self.own_subscribers:with(event):with(f)
-  local subscriber = list:next()
-  while subscriber and subscriber.is_muted do
-    subscriber = list:next(subscriber)
+  local first, last = list:next(), list:last()
+  if first and first.is_muted then -- All were muted together. Only one can have come since, for others wait for its write.
+    return not last.is_muted and last or nil
   end
-  return subscriber
+  return first
 end
 
 ---@param subscriber holt.Subscriber
