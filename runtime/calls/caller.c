@@ -36,10 +36,11 @@ struct holt_call {
   bool is_patient;
   struct holt_list
       place; /* in a wait queue; once sent, in `bound` of an edge or in calls->watched; or alone */
-  uint64_t move_until_ms; /* so long it may wait for a responder that moves; 0: it has not waited yet */
-  uint8_t *context;       /* owned: the bytes of wire.context, or NULL */
+  uint64_t move_until_ms;  /* so long it may wait for a responder that moves; 0: it has not waited yet */
+  uint8_t *context;        /* owned: the bytes of wire.context, or NULL */
+  struct holt_msg *shared; /* one reference: the bytes of wire.payload, or NULL */
   char node[HOLT_NAME_MAX + 1];
-  uint8_t bytes[]; /* subject, payload */
+  uint8_t bytes[]; /* subject, and the payload unless it is shared */
 };
 
 struct queue {
@@ -50,6 +51,10 @@ struct queue {
 
 static struct holt_call *call_at(const struct holt_list *place) {
   return HOLT_CONTAINER(place, struct holt_call, place);
+}
+
+static bool is_for_annex(const struct holt_call *call) {
+  return call->relayed != NULL && call->relayed->is_for_annex;
 }
 
 static void set_node(struct holt_call *call, struct holt_buf name) {
@@ -71,6 +76,7 @@ static void detach(struct holt_call *call) {
   holt_timer_stop(&call->timer);
   holt_post_cancel(&call->post);
   if (call->context != NULL) free(call->context);
+  holt_msg_release(call->shared);
 }
 
 void holt_call_cancel(struct holt_call *call) {
@@ -108,6 +114,7 @@ void holt_call_fail(struct holt_call *call, int code, bool may_have_run, const c
                                   .may_have_run = may_have_run,
                                   .name = holt_buf_text(name),
                                   .payload = holt_buf_text(why)};
+  if (code == HOLT_EDENIED && !is_for_annex(call)) reply.status = HOLT_REPLY_DENIED;
   if (call->relayed != NULL)
     pass_back(call, reply, holt_err_word(code));
   else
@@ -132,6 +139,10 @@ void holt_calls_tell_closing(struct holt_edge *edge) {
 
 static void lose(struct holt_call *call) {
   holt_call_fail(call, HOLT_EUNREACHABLE, true, "the route to its responder broke; it may have run");
+}
+
+void holt_call_stall(struct holt_call *call) {
+  holt_call_fail(call, HOLT_ESTALLED, call->tried_count > 0, "its responder is silent, and memory is short");
 }
 
 void holt_call_abandon(struct holt_call *call) {
@@ -187,10 +198,6 @@ static int check_room(const struct holt_edge *edge, const struct holt_wire_call 
   return rc == 0 || rc == HOLT_ESTALLED ? rc : HOLT_EFULL;
 }
 
-static bool is_for_annex(const struct holt_call *call) {
-  return call->relayed != NULL && call->relayed->is_for_annex;
-}
-
 /* A patient call that its own node refuses would be tried again at once, for ever. */
 static bool may_run_here(const struct holt_call *call) {
   const struct holt_calls *calls = call->calls;
@@ -231,13 +238,18 @@ static void note_try(struct holt_call *call, const struct holt_call_way *way) {
 /* The first link of the way takes it. A relayed call may wait for room there, as a forwarded one does. */
 static void send_by(struct holt_call *call, const struct holt_call_way *way) {
   struct holt_calls *calls = call->calls;
-  struct holt_msg *msg = holt_msg_new(HOLT_WIRE_CALL, holt_wire_call_size(&call->wire));
+  size_t shared_len = call->shared != NULL ? call->shared->len : 0;
+  struct holt_msg *msg = holt_msg_new(HOLT_WIRE_CALL, holt_wire_call_size(&call->wire) - shared_len);
   if (msg == NULL) {
     holt_call_fail(call, HOLT_ENOMEM, false, "out of memory");
     return;
   }
   note_try(call, way);
-  holt_wire_call_write(msg->data, &call->wire);
+  struct holt_wire_call head = call->wire;
+  head.payload.len -= shared_len;
+  holt_wire_call_write(msg->data, &head);
+  msg->len += (uint32_t)shared_len;
+  if (call->shared != NULL) msg->shared = holt_msg_retain(call->shared);
   msg->born_ms = holt_env_now_ms(calls->env);
   if (way->hops == 0)
     holt_list_push(&holt__calls_edge(way->edge)->bound, &call->place);
@@ -322,12 +334,17 @@ static bool try_next(struct holt_call *call, const struct holt_wire_reply *refus
                                  .tried_count = call->tried_count,
                                  .is_patient = call->is_patient};
   struct holt_call_way way = choose_way(calls, &attempt, !is_for_annex(call));
+  if (way.is_denied) {
+    holt_call_fail(call, HOLT_EDENIED, false, "its responder may not serve it (rules of its certificate)");
+    return true;
+  }
   if (way.edge == NULL) {
     if (call->is_patient || awaits_move(call, refusal)) return false;
     fail_without_way(call, refusal);
     return true;
   }
-  if (call->is_patient && !holt_link_is_up(way.edge->link)) return false;
+  struct holt_link *link = way.edge->link;
+  if (call->is_patient && (!holt_link_is_up(link) || holt_link_hoards_calls(link))) return false;
   int code = call->relayed != NULL && !call->is_patient ? 0 : check_room(way.edge, &call->wire);
   if (code != 0 && call->is_patient) return false;
   if (code != 0)
@@ -368,19 +385,24 @@ static void enqueue(struct holt_call *call) {
   if (!holt_timer_is_active(&calls->retry)) holt_timer_start(&calls->retry, RETRY_MS);
 }
 
+/* The queues take turns, call by call, so that those which share a link all get a part of it. */
 void holt__caller_retry(void *arg) {
   struct holt_calls *calls = arg;
-  HOLT_LIST_EACH(&calls->queues, node, next) {
+  struct holt_list untried;
+  holt_list_init(&untried);
+  holt_list_move(&untried, &calls->queues);
+  for (struct holt_list *node; (node = holt_list_shift(&untried)) != NULL;) {
     struct queue *queue = HOLT_CONTAINER(node, struct queue, node);
     struct holt_list *first = holt_list_shift(&queue->waiters);
-    while (first != NULL && try_next(call_at(first), NULL)) first = holt_list_shift(&queue->waiters);
-    if (first != NULL) {
-      holt_list_push(queue->waiters.next, first);
-      if (!holt_timer_is_active(&calls->retry)) holt_timer_start(&calls->retry, RETRY_MS);
-    } else {
+    if (first == NULL) {
       holt_trie_remove(&calls->queue_by_subject, &queue->item);
-      holt_list_remove(&queue->node);
       free(queue);
+    } else if (try_next(call_at(first), NULL)) {
+      holt_list_push(&untried, node);
+    } else {
+      holt_list_push(queue->waiters.next, first);
+      holt_list_push(&calls->queues, node);
+      if (!holt_timer_is_active(&calls->retry)) holt_timer_start(&calls->retry, RETRY_MS);
     }
   }
 }
@@ -399,8 +421,9 @@ static void begin(void *arg) {
 
 /* The name in `wire` is borrowed until the call ends. */
 static struct holt_call *call_new(struct holt_calls *calls, const struct holt_wire_call *wire,
-                                  bool is_patient) {
-  struct holt_call *call = holt_alloc(sizeof *call + wire->subject.len + wire->payload.len);
+                                  struct holt_msg *shared, bool is_patient) {
+  size_t copied_len = shared != NULL ? 0 : wire->payload.len;
+  struct holt_call *call = holt_alloc(sizeof *call + wire->subject.len + copied_len);
   holt_list_init(&call->place);
   call->is_patient = is_patient;
   call->calls = calls;
@@ -408,8 +431,9 @@ static struct holt_call *call_new(struct holt_calls *calls, const struct holt_wi
   call->wire.origin = calls->overlay->boot;
   call->wire.id = ++calls->next_id;
   call->wire.subject.data = memcpy(call->bytes, wire->subject.data, wire->subject.len);
-  call->wire.payload.data = call->bytes + wire->subject.len;
-  if (wire->payload.len > 0) memcpy(call->bytes + wire->subject.len, wire->payload.data, wire->payload.len);
+  call->wire.payload.data = shared != NULL ? shared->data : call->bytes + wire->subject.len;
+  if (shared != NULL) call->shared = holt_msg_retain(shared);
+  if (copied_len > 0) memcpy(call->bytes + wire->subject.len, wire->payload.data, copied_len);
   call->deadline_ms = holt_env_now_ms(calls->env) + wire->left_ms;
   holt_map_set(&calls->open, call->wire.id, call);
   holt_timer_init(&call->timer, calls->env, on_deadline, call);
@@ -431,12 +455,14 @@ void holt_call_set_context(struct holt_call *call, struct holt_buf context) {
 }
 
 struct holt_call *holt_calls_relay(struct holt_calls *calls, struct holt_relayed *relayed,
-                                   const struct holt_wire_call *wire, bool is_patient) {
-  struct holt_call *call = call_new(calls, wire, is_patient);
+                                   const struct holt_wire_call *wire, struct holt_msg *shared,
+                                   bool is_patient) {
+  struct holt_call *call = call_new(calls, wire, shared, is_patient);
   call->relayed = relayed;
   call->wire.name = holt_buf_text(relayed->name);
   holt_call_set_context(call, wire->context);
-  relayed->bytes += sizeof *call + wire->subject.len + wire->context.len + wire->payload.len;
+  relayed->bytes +=
+      sizeof *call + wire->subject.len + wire->context.len + (shared != NULL ? 0 : wire->payload.len);
   return call;
 }
 
@@ -465,20 +491,39 @@ static int admit(struct holt_calls *calls, const struct holt_wire_call *wire, bo
                       (int)wire->subject.len, subject, (unsigned long long)calls->limits.calls.used);
 }
 
-struct holt_call *holt_calls_call(struct holt_calls *calls, const char *subject, size_t len, uint8_t codec,
-                                  struct holt_buf payload, uint64_t timeout_ms, bool is_patient,
-                                  holt_call_cb cb, void *arg, struct holt_err *err) {
+static struct holt_call *call_own(struct holt_calls *calls, struct holt_buf subject, uint8_t codec,
+                                  struct holt_buf payload, struct holt_msg *shared, uint64_t timeout_ms,
+                                  bool is_patient, holt_call_cb cb, void *arg, struct holt_err *err) {
   struct holt_wire_call wire = {.left_ms = timeout_ms > UINT32_MAX ? UINT32_MAX : (uint32_t)timeout_ms,
                                 .codec = codec,
                                 .name = holt_buf_text(calls->overlay->name),
-                                .subject = holt_buf(subject, len),
+                                .subject = subject,
                                 .payload = payload};
   if (admit(calls, &wire, is_patient, err) != 0) return NULL;
-  struct holt_call *call = call_new(calls, &wire, is_patient);
+  struct holt_call *call = call_new(calls, &wire, shared, is_patient);
   call->cb = cb;
   call->arg = arg;
   holt_env_post(calls->env, &call->post);
   return call;
+}
+
+struct holt_call *holt_calls_call(struct holt_calls *calls, const char *subject, size_t len, uint8_t codec,
+                                  struct holt_buf payload, uint64_t timeout_ms, bool is_patient,
+                                  holt_call_cb cb, void *arg, struct holt_err *err) {
+  return call_own(calls, holt_buf(subject, len), codec, payload, NULL, timeout_ms, is_patient, cb, arg, err);
+}
+
+struct holt_msg *holt_payload_new(struct holt_buf bytes) {
+  struct holt_msg *payload = holt_realloc(NULL, sizeof *payload + bytes.len);
+  *payload = (struct holt_msg){.refs = 1, .len = (uint32_t)bytes.len};
+  memcpy(payload->data, bytes.data, bytes.len);
+  return payload;
+}
+
+struct holt_call *holt_calls_call_shared(struct holt_calls *calls, struct holt_buf subject, uint8_t codec,
+                                         struct holt_msg *payload, uint64_t timeout_ms, holt_call_cb cb,
+                                         void *arg, struct holt_err *err) {
+  return call_own(calls, subject, codec, holt_msg_head(payload), payload, timeout_ms, true, cb, arg, err);
 }
 
 /* --- Replies ----------------------------------------------------------------------------------------- */

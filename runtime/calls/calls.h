@@ -72,6 +72,14 @@ typedef void (*holt_call_cb)(void *arg, const struct holt_call_result *result);
 struct holt_call *holt_calls_call(struct holt_calls *calls, const char *subject, size_t len, uint8_t codec,
                                   struct holt_buf payload, uint64_t timeout_ms, bool is_patient,
                                   holt_call_cb cb, void *arg, struct holt_err *err);
+/* A copy of `bytes` that any number of calls can share. One reference, for holt_msg_release. */
+struct holt_msg *holt_payload_new(struct holt_buf bytes);
+/* A patient call whose payload is retained, and not copied. */
+struct holt_call *holt_calls_call_shared(struct holt_calls *calls, struct holt_buf subject, uint8_t codec,
+                                         struct holt_msg *payload, uint64_t timeout_ms, holt_call_cb cb,
+                                         void *arg, struct holt_err *err);
+/* Give up on a responder that is silent: `cb` gets HOLT_ESTALLED, before this returns. */
+void holt_call_stall(struct holt_call *call);
 /* Give a call that was made on this turn a trace context (copied), once. It is left out if the request does
  * not fit into a frame with it. */
 void holt_call_set_context(struct holt_call *call, struct holt_buf context);
@@ -94,6 +102,7 @@ struct holt_call_way {
   const char *name;       /* borrowed */
   unsigned hops;          /* 0: it is no route of the graph, so the call ends with the session of the edge */
   bool is_indirect;       /* the target is a relay, which chooses the responder */
+  bool is_denied;         /* there is no way, because the certificate of the responder lacks a rule */
 };
 
 /* One attempt of a call to find a way. */
@@ -130,9 +139,11 @@ struct holt_relayed {
   bool is_for_annex; /* only the ways of the gateway count */
   void (*on_end)(struct holt_relayed *relayed);
 };
-/* `relayed` is borrowed until its on_end. Go on with one of the next three. */
+/* `relayed` is borrowed until its on_end. `shared` (retained) has the bytes of the payload, which the caller
+ * counts; with NULL they are copied. Go on with one of the next three. */
 struct holt_call *holt_calls_relay(struct holt_calls *calls, struct holt_relayed *relayed,
-                                   const struct holt_wire_call *wire, bool is_patient);
+                                   const struct holt_wire_call *wire, struct holt_msg *shared,
+                                   bool is_patient);
 void holt_call_begin(struct holt_call *call);
 void holt_call_fail(struct holt_call *call, int code, bool may_have_run, const char *why);
 /* This node closes. A call that was sent ends as "may have run"; else its caller looks for another relay. */

@@ -25,11 +25,13 @@ struct held {
   struct holt_list node; /* in the queue of an edge, or in unrouted */
   uint64_t to;           /* boot */
   uint64_t until_ms;
-  size_t size; /* its part of held.bytes */
+  size_t size; /* Its part of held.bytes. A shared payload counts once: its tag[0] counts the entries. */
   struct holt_msg *msg;
 };
 
 static void let_go(struct holt_calls *calls, struct held *h) {
+  struct holt_msg *shared = h->msg->shared;
+  if (shared != NULL && --shared->tag[0] == 0) calls->held.bytes -= shared->len;
   calls->held.bytes -= h->size;
   holt_list_remove(&h->node);
   holt_msg_release(h->msg);
@@ -56,7 +58,7 @@ static struct holt_edge *first_edge(struct holt_graph *graph, const struct holt_
   struct holt_edge *edge = holt_edge_of(to->way[HOLT_VIEW_ROUTES].first);
   struct holt_wire_call call;
   if (msg->type != HOLT_WIRE_CALL || edge->neighbour.last.relays_all) return edge;
-  if (holt_wire_call_read(holt_buf(msg->data, msg->len), &call, NULL) != 0) return NULL;
+  if (holt_wire_call_read(holt_msg_head(msg), &call, NULL) != 0) return NULL;
   edge = holt_edge_of(holt_graph_way(graph, to, HOLT_OFFER_SERVICE, call.subject).first);
   return holt_link_may(edge->link, HOLT_MAY_SERVE, (const char *)call.subject.data, call.subject.len) ? edge
                                                                                                       : NULL;
@@ -176,9 +178,10 @@ void holt__held_send(struct holt_calls *calls, uint64_t to, struct holt_msg *msg
   bool is_full = is_full_for(calls, msg->len);
   if (is_full) shorten(&msg, "it ran, but too many answers wait for room on the way back");
   struct held *h = holt_alloc(sizeof *h);
-  *h = (struct held){.to = to, .until_ms = until_ms, .size = msg->len + EXTRA, .msg = msg};
+  *h = (struct held){.to = to, .until_ms = until_ms, .size = holt_msg_head(msg).len + EXTRA, .msg = msg};
   holt_list_init(&h->node);
   calls->held.bytes += h->size;
+  if (msg->shared != NULL && msg->shared->tag[0]++ == 0) calls->held.bytes += msg->shared->len;
   if (is_full && msg->type == HOLT_WIRE_CALL)
     give_back(calls, h);
   else if (calls->held.bytes > 2 * (uint64_t)HOLT_HELD_MAX)
@@ -229,7 +232,7 @@ void holt__turn_down(struct holt_calls *calls, const struct holt_wire_call *wire
 void holt__give_back(struct holt_calls *calls, const struct holt_msg *msg, bool was_sent) {
   struct holt_wire_call wire;
   struct holt_wire_reply reply = {.status = HOLT_REPLY_UNREACHABLE, .may_have_run = was_sent};
-  if (msg->type == HOLT_WIRE_CALL && holt_wire_call_read(holt_buf(msg->data, msg->len), &wire, NULL) == 0)
+  if (msg->type == HOLT_WIRE_CALL && holt_wire_call_read(holt_msg_head(msg), &wire, NULL) == 0)
     holt__turn_down(calls, &wire, reply, "");
 }
 

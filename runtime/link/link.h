@@ -95,14 +95,19 @@ struct holt_msg {
   uint32_t refs;
   uint8_t type; /* enum holt_wire_type */
   uint8_t flags;
-  bool is_quiet;    /* housekeeping: takes no room from others; only on_dropped tells of its loss */
-  bool is_reported; /* for the owner, who may set it later: a gap of this node has counted the event */
-  uint64_t born_ms; /* loop time at which it was (or seems to have been) emitted */
-  uint64_t tag[2];  /* for the owner: the bus keeps origin boot and sequence here */
-  uint32_t queued;  /* for link/: how many rings hold it */
-  uint32_t len;
+  bool is_quiet;           /* housekeeping: takes no room from others; only on_dropped tells of its loss */
+  bool is_reported;        /* for the owner, who may set it later: a gap of this node has counted the event */
+  uint64_t born_ms;        /* loop time at which it was (or seems to have been) emitted */
+  uint64_t tag[2];         /* for the owner: the bus keeps origin boot and sequence here */
+  uint32_t queued;         /* for link/: how many rings hold it */
+  uint32_t len;            /* of the whole body */
+  struct holt_msg *shared; /* The end of the body, which other calls have too (one reference); or NULL. */
   uint8_t data[];
 };
+/* The bytes in `data`: the body without its shared end. */
+static inline struct holt_buf holt_msg_head(const struct holt_msg *msg) {
+  return holt_buf(msg->data, msg->len - (msg->shared != NULL ? msg->shared->len : 0));
+}
 /* A message with room for `len` bytes, or NULL when memory is out. One reference. */
 struct holt_msg *holt_msg_new(uint8_t type, size_t len);
 /* The length of its body without a trace context, which is what limits of size apply to. */
@@ -305,6 +310,9 @@ int holt_link_room(struct holt_link *link, enum holt_lane lane, size_t len);
 /* Whether the lane holds so little that a peer which has handled all of it need not have acknowledged it,
  * and there is memory for `len` more bytes. A message that has no room then is no sign of an overload. */
 bool holt_link_is_nearly_empty(struct holt_link *link, enum holt_lane lane, size_t len);
+/* Whether the acknowledgement of a call is a second overdue, while all buffers take much memory. Calls
+ * that can wait then do, so that silent peers leave the rest of the memory to events. */
+bool holt_link_hoards_calls(struct holt_link *link);
 /* Queue `msg` (retained); it is resent after each reconnect until acknowledged. Never refuses: call
  * holt_link_room first where waiting is possible. With an absent peer the oldest may be dropped for it. */
 void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg);

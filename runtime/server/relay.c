@@ -8,10 +8,16 @@
  * Calls under way may end. It turns the others away, and their callers wait for the client to move.
  * - A client wants to move: it gets only the calls that no other client can take, and is released once no
  * call is under way. Its pools stay for HOLT_MOVE_MS; one without a client turns calls away in the same way.
+ * - Calls of one caller with the same large payload, as an emitter makes them, hold and count it once.
+ * - A client may not serve the subject of its emitters: the member offers a *denial* in its place. A call
+ * that finds no responder but a denial fails at once. So a denial takes no call from a node that does serve
+ * it.
  * - Relayed calls take too much memory: a further one is refused with `limit`. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/crc32c.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "server/server.h"
@@ -20,12 +26,16 @@
 #define BYTES_MAX        (256ull * 1024 * 1024)
 #define CLIENT_BYTES_MAX (64ull * 1024 * 1024)
 #define LOOKS_MAX        (2 * HOLT_CALL_TRIES_MAX) /* clients that one call looks at */
+#define SHARED_MIN       512                       /* bytes of a payload from which sharing it pays */
+#define DENIALS_MAX      16 /* of one client, which has a new subject after each end of its session */
+#define EMITTERS         "_holt.emitter."
 
 struct holt_relay {
   struct holt_overlay *overlay;
   struct holt_calls *calls;
   struct holt_list relayed; /* all calls on behalf of others … */
   uint64_t bytes;           /* … and their memory */
+  struct holt_map shares;   /* by their key */
   struct holt_trie pools;
   struct holt_list vacated;  /* the seats of clients that have moved … */
   struct holt_timer vacancy; /* … until their next members offer the subjects */
@@ -39,7 +49,16 @@ struct client {
   struct holt_list relayed; /* the calls of the client … */
   uint64_t bytes;           /* … and their memory */
   struct holt_list seats;   /* one for each subject that it serves */
+  unsigned denials;         /* among its seats */
   enum { STAYING, DRAINING, RELEASED } state;
+};
+
+/* A payload of relayed calls. */
+struct share {
+  struct holt_msg *payload;
+  const struct client *client; /* as in each of its calls */
+  uint64_t key;
+  size_t call_count;
 };
 
 struct relayed {
@@ -48,6 +67,7 @@ struct relayed {
   struct holt_relay *relay;
   struct holt_call *call;
   struct client *client; /* NULL: another node has called an annex */
+  struct share *share;   /* NULL: the call has a copy */
 };
 
 /* One client in one pool. */
@@ -97,11 +117,32 @@ static struct pool *pool_of(struct holt_relay *relay, const char *subject) {
   return pool;
 }
 
+/* The subject of the denial, in `room`. NULL: `subject` is not that of emitters. */
+static const char *denial_of(struct holt_buf subject, char room[64]) {
+  if (subject.len != strlen(EMITTERS) + 16 || memcmp(subject.data, EMITTERS, strlen(EMITTERS)) != 0)
+    return NULL;
+  snprintf(room, 64, "_holt.denied.%.16s", (const char *)subject.data + strlen(EMITTERS));
+  return room;
+}
+
+static bool has_denial(const struct holt_relay *relay, struct holt_buf subject) {
+  char room[64];
+  if (denial_of(subject, room) == NULL) return false;
+  struct holt_buf denial = holt_buf_text(room);
+  return find_pool(relay, denial) != NULL ||
+         holt_graph_nearest(relay->overlay->graph, denial, NULL, 0, 0) != NULL;
+}
+
 static void take_seat(void *arg, const char *subject) {
   struct client *client = arg;
+  char room[64];
   bool may_serve = holt_link_may(client->edge->link, HOLT_MAY_SERVE, subject, strlen(subject));
-  if (!may_serve) holt_link_deny(client->edge->link, HOLT_MAY_SERVE, subject, strlen(subject));
-  struct pool *pool = may_serve ? pool_of(client->relay, subject) : NULL;
+  if (!may_serve) {
+    holt_link_deny(client->edge->link, HOLT_MAY_SERVE, subject, strlen(subject));
+    subject = denial_of(holt_buf_text(subject), room);
+    if (subject == NULL || client->denials++ >= DENIALS_MAX) return;
+  }
+  struct pool *pool = pool_of(client->relay, subject);
   if (pool == NULL) return;
   struct seat *seat = holt_alloc(sizeof *seat);
   *seat = (struct seat){.pool = pool, .client = client};
@@ -169,6 +210,7 @@ static void on_gossip(void *relay, struct holt_edge *from, enum holt_gossip_kind
   if (kind != HOLT_GOSSIP_SERVICES || !holt_link_is_up(from->link)) return;
   holt_list_init(&old);
   holt_list_move(&old, &client->seats);
+  client->denials = 0;
   if (holt_graph_read_services(holt_buf(in.at, holt_reader_left(&in)), from->boot, take_seat, client))
     leave_all(relay, &old);
   else
@@ -211,6 +253,7 @@ static void choose(void *relay, const struct holt_attempt *attempt, struct holt_
     return;
   }
   struct pool *pool = find_pool(relay, attempt->wire->subject);
+  if (pool == NULL && way->edge == NULL) way->is_denied = has_denial(relay, attempt->wire->subject);
   if (pool == NULL || holt_list_is_empty(&pool->seats)) return;
   if (attempt->is_probe) {
     way->edge = NULL;
@@ -230,10 +273,35 @@ static struct holt_link *link_to(void *arg, uint64_t boot) {
 
 /* --- Relayed calls ----------------------------------------------------------------------------------- */
 
+/* NULL: the payload is small, or another one has its key. */
+static struct share *share_of(struct holt_relay *relay, const struct client *client,
+                              const struct holt_wire_call *wire) {
+  struct holt_buf bytes = wire->payload;
+  if (bytes.len < SHARED_MIN) return NULL;
+  uint64_t key = wire->origin ^ holt_crc32c(0, bytes.data, bytes.len);
+  struct share *share = holt_map_get(&relay->shares, key);
+  if (share != NULL) {
+    if (share->client != client || share->payload->len != bytes.len) return NULL;
+    return memcmp(share->payload->data, bytes.data, bytes.len) == 0 ? share : NULL;
+  }
+  share = holt_alloc(sizeof *share);
+  *share = (struct share){.payload = holt_payload_new(bytes), .client = client, .key = key};
+  holt_map_set(&relay->shares, key, share);
+  return share;
+}
+
 static void on_end(struct holt_relayed *base) {
   struct relayed *relayed = HOLT_CONTAINER(base, struct relayed, base);
-  relayed->relay->bytes -= relayed->base.bytes;
-  if (relayed->client != NULL) relayed->client->bytes -= relayed->base.bytes;
+  struct share *share = relayed->share;
+  size_t bytes = relayed->base.bytes;
+  if (share != NULL && --share->call_count == 0) {
+    bytes += share->payload->len;
+    holt_map_remove(&relayed->relay->shares, share->key);
+    holt_msg_release(share->payload);
+    free(share);
+  }
+  relayed->relay->bytes -= bytes;
+  if (relayed->client != NULL) relayed->client->bytes -= bytes;
   holt_list_remove(&relayed->node);
   holt_list_remove(&relayed->of_client);
   free(relayed);
@@ -255,14 +323,17 @@ static void on_request(void *arg, struct holt_edge *from, const struct holt_wire
                               .client = client};
   struct holt_buf name = client != NULL ? holt_buf_text(holt_link_name(from->link)) : wire->name;
   memcpy(relayed->base.name, name.data, name.len);
-  relayed->call = holt_calls_relay(relay->calls, &relayed->base, wire,
+  struct share *share = relayed->share = share_of(relay, client, wire);
+  relayed->call = holt_calls_relay(relay->calls, &relayed->base, wire, share != NULL ? share->payload : NULL,
                                    client != NULL && wire->target == HOLT_WIRE_ANY_LATER);
+  size_t bytes = relayed->base.bytes;
+  if (share != NULL && share->call_count++ == 0) bytes += share->payload->len;
   holt_list_push(&relay->relayed, &relayed->node);
-  relay->bytes += relayed->base.bytes;
+  relay->bytes += bytes;
   holt_list_init(&relayed->of_client);
   if (client != NULL) {
     holt_list_push(&client->relayed, &relayed->of_client);
-    client->bytes += relayed->base.bytes;
+    client->bytes += bytes;
   }
   if (holt_overlay_is_closed(relay->overlay) ||
       (client == NULL && outage(relay, wire->subject, &(uint64_t){0}) != NULL))
@@ -333,6 +404,7 @@ void holt_relay_free(struct holt_relay *relay) {
   end_vacancy(relay);
   HOLT_ASSERT(relay->bytes == 0);
   HOLT_ASSERT(relay->pools.root == NULL);
+  holt_map_free(&relay->shares);
   holt_overlay_attach(relay->overlay, HOLT_LAYER_RELAY, NULL, NULL);
   free(relay);
 }

@@ -69,6 +69,26 @@ describe("a client with rules", function()
     assert.equal(1, select(2, panel:output():gsub("emitter:subscribe: 'panel'", "")))
   end)
 
+  it("is denied at once to publishers anywhere, if it subscribes and may not be called", function()
+    keys("init")
+    local m1 = test.start { name = "m1", script = MEMBER, args = { "2" }, flags = { keys("issue", "m1") } }
+    local m2 = test.start { name = "m2", script = MEMBER, args = { "2" }, connect = { m1 }, flags = { keys("issue", "m2") } }
+    start("deaf", m1, 'assert(node:emitter("alarms"):subscribe("fire", print))', keys("issue", "deaf", "use shop", "write alarms"))
+    local mouth = keys("issue", "mouth", "use shop", "read alarms", "call _holt.emitter.*")
+    for _, publisher in ipairs({ m1, m2, start("mouth", m1, "", mouth), start("mouth", m2, "", mouth) }) do
+      local code, may_have_run = publisher:eval([[
+        alarms, lost = node:emitter("alarms", { request_timeout = 600 }), {}
+        alarms:on("dropped", function(_, _, err) lost[#lost + 1] = err.code end)
+        assert(node:barrier(600))
+        for _ = 1, 3 do assert(alarms:notify("fire")) end
+        local err = select(3, alarms:publish("fire")).deaf
+        return err.code, err.may_have_run]])
+      assert.same({ "denied", false }, { code, may_have_run })
+      publisher:wait_for("#lost == 3")
+      assert.same({ "denied", "denied", "denied" }, publisher:eval("lost"))
+    end
+  end)
+
   it("tells the exports of a far node from foreign messages, with no right but to use the cluster", function()
     keys("init")
     local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }

@@ -217,6 +217,9 @@ function Node:flush(timeout)
   if not self.backend.await_notifications(self, seconds_until(deadline)) then
     return errors.fail("timeout", "flush: events of emitter:notify have not been sent yet")
   end
+  if self.emitter_outboxes then
+    require("holt.objects.emitter.room").await_probes(self, seconds_until(deadline) / 2)
+  end
   return core.node_flush(self, seconds_until(deadline))
 end
 

@@ -243,16 +243,35 @@ function core.node_call(node, subject, timeout, request) end
 ---@return any ...
 function core.node_call_patiently(node, subject, timeout, request) end
 
----The same without waiting. After `true`, the callback gets the results of the call on a later turn.
+---The same for each subject, without waiting. After `true`, the callback gets the place and the results of each call on a later turn.
 ---@param node table
----@param subject string
+---@param subjects (string|false)[] They have one length.
 ---@param timeout number
 ---@param callback fun(...) It must not wait.
 ---@param context string|false|nil Of its trace.
----@param request any
+---@param payload userdata|table Or the request itself.
 ---@return true|nil ok
 ---@return holt.Error? err
-function core.node_post(node, subject, timeout, callback, context, request) end
+function core.node_post(node, subjects, timeout, callback, context, payload) end
+
+---A request in MessagePack, which posted calls share.
+---@param node table
+---@param request any
+---@return userdata payload
+function core.payload_new(node, request) end
+
+---@param payload userdata
+---@return string
+function core.payload_bytes(payload) end
+
+---Calls that were posted keep their bytes.
+---@param payload userdata
+function core.payload_close(payload) end
+
+---End the calls of this subject with `stalled`.
+---@param node table
+---@param subject string
+function core.node_stall_calls(node, subject) end
 
 ---Run the callbacks of the posted calls that have ended.
 ---@param node table

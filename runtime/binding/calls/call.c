@@ -9,12 +9,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "binding/calls/calls.h"
 #include "binding/script/trace.h"
 #include "cluster/cluster.h"
 
+#define PAYLOAD    "holt.payload"
 #define RAISED_MAX 400 /* bytes of what a handler raised, as serve.c sends it */
 
 struct call {
@@ -23,6 +25,7 @@ struct call {
   struct lua_node *node;
   struct holt_call *call; /* NULL once answered */
   int callback_ref;       /* of a posted call; else LUA_NOREF */
+  lua_Integer place;      /* of a posted call, in the list of its subjects */
   struct holt_err err;
   bool may_have_run;
   uint8_t codec;
@@ -141,7 +144,7 @@ static void call_end(struct call *call) {
 
 static void on_result(void *arg, const struct holt_call_result *result) {
   struct call *call = arg;
-  call->err = result->err;
+  if (result->err.code != 0) call->err = result->err;
   call->may_have_run = result->may_have_run;
   call->codec = result->codec;
   memcpy(call->responder, result->node, strlen(result->node) + 1);
@@ -164,7 +167,8 @@ static void tell_callback(lua_State *L, void *arg) {
   struct call *call = arg;
   lua_rawgeti(L, LUA_REGISTRYINDEX, call->callback_ref);
   luaL_unref(L, LUA_REGISTRYINDEX, call->callback_ref);
-  lua_call(L, call_finish(L, &call->wait), 0);
+  lua_pushinteger(L, call->place);
+  lua_call(L, 1 + call_finish(L, &call->wait), 0);
 }
 
 void holt__answers_run(struct lua_node *node) {
@@ -180,19 +184,69 @@ void holt__answers_drop(struct lua_node *node) {
     call_free(HOLT_CONTAINER(at, struct call, node_list));
 }
 
-/* All but CALL come from holt's own modules, which are patient and always use MessagePack. */
-enum manner { CALL, CALL_PATIENTLY, POST };
+/* --- Payloads that several calls share ------------------------------------------------------------------ */
 
-/* A posted call names its context, since one task may post for others. */
-static struct holt_buf context_of(lua_State *L, enum manner manner) {
-  struct holt_buf context = {0};
-  if (manner != POST) return holt__trace_current(L);
-  if (lua_type(L, 5) == LUA_TSTRING) context.data = (const uint8_t *)lua_tolstring(L, 5, &context.len);
-  return context;
+static struct holt_msg **check_payload(lua_State *L, int at) {
+  struct holt_msg **box = luaL_checkudata(L, at, PAYLOAD);
+  luaL_argcheck(L, *box != NULL, at, "it is closed");
+  return box;
 }
 
-static int call_by(lua_State *L, enum manner manner) {
-  bool is_ours = manner != CALL;
+/* The value at `at`, which is on top. One reference. */
+static struct holt_msg *encode_payload(lua_State *L, struct lua_node *node, int at) {
+  struct holt_buf bytes;
+  struct holt_err err;
+  if (holt__values_encode(L, node->codecs, HOLT_CODEC_MSGPACK, at, "", 1, &bytes, &err) != 0)
+    holt_lua_raise(L, err.code, "%s", err.message);
+  return holt_payload_new(bytes);
+}
+
+/* payload_new(node, request) -> the request in MessagePack, outside of Lua's heap */
+static int l_payload_new(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  struct holt_msg **box = lua_newuserdatauv(L, sizeof(struct holt_msg *), 0);
+  *box = NULL;
+  luaL_setmetatable(L, PAYLOAD);
+  lua_insert(L, 2);
+  *box = encode_payload(L, node, 3);
+  lua_settop(L, 2);
+  return 1;
+}
+
+/* payload_bytes(payload) -> a string */
+static int l_payload_bytes(lua_State *L) {
+  const struct holt_msg *payload = *check_payload(L, 1);
+  lua_pushlstring(L, (const char *)payload->data, payload->len);
+  return 1;
+}
+
+/* payload_close(payload) */
+static int l_payload_close(lua_State *L) {
+  struct holt_msg **box = luaL_checkudata(L, 1, PAYLOAD);
+  holt_msg_release(*box);
+  *box = NULL;
+  return 0;
+}
+
+/* --- Making calls --------------------------------------------------------------------------------------- */
+
+static struct call *call_new(struct lua_node *node, struct holt_buf subject, int callback_ref) {
+  struct call *call = holt_alloc(sizeof *call);
+  call->callback_ref = callback_ref;
+  call->node = holt__node_retain(node);
+  holt_list_push(&node->calls->waiting, &call->node_list);
+  memcpy(call->subject, subject.data, subject.len);
+  return call;
+}
+
+static int fail_closed(lua_State *L) {
+  struct holt_err err;
+  holt_err_set(&err, HOLT_ECLOSED, "the node is closed; nothing was sent");
+  return push_failure(L, &err, false);
+}
+
+/* Patient calls come from holt's own modules, which always use MessagePack. */
+static int call_by(lua_State *L, bool is_patient) {
   struct lua_node *node = holt__check_node(L, 1);
   struct holt_buf subject = {0}, payload = {0};
   subject.data = (const uint8_t *)luaL_checklstring(L, 2, &subject.len);
@@ -200,14 +254,10 @@ static int call_by(lua_State *L, enum manner manner) {
   struct holt_err err = {0};
   if (holt_subject_check((const char *)subject.data, subject.len, false, &err) != 0)
     return luaL_argerror(L, 2, err.message);
-  if (node->node == NULL) {
-    holt_err_set(&err, HOLT_ECLOSED, "the node is closed; nothing was sent");
-    return push_failure(L, &err, false);
-  }
-  if (manner != POST) holt_wait_check(L);
-  uint8_t codec = is_ours ? HOLT_CODEC_MSGPACK : holt__codec_of(node->codecs, subject);
-  int rc =
-      holt__values_encode(L, node->codecs, codec, manner == POST ? 6 : 4, "node:call", 3, &payload, &err);
+  if (node->node == NULL) return fail_closed(L);
+  holt_wait_check(L);
+  uint8_t codec = is_patient ? HOLT_CODEC_MSGPACK : holt__codec_of(node->codecs, subject);
+  int rc = holt__values_encode(L, node->codecs, codec, 4, "node:call", 3, &payload, &err);
   if (rc > 0) { /* [4] is nil, [5] what the codec says */
     lua_settop(L, 5);
     return 2;
@@ -217,49 +267,82 @@ static int call_by(lua_State *L, enum manner manner) {
     holt_err_code(&err, HOLT_ECLOSED);
     return push_failure(L, &err, false);
   }
-  int callback_ref = LUA_NOREF;
-  if (manner == POST) {
-    lua_pushvalue(L, 4);
-    callback_ref = luaL_ref(L, LUA_REGISTRYINDEX);
-  }
-  struct call *call = holt_alloc(sizeof *call);
-  call->callback_ref = callback_ref;
-  call->node = holt__node_retain(node);
-  holt_list_init(&call->node_list);
-  memcpy(call->subject, subject.data, subject.len);
+  struct call *call = call_new(node, subject, LUA_NOREF);
   call->call = holt_calls_call(holt_node_calls(node->node), call->subject, subject.len, codec, payload,
-                               timeout_ms, is_ours, on_result, call, &err);
+                               timeout_ms, is_patient, on_result, call, &err);
   if (call->call == NULL) {
-    luaL_unref(L, LUA_REGISTRYINDEX, callback_ref);
     call_free(call);
     return push_failure(L, &err, false);
   }
-  if (holt_script_is_traced(node->script)) holt_call_set_context(call->call, context_of(L, manner));
-  holt_list_push(&node->calls->waiting, &call->node_list);
-  if (manner == POST) {
-    lua_pushboolean(L, 1);
-    return 1;
-  }
+  if (holt_script_is_traced(node->script)) holt_call_set_context(call->call, holt__trace_current(L));
   holt_wait_init(&call->wait, L, call_finish, call_cancel);
   return holt_wait_park(L, &call->wait);
 }
 
 /* call(node, subject, timeout, request?) -> what the handler returned | nil, err */
 static int l_call(lua_State *L) {
-  return call_by(L, CALL);
+  return call_by(L, false);
 }
 
 /* call_patiently(node, subject, timeout, request?): the same, but waits for a responder with room. For holt's
  * own modules; always in MessagePack. */
 static int l_call_patiently(lua_State *L) {
-  return call_by(L, CALL_PATIENTLY);
+  return call_by(L, true);
 }
 
-/* post(node, subject, timeout, callback, context | nil, request) -> true | nil, err. As call_patiently, but
- * it returns at once. After true, `callback` gets the results of the call; it must not wait. */
+/* The calls of l_post. All fail, or none. */
+static int post_all(lua_State *L, struct lua_node *node, struct holt_msg *payload, uint64_t timeout_ms,
+                    struct holt_err *err) {
+  struct holt_buf subject, context = {0};
+  if (lua_type(L, 5) == LUA_TSTRING) context.data = (const uint8_t *)lua_tolstring(L, 5, &context.len);
+  for (lua_Integer place = 1; lua_rawgeti(L, 2, place) != LUA_TNIL; place++) {
+    subject.data = (const uint8_t *)lua_tolstring(L, -1, &subject.len);
+    lua_pop(L, 1);
+    if (subject.data == NULL) continue;
+    HOLT_ASSERT(subject.len <= HOLT_SUBJECT_MAX);
+    lua_pushvalue(L, 4);
+    struct call *call = call_new(node, subject, luaL_ref(L, LUA_REGISTRYINDEX));
+    call->place = place;
+    call->call = holt_calls_call_shared(holt_node_calls(node->node), subject, HOLT_CODEC_MSGPACK, payload,
+                                        timeout_ms, on_result, call, err);
+    if (call->call == NULL) {
+      luaL_unref(L, LUA_REGISTRYINDEX, call->callback_ref);
+      call_free(call);
+      return err->code;
+    }
+    if (context.len > 0) holt_call_set_context(call->call, context);
+  }
+  return 0;
+}
+
+/* post(node, subjects, timeout, callback, context | nil, payload | request) -> true | nil, err. As
+ * call_patiently for each of a list of subjects of one length, which may have false in places, but it returns
+ * at once. After true, `callback` gets the place and the results of each call; it must not wait. The calls
+ * name their context, since one task may post for others. */
 static int l_post(lua_State *L) {
-  luaL_checktype(L, 4, LUA_TFUNCTION);
-  return call_by(L, POST);
+  struct lua_node *node = holt__check_node(L, 1);
+  luaL_checktype(L, 2, LUA_TTABLE);
+  uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
+  if (node->node == NULL) return fail_closed(L);
+  struct holt_msg *payload =
+      lua_istable(L, 6) ? encode_payload(L, node, 6) : holt_msg_retain(*check_payload(L, 6));
+  struct holt_err err;
+  int rc = post_all(L, node, payload, timeout_ms, &err);
+  holt_msg_release(payload);
+  if (rc != 0) return push_failure(L, &err, false);
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
+/* stall_calls(node, subject): the calls of this subject end with `stalled`. */
+static int l_stall_calls(lua_State *L) {
+  const char *subject = luaL_checkstring(L, 2);
+  struct lua_node *node = holt__check_node(L, 1);
+  HOLT_LIST_EACH(&node->calls->waiting, at, next) {
+    struct call *call = HOLT_CONTAINER(at, struct call, node_list);
+    if (strcmp(call->subject, subject) == 0) holt_call_stall(call->call);
+  }
+  return 0;
 }
 
 /* take_answers(node): run the callbacks of the posted calls that have ended. An exit needs this, because it
@@ -278,9 +361,19 @@ static int l_frame_max(lua_State *L) {
 }
 
 void holt__binding_calls(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"node_call", l_call},           {"node_call_patiently", l_call_patiently},
-      {"node_post", l_post},           {"node_take_answers", l_take_answers},
-      {"node_frame_max", l_frame_max}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"node_call", l_call},
+                                       {"node_call_patiently", l_call_patiently},
+                                       {"node_post", l_post},
+                                       {"node_take_answers", l_take_answers},
+                                       {"node_frame_max", l_frame_max},
+                                       {"node_stall_calls", l_stall_calls},
+                                       {"payload_new", l_payload_new},
+                                       {"payload_bytes", l_payload_bytes},
+                                       {"payload_close", l_payload_close},
+                                       {NULL, NULL}};
+  luaL_newmetatable(L, PAYLOAD);
+  lua_pushcfunction(L, l_payload_close);
+  lua_setfield(L, -2, "__gc");
+  lua_pop(L, 1);
   luaL_setfuncs(L, functions, 0);
 }

@@ -78,6 +78,14 @@ static void count_sent(struct holt_conn *conn, struct holt_writer *out, size_t b
 
 /* --- Taking turns -------------------------------------------------------------------------------------- */
 
+/* So many bytes of the body, from the offset `at` on. */
+static void put_body(struct holt_writer *out, const struct holt_msg *msg, size_t at, size_t len) {
+  struct holt_buf head = holt_msg_head(msg);
+  size_t own = at < head.len ? head.len - at : 0;
+  if (own > 0) holt_write_bytes(out, head.data + at, own < len ? own : len);
+  if (own < len) holt_write_bytes(out, msg->shared->data + (at + own - head.len), len - own);
+}
+
 /* The next piece of the side's frame; the first one has `header` in front. */
 static void put_piece(struct holt_bulk *bulk, struct holt_cut *cut, struct holt_buf header,
                       struct holt_writer *out) {
@@ -86,7 +94,7 @@ static void put_piece(struct holt_bulk *bulk, struct holt_cut *cut, struct holt_
   struct holt_frame piece = {.len = (uint32_t)(header.len + len), .type = HOLT_WIRE_PIECE, .lane = cut->lane};
   holt_frame_write(holt_writer_grow(out, HOLT_WIRE_HEADER), &piece);
   holt_write_bytes(out, header.data, header.len);
-  holt_write_bytes(out, cut->msg->data + cut->sent, len);
+  put_body(out, cut->msg, cut->sent, len);
   cut->sent += (uint32_t)len;
   if (cut->sent < cut->msg->len) return;
   holt_msg_release(cut->msg);
@@ -96,15 +104,19 @@ static void put_piece(struct holt_bulk *bulk, struct holt_cut *cut, struct holt_
 /* The whole message, or its first piece, which ends the turn. */
 static void put_message(struct holt_bulk *bulk, enum holt_lane lane, struct holt_msg *msg, uint64_t age_ms,
                         struct holt_writer *out) {
-  if (!bulk->is_cutting || msg->len <= bulk->flight.step) {
-    holt__put_frame(out, (enum holt_wire_type)msg->type, lane, age_ms, msg->data, msg->len);
-    return;
-  }
-  uint8_t header[HOLT_WIRE_HEADER];
   struct holt_frame frame = {.len = msg->len,
                              .type = msg->type,
                              .lane = (uint8_t)lane,
                              .age_ms = age_ms > UINT32_MAX ? UINT32_MAX : (uint32_t)age_ms};
+  if (!bulk->is_cutting || msg->len <= bulk->flight.step) {
+    struct holt_buf head = holt_msg_head(msg);
+    uint8_t *at = holt_writer_grow(out, HOLT_WIRE_HEADER + msg->len);
+    holt_frame_write(at, &frame);
+    memcpy(at + HOLT_WIRE_HEADER, head.data, head.len);
+    if (msg->shared != NULL) memcpy(at + HOLT_WIRE_HEADER + head.len, msg->shared->data, msg->shared->len);
+    return;
+  }
+  uint8_t header[HOLT_WIRE_HEADER];
   holt_frame_write(header, &frame);
   struct holt_cut *cut = &bulk->cuts[bulk->turn];
   *cut = (struct holt_cut){.msg = holt_msg_retain(msg), .lane = (uint8_t)lane};

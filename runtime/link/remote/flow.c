@@ -130,6 +130,12 @@ bool holt_link_is_nearly_empty(struct holt_link *link, enum holt_lane lane, size
   return has_little_open(link, lane);
 }
 
+bool holt_link_hoards_calls(struct holt_link *link) {
+  if (!holt__budget_exceeds(link->links, 2)) return false;
+  return holt__resend_lag_ms(link->resend, HOLT_LANE_CALL) >
+         link->links->config.ack_interval_ms + HOLT_STALLED_MS;
+}
+
 /* Tell those who wait as soon as there is any room: an acknowledgement covers many messages, so this is not
  * done for each single one. Waiting for more room than that could wait for ever, when the other side waits
  * for us. */

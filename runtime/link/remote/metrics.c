@@ -10,7 +10,7 @@ uint64_t holt_link_window(const struct holt_link *link) {
 }
 
 uint64_t holt_link_lag_ms(struct holt_link *link) {
-  return holt__resend_lag_ms(link->resend);
+  return holt__resend_lag_ms(link->resend, HOLT_LANE_BUS);
 }
 
 uint64_t holt_link_heard_ms(const struct holt_link *link) {

@@ -71,8 +71,8 @@ uint64_t holt__resend_oldest_ms(struct holt__resend *resend) {
   return oldest_ms;
 }
 
-uint64_t holt__resend_lag_ms(struct holt__resend *resend) {
-  struct holt_ring *unacked = &resend->out[HOLT_LANE_BUS].unacked;
+uint64_t holt__resend_lag_ms(struct holt__resend *resend, enum holt_lane lane) {
+  struct holt_ring *unacked = &resend->out[lane].unacked;
   size_t at = holt__ring_first(unacked);
   if (at == unacked->count) return 0;
   uint64_t now = holt_env_now_ms(resend->links->env), born_ms = holt__ring_at(unacked, at)->born_ms;

@@ -21,18 +21,19 @@ struct holt_msg *holt_msg_new_with_tail(uint8_t type, size_t len, size_t tail) {
 }
 
 size_t holt_msg_bare_len(const struct holt_msg *msg) {
-  return msg->len - holt_wire_context_bytes(msg->type, holt_buf(msg->data, msg->len));
+  return msg->len - holt_wire_context_bytes(msg->type, holt_msg_head(msg));
 }
 
 struct holt_msg *holt_msg_bare_copy(const struct holt_msg *msg) {
   size_t len = holt_msg_bare_len(msg);
   HOLT_ASSERT(len < msg->len);
-  struct holt_msg *copy = holt_realloc(NULL, sizeof *copy + len);
+  struct holt_msg *copy = holt_realloc(NULL, sizeof *copy + holt_msg_head(msg).len - (msg->len - len));
   *copy = *msg;
+  if (copy->shared != NULL) holt_msg_retain(copy->shared);
   copy->refs = 1;
   copy->queued = 0;
   copy->len = (uint32_t)len;
-  holt_wire_strip_context(copy->data, msg->type, holt_buf(msg->data, msg->len));
+  holt_wire_strip_context(copy->data, msg->type, holt_msg_head(msg));
   return copy;
 }
 
@@ -42,7 +43,9 @@ struct holt_msg *holt_msg_retain(struct holt_msg *msg) {
 }
 
 void holt_msg_release(struct holt_msg *msg) {
-  if (msg != NULL && --msg->refs == 0) free(msg);
+  if (msg == NULL || --msg->refs > 0) return;
+  if (msg->shared != NULL && --msg->shared->refs == 0) free(msg->shared);
+  free(msg);
 }
 
 /* --- Ring ----------------------------------------------------------------------------------------- */
@@ -64,12 +67,16 @@ static void count_out(struct holt_ring *ring, const struct holt_msg *msg) {
 }
 
 static struct holt_msg *load(const struct holt_ring *ring, struct holt_msg *msg) {
-  if (ring->load != NULL && msg->queued++ == 0) *ring->load += sizeof *msg + msg->len;
+  if (ring->load == NULL || msg->queued++ > 0) return msg;
+  *ring->load += sizeof *msg + msg->len;
+  if (msg->shared != NULL && msg->shared->queued++ > 0) *ring->load -= msg->shared->len;
   return msg;
 }
 
 static struct holt_msg *unload(const struct holt_ring *ring, struct holt_msg *msg) {
-  if (ring->load != NULL && --msg->queued == 0) *ring->load -= sizeof *msg + msg->len;
+  if (ring->load == NULL || --msg->queued > 0) return msg;
+  if (msg->shared != NULL && --msg->shared->queued > 0) *ring->load += msg->shared->len;
+  *ring->load -= sizeof *msg + msg->len;
   return msg;
 }
 

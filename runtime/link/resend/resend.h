@@ -45,8 +45,8 @@ uint64_t holt__resend_count(const struct holt__resend *resend);
 uint64_t holt__resend_events(const struct holt__resend *resend, uint64_t max);
 /* When the oldest message was emitted; UINT64_MAX: there is none. */
 uint64_t holt__resend_oldest_ms(struct holt__resend *resend);
-/* As holt_link_lag_ms. */
-uint64_t holt__resend_lag_ms(struct holt__resend *resend);
+/* As holt_link_lag_ms, for any lane. */
+uint64_t holt__resend_lag_ms(struct holt__resend *resend, enum holt_lane lane);
 /* A number that changes with each message of the lane, in either direction. */
 uint64_t holt__resend_traffic(const struct holt__resend *resend, enum holt_lane lane);
 /* Bytes of the lane's messages that have never been written. */

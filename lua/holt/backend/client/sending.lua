@@ -13,6 +13,7 @@ local defer = require("holt.util.defer")
 local lists = require("holt.util.lists")
 local outbox = require("holt.objects.emitter.outbox")
 local reports = require("holt.objects.emitter.reports")
+local room = require("holt.objects.emitter.room")
 local sending = require("holt.objects.emitter.sending")
 local snapshots = require("holt.backend.client.snapshot")
 local subscriptions = require("holt.objects.emitter.subscriptions")
@@ -181,7 +182,7 @@ end
 ---@return holt.Round
 local function begin_round(node)
   local before = last_rounds[node]
-  local round = { items = {}, size = 0, pending = reports.begin(node), over = core.gate() }
+  local round = { items = {}, size = 0, pending = reports.begin(node, 1), over = core.gate() }
   round.overdue_at, round.hold = core.now() + OVERDUE, write_order.hold(node)
   core.go_lasting(run, node, round, before and before.over)
   last_rounds[node] = round
@@ -295,6 +296,7 @@ function M.notify(self, event, bytes)
   local write_hold <close> = write_order.hold(self.node)
   write_hold:extend(receivers)
   if may_wait and not core.current() then
+    room.await_probes(self.node, self.timeout)
     core.sleep(0) -- This turn sends the event. The main thread of plain Lua may end without another one.
   end
   if not has_receivers then

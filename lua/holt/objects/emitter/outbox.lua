@@ -1,4 +1,4 @@
---- The events on their way to one node. They are bounded in bytes; a sender beyond that waits, first come, first served.
+--- The events on their way to one node. They are bounded in bytes, for each node and for all nodes together.
 --
 -- They are calls of the subject that the node serves under its id:
 --
@@ -8,205 +8,457 @@
 -- | `notify`: { emitter, event, bytes, false }           | is_heard, nil, true                                  |
 -- | a batch: { emitter, false, false, false, events }    | how many were heard, the refusals by number, true    |
 --
--- The events that `notify` sends in one turn of the loop form a batch. A node of 0.4 replies with one value, and hears nothing of a
--- batch. So a node gets batches only after a reply with three values.
+-- A node of 0.4 replies with one value, and hears nothing of a batch. So the first call of `notify` is a *probe*: later events wait in
+-- a backlog until its reply shows whether the node takes batches.
 --
 -- The trace context of an event is that of its call. The call of a batch has a list of contexts in that place.
 -- @module holt.objects.emitter.outbox
 local core = require("holt.core")
 local errors = require("holt.errors")
 local reports = require("holt.objects.emitter.reports")
-local trace = require("holt.trace")
 local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
-local node_call_patiently, node_post = core.node_call_patiently, core.node_post
+local node_call_patiently, node_post, settle = core.node_call_patiently, core.node_post, reports.settle
 
 local BYTES_MAX = 16 * 1024 * 1024
-local BATCH_BYTES = 256 * 1024
+local TOTAL_BYTES_MAX = 64 * 1024 * 1024
 local EVENT_COST = 256 -- bytes of memory that an event takes beside its name and its values
 local CALL_COST = 1536 -- bytes of memory that a call takes beside its events
-local STALLED = 1 -- seconds without an answer, with a full box
+local STALLED = 1 -- seconds of waiting without an answer
 local SILENT = 0.25 -- seconds without an answer after which a client's writes do not wait for the node
+local ENDS_BACKLOG = { closed = true, denied = true, stalled = true } -- These errors of a probe hold for the events behind it.
 
 M.SUBJECT = "_holt.emitter.%016x"
-M.EVENT_COST = EVENT_COST
+M.TOTAL_BYTES_MAX, M.EVENT_COST, M.CALL_COST, M.STALLED = TOTAL_BYTES_MAX, EVENT_COST, CALL_COST, STALLED
 M.FRAME_REST = 512 -- bytes of a frame beside the event and the names
 
+---What the outboxes of a node share. Its clock runs only while a sender waits for room, since a busy sender reads no answers.
+---@class holt.OutboxPool
+---@field bytes integer Each request counts once, and each call of it.
+---@field turns holt.WaitQueue The outboxes whose first waiter lacks only room in the pool.
+---@field waiting integer The number of senders that wait.
+---@field clock number Seconds, up to `since`.
+---@field since number
+---@field look_at number Before this time of the clock, nobody looks for a node to leave out.
+
 ---@class holt.EmitterOutbox
----@field package node holt.Node
----@field package subject string
----@field package bytes integer
----@field package waiters holt.WaitQueue
+---@field node holt.Node
+---@field pool holt.OutboxPool
+---@field subject string
+---@field bytes integer
+---@field bytes_max integer 0 while the node is left out. An empty box has room for anything.
+---@field waiters holt.WaitQueue Each has a `receiver`, a `request` and a `deadline`.
+---@field heard number The pool's clock at the last answer, or when an answer became due.
+---@field failed_at number When a call of a node that is left out last ended.
+---@field batch holt.Batch|false It has not been sent yet.
+---@field package has_turn? boolean It is in the pool's `turns`.
 ---@field package answers integer How many have come.
 ---@field package posted integer The events of `notify` that were sent.
 ---@field package settled integer Those of them that were answered, or given up.
----@field package progress? holt.WaitQueue It is woken when `settled` rises.
+---@field package progress holt.WaitQueue|false It is woken when `settled` rises.
 ---@field package silent_at? integer The value of `answers` when the node was last found silent.
----@field package is_stalled? boolean
 ---@field package takes_batches? boolean
----@field package batch? holt.Batch It has not been sent yet.
+---@field probe holt.EmitterRequest|false
+---@field backlog holt.WaitQueue|false Its entries are like `waiters`, but they have their room.
 local Outbox = {}
 Outbox.__index = Outbox
 
 ---@class holt.Node
 ---@field emitter_outboxes? table<integer, holt.EmitterOutbox> By the id of the receiving node.
+---@field emitter_pool? holt.OutboxPool
 
----@class holt.Batch
+---One event or one batch, for any number of nodes.
+---@class holt.EmitterRequest
 ---@field emitter holt.SharedEmitter
----@field to string The name of the node.
----@field events string[] The name and the bytes of each.
----@field contexts? table<integer, string> By the number of the event.
+---@field fields? any[] As in the table above. A sender that has no further use for them removes them.
+---@field payload? userdata The encoded fields, while there are calls and later ones may follow.
+---@field has_waiters? boolean
 ---@field size integer
----@field size_max integer
----@field pending holt.PendingEvents
+---@field calls integer
+---@field count integer Its events of `notify`.
+---@field event? string The name, if it has one such event.
+---@field context? string|false Of the call.
+---@field contexts? table<integer, string> Those of a batch, by the number of the event.
+---@field singles? holt.EmitterRequest[] One for each event of a batch.
+---@field on_reply? fun(to: string, is_heard: boolean|nil, err: any) Of a `publish`. It must not wait.
 
 --- Room ----------------------------------------------------------------------------------------------------------------
 
--- Those that waited longest get what room there is.
-local function admit(self)
-  local waiters = self.waiters
-  while waiters.first and (self.bytes == 0 or self.bytes + waiters.first.size <= BYTES_MAX) do
-    self.bytes = self.bytes + waiters.first.size
-    waiters:wake(waiters.first, true)
-  end
+---@param pool holt.OutboxPool
+---@return number
+function M.clock(pool)
+  return pool.waiting == 0 and pool.clock or pool.clock + core.now() - pool.since
 end
 
----Whether there is room for `size` bytes now. An empty box has room for anything.
+---Whether there is room for `size` bytes now.
 ---@param size integer
 ---@return boolean
 function Outbox:has_room(size)
-  return not self.waiters.first and (self.bytes + size <= BYTES_MAX or self.bytes == 0)
+  if self.waiters.count > 0 or self.pool.bytes >= TOTAL_BYTES_MAX then
+    return false
+  end
+  local bytes = self.batch and self.bytes + self.batch.size or self.bytes
+  return bytes == 0 or bytes + size <= self.bytes_max
 end
 
----Wait for room for an event, which the caller then sends at once.
+---Sort the subscribers of an event by whether they have room for it.
+---@param list holt.Receiver[]
+---@param size integer
+---@return holt.Receiver[] ready
+---@return holt.Receiver|nil own This node.
+---@return holt.Receiver[]|nil full
+---@return boolean is_idle Nothing is on its way to any of them.
+function M.sort_out(list, size)
+  local own, full, is_idle = nil, nil, true
+  for i = 1, #list do
+    local receiver = list[i]
+    local box = receiver.outbox
+    if not box then
+      own = receiver
+    elseif box.bytes > 0 or box.batch or box.pool.bytes >= TOTAL_BYTES_MAX then -- Any other box has no waiters.
+      is_idle = false
+      if not box:has_room(size) then
+        full = full or {}
+        table.insert(full, receiver)
+      end
+    end
+  end
+  if not (own or full) then
+    return list, nil, nil, is_idle
+  end
+  local ready, next_full = {}, 1
+  for i = 1, #list do
+    if full and list[i] == full[next_full] then
+      next_full = next_full + 1
+    elseif list[i] ~= own then
+      ready[#ready + 1] = list[i]
+    end
+  end
+  return ready, own, full, is_idle
+end
+
+-- Those that waited longest get what room there is.
 ---@param self holt.EmitterOutbox
+local function admit(self)
+  local waiters = self.waiters
+  while waiters.first do
+    local waiter = waiters.first
+    if self.bytes > 0 and self.bytes + waiter.request.size > self.bytes_max then
+      return
+    elseif self.pool.bytes >= TOTAL_BYTES_MAX then
+      self.has_turn = self.has_turn or self.pool.turns:push({ box = self }) ~= nil
+      return
+    end
+    waiters:wake(waiter, true)
+    local request = waiter.request
+    M.send({ waiter.receiver }, request, request.on_reply and math.max(0, waiter.deadline - core.now()) or request.emitter.timeout)
+  end
+end
+
+Outbox.admit = admit
+
+-- The node owed no answer, and now does. One that is left out stays so while its calls keep failing.
+---@param self holt.EmitterOutbox
+---@param clock number
+local function expect_answer(self, clock)
+  if self.bytes_max > 0 or core.now() > self.failed_at + STALLED then
+    self.heard, self.bytes_max = clock, BYTES_MAX
+  end
+end
+
+-- Room has come back in this box, and in its pool.
+---@param self holt.EmitterOutbox
+local function wake_waiters(self)
+  local pool = self.pool
+  while pool.turns.first and pool.bytes < TOTAL_BYTES_MAX do
+    local box = pool.turns.first.box
+    pool.turns:remove(pool.turns.first)
+    box.has_turn = false
+    admit(box)
+  end
+  admit(self)
+end
+
+--- Calls ---------------------------------------------------------------------------------------------------------------
+
+---The request for one event of `notify`.
+---@param emitter holt.SharedEmitter
+---@param event string
+---@param bytes string
+---@param context? string|false
+---@return holt.EmitterRequest
+function M.single(emitter, event, bytes, context)
+  local fields, size = { emitter.name, event, bytes, false }, #event + #bytes + EVENT_COST + (context and #context or 0)
+  return { emitter = emitter, fields = fields, size = size, calls = 0, count = 1, event = event, context = context }
+end
+
+---@param request holt.EmitterRequest
+---@return holt.EmitterRequest[]
+local function singles_of(request)
+  if not request.singles then
+    local _, fields = core.msgpack_decode(core.payload_bytes(assert(request.payload)))
+    local singles, events, contexts = {}, fields[5], request.contexts or {}
+    for number = 1, request.count do
+      singles[number] = M.single(request.emitter, events[2 * number - 1], events[2 * number], contexts[number])
+    end
+    request.singles = singles
+  end
+  return request.singles
+end
+
+-- Report the events of `notify` that a node has not taken. `refused` is the error of the call, or the refusals of a batch.
+---@param request holt.EmitterRequest
+local function report(request, to, heard, refused)
+  if not refused then
+    return
+  elseif request.event then
+    return reports.drop(request.emitter, request.event, to, refused)
+  end
+  for number, single in ipairs(singles_of(request)) do
+    local err = heard == nil and refused or refused[number]
+    if err and heard then
+      err = errors.new("remote_error", err.message, { node = to, remote = core.mark_err(err), may_have_run = false })
+    end
+    if err then
+      reports.drop(request.emitter, assert(single.event), to, err)
+    end
+  end
+end
+
+local dispatch, end_probe
+
+-- Count a call of the request to each of these nodes.
+---@param receivers holt.Receiver[]
+---@param request holt.EmitterRequest
+---@return (string|false)[] subjects False for a node whose call needs `dispatch`.
+---@return boolean is_plain There is no such node.
+local function charge(receivers, request)
+  local node, calls, count = request.emitter.node, #receivers, request.count
+  local pool, cost, subjects, is_plain = node.emitter_pool, request.size + CALL_COST, { false, false }, true ---@cast pool -nil
+  local clock = pool.waiting == 0 and pool.clock or M.clock(pool)
+  local before = request.calls
+  request.calls, pool.bytes = before + calls, pool.bytes + calls * CALL_COST + (before == 0 and request.size or 0)
+  if count > 0 then
+    reports.begin(node, calls * count)
+  end
+  for i = 1, calls do
+    local box = receivers[i].outbox ---@cast box -nil
+    local bytes, posted = box.bytes, box.posted
+    if bytes == 0 and box.bytes_max > 0 then
+      box.heard = clock
+    elseif bytes == 0 or count > 0 and posted == box.settled then
+      expect_answer(box, clock)
+    end
+    box.bytes, box.posted = bytes + cost, posted + count
+    if box.takes_batches and not box.backlog then
+      subjects[i] = box.subject
+    else
+      subjects[i], is_plain = false, false
+    end
+  end
+  local is_used_later = count > 1 or not is_plain or request.has_waiters
+  if is_used_later and not request.payload then
+    request.payload = core.payload_new(node, request.fields)
+  end
+  return subjects, is_plain
+end
+
+-- A call has ended. `heard` is the first value of its reply, if one has come.
+---@param self holt.EmitterOutbox
+local function end_call(self, size, heard, takes_batches)
+  local pool = self.pool
+  self.bytes, pool.bytes = self.bytes - size - CALL_COST, pool.bytes - CALL_COST
+  if heard ~= nil then
+    self.answers, self.takes_batches = self.answers + 1, takes_batches or false
+    self.heard, self.bytes_max = pool.waiting == 0 and pool.clock or M.clock(pool), BYTES_MAX
+  elseif self.bytes_max == 0 then
+    self.failed_at = core.now()
+  end
+end
+
+-- Undo `charge` for one node.
+---@param self holt.EmitterOutbox
+---@param request holt.EmitterRequest
+local function release(self, request, heard, err, takes_batches)
+  local pool, size, count, calls = self.pool, request.size, request.count, request.calls - 1
+  end_call(self, size, heard, takes_batches)
+  request.calls = calls
+  if calls == 0 then
+    pool.bytes = pool.bytes - size
+    if request.payload then
+      core.payload_close(request.payload)
+      request.payload = nil
+    end
+  end
+  if self.probe == request then
+    end_probe(self, heard == nil and err or nil)
+  end
+  if count > 0 then
+    self.settled = self.settled + count
+    if self.progress then
+      self.progress:wake_all(true)
+    end
+    settle(self.node.pending_events, count)
+  end
+  if self.waiters.count > 0 or pool.turns.count > 0 then
+    wake_waiters(self)
+  end
+end
+
+-- Send each event of a batch by itself.
+---@param receiver holt.Receiver
+---@param request holt.EmitterRequest
+local function split(receiver, request, timeout)
+  receiver.outbox.takes_batches = false
+  for _, single in ipairs(singles_of(request)) do
+    charge({ receiver }, single)
+    dispatch(receiver, single, timeout)
+  end
+end
+
+-- A call has ended, with the values of its reply or with `nil, err`.
+---@param receiver holt.Receiver
+---@param request holt.EmitterRequest
+local function finish(receiver, request, heard, err, takes_batches)
+  local emitter = request.emitter
+  if request.count == 0 then
+    request.on_reply(receiver.name, heard, err)
+  elseif heard == true then
+    emitter.sent = emitter.sent + 1
+  elseif heard or err then
+    emitter.sent = emitter.sent + (heard or 0)
+    report(request, receiver.name, heard, err)
+  elseif not (request.event or takes_batches) then
+    split(receiver, request, emitter.timeout)
+  end
+  return release(receiver.outbox, request, heard, err, takes_batches)
+end
+
+-- Make calls that `charge` has counted. Each waits for a route and for room on it, within `timeout`.
+---@param receivers holt.Receiver[]
+---@param subjects (string|false)[]
+---@param request holt.EmitterRequest
+local function post(receivers, subjects, request, timeout)
+  local ok, problem = node_post(request.emitter.node, subjects, timeout, function(i, heard, err, takes_batches)
+    return finish(receivers[i], request, heard, err, takes_batches)
+  end, request.context, request.payload or request.fields)
+  for i = 1, ok and 0 or #receivers do
+    if subjects[i] then
+      finish(receivers[i], request, nil, problem)
+    end
+  end
+end
+
+-- Make one such call, in the form that the node is known to take.
+---@param receiver holt.Receiver
+---@param request holt.EmitterRequest
+---@param timeout number
+function dispatch(receiver, request, timeout)
+  local self = receiver.outbox ---@cast self -nil
+  if self.takes_batches == nil and request.count > 0 then
+    self.probe, self.backlog = request, self.backlog or wait_queue.new()
+  elseif not self.takes_batches and request.count > 1 then
+    split(receiver, request, timeout)
+    return release(self, request)
+  end
+  post({ receiver }, { self.subject }, request, timeout)
+end
+
+-- Send the backlog. If the probe has not reached the node, the next call of `notify` is the probe.
+---@param self holt.EmitterOutbox
+---@param err? holt.Error Of the probe.
+function end_probe(self, err)
+  local backlog, code = assert(self.backlog), err and err.code
+  self.probe = false
+  if code == "remote_error" then
+    self.takes_batches = self.takes_batches or false
+  end
+  while backlog.first and not self.probe do
+    local entry = backlog.first
+    local timeout, fields = entry.deadline - core.now(), { node = entry.receiver.name, may_have_run = false }
+    backlog:remove(entry)
+    if err and ENDS_BACKLOG[code] then
+      finish(entry.receiver, entry.request, nil, errors.new(err.code, err.message, fields))
+    elseif timeout <= 0 then
+      finish(entry.receiver, entry.request, nil, errors.new("timeout", "an earlier event was not answered; this was not sent", fields))
+    else
+      dispatch(entry.receiver, entry.request, timeout)
+    end
+  end
+  if not self.probe then
+    self.backlog = false
+  end
+end
+
+---Do not wait for the reply to the probe: send each event by itself, which any node takes.
+function Outbox:skip_probe()
+  if self.probe then
+    self.takes_batches = self.takes_batches or false
+    end_probe(self)
+  end
+end
+
+---@param receiver holt.Receiver
+---@param request holt.EmitterRequest
+local function send_in_order(receiver, request, timeout)
+  local self = receiver.outbox ---@cast self -nil
+  if self.probe and request.emitter.timeout < self.probe.emitter.timeout then
+    self:skip_probe() -- The probe could outlast this request.
+  end
+  if not self.backlog then
+    return dispatch(receiver, request, timeout)
+  end
+  self.backlog:push({ receiver = receiver, request = request, deadline = core.now() + timeout })
+end
+
+---Send a request to nodes that have room for it. The list must not change afterwards.
+---@param receivers holt.Receiver[]
+---@param request holt.EmitterRequest
+---@param timeout number
+function M.send(receivers, request, timeout)
+  local subjects, is_plain = charge(receivers, request)
+  post(receivers, subjects, request, timeout)
+  for i = 1, is_plain and 0 or #receivers do
+    if not subjects[i] then
+      send_in_order(receivers[i], request, timeout)
+    end
+  end
+end
+
+-- A call that a task waits for: { outbox, size, answer, takes_batches }.
+local Call = {
+  __close = function(call)
+    local self, size = call[1], call[2]
+    local pool = self.pool
+    end_call(self, size, call[3], call[4])
+    pool.bytes = pool.bytes - size
+    if self.waiters.count > 0 or pool.turns.count > 0 then
+      wake_waiters(self)
+    end
+  end,
+}
+
+---Send the request of a `publish`, and wait for the reply. The box has room, and neither a batch nor a backlog.
+---@param fields any[]
 ---@param size integer
 ---@param timeout number
----@param is_hasty? boolean Do not wait for a node that has answered nothing for a second.
----@return true|nil ok
----@return holt.Error? err buffer_full, stalled
-local function await_room(self, size, timeout, is_hasty)
-  local deadline = core.now() + timeout
-  local place <close> = self.waiters:push({ size = size })
-  while core.now() < deadline and not (is_hasty and self.is_stalled) do
-    local since, answers = core.now(), self.answers
-    if place:wait(math.min(since + STALLED, deadline)) then
-      self.is_stalled = false
-      return true
-    end
-    self.is_stalled = self.answers == answers and core.now() >= since + STALLED
+---@return boolean|nil is_heard
+---@return string|holt.Error|nil err With true: the error of a subscriber, encoded.
+function Outbox:publish(fields, size, timeout)
+  local pool, bytes, cost = self.pool, self.bytes, size + CALL_COST
+  if bytes == 0 then
+    expect_answer(self, pool.waiting == 0 and pool.clock or M.clock(pool))
   end
-  local text = "%d bytes are on their way already%s; this was not sent"
-  if self.is_stalled then
-    return errors.fail("stalled", text:format(self.bytes, ", and none of them was answered for a second"), { may_have_run = false })
-  end
-  return errors.fail("buffer_full", text:format(self.bytes, ""), { may_have_run = false })
+  self.bytes, pool.bytes = bytes + cost, pool.bytes + cost
+  local call <close> = setmetatable({ self, size, nil, nil }, Call)
+  local is_heard, err, takes_batches = node_call_patiently(self.node, self.subject, timeout, fields)
+  call[3], call[4] = is_heard, takes_batches
+  return is_heard, err
 end
 
---- Sending -------------------------------------------------------------------------------------------------------------
-
--- A call has ended, whose events had taken `size` bytes of room.
-local function end_call(self, size, answer, takes_batches)
-  self.bytes = self.bytes - size - CALL_COST
-  if answer ~= nil then
-    self.answers, self.is_stalled, self.takes_batches = self.answers + 1, false, takes_batches
-  end
-  if self.waiters.first then
-    admit(self)
-  end
-end
-
--- So many events of `notify` were answered, or given up.
----@param self holt.EmitterOutbox
----@param pending holt.PendingEvents
----@param count integer
-local function settle(self, pending, count)
-  self.settled = self.settled + count
-  if self.progress then
-    self.progress:wake_all(true)
-  end
-  reports.settle(pending, count)
-end
-
--- Make a call. It waits for a route and for room on it, within `timeout`. `on_end` must call `end_call`.
-local function post(self, request, context, timeout, on_end)
-  self.bytes = self.bytes + CALL_COST
-  local ok, err = node_post(self.node, self.subject, timeout, on_end, context, request)
-  if not ok then
-    on_end(nil, err)
-  end
-end
-
--- Send one event of a batch by itself.
----@param self holt.EmitterOutbox
----@param batch holt.Batch
-local function post_one(self, batch, number, event, bytes, size)
-  local emitter, to, pending, contexts = batch.emitter, batch.to, batch.pending, batch.contexts
-  post(self, { emitter.name, event, bytes, false }, contexts and contexts[number], emitter.timeout, function(is_heard, err, takes_batches)
-    end_call(self, size, is_heard, takes_batches)
-    if is_heard then
-      emitter.sent = emitter.sent + 1
-    elseif is_heard == nil then
-      reports.drop(emitter, event, to, err)
-    end
-    settle(self, pending, 1)
-  end)
-end
-
----@param self holt.EmitterOutbox
----@param batch holt.Batch
-local function post_each(self, batch)
-  local events = batch.events
-  for i = 1, #events, 2 do
-    local size = #events[i] + #events[i + 1] + EVENT_COST
-    self.bytes = self.bytes + size
-    post_one(self, batch, (i + 1) // 2, events[i], events[i + 1], size)
-  end
-end
-
----@param self holt.EmitterOutbox
----@param batch holt.Batch
-local function on_batch_reply(self, batch, heard, refused, takes_batches)
-  local emitter, events = batch.emitter, batch.events
-  if heard == false and not takes_batches then -- The member has gone back to an earlier release.
-    post_each(self, batch)
-    return end_call(self, batch.size, heard, false)
-  end
-  end_call(self, batch.size, heard, takes_batches)
-  emitter.sent = emitter.sent + (heard or 0)
-  if heard == nil or refused then
-    for number = 1, #events // 2 do
-      local err = heard == nil and refused or refused[number]
-      if err and heard then
-        err = errors.new("remote_error", err.message, { node = batch.to, remote = core.mark_err(err), may_have_run = false })
-      end
-      if err then
-        reports.drop(emitter, events[2 * number - 1], batch.to, err)
-      end
-    end
-  end
-  settle(self, batch.pending, #events // 2)
-end
-
----@param self holt.EmitterOutbox
-local function flush(self)
-  local batch = self.batch
-  if not batch then
-    return
-  end
-  self.batch = nil
-  local emitter, events = batch.emitter, batch.events
-  self.posted = self.posted + #events // 2
-  if #events == 2 then
-    return post_one(self, batch, 1, events[1], events[2], batch.size)
-  end
-  local contexts = batch.contexts and require("holt.trace.bus").pack_contexts(batch.contexts, #events // 2)
-  post(self, { emitter.name, false, false, false, events }, contexts, emitter.timeout, function(...)
-    on_batch_reply(self, batch, ...)
-  end)
-end
+--- Answers -------------------------------------------------------------------------------------------------------------
 
 ---The number of events of `notify` that were sent, and are not answered.
 ---@return integer
@@ -216,7 +468,9 @@ end
 
 ---Wait until the node has answered the events of `notify` so far. A node that falls silent is not waited for until it answers again.
 function Outbox:await_answers()
-  flush(self)
+  if self.batch then
+    self.batch:flush()
+  end
   local posted = self.posted
   self.progress = self.progress or wait_queue.new()
   while self.settled < posted and self.silent_at ~= self.answers do
@@ -227,105 +481,12 @@ function Outbox:await_answers()
   end
 end
 
----Send an event of `notify`, as soon as there is room.
----@param emitter holt.SharedEmitter
----@param to string The name of the node.
----@param event string
----@param bytes string
----@param timeout number For the room.
----@return true|nil ok
----@return holt.Error? err buffer_full, stalled
-function Outbox:notify(emitter, to, event, bytes, timeout)
-  local size = #event + #bytes + EVENT_COST
-  local context = trace.is_on and trace.current()
-  if context then
-    size = size + #context
-  end
-  if self:has_room(size) then
-    self.bytes = self.bytes + size
-  else
-    local ok, err = await_room(self, size, timeout, true)
-    if not ok then
-      return nil, err
-    end
-  end
-  local batch = self.batch
-  if batch and batch.emitter == emitter and batch.size + size <= batch.size_max then
-    local events, pending = batch.events, batch.pending
-    local count = #events
-    events[count + 1], events[count + 2] = event, bytes
-    batch.size, pending.count = batch.size + size, pending.count + 1
-    if context then
-      batch.contexts = batch.contexts or {}
-      batch.contexts[count // 2 + 1] = context
-    end
-    return true
-  end
-  flush(self)
-  local size_max, pending = math.min(BATCH_BYTES, emitter.bytes_max), reports.begin(self.node)
-  self.batch = { emitter = emitter, to = to, events = { event, bytes }, size = size, size_max = size_max, pending = pending }
-  if context then
-    self.batch.contexts = { context }
-  end
-  if self.takes_batches and self.bytes > size then
-    core.go_lasting(flush, self)
-  else
-    flush(self)
-  end
-  return true
-end
-
--- A call that a task waits for: { outbox, size, answer, takes_batches }.
-local Call = {
-  __close = function(call)
-    end_call(call[1], call[2], call[3], call[4])
-  end,
-}
-
----Send the request of a `publish` as soon as there is room, and wait for the reply.
----@param request any[]
----@param timeout number
----@return boolean|nil is_heard
----@return string|holt.Error|nil err With true: the error of a subscriber, encoded.
-function Outbox:publish(request, timeout)
-  local size = #request[2] + #request[3] + EVENT_COST
-  if self:has_room(size) then
-    self.bytes = self.bytes + size + CALL_COST
-  else
-    local deadline = core.now() + timeout
-    local ok, err = await_room(self, size, timeout)
-    if not ok then
-      return nil, err
-    end
-    self.bytes, timeout = self.bytes + CALL_COST, math.max(0, deadline - core.now())
-  end
-  local call <close> = setmetatable({ self, size, nil, nil }, Call)
-  if self.batch then
-    flush(self)
-  end
-  local is_heard, err, takes_batches = node_call_patiently(self.node, self.subject, timeout, request)
-  call[3], call[4] = is_heard, takes_batches
-  return is_heard, err
-end
-
----The same without a wait or a task, if there is room now.
----@param request any[]
----@param timeout number
----@param on_reply fun(to: string, is_heard: boolean|nil, err: any) It must not wait.
----@param to string The name of the node.
----@return boolean is_sent
-function Outbox:try_publish(request, timeout, on_reply, to)
-  local size = #request[2] + #request[3] + EVENT_COST
-  if not self:has_room(size) then
-    return false
-  end
-  self.bytes = self.bytes + size
-  flush(self)
-  post(self, request, trace.is_on and trace.current(), timeout, function(is_heard, err, takes_batches)
-    end_call(self, size, is_heard, takes_batches)
-    on_reply(to, is_heard, err)
-  end)
-  return true
+---Wait until the probe has ended, and skip it at the deadline.
+---@param deadline number
+function Outbox:await_probe(deadline)
+  self.progress = self.progress or wait_queue.new()
+  self.progress:wait_until(function() return not self.probe end, deadline)
+  self:skip_probe()
 end
 
 ---The outbox for the node with this id. Its events, and the lists of subscribers, keep it alive.
@@ -333,14 +494,15 @@ end
 ---@param id integer
 ---@return holt.EmitterOutbox
 function M.of(node, id)
-  node.emitter_outboxes = node.emitter_outboxes or setmetatable({}, { __mode = "v" })
+  if not node.emitter_outboxes then
+    node.emitter_outboxes = setmetatable({}, { __mode = "v" })
+    node.emitter_pool = { bytes = 0, turns = wait_queue.new(), waiting = 0, clock = 0, since = 0, look_at = 0 }
+  end
   local self = node.emitter_outboxes[id]
   if not self then
-    self = setmetatable({ node = node, subject = M.SUBJECT:format(id), bytes = 0, answers = 0, posted = 0, settled = 0 }, Outbox)
-    self.waiters = wait_queue.new(function() admit(self) end, function(_, waiter)
-      self.bytes = self.bytes - waiter.size
-      admit(self)
-    end)
+    self = setmetatable({ node = node, pool = node.emitter_pool, subject = M.SUBJECT:format(id), bytes = 0, bytes_max = BYTES_MAX }, Outbox)
+    self.heard, self.failed_at, self.answers, self.posted, self.settled = 0, 0, 0, 0, 0
+    self.waiters, self.batch, self.probe, self.backlog, self.progress = wait_queue.new(), false, false, false, false
     node.emitter_outboxes[id] = self
   end
   return self

@@ -55,17 +55,18 @@ function FINALIZER.__gc(self)
   end
 end
 
----Count one more event for which the end of the node waits.
+---Count more events for which the end of the node waits.
 ---@param node holt.Node
+---@param count integer
 ---@return holt.PendingEvents
-function M.begin(node)
+function M.begin(node, count)
   -- The node keeps its group: a client's events go on into their outboxes while its close waits for that group.
   local group = node.pending_events or scope.group(scope.process, PENDING, node) --[[@as holt.PendingEvents]]
   if not group.finalizer and not core.is_simulated then
     group.finalizer = setmetatable({ group = group }, FINALIZER)
   end
   node.pending_events = group
-  group.count = (group.count or 0) + 1
+  group.count = (group.count or 0) + count
   return group
 end
 

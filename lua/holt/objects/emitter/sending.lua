@@ -1,17 +1,28 @@
 --- `publish` and `notify`: an encoded event goes to each node that subscribes to it.
 -- @module holt.objects.emitter.sending
+local batches = require("holt.objects.emitter.batches")
 local core = require("holt.core")
-local defer = require("holt.util.defer")
 local inbox = require("holt.objects.emitter.inbox")
+local outbox = require("holt.objects.emitter.outbox")
 local reports = require("holt.objects.emitter.reports")
+local room = require("holt.objects.emitter.room")
 local subscriptions = require("holt.objects.emitter.subscriptions")
 local trace = require("holt.trace")
 
 local M = {}
 
-local receivers_of = subscriptions.receivers
+local receivers_of, EVENT_COST = subscriptions.receivers, outbox.EVENT_COST
 
----Notify these nodes. It waits for room at each, for the handle's time-out in all.
+---@param self holt.SharedEmitter
+---@param err holt.Error
+---@return holt.Error
+local function leave_out(self, event, name, err)
+  err.node, err.message = name, ("emitter:notify: '%s' to %s: %s"):format(event, name, err.message)
+  reports.drop(self, event, name, err)
+  return err
+end
+
+---Notify these nodes. It waits for room at all of them at once, for the handle's time-out in all.
 ---@param self holt.SharedEmitter
 ---@param receivers holt.Receiver[]
 ---@param event string
@@ -19,29 +30,22 @@ local receivers_of = subscriptions.receivers
 ---@return boolean|nil has_receivers
 ---@return holt.Error? err Of the last node that was left out.
 function M.notify_all(self, receivers, event, bytes)
-  local timeout, began, lost = self.timeout, receivers[2] and core.now(), nil
-  local count = #receivers
-  for i = 1, count do
-    local receiver = receivers[i]
-    local _, is_heard, err
-    if i > 1 then
-      timeout = math.max(0, began + self.timeout - core.now())
-    end
-    if receiver.outbox then
-      _, err = receiver.outbox:notify(self, receiver.name, event, bytes, timeout)
+  local count, lost = #receivers, nil
+  local own, full = batches.add(self, receivers, event, bytes)
+  local wait <close> = full and room.queue(full, outbox.single(self, event, bytes, trace.is_on and trace.current()))
+  if own then
+    local is_heard, err = self.inbox:notify(event, bytes, self.timeout)
+    if is_heard then
+      self.sent = self.sent + 1
     else
-      is_heard, err = self.inbox:notify(event, bytes, timeout)
-      if is_heard then
-        self.sent = self.sent + 1
-      else
-        count = count - 1 -- A restarted member still has the subscriptions of its former process.
-      end
+      count = count - 1 -- A restarted member still has the subscriptions of its former process.
     end
-    if err then
-      lost = err
-      err.node, err.message = receiver.name, ("emitter:notify: '%s' to %s: %s"):format(event, receiver.name, err.message)
-      reports.drop(self, event, receiver.name, err)
-    end
+    lost = err and leave_out(self, event, own.name, err)
+  end
+  if wait then
+    wait:await(function(name, err)
+      lost = leave_out(self, event, name, err)
+    end)
   end
   if lost then
     return nil, lost
@@ -62,19 +66,13 @@ function M.notify(self, event, bytes)
   return M.notify_all(self, receivers, event, bytes)
 end
 
----@param tasks holt.Task[]
-local function cancel_all(tasks)
-  for _, task in ipairs(tasks) do
-    task:cancel()
-  end
-end
-
 -- Wait for the replies of any number of nodes side by side.
 ---@param self holt.SharedEmitter
 ---@param receivers holt.Receiver[]
----@param request any[]
+---@param fields any[]
+---@param size integer
 ---@return any ... As `emitter:publish`.
-local function publish_to_all(self, receivers, request)
+local function publish_to_all(self, receivers, fields, size)
   local handled, silent, why, errors = {}, {}, nil, nil
   local left, answered = #receivers, core.gate()
   local function note(name, is_heard, err)
@@ -93,21 +91,24 @@ local function publish_to_all(self, receivers, request)
       answered:open()
     end
   end
-  local own, tasks
-  for _, receiver in ipairs(receivers) do
-    if not receiver.outbox then
-      own = receiver
-    elseif not receiver.outbox:try_publish(request, self.timeout, note, receiver.name) then
-      tasks = tasks or {}
-      local function publish()
-        note(receiver.name, receiver.outbox:publish(request, self.timeout))
-      end
-      table.insert(tasks, core.go_quiet(trace.is_on and trace.bind(publish) or publish))
+  local context = trace.is_on and trace.current()
+  local request = { emitter = self, fields = fields, size = size, calls = 0, count = 0, context = context, on_reply = note }
+  local ready, own, full, is_idle = outbox.sort_out(receivers, size)
+  for i = 1, is_idle and 0 or #ready do
+    local batch = ready[i].outbox.batch
+    if batch then
+      batch:flush()
     end
   end
-  local _ <close> = tasks and defer(cancel_all, tasks)
+  if ready[1] then
+    outbox.send(ready, request, self.timeout)
+  end
+  local wait <close> = full and room.queue(full, request)
   if own then
-    note(own.name, self.inbox:publish(request[2], request[3]))
+    note(own.name, self.inbox:publish(fields[2], fields[3]))
+  end
+  if wait then
+    wait:await(function(name, err) note(name, nil, err) end)
   end
   if left > 0 then
     answered:wait()
@@ -129,12 +130,14 @@ function M.publish(self, event, bytes)
   if not receivers then
     return nil, problem
   end
-  local request, only = { self.name, event, bytes, true, true }, receivers[1]
-  if receivers[2] or not only or not only.outbox then
-    return publish_to_all(self, receivers, request)
+  local fields, size, only = { self.name, event, bytes, true, true }, #event + #bytes + EVENT_COST, receivers[1]
+  local box = only and not receivers[2] and only.outbox
+  local is_first_in_line = box and not (box.batch or box.backlog)
+  if not (is_first_in_line and box:has_room(size)) then
+    return publish_to_all(self, receivers, fields, size)
   end
   -- For one other node this task makes the call itself, at three quarters of the cost.
-  local is_heard, err = only.outbox:publish(request, self.timeout)
+  local is_heard, err = box:publish(fields, size, self.timeout)
   if is_heard == nil then
     return {}, { only.name }, { [only.name] = err }
   elseif not is_heard then
