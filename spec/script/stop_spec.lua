@@ -376,3 +376,27 @@ describe("a worker", function()
     a:wait_output("second")
   end)
 end)
+
+describe("the close of a node", function()
+  it("looks at no resource of the other nodes in its process", function()
+    local scope, list, others = require("holt.script.scope"), {}, 0
+    for i = 1, 3 do
+      list[i] = holt.node { name = "n" .. i, transport = "memory" }
+      assert(list[i]:on("news", os.time))
+    end
+    local select_entries = scope.select
+    finally(function()
+      scope.select = select_entries
+      list[2]:close()
+      list[3]:close()
+    end)
+    function scope.select(is_wanted, ...)
+      return select_entries(function(entry)
+        others = others + (entry.node == list[1] and 0 or 1)
+        return is_wanted(entry)
+      end, ...)
+    end
+    assert(list[1]:close())
+    assert.equal(0, others)
+  end)
+end)

@@ -40,6 +40,7 @@ local NAMES_MAX = 10 -- in a warning
 ---@class holt.Drain
 ---@field reason holt.EndReason
 ---@field covers fun(entry: holt.ScopeEntry): boolean
+---@field node? holt.Node It covers only resources of this node.
 ---@field timeout number
 ---@field deadline number
 ---@field label string What warnings begin with.
@@ -63,7 +64,7 @@ end
 ---@param self holt.Drain
 local function stop_intake(self)
   reach.refresh()
-  for _, entry in ipairs(scope.select(self.covers)) do
+  for _, entry in ipairs(scope.select(self.covers, self.node)) do
     if entry.state == "active" or entry.state == "preparing" then
       entry.state = "draining"
       if entry.kind.drain then
@@ -88,7 +89,7 @@ end
 ---@param visit holt.WorkVisitor
 ---@return holt.ScopeEntry|nil entry The one at whose work `visit` has returned true.
 local function each_work(self, visit)
-  for _, entry in ipairs(scope.select(self.covers)) do
+  for _, entry in ipairs(scope.select(self.covers, self.node)) do
     if visit_work(self, entry, visit) then
       return entry
     end
@@ -161,7 +162,7 @@ end
 ---@param self holt.Drain
 ---@param spared table<lightuserdata, true>
 local function cancel(self, spared)
-  for _, entry in ipairs(scope.select(self.covers)) do
+  for _, entry in ipairs(scope.select(self.covers, self.node)) do
     if entry.kind.cancel then
       entry.kind.cancel(entry.resource, spared, self.reason)
     end
@@ -189,7 +190,7 @@ local function close(self)
   end)
   reach.refresh()
   local tasks = {}
-  for _, entry in ipairs(scope.select(self.covers)) do
+  for _, entry in ipairs(scope.select(self.covers, self.node)) do
     scope.remove(entry.resource)
     tasks[#tasks + 1] = entry.kind.close and core.go(entry.kind.close, entry.resource, self.reason) or nil
   end
@@ -362,6 +363,7 @@ function M.node(node, is_last)
       return entry.node == node or (is_last and entry.kind == HOOK and entry.resource.task ~= nil)
     end, M.timeout_of(node), node.name .. ": ")
     drains[node], self.is_hurried = self, not node:is_open()
+    self.node = not is_last and node or nil
     scope.move_node(node, "draining")
     finish_work(self, is_last)
     scope.move_node(node, "closed")
@@ -504,7 +506,7 @@ end
 ---@return boolean
 local function cancel_overdue(self)
   local deadline = 0
-  for _, entry in ipairs(scope.select(self.covers)) do
+  for _, entry in ipairs(scope.select(self.covers, self.node)) do
     if entry.kind.overdue then
       entry.kind.overdue(entry.resource)
       deadline = core.now() + GRACE

@@ -88,6 +88,7 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 
 local WEAK_KEYS = { __mode = "k" }
 local entries = setmetatable({}, WEAK_KEYS) ---@type table<any, holt.ScopeEntry> By resource.
+local resources_of = setmetatable({}, WEAK_KEYS) ---@type table<holt.Node, table<any, true>> The keys of `entries`, by node.
 local node_states = setmetatable({}, WEAK_KEYS) ---@type table<holt.Node, holt.ScopeState> Of nodes that have begun to close.
 local contexts = {} ---@type table<lightuserdata, holt.TaskContext>
 local runs = {} ---@type holt.Scope[] Those that are not closed, the oldest first.
@@ -378,6 +379,10 @@ function M.add_to(scope, kind, resource, node, key)
   serial = serial + 1
   local entry = { resource = resource, kind = kind, scope = scope, node = node, serial = serial, state = M.state(scope, node) }
   entries[resource], scope.kept[resource] = entry, kind.is_kept
+  if node then
+    resources_of[node] = resources_of[node] or setmetatable({}, WEAK_KEYS)
+    resources_of[node][resource] = true
+  end
   if key and scope ~= M.process then
     key = ("%s\0%s\0%s"):format(kind.name, node and node.boot, key)
     scope.ordinals[key] = (scope.ordinals[key] or 0) + 1
@@ -455,6 +460,9 @@ function M.remove(resource)
     return
   end
   entries[resource], entry.scope.kept[resource], entry.state = nil, nil, "closed"
+  if entry.node then
+    resources_of[entry.node][resource] = nil
+  end
   if entry.key then
     release_key(entry)
   end
@@ -488,11 +496,15 @@ end
 
 ---The entries that `is_wanted` accepts, the oldest first.
 ---@param is_wanted fun(entry: holt.ScopeEntry): boolean
+---@param node? holt.Node It accepts only entries of this node, so no others need to be asked about.
 ---@return holt.ScopeEntry[]
-function M.select(is_wanted)
+function M.select(is_wanted, node)
   local list = {}
-  for _, entry in pairs(entries) do
-    list[#list + 1] = is_wanted(entry) and entry or nil
+  for resource in pairs(resources_of[node] or entries) do
+    local entry = entries[resource]
+    if entry and is_wanted(entry) then
+      list[#list + 1] = entry
+    end
   end
   return tables.sort_by(list, "serial")
 end
