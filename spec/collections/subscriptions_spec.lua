@@ -62,6 +62,26 @@ describe("the subscriptions of an emitter", function()
     assert.same({ a = "n1n1", b = "n1n1" }, seen)
   end)
 
+  it("go in a few commits when their handle is closed, but for one that has a subscriber again", function()
+    local member = cluster.start(1)[1]
+    local watched = cluster.client("watcher"):emitter("rooms")
+    local function revision()
+      return assert(watched:export()).revision
+    end
+    for _, node in ipairs { member, cluster.client("guest") } do
+      for i = 1, 300 do
+        subscribe(node, "room" .. i)
+      end
+      local before = revision()
+      node:emitter("rooms"):close()
+      subscribe(node, "room7")
+      test.wait_until("their removal", function() return watched:size() == 1 end)
+      assert.same({ [node.name] = node.name }, watched.subscriptions:get("room7"))
+      assert.is_true(revision() - before < 30)
+      assert(node:emitter("rooms"):clear())
+    end
+  end)
+
   describe("among many", function()
     local ROOMS, GUESTS = 30, 10
     local list, member, guests, listed = core.emitter_list, nil, nil, 0

@@ -6,12 +6,15 @@ local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local early = require("holt.objects.emitter.early")
+local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local startup = require("holt.script.startup")
 
 local M = {}
 
 local ASK_AGAIN = 0.5 -- seconds
+local BATCH = 256 -- removals in one commit
+local GONE = { wrong_kind = true, option_conflict = true } -- Another object has the emitter's name.
 
 local function has_listener(node, name, event)
   local inbox = (node.inboxes or {})[name]
@@ -19,32 +22,44 @@ local function has_listener(node, name, event)
 end
 
 -- Each removal is conditional on the entry's revision, which a new subscription changes. A read may wait, so the listener is
--- looked for after it.
+-- looked for after it. False: a condition has failed.
+local function remove_unheard(node, name, box, events)
+  local unchanged, removals = {}, {}
+  for i, event in ipairs(events) do
+    local key = core.subscription_key(core.cluster_self(node) or 0, event)
+    local revision, err = core.object_item(box, key)
+    if not revision and err then
+      return nil, err
+    elseif revision and not has_listener(node, name, event) then
+      table.move({ 1, object.IF.revision, key, false, revision }, 1, 5, #unchanged + 1, unchanged)
+      table.move({ 1, object.ops("emitter").remove, key, false, false }, 1, 5, #removals + 1, removals)
+    end
+    if removals[1] and (i % BATCH == 0 or i == #events) then
+      local is_done, problem = core.command(node, node.cluster_settings.request_timeout, false, { box }, unchanged, removals)
+      if not is_done then
+        return is_done, problem
+      end
+      unchanged, removals = {}, {}
+    end
+  end
+  return true
+end
+
 local function withdraw_from(node, emitter, events)
   local box = core.object_new(node, object.number("emitter"), emitter.name, emitter.options, codecs.raw.core, codecs.raw.core)
   local _ <close> = defer(core.object_close, box)
   if not events then
-    local list, err = core.emitter_list(box, nil, core.cluster_self(node) or 0)
+    local list = core.emitter_list(box, nil, core.cluster_self(node) or 0)
     if not list then
-      return nil, err
+      return false
     end
     events = {}
     for i = 1, #list, 4 do
       events[list[i]] = true
     end
   end
-  for event in pairs(events) do
-    local key = core.subscription_key(core.cluster_self(node) or 0, event)
-    local revision, found = core.object_item(box, key)
-    if revision and not has_listener(node, emitter.name, event) then
-      local unchanged, remove = { 1, object.IF.revision, key, false, revision }, { 1, object.ops("emitter").remove, key, false, false }
-      revision, found = core.command(node, node.cluster_settings.request_timeout, false, { box }, unchanged, remove)
-    end
-    if revision == nil and found and found.code ~= "wrong_kind" and found.code ~= "option_conflict" then -- else the emitter is gone
-      return nil, found
-    end
-  end
-  return true
+  local is_done, err = remove_unheard(node, emitter.name, box, lists.keys(events))
+  return is_done or is_done == nil and GONE[assert(err).code]
 end
 
 local function try(node, emitter, events)
