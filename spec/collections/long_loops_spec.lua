@@ -1,4 +1,4 @@
--- Loops that pass over many jobs or runs let other tasks run, wherever the caller can wait.
+-- Loops that pass over many jobs, runs or entries let other tasks run, wherever the caller can wait.
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -121,6 +121,32 @@ describe("a loop over runs", function()
         fill(replies, 1500, 1)
         assert(replies:put({ id = "bill/gone/send" }))
         return watched(function() return #require("holt.workflow.admin.remains").search(flow.store, "gone").jobs[replies.name] end)]]))
+    end)
+  end)
+end)
+
+describe("a command that lists a long map", function()
+  it("lets other tasks run, and gives the map as it was", function()
+    scenario(function(eval)
+      local keys, entries = {}, {}
+      for i = 1, 1000 do
+        keys[i], entries[i] = i, { i, { n = i } }
+      end
+      entries[600][2] = { ["$type"] = "bytes", text = "\\xff" }
+      eval([[
+        function ask(method)
+          local map, content = node:map("stock"), {}
+          for i = 1, 1000 do content[i] = i == 600 and "\255" or { n = i } end
+          assert(map:set_all(content))
+          holt.go(map.clear, map)
+          local line = ('{"op":"object","method":"%s","name":"stock","is_local":true}'):format(method)
+          return watched(function() return require("holt.control").answer({ nodes = { node } }, line) end)
+        end]])
+      for method, expected in pairs { keys = keys, key_range = keys, get = { found = true, value = entries } } do
+        local text, has_run = table.unpack(eval(("return ask(%q)"):format(method)))
+        assert.same(expected, require("holt.json").decode(text).value)
+        assert.is_true(has_run, method)
+      end
     end)
   end)
 end)

@@ -4,6 +4,7 @@
 local audit = require("holt.audit")
 local calls = require("holt.api.call")
 local errors = require("holt.errors")
+local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
@@ -140,7 +141,7 @@ local function answer(call, request)
   if operation.long_list then
     return require("holt.api.long_answer")(result, operation.answer, operation.long_list)
   end
-  return schema.render(result, operation.answer)
+  return jsonable.is_encoded(result) and result or schema.render(result, operation.answer)
 end
 
 ---@param call holt.api.Call

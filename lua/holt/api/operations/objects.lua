@@ -5,6 +5,8 @@ local calls = require("holt.api.call")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local jobs = require("holt.api.operations.jobs")
+local json = require("holt.json")
+local jsonable = require("holt.util.jsonable")
 local maps = require("holt.api.operations.maps")
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
@@ -13,6 +15,7 @@ local fail = calls.fail
 local KEYED, QUEUE = { "map", "record" }, { "queue" }
 
 local CALLER_POLL = 0.1 -- seconds; the control socket gives no notice when a caller leaves
+local SLICE = 250 -- entries of a long list that are encoded in one turn of the loop
 
 local NAME, ANY = schema.text("The name of the object.", 255), {}
 local FOUND = schema.object({ found = schema.boolean(""), value = ANY }, "found")
@@ -21,6 +24,34 @@ local FOUND = schema.object({ found = schema.boolean(""), value = ANY }, "found"
 ---@return table answer
 local function found(value)
   return { found = value ~= nil, value = value }
+end
+
+---The JSON of some items of a list, without brackets. It has the limit of depth that the control socket has for an answer.
+---@param slice any[]
+---@return string
+local function text_of(slice)
+  local nested = { { slice } }
+  return (json.encode(jsonable.value(nested)) or must(json.encode(jsonable.shallow(nested)))):sub(4, -4)
+end
+
+---The answer with the keys, or the entries, of a loop. A long list is encoded in slices, between which other tasks run.
+---@param has_values boolean
+---@param ... any An iterator.
+---@return table answer
+local function collect(has_values, ...)
+  local slice, texts = {}, {}
+  for key, value in ... do
+    if #slice == SLICE then
+      texts[#texts + 1], slice = text_of(slice), {}
+      core.sleep(0)
+    end
+    slice[#slice + 1] = has_values and { key, value } or key
+  end
+  if not texts[1] then
+    return has_values and found(slice) or slice
+  end
+  texts[#texts + 1] = text_of(slice)
+  return jsonable.encoded((has_values and '{"found":true,"value":[%s]}' or "[%s]"):format(table.concat(texts, ",")))
 end
 
 ---The handle whose offline copy can answer a local read of this key, or of all keys.
@@ -42,11 +73,7 @@ local function get(call, request)
   if copied and request.key ~= nil then
     return found((must(copied:get(request.key, call:reading(request)))))
   elseif copied then
-    local list = {}
-    for key, value in copied:pairs(call:reading(request) --[[@as holt.RangeOptions]]) do
-      list[#list + 1] = { key, value }
-    end
-    return found(list)
+    return collect(true, copied:pairs(call:reading(request) --[[@as holt.RangeOptions]]))
   end
   local handle, reading = call:find(request, { kinds = { "map", "record", "queue", "counter" } }), call:reading(request)
   if handle.kind == "queue" then
@@ -55,6 +82,8 @@ local function get(call, request)
     fail("invalid", "counter '%s' has no keys; leave the key out", handle.name)
   elseif handle.kind == "counter" then
     return found((must(handle:get(reading))))
+  elseif handle.kind == "map" and request.key == nil then
+    return collect(true, handle:pairs(reading --[[@as holt.RangeOptions]]))
   elseif request.key == nil then
     must(handle:size(reading))
     return found(must(handle:export()).entries)
@@ -95,16 +124,6 @@ local function remove(call, request)
   return { found = is_done, value = old }
 end
 
----@param ... any An iterator.
----@return any[] keys
-local function collect(...)
-  local list = {}
-  for key in ... do
-    list[#list + 1] = key
-  end
-  return list
-end
-
 ---@param call holt.api.Call
 ---@param request table
 ---@return any[]
@@ -114,7 +133,7 @@ local function keys(call, request)
     if handle.kind == "emitter" then
       return handle.subscriptions:events()
     end
-    return collect(handle:pairs(call:reading(request) --[[@as holt.RangeOptions]]))
+    return collect(false, handle:pairs(call:reading(request) --[[@as holt.RangeOptions]]))
   elseif not request.stale then
     must(call:cluster():barrier(call.timeout))
   end
@@ -135,7 +154,7 @@ local function key_range(call, request)
   if not is_valid then
     error(errors.is(iterator) and iterator or errors.new("invalid", (tostring(iterator):gsub("^.-map:keys: ", ""))), 0)
   end
-  return collect(iterator, state, first)
+  return collect(false, iterator, state, first)
 end
 
 ---Pop an item. If the caller leaves before it has the item, the queue keeps it.
