@@ -4,7 +4,8 @@ local objects = require("holt.cli.lib.objects").keys
 local options = require("holt.util.options")
 local term = require("holt.cli.lib.term")
 
-local MODULES = { init = "create", issue = "issue", renew = "renew", revoke = "revoke", show = "show" }
+local MODULES = { init = "holt.cli.keys.create", issue = "holt.cli.keys.issue", renew = "holt.cli.keys.renew",
+  revoke = "holt.cli.keys.revoke", show = "holt.cli.keys.show" }
 
 local examples = {
   { "holt keys init", "create a certificate authority in the directory keys" },
@@ -37,7 +38,7 @@ function verb.find(argv)
       return nil
     end
   end
-  return module and require("holt.cli.keys." .. module)
+  return module and require(module)
 end
 
 function verb.run(values, arguments)

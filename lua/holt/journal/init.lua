@@ -437,37 +437,37 @@ end
 
 local tells = {}
 
-function tells.refused(log, told)
+function tells.journal_refused(log, told)
   local err = told.err
   err.node = err.node or told.address
   say(log, "refused", err, told.address, err)
 end
 
-function tells.forked(log, told)
+function tells.journal_forked(log, told)
   local err = errors.new("corrupt",
     ("author %s wrote two entries number %d; both are kept and marked"):format((told.address or ""):sub(1, 16), told.number))
   say(log, "forked", err, told.address, told.number, told.proof)
 end
 
-function tells.truncated(log, told)
+function tells.journal_truncated(log, told)
   gaps.truncated(log, told.address, told.number)
 end
 
-function tells.damaged(log, told)
+function tells.journal_damaged(log, told)
   local err = errors.new("corrupt", ("the entry at position %d is damaged; linked holders that have it give it back"):format(told.number))
   say(log, "damaged", err, told.number)
 end
 
-function tells.mended(log, told)
+function tells.journal_mended(log, told)
   stalls.mended(log, told.number)
   log.events:fire("mended", told.number)
 end
 
-function tells.synced(log, told)
+function tells.journal_synced(log, told)
   log.events:fire("synced", told.address)
 end
 
-function tells.disk_error(log, told)
+function tells.journal_disk_error(log, told)
   say(log, "disk_error", told.err, told.err)
 end
 

@@ -130,10 +130,10 @@ end
 ---@param kind string "journal_" and what has happened.
 ---@param told table
 local function tell_journal(node, kind, told)
-  local what = assert(kind:match("^journal_(.+)$"), kind)
+  assert(kind:find("^journal_"), kind)
   local log = node.journals_open[told.name]
   if log then
-    require("holt.journal").tells[what](log, told)
+    require("holt.journal").tells[kind](log, told)
   end
 end
 

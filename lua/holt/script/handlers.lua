@@ -80,7 +80,7 @@ end
 ---@return true|nil ok
 ---@return holt.Error? err
 local function subscribe(node, handler, run)
-  local on = core[handler.is_once and "node_once" or "node_on"]
+  local on = handler.is_once and core.node_once or core.node_on
   return on(node, handler.pattern, handler.f, handler.concurrency, run.number, handler.group, handler.counters, handler.id,
     handler.hears_own)
 end

@@ -112,8 +112,8 @@ function M.object_past(box, since, prefix)
   return read(target, "object_past", since, target.has_prefixes and prefix or nil)
 end
 
-for name in ("size expired number ends marks old_keys jobs"):gmatch("%S+") do
-  local reader = "object_" .. name
+for _, reader in ipairs({ "object_size", "object_expired", "object_number", "object_ends", "object_marks", "object_old_keys",
+  "object_jobs" }) do
   M[reader] = function(box, ...)
     return read(targets.of(box), reader, ...)
   end

@@ -40,9 +40,10 @@ local READERS = {
     return core.object_jobs(target.box, math.min(count or 0, JOBS_MAX), omits_letters)
   end,
 }
-for name in ("peek size expired number ttl ends marks old_keys"):gmatch("%S+") do
-  local reader = core["object_" .. name]
-  READERS["object_" .. name] = function(_, _, target, argument)
+for _, name in ipairs({ "object_peek", "object_size", "object_expired", "object_number", "object_ttl", "object_ends", "object_marks",
+  "object_old_keys" }) do
+  local reader = core[name]
+  READERS[name] = function(_, _, target, argument)
     return reader(target.box, argument)
   end
 end

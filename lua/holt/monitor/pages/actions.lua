@@ -54,8 +54,10 @@ local WORDS = {
 local PAUSES = {
   workflow = { pause = "workflow_pause", resume = "workflow_resume" },
   queue = { pause = "queue_pause", resume = "queue_resume" },
-  tenant_of_workflow = { pause = "workflow_pause", resume = "workflow_resume" },
-  tenant_of_queue = { pause = "tenant_pause", resume = "tenant_resume" },
+}
+local TENANT_PAUSES = {
+  workflow = { pause = "workflow_pause", resume = "workflow_resume" },
+  queue = { pause = "tenant_pause", resume = "tenant_resume" },
 }
 
 ---@class holt.ActionTarget
@@ -94,7 +96,7 @@ local function pausing(verb, kind, name, tenant)
     return whole
   end
   target.object = ("tenant '%s' of %s"):format(tenant, target.object)
-  local one = action(verb, PAUSES["tenant_of_" .. kind][verb], target)
+  local one = action(verb, TENANT_PAUSES[kind][verb], target)
   one.label = ("%s tenant %s"):format(one.label, texts.cut(tenant, texts.BRIEF))
   return one
 end

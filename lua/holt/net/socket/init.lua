@@ -35,14 +35,18 @@ local function opened(object, ok, problem)
   return object
 end
 
-for suffix, family in pairs({ [""] = "inet4", ["4"] = "inet4", ["6"] = "inet6" }) do
-  M["tcp" .. suffix] = function()
+for name, family in pairs({ tcp = "inet4", tcp4 = "inet4", tcp6 = "inet6" }) do
+  M[name] = function()
     return tcp.new(family)
   end
-  M["udp" .. suffix] = function()
+end
+for name, family in pairs({ udp = "inet4", udp4 = "inet4", udp6 = "inet6" }) do
+  M[name] = function()
     return require("holt.net.socket.udp").new(family)
   end
-  M["connect" .. suffix] = function(host, port, own_host)
+end
+for name, family in pairs({ connect = "inet4", connect4 = "inet4", connect6 = "inet6" }) do
+  M[name] = function(host, port, own_host)
     if own_host then
       return nil, "holt cannot connect from a bound address"
     end
