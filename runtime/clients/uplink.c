@@ -137,7 +137,7 @@ static bool takes(void *arg, const struct holt_event *event, uint64_t group) {
     chosen[0] = (struct holt_map){0};
   }
   if (event->late && holt_map_get(&chosen[1], key) != NULL) return false;
-  return holt_map_set(&chosen[0], key, uplink) == NULL || HOLT_BUS_BUG(FORGET_CHOICES);
+  return holt_map_set(&chosen[0], key, uplink) == NULL || HOLT_HAS_BUG(HOLT_BUS_BUG_FORGET_CHOICES);
 }
 
 /* --- Own events -------------------------------------------------------------------------------------- */

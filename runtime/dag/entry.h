@@ -51,20 +51,20 @@ enum holt_dag_kind {
 
 /* Why something was refused. The words are stable. X(NAME, word, text) */
 #define HOLT_DAG_REASONS(X)                                                                                  \
-  X(NONE, "none", "nothing was refused")                                                                     \
-  X(MALFORMED, "malformed", "the bytes are not an entry")                                                    \
-  X(TOO_LARGE, "too_large", "an entry or a run is larger than allowed")                                      \
-  X(BAD_LINK, "bad_link", "the entry does not follow the one before it")                                     \
-  X(BAD_SIGNATURE, "bad_signature", "the signature is not the author's")                                     \
-  X(BAD_CERTIFICATE, "bad_certificate", "the opening is not certified for this journal")                     \
-  X(NOT_ALLOWED, "not_allowed", "this author may not write here")                                            \
-  X(BELOW_HORIZON, "below_horizon", "older than what is kept here")                                          \
-  X(BRANCHES, "too_many_branches", "its author has forked into more branches than are kept")                 \
-  X(FULL, "full", "there are too many authors")                                                              \
-  X(STORE, "store", "the store could not be read")
+  X(HOLT_DAG_NONE, "none", "nothing was refused")                                                            \
+  X(HOLT_DAG_MALFORMED, "malformed", "the bytes are not an entry")                                           \
+  X(HOLT_DAG_TOO_LARGE, "too_large", "an entry or a run is larger than allowed")                             \
+  X(HOLT_DAG_BAD_LINK, "bad_link", "the entry does not follow the one before it")                            \
+  X(HOLT_DAG_BAD_SIGNATURE, "bad_signature", "the signature is not the author's")                            \
+  X(HOLT_DAG_BAD_CERTIFICATE, "bad_certificate", "the opening is not certified for this journal")            \
+  X(HOLT_DAG_NOT_ALLOWED, "not_allowed", "this author may not write here")                                   \
+  X(HOLT_DAG_BELOW_HORIZON, "below_horizon", "older than what is kept here")                                 \
+  X(HOLT_DAG_BRANCHES, "too_many_branches", "its author has forked into more branches than are kept")        \
+  X(HOLT_DAG_FULL, "full", "there are too many authors")                                                     \
+  X(HOLT_DAG_STORE, "store", "the store could not be read")
 
 enum holt_dag_reason {
-#define X(name, word, text) HOLT_DAG_##name,
+#define X(name, word, text) name,
   HOLT_DAG_REASONS(X)
 #undef X
 };

@@ -141,7 +141,7 @@ bool holt_events_may_forget(const struct holt_events *events) {
 }
 
 void holt__checkpoint_greet(struct holt_events_link *el) {
-  if (el->checkpoint.len > 0 && !holt_link_is_resumed(el->link) && !HOLT_BUS_BUG(NO_CHECKPOINT))
+  if (el->checkpoint.len > 0 && !holt_link_is_resumed(el->link) && !HOLT_HAS_BUG(HOLT_BUS_BUG_NO_CHECKPOINT))
     holt_edge_gossip(el->edge, holt_buf(el->checkpoint.data, el->checkpoint.len));
 }
 

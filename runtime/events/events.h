@@ -192,21 +192,21 @@ enum { HOLT_TRACE_STEPS = 32768, HOLT_TRACE_TEXT = 95 };
 
 /* X(kind, name), and what the text of such a step is */
 #define HOLT_STEPS(X)                                                                                        \
-  X(EMITTED, "emitted")     /* the subject */                                                                \
-  X(RECEIVED, "received")   /* the subject */                                                                \
-  X(DUPLICATE, "duplicate") /* the peer that sent it again */                                                \
-  X(FORWARDED, "forwarded") /* the peer */                                                                   \
-  X(KEPT, "kept")           /* the peer, which is away */                                                    \
-  X(DROPPED, "dropped")     /* the peer */                                                                   \
-  X(WITHHELD, "withheld")   /* the peer */                                                                   \
-  X(UNWANTED, "unwanted")   /* the peer */                                                                   \
-  X(UNHEARD, "unheard")     /* nothing: no handler matches */                                                \
-  X(WAITING, "waiting")     /* where the handler is defined, as for the next two */                          \
-  X(HANDLED, "handled")                                                                                      \
-  X(RAISED, "raised")
+  X(HOLT_STEP_EMITTED, "emitted")     /* the subject */                                                      \
+  X(HOLT_STEP_RECEIVED, "received")   /* the subject */                                                      \
+  X(HOLT_STEP_DUPLICATE, "duplicate") /* the peer that sent it again */                                      \
+  X(HOLT_STEP_FORWARDED, "forwarded") /* the peer */                                                         \
+  X(HOLT_STEP_KEPT, "kept")           /* the peer, which is away */                                          \
+  X(HOLT_STEP_DROPPED, "dropped")     /* the peer */                                                         \
+  X(HOLT_STEP_WITHHELD, "withheld")   /* the peer */                                                         \
+  X(HOLT_STEP_UNWANTED, "unwanted")   /* the peer */                                                         \
+  X(HOLT_STEP_UNHEARD, "unheard")     /* nothing: no handler matches */                                      \
+  X(HOLT_STEP_WAITING, "waiting")     /* where the handler is defined, as for the next two */                \
+  X(HOLT_STEP_HANDLED, "handled")                                                                            \
+  X(HOLT_STEP_RAISED, "raised")
 
 enum holt_step_kind {
-#define X(kind, name) HOLT_STEP_##kind,
+#define X(kind, name) kind,
   HOLT_STEPS(X)
 #undef X
 };

@@ -110,7 +110,8 @@ static uint64_t count_taken(const struct holt_origin *origin, uint64_t from, uin
 
 enum holt_seen holt__origin_beside_tree(const struct holt_origin *origin, uint64_t number,
                                         enum holt_seen seen) {
-  if (count_taken(origin, number, number) > 0 && !HOLT_BUS_BUG(TREE_FORGET_TAKEN)) return HOLT_SEEN_DUPLICATE;
+  if (count_taken(origin, number, number) > 0 && !HOLT_HAS_BUG(HOLT_BUS_BUG_TREE_FORGET_TAKEN))
+    return HOLT_SEEN_DUPLICATE;
   return number < origin->taken[origin->taken_count - 1].to ? HOLT_SEEN_LATE : seen;
 }
 

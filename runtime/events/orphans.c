@@ -36,7 +36,7 @@ static void consider(void *arg, void *listener) {
 /* The event stays in the buffer: the node may return, and has other handlers. */
 static bool report(void *arg, const struct holt_msg *msg) {
   struct inquiry *q = arg;
-  if (msg->type != HOLT_WIRE_EVENT || msg->is_reported || HOLT_BUS_BUG(NO_ORPHANS) ||
+  if (msg->type != HOLT_WIRE_EVENT || msg->is_reported || HOLT_HAS_BUG(HOLT_BUS_BUG_NO_ORPHANS) ||
       holt_wire_event_read(holt_buf(msg->data, msg->len), &q->event, NULL) != 0 || q->event.choices.len == 0)
     return false;
   q->msg = msg;

@@ -204,7 +204,7 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
   bool is_expected = former_patterns > 0 || awaits_group(events, &wire, &(struct holt_set){0});
   bool has_waited = e->msg->born_ms < holt__link_at(e->from)->kept_before_ms;
   bool is_wanted = is_expected || has_waited || wants_all(events);
-  if (!is_wanted || HOLT_BUS_BUG(KEEP_NOTHING)) return;
+  if (!is_wanted || HOLT_HAS_BUG(HOLT_BUS_BUG_KEEP_NOTHING)) return;
   struct kept *kept = holt_alloc(sizeof *kept);
   *kept = (struct kept){.delivery = e,
                         .former_patterns = former_patterns,
@@ -305,7 +305,7 @@ static void on_timer(void *arg) {
     holt_events_end_start(events);
     return;
   }
-  if (!HOLT_BUS_BUG(NO_INHERITANCE)) holt_graph_inherit(events->graph);
+  if (!HOLT_HAS_BUG(HOLT_BUS_BUG_NO_INHERITANCE)) holt_graph_inherit(events->graph);
   set_timer(events);
 }
 

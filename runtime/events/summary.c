@@ -76,7 +76,7 @@ static void add(struct holt_summaries *list, const struct holt_summary *s, bool 
   size_t count = wanted_count(s);
   into->range.to = s->range.to;
   into->has_drops = into->has_drops || s->has_drops;
-  if (HOLT_BUS_BUG(JOIN_WITHOUT_COUNTS) && into->wanted != NULL) return;
+  if (HOLT_HAS_BUG(HOLT_BUS_BUG_JOIN_WITHOUT_COUNTS) && into->wanted != NULL) return;
   if (count > 0 && into->wanted == NULL) into->wanted = holt_alloc(count * sizeof *into->wanted);
   for (size_t i = 0; i < count; i++) into->wanted[i] += s->wanted[i];
 }

@@ -88,7 +88,7 @@ static void flood_again(struct holt_events *events, struct holt_msg *kept) {
   HOLT_ASSERT(rc == 0);
   struct holt_msg *msg = is_plain ? holt_msg_retain(kept) : holt_event_msg(&wire, kept->born_ms);
   if (msg == NULL) return; /* its missing number tells */
-  if (!HOLT_BUS_BUG(TREE_NO_FLOOD))
+  if (!HOLT_HAS_BUG(HOLT_BUS_BUG_TREE_NO_FLOOD))
     holt__spread(events, holt_overlay_match(events->overlay, wire.subject), &wire, msg, NULL, false);
   holt_msg_release(msg);
 }
@@ -263,7 +263,7 @@ static void choose(void *arg, void *owner) {
     listener = add_listener(tree, vertex);
   if (listener != NULL)
     tree->mask |= listener->bit;
-  else if (!HOLT_BUS_BUG(TREE_SKIP_ABSENT))
+  else if (!HOLT_HAS_BUG(HOLT_BUS_BUG_TREE_SKIP_ABSENT))
     tree->is_whole = false;
 }
 
@@ -365,7 +365,8 @@ static void send_along(struct holt_events *events, struct holt_own_tree *tree, s
       graft(events, tree, listener->vertex, (uint8_t)__builtin_ctzll(mask), listener->bytes_max / 16);
     if (listener->received >= listener->sent) listener->silent_ms = msg->born_ms;
     listener->sent = msg->tag[1];
-    if (!HOLT_BUS_BUG(TREE_TRUST_RELAY) || way_to(listener->vertex)->hops == 1) push(listener, kept);
+    if (!HOLT_HAS_BUG(HOLT_BUS_BUG_TREE_TRUST_RELAY) || way_to(listener->vertex)->hops == 1)
+      push(listener, kept);
   }
   for (size_t i = 0; i < tree->limbs.count; i++)
     if ((tree->limbs.items[i].mask & tree->mask) != 0) holt__send(tree->limbs.items[i].el, msg);

@@ -65,7 +65,7 @@ void holt__unsent_withhold(struct holt_events_link *el, struct holt_wire_range r
 void holt__unsent_except(struct holt_run *run, struct holt_events_link *el, uint64_t from) {
   uint64_t first = run->accounted[el->edge->neighbour.index] + 1;
   run->accounted[el->edge->neighbour.index] = run->range.to;
-  if (first >= from || HOLT_BUS_BUG(NO_SUMMARY)) return;
+  if (first >= from || HOLT_HAS_BUG(HOLT_BUS_BUG_NO_SUMMARY)) return;
   HOLT_ASSERT(el->edge->neighbour.audience != NULL);
   struct holt_summary summary = {.range = run->range, .audience = el->edge->neighbour.audience};
   summary.range.from = first;
@@ -138,7 +138,7 @@ static void count_wanted(void *arg, void *owner) {
 }
 
 static void keep(void *list, const struct holt_summary *summary) {
-  if (summary->has_drops || !HOLT_BUS_BUG(LOSE_SUMMARY)) holt_summaries_add(list, summary);
+  if (summary->has_drops || !HOLT_HAS_BUG(HOLT_BUS_BUG_LOSE_SUMMARY)) holt_summaries_add(list, summary);
 }
 
 void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *msg) {
@@ -154,7 +154,7 @@ void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *ms
   holt_graph_branches(events->graph);
   struct holt_summary summary = {.range = holt_range_of(event.boot, event.origin, event.sequence),
                                  .has_drops = true};
-  if (el->edge->neighbour.audience != NULL && !HOLT_BUS_BUG(GAP_FOR_ALL) &&
+  if (el->edge->neighbour.audience != NULL && !HOLT_HAS_BUG(HOLT_BUS_BUG_GAP_FOR_ALL) &&
       !holt_overlay_is_behind(events->overlay)) {
     summary.audience = el->edge->neighbour.audience;
     summary.wanted = memset(wanted, 0, el->edge->neighbour.audience->ids.count * sizeof wanted[0]);

@@ -48,7 +48,7 @@ static struct holt_set link_changes(const struct holt_graph *graph) {
   bool has_any = graph->kind[HOLT_LSA_INTEREST].is_full;
   HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
     bool is_known = holt__neighbour_is_known(graph, neighbour);
-    if (HOLT_BUS_BUG(IGNORE_OLD_NODES) && neighbour->state == HOLT_SYNC_OLD) continue;
+    if (HOLT_HAS_BUG(HOLT_BUS_BUG_IGNORE_OLD_NODES) && neighbour->state == HOLT_SYNC_OLD) continue;
     if (is_known && holt_graph_is_idle(graph, neighbour)) continue;
     if (is_known && links.count + 2 < HOLT_WIRE_NEIGHBOURS_MAX) {
       holt_set_append(&links, neighbour->last.boot);

@@ -119,7 +119,7 @@ static void compute(struct holt_graph *graph) {
   }
   graph->branches.suits_tree = graph->match.always == 0 &&
                                (every->count + reach.link_ends) / 2 > reach.count &&
-                               !HOLT_BUS_BUG(TREE_NEVER);
+                               !HOLT_HAS_BUG(HOLT_BUS_BUG_TREE_NEVER);
   free(reach.all);
 }
 
@@ -154,14 +154,14 @@ static void choose(void *arg, void *vertex) {
   if (first == NULL || first->audience == NULL || first->root->match == graph->match.number) return;
   first->root->match = graph->match.number;
   for (struct holt_neighbour *link = first->root; link != NULL; link = link->next_in_branch)
-    if (!HOLT_BUS_BUG(FORGET_ABSENT) || link->is_up)
+    if (!HOLT_HAS_BUG(HOLT_BUS_BUG_FORGET_ABSENT) || link->is_up)
       graph->match.chosen.links[graph->match.chosen.count++] = link;
 }
 
 const struct holt_targets *holt_graph_match(struct holt_graph *graph, struct holt_buf subject) {
   const struct holt_targets *every = &graph->branches.every;
   if (every->links == NULL) compute(graph);
-  if (graph->match.always == every->count || HOLT_BUS_BUG(SEND_EVERYWHERE)) return every;
+  if (graph->match.always == every->count || HOLT_HAS_BUG(HOLT_BUS_BUG_SEND_EVERYWHERE)) return every;
   if (graph->match.len != subject.len || memcmp(graph->match.subject, subject.data, subject.len) != 0) {
     HOLT_ASSERT(subject.len <= HOLT_SUBJECT_MAX);
     memcpy(graph->match.subject, subject.data, graph->match.len = subject.len);

@@ -33,9 +33,9 @@ enum holt_bus_bug {
 
 #ifdef HOLT_BUS_BUGS
 extern int holt_bus_bug;
-#define HOLT_BUS_BUG(name) (holt_bus_bug == HOLT_BUS_BUG_##name)
+#define HOLT_HAS_BUG(name) (holt_bus_bug == (name))
 #else
-#define HOLT_BUS_BUG(name) 0
+#define HOLT_HAS_BUG(name) 0
 #endif
 
 #endif /* HOLT_GRAPH_BUG_H */

@@ -123,7 +123,7 @@ static void on_hello(struct holt_graph *graph, struct holt_neighbour *from, stru
 }
 
 static void catch_up(struct holt_graph *graph, struct holt_neighbour *neighbour) {
-  if (neighbour->state < HOLT_SYNC_GREETED || HOLT_BUS_BUG(NO_CATCH_UP)) return;
+  if (neighbour->state < HOLT_SYNC_GREETED || HOLT_HAS_BUG(HOLT_BUS_BUG_NO_CATCH_UP)) return;
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices)
     if (vertex->lsa[HOLT_LSA_INTEREST].change > neighbour->told)
       holt__lsa_send(graph, vertex, HOLT_LSA_INTEREST, neighbour);

@@ -42,7 +42,7 @@ static uint64_t key_in_shape(const struct words *words, unsigned shape) {
 
 uint64_t holt_key_of(struct holt_buf pattern, unsigned depth) {
   struct words words = split(pattern, depth);
-  if (HOLT_BUS_BUG(CUT_PATTERN) && words.count == depth) words.has_more = false;
+  if (HOLT_HAS_BUG(HOLT_BUS_BUG_CUT_PATTERN) && words.count == depth) words.has_more = false;
   return key_in_shape(&words, (1u << words.count | words.stars) << 1 | words.has_more);
 }
 

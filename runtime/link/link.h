@@ -67,22 +67,22 @@ void holt_links_widen_door(struct holt_links_config *config);
 /* X(limit, option): what a node does not let others take from it. Each has a counter, and those
  * that nothing else reports a notice once a minute at most (on_refused, HOLT_ELIMIT). */
 #define HOLT_LIMITS(X)                                                                                       \
-  X(CONNECTIONS, "max_connections")               /* open connections that others made */                    \
-  X(HOST_CONNECTIONS, "max_connections_per_host") /* those from one address */                               \
-  X(HANDSHAKES, "max_handshakes")                 /* those whose handshake is not finished … */            \
-  X(HOST_HANDSHAKES, "max_handshakes_per_host")   /* … and come from one address */                        \
-  X(RATE, "handshake_rate")                       /* connections that come in a second … */                \
-  X(HOST_RATE, "handshake_rate_per_host")         /* … from one address */                                 \
-  X(HANDSHAKE_TIME, "handshake_timeout")          /* handshakes that took too long */                        \
-  X(BUFFER, "buffer_max")      /* events dropped: more than buffer_max or buffer_bytes for one peer */       \
-  X(PEERS, "max_peers")        /* links that were refused */                                                 \
-  X(CLIENTS, "max_clients")    /* clients that were refused */                                               \
-  X(FRAME, "frame_max")        /* frames that were too large */                                              \
-  X(FLOOD, "flood_rate")       /* pauses for peers that flood */                                             \
-  X(MEMORY, "max_link_memory") /* events dropped, connections cut */
+  X(HOLT_LIMIT_CONNECTIONS, "max_connections")               /* open connections that others made */         \
+  X(HOLT_LIMIT_HOST_CONNECTIONS, "max_connections_per_host") /* those from one address */                    \
+  X(HOLT_LIMIT_HANDSHAKES, "max_handshakes")                 /* those whose handshake is not finished … */ \
+  X(HOLT_LIMIT_HOST_HANDSHAKES, "max_handshakes_per_host")   /* … and come from one address */             \
+  X(HOLT_LIMIT_RATE, "handshake_rate")                       /* connections that come in a second … */     \
+  X(HOLT_LIMIT_HOST_RATE, "handshake_rate_per_host")         /* … from one address */                      \
+  X(HOLT_LIMIT_HANDSHAKE_TIME, "handshake_timeout")          /* handshakes that took too long */             \
+  X(HOLT_LIMIT_BUFFER, "buffer_max") /* events dropped: more than buffer_max or buffer_bytes for one peer */ \
+  X(HOLT_LIMIT_PEERS, "max_peers")   /* links that were refused */                                           \
+  X(HOLT_LIMIT_CLIENTS, "max_clients")    /* clients that were refused */                                    \
+  X(HOLT_LIMIT_FRAME, "frame_max")        /* frames that were too large */                                   \
+  X(HOLT_LIMIT_FLOOD, "flood_rate")       /* pauses for peers that flood */                                  \
+  X(HOLT_LIMIT_MEMORY, "max_link_memory") /* events dropped, connections cut */
 
 enum holt_link_limit {
-#define X(name, option) HOLT_LIMIT_##name,
+#define X(name, option) name,
   HOLT_LIMITS(X)
 #undef X
       HOLT_LIMIT_COUNT

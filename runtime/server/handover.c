@@ -47,7 +47,7 @@ void holt__handover_send(struct holt_broker *broker, uint64_t boot, struct holt_
   if (holt_msg_bare_len(msg) > EVENT_BYTES_MAX) {
     holt__lose(broker, msg);
     has_moved = true;
-  } else if (!HOLT_BUS_BUG(NO_HANDOVER)) {
+  } else if (!HOLT_HAS_BUG(HOLT_BUS_BUG_NO_HANDOVER)) {
     tell_handover(broker, NULL, boot, msg);
   }
   deliver(broker, boot, msg, !has_moved);
@@ -193,7 +193,7 @@ bool holt_broker_hand_over(struct holt_broker *broker) {
   if (!has_pools) return false;
   if (awaits_clients && holt_env_now_ms(broker->env) < broker->closed_ms + LINGER_MS) return true;
   if (!holt_list_is_empty(&broker->round.node)) return true;
-  if (broker->rounds == QUIET_ROUNDS || HOLT_BUS_BUG(CLOSE_EARLY)) return false;
+  if (broker->rounds == QUIET_ROUNDS || HOLT_HAS_BUG(HOLT_BUS_BUG_CLOSE_EARLY)) return false;
   broker->rounds++;
   broker->round.cb = on_round_trip;
   holt_events_round_trip(broker->events, &broker->round);
@@ -203,7 +203,7 @@ bool holt_broker_hand_over(struct holt_broker *broker) {
 /* A peer keeps what is not acknowledged, a client does not. */
 static void keep_for_next_start(void *arg, const struct holt_edge *from, const struct holt_msg *msg) {
   struct holt_broker *broker = arg;
-  if (!from->is_neighbour && !HOLT_BUS_BUG(FORGET_HELD))
+  if (!from->is_neighbour && !HOLT_HAS_BUG(HOLT_BUS_BUG_FORGET_HELD))
     tell_handover(broker, NULL, broker->overlay->boot, msg);
 }
 

@@ -156,7 +156,7 @@ static bool is_doubtful(const struct holt_broker *broker, const struct holt_part
  * emitted after its return. An origin may stay silent, so the member adds its own last numbers. */
 static void tell_doubt(struct holt_broker *broker, struct holt_party *party) {
   const struct holt_writer *positions = &party->takeover->positions;
-  if (positions->len == 0 || HOLT_BUS_BUG(NO_DOUBT)) return;
+  if (positions->len == 0 || HOLT_HAS_BUG(HOLT_BUS_BUG_NO_DOUBT)) return;
   holt_edge_say(party->edge, HOLT_GOSSIP_DOUBT, 0);
   for (size_t i = 0; i < HOLT_POSITIONS_MAX && i < positions->len / 16; i++) {
     uint64_t boot = holt_get_u64(positions->data + 16 * i);
@@ -288,7 +288,7 @@ void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, 
     holt__tell_moved(broker, party);
     HOLT_LIST_EACH(&broker->peers, node, next) {
       struct holt_party *member = HOLT_CONTAINER(node, struct holt_party, node);
-      if (member->releases && holt__may_tell(member) && !HOLT_BUS_BUG(ACCEPT_TWICE))
+      if (member->releases && holt__may_tell(member) && !HOLT_HAS_BUG(HOLT_BUS_BUG_ACCEPT_TWICE))
         holt_map_set(&takeover->awaited, (uintptr_t)member, member);
     }
   }
