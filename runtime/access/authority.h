@@ -10,8 +10,7 @@
 
 enum {
   HOLT_AUTHORITY_DAYS = 3653, /* ten years */
-  HOLT_CERTIFICATE_DAYS = 365,
-  HOLT_CLOCK_SKEW_S = 3600 /* what is made is good from that long ago, for nodes whose clock is behind */
+  HOLT_CLOCK_SKEW_S = 3600    /* what is made is good from that long ago, for nodes whose clock is behind */
 };
 
 /* Make an authority: append its certificate and its private key. */

@@ -304,7 +304,6 @@ static int op_write(struct holt_sim_disk *disk, struct inode *inode, const struc
     change->len = len;
     change->bytes = disk->bytes.len;
     holt_write_bytes(&disk->bytes, op->data, len);
-    disk->stats.bytes_written += len;
   }
   return is_full ? HOLT_ENOSPC : 0;
 }

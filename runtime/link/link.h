@@ -234,7 +234,6 @@ void holt_links_meet(struct holt_links *links, const char *name, const char *add
 void holt_links_move(struct holt_links *links);
 /* Whether that has ended the last connection. */
 bool holt_links_has_moved(const struct holt_links *links);
-bool holt_links_is_client(const struct holt_links *links);
 
 /* The peer with this holt_peer_number, or NULL. */
 struct holt_peer *holt_links_find_peer(const struct holt_links *links, uint64_t number);

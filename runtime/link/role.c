@@ -13,10 +13,6 @@ bool holt_links_is_listening(const struct holt_links *links) {
   return links->is_listening;
 }
 
-bool holt_links_is_client(const struct holt_links *links) {
-  return links->config.is_client;
-}
-
 bool holt_links_is_alone(const struct holt_links *links) {
   return !links->has_met;
 }

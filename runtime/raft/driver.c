@@ -44,10 +44,7 @@ void holt_raft_driver_close(struct holt_raft_driver *driver) {
 
 static void hold(struct holt_raft_driver *d, const struct holt_raft_output *out, struct holt_buf bytes) {
   if (d->has_failed) return;
-  if (d->held_bytes + bytes.len > d->options.held_bytes_max) {
-    d->lost_messages++;
-    return;
-  }
+  if (d->held_bytes + bytes.len > d->options.held_bytes_max) return;
   if (d->held_head + d->held_count == d->held_cap) {
     if (d->held_head > 0) {
       memmove(d->held, d->held + d->held_head, d->held_count * sizeof *d->held);
@@ -212,10 +209,7 @@ static int finish_taken(struct holt_raft_driver *d, uint64_t now_ms) {
   if (d->taken_code == 0 && d->taking.index > d->snapshot_index) { /* a received one may be newer by now */
     rc = step(d, &event);
     if (rc == HOLT_ENOMEM) return rc;
-    if (rc == 0) {
-      d->snapshot_index = d->taking.index;
-      d->snapshots_taken++;
-    }
+    if (rc == 0) d->snapshot_index = d->taking.index;
   }
   d->taken_due = false;
   d->taking.index = 0;
@@ -229,7 +223,6 @@ static int finish_stored(struct holt_raft_driver *d, uint64_t now_ms) {
   if (rc == HOLT_ENOMEM) return rc;
   d->stored_due = d->is_storing = false;
   if (rc != 0 || d->stored_code != 0) return rc == HOLT_EINVAL ? 0 : rc;
-  d->snapshots_stored++;
   d->snapshot_index = d->storing.index;
   d->bytes_since = 0;
   d->applied = d->applied_told = d->storing.index;

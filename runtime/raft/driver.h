@@ -67,8 +67,7 @@ struct holt_raft_driver {
   uint64_t deadline_ms; /* when holt_raft_driver_time is due */
   uint64_t applied, apply_to;
   uint32_t apply_left; /* of apply_max */
-  uint64_t lost_messages, snapshots_taken, snapshots_stored;
-  const char *fatal; /* see holt_raft_update: nothing is performed any more */
+  const char *fatal;   /* see holt_raft_update: nothing is performed any more */
   enum holt_raft_end end;
   uint64_t note; /* the newest of the updates' */
 

@@ -51,7 +51,6 @@ struct holt__raft_progress {
   uint8_t state;     /* enum holt__raft_progress_state */
   bool is_waiting;   /* probe or snapshot: one message is out */
   bool is_streaming; /* snapshot: it takes what is sent, so a window of chunks may be out */
-  bool is_caught_up; /* a round took less than an election time-out */
   struct {
     uint64_t index;
     uint32_t bytes;
@@ -129,7 +128,7 @@ struct holt_raft {
   uint64_t yield_at_ms, yield_index; /* when it yields to a healthier member with that entry; 0: never */
   bool is_lease_void;                /* somebody was told to stand for election in this term */
   struct holt_raft_snapshot sending; /* what members in SNAPSHOT receive; index 0: none */
-  uint64_t round, round_sent_ms;
+  uint64_t round;
   uint64_t lease_round, lease_sent_ms, lease_until_ms;
   struct holt__raft_read *reads; /* in order of round */
   size_t read_count, read_cap;

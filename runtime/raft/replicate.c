@@ -130,7 +130,6 @@ void holt__raft_broadcast_heartbeat(struct holt_raft *r) {
   uint64_t open_rounds = r->round - holt__raft_confirmed_round(r);
   if (r->round > 0 && open_rounds == 0) r->trip_ms = 0;
   r->round++;
-  r->round_sent_ms = r->now_ms;
   /* Heartbeats alone can fill a narrow path. While the majority lags, only two go in an election time-out. */
   bool is_lagging = open_rounds * r->options.heartbeat_ms + r->trip_ms >= r->options.election_ms / 2;
   r->heartbeat_at_ms = r->now_ms + (is_lagging ? r->options.election_ms * 9 / 20 : r->options.heartbeat_ms);
