@@ -42,8 +42,7 @@ void holt_secret_prove(const struct holt_secret *secret, enum holt_secret_role r
   holt_write_text8(&text, role_words[role]);
   for (int side = 0; side < 2; side++) {
     holt_write_bytes(&text, talk->nonce[side], HOLT_NONCE_BYTES);
-    holt_write_u32(&text, (uint32_t)talk->hello[side].len);
-    holt_write_bytes(&text, talk->hello[side].data, talk->hello[side].len);
+    holt_write_sized(&text, talk->hello[side]);
   }
   unsigned len = 0;
   const uint8_t *made = HMAC(EVP_sha256(), secret->key, sizeof secret->key, text.data, text.len, proof, &len);

@@ -20,6 +20,15 @@ static inline struct holt_buf holt_buf(const void *data, size_t len) {
 static inline struct holt_buf holt_buf_text(const char *text) {
   return holt_buf(text, strlen(text));
 }
+static inline bool holt_buf_is_equal(struct holt_buf a, struct holt_buf b) {
+  return a.len == b.len && (a.len == 0 || memcmp(a.data, b.data, a.len) == 0);
+}
+/* As memcmp; a prefix comes before the longer bytes. */
+static inline int holt_buf_compare(struct holt_buf a, struct holt_buf b) {
+  size_t len = a.len < b.len ? a.len : b.len;
+  int order = len > 0 ? memcmp(a.data, b.data, len) : 0;
+  return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
+}
 
 static inline void holt_put_u16(uint8_t *at, uint16_t v) {
   at[0] = (uint8_t)v;
@@ -87,6 +96,11 @@ void holt_write_u32(struct holt_writer *w, uint32_t v);
 void holt_write_u64(struct holt_writer *w, uint64_t v);
 /* A text of at most 255 bytes (longer is cut): length in one byte, then the bytes. */
 void holt_write_text8(struct holt_writer *w, const char *text);
+/* Bytes with their length as a u32 in front. */
+static inline void holt_write_sized(struct holt_writer *w, struct holt_buf bytes) {
+  holt_write_u32(w, (uint32_t)bytes.len);
+  if (bytes.len > 0) holt_write_bytes(w, bytes.data, bytes.len);
+}
 
 /* A reader that never passes its end: after the first read too far `failed` stays true
  * and every further read gives zero. Look at `failed` once, at the end. */
@@ -109,6 +123,10 @@ uint32_t holt_read_u32(struct holt_reader *r);
 uint64_t holt_read_u64(struct holt_reader *r);
 /* The next `len` bytes, borrowed from the reader's source; empty when there are fewer. */
 struct holt_buf holt_read_bytes(struct holt_reader *r, size_t len);
+/* The same for bytes written by holt_write_sized. */
+static inline struct holt_buf holt_read_sized(struct holt_reader *r) {
+  return holt_read_bytes(r, holt_read_u32(r));
+}
 /* A text written by holt_write_text8, copied and NUL-terminated; one with a NUL inside fails. */
 void holt_read_text8(struct holt_reader *r, char out[256]);
 

@@ -41,11 +41,6 @@ struct holt_writer *holt_channel_record(struct holt_channel *channel, uint8_t ki
   return &channel->out;
 }
 
-void holt_write_sized(struct holt_writer *out, struct holt_buf bytes) {
-  holt_write_u32(out, (uint32_t)bytes.len);
-  holt_write_bytes(out, bytes.data, bytes.len);
-}
-
 void holt_channel_seal(struct holt_channel *channel, uint64_t index) {
   if (channel->out.len == channel->sealed) return;
   end_record(channel);
@@ -81,10 +76,6 @@ enum holt_flow holt_channel_flush(struct holt_channel *channel, uint64_t index) 
 }
 
 /* --- Reading ------------------------------------------------------------------------------------------- */
-
-struct holt_buf holt_read_sized(struct holt_reader *in) {
-  return holt_read_bytes(in, holt_read_u32(in));
-}
 
 struct holt_buf holt_read_rest(struct holt_reader *in) {
   return holt_read_bytes(in, holt_reader_left(in));

@@ -78,9 +78,6 @@ struct holt_writer *holt_channel_record(struct holt_channel *channel, uint8_t ki
 /* The body of STATE. False: malformed. */
 void holt_channel_write_view(struct holt_writer *out, const struct holt_cluster_view *view);
 bool holt_channel_read_view(struct holt_cluster_view *view, struct holt_reader *in);
-/* Bytes with their length u32 in front. */
-void holt_write_sized(struct holt_writer *out, struct holt_buf bytes);
-struct holt_buf holt_read_sized(struct holt_reader *in);
 struct holt_buf holt_read_rest(struct holt_reader *in);
 
 /* End the open batch, if there is one. */

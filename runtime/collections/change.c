@@ -109,8 +109,7 @@ static void answer(struct holt__run *run, bool is_done, bool has_value, uint64_t
   holt_write_u8(run->answer, (uint8_t)((is_done ? 1 : 0) | (has_value ? 2 : 0)));
   if (!has_value) return;
   holt_write_u64(run->answer, revision);
-  holt_write_u32(run->answer, (uint32_t)value.len);
-  if (value.len > 0) holt_write_bytes(run->answer, value.data, value.len);
+  holt_write_sized(run->answer, value);
 }
 
 void holt__run_answer(struct holt__run *run, bool is_done, const struct holt_item *item) {

@@ -44,11 +44,6 @@ const struct holt_op_shape *holt_op_shape(const struct holt_data_model *model, u
 
 /* --- Writing ------------------------------------------------------------------------------------------- */
 
-static void write_long(struct holt_writer *out, struct holt_buf bytes) {
-  holt_write_u32(out, (uint32_t)bytes.len);
-  if (bytes.len > 0) holt_write_bytes(out, bytes.data, bytes.len);
-}
-
 static void write_short(struct holt_writer *out, struct holt_buf bytes) {
   HOLT_ASSERT(bytes.len <= HOLT_KEY_MAX);
   holt_write_u16(out, (uint16_t)bytes.len);
@@ -111,7 +106,7 @@ void holt_command_condition(struct holt_command *command, uint8_t object, uint8_
   holt_write_u8(command->out, object);
   holt_write_u8(command->out, type);
   if (fields & HAS_KEY) write_short(command->out, key);
-  if (fields & HAS_VALUE) write_long(command->out, value);
+  if (fields & HAS_VALUE) holt_write_sized(command->out, value);
   if (fields & HAS_REVISION) holt_write_u64(command->out, revision);
   holt_put_u32(command->out->data + command->conditions_at, ++command->conditions);
 }
@@ -125,8 +120,8 @@ void holt_command_op_args(struct holt_command *command, uint8_t object, uint8_t 
   holt_write_u8(command->out, object);
   holt_write_u8(command->out, op);
   if (shape->fields & HOLT_HAS_KEY) write_short(command->out, args->key);
-  if (shape->fields & HOLT_HAS_VALUE) write_long(command->out, args->value);
-  if (shape->fields & HOLT_HAS_EXPECTED) write_long(command->out, args->expected);
+  if (shape->fields & HOLT_HAS_VALUE) holt_write_sized(command->out, args->value);
+  if (shape->fields & HOLT_HAS_EXPECTED) holt_write_sized(command->out, args->expected);
   for (int i = 0; i < shape->numbers; i++) holt_write_u64(command->out, args->numbers[i]);
   for (int i = 0; i < shape->texts; i++) write_short(command->out, args->texts[i]);
   holt_put_u32(command->out->data + command->ops_at, ++command->ops);
@@ -225,10 +220,6 @@ void holt_command_set_time(uint8_t *command, size_t len, uint64_t wall_ms) {
 
 /* --- Reading ------------------------------------------------------------------------------------------- */
 
-static struct holt_buf read_long(struct holt_reader *in) {
-  return holt_read_bytes(in, holt_read_u32(in));
-}
-
 static struct holt_buf read_short(struct holt_reader *in) {
   return holt_read_bytes(in, holt_read_u16(in));
 }
@@ -243,7 +234,7 @@ static void read_condition(struct holt_reader *in, struct holt__condition *condi
   }
   uint8_t fields = CONDITION_FIELDS[condition->type];
   if (fields & HAS_KEY) condition->key = read_short(in);
-  if (fields & HAS_VALUE) condition->value = read_long(in);
+  if (fields & HAS_VALUE) condition->value = holt_read_sized(in);
   if (fields & HAS_REVISION) condition->revision = holt_read_u64(in);
 }
 
@@ -262,8 +253,8 @@ static const struct holt__op_type *read_op(const struct holt__command_view *view
   }
   const struct holt_op_shape *shape = &type->shape;
   if (shape->fields & HOLT_HAS_KEY) op->key = read_short(in);
-  if (shape->fields & HOLT_HAS_VALUE) op->value = read_long(in);
-  if (shape->fields & HOLT_HAS_EXPECTED) op->expected = read_long(in);
+  if (shape->fields & HOLT_HAS_VALUE) op->value = holt_read_sized(in);
+  if (shape->fields & HOLT_HAS_EXPECTED) op->expected = holt_read_sized(in);
   for (int i = 0; i < shape->numbers; i++) op->numbers[i] = holt_read_u64(in);
   for (int i = 0; i < shape->texts; i++) op->texts[i] = read_short(in);
   if (!in->failed && kind->is_fitting && !kind->is_fitting(op)) in->failed = true;
@@ -464,7 +455,7 @@ int holt_answer_next(struct holt_answer *answer, struct holt_result *result) {
   result->has_value = flags & RESULT_VALUE;
   if (result->has_value) {
     result->revision = holt_read_u64(&answer->rest);
-    result->value = read_long(&answer->rest);
+    result->value = holt_read_sized(&answer->rest);
   }
   return answer->rest.failed ? HOLT_EPROTOCOL : 0;
 }

@@ -45,14 +45,8 @@ struct holt_key_range {
 
 /* --- Keys ---------------------------------------------------------------------------------------------- */
 
-static int compare_bytes(struct holt_buf a, struct holt_buf b) {
-  size_t len = a.len < b.len ? a.len : b.len;
-  int order = len > 0 ? memcmp(a.data, b.data, len) : 0;
-  return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
-}
-
 static bool begins_with(struct holt_buf text, struct holt_buf prefix) {
-  return text.len >= prefix.len && compare_bytes(holt_buf(text.data, prefix.len), prefix) == 0;
+  return text.len >= prefix.len && holt_buf_compare(holt_buf(text.data, prefix.len), prefix) == 0;
 }
 
 static struct place place_of(enum holt_key_form form, struct holt_buf key) {
@@ -63,7 +57,7 @@ static struct place place_of(enum holt_key_form form, struct holt_buf key) {
 }
 
 static int compare_places(const struct place *a, const struct place *b) {
-  return a->type->rank != b->type->rank ? a->type->rank - b->type->rank : compare_bytes(a->text, b->text);
+  return a->type->rank != b->type->rank ? a->type->rank - b->type->rank : holt_buf_compare(a->text, b->text);
 }
 
 static bool passes(const struct holt_key_filter *filter, const struct place *place) {
@@ -83,7 +77,7 @@ static bool advance(const struct holt_key_filter *filter, struct lane *lane) {
   lane->item = holt_cursor_next(&lane->cursor);
   if (lane->item == NULL) return false;
   lane->place = place_of(filter->form, holt_item_key(lane->item));
-  return lane->place.type == before.type && compare_bytes(lane->place.header, before.header) == 0 &&
+  return lane->place.type == before.type && holt_buf_compare(lane->place.header, before.header) == 0 &&
          passes(filter, &lane->place);
 }
 
@@ -95,9 +89,9 @@ static bool seek(const struct holt_tree *tree, const struct holt_key_filter *fil
   if (filter->has_prefix && lane->place.header.len > 0 && lane->place.text.len < filter->prefix.len)
     return false;
   struct holt_buf from = filter->has_prefix ? filter->prefix : holt_buf(NULL, 0);
-  bool is_after = after != NULL && rank == after->type->rank && compare_bytes(after->text, from) >= 0;
+  bool is_after = after != NULL && rank == after->type->rank && holt_buf_compare(after->text, from) >= 0;
   if (is_after) from = after->text;
-  if (compare_bytes(lane->place.text, from) >= (is_after ? 1 : 0)) return passes(filter, &lane->place);
+  if (holt_buf_compare(lane->place.text, from) >= (is_after ? 1 : 0)) return passes(filter, &lane->place);
   key->len = 0;
   if (lane->place.header.len > 0) holt_write_bytes(key, lane->place.header.data, lane->place.header.len);
   if (from.len > 0) holt_write_bytes(key, from.data, from.len);
@@ -126,7 +120,7 @@ static bool write_next_start(const struct holt_key_filter *filter, const struct 
 /* --- The heap ------------------------------------------------------------------------------------------ */
 
 static bool is_before(const struct holt_key_range *range, const struct lane *a, const struct lane *b) {
-  if (range->is_stored_order) return compare_bytes(holt_item_key(a->item), holt_item_key(b->item)) < 0;
+  if (range->is_stored_order) return holt_buf_compare(holt_item_key(a->item), holt_item_key(b->item)) < 0;
   return compare_places(&a->place, &b->place) < 0;
 }
 

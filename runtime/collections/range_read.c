@@ -19,15 +19,6 @@ struct holt_range_summary holt_range_summarize(const struct holt_tree *tree,
   return summary;
 }
 
-static void write_text(struct holt_writer *out, struct holt_buf text) {
-  holt_write_u32(out, (uint32_t)text.len);
-  holt_write_bytes(out, text.data, text.len);
-}
-
-static struct holt_buf read_text(struct holt_reader *in) {
-  return holt_read_bytes(in, holt_read_u32(in));
-}
-
 void holt_range_read_write(struct holt_writer *out, const struct holt_range_query *query,
                            const struct holt_range_summary *summary) {
   uint8_t flags = 0;
@@ -38,9 +29,9 @@ void holt_range_read_write(struct holt_writer *out, const struct holt_range_quer
   holt_write_u64(out, query->limit);
   holt_write_u64(out, summary->count);
   holt_write_u64(out, summary->revision);
-  write_text(out, query->filter.prefix);
-  write_text(out, query->after);
-  write_text(out, summary->last_key);
+  holt_write_sized(out, query->filter.prefix);
+  holt_write_sized(out, query->after);
+  holt_write_sized(out, summary->last_key);
 }
 
 static bool parse(struct holt_buf value, struct holt_range_query *query, struct holt_range_summary *summary) {
@@ -52,9 +43,9 @@ static bool parse(struct holt_buf value, struct holt_range_query *query, struct 
   query->limit = holt_read_u64(&in);
   summary->count = holt_read_u64(&in);
   summary->revision = holt_read_u64(&in);
-  query->filter.prefix = read_text(&in);
-  query->after = read_text(&in);
-  summary->last_key = read_text(&in);
+  query->filter.prefix = holt_read_sized(&in);
+  query->after = holt_read_sized(&in);
+  summary->last_key = holt_read_sized(&in);
   if (!query->filter.has_prefix) query->filter.prefix.len = 0;
   return !in.failed && holt_reader_left(&in) == 0 && flags <= ALL_FLAGS;
 }

@@ -51,12 +51,6 @@ static uint64_t prefix_of(struct holt_buf key) {
   return prefix;
 }
 
-static int compare(struct holt_buf a, struct holt_buf b) {
-  size_t len = a.len < b.len ? a.len : b.len;
-  int order = len > 0 ? memcmp(a.data, b.data, len) : 0;
-  return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
-}
-
 /* The first place whose key is not less than `key`; `found` tells whether it is equal. */
 static uint32_t place_of(const struct holt_tree_node *node, uint64_t prefix, struct holt_buf key,
                          bool *found) {
@@ -65,7 +59,7 @@ static uint32_t place_of(const struct holt_tree_node *node, uint64_t prefix, str
   while (low < high) {
     uint32_t middle = (low + high) / 2;
     int order = (node->prefixes[middle] > prefix) - (node->prefixes[middle] < prefix);
-    if (order == 0) order = compare(holt_item_key(node->items[middle]), key);
+    if (order == 0) order = holt_buf_compare(holt_item_key(node->items[middle]), key);
     if (order == 0) {
       *found = true;
       return middle;

@@ -101,7 +101,7 @@ bool holt__dag_tail_read(struct holt_reader *in, struct holt_dag_entry *e) {
   e->parents = holt_read_bytes(in, (size_t)e->parent_count * HOLT_DAG_REF).data;
   e->time_ms = holt_read_u64(in);
   e->name = holt_read_bytes(in, holt_read_u8(in));
-  e->payload = holt_read_bytes(in, holt_read_u32(in));
+  e->payload = holt_read_sized(in);
   return !in->failed && is_canonical(e);
 }
 

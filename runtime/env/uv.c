@@ -74,11 +74,6 @@ const char *holt__uv_words(int uv_code) {
   }
 }
 
-static void update_now(struct holt_uv *uv) {
-  uint64_t now = uv_now(&uv->loop);
-  if (now > uv->env.now_ms) uv->env.now_ms = now;
-}
-
 /* libuv runs timers and finished writes before it polls, and then would sleep although those may have given
  * us work: a stopped loop polls without sleeping. */
 void holt__uv_end_turn(struct holt_uv *uv) {
@@ -87,7 +82,7 @@ void holt__uv_end_turn(struct holt_uv *uv) {
 
 static void on_timer(uv_timer_t *handle) {
   struct holt_uv *uv = handle->data;
-  update_now(uv);
+  holt__uv_refresh_now(uv);
   holt__uv_end_turn(uv);
   holt__env_run_timers(&uv->env);
 }
@@ -139,7 +134,7 @@ static void update_timer_ref(struct holt_uv *uv) {
 static bool turn(struct holt_env *env, bool wait) {
   struct holt_uv *uv = (struct holt_uv *)env;
   uv_update_time(&uv->loop);
-  update_now(uv);
+  holt__uv_refresh_now(uv);
   if (holt__env_run_posts(env) > 0) wait = false; /* who turns us may have something to do now */
   uv->turns++;
   if (env->is_held) uv_idle_start(&uv->look, on_look);
@@ -154,7 +149,7 @@ static bool turn(struct holt_env *env, bool wait) {
     is_alive = uv_loop_alive(&uv->loop) != 0;
   }
   uv_update_time(&uv->loop);
-  update_now(uv);
+  holt__uv_refresh_now(uv);
   holt__env_run_posts(env);
   return is_alive || !holt_list_is_empty(&env->posts);
 }

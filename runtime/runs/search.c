@@ -23,10 +23,6 @@ enum { BY_ID = 'i', BY_TIME = 't', BY_PARENT = 'p' };
 
 const char *const holt_run_state_names[] = {"done", "failed", "canceled", NULL};
 
-static bool is_same(struct holt_buf a, struct holt_buf b) {
-  return a.len == b.len && (a.len == 0 || memcmp(a.data, b.data, a.len) == 0);
-}
-
 static void write_text(struct holt_writer *out, struct holt_buf text) {
   if (text.len > 0) holt_write_bytes(out, text.data, text.len);
 }
@@ -92,9 +88,9 @@ static void mark_in_lists(struct update *u, enum holt_run_state state, struct ho
 /* HOLT_RUN_STATES: the state is none that an entry with this key can have. */
 static enum holt_run_state state_of(struct holt_buf key, struct holt_buf name) {
   if (holt__key_begins(key, HOLT__DONE_PREFIX))
-    return is_same(name, holt_buf_text("done")) ? HOLT_RUN_DONE : HOLT_RUN_STATES;
-  if (is_same(name, holt_buf_text("failed"))) return HOLT_RUN_FAILED;
-  return is_same(name, holt_buf_text("canceled")) ? HOLT_RUN_CANCELED : HOLT_RUN_STATES;
+    return holt_buf_is_equal(name, holt_buf_text("done")) ? HOLT_RUN_DONE : HOLT_RUN_STATES;
+  if (holt_buf_is_equal(name, holt_buf_text("failed"))) return HOLT_RUN_FAILED;
+  return holt_buf_is_equal(name, holt_buf_text("canceled")) ? HOLT_RUN_CANCELED : HOLT_RUN_STATES;
 }
 
 void holt__ended_index(struct holt_collections *c, struct holt_object *map, struct holt_buf key,
@@ -157,7 +153,8 @@ static bool is_child(const struct children *children, const char *prefix, struct
   holt_writer_free(&key);
   if (!entry) return false;
   struct holt__ended_run run = holt__ended_run_read(holt_item_value(entry));
-  return is_same(run.parent_workflow, children->workflow) && is_same(run.parent_id, children->id);
+  return holt_buf_is_equal(run.parent_workflow, children->workflow) &&
+         holt_buf_is_equal(run.parent_id, children->id);
 }
 
 /* Another parent may have the same hash. */

@@ -65,9 +65,7 @@ static void write_value(struct holt_writer *out, sqlite3_stmt *row, int column) 
     memcpy(&bits, &number, sizeof bits);
     holt_write_u64(out, bits);
   } else if (type != SQLITE_NULL) {
-    struct holt_buf bytes = holt__kv_column(row, column);
-    holt_write_u32(out, (uint32_t)bytes.len);
-    holt_write_bytes(out, bytes.data, bytes.len);
+    holt_write_sized(out, holt__kv_column(row, column));
   }
 }
 

@@ -98,7 +98,7 @@ static bool bind_value(sqlite3_stmt *insert, int place, struct holt_reader *in) 
     memcpy(&number, &bits, sizeof number);
     return sqlite3_bind_double(insert, place, number) == SQLITE_OK;
   }
-  struct holt_buf bytes = holt_read_bytes(in, holt_read_u32(in));
+  struct holt_buf bytes = holt_read_sized(in);
   const char *data = bytes.len == 0 ? "" : (const char *)bytes.data;
   if (type == SQLITE_TEXT)
     return sqlite3_bind_text(insert, place, data, (int)bytes.len, SQLITE_STATIC) == SQLITE_OK;

@@ -17,11 +17,6 @@ static int64_t number_of(struct holt_buf key) {
   return key.len == 8 ? (int64_t)__builtin_bswap64(holt_get_u64(key.data)) : -1;
 }
 
-static int compare(struct holt_buf a, struct holt_buf b) {
-  int order = memcmp(a.data, b.data, a.len < b.len ? a.len : b.len);
-  return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
-}
-
 /* The result is never NULL, which stands for a damaged value with the log store. */
 static struct holt_buf copy(struct holt_writer *into, struct holt_buf bytes) {
   into->len = 0;
@@ -50,7 +45,7 @@ int holt_kv_get(struct holt_kv_txn *txn, uint32_t table, struct holt_buf key, st
   }
   int rc = query(t, HOLT__KV_FORWARD, key, &rows);
   if (rc == 0) rc = holt__kv_step(txn, rows);
-  if (rc == 0 && compare(holt__kv_column(rows, 0), key) != 0) rc = HOLT_ENOTFOUND;
+  if (rc == 0 && holt_buf_compare(holt__kv_column(rows, 0), key) != 0) rc = HOLT_ENOTFOUND;
   if (rc == 0) *value = copy(&t->pack.items, holt__kv_column(rows, 1));
   return rc;
 }
@@ -93,12 +88,13 @@ static int move_in_table(struct holt_kv_cursor *cursor, struct move move, struct
   bool goes_on = move.step != 0 && t->txn->walker == cursor && rows == t->queries[move.direction];
   int rc = goes_on ? 0 : query(t, move.direction, move.key, &rows);
   if (rc == 0) rc = holt__kv_step(t->txn, rows);
-  if (rc == 0 && move.step != 0 && !goes_on && compare(holt__kv_column(rows, 0), move.key) == 0)
+  if (rc == 0 && move.step != 0 && !goes_on && holt_buf_compare(holt__kv_column(rows, 0), move.key) == 0)
     rc = holt__kv_step(t->txn, rows);
   t->txn->walker = rc == 0 ? cursor : NULL;
   if (rc != 0) return rc;
   struct holt_buf key = holt__kv_column(rows, 0);
-  int ahead = move.direction == HOLT__KV_FORWARD ? compare(key, move.key) : compare(move.key, key);
+  int ahead =
+      move.direction == HOLT__KV_FORWARD ? holt_buf_compare(key, move.key) : holt_buf_compare(move.key, key);
   if (key.len == 0 || key.len > HOLT_KV_KEY_MAX || ahead < abs(move.step))
     return holt__kv_code(t->txn->kv, SQLITE_CORRUPT);
   memcpy(cursor->key, key.data, cursor->key_len = key.len);

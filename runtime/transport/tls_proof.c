@@ -82,7 +82,7 @@ static bool read_chain(struct holt_reader *in, STACK_OF(X509) * chain) {
   unsigned count = holt_read_u8(in);
   if (count == 0 || count > CERTIFICATES_MAX) return false;
   for (unsigned i = 0; i < count; i++) {
-    struct holt_buf der = holt_read_bytes(in, holt_read_u32(in));
+    struct holt_buf der = holt_read_sized(in);
     X509 *certificate = in->failed ? NULL : d2i_X509(NULL, &der.data, (long)der.len);
     if (certificate == NULL) return false;
     sk_X509_push(chain, certificate);

@@ -122,8 +122,8 @@ static int l_apply(lua_State *L) {
   struct entries *self = check(L, 1);
   struct holt_reader in = holt_reader(opt_bytes(L, 2));
   while (holt_reader_left(&in) > 0) {
-    struct holt_buf key = holt_read_bytes(&in, holt_read_u32(&in));
-    struct holt_buf value = holt_read_bytes(&in, holt_read_u32(&in));
+    struct holt_buf key = holt_read_sized(&in);
+    struct holt_buf value = holt_read_sized(&in);
     uint64_t revision = holt_read_u64(&in);
     if (in.failed) return holt_lua_fail_code(L, HOLT_EPROTOCOL);
     if (revision == 0 || lua_toboolean(L, 3))

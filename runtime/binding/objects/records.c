@@ -154,7 +154,7 @@ static int l_is_member_id(lua_State *L) {
 /* page_entry(page, at) -> key, value, revision, the next position: see object_page */
 static int l_page_entry(lua_State *L) {
   struct holt_reader in = check_reader_at(L);
-  for (int i = 0; i < 2; i++) push_bytes(L, holt_read_bytes(&in, holt_read_u32(&in)));
+  for (int i = 0; i < 2; i++) push_bytes(L, holt_read_sized(&in));
   push_u64(L, &in);
   return finish_at(L, &in, 3);
 }
@@ -163,8 +163,8 @@ static int l_page_entry(lua_State *L) {
  * position: see view.c */
 static int l_view_entry(lua_State *L) {
   struct holt_reader in = check_reader_at(L);
-  for (int i = 0; i < 2; i++) push_bytes(L, holt_read_bytes(&in, holt_read_u32(&in)));
-  struct holt_reader marks = holt_reader(holt_read_bytes(&in, holt_read_u32(&in)));
+  for (int i = 0; i < 2; i++) push_bytes(L, holt_read_sized(&in));
+  struct holt_reader marks = holt_reader(holt_read_sized(&in));
   if (holt_reader_left(&marks) >= sizeof(uint64_t))
     push_u64(L, &marks);
   else

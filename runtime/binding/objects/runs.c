@@ -23,11 +23,6 @@ static struct holt_buf check_bytes(lua_State *L, int index) {
   return bytes;
 }
 
-static void write_text(struct finds *finds, struct holt_buf text) {
-  holt_write_u32(finds->out, (uint32_t)text.len);
-  if (text.len > 0) holt_write_bytes(finds->out, text.data, text.len);
-}
-
 /* The state of the node at index 1, or NULL with `err`. The last argument is the most finds. */
 static struct holt_collections *begin(lua_State *L, int last, struct finds *finds, struct holt_err *err) {
   struct lua_node *node = holt__node_of(L, 1);
@@ -47,7 +42,7 @@ static int push_finds(lua_State *L, const struct finds *finds) {
 
 static bool position_cb(void *arg, struct holt_buf position) {
   struct finds *finds = arg;
-  write_text(finds, position);
+  holt_write_sized(finds->out, position);
   return --finds->left > 0;
 }
 
@@ -70,7 +65,7 @@ static int l_runs_ended(lua_State *L) {
 
 static bool child_cb(void *arg, struct holt_buf id) {
   struct finds *finds = arg;
-  write_text(finds, holt_buf_text(finds->object));
+  holt_write_sized(finds->out, holt_buf_text(finds->object));
   return position_cb(finds, id);
 }
 
@@ -95,8 +90,8 @@ static bool job_cb(void *arg, enum holt_job_form form, struct holt_buf id, uint6
   struct finds *finds = arg;
   bool is_own = memchr(id.data + finds->prefix_len, '/', id.len - finds->prefix_len) == NULL;
   if (!is_own && strncmp(finds->object, "workflow.", strlen("workflow.")) != 0) return true;
-  write_text(finds, holt_buf_text(finds->object));
-  write_text(finds, id);
+  holt_write_sized(finds->out, holt_buf_text(finds->object));
+  holt_write_sized(finds->out, id);
   holt_write_u8(finds->out, (uint8_t)(form + 1));
   holt_write_u64(finds->out, number);
   return !is_own || --finds->left > 0;

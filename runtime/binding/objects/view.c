@@ -30,11 +30,6 @@ static int l_view_close(lua_State *L) {
   return 0;
 }
 
-static void write_part(struct holt_writer *out, struct holt_buf bytes) {
-  holt_write_u32(out, (uint32_t)bytes.len);
-  if (bytes.len > 0) holt_write_bytes(out, bytes.data, bytes.len);
-}
-
 static void write_item(const struct view *view, const struct holt_item *item, struct holt_writer *out) {
   struct holt_buf key = holt_item_key(item);
   if (view->at == INITIAL && holt_tree_get(&view->trees[ENTRIES], key) != NULL) return;
@@ -43,9 +38,9 @@ static void write_item(const struct view *view, const struct holt_item *item, st
   size_t len = ends != NULL && ends->value_len == 8 ? 8 : 0;
   if (len > 0) memcpy(marks, holt_item_value(ends).data, len);
   if (holt_tree_get(&view->trees[INITIAL], key) != NULL) len++;
-  write_part(out, key);
-  write_part(out, holt_item_value(item));
-  write_part(out, holt_buf(marks, len));
+  holt_write_sized(out, key);
+  holt_write_sized(out, holt_item_value(item));
+  holt_write_sized(out, holt_buf(marks, len));
 }
 
 static void begin_tree(struct view *view) {

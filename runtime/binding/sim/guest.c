@@ -13,8 +13,7 @@ static void mail(struct holt_guest *guest, enum holt_mail_kind kind, struct holt
   if (guest->is_mute) return;
   holt_write_u8(out, (uint8_t)kind);
   holt_write_text8(out, guest->name);
-  holt_write_u32(out, (uint32_t)bytes.len);
-  holt_write_bytes(out, bytes.data, bytes.len);
+  holt_write_sized(out, bytes);
 }
 
 static void on_log(void *guest, enum holt_log_level level, const char *text) {

@@ -82,10 +82,8 @@ static void encode_horizons(struct holt_journal *j, uint8_t *refs, uint32_t coun
   for (uint32_t done = 0; most > 0 && done < count; done += most) {
     struct holt_writer payload = {0};
     uint32_t here = count - done < most ? count - done : most;
-    if (holt__journal_sign_horizons(j, refs + (size_t)done * HOLT_DAG_REF, here, &payload)) {
-      holt_write_u32(out, (uint32_t)payload.len);
-      holt_write_bytes(out, payload.data, payload.len);
-    }
+    if (holt__journal_sign_horizons(j, refs + (size_t)done * HOLT_DAG_REF, here, &payload))
+      holt_write_sized(out, holt_buf(payload.data, payload.len));
     holt_writer_free(&payload);
   }
 }

@@ -58,7 +58,7 @@ int holt__journal_index_write(const struct holt_journal *j, const struct holt_wr
   while (rc == 0 && holt_reader_left(&in) > 0) {
     uint8_t key[4];
     uint32_t author = holt_read_u32(&in);
-    struct holt_buf record = holt_read_bytes(&in, holt_read_u32(&in));
+    struct holt_buf record = holt_read_sized(&in);
     rc = holt_logstore_put(j->log, HOLT_LOGSTORE_AUTHOR, holt_logstore_author_key(author, key), record);
   }
   return rc;

@@ -150,8 +150,7 @@ void holt__notes_collect(struct holt_journal *j) {
     if (note->state != HOLT__DIRTY) continue;
     holt__writeback_move(&note->state, HOLT__WRITING);
     holt_write_text8(w, note->key);
-    holt_write_u32(w, (uint32_t)note->value.len);
-    holt_write_bytes(w, note->value.data, note->value.len);
+    holt_write_sized(w, holt_buf(note->value.data, note->value.len));
   }
 }
 
@@ -162,7 +161,7 @@ struct holt_reader holt__notes_collected(const struct holt_journal *j) {
 bool holt__notes_next(struct holt_reader *notes, char key[256], struct holt_buf *value) {
   if (holt_reader_left(notes) == 0) return false;
   holt_read_text8(notes, key);
-  *value = holt_read_bytes(notes, holt_read_u32(notes));
+  *value = holt_read_sized(notes);
   return true;
 }
 

@@ -49,10 +49,6 @@ static struct holt_buf bytes_of(const struct holt_writer *w) {
   return holt_buf(w->data, w->len);
 }
 
-static bool is_equal(struct holt_buf a, struct holt_buf b) {
-  return a.len == b.len && (a.len == 0 || memcmp(a.data, b.data, a.len) == 0);
-}
-
 static struct item *add_item(struct holt_journal_page *page, const struct holt_logstore_entry *entry,
                              struct holt_buf key) {
   struct item *item = (struct item *)holt_writer_grow(&page->items, sizeof *item);
@@ -85,7 +81,7 @@ struct search {
 static bool has_name(const struct holt_journal_page *page, struct holt_buf name) {
   struct holt_reader in = holt_reader(bytes_of(&page->names));
   while (holt_reader_left(&in) > 0)
-    if (is_equal(holt_read_bytes(&in, holt_read_u8(&in)), name)) return true;
+    if (holt_buf_is_equal(holt_read_bytes(&in, holt_read_u8(&in)), name)) return true;
   return !page->has_names;
 }
 
@@ -99,7 +95,7 @@ static int take_event(struct search *s, struct holt_logstore_entry *found, bool 
   found->signature = NULL;
   int rc = may_have_key ? holt_logstore_key(page->log, s->txn, found, &key) : 0;
   if (rc != 0) return rc;
-  if (page->key.len > 0 && !is_equal(holt_buf(key.bytes, key.len), bytes_of(&page->key))) return 0;
+  if (page->key.len > 0 && !holt_buf_is_equal(holt_buf(key.bytes, key.len), bytes_of(&page->key))) return 0;
   holt_crypto_hash(s->crypto, found->bytes, add_item(page, found, holt_buf(key.bytes, key.len))->hash);
   s->authors += found->chain != s->chain;
   s->chain = found->chain;

@@ -87,7 +87,7 @@ static uint64_t apply_retention(struct holt_journal *j) {
   struct holt__cut cut = holt__retention_cut(j, holt_kv_shortage(j->all->kv) > 0 && is_room_wanted(j->all));
   struct holt_reader in = holt_reader(holt_buf(cut.horizons.data, cut.horizons.len));
   while (holt_reader_left(&in) > 0)
-    holt__emit_queue_add_own(j, HOLT_DAG_HORIZON, "horizon", holt_read_bytes(&in, holt_read_u32(&in)));
+    holt__emit_queue_add_own(j, HOLT_DAG_HORIZON, "horizon", holt_read_sized(&in));
   holt_writer_free(&cut.horizons);
   return cut.up_to;
 }
