@@ -12,14 +12,26 @@ void holt__make_type(lua_State *L, const char *name, const luaL_Reg *methods, lu
   lua_pop(L, 1);
 }
 
-void holt__set_integer(lua_State *L, const char *name, uint64_t value) {
-  lua_pushinteger(L, (lua_Integer)value);
-  lua_setfield(L, -2, name);
+void holt__make_closable(lua_State *L, const char *name, const luaL_Reg *methods, lua_CFunction close) {
+  luaL_newmetatable(L, name);
+  lua_newtable(L);
+  luaL_setfuncs(L, methods, 0);
+  lua_setfield(L, -2, "__index");
+  lua_pushcfunction(L, close);
+  lua_setfield(L, -2, "__gc");
+  lua_pushcfunction(L, close);
+  lua_setfield(L, -2, "__close");
+  lua_pop(L, 1);
+}
+
+int holt__all_results(lua_State *L, int status, lua_KContext context) {
+  (void)status;
+  (void)context;
+  return lua_gettop(L);
 }
 
 void holt__set_hex(lua_State *L, const char *name, uint64_t value) {
   char text[17];
   snprintf(text, sizeof text, "%016llx", (unsigned long long)value);
-  lua_pushstring(L, text);
-  lua_setfield(L, -2, name);
+  holt__set_text(L, name, text);
 }

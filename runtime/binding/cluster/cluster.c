@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "binding/base/types.h"
 #include "binding/cluster/cluster.h"
 #include "binding/cluster/hand_over.h"
 #include "binding/cluster/quota.h"
@@ -74,38 +75,22 @@ void holt__cluster_config(lua_State *L, struct holt_node_config *node) {
 
 /* --- Status -------------------------------------------------------------------------------------------- */
 
-static void set_integer(lua_State *L, const char *name, uint64_t value) {
-  lua_pushinteger(L, (lua_Integer)value);
-  lua_setfield(L, -2, name);
-}
-
 static void set_text(lua_State *L, const char *name, const char *text) {
   if (text[0] == '\0') return;
-  lua_pushstring(L, text);
-  lua_setfield(L, -2, name);
-}
-
-static void set_bool(lua_State *L, const char *name, bool value) {
-  lua_pushboolean(L, value);
-  lua_setfield(L, -2, name);
+  holt__set_text(L, name, text);
 }
 
 static void set_seconds(lua_State *L, const char *name, uint64_t ms) {
-  lua_pushnumber(L, (lua_Number)ms / 1000.0);
-  lua_setfield(L, -2, name);
+  holt__set_number(L, name, (lua_Number)ms / 1000.0);
 }
 
 static void set_hex(lua_State *L, const char *name, uint64_t value) {
-  if (value == 0) return;
-  char text[17];
-  snprintf(text, sizeof text, "%016llx", (unsigned long long)value);
-  set_text(L, name, text);
+  if (value != 0) holt__set_hex(L, name, value);
 }
 
 static void set_clock(lua_State *L, int64_t offset_ms) {
-  lua_pushnumber(L, (lua_Number)offset_ms / 1000.0);
-  lua_setfield(L, -2, "clock_offset");
-  set_bool(L, "clock_wrong", llabs(offset_ms) > HOLT_CLOCK_WRONG_MS);
+  holt__set_number(L, "clock_offset", (lua_Number)offset_ms / 1000.0);
+  holt__set_bool(L, "clock_wrong", llabs(offset_ms) > HOLT_CLOCK_WRONG_MS);
 }
 
 static void set_health(lua_State *L, struct holt_diagnosis diagnosis) {
@@ -120,24 +105,24 @@ static void push_member(lua_State *L, const struct holt_cluster_member *member, 
   set_hex(L, "id", member->id);
   set_text(L, "role",
            member->role == HOLT_RAFT_LEARNER || member->role == HOLT_RAFT_DEMOTED ? "learner" : "voter");
-  set_bool(L, "self", member->is_self);
-  set_bool(L, "leader", member->is_leader);
-  set_bool(L, "linked", member->is_self || member->is_linked);
-  set_bool(L, "can_lead", member->can_lead);
-  if (member->holds_version) set_bool(L, "holds_version", true);
-  if (member->older_version != 0) set_integer(L, "older_version", member->older_version);
+  holt__set_bool(L, "self", member->is_self);
+  holt__set_bool(L, "leader", member->is_leader);
+  holt__set_bool(L, "linked", member->is_self || member->is_linked);
+  holt__set_bool(L, "can_lead", member->can_lead);
+  if (member->holds_version) holt__set_bool(L, "holds_version", true);
+  if (member->older_version != 0) holt__set_integer(L, "older_version", member->older_version);
   if (member->has_clock) set_clock(L, member->clock_offset_ms);
   if (member->is_linked) set_health(L, member->diagnosis);
   if (!member->is_linked || member->match > 0) set_seconds(L, "last_heard", member->last_heard_ms);
   if (member->match == 0) return; /* known at the leader only */
-  set_integer(L, "match", member->match);
-  set_integer(L, "lag", last > member->match ? last - member->match : 0);
+  holt__set_integer(L, "match", member->match);
+  holt__set_integer(L, "lag", last > member->match ? last - member->match : 0);
 }
 
 static void set_version(lua_State *L, const struct holt_cluster_status *status) {
-  set_integer(L, "version", status->version);
-  set_integer(L, "newest_version", HOLT_COLLECTIONS_VERSION);
-  set_bool(L, "version_held", status->is_version_held);
+  holt__set_integer(L, "version", status->version);
+  holt__set_integer(L, "newest_version", HOLT_COLLECTIONS_VERSION);
+  holt__set_bool(L, "version_held", status->is_version_held);
 }
 
 static void push_status(lua_State *L, const struct holt_cluster_status *status) {
@@ -151,21 +136,21 @@ static void push_status(lua_State *L, const struct holt_cluster_status *status) 
   if (strcmp(status->state, "connecting") != 0) set_health(L, status->diagnosis);
   set_text(L, "problem", status->problem);
   set_text(L, "leader", status->leader);
-  set_integer(L, "term", status->term);
-  set_integer(L, "commit", status->commit);
-  set_integer(L, "applied", status->applied);
-  set_integer(L, "first", status->first);
-  set_integer(L, "last", status->last);
-  set_integer(L, "snapshot", status->snapshot_index);
-  set_integer(L, "log_bytes", status->log_bytes);
+  holt__set_integer(L, "term", status->term);
+  holt__set_integer(L, "commit", status->commit);
+  holt__set_integer(L, "applied", status->applied);
+  holt__set_integer(L, "first", status->first);
+  holt__set_integer(L, "last", status->last);
+  holt__set_integer(L, "snapshot", status->snapshot_index);
+  holt__set_integer(L, "log_bytes", status->log_bytes);
   set_hex(L, "state_hash", status->state_hash);
-  set_bool(L, "quorum", status->has_quorum);
+  holt__set_bool(L, "quorum", status->has_quorum);
   set_seconds(L, "no_quorum", status->no_quorum_ms);
-  set_integer(L, "pending", status->pending);
+  holt__set_integer(L, "pending", status->pending);
   set_text(L, "via", status->via);
-  if (status->session != 0) set_integer(L, "session", status->session);
-  set_integer(L, "clients", status->clients);
-  set_integer(L, "client_sessions", status->client_sessions);
+  if (status->session != 0) holt__set_integer(L, "session", status->session);
+  holt__set_integer(L, "clients", status->clients);
+  holt__set_integer(L, "client_sessions", status->client_sessions);
   if (status->version != 0) set_version(L, status);
   lua_createtable(L, (int)status->member_count, 0);
   for (uint32_t i = 0; i < status->member_count; i++) {
@@ -263,10 +248,10 @@ static void add_object(lua_State *L, const struct holt_object *object, lua_Integ
   lua_createtable(L, 0, 4);
   set_text(L, "name", object->name);
   set_text(L, "kind", holt_kind_name(object->kind));
-  set_integer(L, "size", holt_object_size(object));
-  set_integer(L, "bytes", holt_object_bytes(object));
-  set_integer(L, "state_bytes", object->counted_bytes);
-  set_integer(L, "revision", object->revision);
+  holt__set_integer(L, "size", holt_object_size(object));
+  holt__set_integer(L, "bytes", holt_object_bytes(object));
+  holt__set_integer(L, "state_bytes", object->counted_bytes);
+  holt__set_integer(L, "revision", object->revision);
   lua_pushlstring(L, (const char *)object->options.data, object->options.len);
   lua_setfield(L, -2, "options");
   lua_rawseti(L, -2, place);

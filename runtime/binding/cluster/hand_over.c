@@ -2,16 +2,11 @@
  * table `readers` that its node was made with. Also what those and the member's side need of C. */
 #include "binding/cluster/hand_over.h"
 
+#include "binding/base/types.h"
 #include "cluster/proxy.h"
 
 bool holt__has_readers(const struct lua_node *node) {
   return node->readers_ref != LUA_NOREF && holt__open_cluster(node, NULL) != NULL;
-}
-
-static int all_results(lua_State *L, int status, lua_KContext context) {
-  (void)status;
-  (void)context;
-  return lua_gettop(L);
 }
 
 int holt__hand_over(lua_State *L, const struct lua_node *node, const char *reader, int count) {
@@ -20,7 +15,7 @@ int holt__hand_over(lua_State *L, const struct lua_node *node, const char *reade
   lua_getfield(L, -1, reader);
   lua_insert(L, 1);
   lua_settop(L, count + 1);
-  lua_callk(L, count, LUA_MULTRET, 0, all_results);
+  lua_callk(L, count, LUA_MULTRET, 0, holt__all_results);
   return lua_gettop(L);
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "binding/base/types.h"
 #include "binding/cluster/cluster.h"
 #include "link/rights.h"
 #include "server/server.h"
@@ -108,8 +109,7 @@ static struct holt_client *open_client(lua_State *L) {
 static int l_reply(lua_State *L) {
   struct holt_server *server = open_server(L);
   uint64_t connection = (uint64_t)luaL_checkinteger(L, 2), tag = (uint64_t)luaL_checkinteger(L, 3);
-  struct holt_buf reply;
-  reply.data = (const uint8_t *)luaL_checklstring(L, 4, &reply.len);
+  struct holt_buf reply = holt__check_buf(L, 4);
   if (server != NULL) holt_server_reply(server, connection, tag, reply);
   return 0;
 }
@@ -169,8 +169,7 @@ static int l_may_produce(lua_State *L) {
 /* client_notify(node, bytes), at a client */
 static int l_notify(lua_State *L) {
   struct holt_client *client = open_client(L);
-  struct holt_buf question;
-  question.data = (const uint8_t *)luaL_checklstring(L, 2, &question.len);
+  struct holt_buf question = holt__check_buf(L, 2);
   luaL_argcheck(L, question.len <= HOLT_QUESTION_MAX, 2, "too long");
   if (client != NULL) holt_client_notify(client, question);
   return 0;

@@ -26,8 +26,7 @@ void holt__quota_add_status(lua_State *L, const struct holt_cluster *cluster) {
   holt__set_integer(L, "max_state_bytes", quota.max_bytes);
   holt__set_integer(L, "own_max_state_bytes", quota.own_bytes);
   holt__set_integer(L, "refused_writes", quota.refusals);
-  lua_pushstring(L, quota.source);
-  lua_setfield(L, -2, "quota_source");
+  holt__set_text(L, "quota_source", quota.source);
 }
 
 /* cluster_set_quota(node, bytes) -> true | nil, err: it is proposed; 0: that of the voters */

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "binding/base/node.h"
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "binding/script/encoding.h"
 #include "env/file.h"
@@ -129,25 +130,15 @@ static int l_state_settle(lua_State *L) {
   return answer(L, holt_cluster_state_settle(state, path, name, lua_toboolean(L, 4), &err), &err);
 }
 
-static void set_number(lua_State *L, const char *name, uint64_t value) {
-  lua_pushinteger(L, (lua_Integer)value);
-  lua_setfield(L, -2, name);
-}
-
-static void set_text(lua_State *L, const char *name, const char *text) {
-  lua_pushstring(L, text);
-  lua_setfield(L, -2, name);
-}
-
 static void push_objects(lua_State *L, struct holt_collections *collections) {
   lua_newtable(L);
   for (size_t i = 0; i < holt_collections_count(collections); i++) {
     const struct holt_object *object = holt_collections_at(collections, i);
     lua_createtable(L, 0, 3);
-    set_text(L, "name", object->name);
-    set_text(L, "kind", holt_kind_name(object->kind));
-    set_number(L, "size", holt_object_size(object));
-    if (object->kind == HOLT_KIND_COUNTER) set_number(L, "number", object->numbers[0]);
+    holt__set_text(L, "name", object->name);
+    holt__set_text(L, "kind", holt_kind_name(object->kind));
+    holt__set_integer(L, "size", holt_object_size(object));
+    if (object->kind == HOLT_KIND_COUNTER) holt__set_integer(L, "number", object->numbers[0]);
     lua_rawseti(L, -2, (lua_Integer)i + 1);
   }
 }
@@ -158,25 +149,22 @@ static int l_state_about(lua_State *L) {
   struct holt_cluster_state *state = check_state(L);
   const struct holt_cluster_found *found = holt_cluster_state_found(state);
   lua_createtable(L, 0, 10);
-  set_text(L, "cluster", found->cluster);
-  set_text(L, "node", found->node);
-  set_number(L, "term", found->term);
-  set_number(L, "commit", found->commit);
-  set_number(L, "last", found->last);
-  set_number(L, "last_term", found->last_term);
-  set_number(L, "time", found->wall_s);
-  lua_pushboolean(L, found->is_rolled_back);
-  lua_setfield(L, -2, "rolled_back");
-  set_number(L, "epoch", found->epoch);
-  lua_pushboolean(L, found->is_epoch_guessed);
-  lua_setfield(L, -2, "epoch_guessed");
+  holt__set_text(L, "cluster", found->cluster);
+  holt__set_text(L, "node", found->node);
+  holt__set_integer(L, "term", found->term);
+  holt__set_integer(L, "commit", found->commit);
+  holt__set_integer(L, "last", found->last);
+  holt__set_integer(L, "last_term", found->last_term);
+  holt__set_integer(L, "time", found->wall_s);
+  holt__set_bool(L, "rolled_back", found->is_rolled_back);
+  holt__set_integer(L, "epoch", found->epoch);
+  holt__set_bool(L, "epoch_guessed", found->is_epoch_guessed);
   lua_createtable(L, (int)found->member_count, 0);
   for (uint32_t i = 0; i < found->member_count; i++) {
     lua_createtable(L, 0, 3);
-    set_text(L, "name", found->members[i].name);
-    set_text(L, "address", found->members[i].address);
-    lua_pushboolean(L, found->members[i].is_self);
-    lua_setfield(L, -2, "self");
+    holt__set_text(L, "name", found->members[i].name);
+    holt__set_text(L, "address", found->members[i].address);
+    holt__set_bool(L, "self", found->members[i].is_self);
     lua_rawseti(L, -2, (lua_Integer)i + 1);
   }
   lua_setfield(L, -2, "members");
@@ -216,18 +204,6 @@ static int l_file_settle(lua_State *L) {
   return run_ops(L, folder, ops, sizeof ops / sizeof ops[0]);
 }
 
-static void make_class(lua_State *L, const char *name, const luaL_Reg *methods, lua_CFunction close) {
-  luaL_newmetatable(L, name);
-  lua_newtable(L);
-  luaL_setfuncs(L, methods, 0);
-  lua_setfield(L, -2, "__index");
-  lua_pushcfunction(L, close);
-  lua_setfield(L, -2, "__gc");
-  lua_pushcfunction(L, close);
-  lua_setfield(L, -2, "__close");
-  lua_pop(L, 1);
-}
-
 void holt_binding_rebuild(lua_State *L) {
   static const luaL_Reg copy[] = {
       {"read", l_copy_read}, {"size", l_copy_size}, {"close", l_copy_close}, {NULL, NULL}};
@@ -243,7 +219,7 @@ void holt_binding_rebuild(lua_State *L) {
                                        {"file_begin", l_file_begin},
                                        {"file_settle", l_file_settle},
                                        {NULL, NULL}};
-  make_class(L, COPY, copy, l_copy_close);
-  make_class(L, STATE, state, l_state_close);
+  holt__make_closable(L, COPY, copy, l_copy_close);
+  holt__make_closable(L, STATE, state, l_state_close);
   luaL_setfuncs(L, functions, 0);
 }

@@ -1,6 +1,7 @@
 /* event.c - what Lua sees of an event besides its values. */
 #include <stdio.h>
 
+#include "binding/base/types.h"
 #include "binding/events/events.h"
 
 void holt__push_event_id(lua_State *L, uint64_t boot, uint64_t sequence) {
@@ -17,23 +18,16 @@ void holt__push_event(lua_State *L, const struct holt_event *event) {
   lua_setfield(L, -2, "id");
   lua_pushlstring(L, event->subject, event->subject_len);
   lua_setfield(L, -2, "subject");
-  lua_pushstring(L, event->origin);
-  lua_setfield(L, -2, "origin");
-  lua_pushstring(L, boot);
-  lua_setfield(L, -2, "boot");
-  lua_pushinteger(L, (lua_Integer)event->sequence);
-  lua_setfield(L, -2, "sequence");
-  lua_pushnumber(L, (lua_Number)holt_event_age_ms(event) / 1000.0);
-  lua_setfield(L, -2, "age");
+  holt__set_text(L, "origin", event->origin);
+  holt__set_text(L, "boot", boot);
+  holt__set_integer(L, "sequence", event->sequence);
+  holt__set_number(L, "age", (lua_Number)holt_event_age_ms(event) / 1000.0);
   lua_pushinteger(L, event->hops);
   lua_setfield(L, -2, "hops");
-  lua_pushboolean(L, event->late);
-  lua_setfield(L, -2, "late");
+  holt__set_bool(L, "late", event->late);
   uint8_t flags = holt_event_flags(event);
   if ((flags & HOLT_EVENT_IMPORTED) != 0) {
-    lua_pushboolean(L, true);
-    lua_setfield(L, -2, "imported");
-    lua_pushboolean(L, (flags & HOLT_EVENT_RETAINED) != 0);
-    lua_setfield(L, -2, "retained");
+    holt__set_bool(L, "imported", true);
+    holt__set_bool(L, "retained", (flags & HOLT_EVENT_RETAINED) != 0);
   }
 }

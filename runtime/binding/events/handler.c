@@ -6,6 +6,7 @@
 
 #include "base/cold.h"
 #include "base/mem.h"
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "binding/events/events.h"
 #include "binding/script/trace_handlers.h"
@@ -77,15 +78,9 @@ const struct holt_dispatcher_ops holt__dispatcher_ops = {.push = push_call, .end
 
 /* --- Subscriptions -------------------------------------------------------------------------------------- */
 
-static struct holt_buf check_pattern(lua_State *L) {
-  struct holt_buf pattern;
-  pattern.data = (const uint8_t *)luaL_checklstring(L, 2, &pattern.len);
-  return pattern;
-}
-
 /* The arguments handler, concurrency, run, group, counters, id and hears_own, from place `at` on. */
 static struct holt_handler_config check_config(lua_State *L, int at) {
-  struct holt_handler_config config = {.pattern = check_pattern(L)};
+  struct holt_handler_config config = {.pattern = holt__check_buf(L, 2)};
   luaL_checktype(L, at, LUA_TFUNCTION);
   config.function = lua_topointer(L, at);
   config.concurrency = (unsigned)luaL_optinteger(L, at + 1, 1);
@@ -133,7 +128,7 @@ static int l_once(lua_State *L) {
  * off_batch. */
 static int l_off(lua_State *L) {
   struct holt_dispatcher *dispatcher = holt__check_node(L, 1)->dispatcher;
-  struct holt_buf pattern = check_pattern(L);
+  struct holt_buf pattern = holt__check_buf(L, 2);
   bool is_all = lua_isnoneornil(L, 3), found = false, is_leaving = false;
   lua_Integer batch = luaL_optinteger(L, 4, 0);
   if (!is_all && !lua_isinteger(L, 3)) luaL_checktype(L, 3, LUA_TFUNCTION);
@@ -178,15 +173,11 @@ static void push_handler(lua_State *L, const struct holt_handler *handler) {
   lua_createtable(L, 0, 5);
   lua_pushlstring(L, handler->pattern, handler->pattern_len);
   lua_setfield(L, -2, "pattern");
-  lua_pushinteger(L, handler->id);
-  lua_setfield(L, -2, "id");
-  lua_pushboolean(L, handler->is_once);
-  lua_setfield(L, -2, "is_once");
-  lua_pushboolean(L, handler->hears_own);
-  lua_setfield(L, -2, "hears_own");
+  holt__set_integer(L, "id", (uint64_t)handler->id);
+  holt__set_bool(L, "is_once", handler->is_once);
+  holt__set_bool(L, "hears_own", handler->hears_own);
   if (handler->group[0] == '\0') return;
-  lua_pushstring(L, handler->group);
-  lua_setfield(L, -2, "group");
+  holt__set_text(L, "group", handler->group);
 }
 
 /* subscriptions(node, run) -> { { pattern =, id =, is_once =, hears_own =, group = } … }, those of this run

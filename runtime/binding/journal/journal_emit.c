@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "binding/base/pending.h"
+#include "binding/base/types.h"
 #include "binding/journal/journal_impl.h"
 
 struct journal_emit {
@@ -74,8 +75,7 @@ void holt__journal_emits_shut(struct lua_journal *journal) {
 static int fail_taken(lua_State *L, const struct holt_err *err, const struct holt_journal_emit *told,
                       bool is_durable) {
   int count = holt_lua_fail(L, err);
-  lua_pushboolean(L, true);
-  lua_setfield(L, -2, "may_have_run");
+  holt__set_bool(L, "may_have_run", true);
   if (told->number == 0) return count;
   char hash[HOLT__HEX];
   holt__write_hex(hash, told->hash);
@@ -154,12 +154,6 @@ static void start_timer(lua_State *L, struct journal_emit *emit, uint64_t deadli
   holt_timer_start(&emit->timer, deadline_ms > now_ms ? deadline_ms - now_ms : 0);
 }
 
-static struct holt_buf check_bytes(lua_State *L, int index) {
-  size_t len;
-  const char *data = luaL_checklstring(L, index, &len);
-  return holt_buf(data, len);
-}
-
 static int fail_at_once(lua_State *L, int code, size_t len) {
   struct holt_err err;
   if (code == HOLT_ETOOLARGE)
@@ -181,8 +175,8 @@ static int go_emit(lua_State *L, void *owner, int status, uint64_t deadline_ms) 
   struct lua_journal *journal = owner;
   if (journal->journal == NULL) return fail_at_once(L, HOLT_ECLOSED, 0);
   if (status != 0) return fail_at_once(L, status, 0);
-  struct holt_buf name = check_bytes(L, 2), payload = check_bytes(L, 3);
-  struct holt_buf key = lua_isnil(L, 6) ? holt_buf(NULL, 0) : check_bytes(L, 6);
+  struct holt_buf name = holt__check_buf(L, 2), payload = holt__check_buf(L, 3);
+  struct holt_buf key = lua_isnil(L, 6) ? holt_buf(NULL, 0) : holt__check_buf(L, 6);
   struct journal_emit *emit = holt_alloc(sizeof *emit);
   emit->emit.cb = on_written;
   emit->emit.arg = emit;

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/size.h"
 #include "binding/base/pending.h"
+#include "binding/base/types.h"
 #include "binding/journal/journal_impl.h"
 
 /* --- Cursors and notes --------------------------------------------------------------------------------- */
@@ -56,16 +57,6 @@ static int l_journal_set_note(lua_State *L) {
 
 /* --- Figures ------------------------------------------------------------------------------------------- */
 
-static void set_integer(lua_State *L, const char *name, uint64_t value) {
-  lua_pushinteger(L, (lua_Integer)value);
-  lua_setfield(L, -2, name);
-}
-
-static void set_bool(lua_State *L, const char *name, bool value) {
-  lua_pushboolean(L, value);
-  lua_setfield(L, -2, name);
-}
-
 static void set_hex(lua_State *L, const char *name, const uint8_t bytes[32]) {
   char text[HOLT__HEX];
   holt__write_hex(text, bytes);
@@ -81,40 +72,35 @@ static int l_journal_status(lua_State *L) {
   holt_journal_status(journal->journal, &status);
   lua_createtable(L, 0, 21);
   set_hex(L, "id", status.id);
-  set_integer(L, "first", status.first);
-  set_integer(L, "next", status.next);
-  set_integer(L, "entries", status.entries);
-  set_integer(L, "bytes", status.bytes);
-  set_integer(L, "bytes_free", status.bytes_free);
-  set_integer(L, "emitted", status.emitted);
-  set_integer(L, "received", status.received);
-  set_integer(L, "duplicates", status.duplicates);
-  set_integer(L, "refused", status.refused);
-  set_integer(L, "branches_refused", status.branches_refused);
-  set_integer(L, "penned", status.penned);
-  set_integer(L, "pen_evicted", status.pen_evicted);
-  set_integer(L, "forks", status.forks);
-  set_integer(L, "damaged", status.damaged);
-  set_integer(L, "commits", status.commits);
-  set_integer(L, "unshared", status.unshared);
-  set_integer(L, "dropped_unshared", status.dropped_unshared);
-  set_integer(L, "holders", status.holders);
-  set_integer(L, "holders_in_step", status.holders_in_step);
-  set_integer(L, "authors", holt_journal_author_count(journal->journal));
-  set_bool(L, "disk_full", status.is_full);
+  holt__set_integer(L, "first", status.first);
+  holt__set_integer(L, "next", status.next);
+  holt__set_integer(L, "entries", status.entries);
+  holt__set_integer(L, "bytes", status.bytes);
+  holt__set_integer(L, "bytes_free", status.bytes_free);
+  holt__set_integer(L, "emitted", status.emitted);
+  holt__set_integer(L, "received", status.received);
+  holt__set_integer(L, "duplicates", status.duplicates);
+  holt__set_integer(L, "refused", status.refused);
+  holt__set_integer(L, "branches_refused", status.branches_refused);
+  holt__set_integer(L, "penned", status.penned);
+  holt__set_integer(L, "pen_evicted", status.pen_evicted);
+  holt__set_integer(L, "forks", status.forks);
+  holt__set_integer(L, "damaged", status.damaged);
+  holt__set_integer(L, "commits", status.commits);
+  holt__set_integer(L, "unshared", status.unshared);
+  holt__set_integer(L, "dropped_unshared", status.dropped_unshared);
+  holt__set_integer(L, "holders", status.holders);
+  holt__set_integer(L, "holders_in_step", status.holders_in_step);
+  holt__set_integer(L, "authors", holt_journal_author_count(journal->journal));
+  holt__set_bool(L, "disk_full", status.is_full);
   char why[256];
   holt_journal_majority_problem(journal->journal, why);
-  if (why[0] != '\0') {
-    lua_pushstring(L, why);
-    lua_setfield(L, -2, "majority_problem");
-  }
+  if (why[0] != '\0') holt__set_text(L, "majority_problem", why);
   const struct holt_err *problem = holt_journal_problem(journal->journal);
-  set_bool(L, "writable", problem == NULL);
+  holt__set_bool(L, "writable", problem == NULL);
   if (problem == NULL) return 1;
-  lua_pushstring(L, problem->message);
-  lua_setfield(L, -2, "problem");
-  lua_pushstring(L, holt_err_word(problem->code));
-  lua_setfield(L, -2, "problem_code");
+  holt__set_text(L, "problem", problem->message);
+  holt__set_text(L, "problem_code", holt_err_word(problem->code));
   return 1;
 }
 
@@ -129,15 +115,14 @@ static int l_journal_authors(lua_State *L) {
     set_hex(L, "author", author.key);
     set_hex(L, "holder", author.holder);
     set_hex(L, "hash", author.tip);
-    lua_pushstring(L, author.node);
-    lua_setfield(L, -2, "node");
-    set_integer(L, "sequence", author.number);
-    set_integer(L, "horizon", author.horizon);
-    set_bool(L, "forked", author.is_forked);
-    set_bool(L, "self", author.is_self);
+    holt__set_text(L, "node", author.node);
+    holt__set_integer(L, "sequence", author.number);
+    holt__set_integer(L, "horizon", author.horizon);
+    holt__set_bool(L, "forked", author.is_forked);
+    holt__set_bool(L, "self", author.is_self);
     if (author.has_proof) {
       holt__push_proof(L, author.proof);
-      set_integer(L, "sequence", author.proof_number);
+      holt__set_integer(L, "sequence", author.proof_number);
       lua_setfield(L, -2, "proof");
     }
     lua_rawseti(L, -2, (lua_Integer)i + 1);
@@ -148,12 +133,12 @@ static int l_journal_authors(lua_State *L) {
 static void push_tip(lua_State *L, const struct holt_journal_tip *tip) {
   lua_createtable(L, 0, 7);
   set_hex(L, "author", tip->key);
-  set_integer(L, "index", tip->index + 1);
-  set_integer(L, "sequence", tip->number);
-  set_integer(L, "horizon", tip->horizon);
-  set_integer(L, "excused", tip->excused);
-  set_integer(L, "revision", tip->revision);
-  set_bool(L, "forked", tip->is_forked);
+  holt__set_integer(L, "index", tip->index + 1);
+  holt__set_integer(L, "sequence", tip->number);
+  holt__set_integer(L, "horizon", tip->horizon);
+  holt__set_integer(L, "excused", tip->excused);
+  holt__set_integer(L, "revision", tip->revision);
+  holt__set_bool(L, "forked", tip->is_forked);
 }
 
 /* The author at 2. False: it is no key. */
@@ -248,7 +233,7 @@ static int l_journal_parents(lua_State *L) {
   for (size_t i = 0; holt_journal_parent(journal->journal, i, &parent); i++) {
     lua_createtable(L, 0, 3);
     set_hex(L, "author", parent.author);
-    set_integer(L, "sequence", parent.number);
+    holt__set_integer(L, "sequence", parent.number);
     set_hex(L, "hash", parent.hash);
     lua_rawseti(L, -2, (lua_Integer)i + 1);
   }

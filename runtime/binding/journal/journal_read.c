@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/size.h"
 #include "binding/base/pending.h"
+#include "binding/base/types.h"
 #include "binding/journal/journal_impl.h"
 
 #define READ_BYTES (1u << 20) /* of payloads in one answer */
@@ -12,13 +13,8 @@
 
 /* --- Entries ------------------------------------------------------------------------------------------- */
 
-static void set_integer(lua_State *L, const char *name, uint64_t value) {
-  lua_pushinteger(L, (lua_Integer)value);
-  lua_setfield(L, -2, name);
-}
-
 static void set_bytes(lua_State *L, const char *name, struct holt_buf bytes) {
-  lua_pushlstring(L, bytes.len > 0 ? (const char *)bytes.data : "", bytes.len);
+  holt__push_buf(L, bytes);
   lua_setfield(L, -2, name);
 }
 
@@ -58,12 +54,10 @@ static void push_entry(lua_State *L, struct shared *shared, const struct holt_jo
   lua_setfield(L, -2, "holder");
   lua_pushvalue(L, shared->node_at);
   lua_setfield(L, -2, "node");
-  lua_pushboolean(L, entry->is_proven);
-  lua_setfield(L, -2, "proven");
-  set_integer(L, "sequence", entry->number);
-  set_integer(L, "position", entry->position);
-  lua_pushnumber(L, (lua_Number)entry->time_ms / 1000.0);
-  lua_setfield(L, -2, "time");
+  holt__set_bool(L, "proven", entry->is_proven);
+  holt__set_integer(L, "sequence", entry->number);
+  holt__set_integer(L, "position", entry->position);
+  holt__set_number(L, "time", (lua_Number)entry->time_ms / 1000.0);
   set_bytes(L, "name", entry->name);
   set_bytes(L, "payload", entry->payload);
   if (entry->key.len > 0) set_bytes(L, "key", entry->key);
@@ -108,7 +102,7 @@ static void push_damage(lua_State *L, const struct lua_journal *journal, uint64_
   if (!is_known) return;
   lua_pushlstring(L, author, 64);
   lua_setfield(L, -2, "author");
-  set_integer(L, "sequence", damage.number);
+  holt__set_integer(L, "sequence", damage.number);
   if (!damage.has_hash) return;
   push_hex(L, damage.hash);
   lua_setfield(L, -2, "hash");
@@ -124,7 +118,7 @@ static int push_read(lua_State *L, const struct lua_journal *journal, uint64_t n
     holt_err_set(&err, code, "reading at position %llu: %s", (unsigned long long)at, holt_err_text(code));
     holt_lua_push_err(L, &err);
   }
-  set_integer(L, "position", at);
+  holt__set_integer(L, "position", at);
   return 3;
 }
 

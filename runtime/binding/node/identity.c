@@ -8,8 +8,7 @@ static int l_identity(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   if (node->node == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
   lua_createtable(L, 0, 3);
-  lua_pushstring(L, holt_node_name(node->node));
-  lua_setfield(L, -2, "name");
+  holt__set_text(L, "name", holt_node_name(node->node));
   holt__set_hex(L, "id", holt_node_id(node->node));
   holt__set_hex(L, "boot", holt_node_boot(node->node));
   return 1;
@@ -46,17 +45,11 @@ static int l_certificate(lua_State *L) {
   return 4;
 }
 
-static struct holt_buf check_bytes(lua_State *L, int index) {
-  size_t len;
-  const char *bytes = luaL_checklstring(L, index, &len);
-  return holt_buf(bytes, len);
-}
-
 /* node_prove(node, purpose, statement) -> proof | nil, err */
 static int l_prove(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   const char *purpose = luaL_checkstring(L, 2);
-  struct holt_buf statement = check_bytes(L, 3);
+  struct holt_buf statement = holt__check_buf(L, 3);
   if (node->node == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
   struct holt_writer proof = {0};
   struct holt_err err;
@@ -75,8 +68,7 @@ static void push_signatory(lua_State *L, const struct holt_signatory *signatory)
     lua_rawseti(L, -2, ++count);
   }
   lua_setfield(L, -2, "names");
-  lua_pushstring(L, signatory->rules);
-  lua_setfield(L, -2, "rules");
+  holt__set_text(L, "rules", signatory->rules);
   lua_pushinteger(L, signatory->from_s);
   lua_setfield(L, -2, "starts");
   lua_pushinteger(L, signatory->identity->until_s);
@@ -87,7 +79,7 @@ static void push_signatory(lua_State *L, const struct holt_signatory *signatory)
 static int l_check_proof(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   const char *purpose = luaL_checkstring(L, 2);
-  struct holt_buf statement = check_bytes(L, 3), proof = check_bytes(L, 4);
+  struct holt_buf statement = holt__check_buf(L, 3), proof = holt__check_buf(L, 4);
   if (node->node == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
   struct holt_signatory signatory;
   struct holt_err err;

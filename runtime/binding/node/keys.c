@@ -5,6 +5,7 @@
 #include "access/authority.h"
 #include "access/certificate.h"
 #include "base/memory_file.h"
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "env/file.h"
 #include "env/shared.h"
@@ -34,12 +35,6 @@ static struct box *push_box(lua_State *L) {
   return box;
 }
 
-static struct holt_buf check_buf(lua_State *L, int index) {
-  size_t len;
-  const char *text = luaL_checklstring(L, index, &len);
-  return holt_buf(text, len);
-}
-
 static int64_t now_s(lua_State *L) {
   return (int64_t)holt_env_wall_s(holt_script_env(holt_script_of(L)));
 }
@@ -61,10 +56,10 @@ static int l_authority(lua_State *L) {
 
 /* keys_issue(authority, name, rules, days) -> certificate and private key | nil, err */
 static int l_issue(lua_State *L) {
-  struct holt_buf authority = check_buf(L, 1);
+  struct holt_buf authority = holt__check_buf(L, 1);
   lua_Integer days = luaL_checkinteger(L, 4);
   struct holt_grant grant = {.name = luaL_checkstring(L, 2),
-                             .rules = check_buf(L, 3),
+                             .rules = holt__check_buf(L, 3),
                              .days = days < 0           ? 0
                                      : days > INT32_MAX ? INT32_MAX
                                                         : (unsigned)days};
@@ -95,7 +90,7 @@ static struct holt_revocation *check_revocations(lua_State *L, int index, size_t
 
 /* keys_revoke(authority, { { serial, at }, ... }, number) -> revocation list | nil, err */
 static int l_revoke(lua_State *L) {
-  struct holt_buf authority = check_buf(L, 1);
+  struct holt_buf authority = holt__check_buf(L, 1);
   lua_Integer number = luaL_checkinteger(L, 3);
   size_t count;
   const struct holt_revocation *list = check_revocations(L, 2, &count);
@@ -109,39 +104,29 @@ static int l_revoke(lua_State *L) {
 
 /* --- Reading ------------------------------------------------------------------------------------------ */
 
-static void set_text(lua_State *L, const char *key, const char *text) {
-  lua_pushstring(L, text); /* nil for NULL */
-  lua_setfield(L, -2, key);
-}
-
 static void set_integer(lua_State *L, const char *key, int64_t value) {
   lua_pushinteger(L, value);
   lua_setfield(L, -2, key);
 }
 
-static void set_boolean(lua_State *L, const char *key, bool value) {
-  lua_pushboolean(L, value);
-  lua_setfield(L, -2, key);
-}
-
 static void push_certificate(lua_State *L, const struct holt_certificate *certificate) {
   lua_createtable(L, 0, 11);
-  set_text(L, "name", certificate->name);
-  set_text(L, "issuer", certificate->issuer);
-  set_text(L, "serial", certificate->serial);
-  set_text(L, "rules", certificate->rules);
+  holt__set_text(L, "name", certificate->name);
+  holt__set_text(L, "issuer", certificate->issuer);
+  holt__set_text(L, "serial", certificate->serial);
+  holt__set_text(L, "rules", certificate->rules);
   set_integer(L, "from", certificate->from_s);
   set_integer(L, "expires", certificate->until_s);
   set_integer(L, "chain_expires", certificate->chain_until_s);
-  set_boolean(L, "is_authority", certificate->is_authority);
-  set_boolean(L, "has_key", certificate->has_key);
-  set_boolean(L, "is_vouched", certificate->is_vouched);
-  set_boolean(L, "is_revoked", certificate->is_revoked);
+  holt__set_bool(L, "is_authority", certificate->is_authority);
+  holt__set_bool(L, "has_key", certificate->has_key);
+  holt__set_bool(L, "is_vouched", certificate->is_vouched);
+  holt__set_bool(L, "is_revoked", certificate->is_revoked);
 }
 
 /* keys_read(text) -> { certificates, lists, has_key } | nil, err */
 static int l_read(lua_State *L) {
-  struct holt_buf text = check_buf(L, 1);
+  struct holt_buf text = holt__check_buf(L, 1);
   struct holt_err err;
   struct box *box = push_box(L);
   const struct holt_certificates *found = &box->certificates;
@@ -156,13 +141,13 @@ static int l_read(lua_State *L) {
   lua_createtable(L, (int)found->list_count, 0);
   for (size_t i = 0; i < found->list_count; i++) {
     lua_createtable(L, 0, 2);
-    set_text(L, "issuer", found->lists[i].issuer);
+    holt__set_text(L, "issuer", found->lists[i].issuer);
     set_integer(L, "number", (int64_t)found->lists[i].number);
-    set_boolean(L, "is_vouched", found->lists[i].is_vouched);
+    holt__set_bool(L, "is_vouched", found->lists[i].is_vouched);
     lua_rawseti(L, -2, (lua_Integer)i + 1);
   }
   lua_setfield(L, -2, "lists");
-  set_boolean(L, "has_key", found->has_key);
+  holt__set_bool(L, "has_key", found->has_key);
   return 1;
 }
 
@@ -207,7 +192,7 @@ static const char *check_name(lua_State *L, int index) {
 static int l_folder_write(lua_State *L) {
   struct holt_dir *dir = check_dir(L);
   const char *name = check_name(L, 2);
-  struct holt_buf text = check_buf(L, 3);
+  struct holt_buf text = holt__check_buf(L, 3);
   const struct holt_file_op write[] = {
       {.type = HOLT_FILE_CREATE, .name = PART},
       {.type = HOLT_FILE_WRITE, .name = PART, .data = text.data, .len = text.len},
@@ -247,7 +232,7 @@ static int l_close_stream(lua_State *L) {
 
 /* memory_file(bytes) -> file, path | nil, problem */
 static int l_memory_file(lua_State *L) {
-  struct holt_buf bytes = check_buf(L, 1);
+  struct holt_buf bytes = holt__check_buf(L, 1);
   luaL_Stream *stream = lua_newuserdatauv(L, sizeof *stream, 0);
   *stream = (luaL_Stream){0};
   luaL_setmetatable(L, LUA_FILEHANDLE);
@@ -268,14 +253,7 @@ void holt_binding_keys(lua_State *L) {
                                        {"memory_file", l_memory_file},  {NULL, NULL}};
   luaL_newmetatable(L, BOX);
   holt_lua_set_finalizer(L, l_box_gc);
-  luaL_newmetatable(L, FOLDER);
-  lua_newtable(L);
-  luaL_setfuncs(L, methods, 0);
-  lua_setfield(L, -2, "__index");
-  lua_pushcfunction(L, l_folder_close);
-  lua_setfield(L, -2, "__gc");
-  lua_pushcfunction(L, l_folder_close);
-  lua_setfield(L, -2, "__close");
-  lua_pop(L, 2);
+  lua_pop(L, 1);
+  holt__make_closable(L, FOLDER, methods, l_folder_close);
   luaL_setfuncs(L, functions, 0);
 }

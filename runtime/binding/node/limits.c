@@ -67,10 +67,7 @@ static void add(lua_State *L, const char *name, const struct holt_limit *limit, 
   holt__set_integer(L, "used", limit->used);
   holt__set_integer(L, "max", limit->max);
   holt__set_integer(L, "reached", limit->reached);
-  if (option_name != NULL) {
-    lua_pushstring(L, option_name);
-    lua_setfield(L, -2, "option");
-  }
+  if (option_name != NULL) holt__set_text(L, "option", option_name);
   lua_setfield(L, -2, name);
 }
 
@@ -110,8 +107,7 @@ static int l_link_limits(lua_State *L) {
     if (has_used) holt__set_integer(L, "used", limit.used);
     holt__set_integer(L, "max", limit.max);
     holt__set_integer(L, "reached", limit.reached);
-    lua_pushstring(L, option);
-    lua_setfield(L, -2, "option");
+    holt__set_text(L, "option", option);
     lua_setfield(L, -2, strncmp(option, "max_", 4) == 0 ? option + 4 : option);
   }
   return 1;

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "binding/base/types.h"
 #include "binding/journal/journals.h"
 #include "binding/node/node_impl.h"
 #include "binding/objects/objects.h"
@@ -177,8 +178,7 @@ struct telling {
 
 static void set_text(lua_State *L, const char *name, const char *text) {
   if (text[0] == '\0') return;
-  lua_pushstring(L, text);
-  lua_setfield(L, -2, name);
+  holt__set_text(L, name, text);
 }
 
 static void tell(lua_State *L, void *arg) {
@@ -188,14 +188,10 @@ static void tell(lua_State *L, void *arg) {
   lua_rawgeti(L, LUA_REGISTRYINDEX, telling->node->self_ref);
   lua_pushstring(L, notice->kind);
   lua_createtable(L, 0, 8);
-  lua_pushinteger(L, (lua_Integer)notice->peer);
-  lua_setfield(L, -2, "peer");
-  lua_pushinteger(L, (lua_Integer)notice->number);
-  lua_setfield(L, -2, "number");
-  lua_pushinteger(L, (lua_Integer)notice->attempt);
-  lua_setfield(L, -2, "attempt");
-  lua_pushnumber(L, (lua_Number)notice->delay_ms / 1000.0);
-  lua_setfield(L, -2, "delay");
+  holt__set_integer(L, "peer", notice->peer);
+  holt__set_integer(L, "number", notice->number);
+  holt__set_integer(L, "attempt", notice->attempt);
+  holt__set_number(L, "delay", (lua_Number)notice->delay_ms / 1000.0);
   set_text(L, "name", notice->name);
   set_text(L, "address", notice->address);
   set_text(L, "place", notice->place);
@@ -204,10 +200,7 @@ static void tell(lua_State *L, void *arg) {
     snprintf(id, sizeof id, "%016llx", (unsigned long long)notice->id);
     set_text(L, "id", id);
   }
-  if (notice->is_client) {
-    lua_pushboolean(L, 1);
-    lua_setfield(L, -2, "client");
-  }
+  if (notice->is_client) holt__set_bool(L, "client", true);
   if (notice->has_proof) {
     holt__push_proof(L, notice->proof);
     lua_setfield(L, -2, "proof");

@@ -113,30 +113,16 @@ static struct holt_peer *find_peer(struct lua_node *node, lua_Integer number) {
 static void push_peer(lua_State *L, struct holt_peer *peer) {
   lua_createtable(L, 0, 16);
   holt__set_integer(L, "number", holt_peer_number(peer));
-  lua_pushstring(L, holt_peer_address(peer));
-  lua_setfield(L, -2, "address");
+  holt__set_text(L, "address", holt_peer_address(peer));
   struct holt_link *link = holt_peer_link(peer);
-  lua_pushboolean(L, link != NULL && holt_link_is_up(link));
-  lua_setfield(L, -2, "up");
+  holt__set_bool(L, "up", link != NULL && holt_link_is_up(link));
   if (link == NULL) return;
   struct holt_link_status status;
   holt_link_status(link, &status);
-  if (status.name[0] != '\0') {
-    lua_pushstring(L, status.name);
-    lua_setfield(L, -2, "name");
-  }
-  if (holt_link_is_client(link)) {
-    lua_pushboolean(L, 1);
-    lua_setfield(L, -2, "client");
-  }
-  if (holt_peer_is_own(peer)) {
-    lua_pushboolean(L, 1);
-    lua_setfield(L, -2, "self");
-  }
-  if (holt_peer_is_probing(peer)) {
-    lua_pushboolean(L, 1);
-    lua_setfield(L, -2, "probing");
-  }
+  if (status.name[0] != '\0') holt__set_text(L, "name", status.name);
+  if (holt_link_is_client(link)) holt__set_bool(L, "client", true);
+  if (holt_peer_is_own(peer)) holt__set_bool(L, "self", true);
+  if (holt_peer_is_probing(peer)) holt__set_bool(L, "probing", true);
   if (status.id != 0) holt__set_hex(L, "id", status.id);
   if (status.boot != 0) holt__set_hex(L, "boot", status.boot);
   holt__set_integer(L, "buffered", status.buffered);

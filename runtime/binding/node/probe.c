@@ -2,6 +2,7 @@
  *
  * A node without a probe reads no clock for an event, and has no memory for any of this. */
 #include "base/mem.h"
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "binding/events/events.h"
 #include "collections/catalog.h"
@@ -19,23 +20,13 @@ static int l_start(lua_State *L) {
   return 0;
 }
 
-static void set_number(lua_State *L, const char *name, double value) {
-  lua_pushnumber(L, value);
-  lua_setfield(L, -2, name);
-}
-
-static void set_text(lua_State *L, const char *name, const char *text) {
-  lua_pushstring(L, text);
-  lua_setfield(L, -2, name);
-}
-
 static void set_histogram(lua_State *L, const char *name, const struct holt_histogram *histogram) {
   lua_createtable(L, HOLT_HISTOGRAM_BOUNDS + 1, 1);
   for (int i = 0; i <= HOLT_HISTOGRAM_BOUNDS; i++) {
     lua_pushinteger(L, (lua_Integer)histogram->counts[i]);
     lua_rawseti(L, -2, i + 1);
   }
-  set_number(L, "sum", histogram->sum_ns / 1e9);
+  holt__set_number(L, "sum", histogram->sum_ns / 1e9);
   lua_setfield(L, -2, name);
 }
 
@@ -98,10 +89,10 @@ static void push_step(lua_State *L, const struct holt_step *step) {
   lua_createtable(L, 0, 6);
   holt__push_event_id(L, step->boot, step->sequence);
   lua_setfield(L, -2, "id");
-  set_text(L, "step", words[step->kind]);
-  set_text(L, "detail", step->text);
-  set_number(L, "at", (double)step->at_ns / 1e9);
-  if (step->kind >= HOLT_STEP_HANDLED) set_number(L, "took", (double)step->took_ns / 1e9);
+  holt__set_text(L, "step", words[step->kind]);
+  holt__set_text(L, "detail", step->text);
+  holt__set_number(L, "at", (double)step->at_ns / 1e9);
+  if (step->kind >= HOLT_STEP_HANDLED) holt__set_number(L, "took", (double)step->took_ns / 1e9);
 }
 
 /* probe_steps(node, most, boot?, sequence?) -> the steps of that event, or the first step of each event; the
@@ -125,9 +116,8 @@ static int l_steps(lua_State *L) {
 static void add_vertex(lua_State *L, const struct holt_vertex *vertex) {
   const struct holt_set *links = &vertex->lsa[HOLT_LSA_ROUTE].links;
   lua_createtable(L, (int)links->count, 2);
-  set_text(L, "name", vertex->name);
-  lua_pushboolean(L, vertex->way[HOLT_VIEW_ROUTES].hops > 0);
-  lua_setfield(L, -2, "is_reachable");
+  holt__set_text(L, "name", vertex->name);
+  holt__set_bool(L, "is_reachable", vertex->way[HOLT_VIEW_ROUTES].hops > 0);
   for (size_t i = 0; i < links->count; i++) {
     lua_pushinteger(L, (lua_Integer)links->items[i]);
     lua_rawseti(L, -2, (lua_Integer)i + 1);

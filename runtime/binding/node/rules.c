@@ -1,6 +1,7 @@
 /* rules.c - the rules of a token or a certificate, for Lua. access/rules.h says what they mean. */
 #include "access/rules.h"
 
+#include "binding/base/types.h"
 #include "binding/binding.h"
 
 #define RULES "holt.rules"
@@ -17,12 +18,6 @@ static int l_gc(lua_State *L) {
   return 0;
 }
 
-static struct holt_buf check_buf(lua_State *L, int index) {
-  size_t len;
-  const char *text = luaL_checklstring(L, index, &len);
-  return holt_buf(text, len);
-}
-
 static const struct holt_rules *check_rules(lua_State *L) {
   const struct box *box = luaL_checkudata(L, 1, RULES);
   luaL_argcheck(L, !box->is_collected, 1, "the rules have been collected");
@@ -30,14 +25,14 @@ static const struct holt_rules *check_rules(lua_State *L) {
 }
 
 static enum holt_right check_right(lua_State *L) {
-  enum holt_right right = holt_right_named(check_buf(L, 2));
+  enum holt_right right = holt_right_named(holt__check_buf(L, 2));
   luaL_argcheck(L, right != HOLT_RIGHT_COUNT, 2, "not a right");
   return right;
 }
 
 /* rules_read(text) -> rules | nil, err */
 static int l_read(lua_State *L) {
-  struct holt_buf text = check_buf(L, 1);
+  struct holt_buf text = holt__check_buf(L, 1);
   struct box *box = lua_newuserdatauv(L, sizeof *box, 0);
   *box = (struct box){0};
   luaL_setmetatable(L, RULES);
@@ -47,7 +42,7 @@ static int l_read(lua_State *L) {
 
 /* rules:allow(right, name) */
 static int l_allow(lua_State *L) {
-  struct holt_buf name = check_buf(L, 3);
+  struct holt_buf name = holt__check_buf(L, 3);
   lua_pushboolean(L, holt_rules_allow(check_rules(L), check_right(L), (const char *)name.data, name.len));
   return 1;
 }
@@ -60,7 +55,7 @@ static int l_allow_all(lua_State *L) {
 
 /* rules:allow_some(right, pattern) */
 static int l_allow_some(lua_State *L) {
-  lua_pushboolean(L, holt_rules_allow_some(check_rules(L), check_right(L), check_buf(L, 3)));
+  lua_pushboolean(L, holt_rules_allow_some(check_rules(L), check_right(L), holt__check_buf(L, 3)));
   return 1;
 }
 
@@ -68,11 +63,6 @@ void holt_binding_rules(lua_State *L) {
   static const luaL_Reg methods[] = {
       {"allow", l_allow}, {"allow_all", l_allow_all}, {"allow_some", l_allow_some}, {NULL, NULL}};
   static const luaL_Reg functions[] = {{"rules_read", l_read}, {NULL, NULL}};
-  luaL_newmetatable(L, RULES);
-  lua_newtable(L);
-  luaL_setfuncs(L, methods, 0);
-  lua_setfield(L, -2, "__index");
-  holt_lua_set_finalizer(L, l_gc);
-  lua_pop(L, 1);
+  holt__make_type(L, RULES, methods, l_gc);
   luaL_setfuncs(L, functions, 0);
 }

@@ -28,10 +28,8 @@ static int l_stats(lua_State *L) {
 static void add_slow(void *arg, const char *name, uint64_t lag_ms) {
   lua_State *L = arg;
   lua_createtable(L, 0, 2);
-  lua_pushstring(L, name);
-  lua_setfield(L, -2, "name");
-  lua_pushnumber(L, (lua_Number)lag_ms / 1000);
-  lua_setfield(L, -2, "lag");
+  holt__set_text(L, "name", name);
+  holt__set_number(L, "lag", (lua_Number)lag_ms / 1000);
   lua_rawseti(L, -2, (lua_Integer)lua_rawlen(L, -2) + 1);
 }
 

@@ -2,6 +2,7 @@
 #include "transport/tunnel.h"
 
 #include "binding/base/node.h"
+#include "binding/base/types.h"
 #include "binding/binding.h"
 
 #define TUNNEL "holt.tunnel"
@@ -21,12 +22,6 @@ static struct holt_tunnel *check_tunnel(lua_State *L) {
   const struct box *box = luaL_checkudata(L, 1, TUNNEL);
   luaL_argcheck(L, box->tunnel != NULL, 1, "the tunnel has been collected");
   return box->tunnel;
-}
-
-static struct holt_buf check_buf(lua_State *L, int index) {
-  size_t len;
-  const char *text = luaL_checklstring(L, index, &len);
-  return holt_buf(text, len);
 }
 
 static const struct holt_transport *tls_of(lua_State *L, int index) {
@@ -51,7 +46,7 @@ static int l_new(lua_State *L) {
 /* tunnel:step(sealed, plain) -> sealed, plain | sealed, nil, err */
 static int l_step(lua_State *L) {
   struct holt_tunnel *tunnel = check_tunnel(L);
-  struct holt_tunnel_bytes in = {.sealed = check_buf(L, 2), .plain = check_buf(L, 3)}, out = {0};
+  struct holt_tunnel_bytes in = {.sealed = holt__check_buf(L, 2), .plain = holt__check_buf(L, 3)}, out = {0};
   struct holt_err err = {0};
   lua_getiuservalue(L, 1, 1);
   const struct holt_transport *tls = tls_of(L, lua_gettop(L));
@@ -82,11 +77,6 @@ void holt_binding_tunnels(lua_State *L) {
   static const luaL_Reg methods[] = {
       {"step", l_step}, {"peer", l_peer}, {"peer_is", l_peer_is}, {NULL, NULL}};
   static const luaL_Reg functions[] = {{"node_tunnel", l_new}, {NULL, NULL}};
-  luaL_newmetatable(L, TUNNEL);
-  lua_newtable(L);
-  luaL_setfuncs(L, methods, 0);
-  lua_setfield(L, -2, "__index");
-  holt_lua_set_finalizer(L, l_gc);
-  lua_pop(L, 1);
+  holt__make_type(L, TUNNEL, methods, l_gc);
   luaL_setfuncs(L, functions, 0);
 }

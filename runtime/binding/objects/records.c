@@ -1,14 +1,13 @@
 /* records.c - the bytes that collections/ defines, as values of Lua: results of operations, keys, and the
  * entries of pages. Lua has no layout of its own for any of them. Bytes that are too short raise. */
 #include "base/size.h"
+#include "binding/base/types.h"
 #include "binding/objects/lease_text.h"
 #include "binding/objects/object_impl.h"
 #include "clients/clients.h"
 
 static struct holt_reader check_reader(lua_State *L, int index) {
-  struct holt_buf bytes;
-  bytes.data = (const uint8_t *)luaL_checklstring(L, index, &bytes.len);
-  return holt_reader(bytes);
+  return holt_reader(holt__check_buf(L, index));
 }
 
 /* The bytes at 1, from the position at 2 on. */
@@ -29,10 +28,6 @@ static int finish(lua_State *L, const struct holt_reader *in, int count) {
 static int finish_at(lua_State *L, const struct holt_reader *in, int count) {
   lua_pushinteger(L, (lua_Integer)(lua_rawlen(L, 1) - holt_reader_left(in)) + 1);
   return finish(L, in, count + 1);
-}
-
-static void push_bytes(lua_State *L, struct holt_buf bytes) {
-  lua_pushlstring(L, bytes.len > 0 ? (const char *)bytes.data : "", bytes.len);
 }
 
 static void push_u64(lua_State *L, struct holt_reader *in) {
@@ -58,7 +53,7 @@ static int l_result_of(lua_State *L) {
   case HOLT_OP_PUT_UNTIL:
     push_u64(L, &in);
     if (holt_reader_left(&in) == 0) return finish(L, &in, 1);
-    push_bytes(L, holt_read_bytes(&in, holt_reader_left(&in)));
+    holt__push_buf(L, holt_read_bytes(&in, holt_reader_left(&in)));
     return finish(L, &in, 2);
   case HOLT_OP_PUT_BACK:
   case HOLT_OP_PUT_BACK_FOR:
@@ -88,7 +83,7 @@ static int l_result_of(lua_State *L) {
 static int l_holder_of(lua_State *L) {
   struct holt_reader in = check_reader(L, 1);
   holt_read_bytes(&in, 4 * sizeof(uint64_t));
-  push_bytes(L, holt_read_bytes(&in, holt_reader_left(&in)));
+  holt__push_buf(L, holt_read_bytes(&in, holt_reader_left(&in)));
   return finish(L, &in, 1);
 }
 
@@ -99,7 +94,7 @@ static int l_number_key(lua_State *L) {
   uint64_t number = (uint64_t)luaL_checkinteger(L, 1);
   uint8_t key[8];
   for (int i = 0; i < 8; i++) key[i] = (uint8_t)(number >> (56 - 8 * i));
-  push_bytes(L, holt_buf(key, sizeof key));
+  holt__push_buf(L, holt_buf(key, sizeof key));
   return 1;
 }
 
@@ -114,7 +109,7 @@ static int l_number_of_key(lua_State *L) {
 static int l_lease_key(lua_State *L) {
   uint8_t key[8];
   holt_put_u64(key, (uint64_t)luaL_checkinteger(L, 1));
-  push_bytes(L, holt_buf(key, sizeof key));
+  holt__push_buf(L, holt_buf(key, sizeof key));
   return 1;
 }
 
@@ -154,7 +149,7 @@ static int l_is_member_id(lua_State *L) {
 /* page_entry(page, at) -> key, value, revision, the next position: see object_page */
 static int l_page_entry(lua_State *L) {
   struct holt_reader in = check_reader_at(L);
-  for (int i = 0; i < 2; i++) push_bytes(L, holt_read_sized(&in));
+  for (int i = 0; i < 2; i++) holt__push_buf(L, holt_read_sized(&in));
   push_u64(L, &in);
   return finish_at(L, &in, 3);
 }
@@ -163,7 +158,7 @@ static int l_page_entry(lua_State *L) {
  * position: see view.c */
 static int l_view_entry(lua_State *L) {
   struct holt_reader in = check_reader_at(L);
-  for (int i = 0; i < 2; i++) push_bytes(L, holt_read_sized(&in));
+  for (int i = 0; i < 2; i++) holt__push_buf(L, holt_read_sized(&in));
   struct holt_reader marks = holt_reader(holt_read_sized(&in));
   if (holt_reader_left(&marks) >= sizeof(uint64_t))
     push_u64(L, &marks);

@@ -4,6 +4,7 @@
  * it. */
 #include <string.h>
 
+#include "binding/base/types.h"
 #include "binding/cluster/hand_over.h"
 #include "binding/objects/object_impl.h"
 #include "collections/catalog.h"
@@ -16,12 +17,6 @@ struct finds {
   const char *object; /* The one that is being searched. */
   size_t prefix_len;
 };
-
-static struct holt_buf check_bytes(lua_State *L, int index) {
-  struct holt_buf bytes;
-  bytes.data = (const uint8_t *)luaL_checklstring(L, index, &bytes.len);
-  return bytes;
-}
 
 /* The state of the node at index 1, or NULL with `err`. The last argument is the most finds. */
 static struct holt_collections *begin(lua_State *L, int last, struct finds *finds, struct holt_err *err) {
@@ -50,10 +45,10 @@ static bool position_cb(void *arg, struct holt_buf position) {
 static int l_runs_ended(lua_State *L) {
   const char *name = luaL_checkstring(L, 2);
   struct holt_run_list list = {.state = luaL_checkoption(L, 3, NULL, holt_run_state_names),
-                               .tenant = check_bytes(L, 4),
+                               .tenant = holt__check_buf(L, 4),
                                .is_by_time = lua_toboolean(L, 5)};
   luaL_argcheck(L, list.tenant.len <= UINT8_MAX, 4, "too long");
-  struct holt_buf from = check_bytes(L, 6);
+  struct holt_buf from = holt__check_buf(L, 6);
   struct finds finds;
   struct holt_err err;
   struct holt_collections *all = begin(L, 7, &finds, &err);
@@ -71,7 +66,7 @@ static bool child_cb(void *arg, struct holt_buf id) {
 
 /* runs_children(node, workflow, id, most) -> the map and id of each ended child, "<s4s4" | nil, err */
 static int l_runs_children(lua_State *L) {
-  struct holt_buf workflow = check_bytes(L, 2), id = check_bytes(L, 3);
+  struct holt_buf workflow = holt__check_buf(L, 2), id = holt__check_buf(L, 3);
   struct finds finds;
   struct holt_err err;
   struct holt_collections *all = begin(L, 4, &finds, &err);
@@ -99,7 +94,7 @@ static bool job_cb(void *arg, enum holt_job_form form, struct holt_buf id, uint6
 
 /* runs_jobs(node, prefix, most) -> the queue, id, form and number of each job, "<s4s4Bi8" | nil, err */
 static int l_runs_jobs(lua_State *L) {
-  struct holt_buf prefix = check_bytes(L, 2);
+  struct holt_buf prefix = holt__check_buf(L, 2);
   luaL_argcheck(L, prefix.len > 0, 2, "empty");
   struct finds finds;
   struct holt_err err;

@@ -2,6 +2,7 @@
  * describes them. */
 #include "binding/objects/txn.h"
 
+#include "binding/base/types.h"
 #include "jobs/produce.h"
 
 /* --- Arguments and notes ------------------------------------------------------------------------------- */
@@ -37,10 +38,6 @@ static struct holt_buf check_key(lua_State *L, int index) {
   struct holt_buf key = to_bytes(L, index);
   luaL_argcheck(L, key.len <= HOLT_KEY_MAX, index, "too long");
   return key;
-}
-
-static void push_bytes(lua_State *L, struct holt_buf bytes) {
-  lua_pushlstring(L, bytes.len > 0 ? (const char *)bytes.data : "", bytes.len);
 }
 
 /* `index` is positive. */
@@ -224,7 +221,7 @@ static int l_find(lua_State *L) {
   const struct holt_item *written = holt_tree_get(holt__draft_writes(&self->draft, object), key);
   size_t id = written != NULL ? (size_t)written->revision : 0;
   bool is_written = written != NULL || self->draft.objects[object].is_cleared;
-  push_bytes(L, key);
+  holt__push_buf(L, key);
   lua_pushboolean(L, is_written);
   if (id == 0) return 2;
   holt__txn_push_note(L, OP_NOTES, id);
@@ -246,7 +243,7 @@ static int l_writes(lua_State *L) {
     struct holt_buf key = holt__draft_bytes(draft, draft->ops[i].key);
     const struct holt_item *last = holt_tree_get(&draft->objects[object].written, key);
     if (last == NULL || last->revision != id) continue;
-    push_bytes(L, key);
+    holt__push_buf(L, key);
     lua_pushvalue(L, -1);
     holt__txn_push_note(L, OP_NOTES, id);
     lua_rawset(L, -4);

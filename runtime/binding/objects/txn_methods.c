@@ -6,6 +6,7 @@
  * misuse exist only there. */
 #include <math.h>
 
+#include "binding/base/types.h"
 #include "binding/objects/txn.h"
 #include "jobs/jobs.h"
 
@@ -18,18 +19,12 @@ struct method_call {
   uint8_t object;
 };
 
-static int all_results(lua_State *L, int status, lua_KContext context) {
-  (void)status;
-  (void)context;
-  return lua_gettop(L);
-}
-
 static int pass_on(lua_State *L, const struct method_call *call) {
   if (call->self != NULL) lua_copy(L, call->count + 1, 1);
   lua_settop(L, call->count);
   lua_pushvalue(L, lua_upvalueindex(LUA_METHOD));
   lua_insert(L, 1);
-  lua_callk(L, call->count, LUA_MULTRET, 0, all_results);
+  lua_callk(L, call->count, LUA_MULTRET, 0, holt__all_results);
   return lua_gettop(L);
 }
 

@@ -3,6 +3,7 @@
  * - The body raises: `run` returns what it raised, and nothing is sent.
  * - The body waits: at a member that raises. At a client its reads wait, so `run` has a continuation.
  * - The cluster does not take the command: see call.c. */
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "binding/objects/call.h"
 #include "binding/objects/txn.h"
@@ -198,10 +199,8 @@ static void fill_receipt(lua_State *L, struct holt_buf id, const struct holt_res
   else
     push_decimal(L, number);
   lua_setfield(L, -2, "id");
-  lua_pushinteger(L, (lua_Integer)number);
-  lua_setfield(L, -2, "number");
-  lua_pushboolean(L, !result->is_done);
-  lua_setfield(L, -2, "is_duplicate");
+  holt__set_integer(L, "number", number);
+  holt__set_bool(L, "is_duplicate", !result->is_done);
 }
 
 /* settle(answer) */
@@ -210,8 +209,7 @@ static int l_settle(lua_State *L) {
   const struct draft *draft = &holt__txn_check(L)->draft;
   struct holt_answer answer;
   struct holt_result result;
-  struct holt_buf bytes;
-  bytes.data = (const uint8_t *)luaL_checklstring(L, 2, &bytes.len);
+  struct holt_buf bytes = holt__check_buf(L, 2);
   luaL_argcheck(L, holt_answer_read(&answer, bytes) == 0, 2, "not an answer");
   lua_settop(L, 2);
   lua_getiuservalue(L, 1, OP_NOTES);

@@ -5,6 +5,7 @@
  * eight bytes with the time at which it expires, if it does; then one byte if `initial` has set the key. */
 #include <string.h>
 
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "binding/cluster/hand_over.h"
 #include "binding/objects/object_impl.h"
@@ -69,11 +70,6 @@ static int l_view_read(lua_State *L) {
   return 2;
 }
 
-static void set_integer(lua_State *L, const char *name, uint64_t value) {
-  lua_pushinteger(L, (lua_Integer)value);
-  lua_setfield(L, -2, name);
-}
-
 /* object_view(node, name, with_initial?) -> view, { kind, options, size, marks, number, now } | nil: there is
  * no such object | nil, err */
 static int l_object_view(lua_State *L) {
@@ -97,28 +93,19 @@ static int l_object_view(lua_State *L) {
   }
   begin_tree(view);
   lua_createtable(L, 0, 5);
-  lua_pushstring(L, holt_kind_name(object->kind));
-  lua_setfield(L, -2, "kind");
+  holt__set_text(L, "kind", holt_kind_name(object->kind));
   lua_pushlstring(L, object->options.len > 0 ? (const char *)object->options.data : "", object->options.len);
   lua_setfield(L, -2, "options");
-  set_integer(L, "size", object->tree.count);
-  set_integer(L, "marks", view->trees[ENDS].count + view->trees[INITIAL].count);
-  set_integer(L, "number", object->numbers[0]);
-  set_integer(L, "now", holt_collections_now_ms(all));
+  holt__set_integer(L, "size", object->tree.count);
+  holt__set_integer(L, "marks", view->trees[ENDS].count + view->trees[INITIAL].count);
+  holt__set_integer(L, "number", object->numbers[0]);
+  holt__set_integer(L, "now", holt_collections_now_ms(all));
   return 2;
 }
 
 void holt_binding_views(lua_State *L) {
   static const luaL_Reg methods[] = {{"read", l_view_read}, {"close", l_view_close}, {NULL, NULL}};
-  luaL_newmetatable(L, VIEW);
-  lua_newtable(L);
-  luaL_setfuncs(L, methods, 0);
-  lua_setfield(L, -2, "__index");
-  lua_pushcfunction(L, l_view_close);
-  lua_setfield(L, -2, "__gc");
-  lua_pushcfunction(L, l_view_close);
-  lua_setfield(L, -2, "__close");
-  lua_pop(L, 1);
+  holt__make_closable(L, VIEW, methods, l_view_close);
   lua_pushcfunction(L, l_object_view);
   lua_setfield(L, -2, "object_view");
 }

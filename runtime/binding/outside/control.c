@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "binding/base/types.h"
 #include "binding/outside/outside.h"
 
 #define CONTROL "holt.control"
@@ -191,11 +192,9 @@ static int l_control_find(lua_State *L) {
   int count = 0;
   for (const char *at = texts; at < found.at; at += strlen(at) + 1) {
     lua_createtable(L, 0, 2);
-    lua_pushstring(L, at);
-    lua_setfield(L, -2, "name");
+    holt__set_text(L, "name", at);
     at += strlen(at) + 1;
-    lua_pushstring(L, at);
-    lua_setfield(L, -2, "path");
+    holt__set_text(L, "path", at);
     lua_rawseti(L, -2, ++count);
   }
   return 1;

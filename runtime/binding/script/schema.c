@@ -4,6 +4,7 @@
  * the result is pushed leaks nothing. */
 #include "schema/schema.h"
 
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "script/proxy.h"
 #include "script/value.h"
@@ -224,10 +225,7 @@ static int l_decode(lua_State *L) {
   int status = self->library->decode(self->schema, message, bytes, len, has_defaults, answer);
   bool is_misfit = answer->is_misfit;
   int results = give_value(L, status, answer);
-  if (is_misfit) {
-    lua_pushboolean(L, true);
-    lua_setfield(L, -2, "is_misfit");
-  }
+  if (is_misfit) holt__set_bool(L, "is_misfit", true);
   return results;
 }
 
@@ -249,12 +247,7 @@ void holt_binding_schemas(lua_State *L) {
   luaL_newmetatable(L, ANSWER);
   holt_lua_set_finalizer(L, l_answer_gc);
   lua_pop(L, 1);
-  luaL_newmetatable(L, SCHEMA);
-  holt_lua_set_finalizer(L, l_schema_gc);
-  lua_newtable(L);
-  luaL_setfuncs(L, methods, 0);
-  lua_setfield(L, -2, "__index");
-  lua_pop(L, 1);
+  holt__make_type(L, SCHEMA, methods, l_schema_gc);
   lua_pushcfunction(L, l_schema_new);
   lua_setfield(L, -2, "schema_new");
 }

@@ -7,6 +7,7 @@
 #include "base/crc32c.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "binding/script/determinism.h"
 #include "binding/script/trace.h"
@@ -114,12 +115,9 @@ static int l_memory(lua_State *L) {
   struct holt_memory memory;
   holt_script_memory(holt_script_of(L), &memory);
   lua_createtable(L, 0, 3);
-  lua_pushinteger(L, (lua_Integer)memory.bytes);
-  lua_setfield(L, -2, "bytes");
-  lua_pushinteger(L, (lua_Integer)memory.peak_bytes);
-  lua_setfield(L, -2, "peak_bytes");
-  lua_pushinteger(L, (lua_Integer)memory.limit_bytes);
-  lua_setfield(L, -2, "limit_bytes");
+  holt__set_integer(L, "bytes", memory.bytes);
+  holt__set_integer(L, "peak_bytes", memory.peak_bytes);
+  holt__set_integer(L, "limit_bytes", memory.limit_bytes);
   return 1;
 }
 

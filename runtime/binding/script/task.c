@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "binding/script/determinism.h"
 #include "binding/script/language.h"
@@ -454,16 +455,10 @@ static int l_can_wait(lua_State *L) {
   return 1;
 }
 
-static int call_end(lua_State *L, int status, lua_KContext context) {
-  (void)status;
-  (void)context;
-  return lua_gettop(L);
-}
-
 /* call(f, ...) -> what `f` returns; `f` may wait */
 static int l_call(lua_State *L) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
-  lua_callk(L, lua_gettop(L) - 1, LUA_MULTRET, 0, call_end);
+  lua_callk(L, lua_gettop(L) - 1, LUA_MULTRET, 0, holt__all_results);
   return lua_gettop(L);
 }
 

@@ -1,6 +1,7 @@
 /* task_scan.c - the tasks in groups of equal stacks, a slice at a time.
  *
  * C only counts, by a hash of each stack. Lua describes the first tasks of a group from their coroutines. */
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "binding/script/task.h"
 #include "script/inspect.h"
@@ -33,14 +34,10 @@ static lua_Integer key_of(const struct holt_task *task) {
 
 static void push_sample(lua_State *L, const struct holt_task *task) {
   lua_createtable(L, 0, 6);
-  lua_pushinteger(L, (lua_Integer)holt_task_serial(task));
-  lua_setfield(L, -2, "id");
-  lua_pushnumber(L, (lua_Number)holt_task_age_ms(task) / 1000);
-  lua_setfield(L, -2, "age");
-  lua_pushstring(L, holt_task_activity(task));
-  lua_setfield(L, -2, "state");
-  lua_pushstring(L, holt__task_where(task));
-  lua_setfield(L, -2, "where");
+  holt__set_integer(L, "id", holt_task_serial(task));
+  holt__set_number(L, "age", (lua_Number)holt_task_age_ms(task) / 1000);
+  holt__set_text(L, "state", holt_task_activity(task));
+  holt__set_text(L, "where", holt__task_where(task));
   lua_pushinteger(L, holt_record_of_task(task));
   lua_setfield(L, -2, "record");
   lua_newtable(L);

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "binding/base/types.h"
 #include "binding/script/modules.h"
 
 static void mail(struct holt_guest *guest, enum holt_mail_kind kind, struct holt_buf bytes) {
@@ -26,8 +27,7 @@ static void on_log(void *guest, enum holt_log_level level, const char *text) {
 /* send(parcel) */
 static int l_send(lua_State *L) {
   struct holt_guest *guest = lua_touserdata(L, lua_upvalueindex(1));
-  struct holt_buf parcel;
-  parcel.data = (const uint8_t *)luaL_checklstring(L, 1, &parcel.len);
+  struct holt_buf parcel = holt__check_buf(L, 1);
   holt_sim_note(guest->guests->sim, parcel);
   mail(guest, HOLT_MAIL_PARCEL, parcel);
   return 0;
@@ -65,8 +65,7 @@ static void open_guest(lua_State *L, void *arg) {
   lua_newtable(L);
   lua_pushlightuserdata(L, guest);
   luaL_setfuncs(L, functions, 1);
-  lua_pushinteger(L, (lua_Integer)guest->replay.seed);
-  lua_setfield(L, -2, "seed");
+  holt__set_integer(L, "seed", guest->replay.seed);
   lua_call(L, 2, 1);
   guest->receive_ref = luaL_ref(L, LUA_REGISTRYINDEX);
 }
