@@ -6,6 +6,7 @@
 local core = require("holt.core")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local show = require("holt.util.show")
 
@@ -191,10 +192,7 @@ end
 ---@param kind string
 ---@return holt.api.Check
 local function enum_check(schema, kind)
-  local is_listed = {}
-  for _, word in ipairs(schema.enum) do
-    is_listed[word] = true
-  end
+  local is_listed = lists.set(schema.enum)
   return function(value)
     if not has_type(value, kind) then
       return type_fault(kind)

@@ -1,6 +1,7 @@
 --- holt fleet: the clients of a cluster, the worst first.
 local duplicates = require("holt.fleet.duplicates")
 local jobs = require("holt.cli.lib.terminal.jobs")
+local show = require("holt.util.show")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.objects.verbs")
 
@@ -34,18 +35,8 @@ end
 
 ---@param rows string[][]
 local function print_columns(rows)
-  local widths = {}
-  for _, row in ipairs(rows) do
-    for i, cell in ipairs(row) do
-      widths[i] = math.max(widths[i] or 0, utf8.len(cell))
-    end
-  end
-  for _, row in ipairs(rows) do
-    local cells = {}
-    for i, cell in ipairs(row) do
-      cells[i] = i < #row and cell .. (" "):rep(widths[i] - utf8.len(cell)) or cell
-    end
-    term.print(table.concat(cells, "  "))
+  for _, line in ipairs(show.aligned(rows)) do
+    term.print(line)
   end
 end
 

@@ -62,12 +62,7 @@ function M.boots(node, without_clients)
   for _, peer in ipairs(core.node_peers(node, without_clients)) do -- events cross a new link before the graph has it
     boots[peer.boot or node.boot] = true
   end
-  local list = {}
-  for boot in pairs(boots) do
-    list[#list + 1] = boot
-  end
-  table.sort(list)
-  return list
+  return lists.keys(boots)
 end
 
 ---The origin of this node's exports: its boot. A client is no part of the graph, and uses the boot of its latest member.

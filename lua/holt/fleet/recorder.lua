@@ -61,16 +61,6 @@ local function time_of(node)
   return math.floor((core.cluster_time(node)))
 end
 
----@param a any
----@param b any
----@return boolean
-local function is_same(a, b)
-  if type(a) == "table" and type(b) == "table" then
-    return tables.equal(a, b, is_same)
-  end
-  return a == b
-end
-
 ---@param self holt.FleetRecorder
 ---@param time number
 local function wake_by(self, time)
@@ -167,7 +157,7 @@ local function needs_write(self, name, round)
     end
     round.room = round.room - 1
   end
-  return not is_same(record, value)
+  return not tables.is_same(record, value)
 end
 
 ---@param t holt.Txn
@@ -177,7 +167,7 @@ end
 local function store(t, map, key, value)
   local stored = t:get(map, key)
   local is_of_script = stored ~= nil and not layout.is_entry(key, stored)
-  if is_of_script or is_same(stored, value) then
+  if is_of_script or tables.is_same(stored, value) then
     return
   elseif value then
     t:set(map, key, value)
@@ -259,7 +249,7 @@ local function survey(self, cluster, round)
     local is_concerned = revises_all or has_own_link(self, value)
     if is_concerned and not self.visits[name] then
       local record = revised(self, name, value, round)
-      if not is_same(record, value) then
+      if not tables.is_same(record, value) then
         self.due[name] = now
       elseif record and not record.links[1] then
         absent[#absent + 1] = { name = name, last = record.last }

@@ -2,6 +2,7 @@
 -- @module holt.http.spans
 local context = require("holt.trace.context")
 local secret = require("holt.util.secret")
+local tables = require("holt.util.tables")
 local trace = require("holt.trace")
 
 local M = {}
@@ -139,10 +140,7 @@ function M.with_context(headers, sent)
       all.tracestate = nil
     end
   end
-  for name, value in pairs(headers or {}) do
-    all[name] = value
-  end
-  return all
+  return tables.assign(all, headers)
 end
 
 return M

@@ -128,12 +128,7 @@ end
 
 local function is_address_of_member(node, address)
   local cluster = core.cluster_status(node)
-  for _, member in ipairs(cluster and cluster.members or {}) do
-    if member.address == address then
-      return true
-    end
-  end
-  return false
+  return lists.find_by(cluster and cluster.members or {}, "address", address) ~= nil
 end
 
 ---The link to this address is down. A member may come back elsewhere, and then its former address can no longer be recognized.

@@ -2,6 +2,7 @@
 -- @module holt.script.task_list
 local core = require("holt.core")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local records = require("holt.script.records")
 local stacks = require("holt.script.stacks")
 
@@ -80,11 +81,7 @@ end
 ---@return integer|nil after For the next slice.
 local function add_slice(listing, after)
   local groups, following = core.task_scan(after)
-  local keys = {}
-  for key in pairs(groups) do
-    keys[#keys + 1] = key
-  end
-  table.sort(keys, function(a, b) return groups[a][1].id < groups[b][1].id end)
+  local keys = lists.keys(groups, function(a, b) return groups[a][1].id < groups[b][1].id end)
   for _, key in ipairs(keys) do
     add(listing, key, groups[key])
   end

@@ -38,16 +38,6 @@ local function check_filter(what, filter)
   return options.check(what, filter, FILTER_RULES)
 end
 
----@param a any
----@param b any
----@return boolean
-local function is_same(a, b)
-  if type(a) == "table" and type(b) == "table" then
-    return tables.equal(a, b, is_same)
-  end
-  return a == b
-end
-
 ---@param span holt.TestSpan
 ---@param filter table
 ---@return boolean
@@ -58,7 +48,7 @@ local function matches(span, filter)
     end
   end
   for key, value in pairs(filter.attributes or {}) do
-    if not is_same(span.attributes[key], value) then
+    if not tables.is_same(span.attributes[key], value) then
       return false
     end
   end

@@ -249,4 +249,24 @@ function M.text(value, options)
   return any(self, value, "", 0, options.width or math.huge, 0)
 end
 
+---Rows as lines, with each column as wide as its widest cell.
+---@param rows string[][]
+---@return string[]
+function M.aligned(rows)
+  local widths, lines = {}, {}
+  for _, row in ipairs(rows) do
+    for i, cell in ipairs(row) do
+      widths[i] = math.max(widths[i] or 0, utf8.len(cell) or #cell)
+    end
+  end
+  for number, row in ipairs(rows) do
+    local cells = {}
+    for i, cell in ipairs(row) do
+      cells[i] = i < #row and cell .. (" "):rep(widths[i] - (utf8.len(cell) or #cell)) or cell
+    end
+    lines[number] = table.concat(cells, "  "):gsub(" +$", "")
+  end
+  return lines
+end
+
 return M

@@ -24,6 +24,17 @@ function M.equal(a, b, is_same, context)
   return true
 end
 
+---Whether two values are equal, or are tables with equal contents at any depth. The tables have no cycles.
+---@param a any
+---@param b any
+---@return boolean
+function M.is_same(a, b)
+  if type(a) == "table" and type(b) == "table" then
+    return M.equal(a, b, M.is_same)
+  end
+  return a == b
+end
+
 ---Set the fields of `from` in `into`, and return `into`.
 ---@param into table
 ---@param from? table

@@ -27,13 +27,6 @@ local function revision_of(tag)
     or fail("invalid", 'If-Match takes one ETag of this API, such as "17"')
 end
 
----@param a any
----@param b any
----@return boolean
-local function is_same(a, b)
-  return a == b or type(a) == "table" and type(b) == "table" and tables.equal(a, b, is_same)
-end
-
 ---Members before version 4 do not tell a client the revision of its write. The entry tells it, while it has the written value.
 ---@param call holt.api.Call
 ---@param map any
@@ -41,7 +34,7 @@ end
 ---@return integer|nil
 local function read_revision(call, map, request)
   local entry = request.value ~= nil and not call.caller.is_shell and map:entry(request.key, call:reading(request))
-  return entry and is_same(entry.value, request.value) and entry.revision or nil
+  return entry and tables.is_same(entry.value, request.value) and entry.revision or nil
 end
 
 ---A write that has a condition or a record.

@@ -51,26 +51,6 @@ function M.command(verb, ...)
   return table.concat(words, " ")
 end
 
----Rows as lines, with each column as wide as its widest cell.
----@param rows string[][]
----@return string[]
-function M.aligned(rows)
-  local widths, lines = {}, {}
-  for _, row in ipairs(rows) do
-    for i, cell in ipairs(row) do
-      widths[i] = math.max(widths[i] or 0, utf8.len(cell) or #cell)
-    end
-  end
-  for number, row in ipairs(rows) do
-    local cells = {}
-    for i, cell in ipairs(row) do
-      cells[i] = i < #row and cell .. (" "):rep(widths[i] - (utf8.len(cell) or #cell)) or cell
-    end
-    lines[number] = table.concat(cells, "  "):gsub(" +$", "")
-  end
-  return lines
-end
-
 ---@param runs holt.RunSummary[]
 ---@return string[] lines
 function M.list(runs)
@@ -85,7 +65,7 @@ function M.list(runs)
       table.insert(rows[i + 1], 5, text(run.tenant or "-"))
     end
   end
-  return M.aligned(rows)
+  return show.aligned(rows)
 end
 
 ---@param counts { begun: integer, done: integer, failed: integer }
@@ -179,7 +159,7 @@ local function attempt_lines(run)
         brief(text(last_error or ""), 2 * BRIEF_MAX) })
     end
   end
-  return rows[2] and lists.joined({ "" }, M.aligned(rows)) or {}
+  return rows[2] and lists.joined({ "" }, show.aligned(rows)) or {}
 end
 
 ---How to end the state `stuck`.
@@ -272,7 +252,7 @@ function M.describe(run)
   for i, step in ipairs(run.steps) do
     steps[i + 1] = step_row(run, step)
   end
-  return lists.joined(M.aligned(fields), steps[2] and lists.joined({ "" }, M.aligned(steps)) or {}, attempt_lines(run),
+  return lists.joined(show.aligned(fields), steps[2] and lists.joined({ "" }, show.aligned(steps)) or {}, attempt_lines(run),
     not run.ended and { "", advice(run) } or {})
 end
 

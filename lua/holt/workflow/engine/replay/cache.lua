@@ -25,16 +25,6 @@ function M.keep(run, call)
   end
 end
 
----@param a any
----@param b any
----@return boolean
-local function is_same(a, b)
-  if type(a) == "table" and type(b) == "table" then
-    return tables.equal(a, b, is_same)
-  end
-  return a == b
-end
-
 ---@param former holt.workflow.Run
 ---@param run holt.workflow.Run
 ---@param name string Of the fan-out.
@@ -43,7 +33,7 @@ local function has_same_history(former, run, name)
   if former.revision ~= run.revision or former.tenant ~= run.tenant then
     return false
   end
-  return is_same(tables.merged(former.records, { [name] = run.records[name] }), run.records)
+  return tables.is_same(tables.merged(former.records, { [name] = run.records[name] }), run.records)
 end
 
 ---Remove the replay of a run from the cache, and return it if it is still valid.
