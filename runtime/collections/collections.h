@@ -170,7 +170,7 @@ enum holt_op {
   HOLT_OP_SNOOZE_AT, /* job, fence, time of day -> as HOLT_OP_NACK of an untried job, which waits until then
                       */
   HOLT_OP_SNOOZE_WITHIN, /* job, fence, time of day, delay -> the same, but it waits at most for the delay */
-  /* whether a member sends it; dead, numbers, node (jobs/declared.h) -> DONE, or REFUSED: nothing is new */
+  /* whether a member sends it; dead, numbers, node (jobs/forms.h) -> DONE, or REFUSED: nothing is new */
   HOLT_OP_DECLARE,
   HOLT_OP_DECLARE_BACK, /* the digests of an export -> DONE */
   HOLT_OP_RETRY_ONE,    /* job; from -> DONE: this ready dead letter has gone back, or REFUSED */
@@ -197,7 +197,7 @@ enum holt_op {
   /* As HOLT_OP_IDENTIFY, with two further numbers, each 0 for none: the nonce of the first job, from which
    * the others count on, and the time of day at which the first job expires. `job` may be HOLT_JOB_NONE. */
   HOLT_OP_DESCRIBE,
-  /* As the operations without _MORE, for enum holt_more_option. They take no text for `dead`. */
+  /* As the operations without _MORE, for the second page of options. They take no text for `dead`. */
   HOLT_OP_CONFIGURE_MORE,
   HOLT_OP_DECLARE_MORE,
   HOLT_OP_DECLARE_BACK_MORE,

@@ -1,9 +1,10 @@
 /* declared.c - decides which options of a declaration are stored. declared.h has the rule. */
+#include "jobs/declared.h"
+
 #include <string.h>
 
 #include "base/assert.h"
 #include "base/crc32c.h"
-#include "jobs/declared_impl.h"
 
 _Static_assert(sizeof(struct holt__declarer) == 5 + HOLT_DIGESTS_BYTES, "it is stored as it is");
 
@@ -13,36 +14,35 @@ static uint32_t checksum(struct holt_buf bytes) {
 }
 
 /* The two bounds of the back-off are one option for a script, and so change together. */
-static uint32_t digest_of(const struct holt_queue_settings *settings, size_t option) {
-  if (option == HOLT_OPTION_DEAD) return settings->dead.len > 0 ? checksum(settings->dead) : 0;
-  if (settings->numbers[option] == HOLT_JOB_NONE) return 0;
-  uint8_t bytes[16] = {0};
-  if (option == HOLT_OPTION_BACKOFF_MIN || option == HOLT_OPTION_BACKOFF_MAX) {
-    holt_put_u64(bytes, settings->numbers[HOLT_OPTION_BACKOFF_MIN]);
-    holt_put_u64(bytes + 8, settings->numbers[HOLT_OPTION_BACKOFF_MAX]);
-  } else {
-    holt_put_u64(bytes, settings->numbers[option]);
-  }
+static uint32_t digest_of(const struct holt_queue_options *options, int page, int place) {
+  if (!options->has[page * HOLT_PAGE_OPTIONS + place]) return 0;
+  uint8_t numbers[HOLT_PAGE_BYTES], bytes[16] = {0};
+  struct holt_buf dead = holt__options_page_write(options, page, numbers);
+  if (place == HOLT_OPTION_DEAD) return checksum(dead);
+  if (place == HOLT_OPTION_BACKOFF_MIN || place == HOLT_OPTION_BACKOFF_MAX)
+    memcpy(bytes, numbers + 8 * (size_t)HOLT_OPTION_BACKOFF_MIN, 16);
+  else
+    memcpy(bytes, numbers + 8 * (size_t)place, 8);
   return checksum(holt_buf(bytes, sizeof bytes));
 }
 
 /* Returns whether the option had another digest. */
-static bool replace(uint8_t *digests, size_t option, uint32_t digest) {
-  bool is_other = holt_get_u32(digests + 4 * option) != digest;
-  holt_put_u32(digests + 4 * option, digest);
+static bool replace(uint8_t *digests, int place, uint32_t digest) {
+  bool is_other = holt_get_u32(digests + 4 * (size_t)place) != digest;
+  holt_put_u32(digests + 4 * (size_t)place, digest);
   return is_other;
 }
 
-void holt__declared_read(struct holt__declared *out, struct holt_buf bytes,
-                         const struct holt_queue_settings *settings) {
-  memset(out, 0, sizeof *out);
+void holt__declared_read(struct holt__declared *out, int page, struct holt_buf bytes,
+                         const struct holt_queue_options *options) {
+  *out = (struct holt__declared){.page = page};
   if (bytes.len >= HOLT_DIGESTS_BYTES && bytes.len <= sizeof out->stored) {
     memcpy(&out->stored, bytes.data, bytes.len);
     out->count = (bytes.len - HOLT_DIGESTS_BYTES) / sizeof(struct holt__declarer);
     return;
   }
-  for (size_t option = 0; option < HOLT_OPTIONS; option++)
-    replace(out->stored.last, option, digest_of(settings, option));
+  for (int place = 0; place < HOLT_PAGE_OPTIONS; place++)
+    replace(out->stored.last, place, digest_of(options, page, place));
 }
 
 struct holt_buf holt__declared_bytes(const struct holt__declared *declared) {
@@ -59,7 +59,7 @@ static void forget_oldest(struct holt__declared *declared) {
 }
 
 static struct holt__declarer *find_or_add(struct holt__declared *declared,
-                                          const struct holt_declaration *declaration) {
+                                          const struct holt_options_change *declaration) {
   struct holt__declarer *nodes = declared->stored.nodes, added = {.is_member = declaration->is_member};
   holt_put_u32(added.name, checksum(declaration->node));
   for (size_t i = 0; i < declared->count; i++)
@@ -69,23 +69,17 @@ static struct holt__declarer *find_or_add(struct holt__declared *declared,
   return &nodes[declared->count++];
 }
 
-bool holt__declared_add(struct holt__declared *declared, const struct holt_declaration *declaration,
-                        struct holt_queue_settings *settings) {
-  HOLT_ASSERT(declaration->numbers.len == HOLT_OPTION_NUMBERS_BYTES);
-  struct holt_queue_settings named = {.dead = declaration->dead};
-  for (size_t i = 0; i < HOLT_OPTION_DEAD; i++)
-    named.numbers[i] = holt_get_u64(declaration->numbers.data + 8 * i);
+bool holt__declared_add(struct holt__declared *declared, const struct holt_options_change *declaration,
+                        struct holt_queue_options *options) {
+  HOLT_ASSERT(declaration->page == declared->page);
   struct holt__declarer *node = find_or_add(declared, declaration);
   bool is_news = false;
-  for (size_t option = 0; option < HOLT_OPTIONS; option++) {
-    uint32_t digest = digest_of(&named, option);
-    if (digest == 0 || !replace(node->digests, option, digest)) continue;
+  for (int place = 0; place < HOLT_PAGE_OPTIONS; place++) {
+    uint32_t digest = digest_of(&declaration->options, declared->page, place);
+    if (digest == 0 || !replace(node->digests, place, digest)) continue;
     is_news = true;
-    if (!replace(declared->stored.last, option, digest)) continue;
-    if (option == HOLT_OPTION_DEAD)
-      settings->dead = named.dead;
-    else
-      settings->numbers[option] = named.numbers[option];
+    if (replace(declared->stored.last, place, digest))
+      holt__option_copy(options, &declaration->options, declared->page * HOLT_PAGE_OPTIONS + place);
   }
   return is_news;
 }
@@ -98,10 +92,10 @@ void holt__declared_import(struct holt__declared *declared, struct holt_buf dige
 }
 
 bool holt__declared_is_overridden(const struct holt__declared *declared,
-                                  const struct holt_queue_settings *settings) {
-  for (size_t option = 0; option < HOLT_OPTIONS; option++) {
-    uint32_t last = holt_get_u32(declared->stored.last + 4 * option);
-    if (last != 0 && last != digest_of(settings, option)) return true;
+                                  const struct holt_queue_options *options) {
+  for (int place = 0; place < HOLT_PAGE_OPTIONS; place++) {
+    uint32_t last = holt_get_u32(declared->stored.last + 4 * (size_t)place);
+    if (last != 0 && last != digest_of(options, declared->page, place)) return true;
   }
   return false;
 }

@@ -2,32 +2,51 @@
  *
  * A script *declares* its options at each start. An option is stored if its value differs from the last
  * value that a script has stored, and from the value that the same node has declared before. So an
- * operator's change outlasts a restart, and two scripts side by side do not undo each other. */
+ * operator's change outlasts a restart, and two scripts side by side do not undo each other.
+ *
+ * Each page of options has one such record, which options.c stores. */
 #ifndef HOLT_JOBS_DECLARED_H
 #define HOLT_JOBS_DECLARED_H
 
-#include "jobs/jobs.h"
+#include "jobs/forms.h"
 
-enum {
-  HOLT_OPTIONS = HOLT_OPTION_DEAD + 1,
-  HOLT_OPTION_NUMBERS_BYTES = 8 * HOLT_OPTION_DEAD,
-  HOLT_DIGESTS_BYTES = 4 * HOLT_OPTIONS /* a checksum u32 of each option's value; 0: none */
+enum { HOLT__DECLARERS_MAX = 64 }; /* Beyond that the oldest is forgotten, clients before members. */
+
+struct holt__declarer {
+  uint8_t name[4]; /* a checksum */
+  uint8_t is_member;
+  uint8_t digests[HOLT_DIGESTS_BYTES];
 };
 
-/* The arguments of HOLT_OP_DECLARE, all borrowed. */
-struct holt_declaration {
-  struct holt_buf dead;
-  struct holt_buf numbers; /* HOLT_OPTION_NUMBERS_BYTES: u64 for each option, HOLT_JOB_NONE if not named */
-  struct holt_buf node;    /* its name */
-  bool is_member;
+struct holt__declared {
+  struct {
+    uint8_t last[HOLT_DIGESTS_BYTES]; /* of the values that scripts have stored last */
+    struct holt__declarer nodes[HOLT__DECLARERS_MAX];
+  } stored;
+  size_t count;
+  int page;
 };
 
-/* Whether the declaration would change nothing. */
-bool holt_queue_has_declaration(const struct holt_object *queue, const struct holt_declaration *declaration);
-/* For an export: the digests of the options that scripts have stored last, valid until the queue changes.
- * Empty if the queue still has these values. */
-struct holt_buf holt_queue_declared(const struct holt_object *queue);
-/* The same for enum holt_more_option. */
-struct holt_buf holt_queue_declared_more(const struct holt_object *queue);
+/* Without `bytes` the queue is older than version 5, or new. Its options then count as those of a script. */
+void holt__declared_read(struct holt__declared *out, int page, struct holt_buf bytes,
+                         const struct holt_queue_options *options);
+/* The result borrows from `declared`. */
+struct holt_buf holt__declared_bytes(const struct holt__declared *declared);
+/* Record a declaration, and put the options that it changes into `options`, which then borrows from it.
+ * Returns false if the node has declared the same before. */
+bool holt__declared_add(struct holt__declared *declared, const struct holt_options_change *declaration,
+                        struct holt_queue_options *options);
+/* Take over the digests of an export, for the options that no script has declared here. */
+void holt__declared_import(struct holt__declared *declared, struct holt_buf digests);
+/* Whether an operator has changed an option that a script had stored. */
+bool holt__declared_is_overridden(const struct holt__declared *declared,
+                                  const struct holt_queue_options *options);
+
+static inline void holt__option_copy(struct holt_queue_options *to, const struct holt_queue_options *from,
+                                     int option) {
+  to->has[option] = from->has[option];
+  to->numbers[option] = from->numbers[option];
+  if (option == HOLT_OPTION_DEAD) to->dead = from->dead;
+}
 
 #endif /* HOLT_JOBS_DECLARED_H */

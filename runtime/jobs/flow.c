@@ -90,10 +90,9 @@ uint64_t holt_queue_unattended_ms(const struct holt_collections *c, const struct
   bool has_free_jobs = holt_queue_available(queue) > 0 && queue->numbers[HOLT__PAUSED] == 0;
   if (!has_free_jobs || queue->tallies[HOLT_JOB_LEASED] > 0 || has_letters || !is_for_workers(queue))
     return 0;
-  struct holt__queue_options options;
-  holt__queue_options(queue, &options);
+  uint64_t rate = holt__queue_option(queue, HOLT_OPTION_RATE);
   uint64_t from_ms = holt_queue_flow(queue)->stirred_ms, slot_us = queue->numbers[HOLT__SLOT_US];
-  uint64_t allowed_ms = c->version < 4 ? slot_us / 1000 : holt__rate_idle_ms(slot_us, options.rate);
+  uint64_t allowed_ms = c->version < 4 ? slot_us / 1000 : holt__rate_idle_ms(slot_us, rate);
   if (from_ms < c->loaded_ms) from_ms = c->loaded_ms;
   return since(from_ms > allowed_ms ? from_ms : allowed_ms, now_ms);
 }

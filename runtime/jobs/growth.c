@@ -15,11 +15,10 @@ enum {
 };
 
 /* What a new job with a record adds to the lists of its queue, at most. */
-static uint64_t listed_bytes(const struct holt__op *op, bool is_back) {
-  struct holt_buf tenant = op->texts[is_back ? 5 : 2];
-  uint64_t lists = is_back ? 2 : 1; /* An imported job can also be failing or dead. */
-  uint64_t bytes = lists * LISTED_BYTES + (is_back ? op->texts[4].len : 0);
-  return tenant.len > 0 ? 2 * bytes + lists * tenant.len : bytes;
+static uint64_t listed_bytes(const struct holt_job_put *put) {
+  uint64_t lists = put->is_back ? 2 : 1; /* An imported job can also be failing or dead. */
+  uint64_t bytes = lists * LISTED_BYTES + put->from.len;
+  return put->tenant.len > 0 ? 2 * bytes + lists * put->tenant.len : bytes;
 }
 
 /* What an imported dead letter adds to the index, at most: its two places, and the counts of its origin. The
@@ -33,31 +32,29 @@ static uint64_t letter_bytes(struct holt_buf from, struct holt_buf tenant) {
 
 /* What a nonce, an expiry or a context adds beside its text, at most. An imported job can have a nonce beside
  * its id. */
-static uint64_t details_bytes(const struct holt__op *op, bool is_plain, bool is_back) {
-  bool may_have_nonce = is_back || op->texts[1].len == 0;
-  bool has_other = op->op == HOLT_OP_PUT_UNTIL || op->context.len > 0;
+static uint64_t details_bytes(const struct holt_job_put *put, struct holt_buf context, bool is_plain) {
+  bool may_have_nonce = put->is_back || put->id.len == 0;
+  bool has_other = put->has_expiry || context.len > 0;
   if (!may_have_nonce) return has_other ? HOLT__DETAILS_BYTES : 0;
   return is_plain ? HOLT__NONCE_BYTES : HOLT__NONCE_BYTES + HOLT__DETAILS_BYTES;
 }
 
 static uint64_t put_job(struct holt__estimate *e, struct holt__target *target, const struct holt__op *op) {
-  struct holt_buf key = op->texts[0], id = op->texts[1];
+  struct holt_job_put put = holt__job_put_read(op);
   uint64_t known;
-  bool is_back = op->op == HOLT_OP_PUT_BACK || op->op == HOLT_OP_PUT_BACK_FOR;
-  if (!is_back && target->object && holt__id_is_duplicate(target->object, e->version, id, &known)) return 0;
+  if (!put.is_back && target->object && holt__id_is_duplicate(target->object, e->version, put.id, &known))
+    return 0;
   target->has_puts = e->is_put = true;
   uint64_t bytes = HOLT__ITEM_BYTES + JOB_KEY_BYTES + op->value.len, text_bytes = 0;
   for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++) text_bytes += op->texts[i].len;
   if (op->context.len > 0) text_bytes += 2 + op->context.len;
-  bool is_plain =
-      text_bytes == 0 && op->numbers[0] == 0 && (op->numbers[3] | op->numbers[4]) == 0 && !is_back;
-  if (e->version >= 6) bytes += details_bytes(op, is_plain, is_back);
+  bool is_plain = !put.is_back && (text_bytes | put.delay_ms | put.at_ms | put.expires_ms) == 0;
+  if (e->version >= 6) bytes += details_bytes(&put, op->context, is_plain);
   if (!is_plain) bytes += 2 * HOLT__ITEM_BYTES + RECORD_BYTES + text_bytes;
-  if (!is_plain && e->version >= 5) bytes += listed_bytes(op, is_back);
-  if (is_back && e->version >= 5) bytes += letter_bytes(op->texts[4], op->texts[5]);
-  if (key.len > 0) bytes += HOLT__ITEM_BYTES + key.len + 9;
-  if (id.len > 0) bytes += 2 * (HOLT__ITEM_BYTES + id.len + 16);
-  return bytes + holt__tenant_growth(target->object, op->texts[is_back ? 5 : 2], HOLT__ITEM_BYTES);
+  if (!is_plain && e->version >= 5) bytes += listed_bytes(&put) + letter_bytes(put.from, put.tenant);
+  if (put.key.len > 0) bytes += HOLT__ITEM_BYTES + put.key.len + 9;
+  if (put.id.len > 0) bytes += 2 * (HOLT__ITEM_BYTES + put.id.len + 16);
+  return bytes + holt__tenant_growth(target->object, put.tenant, HOLT__ITEM_BYTES);
 }
 
 static uint64_t result_limit(struct holt_collections *c, const struct holt_object *queue,
@@ -91,14 +88,10 @@ static void ack(struct holt__estimate *e, struct holt__target *target, const str
 
 uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *op) {
   struct holt__target *target = &e->targets[op->object];
-  switch (op->op) {
+  switch (holt_op_family(op->op)) {
   case HOLT_OP_PUSH:
   case HOLT_OP_PUT:
-  case HOLT_OP_PUT_AT:
   case HOLT_OP_PUT_BACK:
-  case HOLT_OP_PUT_FOR:
-  case HOLT_OP_PUT_UNTIL:
-  case HOLT_OP_PUT_BACK_FOR:
     return put_job(e, target, op);
   case HOLT_OP_REPLY_TO: /* the job may have had no record */
     if (!e->follows_put) return 0;
@@ -113,9 +106,6 @@ uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *
   case HOLT_OP_CONFIGURE:
   case HOLT_OP_DECLARE:
   case HOLT_OP_DECLARE_BACK:
-  case HOLT_OP_CONFIGURE_MORE:
-  case HOLT_OP_DECLARE_MORE:
-  case HOLT_OP_DECLARE_BACK_MORE:
     return holt__options_added_bytes(target->object, op);
   case HOLT_OP_PAUSE_TENANT:
     return op->numbers[0] != 0 ? 2 * (HOLT__ITEM_BYTES + op->texts[0].len + 10) : 0;

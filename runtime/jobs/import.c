@@ -64,7 +64,7 @@ void holt__job_readmit(struct holt__run *run, struct holt_object *queue, struct 
 
 enum { NUMBER, COUNT, ORIGIN, DELAY_MS, NONCE, EXPIRES_MS }; /* The numbers of HOLT_OP_DESCRIBE. */
 
-static void identify(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_identify(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   run->prefix = *op;
   run->prefix.op = HOLT_OP_IDENTIFY; /* That is a HOLT_OP_DESCRIBE whose last numbers are 0. */
   if (op->numbers[COUNT] == 0)
@@ -93,23 +93,23 @@ bool holt__import_identify(struct holt__run *run, const struct holt__op *op, str
   return true;
 }
 
-static void put_back(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  uint64_t delay_ms = op->numbers[3], age_ms = op->numbers[5];
+void holt__op_put_back(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_job_put put = holt__job_put_read(op);
   struct holt__job job = {.number = HOLT_JOB_NONE,
-                          .rank = holt__rank_of((int64_t)op->numbers[1]),
-                          .attempts = (uint32_t)op->numbers[2],
-                          .due_ms = delay_ms > 0 ? holt__job_after(run, delay_ms) : 0,
-                          .at_ms = op->numbers[4],
-                          .key = op->texts[0],
-                          .id = op->texts[1],
-                          .error = op->texts[2],
-                          .traceback = op->texts[3],
-                          .from = op->texts[4],
-                          .tenant = op->texts[5],
+                          .rank = holt__rank_of(put.priority),
+                          .attempts = (uint32_t)put.attempts,
+                          .due_ms = put.delay_ms > 0 ? holt__job_after(run, put.delay_ms) : 0,
+                          .at_ms = put.at_ms,
+                          .key = put.key,
+                          .id = put.id,
+                          .error = put.error,
+                          .traceback = put.traceback,
+                          .from = put.from,
+                          .tenant = put.tenant,
                           .context = op->context,
                           .body = op->value};
-  if (age_ms > 0 && age_ms < HOLT__FAR_MS) job.since_ms = run->c->now_ms + HOLT__FAR_MS - age_ms;
-  if (!holt__import_identify(run, op, &job)) holt__job_skip_to(run, queue, op->numbers[0]);
+  if (put.age_ms > 0 && put.age_ms < HOLT__FAR_MS) job.since_ms = run->c->now_ms + HOLT__FAR_MS - put.age_ms;
+  if (!holt__import_identify(run, op, &job)) holt__job_skip_to(run, queue, put.number);
   holt__job_readmit(run, queue, &job, false);
   if (job.origin != 0) holt__park_import(run, queue, &job);
   run->added = job.number;
@@ -124,7 +124,7 @@ static bool load_added(const struct holt__run *run, const struct holt_object *qu
   return holt__job_load_any(queue, number, job) && run->was_done;
 }
 
-static void recall(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_recall(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
   bool is_done = load_added(run, queue, &job) && job.state != HOLT_JOB_LEASED;
   if (is_done) {
@@ -141,7 +141,7 @@ static void recall(struct holt__run *run, struct holt_object *queue, const struc
 }
 
 /* It also follows an ordinary put. */
-static void reply_to(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_reply_to(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
   bool is_done = load_added(run, queue, &job);
   if (is_done) {
@@ -161,7 +161,7 @@ static void reply_to(struct holt__run *run, struct holt_object *queue, const str
 }
 
 /* An id whose job is in the queue goes on naming that job. */
-static void remember(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_remember(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt_buf id = op->texts[0];
   struct holt__id known;
   bool has_job = holt__id_load(queue, id, &known) && holt__id_has_job(queue, id, known);
@@ -174,38 +174,7 @@ static void remember(struct holt__run *run, struct holt_object *queue, const str
   holt__run_answer(run, is_done, NULL);
 }
 
-static void skip_to(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_skip_to(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   holt__job_skip_to(run, queue, op->numbers[0]);
   holt__run_answer(run, true, NULL);
 }
-
-const struct holt__op_type holt__op_put_back = {{.name = "put_back",
-                                                 .op = HOLT_OP_PUT_BACK,
-                                                 .fields = HOLT_HAS_VALUE,
-                                                 .numbers = 6,
-                                                 .texts = 5,
-                                                 .version = 3,
-                                                 .result = HOLT_RESULT_BYTES},
-                                                put_back};
-const struct holt__op_type holt__op_put_back_for = {{.name = "put_back_for",
-                                                     .op = HOLT_OP_PUT_BACK_FOR,
-                                                     .fields = HOLT_HAS_VALUE,
-                                                     .numbers = 6,
-                                                     .texts = 6,
-                                                     .version = 4,
-                                                     .result = HOLT_RESULT_BYTES},
-                                                    put_back};
-const struct holt__op_type holt__op_remember = {
-    {.name = "remember", .op = HOLT_OP_REMEMBER, .numbers = 2, .texts = 1, .version = 3}, remember};
-const struct holt__op_type holt__op_skip_to = {
-    {.name = "skip_to", .op = HOLT_OP_SKIP_TO, .numbers = 1, .version = 3}, skip_to};
-const struct holt__op_type holt__op_reply_to = {
-    {.name = "reply_to", .op = HOLT_OP_REPLY_TO, .texts = 1, .version = 4}, reply_to};
-const struct holt__op_type holt__op_own = {
-    {.name = "own", .op = HOLT_OP_OWN, .numbers = 4, .texts = 3, .version = 5}, reply_to};
-const struct holt__op_type holt__op_recall = {
-    {.name = "recall", .op = HOLT_OP_RECALL, .numbers = 2, .texts = 3, .version = 4}, recall};
-const struct holt__op_type holt__op_identify = {
-    {.name = "identify", .op = HOLT_OP_IDENTIFY, .numbers = 4, .texts = 2, .version = 5}, identify};
-const struct holt__op_type holt__op_describe = {
-    {.name = "describe", .op = HOLT_OP_DESCRIBE, .numbers = 6, .texts = 2, .version = 6}, identify};

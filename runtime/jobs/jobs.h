@@ -6,6 +6,7 @@
 #define HOLT_JOBS_JOBS_H
 
 #include "collections/collections.h"
+#include "jobs/option_list.h"
 
 /* The plain data model with queues, and without policies. */
 extern const struct holt_data_model holt_jobs_model;
@@ -76,25 +77,15 @@ const char *holt_queue_check(const struct holt_object *queue);
 
 /* --- Stored options ------------------------------------------------------------------------------------ */
 
-/* Times are milliseconds, and rates are jobs in a thousand seconds. Logs contain these numbers. */
-enum holt_queue_option {
-  HOLT_OPTION_VISIBILITY,
-  HOLT_OPTION_TIMEOUT,
-  HOLT_OPTION_ATTEMPTS,
-  HOLT_OPTION_BACKOFF_MIN,
-  HOLT_OPTION_BACKOFF_MAX,
-  HOLT_OPTION_REMEMBER,
-  HOLT_OPTION_KEEP,
-  HOLT_OPTION_RATE,
-  HOLT_OPTION_TENANT_WORKERS,
-  HOLT_OPTION_TENANT_RATE,
-  HOLT_OPTION_DEAD /* the only text */
+/* Options are stored and declared in *pages*. A page has room for ten numbers and a text. */
+enum {
+  HOLT_PAGE_NUMBERS = HOLT_OPTION_DEAD,
+  HOLT_PAGE_OPTIONS = HOLT_PAGE_NUMBERS + 1,
+  HOLT_PAGE_BYTES = 8 * HOLT_PAGE_NUMBERS,
+  HOLT_DIGESTS_BYTES = 4 * HOLT_PAGE_OPTIONS, /* A checksum u32 of each value of a page; 0: none. */
+  HOLT_PAGES = 2
 };
-/* The options from version 6 on. They are stored apart, in the same form, and have operations of their own.
- */
-enum holt_more_option { HOLT_OPTION_CONCURRENCY, HOLT_MORE_OPTIONS };
-enum { HOLT_REMEMBER_USUAL_MS = 86400000 }; /* in a put it stands for the stored option, if there is one */
-enum { HOLT_RATE_SLACK_MS = 40 };           /* by so much a rate stretches each second: rate.c */
+enum { HOLT_RATE_SLACK_MS = 40 }; /* by so much a rate stretches each second: rate.c */
 
 /* The `pace` of a reserve is a rate, which holds unless one is stored. With this bit, from version 4 on, bits
  * 32 to 62 are the stamp of the options that the worker knows, and the rate below them holds only for a queue
@@ -115,15 +106,24 @@ enum { HOLT_RESERVE_MORE_SHIFT = 32, HOLT_RESERVE_COUNT_MAX = 10000 };
 #define HOLT_DETAILS_HAVE_CONTEXT (UINT64_C(1) << 63)
 void holt_queues_add_details(struct holt_collections *c, struct holt_writer *answer);
 
-struct holt_queue_settings {
-  uint64_t numbers[HOLT_OPTION_DEAD]; /* HOLT_JOB_NONE: not stored */
+/* By enum holt_queue_option. Times are milliseconds, and rates are jobs in a thousand seconds. */
+struct holt_queue_options {
+  bool has[HOLT_PAGES * HOLT_PAGE_OPTIONS];
+  uint64_t numbers[HOLT_PAGES * HOLT_PAGE_OPTIONS]; /* An absent one is 0. */
   struct holt_buf dead;
   uint32_t stamp; /* changes with the options; 0: the queue has never had any */
 };
 
-void holt_queue_settings(const struct holt_object *queue, struct holt_queue_settings *out);
-/* The most jobs that may run at once; 0: no limit. */
-uint64_t holt_queue_concurrency(const struct holt_object *queue);
+struct holt_options_change; /* forms.h */
+
+void holt_queue_options(const struct holt_object *queue, struct holt_queue_options *out);
+/* Whether the declaration would change nothing. */
+bool holt_queue_has_declaration(const struct holt_object *queue,
+                                const struct holt_options_change *declaration);
+/* For an export: the digests of the options that scripts have stored last, up to the last page in which an
+ * operator has changed one. The result borrows from `room`. */
+struct holt_buf holt_queue_declared(const struct holt_object *queue,
+                                    uint8_t room[HOLT_PAGES * HOLT_DIGESTS_BYTES]);
 
 /* --- Attempts and results ------------------------------------------------------------------------------ */
 

@@ -2,7 +2,7 @@
  *
  * A file calls only files that stand before it here:
  *
- *   bytes       record.c, history.c, settings.c, declared.c, rate.c, unique_key.c
+ *   bytes       forms.c, record.c, history.c, settings.c, declared.c, rate.c, unique_key.c
  *   structures  alarm.c, lists.c, origins.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c,
  *               result.c, store.c, clash.c, name.c
  *   life cycle  tombstone.c, state.c, tombstone_reap.c, reply.c, options.c, park.c, end.c
@@ -15,15 +15,16 @@
 
 #include "collections/kind.h"
 #include "jobs/clash.h"
-#include "jobs/jobs.h"
+#include "jobs/forms.h"
 #include "jobs/policy.h"
 #include "jobs/reply.h"
 
 enum { HOLT__JOBS, HOLT__KEYS, HOLT__IDS, HOLT__MORE };                 /* places in sides */
 enum { HOLT__PAUSED = HOLT_QUEUE_PAUSED, HOLT__SLOT_US, HOLT__ID_USE }; /* places in numbers */
 enum { HOLT__RANK = HOLT_JOB_RANK, HOLT__PRIORITY_MAX = 100 };          /* a lower rank goes first */
-enum { HOLT__REQUEUED_BYTES = 40 };             /* what the place of a requeued job adds to its items */
-#define HOLT__FAR_MS UINT64_C(1000000000000000) /* 31,000 years: the limit of every time */
+enum { HOLT__REQUEUED_BYTES = 40 };                 /* what the place of a requeued job adds to its items */
+#define HOLT__FAR_MS     UINT64_C(1000000000000000) /* 31,000 years: the limit of every time */
+#define HOLT__NUMBER_END (UINT64_C(1) << 55) /* imported numbers leave half of the range for new jobs */
 enum { HOLT__FRONT = 0 }; /* The place of the ready jobs that go before all others of their line. */
 enum { HOLT__ALIAS_BYTES = 48, HOLT__DIGITS_BYTES = 20, HOLT__IDENTITY_BYTES = 21 };
 enum {
@@ -340,18 +341,10 @@ uint64_t holt__rate_idle_ms(uint64_t last_us, uint64_t rate);
 
 enum { HOLT__REF_PAUSE = 'o' }; /* the deadline that ends a pause */
 
-/* As in enum holt_queue_option; 0: not stored. `dead` is borrowed until the options change. */
-struct holt__queue_options {
-  uint64_t visibility_ms, timeout_ms, attempts, backoff_min_ms, backoff_max_ms, remember_ms, keep_ms;
-  uint64_t rate, tenant_workers, tenant_rate;
-  struct holt_buf dead;
-};
-
-void holt__queue_options(const struct holt_object *queue, struct holt__queue_options *out);
-/* One of these options, other than `dead`. */
+/* One stored option, other than `dead`; 0 if it is absent. */
 uint64_t holt__queue_option(const struct holt_object *queue, enum holt_queue_option option);
-/* For how long a put that asks for `asked_ms` has its id remembered. */
-uint64_t holt__queue_remember_ms(const struct holt_object *queue, uint64_t asked_ms);
+/* For how long an id is remembered whose put does not say. */
+uint64_t holt__queue_remember_ms(const struct holt_object *queue);
 /* Whether a reserve may have the next job, which is then counted for the rate. Otherwise answers REFUSED. */
 bool holt__queue_admits(struct holt__run *run, struct holt_object *queue, uint64_t pace, bool has_job);
 /* Begin or end a pause. `until_ms`: when it ends by itself; 0: never. */
@@ -361,7 +354,7 @@ uint64_t holt__queue_resumes_ms(const struct holt_object *queue); /* that time *
 void holt__options_clear_rest(struct holt__run *run, struct holt_object *queue, const struct holt__op *op);
 /* How many items of its sides outlast a clear. */
 uint64_t holt__queue_lasting(const struct holt_object *queue);
-/* What a HOLT_OP_CONFIGURE adds at most. `queue` may be NULL. */
+/* What a change of options adds at most. `queue` may be NULL. */
 uint64_t holt__options_added_bytes(const struct holt_object *queue, const struct holt__op *op);
 /* An item of sides[HOLT__MORE] was loaded from a snapshot. */
 void holt__options_restored(struct holt_collections *c, struct holt_object *queue,
@@ -369,11 +362,6 @@ void holt__options_restored(struct holt_collections *c, struct holt_object *queu
 
 /* Workers that have jobs of this queue check their leases. */
 void holt__queue_tell_revoked(struct holt__run *run, struct holt_object *queue);
-/* Whether the arguments of a HOLT_OP_DECLARE or HOLT_OP_DECLARE_BACK are valid, also of those with _MORE. */
-bool holt__declaration_is_fitting(const struct holt__op *op);
-extern const struct holt__op_type holt__op_declare, holt__op_declare_back;
-extern const struct holt__op_type holt__op_configure, holt__op_pause_for;
-extern const struct holt__op_type holt__op_configure_more, holt__op_declare_more, holt__op_declare_back_more;
 
 /* --- terms.c -------------------------------------------------------------------------------------------- */
 
@@ -615,15 +603,17 @@ uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *
 void holt__purge_finalize(struct holt__run *run, const char *name, const struct holt_item *record);
 void holt__queue_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref);
 
-extern const struct holt__op_type holt__op_put, holt__op_put_at, holt__op_reserve, holt__op_ack,
-    holt__op_nack, holt__op_extend, holt__op_finish, holt__op_fail, holt__op_progress, holt__op_snooze_at,
-    holt__op_snooze_within; /* work.c */
-extern const struct holt__op_type holt__op_identify, holt__op_describe, holt__op_put_back, holt__op_recall,
-    holt__op_reply_to, holt__op_own, holt__op_remember, holt__op_skip_to;            /* import.c */
-extern const struct holt__op_type holt__op_pause, holt__op_cancel, holt__op_promote; /* steer.c */
-extern const struct holt__op_type holt__op_retry, holt__op_retry_one;                /* letter.c */
-extern const struct holt__op_type holt__op_clear_queue, holt__op_replace;            /* purge.c */
-extern const struct holt__op_type holt__op_keep;                                     /* result.c */
-extern const struct holt__op_type holt__op_unreserve;                                /* unreserve.c */
+typedef void holt__op_cb(struct holt__run *run, struct holt_object *queue, const struct holt__op *op);
+holt__op_cb holt__op_put_back, holt__op_remember, holt__op_skip_to, holt__op_reply_to, holt__op_recall,
+    holt__op_identify;                                                                       /* import.c */
+holt__op_cb holt__op_pick, holt__op_retry, holt__op_retry_one;                               /* letter.c */
+holt__op_cb holt__op_configure, holt__op_declare, holt__op_declare_back, holt__op_pause_for; /* options.c */
+holt__op_cb holt__op_purge, holt__op_replace;                                                /* purge.c */
+holt__op_cb holt__op_keep;                                                                   /* result.c */
+holt__op_cb holt__op_pause, holt__op_cancel, holt__op_promote;                               /* steer.c */
+holt__op_cb holt__op_pause_tenant;                                                           /* tenant.c */
+holt__op_cb holt__op_unreserve;                                                              /* unreserve.c */
+holt__op_cb holt__op_put, holt__op_reserve, holt__op_ack, holt__op_fail, holt__op_nack, holt__op_extend,
+    holt__op_progress, holt__op_snooze_at; /* work.c */
 
 #endif /* HOLT_JOBS_JOBS_IMPL_H */

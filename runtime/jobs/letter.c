@@ -91,7 +91,7 @@ static struct holt_item *next_ready(const struct holt_object *queue, struct holt
   return holt_cursor_next(&cursor);
 }
 
-static void retry(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_retry(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   uint64_t count = 0, most = op->numbers[0] < HOLT_JOB_RETRIES_MAX ? op->numbers[0] : HOLT_JOB_RETRIES_MAX;
   struct holt_item *item = next_ready(queue, op->texts[0], NULL);
   while (item && count < most) {
@@ -104,7 +104,7 @@ static void retry(struct holt__run *run, struct holt_object *queue, const struct
   holt__job_answer(run, count > 0, count);
 }
 
-static void retry_one(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_retry_one(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job letter;
   bool is_ready = holt__job_load_any(queue, op->numbers[0], &letter) && letter.state == HOLT_JOB_READY;
   bool is_done = is_ready && send_back(run, queue, &letter, op->texts[0]) != HOLT_JOB_NONE;
@@ -123,7 +123,7 @@ static struct holt_object *load_picked(struct holt__run *run, const struct holt_
   return holt__is_same(letter->from, holt_buf_text(queue->name)) ? letters : NULL;
 }
 
-static void pick(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_pick(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job letter;
   run->prefix = *op;
   holt__run_answer(run, load_picked(run, queue, &letter) != NULL, NULL);
@@ -145,15 +145,3 @@ struct holt_item *holt__letter_take_picked(struct holt__run *run, struct holt_ob
   holt__job_close(&letter);
   return ready;
 }
-
-const struct holt__op_type holt__op_pick = {
-    {.name = "pick", .op = HOLT_OP_PICK, .numbers = 1, .texts = 1, .version = 5}, pick};
-const struct holt__op_type holt__op_retry = {{.name = "retry",
-                                              .op = HOLT_OP_RETRY,
-                                              .numbers = 1,
-                                              .texts = 1,
-                                              .version = 2,
-                                              .result = HOLT_RESULT_BYTES},
-                                             retry};
-const struct holt__op_type holt__op_retry_one = {
-    {.name = "retry_one", .op = HOLT_OP_RETRY_ONE, .numbers = 1, .texts = 1, .version = 5}, retry_one};

@@ -7,7 +7,7 @@
  * Options are no content: storing them leaves the queue's revision, on which transactions depend. */
 #include <string.h>
 
-#include "jobs/declared_impl.h"
+#include "jobs/declared.h"
 #include "jobs/settings.h"
 #include "jobs/tenant.h"
 
@@ -34,143 +34,116 @@ static void put_item(struct holt__run *run, struct holt_object *queue, const str
   holt__object_add_hash(run->c, queue);
 }
 
-static bool are_same(const struct holt_queue_settings *a, const struct holt_queue_settings *b) {
-  if (memcmp(a->numbers, b->numbers, sizeof a->numbers) != 0 || a->dead.len != b->dead.len) return false;
-  return a->dead.len == 0 || memcmp(a->dead.data, b->dead.data, a->dead.len) == 0;
+static bool is_same(const struct holt_queue_options *a, const struct holt_queue_options *b, int option) {
+  if (option == HOLT_OPTION_DEAD) return holt__is_same(a->dead, b->dead);
+  return a->has[option] == b->has[option] && a->numbers[option] == b->numbers[option];
 }
 
-/* One set of options: those of enum holt_queue_option, or of enum holt_more_option. */
-struct page {
-  struct holt_buf options_key, declared_key;
-  bool is_more;
-};
-
-static struct page page_of(uint8_t op) {
-  bool is_more =
-      op == HOLT_OP_CONFIGURE_MORE || op == HOLT_OP_DECLARE_MORE || op == HOLT_OP_DECLARE_BACK_MORE;
-  if (is_more) return (struct page){HOLT__MORE_OPTIONS_KEY, HOLT__MORE_DECLARED_KEY, true};
-  return (struct page){HOLT__OPTIONS_KEY, HOLT__DECLARED_KEY, false};
+static bool are_same(const struct holt_queue_options *a, const struct holt_queue_options *b) {
+  for (int option = 0; option < HOLT_PAGES * HOLT_PAGE_OPTIONS; option++)
+    if (!is_same(a, b, option)) return false;
+  return true;
 }
 
 static void note_concurrency(struct holt_object *queue) {
-  struct holt_queue_settings more;
-  holt__settings_read(holt__settings_item(queue, HOLT__MORE_OPTIONS_KEY), &more);
-  uint64_t limit = more.numbers[HOLT_OPTION_CONCURRENCY];
-  queue->tallies[HOLT__CONCURRENCY] = limit != HOLT_JOB_NONE ? limit : 0;
+  queue->tallies[HOLT__CONCURRENCY] = holt__queue_option(queue, HOLT_OPTION_CONCURRENCY);
 }
 
-static void put_settings(struct holt__run *run, struct holt_object *queue, const struct holt__op *op,
-                         struct holt_buf key, const struct holt_queue_settings *settings) {
+static void put_page(struct holt__run *run, struct holt_object *queue, const struct holt__op *op, int page,
+                     const struct holt_queue_options *options) {
   struct holt_writer out = {0};
-  for (int i = 0; i < HOLT_OPTION_DEAD; i++) holt_write_u64(&out, settings->numbers[i]);
-  if (settings->dead.len > 0) holt_write_bytes(&out, settings->dead.data, settings->dead.len);
-  put_item(run, queue, op, key, holt_buf(out.data, out.len));
+  struct holt_buf text = holt__options_page_write(options, page, holt_writer_grow(&out, HOLT_PAGE_BYTES));
+  if (text.len > 0) holt_write_bytes(&out, text.data, text.len);
+  put_item(run, queue, op, HOLT__OPTIONS_KEY(page), holt_buf(out.data, out.len));
   holt_writer_free(&out);
 }
 
-static void store(struct holt__run *run, struct holt_object *queue, const struct holt__op *op,
-                  const struct holt_queue_settings *settings) {
-  struct page page = page_of(op->op);
-  struct holt_queue_settings before;
-  holt_queue_settings(queue, &before);
-  if (page.is_more) put_settings(run, queue, op, HOLT__OPTIONS_KEY, &before); /* This changes the stamp. */
-  put_settings(run, queue, op, page.options_key, settings);
-  if (page.is_more)
-    note_concurrency(queue);
-  else if (before.numbers[HOLT_OPTION_TENANT_WORKERS] != settings->numbers[HOLT_OPTION_TENANT_WORKERS] ||
-           before.numbers[HOLT_OPTION_TENANT_RATE] != settings->numbers[HOLT_OPTION_TENANT_RATE])
+static void store(struct holt__run *run, struct holt_object *queue, const struct holt__op *op, int page,
+                  const struct holt_queue_options *options) {
+  struct holt_queue_options before;
+  holt_queue_options(queue, &before);
+  if (page > 0) put_page(run, queue, op, 0, &before); /* This changes the stamp. */
+  put_page(run, queue, op, page, options);
+  note_concurrency(queue);
+  if (!is_same(&before, options, HOLT_OPTION_TENANT_WORKERS) ||
+      !is_same(&before, options, HOLT_OPTION_TENANT_RATE))
     holt__tenants_review(run, queue);
   holt__flow_stir(run->c, queue);
   wake(run, queue);
 }
 
-static void load(const struct holt_object *queue, struct page page, struct holt_queue_settings *settings,
+/* Returns whether the queue has a record of the declarations in this page. */
+static bool load(const struct holt_object *queue, int page, struct holt_queue_options *options,
                  struct holt__declared *declared) {
-  const struct holt_item *item = holt__settings_item(queue, page.declared_key);
-  holt__settings_read(holt__settings_item(queue, page.options_key), settings);
-  holt__declared_read(declared, item ? holt_item_value(item) : holt_buf(NULL, 0), settings);
+  const struct holt_item *item = holt__settings_item(queue, HOLT__DECLARED_KEY(page));
+  holt_queue_options(queue, options);
+  holt__declared_read(declared, page, item ? holt_item_value(item) : holt_buf(NULL, 0), options);
+  return item != NULL;
 }
 
-static void configure(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt_queue_settings before;
+void holt__op_configure(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_options_change change = holt__options_change_read(op);
+  struct holt_queue_options options;
   struct holt__declared declared;
-  struct page page = page_of(op->op);
-  load(queue, page, &before, &declared);
-  struct holt_queue_settings settings = before;
-  if (op->numbers[0] == HOLT_OPTION_DEAD)
-    settings.dead = op->texts[0];
-  else
-    settings.numbers[op->numbers[0]] = op->numbers[1];
-  bool is_changed = !are_same(&settings, &before);
+  bool has_record = load(queue, change.page, &options, &declared);
+  bool is_changed = !is_same(&options, &change.options, change.option);
   if (is_changed) {
     /* Without the record the new value would count as that of a script. */
-    if (run->c->version >= 5 && !holt__settings_item(queue, page.declared_key))
-      put_item(run, queue, op, page.declared_key, holt__declared_bytes(&declared));
-    store(run, queue, op, &settings);
+    if (run->c->version >= 5 && !has_record)
+      put_item(run, queue, op, HOLT__DECLARED_KEY(change.page), holt__declared_bytes(&declared));
+    holt__option_copy(&options, &change.options, change.option);
+    store(run, queue, op, change.page, &options);
   }
   holt__run_answer(run, is_changed, NULL);
 }
 
 /* --- The options of scripts ---------------------------------------------------------------------------- */
 
-bool holt__declaration_is_fitting(const struct holt__op *op) {
-  if (op->op == HOLT_OP_DECLARE_BACK || op->op == HOLT_OP_DECLARE_BACK_MORE)
-    return op->texts[0].len == HOLT_DIGESTS_BYTES;
-  if (op->texts[0].len > UINT8_MAX || op->texts[1].len != HOLT_OPTION_NUMBERS_BYTES) return false;
-  for (size_t at = 0; at < HOLT_OPTION_NUMBERS_BYTES; at += 8) {
-    uint64_t number = holt_get_u64(op->texts[1].data + at);
-    if (number > HOLT__FAR_MS && number != HOLT_JOB_NONE) return false;
-  }
-  return true;
-}
-
-static void declare(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt_declaration declaration = {
-      .dead = op->texts[0], .numbers = op->texts[1], .node = op->texts[2], .is_member = op->numbers[0] != 0};
-  struct holt_queue_settings before;
+void holt__op_declare(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_options_change change = holt__options_change_read(op);
+  struct holt_queue_options before;
   struct holt__declared declared;
-  struct page page = page_of(op->op);
-  load(queue, page, &before, &declared);
-  struct holt_queue_settings settings = before;
-  bool is_news = holt__declared_add(&declared, &declaration, &settings);
-  if (is_news) put_item(run, queue, op, page.declared_key, holt__declared_bytes(&declared));
-  if (!are_same(&settings, &before)) store(run, queue, op, &settings);
+  load(queue, change.page, &before, &declared);
+  struct holt_queue_options options = before;
+  bool is_news = holt__declared_add(&declared, &change, &options);
+  if (is_news) put_item(run, queue, op, HOLT__DECLARED_KEY(change.page), holt__declared_bytes(&declared));
+  if (!are_same(&options, &before)) store(run, queue, op, change.page, &options);
   holt__run_answer(run, is_news, NULL);
 }
 
-static void declare_back(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt_queue_settings settings;
+void holt__op_declare_back(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_options_change change = holt__options_change_read(op);
+  struct holt_queue_options options;
   struct holt__declared declared;
-  struct page page = page_of(op->op);
-  load(queue, page, &settings, &declared);
-  holt__declared_import(&declared, op->texts[0]);
-  put_item(run, queue, op, page.declared_key, holt__declared_bytes(&declared));
-  if (settings.stamp == 0) store(run, queue, op, &settings); /* An operator has removed all options. */
+  load(queue, change.page, &options, &declared);
+  holt__declared_import(&declared, change.digests);
+  put_item(run, queue, op, HOLT__DECLARED_KEY(change.page), holt__declared_bytes(&declared));
+  if (!holt__settings_item(queue, HOLT__OPTIONS_KEY(change.page))) /* An operator has removed all options. */
+    store(run, queue, op, change.page, &options);
   holt__run_answer(run, true, NULL);
 }
 
-bool holt_queue_has_declaration(const struct holt_object *queue, const struct holt_declaration *declaration) {
-  struct holt_queue_settings settings;
+bool holt_queue_has_declaration(const struct holt_object *queue,
+                                const struct holt_options_change *declaration) {
+  struct holt_queue_options options;
   struct holt__declared declared;
-  load(queue, page_of(HOLT_OP_DECLARE), &settings, &declared);
-  return !holt__declared_add(&declared, declaration, &settings);
+  load(queue, declaration->page, &options, &declared);
+  return !holt__declared_add(&declared, declaration, &options);
 }
 
-static struct holt_buf overridden_digests(const struct holt_object *queue, struct page page) {
-  struct holt_queue_settings settings;
-  struct holt__declared declared;
-  load(queue, page, &settings, &declared);
-  const struct holt_item *item = holt__settings_item(queue, page.declared_key);
-  if (!item || !holt__declared_is_overridden(&declared, &settings)) return holt_buf(NULL, 0);
-  return holt_buf(holt_item_value(item).data, HOLT_DIGESTS_BYTES);
-}
-
-struct holt_buf holt_queue_declared(const struct holt_object *queue) {
-  return overridden_digests(queue, page_of(HOLT_OP_DECLARE));
-}
-
-struct holt_buf holt_queue_declared_more(const struct holt_object *queue) {
-  return overridden_digests(queue, page_of(HOLT_OP_DECLARE_MORE));
+struct holt_buf holt_queue_declared(const struct holt_object *queue,
+                                    uint8_t room[HOLT_PAGES * HOLT_DIGESTS_BYTES]) {
+  size_t len = 0;
+  memset(room, 0, (size_t)HOLT_PAGES * HOLT_DIGESTS_BYTES);
+  for (int page = 0; page < HOLT_PAGES; page++) {
+    struct holt_queue_options options;
+    struct holt__declared declared;
+    if (!load(queue, page, &options, &declared) || !holt__declared_is_overridden(&declared, &options))
+      continue;
+    len = (size_t)(page + 1) * HOLT_DIGESTS_BYTES;
+    memcpy(room + len - HOLT_DIGESTS_BYTES, declared.stored.last, HOLT_DIGESTS_BYTES);
+  }
+  return holt_buf(room, len);
 }
 
 /* --- Pauses -------------------------------------------------------------------------------------------- */
@@ -194,7 +167,7 @@ void holt__queue_pause(struct holt__run *run, struct holt_object *queue, bool is
   if (!is_paused && run->c->version >= 4) wake(run, queue);
 }
 
-static void pause_for(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_pause_for(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   uint64_t until_ms = holt__job_after(run, op->numbers[0]), before_ms = holt__queue_resumes_ms(queue);
   bool is_longer = queue->numbers[HOLT__PAUSED] == 0 || (before_ms != 0 && until_ms > before_ms);
   if (is_longer) holt__queue_pause(run, queue, true, until_ms);
@@ -205,7 +178,7 @@ void holt__options_restored(struct holt_collections *c, struct holt_object *queu
                             const struct holt_item *item) {
   if (item == holt__settings_item(queue, HOLT__PAUSE_KEY))
     holt__due_add(c, queue, holt__queue_resumes_ms(queue), PAUSE_REF);
-  if (holt__is_same(holt_item_key(item), HOLT__MORE_OPTIONS_KEY)) note_concurrency(queue);
+  if (holt__is_same(holt_item_key(item), HOLT__OPTIONS_KEY(1))) note_concurrency(queue);
 }
 
 /* --- Reserving ----------------------------------------------------------------------------------------- */
@@ -232,8 +205,8 @@ static uint64_t hold_back_ms(struct holt__run *run, struct holt_object *queue, u
 }
 
 bool holt__queue_admits(struct holt__run *run, struct holt_object *queue, uint64_t pace, bool has_job) {
-  struct holt_queue_settings stored;
-  holt_queue_settings(queue, &stored);
+  struct holt_queue_options stored;
+  holt_queue_options(queue, &stored);
   bool has_stamp = pace & HOLT_PACE_HAS_STAMP;
   uint64_t wait_ms = 0, own_rate = !has_stamp ? pace : stored.stamp == 0 ? pace & UINT32_MAX : 0;
   if (queue->numbers[HOLT__PAUSED] != 0) {
@@ -244,7 +217,8 @@ bool holt__queue_admits(struct holt__run *run, struct holt_object *queue, uint64
   } else if (has_job && has_stamp && (pace >> 32 & HOLT__STAMP_MAX) != stored.stamp) {
     wait_ms = HOLT_JOB_NONE;
   } else if (has_job) {
-    wait_ms = hold_back_ms(run, queue, holt__setting_or(&stored, HOLT_OPTION_RATE, own_rate));
+    wait_ms =
+        hold_back_ms(run, queue, stored.has[HOLT_OPTION_RATE] ? stored.numbers[HOLT_OPTION_RATE] : own_rate);
   }
   if (has_job && wait_ms == 0) return true;
   holt__job_answer(run, false, wait_ms);
@@ -265,34 +239,16 @@ static void keep_item(struct holt__run *run, struct holt_object *queue, const st
 }
 
 void holt__options_clear_rest(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt_item *options = holt__settings_item(queue, HOLT__OPTIONS_KEY);
   uint64_t until_ms = holt__queue_resumes_ms(queue);
-  if (options) holt_item_hold(options);
   struct holt_tree before = holt_tree_share(&queue->sides[HOLT__MORE]);
   holt__op_clear.run(run, queue, op);
   if (run->is_silent) holt__queue_tell_revoked(run, queue); /* Nobody has heard of the clear. */
-  keep_item(run, queue, &before, HOLT__DECLARED_KEY);
-  keep_item(run, queue, &before, HOLT__MORE_DECLARED_KEY);
-  keep_item(run, queue, &before, HOLT__MORE_OPTIONS_KEY);
+  keep_item(run, queue, &before, HOLT__DECLARED_KEY(0));
+  keep_item(run, queue, &before, HOLT__DECLARED_KEY(1));
+  keep_item(run, queue, &before, HOLT__OPTIONS_KEY(1));
   note_concurrency(queue);
   holt__tenants_keep_pauses(run, queue, &before);
+  keep_item(run, queue, &before, HOLT__OPTIONS_KEY(0));
   holt_tree_bury(&before, &run->c->grave);
-  if (options) holt__run_side_put(run, queue, HOLT__MORE, HOLT__OPTIONS_KEY, holt_item_value(options));
   if (until_ms != 0) holt__queue_pause(run, queue, true, until_ms);
-  holt_item_drop(options);
 }
-
-const struct holt__op_type holt__op_configure = {
-    {.name = "configure", .op = HOLT_OP_CONFIGURE, .numbers = 2, .texts = 1, .version = 4}, configure};
-const struct holt__op_type holt__op_declare = {
-    {.name = "declare", .op = HOLT_OP_DECLARE, .numbers = 1, .texts = 3, .version = 5}, declare};
-const struct holt__op_type holt__op_declare_back = {
-    {.name = "declare_back", .op = HOLT_OP_DECLARE_BACK, .texts = 1, .version = 5}, declare_back};
-const struct holt__op_type holt__op_pause_for = {
-    {.name = "pause_for", .op = HOLT_OP_PAUSE_FOR, .numbers = 1, .version = 4}, pause_for};
-const struct holt__op_type holt__op_configure_more = {
-    {.name = "configure_more", .op = HOLT_OP_CONFIGURE_MORE, .numbers = 2, .version = 6}, configure};
-const struct holt__op_type holt__op_declare_more = {
-    {.name = "declare_more", .op = HOLT_OP_DECLARE_MORE, .numbers = 1, .texts = 3, .version = 6}, declare};
-const struct holt__op_type holt__op_declare_back_more = {
-    {.name = "declare_back_more", .op = HOLT_OP_DECLARE_BACK_MORE, .texts = 1, .version = 6}, declare_back};

@@ -33,6 +33,4 @@ void holt__tombstone_store(struct holt__run *run, struct holt_object *queue,
  * begin. Returns its ready item, borrowed; or NULL, and then the reserve has its answer. */
 struct holt_item *holt__letter_take_picked(struct holt__run *run, struct holt_object *queue, uint64_t pace);
 
-extern const struct holt__op_type holt__op_park, holt__op_pick; /* work.c, letter.c */
-
 #endif /* HOLT_JOBS_PARK_H */

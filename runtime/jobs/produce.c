@@ -4,18 +4,10 @@
 #include <string.h>
 
 #include "collections/kind.h"
+#include "jobs/forms.h"
 
 bool holt_op_adds_job(uint8_t op) {
-  switch (op) {
-  case HOLT_OP_PUSH:
-  case HOLT_OP_PUT:
-  case HOLT_OP_PUT_AT:
-  case HOLT_OP_PUT_FOR:
-  case HOLT_OP_PUT_UNTIL:
-    return true;
-  default:
-    return false;
-  }
+  return op == HOLT_OP_PUSH || holt_op_family(op) == HOLT_OP_PUT;
 }
 
 /* HOLT_OP_REPLY_TO and HOLT_OP_OWN complete the put before them. */

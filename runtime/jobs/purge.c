@@ -4,7 +4,7 @@
  * replies of the removed jobs follow in bounded steps: see collections/finalizer.c. */
 #include "jobs/park.h"
 
-static void clear(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_purge(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   holt__policy_purged(run->c, queue, holt_buf_text(queue->name));
   holt__park_end_all(run, queue);
   struct holt_tree index = holt_tree_share(&queue->index);
@@ -19,10 +19,10 @@ static void clear(struct holt__run *run, struct holt_object *queue, const struct
   holt_tree_bury(&more, &run->c->grave);
 }
 
-static void replace(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_replace(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   holt__finalizer_detach(run, queue, op->numbers[0]);
   holt__finalizer_reschedule(run, queue, op->numbers[0]); /* An earlier import may have stopped halfway. */
-  clear(run, queue, op);
+  holt__op_purge(run, queue, op);
   holt__job_skip_to(run, queue, op->numbers[1]);
 }
 
@@ -57,8 +57,3 @@ void holt__purge_revoke(struct holt__run *run, const struct holt_object *queue, 
     }
   }
 }
-
-const struct holt__op_type holt__op_clear_queue = {{.name = "clear", .op = HOLT_OP_CLEAR, .version = 1},
-                                                   clear};
-const struct holt__op_type holt__op_replace = {
-    {.name = "replace", .op = HOLT_OP_REPLACE, .numbers = 2, .version = 5}, replace};

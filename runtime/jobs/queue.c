@@ -6,8 +6,6 @@
 #include "jobs/tenant.h"
 #include "jobs/unique_key.h"
 
-#define NUMBER_END (UINT64_C(1) << 55) /* imported numbers leave half of the range for new jobs */
-
 static void push(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job = {.rank = HOLT__RANK, .context = op->context, .body = op->value};
   if (holt__import_identify(run, op, &job)) {
@@ -33,54 +31,25 @@ static void pop(struct holt__run *run, struct holt_object *queue, const struct h
   holt__job_close(&job);
 }
 
-static bool has_fitting_names(const struct holt__op *op) {
-  struct holt_buf key = op->texts[0], id = op->texts[1];
-  return key.len <= HOLT_JOB_TEXT_MAX && id.len <= HOLT_JOB_TEXT_MAX &&
-         (key.len == 0 || !memchr(key.data, 0, key.len));
-}
-
 static bool is_fitting_identity(const struct holt__op *op) {
   bool lacks_number = op->op == HOLT_OP_DESCRIBE && op->numbers[0] == HOLT_JOB_NONE && op->numbers[1] == 1;
-  if (op->numbers[0] >= NUMBER_END && !lacks_number) return false;
-  if (op->numbers[2] >= NUMBER_END && op->numbers[2] != HOLT_JOB_NONE) return false;
+  if (op->numbers[0] >= HOLT__NUMBER_END && !lacks_number) return false;
+  if (op->numbers[2] >= HOLT__NUMBER_END && op->numbers[2] != HOLT_JOB_NONE) return false;
   if (op->numbers[3] > HOLT__FAR_MS || op->texts[1].len > UINT8_MAX) return false;
   return op->numbers[4] <= HOLT_NONCE_MAX && op->texts[0].len <= HOLT_JOB_TEXT_MAX;
 }
 
 static bool is_fitting(const struct holt__op *op) {
   switch (op->op) {
-  case HOLT_OP_DECLARE:
-  case HOLT_OP_DECLARE_BACK:
-  case HOLT_OP_DECLARE_BACK_MORE:
-    return holt__declaration_is_fitting(op);
-  case HOLT_OP_DECLARE_MORE:
-    return op->texts[0].len == 0 && holt__declaration_is_fitting(op);
-  case HOLT_OP_CONFIGURE_MORE:
-    return op->numbers[0] < HOLT_MORE_OPTIONS &&
-           (op->numbers[1] <= HOLT__FAR_MS || op->numbers[1] == HOLT_JOB_NONE);
-  case HOLT_OP_CONFIGURE:
-    return op->numbers[0] <= HOLT_OPTION_DEAD && op->texts[0].len <= UINT8_MAX &&
-           (op->numbers[1] <= HOLT__FAR_MS || op->numbers[1] == HOLT_JOB_NONE);
-  case HOLT_OP_PUT:
-  case HOLT_OP_PUT_AT:
-    return has_fitting_names(op);
-  case HOLT_OP_PUT_FOR:
-  case HOLT_OP_PUT_UNTIL:
-    return has_fitting_names(op) && op->texts[2].len <= HOLT_JOB_TENANT_MAX &&
-           (op->numbers[0] == 0 || op->numbers[3] == 0);
   case HOLT_OP_PAUSE_TENANT:
     return op->texts[0].len > 0 && op->texts[0].len <= HOLT_JOB_TENANT_MAX;
-  case HOLT_OP_PUT_BACK:
-  case HOLT_OP_PUT_BACK_FOR:
-    return has_fitting_names(op) && op->numbers[0] < NUMBER_END && op->numbers[2] <= UINT32_MAX &&
-           op->texts[4].len <= UINT8_MAX && op->texts[5].len <= HOLT_JOB_TENANT_MAX;
   case HOLT_OP_FINISH:
     return op->value.len <= HOLT_JOB_RESULT_MAX;
   case HOLT_OP_FAIL:
   case HOLT_OP_PARK:
     return op->texts[2].len <= UINT8_MAX;
   case HOLT_OP_REPLACE:
-    return op->numbers[0] <= HOLT__FAR_MS && op->numbers[1] < NUMBER_END;
+    return op->numbers[0] <= HOLT__FAR_MS && op->numbers[1] < HOLT__NUMBER_END;
   case HOLT_OP_IDENTIFY:
   case HOLT_OP_DESCRIBE:
     return is_fitting_identity(op);
@@ -95,9 +64,9 @@ static bool is_fitting(const struct holt__op *op) {
   case HOLT_OP_KEEP:
   case HOLT_OP_REMEMBER:
   case HOLT_OP_SKIP_TO:
-    return op->numbers[0] < NUMBER_END && op->texts[0].len <= HOLT_JOB_TEXT_MAX;
+    return op->numbers[0] < HOLT__NUMBER_END && op->texts[0].len <= HOLT_JOB_TEXT_MAX;
   default:
-    return true;
+    return holt__form_is_fitting(op);
   }
 }
 
@@ -126,10 +95,6 @@ static struct holt__weight weigh(int side, const struct holt_item *item) {
                                .needs_finalizing = job.reply.len > 0,
                                .size = (job.state != HOLT_JOB_READY) - (job.id.len > 0 && job.from.len == 0)};
 }
-
-static const struct holt__op_type PUSH = {
-    {.name = "push", .op = HOLT_OP_PUSH, .fields = HOLT_HAS_VALUE, .version = 1}, push};
-static const struct holt__op_type POP = {{.name = "pop", .op = HOLT_OP_POP, .version = 1}, pop};
 
 static bool is_tombstone(const struct holt_item *item) {
   struct holt__tombstone tombstone;
@@ -168,51 +133,52 @@ static void bury_shared(struct holt_collections *c) {
   holt_writer_free(&queues->details);
 }
 
+/* An operation with its name and handler, whether it has a value, how many numbers and texts it has, its
+ * first version, and whether it answers with bytes of its own. */
+#define OP(op, name, run, has_value, numbers, texts, version, has_bytes)                                     \
+  [op] = &(const struct holt__op_type){{name, op, (has_value) ? HOLT_HAS_VALUE : 0, numbers, texts, version, \
+                                        (has_bytes) ? HOLT_RESULT_BYTES : HOLT_RESULT_VALUE},                \
+                                       run},
+
 const struct holt__kind holt__queue = {
-    .ops = {[HOLT_OP_PUSH] = &PUSH,
-            [HOLT_OP_POP] = &POP,
-            [HOLT_OP_CLEAR] = &holt__op_clear_queue,
-            [HOLT_OP_CONFIGURE] = &holt__op_configure,
-            [HOLT_OP_DECLARE] = &holt__op_declare,
-            [HOLT_OP_DECLARE_BACK] = &holt__op_declare_back,
-            [HOLT_OP_CONFIGURE_MORE] = &holt__op_configure_more,
-            [HOLT_OP_DECLARE_MORE] = &holt__op_declare_more,
-            [HOLT_OP_DECLARE_BACK_MORE] = &holt__op_declare_back_more,
-            [HOLT_OP_PAUSE_FOR] = &holt__op_pause_for,
-            [HOLT_OP_FENCE] = &holt__op_fence,
-            [HOLT_OP_PUT] = &holt__op_put,
-            [HOLT_OP_PUT_AT] = &holt__op_put_at,
-            [HOLT_OP_PUT_FOR] = &holt__op_put_for,
-            [HOLT_OP_PUT_UNTIL] = &holt__op_put_until,
-            [HOLT_OP_PUT_BACK_FOR] = &holt__op_put_back_for,
-            [HOLT_OP_PAUSE_TENANT] = &holt__op_pause_tenant,
-            [HOLT_OP_RESERVE] = &holt__op_reserve,
-            [HOLT_OP_ACK] = &holt__op_ack,
-            [HOLT_OP_NACK] = &holt__op_nack,
-            [HOLT_OP_FINISH] = &holt__op_finish,
-            [HOLT_OP_FAIL] = &holt__op_fail,
-            [HOLT_OP_PARK] = &holt__op_park,
-            [HOLT_OP_PICK] = &holt__op_pick,
-            [HOLT_OP_KEEP] = &holt__op_keep,
-            [HOLT_OP_RECALL] = &holt__op_recall,
-            [HOLT_OP_UNRESERVE] = &holt__op_unreserve,
-            [HOLT_OP_OWN] = &holt__op_own,
-            [HOLT_OP_REPLY_TO] = &holt__op_reply_to,
-            [HOLT_OP_PROGRESS] = &holt__op_progress,
-            [HOLT_OP_SNOOZE_AT] = &holt__op_snooze_at,
-            [HOLT_OP_SNOOZE_WITHIN] = &holt__op_snooze_within,
-            [HOLT_OP_EXTEND] = &holt__op_extend,
-            [HOLT_OP_PAUSE] = &holt__op_pause,
-            [HOLT_OP_RETRY] = &holt__op_retry,
-            [HOLT_OP_RETRY_ONE] = &holt__op_retry_one,
-            [HOLT_OP_REPLACE] = &holt__op_replace,
-            [HOLT_OP_IDENTIFY] = &holt__op_identify,
-            [HOLT_OP_DESCRIBE] = &holt__op_describe,
-            [HOLT_OP_CANCEL] = &holt__op_cancel,
-            [HOLT_OP_PROMOTE] = &holt__op_promote,
-            [HOLT_OP_PUT_BACK] = &holt__op_put_back,
-            [HOLT_OP_REMEMBER] = &holt__op_remember,
-            [HOLT_OP_SKIP_TO] = &holt__op_skip_to},
+    /* clang-format off */
+    .ops = {
+      [HOLT_OP_FENCE] = &holt__op_fence,
+      HOLT_JOB_FORMS(OP, holt__op_put, holt__op_put_back, holt__op_configure, holt__op_declare,
+                     holt__op_declare_back)
+      OP(HOLT_OP_PUSH, "push", push, true, 0, 0, 1, false)
+      OP(HOLT_OP_POP, "pop", pop, false, 0, 0, 1, false)
+      OP(HOLT_OP_CLEAR, "clear", holt__op_purge, false, 0, 0, 1, false)
+      OP(HOLT_OP_PAUSE_FOR, "pause_for", holt__op_pause_for, false, 1, 0, 4, false)
+      OP(HOLT_OP_PAUSE_TENANT, "pause_tenant", holt__op_pause_tenant, false, 2, 1, 4, false)
+      OP(HOLT_OP_RESERVE, "reserve", holt__op_reserve, false, 6, 1, 2, true)
+      OP(HOLT_OP_ACK, "ack", holt__op_ack, false, 2, 0, 2, false)
+      OP(HOLT_OP_NACK, "nack", holt__op_nack, false, 4, 2, 2, false)
+      OP(HOLT_OP_FINISH, "finish", holt__op_ack, true, 2, 1, 4, false)
+      OP(HOLT_OP_FAIL, "fail", holt__op_fail, false, 2, 3, 4, false)
+      OP(HOLT_OP_PARK, "park", holt__op_fail, false, 2, 3, 5, false)
+      OP(HOLT_OP_PICK, "pick", holt__op_pick, false, 1, 1, 5, false)
+      OP(HOLT_OP_KEEP, "keep", holt__op_keep, true, 3, 2, 4, false)
+      OP(HOLT_OP_RECALL, "recall", holt__op_recall, false, 2, 3, 4, false)
+      OP(HOLT_OP_UNRESERVE, "unreserve", holt__op_unreserve, false, 2, 0, 4, false)
+      OP(HOLT_OP_OWN, "own", holt__op_reply_to, false, 4, 3, 5, false)
+      OP(HOLT_OP_REPLY_TO, "reply_to", holt__op_reply_to, false, 0, 1, 4, false)
+      OP(HOLT_OP_PROGRESS, "progress", holt__op_progress, false, 2, 0, 4, false)
+      OP(HOLT_OP_SNOOZE_AT, "snooze_at", holt__op_snooze_at, false, 3, 0, 4, false)
+      OP(HOLT_OP_SNOOZE_WITHIN, "snooze_within", holt__op_snooze_at, false, 4, 0, 5, false)
+      OP(HOLT_OP_EXTEND, "extend", holt__op_extend, false, 3, 0, 2, false)
+      OP(HOLT_OP_PAUSE, "pause", holt__op_pause, false, 1, 0, 2, false)
+      OP(HOLT_OP_RETRY, "retry", holt__op_retry, false, 1, 1, 2, true)
+      OP(HOLT_OP_RETRY_ONE, "retry_one", holt__op_retry_one, false, 1, 1, 5, false)
+      OP(HOLT_OP_REPLACE, "replace", holt__op_replace, false, 2, 0, 5, false)
+      OP(HOLT_OP_IDENTIFY, "identify", holt__op_identify, false, 4, 2, 5, false)
+      OP(HOLT_OP_DESCRIBE, "describe", holt__op_identify, false, 6, 2, 6, false)
+      OP(HOLT_OP_CANCEL, "cancel", holt__op_cancel, false, 1, 1, 3, false)
+      OP(HOLT_OP_PROMOTE, "promote", holt__op_promote, false, 1, 1, 3, false)
+      OP(HOLT_OP_REMEMBER, "remember", holt__op_remember, false, 2, 1, 3, false)
+      OP(HOLT_OP_SKIP_TO, "skip_to", holt__op_skip_to, false, 1, 0, 3, false)
+    },
+    /* clang-format on */
     .records_work = {[HOLT_OP_ACK] = true,
                      [HOLT_OP_NACK] = true,
                      [HOLT_OP_EXTEND] = true,

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "collections/kind.h"
-#include "jobs/jobs.h"
+#include "jobs/forms.h"
 
 struct walk {
   bool (*each)(void *arg, struct holt_buf name);
@@ -14,7 +14,7 @@ struct walk {
 /* The machine reads a name up to its first zero byte. */
 static void tell(void *arg, struct holt_buf name) {
   struct walk *walk = arg;
-  const uint8_t *zero = memchr(name.data, 0, name.len);
+  const uint8_t *zero = name.len > 0 ? memchr(name.data, 0, name.len) : NULL;
   if (zero) name.len = (size_t)(zero - name.data);
   if (name.len > 0 && !walk->is_over) walk->is_over = !walk->each(walk->arg, name);
 }
@@ -39,14 +39,14 @@ void holt_command_reach(struct holt_collections *c, struct holt_buf command,
   for (uint32_t i = 0; i < view.op_count && !walk.is_over; i++) {
     struct holt__op op;
     holt__op_next(&view, &op);
-    if (op.op == HOLT_OP_FAIL && op.texts[2].len > 0) tell(&walk, op.texts[2]);
-    if (op.op == HOLT_OP_PARK && op.texts[2].len > 0) tell(&walk, op.texts[2]);
+    if (op.op == HOLT_OP_FAIL || op.op == HOLT_OP_PARK) tell(&walk, op.texts[2]);
     if (op.op == HOLT_OP_PICK) tell(&walk, op.texts[0]);
-    if (op.op == HOLT_OP_DECLARE && op.texts[0].len > 0) tell(&walk, op.texts[0]);
+    if (holt_op_family(op.op) == HOLT_OP_CONFIGURE || holt_op_family(op.op) == HOLT_OP_DECLARE)
+      tell(&walk, holt__options_change_read(&op).options.dead);
     if (op.op == HOLT_OP_OWN) tell(&walk, op.texts[0]);
-    if (op.op == HOLT_OP_OWN && op.texts[1].len > 0) tell(&walk, op.texts[1]);
+    if (op.op == HOLT_OP_OWN) tell(&walk, op.texts[1]);
     if (op.op == HOLT_OP_REPLY_TO || op.op == HOLT_OP_RETRY_ONE) tell(&walk, op.texts[0]);
-    if (op.op != HOLT_OP_RESERVE && op.op != HOLT_OP_RETRY && op.op != HOLT_OP_CONFIGURE) continue;
+    if (op.op != HOLT_OP_RESERVE && op.op != HOLT_OP_RETRY) continue;
     if (op.texts[0].len > 0)
       tell(&walk, op.texts[0]);
     else if (op.op == HOLT_OP_RETRY)

@@ -208,7 +208,7 @@ void holt__result_restored(struct holt_collections *c, struct holt_object *queue
   if (read_result(item, &result, &until_ms)) holt__due_add(c, queue, until_ms, holt_item_key(item));
 }
 
-static void keep(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_keep(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   store(run, queue,
         &(struct holt_job_result){.number = op->numbers[0],
                                   .state = op->numbers[1] ? HOLT_JOB_FAILED : HOLT_JOB_DONE,
@@ -218,7 +218,3 @@ static void keep(struct holt__run *run, struct holt_object *queue, const struct 
                                   .value = op->value});
   holt__run_answer(run, true, NULL);
 }
-
-const struct holt__op_type holt__op_keep = {
-    {.name = "keep", .op = HOLT_OP_KEEP, .fields = HOLT_HAS_VALUE, .numbers = 3, .texts = 2, .version = 4},
-    keep};

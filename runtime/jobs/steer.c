@@ -2,7 +2,7 @@
 #include "jobs/jobs_impl.h"
 #include "jobs/origins.h"
 
-static void pause_queue(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_pause(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   holt__queue_pause(run, queue, op->numbers[0] != 0, 0);
   holt__run_answer(run, true, NULL);
 }
@@ -45,7 +45,7 @@ bool holt__job_exists(struct holt_collections *c, const struct holt_object *queu
 }
 
 /* The id of a canceled job is forgotten, so that the job can be put again. */
-static void cancel(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_cancel(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
   bool is_there = holt__job_find(queue, op->texts[0], op->numbers[0], &job);
   if (is_there) holt__job_end(run, queue, &job, (struct holt__end){.how = HOLT__END_CANCEL});
@@ -54,7 +54,7 @@ static void cancel(struct holt__run *run, struct holt_object *queue, const struc
 }
 
 /* A job that also waits for its key loses its delay, and keeps its place. */
-static void promote(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_promote(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
   bool is_delayed = holt__job_find(queue, op->texts[0], op->numbers[0], &job) &&
                     holt__job_can_move(&job, HOLT__MOVE_PROMOTE);
@@ -68,10 +68,3 @@ static void promote(struct holt__run *run, struct holt_object *queue, const stru
   holt__job_close(&job);
   holt__run_answer(run, is_delayed, NULL);
 }
-
-const struct holt__op_type holt__op_pause = {
-    {.name = "pause", .op = HOLT_OP_PAUSE, .numbers = 1, .version = 2}, pause_queue};
-const struct holt__op_type holt__op_cancel = {
-    {.name = "cancel", .op = HOLT_OP_CANCEL, .numbers = 1, .texts = 1, .version = 3}, cancel};
-const struct holt__op_type holt__op_promote = {
-    {.name = "promote", .op = HOLT_OP_PROMOTE, .numbers = 1, .texts = 1, .version = 3}, promote};

@@ -99,12 +99,12 @@ static uint64_t available_of(const uint64_t fields[FIELDS]) {
 }
 
 /* Set HELD_BACK, and the deadline: when the rate allows the next job, or when an idle tenant can end. */
-static void apply_limits(struct tenant *tenant, const struct holt__queue_options *options, bool is_paused,
-                         uint64_t now_ms) {
-  uint64_t *fields = tenant->fields, rate = options->tenant_rate, workers = options->tenant_workers;
+static void apply_limits(const struct holt_object *queue, struct tenant *tenant, uint64_t now_ms) {
+  uint64_t *fields = tenant->fields, rate = holt__queue_option(queue, HOLT_OPTION_TENANT_RATE);
+  uint64_t workers = holt__queue_option(queue, HOLT_OPTION_TENANT_WORKERS);
   uint64_t ready = fields[COUNTS + HOLT_JOB_READY];
   uint64_t leased = fields[COUNTS + HOLT_JOB_LEASED] + fields[TOMBSTONES];
-  uint64_t most = is_paused || (workers != 0 && leased >= workers) ? 0 : ready;
+  uint64_t most = is_paused(queue, tenant->name) || (workers != 0 && leased >= workers) ? 0 : ready;
   if (workers != 0 && most > 0 && most > workers - leased) most = workers - leased;
   uint64_t idle_ms = holt__rate_idle_ms(fields[SLOT_US], rate), available = rate == 0 ? most : 0, jobs = 0;
   if (idle_ms <= now_ms) fields[SLOT_US] = idle_ms = 0;
@@ -121,12 +121,10 @@ static void apply_limits(struct tenant *tenant, const struct holt__queue_options
 
 bool holt__tenant_has_room(const struct holt_object *queue, struct holt_buf name, uint64_t now_ms) {
   if (name.len == 0) return true;
-  struct holt__queue_options options;
   struct tenant tenant;
-  holt__queue_options(queue, &options);
   load(queue, name, &tenant);
   tenant.fields[COUNTS + HOLT_JOB_READY] = 1;
-  apply_limits(&tenant, &options, is_paused(queue, name), now_ms);
+  apply_limits(queue, &tenant, now_ms);
   return available_of(tenant.fields) > 0;
 }
 
@@ -135,10 +133,9 @@ static struct holt__turn turn_in(const uint64_t fields[FIELDS]) {
 }
 
 /* Store a tenant, in or out of the rotation as its limits say. Jobs that they release wake the workers. */
-static void settle(struct holt__run *run, struct holt_object *queue, struct tenant *tenant,
-                   const struct holt__queue_options *options) {
+static void settle(struct holt__run *run, struct holt_object *queue, struct tenant *tenant) {
   uint64_t *fields = tenant->fields, *stored = tenant->stored;
-  apply_limits(tenant, options, is_paused(queue, tenant->name), run->c->now_ms);
+  apply_limits(queue, tenant, run->c->now_ms);
   struct holt__turn turn =
       available_of(fields) > 0 ? holt__turn_of(queue, tenant->name) : (struct holt__turn){0};
   fields[TURN] = turn.number;
@@ -157,11 +154,9 @@ static void settle(struct holt__run *run, struct holt_object *queue, struct tena
 }
 
 static void review(struct holt__run *run, struct holt_object *queue, struct holt_buf name) {
-  struct holt__queue_options options;
   struct tenant tenant;
-  holt__queue_options(queue, &options);
   load(queue, name, &tenant);
-  settle(run, queue, &tenant, &options);
+  settle(run, queue, &tenant);
 }
 
 /* --- Jobs ---------------------------------------------------------------------------------------------- */
@@ -174,12 +169,10 @@ static void count(struct tenant *tenant, const struct holt__job *job, int step) 
 void holt__tenant_note(struct holt__run *run, struct holt_object *queue, const struct holt_item *before,
                        const struct holt__job *after) {
   struct holt__job old;
-  struct holt__queue_options options;
   struct tenant tenant;
   uint8_t key[HOLT__READY_KEY_MAX];
   bool has_old = before && holt__job_read(before, &old);
   HOLT_ASSERT(has_old || after);
-  holt__queue_options(queue, &options);
   load(queue, has_old ? old.tenant : after->tenant, &tenant);
   if (has_old) count(&tenant, &old, -1);
   if (after) count(&tenant, after, 1);
@@ -188,20 +181,18 @@ void holt__tenant_note(struct holt__run *run, struct holt_object *queue, const s
   if (was_ready && !is_ready)
     holt__turn_leave(run, queue, tenant.name, holt__job_ready_key(key, &old), is_served);
   if (is_ready && !was_ready) holt__turn_join(run, queue, tenant.name, holt__job_ready_key(key, after));
-  if (is_served && options.tenant_rate != 0)
-    tenant.fields[SLOT_US] = holt__rate_count(tenant.fields[SLOT_US], options.tenant_rate, run->c->now_ms);
-  settle(run, queue, &tenant, &options);
+  uint64_t rate = is_served ? holt__queue_option(queue, HOLT_OPTION_TENANT_RATE) : 0;
+  if (rate != 0) tenant.fields[SLOT_US] = holt__rate_count(tenant.fields[SLOT_US], rate, run->c->now_ms);
+  settle(run, queue, &tenant);
 }
 
 void holt__tenant_count_tombstone(struct holt__run *run, struct holt_object *queue, struct holt_buf name,
                                   int step) {
-  struct holt__queue_options options;
   struct tenant tenant;
-  holt__queue_options(queue, &options);
   load(queue, name, &tenant);
   HOLT_ASSERT(step > 0 || tenant.fields[TOMBSTONES] > 0);
   tenant.fields[TOMBSTONES] += (uint64_t)step;
-  settle(run, queue, &tenant, &options);
+  settle(run, queue, &tenant);
 }
 
 void holt__queue_note_free_place(struct holt__run *run, struct holt_object *queue) {
@@ -260,7 +251,7 @@ static void set_pause(struct holt__run *run, struct holt_object *queue, struct h
   review(run, queue, name);
 }
 
-static void pause_tenant(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_pause_tenant(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   const struct holt_item *before = item_of(queue, HOLT__TENANT_PAUSE, op->texts[0]);
   uint64_t until_ms = op->numbers[1] > 0 ? holt__job_after(run, op->numbers[1]) : 0;
   bool is_wanted = op->numbers[0] != 0;
@@ -269,10 +260,6 @@ static void pause_tenant(struct holt__run *run, struct holt_object *queue, const
   if (is_done) set_pause(run, queue, op->texts[0], is_wanted, until_ms);
   holt__run_answer(run, is_done, NULL);
 }
-
-const struct holt__op_type holt__op_pause_tenant = {
-    {.name = "pause_tenant", .op = HOLT_OP_PAUSE_TENANT, .numbers = 2, .texts = 1, .version = 4},
-    pause_tenant};
 
 static void seek_pauses(struct holt_cursor *cursor, const struct holt_tree *side) {
   holt_cursor_seek(cursor, side, holt_buf((uint8_t[]){HOLT__TENANT_PAUSE}, 1));

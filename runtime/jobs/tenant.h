@@ -62,8 +62,4 @@ bool holt__tenant_due(struct holt__run *run, struct holt_object *queue, struct h
 void holt__tenant_restored(struct holt_collections *c, struct holt_object *queue,
                            const struct holt_item *item);
 
-extern const struct holt__op_type holt__op_pause_tenant;
-extern const struct holt__op_type holt__op_put_for, holt__op_put_until,
-    holt__op_put_back_for; /* work.c, import.c */
-
 #endif /* HOLT_JOBS_TENANT_H */

@@ -93,7 +93,7 @@ static void seek_blocking(struct blocking *jobs, const struct holt_object *queue
                           const struct holt_tree *index) {
   uint8_t room[HOLT__LIST_KEY_MAX];
   struct holt_buf leased = holt__list_key(room, &(struct holt_job_filter){.state = HOLT_JOB_LEASED}, 0);
-  jobs->list = holt_queue_concurrency(queue) != 0 ? leased.data[0] : HOLT__BLOCKING;
+  jobs->list = queue->tallies[HOLT__CONCURRENCY] != 0 ? leased.data[0] : HOLT__BLOCKING;
   holt_cursor_seek(&jobs->cursor, index, holt_buf(&jobs->list, 1));
 }
 
@@ -192,7 +192,7 @@ void holt__tombstones_adopt(struct holt__run *run, struct holt_object *queue) {
 
 void holt__tombstone_begin(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   if (run->c->version < 5) return;
-  bool blocks_others = holt__job_blocks_others(job) || holt_queue_concurrency(queue) != 0;
+  bool blocks_others = holt__job_blocks_others(job) || queue->tallies[HOLT__CONCURRENCY] != 0;
   if (!blocks_others && !holt__terms_await_worker(job)) return;
   struct holt__tombstone tombstone = tombstone_of(job);
   holt__tombstone_store(run, queue, &tombstone);

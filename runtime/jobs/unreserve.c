@@ -19,14 +19,14 @@ static bool find(const struct holt_object *queue, uint64_t revision, uint64_t du
   return false;
 }
 
-static void unreserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_unreserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   size_t answer_len = run->answer->len;
   struct holt__job job;
   bool has_found = false;
   while (find(queue, op->numbers[0], op->numbers[1], &job)) {
     struct holt__op nack = {.op = HOLT_OP_NACK, .numbers = {job.number, job.fence, 0, HOLT_NACK_UNTRIED}};
     holt__job_close(&job);
-    holt__op_nack.run(run, queue, &nack);
+    holt__op_nack(run, queue, &nack);
     has_found = true;
     if (run->c->version < 5) break;
   }
@@ -34,6 +34,3 @@ static void unreserve(struct holt__run *run, struct holt_object *queue, const st
   run->answer->len = answer_len; /* The operation has one result, however many jobs go back. */
   holt__run_answer(run, has_found, NULL);
 }
-
-const struct holt__op_type holt__op_unreserve = {
-    {.name = "unreserve", .op = HOLT_OP_UNRESERVE, .numbers = 2, .version = 4}, unreserve};

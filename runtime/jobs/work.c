@@ -16,14 +16,14 @@ static void answer_put(struct holt__run *run, const struct holt__job *job) {
   holt__run_answer_bytes(run, true, holt_buf(bytes, 8 + alias_bytes));
 }
 
-/* The first number of the operation is a delay, or for HOLT_OP_PUT_AT a time of day. */
-static void put(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
-  struct holt__job job = {.rank = holt__rank_of((int64_t)op->numbers[1]),
-                          .key = op->texts[0],
-                          .id = op->texts[1],
-                          .tenant = op->texts[2],
-                          .at_ms = op->numbers[3],
-                          .expires_ms = op->numbers[4],
+void holt__op_put(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  struct holt_job_put put = holt__job_put_read(op);
+  struct holt__job job = {.rank = holt__rank_of(put.priority),
+                          .key = put.key,
+                          .id = put.id,
+                          .tenant = put.tenant,
+                          .at_ms = put.at_ms,
+                          .expires_ms = put.expires_ms,
                           .context = op->context,
                           .body = op->value};
   if (holt__id_is_duplicate(queue, run->c->version, job.id, &job.number)) {
@@ -33,12 +33,10 @@ static void put(struct holt__run *run, struct holt_object *queue, const struct h
   holt__id_claim(run, queue, job.id);
   job.number = holt__job_number(run, queue);
   holt__job_draw_nonce(run, &job);
-  if (op->op == HOLT_OP_PUT_AT)
-    job.at_ms = op->numbers[0];
-  else if (op->numbers[0] > 0)
-    job.due_ms = holt__job_after(run, op->numbers[0]);
+  if (put.delay_ms > 0) job.due_ms = holt__job_after(run, put.delay_ms);
   if (job.id.len > 0)
-    holt__id_remember(run, queue, job.id, job.number, holt__queue_remember_ms(queue, op->numbers[2]));
+    holt__id_remember(run, queue, job.id, job.number,
+                      put.has_remember ? put.remember_ms : holt__queue_remember_ms(queue));
   holt__flow_put(queue);
   holt__job_admit(run, queue, &job);
   run->added = job.number;
@@ -144,7 +142,7 @@ static void reserve_one(struct holt__run *run, struct holt_object *queue, const 
   holt__job_close(&job);
 }
 
-static void reserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_reserve(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   uint64_t more =
       run->c->version >= 5 ? (op->numbers[1] & ~HOLT_RESERVE_KNOWS_KEYS) >> HOLT_RESERVE_MORE_SHIFT : 0;
   reserve_one(run, queue, op);
@@ -186,7 +184,7 @@ void holt__job_come_again(struct holt__run *run, struct holt_object *queue, stru
   holt__queue_note_free_place(run, queue);
 }
 
-static void ack(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_ack(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
   if (!take_lease(run, queue, op, &job)) return;
   if (job.fence > run->c->version_3_at) /* no lease follows this one, so the fence names the job */
@@ -204,7 +202,7 @@ static uint64_t backoff_ms(const struct holt__job *job) {
   return delay_ms < max_ms ? delay_ms : max_ms;
 }
 
-static void nack(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_nack(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
   if (!take_lease(run, queue, op, &job)) return;
   uint64_t delay_ms = op->numbers[3] & HOLT_NACK_BACKOFF ? backoff_ms(&job) : op->numbers[2];
@@ -223,7 +221,7 @@ static void nack(struct holt__run *run, struct holt_object *queue, const struct 
   holt__job_close(&job);
 }
 
-static void snooze_at(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_snooze_at(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
   if (!take_lease(run, queue, op, &job)) return;
   job.attempts--;
@@ -234,7 +232,7 @@ static void snooze_at(struct holt__run *run, struct holt_object *queue, const st
 }
 
 /* If an object of another kind has the name of the dead letter queue, the job is tried again. */
-static void fail(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_fail(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
   if (!take_lease(run, queue, op, &job)) return;
   job.error = op->texts[0];
@@ -247,7 +245,7 @@ static void fail(struct holt__run *run, struct holt_object *queue, const struct 
   holt__job_close(&job);
 }
 
-static void extend(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_extend(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
   if (!take_lease(run, queue, op, &job)) return;
   job.due_ms = holt__job_after(run, op->numbers[2]);
@@ -255,7 +253,7 @@ static void extend(struct holt__run *run, struct holt_object *queue, const struc
   holt__job_close(&job);
 }
 
-static void progress(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+void holt__op_progress(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
   bool is_held = holt__job_load_leased(queue, op->numbers[0], op->numbers[1], &job);
   job.attempts = 1;
@@ -264,66 +262,3 @@ static void progress(struct holt__run *run, struct holt_object *queue, const str
   holt__job_close(&job);
   holt__run_answer(run, is_held, NULL);
 }
-
-const struct holt__op_type holt__op_put = {{.name = "put",
-                                            .op = HOLT_OP_PUT,
-                                            .fields = HOLT_HAS_VALUE,
-                                            .numbers = 3,
-                                            .texts = 2,
-                                            .version = 2,
-                                            .result = HOLT_RESULT_BYTES},
-                                           put};
-const struct holt__op_type holt__op_put_at = {{.name = "put_at",
-                                               .op = HOLT_OP_PUT_AT,
-                                               .fields = HOLT_HAS_VALUE,
-                                               .numbers = 3,
-                                               .texts = 2,
-                                               .version = 3,
-                                               .result = HOLT_RESULT_BYTES},
-                                              put};
-const struct holt__op_type holt__op_put_for = {{.name = "put_for",
-                                                .op = HOLT_OP_PUT_FOR,
-                                                .fields = HOLT_HAS_VALUE,
-                                                .numbers = 4,
-                                                .texts = 3,
-                                                .version = 4,
-                                                .result = HOLT_RESULT_BYTES},
-                                               put};
-const struct holt__op_type holt__op_put_until = {{.name = "put_until",
-                                                  .op = HOLT_OP_PUT_UNTIL,
-                                                  .fields = HOLT_HAS_VALUE,
-                                                  .numbers = 5,
-                                                  .texts = 3,
-                                                  .version = 6,
-                                                  .result = HOLT_RESULT_BYTES},
-                                                 put};
-const struct holt__op_type holt__op_reserve = {{.name = "reserve",
-                                                .op = HOLT_OP_RESERVE,
-                                                .numbers = 6,
-                                                .texts = 1,
-                                                .version = 2,
-                                                .result = HOLT_RESULT_BYTES},
-                                               reserve};
-const struct holt__op_type holt__op_ack = {{.name = "ack", .op = HOLT_OP_ACK, .numbers = 2, .version = 2},
-                                           ack};
-const struct holt__op_type holt__op_finish = {{.name = "finish",
-                                               .op = HOLT_OP_FINISH,
-                                               .fields = HOLT_HAS_VALUE,
-                                               .numbers = 2,
-                                               .texts = 1,
-                                               .version = 4},
-                                              ack};
-const struct holt__op_type holt__op_fail = {
-    {.name = "fail", .op = HOLT_OP_FAIL, .numbers = 2, .texts = 3, .version = 4}, fail};
-const struct holt__op_type holt__op_park = {
-    {.name = "park", .op = HOLT_OP_PARK, .numbers = 2, .texts = 3, .version = 5}, fail};
-const struct holt__op_type holt__op_nack = {
-    {.name = "nack", .op = HOLT_OP_NACK, .numbers = 4, .texts = 2, .version = 2}, nack};
-const struct holt__op_type holt__op_extend = {
-    {.name = "extend", .op = HOLT_OP_EXTEND, .numbers = 3, .version = 2}, extend};
-const struct holt__op_type holt__op_progress = {
-    {.name = "progress", .op = HOLT_OP_PROGRESS, .numbers = 2, .version = 4}, progress};
-const struct holt__op_type holt__op_snooze_at = {
-    {.name = "snooze_at", .op = HOLT_OP_SNOOZE_AT, .numbers = 3, .version = 4}, snooze_at};
-const struct holt__op_type holt__op_snooze_within = {
-    {.name = "snooze_within", .op = HOLT_OP_SNOOZE_WITHIN, .numbers = 4, .version = 5}, snooze_at};

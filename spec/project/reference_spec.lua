@@ -12,6 +12,14 @@ local function read(path)
   return file and file:read("a")
 end
 
+describe("the sources that derive from the lists of fields", function()
+  it("are what their command makes of the lists", function()
+    for path, text in pairs(require("scripts.manual.fields").all()) do
+      assert(read(path) == text, ("%s is out of date; renew it with: %s"):format(path, pages.COMMAND))
+    end
+  end)
+end)
+
 describe("docs/reference", function()
   it("is what its command makes of the sources", function()
     assert.same({}, problems)

@@ -2,9 +2,9 @@
 -- entries in steps. Keys and values are bytes here, as in the log: the node runs no codec, and objects keep theirs.
 -- @module holt.api.transfer
 local clock = require("holt.cluster.clock")
-local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local job_fields = require("holt.jobs.fields")
 local merging = require("holt.workflow.store.merging")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
@@ -253,8 +253,9 @@ function builders.push(op, list, _, value)
   table.move({ 1, op.push, false, value, false }, 1, 5, #list + 1, list)
 end
 
-function builders.put(op, list, _, value, delay, priority, key, id)
-  table.move({ 1, op.put, false, value, { delay, priority, contents.ms(queue_contents.REMEMBER), key, id } }, 1, 5, #list + 1, list)
+function builders.put(_, list, _, value, delay, priority, key, id)
+  local code, args = queue_contents.listed(core.put_operation({ priority = priority, key = key, id = id }, delay))
+  table.move({ 1, code, false, value, args }, 1, 5, #list + 1, list)
 end
 
 function builders.count(op, list, _, _, number)
@@ -393,7 +394,7 @@ local function write_all(node, request, conditions)
     conditions = conditions,
     is_guarded = request.revision ~= nil,
     steps_left = request.steps_left,
-    version = request.has_old_members and 2 or request.version or 6,
+    version = request.has_old_members and 2 or request.version or job_fields.VERSION,
     timeout = request.timeout or node.cluster_settings.request_timeout,
   }
   local finish
@@ -425,7 +426,7 @@ end
 ---A queue that would be replaced also gets its `revision`.
 function actions.try(node, request)
   local answer = write_all(node, request, NEVER)
-  answer.version = 6
+  answer.version = job_fields.VERSION
   if request.kind == "queue" and not answer.code and not request.merges then
     local found, err = registry.find(node, request.name, true)
     if not err then

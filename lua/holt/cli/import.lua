@@ -11,11 +11,13 @@
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local fields = require("holt.jobs.fields")
 local import_runs = require("holt.cli.lib.transfer.import_runs")
 local input = require("holt.cli.journal.input")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local passes = require("holt.cli.lib.transfer.import_passes")
+local queue_values = require("holt.jobs.option_values")
 local reading = require("holt.cli.lib.transfer.entries.read")
 local spool = require("holt.cli.lib.transfer.spool")
 local tables = require("holt.util.tables")
@@ -30,15 +32,20 @@ local TOLD_MAX = 20 -- wrong lines, and warnings
 local IN_USE = "queue '%s' has been in use: the import replaces its jobs (%d now), and jobs of the input that have finished here run again"
 local HALF_DONE = "a part was imported, and the workflows of the input may be paused; fix the cause, and import again to finish"
 local OLD_SORTS = { set = true, push = true, put = true, count = true, clear = true } -- an older node writes these, and tries none
-local NEW_SORTS = { settings = true, result = true, ["job with a history"] = true } -- version 3 does without what they add
-local NEEDS = { pause_tenant = "tenants", ["job of a tenant"] = "tenants", ["job with a reply"] = "replies" } -- version 3 has none
-local NEEDS_6 = { ["job with an expiry"] = "jobs that expire", ["settings with a concurrency"] = "option concurrency" }
+local NEW_SORTS = { settings = true, result = true, ["job with history"] = true } -- version 3 does without what they add
+-- The fields of jobs and of settings that an older node refuses.
+local FEATURES = fields.with(fields.JOB, "feature")
+for _, option in ipairs(fields.OPTIONS) do
+  if option.version > queue_values.FIRST_VERSION then
+    table.insert(FEATURES, { name = option.name, version = option.version, feature = "option " .. option.name })
+  end
+end
 local NOTHING = passes.NOTHING
 
 ---@class holt.Import
 ---@field spool? holt.Spool The steps; nil if the input is only checked.
 ---@field objects holt.ImportedObject[]
----@field largest table<holt.ImportedObject, table<string, { line: integer, item: string }>> For each sort of operation.
+---@field largest table<holt.ImportedObject, table<string, { line: integer, item: string, needs?: table }>> For each sort of operation.
 ---@field steps_left table<string, integer> The steps in the spool that are not sent yet, by the name of their object.
 ---@field entries integer
 ---@field wrong integer Lines.
@@ -60,31 +67,31 @@ function Import:end_step()
   self.items, self.lines, self.bytes = {}, {}, 0
 end
 
--- A job with an expiry, a tenant, a reply or a history has operations that other jobs lack.
+-- A job with a newer field, or with a history, has operations that other jobs lack. So do settings with a newer option.
 ---@param item string
 ---@return string sort
 ---@return table? job
+---@return table? newest The row of FEATURES with the highest version that it needs.
 local function sort_of(item)
-  local sort, fields = string.unpack("<s1s4", item)
-  if sort == "job" then
-    local _, job = core.msgpack_decode(fields)
-    if job.expires_at then
-      return "job with an expiry", job
-    elseif job.tenant then
-      return "job of a tenant", job
-    elseif job.reply then
-      return "job with a reply", job
-    elseif job.history then
-      return "job with a history", job
-    end
-    return sort, job
-  elseif sort == "settings" then
-    local _, given = core.msgpack_decode(fields)
-    if given.settings and given.settings.concurrency then
-      return "settings with a concurrency"
+  local sort, bytes = string.unpack("<s1s4", item)
+  if sort == "pause_tenant" then
+    return sort, nil, lists.find_by(FEATURES, "name", "tenant")
+  elseif sort ~= "job" and sort ~= "settings" then
+    return sort
+  end
+  local _, given = core.msgpack_decode(bytes)
+  local job = sort == "job" and given or nil
+  local named = job or given.settings or {}
+  local newest = { version = 0 }
+  for _, field in ipairs(FEATURES) do
+    if named[field.name] and field.version > newest.version then
+      newest = field
     end
   end
-  return sort
+  if newest.name then
+    return sort .. " with " .. newest.name, job, newest
+  end
+  return given.history and "job with history" or sort, job
 end
 
 ---@param number integer
@@ -96,7 +103,7 @@ function Import:add(number, item)
   self.items[#self.items + 1], self.lines[#self.lines + 1] = item, string.pack("<i8", number)
   self.bytes = self.bytes + #item
   import_runs.note(self.objects[#self.objects], item)
-  local largest, sort, job = self.largest[self.objects[#self.objects]], sort_of(item)
+  local largest, sort, job, needs = self.largest[self.objects[#self.objects]], sort_of(item)
   for _, field in ipairs(REACHED_QUEUES) do
     local queue = job and job[field]
     if queue and not largest["names " .. queue] then
@@ -104,7 +111,7 @@ function Import:add(number, item)
     end
   end
   if not largest[sort] or #item > #largest[sort].item then
-    largest[sort] = { line = number, item = item }
+    largest[sort] = { line = number, item = item, needs = needs }
   end
 end
 
@@ -267,20 +274,16 @@ end
 -- An older node would leave out what it does not know without a word, so the shell asks which version the node has.
 ---@param carrier holt.Carrier
 ---@param of holt.ImportedObject
----@param sort string
+---@param needs? table A row of FEATURES.
 ---@param line integer
-local function check_node(carrier, of, sort, line)
+local function check_node(carrier, of, needs, line)
   local ok, answer = send(carrier, "try", of, NOTHING)
-  local missing
-  if ok and not answer.version then
-    missing = NEEDS[sort] or NEEDS_6[sort]
-  elseif ok and answer.version < 6 then
-    missing = NEEDS_6[sort]
-  end
-  if missing then
+  if not ok then
+    return
+  elseif needs and needs.version > (answer.version or 3) then
     stop(1, "nothing was changed", "line %d: this node runs an older holt, which has no %s; "
-      .. "update all members [wrong_version]", line, missing)
-  elseif ok and not answer.version then
+      .. "update all members [wrong_version]", line, needs.feature)
+  elseif not answer.version then
     of.version = 3
   end
 end
@@ -291,8 +294,8 @@ function Import:try(carrier, is_strict)
   for _, of in ipairs(self.objects) do
     local samples = {}
     for sort, sample in pairs(self.largest[of]) do
-      if NEW_SORTS[sort] or NEEDS[sort] or NEEDS_6[sort] then
-        check_node(carrier, of, sort, sample.line)
+      if NEW_SORTS[sort] or sample.needs then
+        check_node(carrier, of, sample.needs, sample.line)
       end
       samples[#samples + 1] = sample
     end

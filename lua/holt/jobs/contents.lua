@@ -5,6 +5,8 @@ local clock = require("holt.cluster.clock")
 local codecs = require("holt.objects.codecs")
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
+local fields = require("holt.jobs.fields")
+local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local queue_values = require("holt.jobs.option_values")
@@ -19,44 +21,14 @@ M.AT_DOUBTFUL = 1e11
 M.NEVER = 1e12
 
 local PIECE = contents.PIECE
-local NUMBER_MAX = (1 << 55) - 1
 local AGES_MAX = 10000 -- jobs; beyond that plain items lose their age, so that many still fit into one entry of the log
 local NONE = {}
-local DESCRIBE_VERSION, MORE_OPTIONS_VERSION = 6, 6
+local DESCRIBE_VERSION = 6
 local NO_RESULTS = { results = function() end } -- in place of a view: an older member knows no such pages
 
 local ms, seconds, seconds_of = contents.ms, contents.seconds_rule, contents.seconds_of
 
-M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has it
-
----@class holt.ExportedJob
----@field body any
----@field number? integer
----@field state? "ready"|"waiting"|"delayed"|"leased" At the export; after an import the state follows from the other fields.
----@field priority? integer
----@field attempts? integer
----@field delay? number Seconds that are left.
----@field at? number Seconds since 1970.
----@field expires_at? number Seconds since 1970.
----@field nonce? string Of a job without an id: 16 hexadecimal digits, from which its `unique_key` derives.
----@field traceparent? string With `tracestate`, the context of its trace.
----@field tracestate? string
----@field age? number Seconds since it was first ready.
----@field key? string
----@field id? string
----@field tenant? string
----@field reply? string The queue that its end is reported to.
----@field error? string
----@field traceback? string
----@field from? string Of a dead letter: the queue that it was in.
----@field origin_number? integer Of a dead letter: its number in that queue.
----@field idempotency_key? string Of the job of a run.
----@field worker_id? string The id that its workers have seen, if `put` did not give it or another job has it now.
----@field history? holt.Attempt[]
----@field own_attempts? integer The run of a workflow owns the job, and allows so many attempts; 0: as for the queue.
----@field own_backoff_min? number
----@field own_backoff_max? number
----@field own_dead? string Takes its dead letter if the queue names no other queue.
+M.REMEMBER = queue_values.RULES.remember.default -- seconds for which an id stays known, as queue:put has it
 
 ---@class holt.ExportedResult
 ---@field number integer Of its job.
@@ -77,75 +49,43 @@ M.REMEMBER = 24 * 3600 -- seconds for which an id stays known, as queue:put has 
 
 --- Fields ------------------------------------------------------------------------------------------------------------
 
----@param min integer
----@param max integer
+---@param field holt.JobField|table
 ---@return holt.FieldRule
-local function whole(min, max)
+local function rule_of(field)
+  if field[1] == "seconds" then
+    return seconds(field.is_time and "seconds since 1970" or "seconds")
+  elseif field[1] == "integer" then
+    return function(value)
+      if math.type(value) ~= "integer" or value < field.min or value > field.max then
+        return ("is a whole number from %d to %d"):format(field.min, field.max)
+      end
+    end
+  end
   return function(value)
-    if math.type(value) ~= "integer" or value < min or value > max then
-      return ("is a whole number from %d to %d"):format(min, max)
+    if type(value) ~= "string" or #value > field.bytes or (field.is_name and value:find("\0", 1, true)) then
+      return ("is a text of at most %d bytes%s"):format(field.bytes, field.is_name and " and no zero byte" or "")
     end
   end
 end
 
----@param max integer
----@param is_name? boolean
----@return holt.FieldRule
-local function text(max, is_name)
-  return function(value)
-    if type(value) ~= "string" or #value > max or (is_name and value:find("\0", 1, true)) then
-      return ("is a text of at most %d bytes%s"):format(max, is_name and " and no zero byte" or "")
-    end
-  end
-end
-
+---For the fields of a job, and for the other fields of an export.
 ---@type table<string, holt.FieldRule>
-M.RULES = {
-  number = whole(0, NUMBER_MAX),
-  origin_number = whole(0, NUMBER_MAX),
-  next = whole(0, NUMBER_MAX),
-  priority = whole(-100, 100),
-  attempts = whole(0, 0xFFFFFFFF),
-  delay = seconds("seconds"),
-  age = seconds("seconds"),
-  remember = seconds("seconds"),
-  ttl = seconds("seconds"),
-  resumes_in = seconds("seconds"),
-  at = seconds("seconds since 1970"),
-  expires_at = seconds("seconds since 1970"),
-  state = text(16),
-  key = text(1024, true),
-  id = text(1024),
-  worker_id = text(1024),
-  idempotency_key = text(255),
-  tenant = text(core.constants.limit.tenant),
-  seconds = seconds("seconds"),
-  error = text(65535),
-  traceback = text(65535),
-  from = text(255, true),
-  reply = text(255, true),
-  own_attempts = whole(0, 0xFFFFFFFF),
-  own_backoff_min = seconds("seconds"),
-  own_backoff_max = seconds("seconds"),
-  own_dead = text(255, true),
-  keep = seconds("seconds"),
-  started = seconds("seconds since 1970"),
-  duration = seconds("seconds"),
-  node = text(255),
-  worker = text(255),
-  traceparent = text(65535),
-  tracestate = text(65535),
-}
+M.RULES = fields.by_name(fields.JOB, rule_of)
+for _, name in ipairs({ "ttl", "resumes_in", "seconds", "keep", "duration" }) do
+  M.RULES[name] = seconds("seconds")
+end
+M.RULES.next, M.RULES.started = M.RULES.number, M.RULES.at
+M.RULES.node, M.RULES.worker = rule_of({ "string", bytes = 255 }), rule_of({ "string", bytes = 255 })
 
 ---@param given any
 ---@param needed string
----@param fields string[]
+---@param names string[]
 ---@return string|nil
-local function fields_problem(given, needed, fields)
+local function fields_problem(given, needed, names)
   if type(given) ~= "table" or given[needed] == nil then
     return ("must be a table with '%s'"):format(needed)
   end
-  for _, name in ipairs(fields) do
+  for _, name in ipairs(names) do
     local wrong = given[name] ~= nil and M.RULES[name](given[name])
     if wrong then
       return ("is wrong: '%s' %s"):format(name, wrong)
@@ -170,10 +110,25 @@ function M.RULES.history(list)
   end
 end
 
----The fields of a job besides its body, in the order of an export.
-M.JOB_FIELDS = { "priority", "key", "id", "tenant", "reply", "delay", "at", "number", "state", "attempts", "age", "from", "error",
-  "traceback", "origin_number", "worker_id", "idempotency_key", "own_attempts", "own_backoff_min", "own_backoff_max", "own_dead",
-  "expires_at", "nonce", "traceparent", "tracestate" }
+local EXPORTED = lists.filter(fields.JOB, function(field) return not field.is_transient and field[1] ~= "table" end)
+
+---The fields of a job besides its body and history, in the order of an export.
+M.JOB_FIELDS = lists.pluck(EXPORTED, "name")
+
+local NOT_PUSHED = fields.with(fields.JOB, "needs")
+
+---The least operation that makes this job, apart from its identity and age.
+---@param job holt.ExportedJob
+---@return "push"|"put"|"put_back"
+function M.needs(job)
+  local least = "push"
+  for _, field in ipairs(NOT_PUSHED) do
+    if job[field.name] and least ~= "put_back" then
+      least = field.needs --[[@as "put"|"put_back"]]
+    end
+  end
+  return least
+end
 
 --- Reading -----------------------------------------------------------------------------------------------------------
 
@@ -182,6 +137,13 @@ M.JOB_FIELDS = { "priority", "key", "id", "tenant", "reply", "delay", "at", "num
 local function unless_zero(value)
   return value ~= 0 and value or nil
 end
+
+---How a stored value is exported, by the name of its field, or else by its type.
+---@type table<string, fun(value: any): any>
+local EXPORTS = { priority = unless_zero, attempts = unless_zero, seconds = seconds_of }
+EXPORTS.own_backoff_min = function(count) return count / 1000 end
+EXPORTS.own_backoff_max = EXPORTS.own_backoff_min
+EXPORTS.nonce = function(nonce) return ("%016x"):format(nonce) end
 
 ---The attempts of a job.
 ---@param job holt.StoredJob
@@ -220,34 +182,16 @@ function M.next_jobs(view, now)
   end
   local list = {}
   for i, job in ipairs(stored) do
-    list[i] = {
-      body = job.bytes,
-      number = job.number,
-      state = job.state,
-      priority = unless_zero(job.priority),
-      attempts = unless_zero(job.attempts),
-      delay = seconds_of(job.delay_ms),
-      at = seconds_of(job.at_ms),
-      expires_at = seconds_of(job.expires_ms),
-      nonce = job.nonce and ("%016x"):format(job.nonce),
-      age = seconds_of(job.age_ms),
-      key = job.key,
-      id = job.id,
-      tenant = job.tenant,
-      reply = job.reply,
-      own_attempts = job.own_attempts,
-      own_backoff_min = job.own_backoff_min_ms and job.own_backoff_min_ms / 1000,
-      own_backoff_max = job.own_backoff_max_ms and job.own_backoff_max_ms / 1000,
-      own_dead = job.own_dead,
-      error = job.error,
-      traceback = job.traceback,
-      from = job.from,
-      origin_number = job.origin_number,
-      worker_id = job.worker_id,
-      idempotency_key = job.idempotency_key,
-      history = M.history_of(job, now),
-    }
-    trace_fields.add_headers(list[i], job.trace_context)
+    local entry = { body = job.bytes, history = M.history_of(job, now) }
+    for _, field in ipairs(EXPORTED) do
+      local value, convert = job[field.stored or field.name], EXPORTS[field.name] or EXPORTS[field[1]]
+      if value and convert then
+        value = convert(value)
+      end
+      entry[field.name] = value
+    end
+    list[i] = entry
+    trace_fields.add_headers(entry, job.trace_context)
     local limit = seconds_of(job.limit_ms)
     if limit and now + limit < list[i].at then -- An export has one end for each wait, so it takes the earlier one.
       list[i].delay, list[i].at = limit, nil
@@ -299,6 +243,14 @@ function M.identify(job, hold_ms, version)
   end
 end
 
+---An operation of `core` without its version, and with its arguments as a list.
+---@param op integer
+---@return integer op
+---@return table arguments
+function M.listed(_, op, ...)
+  return op, { ... }
+end
+
 ---The operation that puts a job back, and its arguments. Version 2 has only the options of `put`; before 4 a tenant is refused.
 ---@param job holt.ExportedJob
 ---@param version integer Of the shared objects, which the operations keep to.
@@ -306,19 +258,15 @@ end
 ---@return integer op
 ---@return table|false arguments
 function M.put_back(job, version, now)
-  local op = object.ops("queue")
-  local priority, key, id = job.priority or 0, job.key or "", job.id or ""
-  local tenant = job.tenant ~= "" and job.tenant or nil
-  if tenant or version >= 3 then
-    local code = tenant and op.put_back_for or op.put_back
-    return code, { job.number or 0, priority, job.attempts or 0, ms(job.delay), job.delay and 0 or ms(job.at), ms(job.age),
-      key, id, job.error or "", job.traceback or "", job.from or "", tenant }
+  if version >= 3 or (job.tenant or "") ~= "" then
+    return M.listed(core.put_back_operation(job, ms(job.delay), not job.delay and ms(job.at) or nil, ms(job.age)))
   end
+  local priority, key, id = job.priority or 0, job.key or "", job.id or ""
   local delay = ms(job.delay or job.at and job.at - now)
   if delay == 0 and priority == 0 and key == "" and id == "" then
-    return op.push, false
+    return object.ops("queue").push, false
   end
-  return op.put, { delay, priority, ms(M.REMEMBER), key, not job.from and id or "" }
+  return M.listed(core.put_operation({ priority = priority, key = key, id = not job.from and id }, delay))
 end
 
 ---The operation that follows that one if the job has a reply, as { op, arguments }. Before version 4 it is refused.
@@ -345,6 +293,13 @@ function M.settings_of(about)
   return about.settings and next(about.settings) and queue_values.options(about.settings), seconds_of(about.pause_ms)
 end
 
+---@param declared any That field of an export.
+---@return holt.QueueStep[] Empty if it is invalid.
+local function declarations_back(declared)
+  local digests = type(declared) == "string" and core.from_base64(declared)
+  return queue_values.declarations(core.declare_back_operation, digests or "")
+end
+
 ---What is wrong with these fields of an export, or nil.
 ---@param name string Of the queue.
 ---@param given { settings: any, resumes_in: any, declared: any }
@@ -353,7 +308,7 @@ function M.settings_problem(name, given)
   local wrong = given.resumes_in ~= nil and M.RULES.resumes_in(given.resumes_in)
   if wrong then
     return "'resumes_in' " .. wrong
-  elseif given.declared ~= nil and not queue_values.digests_of(given.declared) then
+  elseif given.declared ~= nil and not declarations_back(given.declared)[1] then
     return "'declared' is not as an export has written it; leave it out"
   elseif given.settings ~= nil then
     wrong = type(given.settings) ~= "table" and "it must have options by name" or queue_values.problem(name, given.settings, true)
@@ -366,20 +321,10 @@ end
 ---@param version integer Of the shared objects.
 ---@return table[]
 function M.settings_back(given, version)
-  local op, list = object.ops("queue"), {}
-  for i, args in ipairs(given.settings and queue_values.operations(queue_values.of(given.settings), true) or {}) do
-    list[i] = { op = op.configure, args = args }
-  end
-  local more = given.settings and queue_values.more_operation(queue_values.of(given.settings), version >= MORE_OPTIONS_VERSION)
-  if more then
-    list[#list + 1] = { op = op.configure_more, args = more }
-  end
-  local digests, more_digests = queue_values.digests_of(given.declared)
-  if digests and version >= 5 then
-    list[#list + 1] = { op = op.declare_back, args = { digests } }
-  end
-  if more_digests and version >= MORE_OPTIONS_VERSION then
-    list[#list + 1] = { op = op.declare_back_more, args = { more_digests } }
+  local op = object.ops("queue")
+  local list = given.settings and queue_values.configuration(queue_values.of(given.settings), version) or {}
+  for _, step in ipairs(declarations_back(given.declared)) do
+    list[#list + 1] = step.version <= version and step or nil
   end
   if given.resumes_in then
     list[#list + 1] = { op = op.pause, args = { 0 } }
@@ -512,14 +457,6 @@ local function chosen_jobs(queue, given)
   return is_edited and table.move(later, 1, #later, #list + 1, list) or given.jobs or {}
 end
 
--- Whether `push` makes this job, apart from its number and age.
----@param job holt.ExportedJob
----@return boolean
-local function is_plain(job)
-  return not (job.priority or job.attempts or job.delay or job.at or job.key or job.id or job.error or job.traceback or job.from
-    or job.tenant or job.history or job.reply or job.expires_at)
-end
-
 -- Whether the operation that identifies `previous` can cover `job` too.
 ---@param job holt.ExportedJob
 ---@param previous holt.ExportedJob
@@ -577,7 +514,7 @@ function M.import_jobs(queue, given, version)
   for _, job in ipairs(jobs) do
     identity = add_identity(list, job, version, identity)
     local code, args = op.push, false ---@type integer, table|false
-    if not is_plain(job) or (job.age and #jobs <= AGES_MAX) then
+    if M.needs(job) ~= "push" or (job.age and #jobs <= AGES_MAX) then
       code, args = M.put_back(job, version, clock.now(queue.node))
     elseif not identity and (job.number or 0) > expected and version >= 3 then
       list[#list + 1] = { op = op.skip_to, args = { job.number } }

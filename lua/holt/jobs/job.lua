@@ -342,7 +342,7 @@ function Job:ack(opts)
     return ack_by_options(self, opts)
   end
   local queue = self.queue
-  local done, err = core.object_apply(queue[1], OP.ack, core.cap_timeout(queue.timeout), nil, self.number, self.fence)
+  local done, err = core.object_apply(queue[1], OP.ack, core.cap_timeout(queue.timeout), nil, nil, self.number, self.fence)
   if not done then
     return note_unknown(self, object.applied(acknowledged, self, done, err))
   end

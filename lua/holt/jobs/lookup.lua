@@ -4,6 +4,7 @@ local arguments = require("holt.util.arguments")
 local clock = require("holt.cluster.clock")
 local contents = require("holt.jobs.contents")
 local core = require("holt.core")
+local fields = require("holt.jobs.fields")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
@@ -11,6 +12,7 @@ local trace_fields = require("holt.jobs.trace_fields")
 
 local M = {}
 
+local SHOWN = fields.with(fields.JOB, "shown")
 local NO_NUMBER = core.constants.job.none
 local ID_MAX = core.constants.limit.job_text -- bytes; a longer text names no job
 local PAGE_BYTES = 16 * 1024
@@ -133,29 +135,14 @@ function M.info_of(job, name, holder, now)
       running_at = ("%s/%s"):format(last.node or "", last.worker)
     end
   end
-  local info = {
-    id = job.id or tostring(job.number),
-    number = job.number,
-    queue = holder or name,
-    state = holder and "dead" or job.state,
-    priority = job.priority,
-    attempts = job.attempts,
-    key = job.key,
-    tenant = job.tenant,
-    reply = job.reply,
-    error = job.error,
-    traceback = job.traceback,
-    from = job.from,
-    origin_number = job.origin_number,
-    worker_id = job.worker_id ~= job.id and job.worker_id or nil,
-    age = M.seconds(job.age_ms),
-    delay = M.seconds(job.delay_ms),
-    at = M.seconds(job.at_ms),
-    expires_at = M.seconds(job.expires_ms),
-    lease = M.seconds(job.lease_ms),
-    holder = running_at,
-    history = contents.history_of(job, now, true),
-  }
+  local info = { queue = holder or name, lease = M.seconds(job.lease_ms), holder = running_at,
+    state = holder and "dead" or job.state, history = contents.history_of(job, now, true) }
+  for _, field in ipairs(SHOWN) do
+    local value = job[field.stored or field.name]
+    info[field.name] = field[1] == "seconds" and M.seconds(value) or value
+  end
+  info.id = job.id or tostring(job.number)
+  info.worker_id = job.worker_id ~= job.id and job.worker_id or nil
   trace_fields.add(info, job.trace_context)
   return info
 end

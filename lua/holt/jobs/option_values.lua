@@ -1,42 +1,48 @@
 --- The options of a queue that can be stored, as scripts write them and as the cluster has them. Pure.
 -- @module holt.jobs.option_values
+local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
-local lists = require("holt.util.lists")
+local fields = require("holt.jobs.fields")
 local options = require("holt.util.options")
+local tables = require("holt.util.tables")
 
 local M = {}
 
-local PLACES = core.constants.queue_option
-local MORE_PLACES = core.constants.more_option
-local NAMES = lists.keys(PLACES)
-local DIGESTS_BYTES = 4 * #NAMES
-local NONE = core.constants.job.none
 local SLACK = core.constants.job.rate_slack_ms / 1000
-local NAME_MAX, RATE_MAX, FAR = 255, 0xFFFFFFFF, 1e12
-local TIMES = { "visibility", "timeout", "remember", "keep" }
-local IS_UNSCALED = { dead = true, attempts = true, tenant_workers = true, concurrency = true }
+local NAME_MAX, RATE_MAX = 255, 0xFFFFFFFF
 
-M.BACKOFF_MIN, M.BACKOFF_MAX = defaults.backoff.min, defaults.backoff.max
+local BACKOFF_MIN, BACKOFF_MAX = defaults.backoff.min, defaults.backoff.max
 
----By the names of enum holt_queue_option and holt_more_option. Times are milliseconds, and rates are jobs in a thousand seconds.
----False removes an option.
+---The first version of the cluster that stores options.
+M.FIRST_VERSION = 4
+
+---By the names that the options have in C. Times are milliseconds, and rates are jobs in a thousand seconds. False removes an option.
 ---@alias holt.QueueValues table<string, any>
 
----@type table<string, holt.OptionRule>
-M.RULES = {
-  visibility = { "seconds", min = 0.05 },
-  timeout = { "seconds", min = 0.001 },
-  attempts = { "integer", min = 1, max = 1000000000 },
-  backoff = { "seconds|table" },
-  dead = { "string" },
-  rate = { "number", min = 0.001 },
-  concurrency = { "integer", min = 1, max = 1000000000 },
-  remember = { "seconds" },
-  keep = { "seconds" },
-  per_tenant = { "table", example = "{ workers = 4, rate = 10 }" },
-}
-local TENANT_RULES = { workers = { "integer", min = 1, max = 1000000000 }, rate = M.RULES.rate }
+---@alias holt.QueueStep { version: integer, op: integer, args: any[] } An operation, with the first version that has it.
+
+---@type table<string, holt.QueueOption>
+M.RULES = fields.by_name(fields.OPTIONS)
+
+---Each value that the cluster stores: an option, or a part of the option `whole`.
+---@type (holt.QueueOption|{ stored: string, number: integer, whole?: holt.QueueOption })[]
+M.STORED = {}
+for _, option in ipairs(fields.OPTIONS) do
+  for _, part in ipairs(option.parts or { option }) do
+    table.insert(M.STORED, tables.merged(part, { stored = part.stored or part.name, whole = option.parts and option }))
+  end
+end
+
+local IN_COMMANDS = table.move(M.STORED, 1, #M.STORED, 1, {}) -- Their order in a command.
+table.sort(IN_COMMANDS, function(a, b)
+  if a.version ~= b.version then
+    return a.version < b.version
+  end
+  return a.stored < b.stored
+end)
+
+local TENANT_RULES = fields.by_name(assert(M.RULES.per_tenant.parts))
 
 ---@param given table
 ---@param rules table<string, holt.OptionRule>
@@ -68,7 +74,7 @@ function M.problem(name, given, is_change)
   end
   local backoff = given.backoff
   if type(backoff) == "table" then
-    local min, max = backoff.min or M.BACKOFF_MIN, backoff.max or M.BACKOFF_MAX
+    local min, max = backoff.min or BACKOFF_MIN, backoff.max or BACKOFF_MAX
     if type(min) ~= "number" or type(max) ~= "number" or not (min >= 0 and max >= 0) then -- luacheck: ignore 581 (NaN)
       return "option 'backoff' is a number of seconds, or { min = 1, max = 300 }"
     elseif max < min then
@@ -85,135 +91,103 @@ function M.problem(name, given, is_change)
   return problem and "option 'backoff': " .. problem or nil
 end
 
----Seconds as milliseconds, rounded up unless the rest is an error of the float.
----@param seconds number
----@return integer
-function M.ms(seconds)
-  return seconds > 0 and math.max(1, math.ceil(math.min(seconds, FAR) * 1000 - 0.01)) or 0
+---A value in the unit of the cluster. Nil and false stay.
+---@param option holt.QueueOption
+---@param value any
+---@return any
+local function stored_value(option, value)
+  if not value or option[1] == "string" then
+    return value
+  elseif option[1] == "seconds" then
+    return contents.ms(value)
+  elseif option[1] == "number" then
+    return math.max(1, math.floor(math.min(value * 1000 + 0.5, RATE_MAX)))
+  end
+  return math.tointeger(value)
 end
 
----@param rate number|false|nil
----@return integer|false|nil
-local function rate_of(rate)
-  return rate and math.max(1, math.floor(math.min(rate * 1000 + 0.5, RATE_MAX)))
+---The reverse: a stored value in the unit that a script uses.
+---@param option holt.QueueOption
+---@param value any
+---@return any
+function M.shown(option, value)
+  if option[1] == "string" or option[1] == "integer" then
+    return value
+  end
+  return value % 1000 == 0 and value // 1000 or value / 1000
+end
+
+---@param backoff number|{ min?: number, max?: number }
+---@return { min: number, max: number }
+local function both_ends(backoff)
+  local ends = type(backoff) == "table" and backoff or { min = backoff }
+  local min = ends.min or BACKOFF_MIN
+  return { min = min, max = ends.max or math.max(min, BACKOFF_MAX) }
 end
 
 ---The values of the options that `given` names.
 ---@param given table
 ---@return holt.QueueValues
 function M.of(given)
-  local values = { attempts = given.attempts and math.tointeger(given.attempts), dead = given.dead, rate = rate_of(given.rate) }
-  values.concurrency = given.concurrency and math.tointeger(given.concurrency)
-  for _, name in ipairs(TIMES) do
-    values[name] = given[name] and M.ms(given[name])
+  local values = {}
+  for _, option in ipairs(M.STORED) do
+    local value = given[(option.whole or option).name]
+    if value and option.whole then
+      value = (option.whole.name == "backoff" and both_ends(value) or value)[option.name]
+    end
+    values[option.stored] = stored_value(option, value)
   end
-  local backoff, tenant = given.backoff, given.per_tenant
-  if backoff then
-    backoff = type(backoff) == "table" and backoff or { min = backoff }
-    local min = backoff.min or M.BACKOFF_MIN
-    values.backoff_min, values.backoff_max = M.ms(min), M.ms(backoff.max or math.max(min, M.BACKOFF_MAX))
-  else
-    values.backoff_min, values.backoff_max = backoff, backoff
-  end
-  values.tenant_workers, values.tenant_rate = tenant and tenant.workers and math.tointeger(tenant.workers), tenant and rate_of(tenant.rate)
   return values
-end
-
----@param count? integer
----@return number|nil
-local function thousandth(count)
-  return count and (count % 1000 == 0 and count // 1000 or count / 1000)
 end
 
 ---The reverse of `of`.
 ---@param values holt.QueueValues
 ---@return holt.StoredQueueOptions
 function M.options(values)
-  local given = { attempts = values.attempts, dead = values.dead, rate = thousandth(values.rate), concurrency = values.concurrency }
-  for _, name in ipairs(TIMES) do
-    given[name] = thousandth(values[name])
+  local given = {}
+  for _, option in ipairs(M.STORED) do
+    local value, whole = values[option.stored], option.whole
+    if value and whole then
+      given[whole.name] = given[whole.name] or {}
+      given[whole.name][option.name] = M.shown(option, value)
+    elseif value then
+      given[option.name] = M.shown(option, value)
+    end
   end
-  given.backoff = values.backoff_min and { min = thousandth(values.backoff_min), max = thousandth(values.backoff_max) }
-  given.per_tenant = (values.tenant_workers or values.tenant_rate)
-    and { workers = values.tenant_workers, rate = thousandth(values.tenant_rate) }
   return given
 end
 
----One stored value in the unit that a script uses.
----@param name string
----@param value any
----@return any
-function M.shown(name, value)
-  if IS_UNSCALED[name] then
-    return value
-  end
-  return thousandth(value)
+---@param steps holt.QueueStep[]
+---@param version? integer Nothing is added without it.
+local function add_step(steps, version, op, ...)
+  steps[#steps + 1] = version and { version = version, op = op, args = { ... } }
 end
 
----The arguments of the operations `configure` that store these values.
+---The operations that store these values.
 ---@param values holt.QueueValues
----@param is_whole? boolean They also remove all other options.
----@return table[]
-function M.operations(values, is_whole)
-  local list = {}
-  for _, name in ipairs(NAMES) do
-    local value = values[name]
-    if value ~= nil or is_whole then
-      list[#list + 1] = name == "dead" and { PLACES[name], 0, value or "" } or { PLACES[name], value or NONE, "" }
+---@param version? integer They also remove all other options that this version has.
+---@return holt.QueueStep[]
+function M.configuration(values, version)
+  local steps = {}
+  for _, option in ipairs(IN_COMMANDS) do
+    if values[option.stored] ~= nil or option.version <= (version or 0) then
+      add_step(steps, core.configure_operation(values, option.number))
     end
   end
-  return list
+  return steps
 end
 
----The arguments of the operation `configure_more` for these values; nil if they need none.
----@param values holt.QueueValues
----@param is_whole? boolean
----@return table|nil
-function M.more_operation(values, is_whole)
-  if values.concurrency ~= nil or is_whole then
-    return { MORE_PLACES.concurrency, values.concurrency or NONE }
+---The operations of `core.declare_operation` or `core.declare_back_operation`, the oldest first.
+---@param operation function
+---@param subject holt.QueueValues|string
+---@param ... any Its arguments behind the page.
+---@return holt.QueueStep[]
+function M.declarations(operation, subject, ...)
+  local steps = {}
+  for page = 0, core.constants.job.option_pages - 1 do
+    add_step(steps, operation(subject, page, ...))
   end
-end
-
----The second text of the operation `declare_more`; nil if the values need none.
----@param values holt.QueueValues
----@return string|nil
-function M.more_declaration(values)
-  if not values.concurrency then
-    return nil
-  end
-  local numbers = {}
-  for place = 0, PLACES.dead - 1 do
-    numbers[place + 1] = string.pack("<i8", place == MORE_PLACES.concurrency and values.concurrency or NONE)
-  end
-  return table.concat(numbers)
-end
-
----The first two texts of the operation `declare`.
----@param values holt.QueueValues
----@return string dead
----@return string numbers
-function M.declaration(values)
-  local numbers = {}
-  for name, place in pairs(PLACES) do
-    if name ~= "dead" then
-      numbers[place + 1] = string.pack("<i8", values[name] or NONE)
-    end
-  end
-  return values.dead or "", table.concat(numbers)
-end
-
----The text of the operation `declare_back` for the field `declared` of an export; nil if that is invalid.
----@param declared any
----@return string|nil
----@return string? more For `declare_back_more`.
-function M.digests_of(declared)
-  local bytes = type(declared) == "string" and core.from_base64(declared)
-  if bytes and #bytes == DIGESTS_BYTES then
-    return bytes
-  elseif bytes and #bytes == 2 * DIGESTS_BYTES then
-    return bytes:sub(1, DIGESTS_BYTES), bytes:sub(DIGESTS_BYTES + 1)
-  end
+  return steps
 end
 
 ---The seconds between two jobs that the cluster sustains at a rate (jobs/rate.c); 0 for no rate.

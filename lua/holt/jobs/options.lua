@@ -10,6 +10,7 @@
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
+local fields = require("holt.jobs.fields")
 local initial = require("holt.objects.initial")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
@@ -21,8 +22,8 @@ local values = require("holt.jobs.option_values")
 
 local M = {}
 
-local OP = object.ops("queue")
-local VISIBILITY_MS, REMEMBER_MS = defaults.queue.visibility * 1000, core.constants.job.remember_ms
+local ms = require("holt.objects.contents").ms
+local VISIBILITY_MS = defaults.queue.visibility * 1000
 local HAS_STAMP = math.mininteger -- HOLT_PACE_HAS_STAMP
 local LASTING = { wrong_kind = true, option_conflict = true, denied = true, limit = true } -- trying again does not help
 local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while the cluster is too old or too full
@@ -48,16 +49,15 @@ local function make_policy(queue, stored)
     tables.assign(all, stored)
   end
   local rate = (stored or all).rate or 0
-  local own_rate, remember = stored and 0 or rate, all.remember or REMEMBER_MS
+  local own_rate = stored and 0 or rate
   queue.policy = {
     visibility = (all.visibility or VISIBILITY_MS) / 1000,
     visibility_ms = all.visibility or VISIBILITY_MS,
     timeout = all.timeout and all.timeout / 1000,
     attempts = all.attempts or 0,
-    min = all.backoff_min or values.ms(values.BACKOFF_MIN),
-    max = all.backoff_max or values.ms(values.BACKOFF_MAX),
+    min = all.backoff_min or ms(defaults.backoff.min),
+    max = all.backoff_max or ms(defaults.backoff.max),
     dead = all.dead or (all.attempts and queue.name .. ".dead") or "",
-    remember = remember / 1000,
     keep = all.keep and all.keep / 1000,
     interval = values.interval(rate),
     -- The number `pace` of a reserve. Before version 4 the cluster takes all of it for a rate.
@@ -68,14 +68,18 @@ local function make_policy(queue, stored)
   end
 end
 
----The number `remember` of a put. The usual time stands for that of the stored options, so a put that names it adds a millisecond.
+---For how long a put has its id remembered; nil if that is left to the stored options.
 ---@param queue holt.Queue
 ---@param seconds? number Of the put.
----@return integer
+---@return integer|nil
 function M.remember_ms(queue, seconds)
   local settings = queue.settings
-  local asked = seconds and values.ms(seconds) or settings.own.remember or (settings.stamp or 0) == 0 and settings.fallback.remember
-  return asked == REMEMBER_MS and asked + 1 or asked or REMEMBER_MS
+  if seconds then
+    return ms(seconds)
+  elseif (settings.stamp or 0) ~= 0 then
+    return settings.own.remember
+  end
+  return settings.own.remember or settings.fallback.remember
 end
 
 ---The figures of the queue, of which a producer gets only `stamp` and `settings`.
@@ -124,19 +128,15 @@ end
 --- Storing ------------------------------------------------------------------------------------------------------------
 
 ---@param queue holt.Queue
----@param changes holt.QueueValues
+---@param steps holt.QueueStep[]
 ---@param deadline number
 ---@param fence? integer
 ---@return true|nil
 ---@return holt.Error? err
-local function write(queue, changes, deadline, fence)
+local function write(queue, steps, deadline, fence)
   local conditions, ops = object.fenced(queue, fence)
-  for _, args in ipairs(values.operations(changes)) do
-    table.move({ 1, OP.configure, false, false, args }, 1, 5, #ops + 1, ops)
-  end
-  local more = values.more_operation(changes)
-  if more then
-    table.move({ 1, OP.configure_more, false, false, more }, 1, 5, #ops + 1, ops)
+  for _, step in ipairs(steps) do
+    table.move({ 1, step.op, false, false, step.args }, 1, 5, #ops + 1, ops)
   end
   if not ops[1] then
     return true
@@ -166,37 +166,36 @@ local function differences(queue, figures)
 end
 
 ---@param queue holt.Queue
----@return true|nil
----@return holt.Error? err
-local function declare(queue)
-  local node, dead, numbers = queue.node, values.declaration(queue.settings.own)
-  local is_known, err = node.backend.has_declaration(queue, dead, numbers, node.name)
-  if is_known or err then
-    return is_known or nil, err
-  end
-  local args = { node.backend.holds_state(node) and 1 or 0, dead, numbers, node.name }
-  local ok, problem = object.submit(node, core.now() + queue.timeout, false, { queue[1] }, {}, { 1, OP.declare, false, false, args })
-  if not ok then
-    return nil, problem
-  end
-  return true
+---@param step holt.QueueStep
+---@return boolean|nil ok
+---@return any err
+local function submit(queue, step)
+  local ok, err = object.submit(queue.node, core.now() + queue.timeout, false, { queue[1] }, {}, { 1, step.op, false, false, step.args })
+  return ok, not ok and err or nil
 end
 
----Declare the options of version 6. They have a command of their own, so that an older cluster stores the others.
+---Each operation has a command of its own, so that an older cluster stores the options that it knows.
 ---@param queue holt.Queue
----@return true|nil
+---@param changes holt.QueueValues For a cluster that has no declarations.
+---@return boolean|nil ok
 ---@return holt.Error? err
-local function declare_more(queue)
-  local node, numbers = queue.node, values.more_declaration(queue.settings.own)
-  if not numbers then
-    return true
+local function declare(queue, changes)
+  local node = queue.node
+  local steps = values.declarations(core.declare_operation, queue.settings.own, node.name, node.backend.holds_state(node))
+  local ok, err = node.backend.has_declaration(queue, table.unpack(steps[1].args, 2))
+  if not ok and not err then
+    ok, err = submit(queue, steps[1])
   end
-  local args = { node.backend.holds_state(node) and 1 or 0, "", numbers, node.name }
-  local ok, err = object.submit(node, core.now() + queue.timeout, false, { queue[1] }, {}, { 1, OP.declare_more, false, false, args })
-  if not ok then
-    return nil, err
+  if err and err.code == "wrong_version" then
+    local oldest = lists.filter(values.configuration(changes), function(step) return step.version == values.FIRST_VERSION end)
+    ok, err = write(queue, oldest, core.now() + queue.timeout)
   end
-  return true
+  for i = 2, #steps do
+    if ok then
+      ok, err = submit(queue, steps[i])
+    end
+  end
+  return ok, err
 end
 
 ---Log the stored values that a declaration has replaced, and those that it has left.
@@ -210,7 +209,8 @@ local function tell_overridden(queue, before)
   local kept, stored, replaced = differences(queue, figures), before.settings or {}, {}
   for _, name in ipairs(lists.keys(differences(queue, before))) do
     if stored[name] ~= nil and kept[name] == nil then
-      local old, new = values.shown(name, stored[name]), values.shown(name, queue.settings.own[name])
+      local option = assert(lists.find_by(values.STORED, "stored", name))
+      local old, new = values.shown(option, stored[name]), values.shown(option, queue.settings.own[name])
       replaced[#replaced + 1] = ("%s from %s to %s"):format(name, old, new)
     end
   end
@@ -226,7 +226,7 @@ local function tell_overridden(queue, before)
 end
 
 ---@param queue holt.Queue
----@return true|nil
+---@return boolean|nil
 ---@return holt.Error? err
 local function store_own(queue)
   local ok, problem = core.cluster_wait(queue.node, "barrier", queue.timeout)
@@ -240,15 +240,7 @@ local function store_own(queue)
     return errors.fail("wrong_version", "a member runs an older holt, which stores no options; update that member")
   end
   local changes = differences(queue, figures)
-  ok, err = declare(queue)
-  if err and err.code == "wrong_version" then
-    local older = tables.merged(changes)
-    older.concurrency = nil
-    ok, err = write(queue, older, core.now() + queue.timeout)
-  end
-  if ok then
-    ok, err = declare_more(queue)
-  end
+  ok, err = declare(queue, changes)
   local code = err and err.code
   if not next(changes) and (code == "denied" or code == "full") then -- The queue has these options already.
     return true
@@ -264,9 +256,10 @@ end
 ---@param release fun()
 local function persist(queue, run, release)
   local _ <close> = quota.use_reserve()
-  local own, has_warned = queue.settings.own, false
-  local has_limits = own.concurrency or own.tenant_workers or own.tenant_rate
-  local needs_store = own.keep or has_limits
+  local has_warned, needs_store = false, false
+  for _, option in ipairs(fields.with(values.STORED, "needs_store")) do
+    needs_store = needs_store or queue.settings.own[option.stored]
+  end
   while queue.settings.run == run and not queue.closed and queue.node:is_open() do
     local ok, err = core.cluster_wait(queue.node, "ready", 60)
     if ok then
@@ -383,7 +376,7 @@ function M.extend(Queue)
     if self.closed then
       return object.fail(self, "closed", "this handle is closed")
     end
-    return write(self, values.of(changes), core.now() + left, opts.fence)
+    return write(self, values.configuration(values.of(changes)), core.now() + left, opts.fence)
   end
 end
 

@@ -4,13 +4,14 @@ local clock = require("holt.cluster.clock")
 local codecs = require("holt.objects.codecs")
 local contents = require("holt.jobs.contents")
 local core = require("holt.core")
-local defaults = require("holt.util.defaults")
+local fields = require("holt.jobs.fields")
 local jobs = require("holt.jobs.job")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
 local spans = require("holt.jobs.spans")
+local tables = require("holt.util.tables")
 local tenants = require("holt.jobs.tenants")
 local trace = require("holt.trace")
 
@@ -22,20 +23,8 @@ local NAME_MAX = 255 -- bytes of the name of a queue
 local REPLY_CODECS = codecs.agreement(codecs.raw, codecs.msgpack)
 local ms = jobs.ms
 
-local PUT_RULES = {
-  delay = { "seconds" },
-  at = { "seconds" },
-  expires = { "seconds" },
-  expires_at = { "seconds" },
-  priority = { "integer", min = -100, max = 100 },
-  key = { "string" },
-  id = { "string" },
-  tenant = { "string" },
-  reply = { "string|table" },
-  remember = { "seconds" },
-  timeout = { "seconds" },
-  fence = { "integer" },
-}
+local PUT_RULES = tables.merged(fields.by_name(fields.with(fields.JOB, "is_option")), { timeout = { "seconds" }, fence = { "integer" } })
+local FIRST_VERSION = 2 -- of the cluster that has `put`
 
 -- Warn of a time that is probably not what the script means, once for a handle.
 local function warn_once(queue, method, doubt)
@@ -176,30 +165,25 @@ end
 -- The time of day at which the job expires. It waits for the cluster's time, because the clock of this node may be wrong.
 ---@param queue holt.Queue
 ---@param opts table
----@return integer
+---@return integer|nil
 local function expiry_ms(queue, opts)
+  if (opts.expires or opts.expires_at or math.huge) == math.huge then
+    return nil
+  end
   return math.max(1, ms(opts.expires_at or (must(clock.time(queue.node)) + opts.expires)))
 end
 
----The operation `put`, `put_at`, `put_for` or `put_until` for options that are checked.
+---The operation for options that are checked.
 ---@param queue holt.Queue
 ---@param opts table
 ---@param has_old_members? boolean They know no times of day: `at` becomes a delay.
+---@return integer version The first that has the operation.
 ---@return integer op
 ---@return any ... Its numbers, then its texts.
 function M.operation(queue, opts, has_old_members)
   local delay_ms, at_ms = start_of(queue, opts, has_old_members)
-  local priority, remember_ms = opts.priority or defaults.put.priority, queue_options.remember_ms(queue, opts.remember)
-  local key, id = opts.key or "", opts.id or ""
-  local expiry = opts.expires or opts.expires_at
-  if expiry and expiry < math.huge then
-    return OP.put_until, delay_ms, priority, remember_ms, at_ms or 0, expiry_ms(queue, opts), key, id, opts.tenant or ""
-  elseif opts.tenant then
-    return OP.put_for, delay_ms, priority, remember_ms, at_ms or 0, key, id, opts.tenant
-  elseif at_ms then
-    return OP.put_at, at_ms, priority, remember_ms, key, id
-  end
-  return OP.put, delay_ms, priority, remember_ms, key, id
+  local remember_ms = queue_options.remember_ms(queue, opts.remember)
+  return core.put_operation(opts, delay_ms, at_ms, expiry_ms(queue, opts), remember_ms)
 end
 
 local function numbered(self, done, bytes)
@@ -213,16 +197,16 @@ end
 ---@param replies table|nil
 ---@param timeout number|nil
 ---@param fence integer|nil
+---@param version integer
 ---@param op integer
 ---@return boolean|nil done
 ---@return any number_or_err
-local function send(self, item, context, replies, timeout, fence, op, ...)
-  local is_supported = op == OP.put and self.has_put
+local function send(self, item, context, replies, timeout, fence, version, op, ...)
+  local is_supported = version == FIRST_VERSION and self.has_put
   local is_alone = not replies and not fence
   if is_supported and is_alone and not self.closed then
-    local delay_ms, priority, remember_ms, key, id = ...
     timeout = timeout or core.cap_timeout(self.timeout)
-    return object.applied(numbered, self, core.object_apply(self[1], op, timeout, item, delay_ms, priority, remember_ms, key, id, context))
+    return object.applied(numbered, self, core.object_apply(self[1], op, timeout, item, context, ...))
   end
   local args = { value = item, context = context, numbers = { ... }, reply = replies, also = replies and { OP.reply_to, { replies.name } } }
   return object.change(self, "put", op, { timeout = timeout, fence = fence }, args, function(done, bytes)
@@ -277,7 +261,7 @@ function M.put(self, item, opts)
     end
   end
   if self.has_put and opts == nil and not self.closed then
-    local done, found = core.object_apply(self[1], OP.put, core.cap_timeout(self.timeout), item, 0, 0, 0, "", "", context)
+    local done, found = core.object_apply(self[1], OP.put, core.cap_timeout(self.timeout), item, context)
     if done then
       return true, (core.result_of(OP.put, found --[[@as string]]))
     end

@@ -142,6 +142,7 @@ end
 Queue.internal.export_into = contents.export_jobs
 Queue.internal.check_import = contents.check
 Queue.internal.import_list = contents.import_jobs
+Queue.internal.import_version = require("holt.jobs.fields").VERSION
 
 function Queue.internal.changed(self, type, _, old, new, count, bytes, is_last)
   local events = self.events

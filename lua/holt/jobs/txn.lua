@@ -23,14 +23,13 @@ local PARK_VERSION, NOT_DEAD_VERSION, NO_JOB_VERSION = 5, 5, 6
 --- Jobs that wait -----------------------------------------------------------------------------------------------------
 
 ---@param t holt.TxnRun
----@param op integer
----@return integer op
----@return any ...
-local function wanting(t, op, ...)
-  if op == OP.put_at then
+---@param version integer
+---@return any ... The operation, and its arguments.
+local function wanting(t, version, ...)
+  if version == PUT_AT_VERSION then
     objects.want(t, PUT_AT_VERSION)
   end
-  return op, ...
+  return ...
 end
 
 ---@param t holt.TxnRun
@@ -264,7 +263,7 @@ local function put_owned(t, handle, item, opts, terms, idempotency_key)
   local draft, place = enter(t, handle, "put", QUEUE)
   local replies = assert(puts.check(handle, "t:put", opts))
   enter(t, replies, "put", QUEUE)
-  draft:put(place, handle[1], item, puts.operation(handle, opts))
+  draft:put(place, handle[1], item, select(2, puts.operation(handle, opts)))
   local has_backoff = terms.backoff_min and 1 or 0
   local min, max = terms.backoff_min or 0, terms.backoff_max or 0
   draft:operate(place, OP.own, nil, nil, terms.attempts or 0, has_backoff, min, max, replies.name, terms.dead or "", idempotency_key)

@@ -32,7 +32,7 @@ end
 ---@param value number|nil
 ---@return integer
 function M.ms(value)
-  return value and value > 0 and math.max(1, math.ceil(value * 1000 - 0.01)) or 0
+  return value and value > 0 and math.max(1, math.ceil(math.min(value, FAR) * 1000 - 0.01)) or 0
 end
 
 ---@param ms integer|nil

@@ -320,6 +320,22 @@ function core.lease_has_ended(box, number, fence) end
 ---@type fun(node: holt.Node, name: string, dead: string, numbers: string, declarer: string): boolean|nil, holt.Error?
 function core.queue_has_declaration(node, name, dead, numbers, declarer) end
 
+---This function and the next four give a version, an operation and its arguments: see runtime/binding/objects/job_forms.c.
+---@type fun(job: table, delay_ms?: integer, at_ms?: integer, expires_ms?: integer, remember_ms?: integer): integer, integer, ...
+function core.put_operation(job, delay_ms, at_ms, expires_ms, remember_ms) end
+
+---@type fun(job: table, delay_ms: integer, at_ms: integer|nil, age_ms: integer): integer, integer, ...
+function core.put_back_operation(job, delay_ms, at_ms, age_ms) end
+
+---@type fun(values: holt.QueueValues, option: integer): integer, integer, ...
+function core.configure_operation(values, option) end
+
+---@type fun(values: holt.QueueValues, page: integer, node: string, is_member?: boolean): integer?, integer?, ...
+function core.declare_operation(values, page, node, is_member) end
+
+---@type fun(digests: string, page: integer): integer?, integer?, ...
+function core.declare_back_operation(digests, page) end
+
 ---@param box holt.Box
 ---@param value any
 ---@param is_key? boolean
@@ -434,10 +450,11 @@ function core.command(node, timeout, is_silent, boxes, conditions, operations) e
 ---@param op integer
 ---@param timeout number
 ---@param value any
----@param ... integer|string|nil The numbers of the operation, then its texts, then an optional trace context.
+---@param context? string Of a trace.
+---@param ... integer|string The numbers of the operation, then its texts. Without any, all are 0 and empty.
 ---@return boolean|nil done
 ---@return string|false|holt.Error bytes
-function core.object_apply(box, op, timeout, value, ...) end
+function core.object_apply(box, op, timeout, value, context, ...) end
 
 ---A pop as by `object_write`, for a caller that waits for items. The leader may decline it.
 ---@param box holt.Box
@@ -590,39 +607,6 @@ function core.object_old_keys(box) end
 ---@return any[]|false|nil list false: some of them are not retained.
 ---@return integer|holt.Error upto The revision to continue from; or the oldest revision to start from.
 function core.object_past(box, since, prefix) end
-
----A job as the state machine has it. Times are milliseconds.
----@class holt.StoredJob
----@field position? string In the view that gave it.
----@field bytes string Its body, encoded.
----@field number integer
----@field state "ready"|"waiting"|"delayed"|"leased"
----@field priority integer
----@field attempts integer
----@field key? string
----@field id? string
----@field tenant? string
----@field reply? string
----@field from? string
----@field error? string
----@field traceback? string
----@field origin_number? integer
----@field own_attempts? integer This field and the next three: see runtime/jobs/terms.h.
----@field own_backoff_min_ms? integer
----@field own_backoff_max_ms? integer
----@field own_dead? string
----@field worker_id? string
----@field idempotency_key? string
----@field nonce? integer
----@field trace_context? string
----@field expires_ms? integer
----@field delay_ms? integer
----@field at_ms? integer
----@field limit_ms? integer The longest time that it still waits for `at_ms`.
----@field age_ms? integer
----@field lease_ms? integer
----@field holder? integer
----@field history? { ago_ms: integer, duration_ms: integer, is_running: boolean, node?: string, worker?: string, error?: string }[]
 
 ---@class holt.StoredResult
 ---@field state "pending"|"done"|"failed"|"unknown"

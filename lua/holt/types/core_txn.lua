@@ -12,7 +12,7 @@ function core.draft_new() end
 ---@param name "get"|"set"|"expect"|"discard"|"put"|"ack"|"progress"
 ---@param method function It gets the calls that need checks.
 ---@param job_class? table The methods for jobs need this and the next.
----@param remember_ms? fun(queue: holt.Queue, seconds?: number): integer For how long the queue remembers an id.
+---@param remember_ms? fun(queue: holt.Queue, seconds?: number): integer|nil For how long a put has its id remembered.
 ---@return function
 function core.txn_method(name, method, job_class, remember_ms) end
 

@@ -76,8 +76,8 @@ void holt__binding_reserve_answers(lua_State *L);
 
 /* write.c. The operation without a key whose number is at place `at`; raises if there is none. */
 const struct holt_op_shape *holt__check_op(lua_State *L, const struct lua_object *object, int at);
-/* The numbers and texts of an operation, from place `at` on. Returns the place behind them. */
-int holt__check_op_args(lua_State *L, const struct holt_op_shape *shape, int at, struct holt_op_args *args);
+/* The numbers and texts of an operation, from place `at` on. */
+void holt__check_op_args(lua_State *L, const struct holt_op_shape *shape, int at, struct holt_op_args *args);
 /* Whether the leader may decline a command on this queue: see holt_cluster_claim. The log reports what is
  * wrong with a handle that cannot read its queue. HOLT_ECLOSED with a sentence, else 0. */
 int holt__may_claim(struct lua_object *object, bool *out, struct holt_err *err);

@@ -2,6 +2,7 @@
 #include "access/secret.h"
 #include "binding/objects/object_impl.h"
 #include "collections/turns.h"
+#include "jobs/forms.h"
 
 _Static_assert((int)HOLT_REPLY_KEY_CODEC == (int)HOLT_CODEC_RAW, "a handle can open a queue of replies");
 _Static_assert((int)HOLT_REPLY_VALUE_CODEC == (int)HOLT_CODEC_MSGPACK, "a handle can read a reply");
@@ -24,8 +25,9 @@ static const struct {
     {"condition", "not_dead", HOLT_IF_NOT_DEAD},
     {"condition", "no_job", HOLT_IF_NO_JOB},
     {"job", "none", (int)HOLT_JOB_NONE},
+    {"job", "option_pages", HOLT_PAGES},
     {"job", "rate_slack_ms", HOLT_RATE_SLACK_MS},
-    {"job", "remember_ms", HOLT_REMEMBER_USUAL_MS},
+    {"job", "remember_ms", HOLT_REMEMBER_DEFAULT_MS},
     {"limit", "command_objects", HOLT_COMMAND_OBJECTS_MAX},
     {"limit", "depth", HOLT_CODEC_DEPTH_MAX},
     {"limit", "epoch", (int64_t)HOLT_CLUSTER_EPOCH_MAX},
@@ -39,22 +41,10 @@ static const struct {
     {"limit", "retries", HOLT_JOB_RETRIES_MAX},
     {"limit", "values", HOLT_CODEC_VALUES_MAX},
     {"limit", "version", HOLT_COLLECTIONS_VERSION},
-    {"more_option", "concurrency", HOLT_OPTION_CONCURRENCY},
     {"nack", "backoff", HOLT_NACK_BACKOFF},
     {"nack", "expired", HOLT_NACK_EXPIRED},
     {"nack", "untried", HOLT_NACK_UNTRIED},
     {"place", "count", 1}, /* for object_number */
-    {"queue_option", "visibility", HOLT_OPTION_VISIBILITY},
-    {"queue_option", "timeout", HOLT_OPTION_TIMEOUT},
-    {"queue_option", "attempts", HOLT_OPTION_ATTEMPTS},
-    {"queue_option", "backoff_min", HOLT_OPTION_BACKOFF_MIN},
-    {"queue_option", "backoff_max", HOLT_OPTION_BACKOFF_MAX},
-    {"queue_option", "remember", HOLT_OPTION_REMEMBER},
-    {"queue_option", "keep", HOLT_OPTION_KEEP},
-    {"queue_option", "rate", HOLT_OPTION_RATE},
-    {"queue_option", "tenant_workers", HOLT_OPTION_TENANT_WORKERS},
-    {"queue_option", "tenant_rate", HOLT_OPTION_TENANT_RATE},
-    {"queue_option", "dead", HOLT_OPTION_DEAD},
     {"remote_flag", "writes", HOLT_REMOTE_WRITES},
     {"remote_flag", "clears", HOLT_REMOTE_CLEARS},
     {"remote_refusal", "busy", HOLT_REMOTE_BUSY},

@@ -172,6 +172,7 @@ void holt_binding_objects(lua_State *L) {
   holt__binding_txn(L);
   holt__binding_cluster_waits(L);
   holt__binding_jobs(L);
+  holt__binding_job_forms(L);
   holt__binding_runs(L);
   holt__binding_renewals(L);
   holt__binding_constants(L);

@@ -10,7 +10,7 @@
 #include "binding/objects/object_impl.h"
 #include "collections/catalog.h"
 #include "collections/quota.h"
-#include "jobs/declared.h"
+#include "jobs/forms.h"
 #include "jobs/origins.h"
 #include "jobs/terms.h"
 #include "runs/supply.h"
@@ -137,30 +137,20 @@ static void set_flow(lua_State *L, const struct holt_object *queue, uint64_t una
   set_integer(L, "unattended_ms", unattended_ms);
 }
 
-/* Add `stamp`, and if that is not 0 `settings`: the stored options, named as in core.constants. */
+/* Add `stamp`, and if that is not 0 `settings`: the stored options by name. */
 static void set_settings(lua_State *L, const struct holt_object *queue) {
-  static const char *const NAMES[HOLT_OPTION_DEAD] = {
-      "visibility", "timeout", "attempts", "backoff_min",    "backoff_max",
-      "remember",   "keep",    "rate",     "tenant_workers", "tenant_rate"};
-  struct holt_queue_settings stored;
-  holt_queue_settings(queue, &stored);
+  struct holt_queue_options stored;
+  holt_queue_options(queue, &stored);
   set_integer(L, "stamp", stored.stamp);
   if (stored.stamp == 0) return;
   lua_newtable(L);
-  for (int i = 0; i < HOLT_OPTION_DEAD; i++)
-    if (stored.numbers[i] != HOLT_JOB_NONE) set_integer(L, NAMES[i], stored.numbers[i]);
-  set_text(L, "dead", stored.dead);
-  if (holt_queue_concurrency(queue) != 0) set_integer(L, "concurrency", holt_queue_concurrency(queue));
+  for (int i = 0; i < HOLT_OPTION_COUNT; i++) {
+    if (i == HOLT_OPTION_DEAD)
+      set_text(L, HOLT_OPTION_NAMES[i], stored.dead);
+    else if (stored.has[i])
+      set_integer(L, HOLT_OPTION_NAMES[i], stored.numbers[i]);
+  }
   lua_setfield(L, -2, "settings");
-}
-
-/* Add the digests of an export. Those of the further options follow the others, which may then be zeros. */
-static void set_declared(lua_State *L, const struct holt_object *queue) {
-  struct holt_buf first = holt_queue_declared(queue), more = holt_queue_declared_more(queue);
-  uint8_t both[2 * HOLT_DIGESTS_BYTES] = {0};
-  if (first.len > 0) memcpy(both, first.data, first.len);
-  if (more.len > 0) memcpy(both + HOLT_DIGESTS_BYTES, more.data, more.len);
-  set_text(L, "declared", holt_buf(both, more.len > 0 ? sizeof both : first.len));
 }
 
 /* Append { tenant, left_ms } to the list on top. */
@@ -458,11 +448,13 @@ static int l_queue_result(lua_State *L) {
 
 /* queue_has_declaration(node, name, dead, numbers, declarer) -> boolean | nil, err; only at a member */
 static int l_queue_has_declaration(lua_State *L) {
-  struct holt_declaration asked = {0};
-  asked.dead.data = (const uint8_t *)luaL_checklstring(L, 3, &asked.dead.len);
-  asked.numbers.data = (const uint8_t *)luaL_checklstring(L, 4, &asked.numbers.len);
+  struct holt_options_change asked = {.family = HOLT_OP_DECLARE};
+  struct holt_buf dead, numbers;
+  dead.data = (const uint8_t *)luaL_checklstring(L, 3, &dead.len);
+  numbers.data = (const uint8_t *)luaL_checklstring(L, 4, &numbers.len);
   asked.node.data = (const uint8_t *)luaL_checklstring(L, 5, &asked.node.len);
-  luaL_argcheck(L, asked.numbers.len == HOLT_OPTION_NUMBERS_BYTES, 4, "not the numbers of all options");
+  luaL_argcheck(L, numbers.len == HOLT_PAGE_BYTES, 4, "not the numbers of all options");
+  holt_options_page_read(&asked.options, 0, numbers.data, dead);
   const struct holt_object *queue;
   uint64_t now_ms;
   struct holt_err err;
@@ -625,7 +617,7 @@ static int l_queue_view(lua_State *L) {
   lua_setfield(L, -2, "has_results");
   if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
   set_settings(L, queue);
-  set_declared(L, queue);
+  set_text(L, "declared", holt_queue_declared(queue, (uint8_t[HOLT_PAGES * HOLT_DIGESTS_BYTES]){0}));
   set_pauses(L, queue, now_ms, SIZE_MAX);
   set_integer(L, "next", queue->tail);
   set_integer(L, "size", size);

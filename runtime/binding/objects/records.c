@@ -5,6 +5,7 @@
 #include "binding/objects/lease_text.h"
 #include "binding/objects/object_impl.h"
 #include "clients/clients.h"
+#include "jobs/forms.h"
 
 static struct holt_reader check_reader(lua_State *L, int index) {
   return holt_reader(holt__check_buf(L, index));
@@ -46,17 +47,13 @@ static void push_big_endian(lua_State *L, struct holt_reader *in) {
 static int l_result_of(lua_State *L) {
   lua_Integer op = luaL_checkinteger(L, 1);
   struct holt_reader in = check_reader(L, 2);
-  switch (op) {
+  switch (op > 0 && op < HOLT_OPS ? holt_op_family((uint8_t)op) : 0) {
   case HOLT_OP_PUT: /* the number, and the id if the queue has given one */
-  case HOLT_OP_PUT_AT:
-  case HOLT_OP_PUT_FOR:
-  case HOLT_OP_PUT_UNTIL:
     push_u64(L, &in);
     if (holt_reader_left(&in) == 0) return finish(L, &in, 1);
     holt__push_buf(L, holt_read_bytes(&in, holt_reader_left(&in)));
     return finish(L, &in, 2);
   case HOLT_OP_PUT_BACK:
-  case HOLT_OP_PUT_BACK_FOR:
   case HOLT_OP_RETRY:
     push_u64(L, &in);
     return finish(L, &in, 1);

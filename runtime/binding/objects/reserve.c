@@ -189,12 +189,11 @@ static int l_queue_supply(lua_State *L) {
   if (jobs == 0) return push_supply(L, "open", 0);
   if (cluster != NULL) jobs = holt_queue_supply(holt_cluster_collections(cluster), queue);
   if (jobs == 0 || queue->numbers[HOLT_QUEUE_PAUSED] != 0) return push_supply(L, "stopped", 0);
-  struct holt_queue_settings stored;
-  holt_queue_settings(queue, &stored);
+  struct holt_queue_options stored;
+  holt_queue_options(queue, &stored);
   push_supply(L, "open", jobs);
   if (stored.stamp == 0) return 2;
-  uint64_t rate = stored.numbers[HOLT_OPTION_RATE];
-  lua_pushinteger(L, rate == HOLT_JOB_NONE ? 0 : (lua_Integer)rate);
+  lua_pushinteger(L, (lua_Integer)stored.numbers[HOLT_OPTION_RATE]);
   return 3;
 }
 

@@ -3,6 +3,7 @@
 #include "binding/objects/txn.h"
 
 #include "binding/base/types.h"
+#include "jobs/forms.h"
 #include "jobs/produce.h"
 
 /* --- Arguments and notes ------------------------------------------------------------------------------- */
@@ -369,7 +370,7 @@ static int l_put(lua_State *L) {
 
 static bool is_put(const struct draft_op *op) {
   uint8_t type = op->shape->op;
-  return holt_op_adds_job(type) || type == HOLT_OP_PUT_BACK || type == HOLT_OP_PUT_BACK_FOR;
+  return holt_op_adds_job(type) || holt_op_family(type) == HOLT_OP_PUT_BACK;
 }
 
 static bool awaits_context(const struct draft_op *op) {

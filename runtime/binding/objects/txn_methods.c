@@ -8,7 +8,7 @@
 
 #include "binding/base/types.h"
 #include "binding/objects/txn.h"
-#include "jobs/jobs.h"
+#include "jobs/forms.h"
 
 enum { BOX_METATABLE = 1, LUA_METHOD, JOB_CLASS, REMEMBER_MS }; /* upvalues */
 
@@ -147,53 +147,39 @@ static int l_discard(lua_State *L) {
   return 0;
 }
 
-/* The options of a put. Its texts come first, in the order of the operation. */
-enum { KEY, ID, TENANT, PUT_TEXTS, REMEMBER = PUT_TEXTS, PUT_OPTIONS };
-
-/* Which text of a put the option on top is, with its name below it. -1: none, or not a valid one. */
-static int text_of_option(lua_State *L) {
-  if (lua_type(L, -2) != LUA_TSTRING || lua_type(L, -1) != LUA_TSTRING) return -1;
+/* Take the option on top, with its name below it, as a text of the put. False: it is none, or not valid. */
+static bool take_text(lua_State *L, struct holt_job_put *put) {
+  if (lua_type(L, -2) != LUA_TSTRING || lua_type(L, -1) != LUA_TSTRING) return false;
   size_t name_len, len;
   const char *name = lua_tolstring(L, -2, &name_len), *text = lua_tolstring(L, -1, &len);
-  if (len == 0 || strlen(text) != len || strlen(name) != name_len) return -1;
-  if (strcmp(name, "tenant") == 0) return len <= HOLT_JOB_TENANT_MAX ? TENANT : -1;
-  if (len > HOLT_JOB_TEXT_MAX) return -1;
-  if (strcmp(name, "key") == 0) return KEY;
-  return strcmp(name, "id") == 0 ? ID : -1;
-}
-
-/* Push the options at 4, with nil for an absent one. False: there are other options. */
-static bool push_options(lua_State *L) {
-  int first = lua_gettop(L) + 1;
-  if (lua_getmetatable(L, 4)) return false;
-  lua_settop(L, first + PUT_OPTIONS); /* The last nil begins the loop. */
-  while (lua_next(L, 4)) {
-    int option = is_duration(L, "remember") ? REMEMBER : text_of_option(L);
-    if (option < 0) return false;
-    lua_replace(L, first + option);
-  }
-  return true;
+  if (len == 0 || strlen(text) != len || strlen(name) != name_len) return false;
+  struct holt_buf *field = NULL;
+  if (strcmp(name, "key") == 0) field = &put->key;
+  if (strcmp(name, "id") == 0) field = &put->id;
+  if (strcmp(name, "tenant") == 0) field = &put->tenant;
+  if (field == NULL) return false;
+  *field = holt_buf(text, len);
+  return len <= (field == &put->tenant ? HOLT_JOB_TENANT_MAX : HOLT_JOB_TEXT_MAX);
 }
 
 /* t:put(queue, item, { key, id, tenant, remember }) -> receipt */
 static int put_with_texts(lua_State *L) {
   struct method_call call;
-  luaL_checkstack(L, 2 * LUA_MINSTACK, NULL);
-  if (!begin(L, &call, 4) || lua_isnil(L, 3)) return pass_on(L, &call);
-  int texts = lua_gettop(L) + 1;
-  if (!push_options(L) || !enter(L, &call, 2, HOLT_KIND_QUEUE)) return pass_on(L, &call);
-  bool has_tenant = !lua_isnil(L, texts + TENANT);
-  lua_pushvalue(L, 3);
-  int item = lua_gettop(L);
-  lua_pushinteger(L, has_tenant ? HOLT_OP_PUT_FOR : HOLT_OP_PUT);
-  lua_pushinteger(L, 0); /* delay */
-  lua_pushinteger(L, 0); /* priority */
+  struct holt_job_put put = {0};
+  if (!begin(L, &call, 4) || lua_isnil(L, 3) || lua_getmetatable(L, 4)) return pass_on(L, &call);
+  for (lua_pushnil(L); lua_next(L, 4); lua_pop(L, 1))
+    if (!take_text(L, &put) && !is_duration(L, "remember")) return pass_on(L, &call);
+  if (!enter(L, &call, 2, HOLT_KIND_QUEUE)) return pass_on(L, &call);
   lua_pushvalue(L, lua_upvalueindex(REMEMBER_MS));
   lua_pushvalue(L, 2);
-  lua_pushvalue(L, texts + REMEMBER);
+  lua_getfield(L, 4, "remember");
   lua_call(L, 2, 1);
-  if (has_tenant) lua_pushinteger(L, 0); /* time of day */
-  for (int i = 0; i < PUT_TEXTS; i++) lua_pushvalue(L, texts + i);
+  put.has_remember = lua_toboolean(L, -1);
+  put.remember_ms = (uint64_t)lua_tointeger(L, -1);
+  struct holt_op_args args;
+  int item = lua_gettop(L) + 1;
+  holt__push_operation(L, holt_job_put_write(&put, &args), &args);
+  lua_copy(L, 3, item); /* It takes the place of the version. */
   holt__txn_put(L, call.self, call.object, call.handle, item, lua_gettop(L));
   return 1;
 }

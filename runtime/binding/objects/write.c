@@ -72,13 +72,12 @@ const struct holt_op_shape *holt__check_op(lua_State *L, const struct lua_object
   return shape;
 }
 
-int holt__check_op_args(lua_State *L, const struct holt_op_shape *shape, int at, struct holt_op_args *args) {
+void holt__check_op_args(lua_State *L, const struct holt_op_shape *shape, int at, struct holt_op_args *args) {
   for (int i = 0; i < shape->numbers; i++) args->numbers[i] = (uint64_t)luaL_checkinteger(L, at++);
   for (int i = 0; i < shape->texts; i++, at++) {
     args->texts[i].data = (const uint8_t *)luaL_checklstring(L, at, &args->texts[i].len);
     luaL_argcheck(L, args->texts[i].len <= HOLT_KEY_MAX, at, "too long");
   }
-  return at;
 }
 
 static int apply(lua_State *L, enum shape result, bool is_claim) {
@@ -86,9 +85,9 @@ static int apply(lua_State *L, enum shape result, bool is_claim) {
   const struct holt_op_shape *shape = holt__check_op(L, object, 2);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
   struct holt_op_args args = {0};
-  int context_at = holt__check_op_args(L, shape, 5, &args);
-  struct holt_buf context = {0};
-  if (lua_gettop(L) >= context_at) context.data = (const uint8_t *)lua_tolstring(L, context_at, &context.len);
+  if (lua_gettop(L) > 5) holt__check_op_args(L, shape, 6, &args);
+  struct holt_buf context;
+  context.data = (const uint8_t *)lua_tolstring(L, 5, &context.len);
   holt_wait_check(L);
   struct lua_node *node = object->node;
   struct holt_err err;
@@ -106,9 +105,9 @@ static int apply(lua_State *L, enum shape result, bool is_claim) {
   return holt__call_submit(L, node, object, timeout_ms, result, is_claim);
 }
 
-/* object_apply(box, op, timeout, value, number, …, text, …, [context]) -> done, bytes or false | nil, err:
- * one operation without key and conditions, for which Lua makes no table. The caller knows that all members
- * support it. */
+/* object_apply(box, op, timeout, value, context, number, …, text, …) -> done, bytes or false | nil, err: one
+ * operation without key and conditions, for which Lua makes no table. Without numbers and texts, all are 0
+ * and empty. The caller knows that all members support it. */
 static int l_object_apply(lua_State *L) {
   return apply(L, SHAPE_BYTES, false);
 }

@@ -7,14 +7,14 @@
 
 /* Returns the rate that the queue has afterwards. */
 static uint64_t declare(struct replica *r, const char *node, bool is_member, uint64_t rate) {
-  uint8_t numbers[HOLT_OPTION_NUMBERS_BYTES];
-  for (size_t i = 0; i < HOLT_OPTION_DEAD; i++)
+  uint8_t numbers[HOLT_PAGE_BYTES];
+  for (size_t i = 0; i < HOLT_PAGE_NUMBERS; i++)
     holt_put_u64(numbers + 8 * i, i == HOLT_OPTION_RATE ? rate : HOLT_JOB_NONE);
   struct holt_op_args args = {.numbers = {is_member},
                               .texts = {[1] = holt_buf(numbers, sizeof numbers), holt_buf_text(node)}};
   replica_run(r, HOLT_KIND_QUEUE, "q", HOLT_OP_DECLARE, &args, 0, NULL);
-  struct holt_queue_settings stored;
-  holt_queue_settings(holt_collections_find(r->c, "q"), &stored);
+  struct holt_queue_options stored;
+  holt_queue_options(holt_collections_find(r->c, "q"), &stored);
   return stored.numbers[HOLT_OPTION_RATE];
 }
 

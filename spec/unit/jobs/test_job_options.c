@@ -53,9 +53,9 @@ static void a_snapshot_has_the_options_and_the_end_of_a_pause(void **state) {
   replica_pass(&r, 500);
   holt_collections_advance(copy, r.revision, r.now_ms);
   const struct holt_object *queue = holt_collections_find(copy, "jobs");
-  struct holt__queue_options options;
-  holt__queue_options(queue, &options);
-  assert_int_equal(options.rate, 2500);
+  struct holt_queue_options options;
+  holt_queue_options(queue, &options);
+  assert_int_equal(options.numbers[HOLT_OPTION_RATE], 2500);
   assert_int_equal(queue->numbers[HOLT_QUEUE_PAUSED], 0);
   assert_int_equal(holt_collections_hash(copy), holt_collections_hash(r.c));
   holt_collections_free(copy);

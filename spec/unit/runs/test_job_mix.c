@@ -153,7 +153,7 @@ static void steer(struct mix *m, const char *queue) {
     run(m, queue, choice == 0 ? HOLT_OP_CLEAR : HOLT_OP_DESTROY, args, 0);
   else if (choice < 10 && has_version_6(m))
     run(m, queue, HOLT_OP_CONFIGURE_MORE,
-        (struct holt_op_args){.numbers = {HOLT_OPTION_CONCURRENCY, BELOW(4)}}, 0);
+        (struct holt_op_args){.numbers = {HOLT_OPTION_CONCURRENCY - HOLT_PAGE_OPTIONS, BELOW(4)}}, 0);
   else if (choice < 25)
     run(m, queue, HOLT_OP_CONFIGURE, (struct holt_op_args){.numbers = {option, BELOW(3) * value}}, 0);
   else if (choice < 35)

@@ -4,6 +4,7 @@
 local admin = require("holt.jobs.admin")
 local backlog = require("holt.jobs.counts")
 local calls = require("holt.api.call")
+local fields = require("holt.jobs.fields")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local listing = require("holt.jobs.listing")
@@ -25,18 +26,16 @@ local ID = tables.merged(schema.bytes("Its id; for a job without one, its number
 local ONE_JOB = schema.object({ name = NAME, job = ID }, "name", "job")
 local FENCED_JOB = schema.object({ name = NAME, job = ID, fence = schema.FENCE }, "name", "job")
 local RETRIED = schema.object({ count = schema.integer("How many were put back.") }, "count")
-local JOB = schema.object({
-  id = schema.bytes("The id that it was put with, else its number."), number = schema.integer("Its number in its queue."),
+local SHOWN = fields.by_name(fields.with(fields.JOB, "shown"), function(field)
+  if field.bytes then
+    return schema.bytes(field.shown)
+  end
+  return { type = field[1] == "seconds" and "number" or field[1], description = field.shown }
+end)
+local JOB = schema.object(tables.merged(SHOWN, {
   queue = schema.bytes("The queue that holds it."), state = { type = "string", enum = backlog.STATES },
-  body = { description = "Its bytes, if the node cannot decode it." }, key = schema.bytes(""), priority = schema.integer(""),
-  attempts = schema.integer("So far."), error = schema.bytes("Why the last attempt failed."), traceback = schema.bytes(""),
-  from = schema.bytes("For a dead letter: its original queue."), age = { type = "number", description = "Seconds since it was put." },
-  delay = { type = "number", description = "Seconds until it is ready." }, at = { type = "number", description = "Seconds since 1970." },
-  expires_at = { type = "number", description = "The time from which it must not begin, in seconds since 1970." },
+  body = { description = "Its bytes, if the node cannot decode it." },
   lease = { type = "number", description = "Seconds until its lease ends." },
-  tenant = schema.bytes(""), reply = schema.bytes("The queue that its end is reported to."),
-  origin_number = schema.integer("For a dead letter: its number in its original queue."),
-  worker_id = schema.bytes("The id that its workers see, if that differs from `id`."),
   holder = schema.bytes("The node that has its lease; after a slash the worker, if that gave a name."),
   history = schema.list("Its last five attempts, the oldest first, with the attempt under way.", schema.object({
     node = schema.bytes(""), worker = schema.bytes(""), started = { type = "number", description = "Seconds since 1970." },
@@ -45,7 +44,7 @@ local JOB = schema.object({
   trace_id = schema.text("Of its trace, if it has one."), traceparent = schema.text("The W3C context of its put."),
   tracestate = schema.text(""),
   behind = schema.bytes("After a promote: the earlier job of its key that still blocks it."),
-}, "id", "number", "queue", "state", "body", "priority", "attempts")
+}), "id", "number", "queue", "state", "body", "priority", "attempts")
 
 ---@param call holt.api.Call
 ---@param name string The queue whose dead letters are searched.

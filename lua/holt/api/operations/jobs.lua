@@ -2,12 +2,14 @@
 -- @module holt.api.operations.jobs
 local calls = require("holt.api.call")
 local core = require("holt.core")
+local fields = require("holt.jobs.fields")
 local jobs = require("holt.jobs.job")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
+local tables = require("holt.util.tables")
 local trace = require("holt.trace")
 local trace_fields = require("holt.jobs.trace_fields")
 local uuid = require("holt.uuid")
@@ -22,6 +24,22 @@ local LEASES = schema.list("The leases, as reserve gave them.", schema.text("", 
 local VISIBILITY = schema.seconds("Seconds from now until the lease ends. Default: the stored option of the queue, else 30.", 0.05)
 local TRACEBACK = schema.text("The stack and the causes of the error; the first 16,000 bytes are kept.")
 local LOST = schema.object({ lost = schema.list("The leases that had ended. If all had, the status is 409.", schema.text("")) }, "lost")
+
+---@param field holt.JobField
+---@return holt.api.Schema
+local function schema_of(field)
+  local text = fields.text(field, "api")
+  if field[1] == "seconds" then
+    return schema.seconds(text, 0, field.is_time and AT_MAX or nil)
+  elseif field[1] == "integer" then
+    return schema.integer(text, field.min --[[@as integer]], field.max --[[@as integer]])
+  end
+  return schema.text(text, field.is_option and field.bytes or nil)
+end
+
+local TAKEN = fields.with(fields.JOB, "api")
+local NEW_JOB = schema.object(tables.merged(fields.by_name(TAKEN, schema_of), { body = BODY }), "body")
+local IS_OPTION = lists.set(lists.pluck(fields.with(TAKEN, "is_option"), "name"))
 
 ---The caller has made the producer span of a job with a context of its own.
 ---@param t any
@@ -56,13 +74,14 @@ local function put(call, request)
   end
   local recorded = { ids = ids, duplicates = duplicates }
   must(once.commit(call, queue, recorded, function(t)
-    local opts = {} -- One table serves all jobs.
     for i = 1, #given do
-      local job = given[i]
+      local job, opts = given[i], {}
+      for name, value in pairs(job) do
+        if IS_OPTION[name] then
+          opts[name] = value
+        end
+      end
       opts.id, opts.remember = ids[i], not job.id and 0 or nil
-      opts.key, opts.tenant, opts.priority = job.key, job.tenant, job.priority
-      opts.delay, opts.at = job.delay, job.at
-      opts.expires, opts.expires_at = job.expires, job.expires_at
       receipts[i] = t:put(queue, job.body, opts)
       if job.traceparent then
         set_parent(t, job)
@@ -219,19 +238,7 @@ return {
     is_for_producers = true,
     audit = "manual",
     summary = "Put jobs into a queue, all in one step.",
-    request = schema.object({ name = NAME, jobs = schema.list("", schema.object({
-      body = BODY,
-      id = schema.text("A job whose id the queue has, or remembers, is not put again.", 1024),
-      key = schema.text("Jobs of one key run one at a time, in order.", 1024),
-      tenant = schema.text("Within a priority, tenants take turns.", 255),
-      delay = schema.seconds("Seconds until it is ready.", 0),
-      at = schema.seconds("In place of `delay`: when it is ready, in seconds since 1970.", 0, AT_MAX),
-      expires = schema.seconds("Seconds from now after which it must not begin. It then fails.", 0),
-      expires_at = schema.seconds("In place of `expires`: that time, in seconds since 1970.", 0, AT_MAX),
-      priority = schema.integer("The highest go first. Default 0.", -100, 100),
-      traceparent = schema.text("The W3C context that the job stores, in place of the request's. A malformed one is ignored."),
-      tracestate = schema.text("Belongs to `traceparent`."),
-    }, "body"), 1, BATCH_MAX) }, "name", "jobs"),
+    request = schema.object({ name = NAME, jobs = schema.list("", NEW_JOB, 1, BATCH_MAX) }, "name", "jobs"),
     answer = schema.object({ ids = schema.list("The id of each job.", schema.text(ID)),
       duplicates = schema.list("For each job, whether it was skipped as a duplicate.", schema.boolean("")),
       numbers = schema.list("If a job has no id: the number of each. A later id can take over its digits, never the number.",

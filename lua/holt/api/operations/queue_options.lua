@@ -1,46 +1,29 @@
 --- The operations on the stored options of a queue, and on its pause. They work whatever the queue's codec.
 -- @module holt.api.operations.queue_options
 local calls = require("holt.api.call")
+local fields = require("holt.jobs.fields")
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
-local tables = require("holt.util.tables")
 local values = require("holt.jobs.option_values")
 
 local fail = calls.fail
+local TYPES = { seconds = "number", number = "number", integer = "integer", string = "string" }
 local NAME = schema.text("The name of the queue.", 255)
 
----@param description string
+---@param options holt.QueueOption[]
+---@param is_change? boolean Each field may also be false.
 ---@return holt.api.Schema
-local function number(description)
-  return { type = "number", description = description }
+local function schema_of(options, is_change)
+  return schema.object(fields.by_name(options, function(option)
+    local found = option.parts and schema_of(option.parts, is_change) or { type = TYPES[option[1]], description = option.api }
+    found.type = is_change and { found.type, "boolean" } or found.type
+    return found
+  end))
 end
 
-local OPTIONS = schema.object({
-  visibility = number("Seconds for which a job is leased."),
-  timeout = number("Seconds after which the function of a worker is canceled."),
-  attempts = schema.integer("A job that failed this many times becomes a dead letter."),
-  backoff = schema.object({ min = number("Seconds before the second attempt."), max = number("The longest wait, in seconds.") }),
-  dead = schema.text("The queue for dead letters."),
-  rate = number("The most jobs that are reserved in a second."),
-  concurrency = schema.integer("The most jobs that are leased at once."),
-  remember = number("Seconds for which an id is remembered."),
-  keep = number("Seconds for which the result of a job is kept."),
-  per_tenant = schema.object({ workers = schema.integer("The most leased jobs of one tenant."), rate = number("Its jobs a second.") }),
-})
-local STORED = schema.object({ options = OPTIONS, is_paused = schema.boolean(""),
+local STORED = schema.object({ options = schema_of(fields.OPTIONS), is_paused = schema.boolean(""),
   paused_tenants = schema.list("Up to 20 of them.", schema.bytes("")), paused_tenant_count = schema.integer(""),
-  resumes_in = number("Seconds until a pause ends by itself.") }, "options", "is_paused")
-
----The same fields, each of which may also be false.
----@param of holt.api.Schema
----@return holt.api.Schema
-local function removable(of)
-  local fields = {}
-  for name, field in pairs(of.properties or {}) do
-    fields[name] = tables.merged(field.properties and removable(field) or field, { type = { field.type, "boolean" } })
-  end
-  return schema.object(fields)
-end
+  resumes_in = { type = "number", description = "Seconds until a pause ends by itself." } }, "options", "is_paused")
 
 ---@param call holt.api.Call
 ---@param request table
@@ -88,7 +71,8 @@ return {
     new_method = "queue_configure_more", errors = { "not_found" },
     audit = "always",
     summary = "Change stored options of a queue, all in one step. `false` removes an option, and options that are not named stay.",
-    request = schema.object({ name = NAME, options = removable(OPTIONS) }, "name", "options"), answer = STORED, run = configure,
+    request = schema.object({ name = NAME, options = schema_of(fields.OPTIONS, true) }, "name", "options"),
+    answer = STORED, run = configure,
   },
   queue_pause = {
     route = "POST /v1/queues/{name}/pause", method = "queue_pause_for", rights = { name = "write" }, errors = { "not_found" },

@@ -205,7 +205,7 @@ function Object:import(given, opts)
   self.internal.check_import(self, given)
   opts = options.check(self.kind .. ":import", opts, IMPORT_RULES)
   local ok, err
-  for version = 6, 2, -1 do
+  for version = self.internal.import_version or 6, 2, -1 do
     local list = self.internal.import_list(self, given, version)
     ok, err = commands.run(self, list, opts.timeout or core.cap_timeout(self.timeout), nil, not opts.events, true, opts.fence)
     if ok and M.LOST_IN_VERSION[version] then

@@ -1,42 +1,32 @@
 --- The verb holt queue options: its flags and its output.
 -- @module holt.cli.lib.objects.queue_options
+local fields = require("holt.jobs.fields")
 local jobs = require("holt.cli.lib.terminal.jobs")
 local term = require("holt.cli.lib.term")
 local values = require("holt.jobs.option_values")
 local verbs = require("holt.cli.lib.objects.verbs")
 
+local VALUES = { seconds = "SECONDS", string = "QUEUE" }
+
 -- Each flag with its option, and for a table of options its field.
-local FLAGS = {
-  { "visibility", value = "SECONDS", help = "visibility timeout: how long a job is leased (default: 30)", option = "visibility" },
-  { "job-timeout", value = "SECONDS", option = "timeout",
-    help = "cancel an attempt that takes longer than this; sets the option `timeout` (default: no limit)" },
-  { "attempts", value = "N", option = "attempts",
-    help = "number of failed attempts before a job moves to the dead-letter queue (default: no limit)" },
-  { "backoff-min", value = "SECONDS", option = "backoff", field = "min",
-    help = "delay before the first retry; it doubles with each retry (default: 1)" },
-  { "backoff-max", value = "SECONDS", option = "backoff", field = "max",
-    help = "maximum delay between retries; always set together with --backoff-min (default: 300)" },
-  { "dead", value = "QUEUE", help = "name of the dead-letter queue (default: the queue's name plus .dead)", option = "dead" },
-  { "rate", value = "N", help = "rate limit: maximum jobs reserved per second (default: no limit)", option = "rate" },
-  { "concurrency", value = "N", help = "maximum jobs leased at the same time (default: no limit)", option = "concurrency" },
-  { "remember", value = "SECONDS", help = "how long a job id is remembered for deduplication (default: 86400)", option = "remember" },
-  { "keep", value = "SECONDS", help = "how long a job's result is kept (default: results are not kept)", option = "keep" },
-  { "tenant-workers", value = "N", option = "per_tenant", field = "workers",
-    help = "maximum jobs leased at the same time per tenant (default: no limit)" },
-  { "tenant-rate", value = "N", help = "maximum jobs per second per tenant (default: no limit)", option = "per_tenant", field = "rate" },
-}
+local FLAGS = {}
+for i, row in ipairs(values.STORED) do
+  FLAGS[i] = { row.flag_name or (row.stored:gsub("_", "-")), value = VALUES[row[1]] or "N", help = fields.text(row, "flag"),
+    option = (row.whole or row).name, field = row.whole and row.name, version = row.version }
+end
 
 ---@param request table
 ---@param given table The flags.
 ---@return string|nil problem
 local function prepare(request, given)
-  local changes = {}
+  local changes, version = {}, 0
   for _, flag in ipairs(FLAGS) do
     local text = given[flag[1]:gsub("-", "_")]
-    local value = text ~= "none" and (flag.option == "dead" and text or tonumber(text or ""))
+    local value = text ~= "none" and (flag.value == "QUEUE" and text or tonumber(text or ""))
+    version = text and math.max(version, flag.version) or version
     if text and value == nil then
       return ("--%s takes a number, or none to remove the option; got '%s'"):format(flag[1], text)
-    elseif text and flag.field and (value or flag.option ~= "backoff") then
+    elseif text and flag.field and (value or not values.RULES[flag.option].is_whole) then
       changes[flag.option] = changes[flag.option] or {}
       changes[flag.option][flag.field] = value
     elseif text then
@@ -46,7 +36,7 @@ local function prepare(request, given)
   if next(changes) then
     request.method, request.options = "queue_configure", changes
   end
-  if changes.concurrency ~= nil then
+  if version > values.FIRST_VERSION then
     request.method = "queue_configure_more" -- An older node refuses this method.
   end
   return values.problem(request.name, changes, true)

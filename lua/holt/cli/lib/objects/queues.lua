@@ -3,11 +3,13 @@
 local asking = require("holt.cli.lib.ask")
 local backlog = require("holt.jobs.counts")
 local core = require("holt.core")
+local fields = require("holt.jobs.fields")
 local jobs = require("holt.cli.lib.terminal.jobs")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
 local limit = require("holt.cli.lib.terminal.limit")
 local listing = require("holt.jobs.listing")
+local lists = require("holt.util.lists")
 local objects = require("holt.cli.lib.objects")
 local results = require("holt.jobs.results")
 local schema = require("holt.api.schema")
@@ -78,6 +80,14 @@ M.list = {
   end,
 }
 
+local PUT_FIELDS, PUT_FLAGS = fields.with(fields.JOB, "flag"), {}
+local VALUES = { seconds = "SECONDS", integer = "N", id = "ID", key = "KEY" } -- By the type of a field, or else by its name.
+local PUT_VERSION = 4 -- A node of this version would ignore the fields of later ones.
+for _, field in ipairs(PUT_FIELDS) do
+  PUT_FLAGS[field.flag_place] = { (field.name:gsub("_", "-")), value = VALUES[field[1]] or VALUES[field.name] or "NAME",
+    help = fields.text(field, "flag"), kind = field[1] == "seconds" and "seconds" or nil }
+end
+
 M.put = {
   summary = "Enqueue a job and print its id. A BODY that is not valid JSON is stored as a string. Jobs are deduplicated by id: if the "
     .. "queue contains or remembers the id, nothing is enqueued, and the exit code is still 0.",
@@ -85,27 +95,24 @@ M.put = {
     { "holt queue put mail '{\"to\": \"ada\"}' --id m-17 --node n1", "enqueue a job with an id, which makes the command safe to retry" },
     { "holt queue put mail reminder --delay 3600 --tenant acme --node n1", "enqueue a job that becomes ready in an hour" },
   },
-  flags = {
-    { "id", value = "ID", help = "job id, for deduplication (default: the job's number)" },
-    { "delay", value = "SECONDS", help = "make the job ready after this delay", kind = "seconds" },
-    { "at", value = "SECONDS", help = "make the job ready at this Unix time", kind = "seconds" },
-    { "expires", value = "SECONDS", help = "fail the job unless it starts within this many seconds", kind = "seconds" },
-    { "expires-at", value = "SECONDS", help = "fail the job unless it starts before this Unix time", kind = "seconds" },
-    { "key", value = "KEY", help = "ordering key: jobs with the same key run one at a time, in order" },
-    { "priority", value = "N", help = "priority from -100 to 100; higher goes first (default: 0)" },
-    { "tenant", value = "NAME", help = "tenant for fair scheduling: within a priority, tenants take turns" },
+  flags = lists.joined(PUT_FLAGS, {
     { "text", help = "treat the body as a string, even if it is valid JSON" },
     { "json", help = "print id and is_duplicate as a JSON object" },
-  },
+  }),
   prepare = function(request, values)
-    local job = { body = request.body, id = values.id, delay = values.delay, at = values.at, key = values.key, tenant = values.tenant,
-      priority = tonumber(values.priority or 0) or values.priority, expires = values.expires, expires_at = values.expires_at }
+    local job = { body = request.body }
+    for _, field in ipairs(PUT_FIELDS) do
+      local value = values[field.name] or field.default
+      local is_number = value and field[1] == "integer"
+      job[field.name] = is_number and tonumber(value) or value
+      if value and field.version > PUT_VERSION then
+        request.method = verbs.operations["queue put"].new_method
+      end
+    end
     if job.at and job.delay then
       return "queue put: give either --delay or --at"
     elseif job.expires and job.expires_at then
       return "queue put: give either --expires or --expires-at"
-    elseif job.expires or job.expires_at then
-      request.method = verbs.operations["queue put"].new_method
     end
     local problem = schema.problem(job, verbs.operations["queue put"].request.properties.jobs.items, "")
     if not problem and not values.text then

@@ -3,6 +3,7 @@
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local field = require("holt.cli.lib.transfer.entries.field")
+local fields = require("holt.jobs.fields")
 local json = require("holt.json")
 local options = require("holt.util.options")
 local queue_contents = require("holt.jobs.contents")
@@ -32,6 +33,15 @@ local KEY_MAX = core.constants.limit.key
 local Reader = {}
 Reader.__index = Reader
 
+-- A line calls the key of a job `group`, and takes `remember` as a put does.
+local JOB_NAMES = "item*"
+for _, row in ipairs(fields.JOB) do
+  if not row.is_transient or row.name == "remember" then
+    local is_binary = row.bytes and not row.is_ascii
+    JOB_NAMES = JOB_NAMES .. " " .. row.name .. (is_binary and "*" or "")
+  end
+end
+
 -- The fields of each sort of line. Those with a star may also be given as base64.
 local FIELDS = {}
 for sort, names in pairs({
@@ -41,9 +51,7 @@ for sort, names in pairs({
   counter_head = "object* kind options number",
   map = "key* value* ttl initial removed",
   record = "key* value* initial removed",
-  job = "item* priority key* group* id* tenant* reply* remember delay at number state attempts age from* error* traceback* history"
-    .. " origin_number worker_id* idempotency_key* own_attempts own_backoff_min own_backoff_max own_dead* expires_at nonce"
-    .. " traceparent tracestate",
+  job = (JOB_NAMES:gsub(" key%*", "%0 group*")),
   result = "ended keep id* result* failed error*",
   id = "remembered* number remember",
   pause = "paused_tenant* seconds",
@@ -276,8 +284,8 @@ function Reader:job(line, of)
     end
     self.ids[job.id], remember = true, remember or queue_contents.REMEMBER
   end
-  local is_put = not (job.number or job.at or job.attempts or job.age or job.from or job.error or job.traceback or job.tenant
-    or job.history or job.reply or job.expires_at or job.nonce or job.traceparent)
+  local has_past = job.number or job.age or job.nonce
+  local is_put = not (has_past or job.traceparent) and queue_contents.needs(job) ~= "put_back"
   if is_put and not next(job) then
     return { pack("push", nil, body) }
   elseif is_put and (not job.id or remember == queue_contents.REMEMBER) then

@@ -1,0 +1,64 @@
+---@meta
+-- Made by scripts/reference from lua/holt/jobs/fields.lua.
+
+---@class holt.ExportedJob
+---@field body any
+---@field history? holt.Attempt[]
+---@field priority? integer From -100 to 100; the highest go first.
+---@field key? string Jobs of one key run one at a time, in order: a delayed job blocks the later ones.
+---@field id? string A second job with this id is refused.
+---@field tenant? string The job's owner, 1 to 255 bytes. Within a priority, tenants take turns.
+---@field reply? string Gets `{ queue, id, state, result, error }` when the job ends. Its codec is MessagePack.
+---@field delay? number Seconds until the job is due.
+---@field at? number Run the job at this time of day, as `node:time()` gives it. Ignored with `delay`.
+---@field number? integer Its number in its queue.
+---@field state? string At the export. An import derives it from the rest.
+---@field attempts? integer So far.
+---@field age? number Seconds since it was first ready.
+---@field from? string For a dead letter: its original queue.
+---@field error? string Why the last attempt failed.
+---@field traceback? string Where it failed.
+---@field origin_number? integer For a dead letter: its number in its original queue.
+---@field worker_id? string The id that its workers see, if that differs from `id`.
+---@field idempotency_key? string Of the job of a run.
+---@field own_attempts? integer The run that owns it allows so many, unless 0.
+---@field own_backoff_min? number The first back-off that this run asks for.
+---@field own_backoff_max? number The longest one.
+---@field own_dead? string Takes its dead letter if the queue names no other.
+---@field expires_at? number In place of `expires`: that time of day, as `node:time()` gives it.
+---@field nonce? string Its `unique_key` derives from it.
+---@field traceparent? string With `tracestate`, the context of its trace.
+---@field tracestate? string
+
+---A job as the state machine has it. Times are milliseconds.
+---@class holt.StoredJob
+---@field position? string In the view that gave it.
+---@field bytes string Its body, encoded.
+---@field state "ready"|"waiting"|"delayed"|"leased"
+---@field nonce? integer
+---@field trace_context? string
+---@field limit_ms? integer The longest time that it still waits for `at_ms`.
+---@field lease_ms? integer
+---@field holder? integer
+---@field history? { ago_ms: integer, duration_ms: integer, is_running: boolean, node?: string, worker?: string, error?: string }[]
+---@field priority integer
+---@field key? string
+---@field id? string
+---@field tenant? string
+---@field reply? string
+---@field delay_ms? integer
+---@field at_ms? integer
+---@field number integer
+---@field attempts integer
+---@field age_ms? integer
+---@field from? string
+---@field error? string
+---@field traceback? string
+---@field origin_number? integer
+---@field worker_id? string
+---@field idempotency_key? string
+---@field own_attempts? integer
+---@field own_backoff_min_ms? integer
+---@field own_backoff_max_ms? integer
+---@field own_dead? string
+---@field expires_ms? integer

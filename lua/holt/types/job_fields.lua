@@ -1,0 +1,87 @@
+---@meta holt.job_fields
+-- Made by scripts/reference from lua/holt/jobs/fields.lua.
+
+---The options from `visibility` on are stored with the queue. A handle uses the stored value of each option that it does not name, and
+---always the stored `rate`, `concurrency`, `per_tenant` and `keep`. A `backoff` that is a number sets `min`.
+---@class holt.QueueOptions
+---@field codec? string|table As for a map.
+---@field initial? any[] Items that are pushed in one step if the queue has never had a job.
+---@field request_timeout? number Default: the node's.
+---@field max_batch_bytes? integer Split a `push` of many items into writes of about this size. Default: one atomic write.
+---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
+---@field visibility? number Seconds for which a job is leased. Default 30.
+---@field timeout? number Seconds after which the function of a worker is canceled, and its attempt has failed. Default: no limit.
+---@field attempts? integer Failed attempts after which a job becomes a dead letter. Default: no limit.
+---@field backoff? number|{ min?: number, max?: number } Seconds between attempts, doubling from `min` (default 1) to `max` (default 300).
+---@field dead? string The queue for dead letters. Default, with `attempts`: NAME.dead.
+---@field rate? number The most jobs that all workers together reserve in any second, rounded up. About 96 % of this rate is sustained.
+---@field concurrency? integer The most jobs that all workers together have leased at once. Default: no limit.
+---@field remember? number Seconds for which an id is remembered after its `put`; also while its job is in the queue. Default 86400.
+---@field keep? number Seconds for which a finished job keeps its result. Default: none.
+---@field per_tenant? { workers?: integer, rate?: number } Limits for each tenant: leased jobs, and jobs a second.
+
+---The options of a queue that are stored with it. An absent option has its default.
+---@class holt.StoredQueueOptions
+---@field visibility? number
+---@field timeout? number
+---@field attempts? integer
+---@field backoff? { min: number, max: number }
+---@field dead? string
+---@field rate? number
+---@field concurrency? integer
+---@field remember? number
+---@field keep? number
+---@field per_tenant? { workers?: integer, rate?: number }
+
+---New values for stored options; `false` removes an option.
+---@class holt.QueueChanges
+---@field visibility? number|false
+---@field timeout? number|false
+---@field attempts? integer|false
+---@field backoff? number|{ min?: number, max?: number }|false Both ends are set together.
+---@field dead? string|false
+---@field rate? number|false
+---@field concurrency? integer|false
+---@field remember? number|false
+---@field keep? number|false
+---@field per_tenant? { workers?: integer|false, rate?: number|false }|false A field that is not named stays.
+
+---@class holt.PutOptions
+---@field priority? integer From -100 to 100; the highest go first. Default 0.
+---@field key? string Jobs of one key run one at a time, in order: a delayed job blocks the later ones.
+---@field id? string A second job with this id is refused.
+---@field tenant? string The job's owner, 1 to 255 bytes. Within a priority, tenants take turns.
+---@field reply? holt.Queue|string Gets `{ queue, id, state, result, error }` when the job ends. Its codec is MessagePack.
+---@field remember? number Seconds for which the id is remembered. Default: the option of the queue.
+---@field delay? number Seconds until the job is due.
+---@field at? number Run the job at this time of day, as `node:time()` gives it. Ignored with `delay`.
+---@field expires? number Seconds from the put after which no attempt begins. The job has then failed.
+---@field expires_at? number In place of `expires`: that time of day, as `node:time()` gives it.
+
+---A job as `queue:get` and `queue:jobs` show it.
+---@class holt.JobInfo
+---@field queue string The queue that has it: for a dead job, the dead letter queue.
+---@field state holt.JobState
+---@field body any The value that was put.
+---@field priority integer
+---@field key string|nil
+---@field id string The id that it was put with, else its number.
+---@field tenant string|nil
+---@field reply string|nil The queue that its end is reported to.
+---@field delay number|nil Seconds that are left of its delay or back-off.
+---@field at number|nil The time of day that it waits for.
+---@field number integer Its number in its queue.
+---@field attempts integer Attempts so far.
+---@field age number|nil Seconds since it was first ready.
+---@field from string|nil For a dead letter: its original queue.
+---@field error string|nil Why the last attempt failed.
+---@field traceback string|nil Where it failed.
+---@field origin_number integer|nil For a dead letter: its number in its original queue.
+---@field worker_id string|nil The id that its workers see, if that differs from `id`.
+---@field expires_at number|nil The time from which it must not begin, in seconds since 1970.
+---@field trace_id string|nil The trace that it belongs to, if its put was traced.
+---@field traceparent string|nil The W3C context of that put.
+---@field tracestate string|nil Belongs to `traceparent`.
+---@field lease number|nil Seconds that are left of its lease.
+---@field holder string|nil The node that has its lease; after a slash the worker, if that gave a name.
+---@field history holt.Attempt[]|nil Its last five attempts, the oldest first, with the one under way.
