@@ -104,8 +104,8 @@ uint64_t holt_queue_letter_of(const struct holt_object *queue, struct holt_buf f
     next = holt__position_of(item->bytes + 9);
     struct holt__job letter;
     holt__job_load(queue, next, &letter);
-    bool is_named = id.len > 0 ? holt__is_same(letter.id, id) : letter.origin == number + 1;
-    bool is_found = is_named && holt__is_same(letter.from, from);
+    bool is_named = id.len > 0 ? holt_buf_is_equal(letter.id, id) : letter.origin == number + 1;
+    bool is_found = is_named && holt_buf_is_equal(letter.from, from);
     holt__job_close(&letter);
     if (is_found) return next;
   }

@@ -153,11 +153,6 @@ static inline void holt__job_answer(struct holt__run *run, bool is_done, uint64_
   holt__run_answer_bytes(run, is_done, holt_buf(bytes, sizeof bytes));
 }
 
-static inline bool holt__is_same(struct holt_buf a, struct holt_buf b) {
-  if (a.len != b.len) return false;
-  return a.len == 0 || memcmp(a.data, b.data, a.len) == 0;
-}
-
 /* The first item from `key` on that begins with the first `shared` bytes of `key`, or NULL. */
 static inline struct holt_item *holt__seek(const struct holt_tree *tree, struct holt_buf key, size_t shared) {
   struct holt_cursor cursor;

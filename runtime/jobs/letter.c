@@ -56,7 +56,7 @@ bool holt__letter_send(struct holt__run *run, struct holt_object *queue, struct 
  * job there; HOLT_JOB_NONE: it stays. */
 static uint64_t send_back(struct holt__run *run, struct holt_object *queue, struct holt__job *letter,
                           struct holt_buf from) {
-  if (from.len > 0 && !holt__is_same(from, letter->from)) return HOLT_JOB_NONE;
+  if (from.len > 0 && !holt_buf_is_equal(from, letter->from)) return HOLT_JOB_NONE;
   struct holt_object *origin = holt__other_queue(run, queue->name, letter->from, NULL);
   if (!origin) return HOLT_JOB_NONE;
   struct holt__job job = {.number = letter->origin - 1,
@@ -73,7 +73,7 @@ static uint64_t send_back(struct holt__run *run, struct holt_object *queue, stru
                           .history = letter->history,
                           .context = letter->context,
                           .body = letter->body};
-  if (holt__is_same(job.id, job.worker_id)) job.id.len = 0;
+  if (holt_buf_is_equal(job.id, job.worker_id)) job.id.len = 0;
   holt__job_readmit(run, origin, &job, true);
   holt__job_end(run, queue, letter, (struct holt__end){.how = HOLT__END_RETRY});
   return job.number;
@@ -120,7 +120,7 @@ static struct holt_object *load_picked(struct holt__run *run, const struct holt_
   struct holt_object *letters = holt__other_queue(run, queue->name, run->prefix.texts[0], NULL);
   if (!letters || !holt__job_load_any(letters, run->prefix.numbers[0], letter)) return NULL;
   if (letter->state != HOLT_JOB_READY) return NULL;
-  return holt__is_same(letter->from, holt_buf_text(queue->name)) ? letters : NULL;
+  return holt_buf_is_equal(letter->from, holt_buf_text(queue->name)) ? letters : NULL;
 }
 
 void holt__op_pick(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {

@@ -138,5 +138,5 @@ void holt__job_name(struct holt__run *run, struct holt_object *queue, struct hol
   }
   if (job->from.len == 0) note_id(run, queue, job->id);
   bool is_pinned = job->worker_id.len > 0 && job->from.len == 0;
-  if (is_pinned && holt__is_same(job->worker_id, address_of(job, digits))) job->worker_id.len = 0;
+  if (is_pinned && holt_buf_is_equal(job->worker_id, address_of(job, digits))) job->worker_id.len = 0;
 }

@@ -35,7 +35,7 @@ static void put_item(struct holt__run *run, struct holt_object *queue, const str
 }
 
 static bool is_same(const struct holt_queue_options *a, const struct holt_queue_options *b, int option) {
-  if (option == HOLT_OPTION_DEAD) return holt__is_same(a->dead, b->dead);
+  if (option == HOLT_OPTION_DEAD) return holt_buf_is_equal(a->dead, b->dead);
   return a->has[option] == b->has[option] && a->numbers[option] == b->numbers[option];
 }
 
@@ -178,7 +178,7 @@ void holt__options_restored(struct holt_collections *c, struct holt_object *queu
                             const struct holt_item *item) {
   if (item == holt__settings_item(queue, HOLT__PAUSE_KEY))
     holt__due_add(c, queue, holt__queue_resumes_ms(queue), PAUSE_REF);
-  if (holt__is_same(holt_item_key(item), HOLT__OPTIONS_KEY(1))) note_concurrency(queue);
+  if (holt_buf_is_equal(holt_item_key(item), HOLT__OPTIONS_KEY(1))) note_concurrency(queue);
 }
 
 /* --- Reserving ----------------------------------------------------------------------------------------- */

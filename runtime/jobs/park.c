@@ -64,7 +64,7 @@ void holt__park_import(struct holt__run *run, const struct holt_object *letters,
 
 bool holt__park_has_key(const struct holt_object *queue, const struct holt__job *job) {
   struct holt__tombstone tombstone;
-  return load(queue, job->number, &tombstone) && holt__is_same(tombstone.key, job->key);
+  return load(queue, job->number, &tombstone) && holt_buf_is_equal(tombstone.key, job->key);
 }
 
 void holt__park_end(struct holt__run *run, const struct holt_object *letters,
@@ -73,7 +73,7 @@ void holt__park_end(struct holt__run *run, const struct holt_object *letters,
   struct holt_object *origin = holt__other_queue(run, letters->name, letter->from, NULL);
   struct holt__tombstone tombstone;
   if (!origin || !load(origin, letter->origin - 1, &tombstone)) return;
-  if (tombstone.revision == mark_of(letters) && holt__is_same(tombstone.key, letter->key))
+  if (tombstone.revision == mark_of(letters) && holt_buf_is_equal(tombstone.key, letter->key))
     release(run, origin, tombstone.number);
 }
 

@@ -51,7 +51,7 @@ void holt__purge_revoke(struct holt__run *run, const struct holt_object *queue, 
     const struct holt_item *record = holt_tree_get(&batch->items, key);
     struct holt__job purged;
     if (!record || !holt__job_read(record, &purged)) continue;
-    if (holt__is_same(purged.id, job->id) && holt__is_same(purged.reply, job->reply)) {
+    if (holt_buf_is_equal(purged.id, job->id) && holt_buf_is_equal(purged.reply, job->reply)) {
       holt__batch_remove(run->c, batch, key);
       return;
     }

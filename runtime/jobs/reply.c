@@ -46,7 +46,7 @@ static void pack_count(struct holt_writer *out, uint32_t count) {
 static void pack_reply(struct holt_writer *out, const char *queue, const struct holt_job_result *result,
                        const struct holt__job *owned) {
   struct holt_buf last_error = owned ? owned->error : holt_buf(NULL, 0);
-  if (holt__is_same(last_error, result->error)) last_error.len = 0;
+  if (holt_buf_is_equal(last_error, result->error)) last_error.len = 0;
   last_error.len = holt_utf8_cut(last_error.data, last_error.len, LAST_ERROR_BYTES_MAX);
   int optional = (result->error.len > 0) + (result->value.len > 0) + (owned != NULL) + (last_error.len > 0);
   holt_write_u8(out, (uint8_t)(FIXMAP | (3 + optional)));

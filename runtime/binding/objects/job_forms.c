@@ -2,6 +2,7 @@
  *
  * Each function returns the first version that has the operation, the operation, its numbers and its texts.
  */
+#include "binding/base/types.h"
 #include "binding/objects/object_impl.h"
 #include "jobs/forms.h"
 
@@ -11,8 +12,7 @@ int holt__push_operation(lua_State *L, uint8_t op, const struct holt_op_args *ar
   lua_pushinteger(L, shape->version);
   lua_pushinteger(L, op);
   for (int i = 0; i < shape->numbers; i++) lua_pushinteger(L, (lua_Integer)args->numbers[i]);
-  for (int i = 0; i < shape->texts; i++)
-    lua_pushlstring(L, (const char *)args->texts[i].data, args->texts[i].len);
+  for (int i = 0; i < shape->texts; i++) holt__push_buf(L, args->texts[i]);
   return 2 + shape->numbers + shape->texts;
 }
 
@@ -100,7 +100,7 @@ static int l_configure_operation(lua_State *L) {
 /* declare_operation(values, page, node, is_member): nothing for a later page without values. */
 static int l_declare_operation(lua_State *L) {
   struct holt_options_change change = {.family = HOLT_OP_DECLARE, .page = check_index(L, HOLT_PAGES)};
-  change.node.data = (const uint8_t *)luaL_checklstring(L, 3, &change.node.len);
+  change.node = holt__check_buf(L, 3);
   change.is_member = lua_toboolean(L, 4);
   int first = change.page * HOLT_PAGE_OPTIONS;
   bool has_any = read_options(L, first, first + HOLT_PAGE_OPTIONS, &change.options);

@@ -5,6 +5,7 @@
  * history, nonce, trace_context. */
 #include <string.h>
 
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "binding/cluster/hand_over.h"
 #include "binding/objects/object_impl.h"
@@ -21,18 +22,9 @@ enum { STEP_BYTES = 64 }; /* what a job or an id counts in a page beside its tex
 
 static const char *const STATES[HOLT_JOB_STATES + 1] = {"all", "ready", "waiting", "delayed", "leased", NULL};
 
-static void push_text(lua_State *L, struct holt_buf text) {
-  lua_pushlstring(L, text.len > 0 ? (const char *)text.data : "", text.len);
-}
-
 static void set_text(lua_State *L, const char *name, struct holt_buf text) {
   if (text.len == 0) return;
-  push_text(L, text);
-  lua_setfield(L, -2, name);
-}
-
-static void set_integer(lua_State *L, const char *name, uint64_t value) {
-  lua_pushinteger(L, (lua_Integer)value);
+  holt__push_buf(L, text);
   lua_setfield(L, -2, name);
 }
 
@@ -44,10 +36,9 @@ static void set_history(lua_State *L, const struct holt_job_info *job) {
   lua_createtable(L, count, 0);
   for (int i = 0; i < count; i++) {
     lua_createtable(L, 0, 6);
-    set_integer(L, "ago_ms", attempts[i].ago_ms);
-    set_integer(L, "duration_ms", attempts[i].duration_ms);
-    lua_pushboolean(L, attempts[i].is_running);
-    lua_setfield(L, -2, "is_running");
+    holt__set_integer(L, "ago_ms", attempts[i].ago_ms);
+    holt__set_integer(L, "duration_ms", attempts[i].duration_ms);
+    holt__set_bool(L, "is_running", attempts[i].is_running);
     set_text(L, "node", attempts[i].node);
     set_text(L, "worker", attempts[i].worker);
     set_text(L, "error", attempts[i].error);
@@ -61,31 +52,31 @@ static void push_result(lua_State *L, const struct holt_job_result *result) {
   static const char *const OUTCOMES[] = {"pending", "done", "failed"};
   lua_createtable(L, 0, 6);
   set_text(L, "state", holt_buf_text(OUTCOMES[result->state]));
-  set_integer(L, "number", result->number);
+  holt__set_integer(L, "number", result->number);
   set_text(L, "id", result->id);
   set_text(L, "bytes", result->value);
   set_text(L, "error", result->error);
-  set_integer(L, "keep_ms", result->left_ms);
+  holt__set_integer(L, "keep_ms", result->left_ms);
 }
 
 static void set_terms(lua_State *L, const struct holt_job_info *job) {
   struct holt_job_terms terms;
   if (!holt_job_terms_read(job->terms, &terms)) return;
-  set_integer(L, "own_attempts", terms.attempts);
+  holt__set_integer(L, "own_attempts", terms.attempts);
   set_text(L, "own_dead", terms.dead);
   if (!terms.has_backoff) return;
-  set_integer(L, "own_backoff_min_ms", terms.backoff_min_ms);
-  set_integer(L, "own_backoff_max_ms", terms.backoff_max_ms);
+  holt__set_integer(L, "own_backoff_min_ms", terms.backoff_min_ms);
+  holt__set_integer(L, "own_backoff_max_ms", terms.backoff_max_ms);
 }
 
 static void push_job(lua_State *L, const struct holt_job_info *job) {
   lua_createtable(L, 0, 8);
-  push_text(L, job->body);
+  holt__push_buf(L, job->body);
   lua_setfield(L, -2, "bytes");
-  set_integer(L, "number", job->number);
+  holt__set_integer(L, "number", job->number);
   set_text(L, "state", holt_buf_text(STATES[job->state]));
-  set_integer(L, "priority", (uint64_t)job->priority);
-  set_integer(L, "attempts", job->attempts);
+  holt__set_integer(L, "priority", (uint64_t)job->priority);
+  holt__set_integer(L, "attempts", job->attempts);
   set_text(L, "key", job->key);
   set_text(L, "id", job->id);
   set_text(L, "tenant", job->tenant);
@@ -94,22 +85,22 @@ static void push_job(lua_State *L, const struct holt_job_info *job) {
   set_text(L, "from", job->from);
   set_text(L, "worker_id", job->worker_id);
   set_text(L, "idempotency_key", job->idempotency_key);
-  if (job->origin_number != HOLT_JOB_NONE) set_integer(L, "origin_number", job->origin_number);
+  if (job->origin_number != HOLT_JOB_NONE) holt__set_integer(L, "origin_number", job->origin_number);
   set_text(L, "error", job->error);
   set_text(L, "traceback", job->traceback);
   set_text(L, "trace_context", job->context);
   set_history(L, job);
-  if (job->nonce != 0) set_integer(L, "nonce", job->nonce);
-  if (job->expires_ms != 0) set_integer(L, "expires_ms", job->expires_ms);
-  if (job->age_ms != HOLT_JOB_NONE) set_integer(L, "age_ms", job->age_ms);
+  if (job->nonce != 0) holt__set_integer(L, "nonce", job->nonce);
+  if (job->expires_ms != 0) holt__set_integer(L, "expires_ms", job->expires_ms);
+  if (job->age_ms != HOLT_JOB_NONE) holt__set_integer(L, "age_ms", job->age_ms);
   if (job->state == HOLT_JOB_LEASED) {
-    set_integer(L, "lease_ms", job->left_ms);
-    set_integer(L, "holder", job->holder);
+    holt__set_integer(L, "lease_ms", job->left_ms);
+    holt__set_integer(L, "holder", job->holder);
   } else if (job->at_ms != 0) {
-    set_integer(L, "at_ms", job->at_ms);
-    if (job->left_ms > 0) set_integer(L, "limit_ms", job->left_ms);
+    holt__set_integer(L, "at_ms", job->at_ms);
+    if (job->left_ms > 0) holt__set_integer(L, "limit_ms", job->left_ms);
   } else if (job->left_ms > 0) {
-    set_integer(L, "delay_ms", job->left_ms);
+    holt__set_integer(L, "delay_ms", job->left_ms);
   }
 }
 
@@ -122,33 +113,33 @@ struct origins {
 
 static void set_letters(void *arg, struct holt_buf from) {
   const struct origins *origins = arg;
-  push_text(origins->L, from);
+  holt__push_buf(origins->L, from);
   lua_pushinteger(origins->L, (lua_Integer)holt_queue_letters(origins->queue, from));
   lua_rawset(origins->L, -3);
 }
 
 static void set_flow(lua_State *L, const struct holt_object *queue, uint64_t unattended_ms) {
   const struct holt_queue_flow *flow = holt_queue_flow(queue);
-  set_integer(L, "finished", flow->finished);
-  set_integer(L, "waits", flow->waits.count);
-  set_integer(L, "waited_ms", flow->waits.sum_ms);
-  set_integer(L, "runs", flow->runs.count);
-  set_integer(L, "ran_ms", flow->runs.sum_ms);
-  set_integer(L, "unattended_ms", unattended_ms);
+  holt__set_integer(L, "finished", flow->finished);
+  holt__set_integer(L, "waits", flow->waits.count);
+  holt__set_integer(L, "waited_ms", flow->waits.sum_ms);
+  holt__set_integer(L, "runs", flow->runs.count);
+  holt__set_integer(L, "ran_ms", flow->runs.sum_ms);
+  holt__set_integer(L, "unattended_ms", unattended_ms);
 }
 
 /* Add `stamp`, and if that is not 0 `settings`: the stored options by name. */
 static void set_settings(lua_State *L, const struct holt_object *queue) {
   struct holt_queue_options stored;
   holt_queue_options(queue, &stored);
-  set_integer(L, "stamp", stored.stamp);
+  holt__set_integer(L, "stamp", stored.stamp);
   if (stored.stamp == 0) return;
   lua_newtable(L);
   for (int i = 0; i < HOLT_OPTION_COUNT; i++) {
     if (i == HOLT_OPTION_DEAD)
       set_text(L, HOLT_OPTION_NAMES[i], stored.dead);
     else if (stored.has[i])
-      set_integer(L, HOLT_OPTION_NAMES[i], stored.numbers[i]);
+      holt__set_integer(L, HOLT_OPTION_NAMES[i], stored.numbers[i]);
   }
   lua_setfield(L, -2, "settings");
 }
@@ -158,7 +149,7 @@ static void add_pause(void *arg, struct holt_buf tenant, uint64_t left_ms) {
   lua_State *L = arg;
   lua_createtable(L, 0, 2);
   set_text(L, "tenant", tenant);
-  set_integer(L, "left_ms", left_ms);
+  holt__set_integer(L, "left_ms", left_ms);
   lua_rawseti(L, -2, (lua_Integer)lua_rawlen(L, -2) + 1);
 }
 
@@ -180,43 +171,33 @@ static void push_figures(lua_State *L, const struct holt_object *queue, struct h
   const struct holt_collections *objects = holt_cluster_collections(cluster);
   uint64_t supply = holt_queue_supply(objects, queue);
   set_flow(L, queue, supply > 0 ? holt_queue_unattended_ms(objects, queue, now_ms) : 0);
-  if (holt_queue_holds_new_runs(objects, queue)) {
-    lua_pushboolean(L, true);
-    lua_setfield(L, -2, "holds_new_runs");
-  }
-  if (holt_queue_holds_begun_runs(objects, queue)) {
-    lua_pushboolean(L, true);
-    lua_setfield(L, -2, "holds_begun_runs");
-  }
+  if (holt_queue_holds_new_runs(objects, queue)) holt__set_bool(L, "holds_new_runs", true);
+  if (holt_queue_holds_begun_runs(objects, queue)) holt__set_bool(L, "holds_begun_runs", true);
   uint64_t fan_out_max = holt_queue_fan_out_max(objects, queue);
-  if (fan_out_max != 0) set_integer(L, "fan_out_max", fan_out_max);
+  if (fan_out_max != 0) holt__set_integer(L, "fan_out_max", fan_out_max);
   uint64_t max_bytes = holt_collections_quota(objects).max_bytes;
-  if (max_bytes != 0 && holt_collections_bytes(objects) > max_bytes) {
-    lua_pushboolean(L, true);
-    lua_setfield(L, -2, "is_over_quota");
-  }
+  if (max_bytes != 0 && holt_collections_bytes(objects) > max_bytes) holt__set_bool(L, "is_over_quota", true);
   lua_newtable(L);
   holt_queue_count(queue, counts, with_letters ? set_letters : NULL, &(struct origins){L, queue});
   lua_setfield(L, -2, "letters");
-  for (int state = 1; state < HOLT_JOB_STATES; state++) set_integer(L, STATES[state], counts[state]);
+  for (int state = 1; state < HOLT_JOB_STATES; state++) holt__set_integer(L, STATES[state], counts[state]);
   struct holt_queue_summary summary;
   holt_queue_summarize(queue, now_ms, &summary);
-  set_integer(L, "failing", summary.failing);
-  set_integer(L, "available", supply);
-  set_integer(L, "failures", summary.failures);
-  set_integer(L, "age_ms", summary.age_ms);
-  if (summary.ready_age_ms != 0) set_integer(L, "ready_age_ms", summary.ready_age_ms);
-  if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
-  if (summary.lasting != 0) set_integer(L, "lasting", summary.lasting);
-  lua_pushboolean(L, summary.is_paused);
-  lua_setfield(L, -2, "is_paused");
+  holt__set_integer(L, "failing", summary.failing);
+  holt__set_integer(L, "available", supply);
+  holt__set_integer(L, "failures", summary.failures);
+  holt__set_integer(L, "age_ms", summary.age_ms);
+  if (summary.ready_age_ms != 0) holt__set_integer(L, "ready_age_ms", summary.ready_age_ms);
+  if (summary.pause_ms != 0) holt__set_integer(L, "pause_ms", summary.pause_ms);
+  if (summary.lasting != 0) holt__set_integer(L, "lasting", summary.lasting);
+  holt__set_bool(L, "is_paused", summary.is_paused);
   if (summary.paused_tenants != 0) {
-    set_integer(L, "paused_tenant_count", summary.paused_tenants);
+    holt__set_integer(L, "paused_tenant_count", summary.paused_tenants);
     set_pauses(L, queue, now_ms, NAMED_PAUSES_MAX);
   }
   if (!summary.has_failed) return;
   lua_createtable(L, 0, 3);
-  set_integer(L, "number", summary.failed_number);
+  holt__set_integer(L, "number", summary.failed_number);
   set_text(L, "id", summary.failed_id);
   set_text(L, "error", summary.error);
   lua_setfield(L, -2, "failed");
@@ -236,7 +217,7 @@ static void add_dead(void *arg, const struct holt_object *holder) {
 static void set_dead(lua_State *L, const struct holt_object *queue, struct holt_collections *all) {
   struct dead_count dead = {.origin = holt_buf_text(queue->name)};
   holt_queues_holding(all, dead.origin, add_dead, &dead);
-  set_integer(L, "dead", dead.count);
+  holt__set_integer(L, "dead", dead.count);
 }
 
 /* object_jobs(box, count, omits_letters) -> the figures of the queue, its first `count` ready jobs | nil, err
@@ -337,7 +318,7 @@ static void add_named(struct figures_list *list, struct holt_collections *all, c
     holt_queues_holding(all, holt_buf_text(queue->name), add_outside_letters, &letters);
     add_figures(list, queue);
     lua_rawgeti(list->L, -1, list->count);
-    set_integer(list->L, "outside_letters", letters.count);
+    holt__set_integer(list->L, "outside_letters", letters.count);
     lua_pop(list->L, 1);
   }
 }
@@ -413,8 +394,7 @@ static int l_queue_job(lua_State *L) {
   struct holt_buf from;
   from.data = (const uint8_t *)luaL_optlstring(L, 5, "", &from.len);
   uint64_t number = (uint64_t)luaL_checkinteger(L, 3), now_ms;
-  struct holt_buf id;
-  id.data = (const uint8_t *)luaL_checklstring(L, 4, &id.len);
+  struct holt_buf id = holt__check_buf(L, 4);
   const struct holt_object *queue;
   struct holt_job_info job;
   struct holt_err err;
@@ -433,8 +413,7 @@ static int l_queue_job(lua_State *L) {
 /* queue_result(node, name, number, id) -> result | nil | nil, err; only at a member */
 static int l_queue_result(lua_State *L) {
   uint64_t number = (uint64_t)luaL_checkinteger(L, 3), now_ms;
-  struct holt_buf id;
-  id.data = (const uint8_t *)luaL_checklstring(L, 4, &id.len);
+  struct holt_buf id = holt__check_buf(L, 4);
   const struct holt_object *queue;
   struct holt_job_result result;
   struct holt_err err;
@@ -448,11 +427,8 @@ static int l_queue_result(lua_State *L) {
 
 /* queue_has_declaration(node, name, dead, numbers, declarer) -> boolean | nil, err; only at a member */
 static int l_queue_has_declaration(lua_State *L) {
-  struct holt_options_change asked = {.family = HOLT_OP_DECLARE};
-  struct holt_buf dead, numbers;
-  dead.data = (const uint8_t *)luaL_checklstring(L, 3, &dead.len);
-  numbers.data = (const uint8_t *)luaL_checklstring(L, 4, &numbers.len);
-  asked.node.data = (const uint8_t *)luaL_checklstring(L, 5, &asked.node.len);
+  struct holt_buf dead = holt__check_buf(L, 3), numbers = holt__check_buf(L, 4);
+  struct holt_options_change asked = {.family = HOLT_OP_DECLARE, .node = holt__check_buf(L, 5)};
   luaL_argcheck(L, numbers.len == HOLT_PAGE_BYTES, 4, "not the numbers of all options");
   holt_options_page_read(&asked.options, 0, numbers.data, dead);
   const struct holt_object *queue;
@@ -471,8 +447,7 @@ static int l_queue_has_declaration(lua_State *L) {
 static int l_queue_first_of_key(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
   if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_first_of_key", 3);
-  struct holt_buf key;
-  key.data = (const uint8_t *)luaL_checklstring(L, 3, &key.len);
+  struct holt_buf key = holt__check_buf(L, 3);
   const struct holt_object *queue;
   uint64_t now_ms;
   struct holt_err err;
@@ -489,8 +464,7 @@ static int l_queue_first_of_key(lua_State *L) {
 static int l_queue_remembers(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
   if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_remembers", 3);
-  struct holt_buf id;
-  id.data = (const uint8_t *)luaL_checklstring(L, 3, &id.len);
+  struct holt_buf id = holt__check_buf(L, 3);
   const struct holt_object *queue;
   uint64_t now_ms;
   struct holt_err err;
@@ -547,12 +521,12 @@ static int l_queue_tenant(lua_State *L) {
   struct tenant_letters letters = {.from = name, .tenant = tenant};
   holt_queues_holding(all, name, add_tenant_letters, &letters);
   lua_createtable(L, 0, 7);
-  for (int state = 1; state < HOLT_JOB_STATES; state++) set_integer(L, STATES[state], summary.counts[state]);
-  set_integer(L, "dead", letters.count);
-  if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
-  set_integer(L, "failing", summary.failing);
-  lua_pushboolean(L, summary.is_paused);
-  lua_setfield(L, -2, "is_paused");
+  for (int state = 1; state < HOLT_JOB_STATES; state++)
+    holt__set_integer(L, STATES[state], summary.counts[state]);
+  holt__set_integer(L, "dead", letters.count);
+  if (summary.pause_ms != 0) holt__set_integer(L, "pause_ms", summary.pause_ms);
+  holt__set_integer(L, "failing", summary.failing);
+  holt__set_bool(L, "is_paused", summary.is_paused);
   return 1;
 }
 
@@ -599,8 +573,7 @@ static int l_queue_view(lua_State *L) {
   *view = holt_queue_view_select(queue, &filter, now_ms);
   if (is_filtered) {
     lua_createtable(L, 0, 1);
-    lua_pushboolean(L, true);
-    lua_setfield(L, -2, "is_filtered");
+    holt__set_bool(L, "is_filtered", true);
     return 2;
   }
   struct holt_queue_summary summary;
@@ -609,18 +582,16 @@ static int l_queue_view(lua_State *L) {
   for (int i = 1; i < HOLT_JOB_STATES; i++) size += counts[i];
   lua_createtable(L, 0, 5);
   set_text(L, "kind", holt_buf_text(holt_kind_name(queue->kind)));
-  push_text(L, queue->options);
+  holt__push_buf(L, queue->options);
   lua_setfield(L, -2, "options");
-  lua_pushboolean(L, summary.is_paused);
-  lua_setfield(L, -2, "is_paused");
-  lua_pushboolean(L, holt_queue_has_results(queue));
-  lua_setfield(L, -2, "has_results");
-  if (summary.pause_ms != 0) set_integer(L, "pause_ms", summary.pause_ms);
+  holt__set_bool(L, "is_paused", summary.is_paused);
+  holt__set_bool(L, "has_results", holt_queue_has_results(queue));
+  if (summary.pause_ms != 0) holt__set_integer(L, "pause_ms", summary.pause_ms);
   set_settings(L, queue);
   set_text(L, "declared", holt_queue_declared(queue, (uint8_t[HOLT_PAGES * HOLT_DIGESTS_BYTES]){0}));
   set_pauses(L, queue, now_ms, SIZE_MAX);
-  set_integer(L, "next", queue->tail);
-  set_integer(L, "size", size);
+  holt__set_integer(L, "next", queue->tail);
+  holt__set_integer(L, "size", size);
   return 2;
 }
 
@@ -642,8 +613,8 @@ static enum holt_view_step step_id(lua_State *L, struct holt_queue_view *view, s
   if (step != HOLT_VIEW_FOUND) return step;
   lua_createtable(L, 0, 3);
   set_text(L, "id", id.id);
-  set_integer(L, "number", id.number);
-  set_integer(L, "remember_ms", id.left_ms);
+  holt__set_integer(L, "number", id.number);
+  holt__set_integer(L, "remember_ms", id.left_ms);
   *bytes += id.id.len;
   return step;
 }
@@ -700,7 +671,6 @@ void holt__binding_jobs(lua_State *L) {
                                      {"results", l_view_results},
                                      {"close", l_view_close},
                                      {NULL, NULL}};
-  static const luaL_Reg ends[] = {{"__gc", l_view_close}, {"__close", l_view_close}, {NULL, NULL}};
   static const luaL_Reg functions[] = {{"object_jobs", l_object_jobs},
                                        {"queue_figures", l_queue_figures},
                                        {"queue_names", l_queue_names},
@@ -714,11 +684,7 @@ void holt__binding_jobs(lua_State *L) {
                                        {"queue_times", l_queue_times},
                                        {"queue_view", l_queue_view},
                                        {NULL, NULL}};
-  luaL_newmetatable(L, VIEW);
-  luaL_setfuncs(L, ends, 0);
-  luaL_newlib(L, methods);
-  lua_setfield(L, -2, "__index");
-  lua_pop(L, 1);
+  holt__make_closable(L, VIEW, methods, l_view_close);
   lua_pushvalue(L, -2);
   lua_pushvalue(L, -2);
   luaL_setfuncs(L, functions, 1);
