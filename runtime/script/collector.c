@@ -4,6 +4,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include <lauxlib.h>
+
 #include "base/assert.h"
 
 /* A change of mode walks the whole heap. The gap between the two sizes keeps such changes rare. */
@@ -24,15 +26,16 @@ static void note_option(struct holt__collector *collector, const char *option) {
     collector->is_incremental = is_incremental;
     collector->review_above_bytes = SIZE_MAX;
   }
+  if (strcmp(option, "collect") == 0) collector->has_script_collected = true;
   if (strcmp(option, "setpause") == 0) collector->has_script_pause = true;
   if (strcmp(option, "setstepmul") == 0) collector->has_script_multiplier = true;
 }
 
 /* Upvalue 1 is Lua's collectgarbage, and upvalue 2 the collector. Within a finaliser the call gives nil. */
 static int l_collectgarbage(lua_State *L) {
-  const char *option = lua_tostring(L, 1);
+  const char *option = luaL_optstring(L, 1, "collect");
   int count = lua_tocfunction(L, lua_upvalueindex(1))(L);
-  if (option != NULL && !lua_isnil(L, -1)) note_option(lua_touserdata(L, lua_upvalueindex(2)), option);
+  if (!lua_isnil(L, -1)) note_option(lua_touserdata(L, lua_upvalueindex(2)), option);
   return count;
 }
 

@@ -16,6 +16,7 @@ struct holt__collector {
   size_t review_above_bytes; /* A heap up to this size keeps its mode. */
   bool is_incremental;
   bool has_script_pause, has_script_multiplier;
+  bool has_script_collected; /* It ran a full collection since the last round of reclaim.h ended. */
 };
 
 /* Begin in the generational mode, and wrap collectgarbage. `collector` is borrowed until the state closes. */

@@ -25,6 +25,11 @@ static void plan(struct holt_script *script, enum holt__reclaim_state state, uin
   holt_env_plan_reclaim(script->env, delay_ms, on_due, &script->reclaim);
 }
 
+static void rest(struct holt_script *script) {
+  uint64_t rest_ms = script->reclaim.spent_ns * REST_FACTOR / 1000000;
+  plan(script, HOLT__RECLAIM_PLANNED, rest_ms < REST_MIN_MS ? REST_MIN_MS : rest_ms);
+}
+
 static void trim(struct holt_script *script) {
   holt_blocks_free(&script->blocks);
   holt_memory_trim();
@@ -67,18 +72,27 @@ static bool advance_cycle(struct holt_script *script) {
  * and Lua shrinks its stacks and its table of strings only by a part in each cycle. */
 static bool collect_slice(struct holt_script *script) {
   struct holt__reclaim *reclaim = &script->reclaim;
-  if (!may_collect(script)) return false;
+  if (!may_collect(script) || script->collector.has_script_collected) return false;
   if (!advance_cycle(script)) return true;
   bool has_shrunk = script->memory.bytes < reclaim->cycle_bytes / 8 * 7;
   reclaim->cycle_bytes = script->memory.bytes;
   return ++reclaim->cycles < 2 || has_shrunk;
 }
 
+static void end_round(struct holt_script *script) {
+  bool is_put_off =
+      script->reclaim.state == HOLT__RECLAIM_COLLECTING && script->collector.has_script_collected;
+  script->collector.has_script_collected = false;
+  script->reclaim.state = HOLT__RECLAIM_IDLE; /* Whatever wakes the loop next plans the next round. */
+  if (!is_put_off) return;
+  script->reclaim.seen_runs = 0; /* The script may have dropped more since, and may never run again. */
+  rest(script);
+}
+
 void holt__reclaim_step(struct holt_script *script) {
   struct holt__reclaim *reclaim = &script->reclaim;
   if (reclaim->state == HOLT__RECLAIM_IDLE) {
-    uint64_t rest_ms = reclaim->spent_ns * REST_FACTOR / 1000000;
-    plan(script, HOLT__RECLAIM_PLANNED, rest_ms < REST_MIN_MS ? REST_MIN_MS : rest_ms);
+    rest(script);
     return;
   }
   /* By elapsed time, a busy machine would make a round look expensive, and delay the next. */
@@ -93,5 +107,5 @@ void holt__reclaim_step(struct holt_script *script) {
   if (has_more)
     plan(script, HOLT__RECLAIM_COLLECTING, SLICE_MS);
   else
-    reclaim->state = HOLT__RECLAIM_IDLE; /* Whatever wakes the loop next plans the next round. */
+    end_round(script);
 }

@@ -2,8 +2,8 @@
  *
  * Lua collects only while it allocates, and malloc keeps what is freed, so an idle process would stay at its
  * peak. A round frees the pooled tasks, collects in slices between turns of the loop, and trims the
- * allocator. Rounds take about 1 % of the time at most. A simulation and the state of a host program have
- * none. */
+ * allocator. Rounds take about 1 % of the time at most. After a full collection by the script, a round
+ * leaves its own to the next round. A simulation and the state of a host program have none. */
 #ifndef HOLT_SCRIPT_RECLAIM_H
 #define HOLT_SCRIPT_RECLAIM_H
 

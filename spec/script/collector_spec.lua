@@ -76,6 +76,23 @@ describe("the garbage collector", function()
     ]]))
   end)
 
+  it("rests after a script's full collection, and then frees what an idle script has dropped since #slow", function()
+    local code = [[
+      grow()
+      holt.sleep(2) -- The first cleanup is due five seconds after the start.
+      local began = holt.now()
+      collectgarbage()
+      setmetatable({}, { __gc = function()
+        print(holt.now() - began > 4.9 and "rested" or "collected again at once")
+        os.exit(0)
+      end })
+      holt.sleep(600)
+    ]]
+    local program = test.program({ test.executable, "run", test.write("heap.lua", PRELUDE .. code) })
+    assert.equal(0, program:wait({ timeout = 120 }), program:output())
+    assert.equal("rested", program:output("stdout"))
+  end)
+
   it("refuses a wrong option as Lua does", function()
     assert.matches("bad argument #1 to 'collectgarbage'", printed_by('print(pcall(collectgarbage, "everything"))'))
   end)
