@@ -104,20 +104,15 @@ static int l_revoke(lua_State *L) {
 
 /* --- Reading ------------------------------------------------------------------------------------------ */
 
-static void set_integer(lua_State *L, const char *key, int64_t value) {
-  lua_pushinteger(L, value);
-  lua_setfield(L, -2, key);
-}
-
 static void push_certificate(lua_State *L, const struct holt_certificate *certificate) {
   lua_createtable(L, 0, 11);
   holt__set_text(L, "name", certificate->name);
   holt__set_text(L, "issuer", certificate->issuer);
   holt__set_text(L, "serial", certificate->serial);
   holt__set_text(L, "rules", certificate->rules);
-  set_integer(L, "from", certificate->from_s);
-  set_integer(L, "expires", certificate->until_s);
-  set_integer(L, "chain_expires", certificate->chain_until_s);
+  holt__set_integer(L, "from", (uint64_t)certificate->from_s);
+  holt__set_integer(L, "expires", (uint64_t)certificate->until_s);
+  holt__set_integer(L, "chain_expires", (uint64_t)certificate->chain_until_s);
   holt__set_bool(L, "is_authority", certificate->is_authority);
   holt__set_bool(L, "has_key", certificate->has_key);
   holt__set_bool(L, "is_vouched", certificate->is_vouched);
@@ -142,7 +137,7 @@ static int l_read(lua_State *L) {
   for (size_t i = 0; i < found->list_count; i++) {
     lua_createtable(L, 0, 2);
     holt__set_text(L, "issuer", found->lists[i].issuer);
-    set_integer(L, "number", (int64_t)found->lists[i].number);
+    holt__set_integer(L, "number", found->lists[i].number);
     holt__set_bool(L, "is_vouched", found->lists[i].is_vouched);
     lua_rawseti(L, -2, (lua_Integer)i + 1);
   }
