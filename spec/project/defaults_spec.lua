@@ -1,6 +1,7 @@
 --- The defaults in docs/reference are those of holt.util.defaults and of the runtime.
 local annotations = require("scripts.manual.annotations")
 local core = require("holt.core")
+local fields = require("holt.jobs.fields")
 local holt = require("holt")
 
 local UNITS = { KiB = 1 << 10, MiB = 1 << 20 }
@@ -20,9 +21,6 @@ local DESCRIBED_BY = {
   time_format = { "TimeFormatOptions" },
   object = { "MapOptions", "RecordOptions", "QueueOptions" },
   lock = { "LockOptions" },
-  queue = { "QueueOptions" },
-  backoff = { "QueueOptions.backoff" },
-  put = { "PutOptions" },
   work = { "WorkOptions" },
   job_page = { "JobPageOptions" },
   result = { "ResultOptions" },
@@ -129,9 +127,20 @@ local function documented()
   return defaults
 end
 
--- The values of holt.util.defaults, by the same keys. Each of them must be described somewhere.
+local function add_rows(defaults, described, class, rows)
+  for _, row in ipairs(rows) do
+    local key = class .. "." .. row.name
+    assert.equal(row.default, described[key], key)
+    defaults[key] = row.default
+    add_rows(defaults, described, key, row.parts or {})
+  end
+end
+
+-- The values of holt.util.defaults and holt.jobs.fields, by the same keys. Each of them must be described somewhere.
 local function of_table(described)
   local defaults = {}
+  add_rows(defaults, described, "QueueOptions", fields.OPTIONS)
+  add_rows(defaults, described, "PutOptions", fields.with(fields.JOB, "is_option"))
   for row, values in pairs(require("holt.util.defaults")) do
     for option, value in pairs(values) do
       local is_described = false

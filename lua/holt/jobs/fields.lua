@@ -2,7 +2,6 @@
 -- scripts/reference writes the annotations and runtime/jobs/option_list.h from them. See docs/internals/recipes.md.
 -- @module holt.jobs.fields
 local core = require("holt.core")
-local defaults = require("holt.util.defaults")
 local lists = require("holt.util.lists")
 
 local M = {}
@@ -27,7 +26,7 @@ local LIMIT, COUNT_MAX, NUMBER_MAX = core.constants.limit, 1000000000, (1 << 55)
 
 ---@type holt.QueueOption[]
 M.OPTIONS = {
-  { "seconds", name = "visibility", number = 0, version = 4, min = 0.05, default = defaults.queue.visibility,
+  { "seconds", name = "visibility", number = 0, version = 4, min = 0.05, default = 30,
     help = "Seconds for which a job is leased.", api = "Seconds for which a job is leased.",
     flag = "visibility timeout: how long a job is leased" },
   { "seconds", name = "timeout", number = 1, version = 4, min = 0.001, flag_name = "job-timeout",
@@ -40,9 +39,9 @@ M.OPTIONS = {
     flag = "number of failed attempts before a job moves to the dead-letter queue (default: no limit)" },
   { "seconds|table", name = "backoff", version = 4, is_whole = true,
     help = "Seconds between attempts, doubling from `min` (default 1) to `max` (default 300).", parts = {
-      { "seconds", name = "min", stored = "backoff_min", number = 3, version = 4, default = defaults.backoff.min,
+      { "seconds", name = "min", stored = "backoff_min", number = 3, version = 4, default = 1,
         api = "Seconds before the second attempt.", flag = "delay before the first retry; it doubles with each retry" },
-      { "seconds", name = "max", stored = "backoff_max", number = 4, version = 4, default = defaults.backoff.max,
+      { "seconds", name = "max", stored = "backoff_max", number = 4, version = 4, default = 300,
         api = "The longest wait, in seconds.", flag = "maximum delay between retries; always set together with --backoff-min" } } },
   { "string", name = "dead", number = 10, version = 4, help = "The queue for dead letters. Default, with `attempts`: NAME.dead.",
     api = "The queue for dead letters.", flag = "name of the dead-letter queue (default: the queue's name plus .dead)" },
@@ -81,7 +80,7 @@ M.OPTIONS = {
 ---In the order of an export.
 ---@type holt.JobField[]
 M.JOB = {
-  { "integer", name = "priority", version = 2, min = -100, max = 100, default = defaults.put.priority, is_option = true, needs = "put",
+  { "integer", name = "priority", version = 2, min = -100, max = 100, default = 0, is_option = true, needs = "put",
     help = "From -100 to 100; the highest go first.", api = "The highest go first.", shown = "",
     flag_place = 7, flag = "priority from -100 to 100; higher goes first" },
   { "string", name = "key", version = 2, bytes = LIMIT.job_text, is_name = true, is_option = true, needs = "put",

@@ -2,7 +2,6 @@
 -- @module holt.jobs.option_values
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
-local defaults = require("holt.util.defaults")
 local fields = require("holt.jobs.fields")
 local options = require("holt.util.options")
 local tables = require("holt.util.tables")
@@ -11,8 +10,6 @@ local M = {}
 
 local SLACK = core.constants.job.rate_slack_ms / 1000
 local NAME_MAX, RATE_MAX = 255, 0xFFFFFFFF
-
-local BACKOFF_MIN, BACKOFF_MAX = defaults.backoff.min, defaults.backoff.max
 
 ---The first version of the cluster that stores options.
 M.FIRST_VERSION = 4
@@ -42,7 +39,8 @@ table.sort(IN_COMMANDS, function(a, b)
   return a.stored < b.stored
 end)
 
-local TENANT_RULES = fields.by_name(assert(M.RULES.per_tenant.parts))
+local BACKOFF = fields.by_name(assert(M.RULES.backoff.parts))
+M.BACKOFF_MIN, M.BACKOFF_MAX = BACKOFF.min.default, BACKOFF.max.default
 
 ---@param given table
 ---@param rules table<string, holt.OptionRule>
@@ -68,13 +66,16 @@ function M.problem(name, given, is_change)
   if problem then
     return problem
   end
-  problem = given.per_tenant and rules_problem(given.per_tenant, TENANT_RULES, is_change)
-  if problem then
-    return "option 'per_tenant': " .. problem
+  for _, option in ipairs(fields.OPTIONS) do
+    local parts = option[1] == "table" and given[option.name]
+    problem = parts and rules_problem(parts, fields.by_name(option.parts or {}), is_change)
+    if problem then
+      return ("option '%s': %s"):format(option.name, problem)
+    end
   end
   local backoff = given.backoff
   if type(backoff) == "table" then
-    local min, max = backoff.min or BACKOFF_MIN, backoff.max or BACKOFF_MAX
+    local min, max = backoff.min or M.BACKOFF_MIN, backoff.max or M.BACKOFF_MAX
     if type(min) ~= "number" or type(max) ~= "number" or not (min >= 0 and max >= 0) then -- luacheck: ignore 581 (NaN)
       return "option 'backoff' is a number of seconds, or { min = 1, max = 300 }"
     elseif max < min then
@@ -121,8 +122,8 @@ end
 ---@return { min: number, max: number }
 local function both_ends(backoff)
   local ends = type(backoff) == "table" and backoff or { min = backoff }
-  local min = ends.min or BACKOFF_MIN
-  return { min = min, max = ends.max or math.max(min, BACKOFF_MAX) }
+  local min = ends.min or M.BACKOFF_MIN
+  return { min = min, max = ends.max or math.max(min, M.BACKOFF_MAX) }
 end
 
 ---The values of the options that `given` names.

@@ -8,7 +8,6 @@
 -- - The cluster refuses a reserve whose policy was made of other options than the stored ones. The handle then reads them again.
 -- @module holt.jobs.options
 local core = require("holt.core")
-local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local fields = require("holt.jobs.fields")
 local initial = require("holt.objects.initial")
@@ -23,7 +22,7 @@ local values = require("holt.jobs.option_values")
 local M = {}
 
 local ms = require("holt.objects.contents").ms
-local VISIBILITY_MS = defaults.queue.visibility * 1000
+local VISIBILITY_MS = values.RULES.visibility.default * 1000
 local HAS_STAMP = math.mininteger -- HOLT_PACE_HAS_STAMP
 local LASTING = { wrong_kind = true, option_conflict = true, denied = true, limit = true } -- trying again does not help
 local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while the cluster is too old or too full
@@ -55,8 +54,8 @@ local function make_policy(queue, stored)
     visibility_ms = all.visibility or VISIBILITY_MS,
     timeout = all.timeout and all.timeout / 1000,
     attempts = all.attempts or 0,
-    min = all.backoff_min or ms(defaults.backoff.min),
-    max = all.backoff_max or ms(defaults.backoff.max),
+    min = all.backoff_min or ms(values.BACKOFF_MIN),
+    max = all.backoff_max or ms(values.BACKOFF_MAX),
     dead = all.dead or (all.attempts and queue.name .. ".dead") or "",
     keep = all.keep and all.keep / 1000,
     interval = values.interval(rate),

@@ -12,6 +12,7 @@ local defer = require("holt.util.defer")
 local health = require("holt.cluster.health")
 local jobs = require("holt.jobs.job")
 local object = require("holt.objects.object")
+local option_values = require("holt.jobs.option_values")
 local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
 local reservations = require("holt.jobs.reservations")
@@ -27,8 +28,9 @@ local WORKER_MAX = 64 -- bytes of a worker's name
 local OLD_BATCH_BYTES = 512 * 1024 -- of the jobs that `fill_batch` adds; the log keeps an answer of up to 1 MiB
 local NO_OPTIONS = {}
 
-local RESERVE_RULES = { wait = { "seconds" }, visibility = { "seconds", min = 0.05 }, worker = { "string" }, timeout = { "seconds" } }
-local WORK_RULES = { workers = { "integer", min = 1 }, visibility = { "seconds", min = 0.05 }, timeout = { "seconds", min = 0.001 } }
+local STORED = option_values.RULES
+local RESERVE_RULES = { wait = { "seconds" }, visibility = STORED.visibility, worker = { "string" }, timeout = { "seconds" } }
+local WORK_RULES = { workers = { "integer", min = 1 }, visibility = STORED.visibility, timeout = STORED.timeout }
 
 local is_unfit, now, send = health.is_unfit, core.now, command.send
 

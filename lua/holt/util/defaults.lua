@@ -1,5 +1,5 @@
 --- The numeric defaults of options, by the call that takes them. Times are in seconds, and sizes in bytes.
--- The defaults that C applies are in `core.node_defaults()`. A spec compares both with the reference.
+-- Those that C applies are in `core.node_defaults()`, and those of queues in holt.jobs.fields. A spec checks the reference.
 -- @module holt.util.defaults
 local KIB, MIB, DAY = 1 << 10, 1 << 20, 86400
 
@@ -20,9 +20,6 @@ return {
   -- Shared objects, jobs and workflows
   object = { events_max = 100000, max_batch_bytes = 256 * KIB },
   lock = { wait = 0, ttl = 10 },
-  queue = { visibility = 30 },
-  backoff = { min = 1, max = 300 },
-  put = { priority = 0 },
   work = { workers = 1 },
   job_page = { limit = 100 },
   result = { wait = 0 },

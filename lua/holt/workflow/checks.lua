@@ -1,6 +1,7 @@
 --- Arguments that the calls of workflows and of their runs share. A wrong one raises at the script's line.
 -- @module holt.workflow.checks
 local arguments = require("holt.util.arguments")
+local fields = require("holt.jobs.fields")
 local options = require("holt.util.options")
 local puts = require("holt.jobs.put")
 local tables = require("holt.util.tables")
@@ -8,8 +9,8 @@ local tables = require("holt.util.tables")
 local M = {}
 
 local NAME_MAX = 200
-local PUT_RULES = { delay = { "seconds" }, at = { "seconds" }, priority = { "integer", min = -100, max = 100 }, key = { "string" },
-  tenant = { "string" } }
+local JOB = fields.by_name(fields.JOB)
+local PUT_RULES = { delay = JOB.delay, at = JOB.at, priority = JOB.priority, key = JOB.key, tenant = JOB.tenant }
 local TXN_START_RULES = tables.merged(PUT_RULES, { key_seed = { "string" } })
 local START_RULES = tables.merged(TXN_START_RULES, { timeout = { "seconds" } })
 
