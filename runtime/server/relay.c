@@ -10,8 +10,8 @@
  * call is under way. Its pools stay for HOLT_MOVE_MS; one without a client turns calls away in the same way.
  * - Calls of one caller with the same large payload, as an emitter makes them, hold and count it once.
  * - A client may not serve the subject of its emitters: the member offers a *denial* in its place. A call
- * that finds no responder but a denial fails at once. So a denial takes no call from a node that does serve
- * it.
+ * that finds no responder but a denial fails at once. A client can claim any id, so a denial has its name,
+ * and holds only if the cluster has that name for the id.
  * - Relayed calls take too much memory: a further one is refused with `limit`. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +20,7 @@
 #include "base/crc32c.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/rand.h"
 #include "server/server.h"
 #include "wire/direct.h"
 
@@ -33,6 +34,7 @@
 struct holt_relay {
   struct holt_overlay *overlay;
   struct holt_calls *calls;
+  struct holt_cluster *const *cluster;
   struct holt_list relayed; /* all calls on behalf of others … */
   uint64_t bytes;           /* … and their memory */
   struct holt_map shares;   /* by their key */
@@ -117,18 +119,26 @@ static struct pool *pool_of(struct holt_relay *relay, const char *subject) {
   return pool;
 }
 
-/* The subject of the denial, in `room`. NULL: `subject` is not that of emitters. */
-static const char *denial_of(struct holt_buf subject, char room[64]) {
-  if (subject.len != strlen(EMITTERS) + 16 || memcmp(subject.data, EMITTERS, strlen(EMITTERS)) != 0)
-    return NULL;
-  snprintf(room, 64, "_holt.denied.%.16s", (const char *)subject.data + strlen(EMITTERS));
+/* The id in the subject of a client's emitters; 0 for any other subject. */
+static uint64_t client_id_in(struct holt_buf subject) {
+  char digits[17] = "";
+  if (subject.len != strlen(EMITTERS) + 16 || memcmp(subject.data, EMITTERS, strlen(EMITTERS)) != 0) return 0;
+  uint64_t id = strtoull(memcpy(digits, subject.data + strlen(EMITTERS), 16), NULL, 16);
+  return holt_cluster_is_client_id(id) ? id : 0;
+}
+
+/* The subject of the denial, in `room`. */
+static const char *denial_of(uint64_t id, const char *name, char room[64]) {
+  snprintf(room, 64, "_holt.denied.%016llx%016llx", (unsigned long long)id,
+           (unsigned long long)holt_hash_bytes(0, name, strlen(name)));
   return room;
 }
 
 static bool has_denial(const struct holt_relay *relay, struct holt_buf subject) {
   char room[64];
-  if (denial_of(subject, room) == NULL) return false;
-  struct holt_buf denial = holt_buf_text(room);
+  uint64_t id = client_id_in(subject);
+  if (id == 0 || *relay->cluster == NULL || holt_overlay_is_closed(relay->overlay)) return false;
+  struct holt_buf denial = holt_buf_text(denial_of(id, holt_cluster_member_name(*relay->cluster, id), room));
   return find_pool(relay, denial) != NULL ||
          holt_graph_nearest(relay->overlay->graph, denial, NULL, 0, 0) != NULL;
 }
@@ -139,8 +149,9 @@ static void take_seat(void *arg, const char *subject) {
   bool may_serve = holt_link_may(client->edge->link, HOLT_MAY_SERVE, subject, strlen(subject));
   if (!may_serve) {
     holt_link_deny(client->edge->link, HOLT_MAY_SERVE, subject, strlen(subject));
-    subject = denial_of(holt_buf_text(subject), room);
-    if (subject == NULL || client->denials++ >= DENIALS_MAX) return;
+    uint64_t id = client_id_in(holt_buf_text(subject));
+    if (id == 0 || client->denials++ >= DENIALS_MAX) return;
+    subject = denial_of(id, holt_link_name(client->edge->link), room);
   }
   struct pool *pool = pool_of(client->relay, subject);
   if (pool == NULL) return;
@@ -377,13 +388,14 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
   if (change == HOLT_EDGE_UP && holt_overlay_is_closed(edge->overlay)) holt_calls_tell_closing(edge);
 }
 
-struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_calls *calls) {
+struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_calls *calls,
+                                  struct holt_cluster *const *cluster) {
   static const struct holt_layer_ops layer = {
       .edge_bytes = sizeof(struct client), .on_edge = on_edge, .on_gossip = on_gossip};
   static const struct holt_calls_gateway gateway = {
       .choose = choose, .link_to = link_to, .outage = outage, .on_request = on_request};
   struct holt_relay *relay = holt_alloc(sizeof *relay);
-  *relay = (struct holt_relay){.overlay = overlay, .calls = calls, .pools.is_flat = true};
+  *relay = (struct holt_relay){.overlay = overlay, .calls = calls, .cluster = cluster, .pools.is_flat = true};
   holt_list_init(&relay->relayed);
   holt_list_init(&relay->vacated);
   holt_timer_init(&relay->vacancy, overlay->env, end_vacancy, relay);

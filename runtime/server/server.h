@@ -58,8 +58,10 @@ void holt_broker_free(struct holt_broker *broker);
 
 /* --- The relay --------------------------------------------------------------------------------------- */
 
-/* The gateway of `calls` (borrowed). Make it before the first link; free it after holt_overlay_clear. */
-struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_calls *calls);
+/* The gateway of `calls` (borrowed). Make it before the first link; free it after holt_overlay_clear.
+ * `cluster` (borrowed) is the place of the member's cluster, which is made later. */
+struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_calls *calls,
+                                  struct holt_cluster *const *cluster);
 /* The client at `edge` wants to move, or stays after all. True: it has no call under way, and gets no further
  * one. */
 bool holt_relay_release(struct holt_edge *edge, bool wants_to_move);

@@ -89,6 +89,19 @@ describe("a client with rules", function()
     end
   end)
 
+  it("cannot have calls to another node denied by claiming its id", function()
+    keys("init")
+    local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }
+    local ear = start("ear", hub, 'assert(node:emitter("alarms"):subscribe("fire", os.time))', keys("issue", "ear"))
+    local subject = ear:eval('("_holt.emitter.%016x"):format(node.emitter_id)')
+    local claim = ('require("holt.core").node_serve(node, %q, os.time, nil, true)'):format(subject)
+    start("other", hub, claim, keys("issue", "other", "use shop"))
+    test.wait_until("the claim", function() return hub:output():find(subject, 1, true) end)
+    ear:kill()
+    hub:wait_for("#node:peers() == 1")
+    assert.equal("timeout", hub:eval([[select(3, node:emitter("alarms", { request_timeout = 0.2 }):publish("fire")).ear.code]]))
+  end)
+
   it("tells the exports of a far node from foreign messages, with no right but to use the cluster", function()
     keys("init")
     local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }
