@@ -201,6 +201,7 @@ static bool run(struct holt_script *script, struct holt_script_source *source) {
   (void)script;
   for (size_t begun = 0; message != NULL && begun < BATCH; message = next_message(inbox))
     begun += begin(inbox, message);
+  source->is_midway = inbox->current != NULL;
   return message != NULL;
 }
 

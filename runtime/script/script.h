@@ -252,6 +252,7 @@ struct holt_script_source {
   struct holt_list node;
   /* Do a bounded piece of work (holt_task_run …) between turns. True: there is more, call again next time. */
   bool (*run)(struct holt_script *script, struct holt_script_source *source);
+  bool is_midway; /* The owner sets it while an exit would cut its work in two. It then runs once more. */
 };
 void holt_source_init(struct holt_script_source *source,
                       bool (*run)(struct holt_script *, struct holt_script_source *));

@@ -419,6 +419,7 @@ void holt_source_init(struct holt_script_source *source,
                       bool (*run)(struct holt_script *, struct holt_script_source *)) {
   holt_list_init(&source->node);
   source->run = run;
+  source->is_midway = false;
 }
 
 void holt_source_ready(struct holt_script *script, struct holt_script_source *source) {
@@ -467,6 +468,17 @@ static void resume(struct holt_task *task) {
   step(task);
 }
 
+/* An exit leaves no further turn. */
+static void finish_sources(struct holt_script *script) {
+  struct holt_list waiting;
+  holt_list_init(&waiting);
+  holt_list_move(&waiting, &script->sources);
+  for (struct holt_list *node; (node = holt_list_shift(&waiting)) != NULL;) {
+    struct holt_script_source *source = HOLT_CONTAINER(node, struct holt_script_source, node);
+    if (!source->is_midway || source->run(script, source)) holt_source_ready(script, source);
+  }
+}
+
 void holt_script_run_ready(struct holt_script *script) {
   HOLT_ASSERT(!script->is_running);
   struct holt_list batch;
@@ -484,6 +496,7 @@ void holt_script_run_ready(struct holt_script *script) {
     struct holt_script_source *source = HOLT_CONTAINER(node, struct holt_script_source, node);
     if (source->run(script, source)) holt_source_ready(script, source);
   }
+  if (script->is_exiting && !is_lingering) finish_sources(script);
   if (script->chore_due_ms != 0 && holt_env_now_ms(script->env) >= script->chore_due_ms)
     holt_script_run_chore(script);
   script->is_running = false;

@@ -181,13 +181,19 @@ describe("an event with a thousand subscribers", function()
     end)
   end)
 
-  for place, code in pairs { ["its sender"] = "holt.exit(0)", ["its first subscriber"] = "leave = holt.exit" } do
+  local exits = {
+    ["its sender"] = "holt.exit(0)",
+    ["its first subscriber"] = "leave = holt.exit",
+    ["another handler"] = "assert(other:notify('x'))",
+  }
+  for place, code in pairs(exits) do
     it("reaches them all if holt.exit is called by " .. place, function()
       local program = test.holt("run", test.write("a.lua", [[
         local holt = require "holt"
         local node, leave = holt.node { cluster = { members = 1 } }, nil
         assert(node:ready())
-        local e = node:emitter("e")
+        local e, other = node:emitter("e"), node:emitter("other")
+        assert(other:subscribe("x", function() holt.exit(0) end))
         for i = 1, 1000 do
           assert(e:subscribe("x", function()
             io.write("called\n")
