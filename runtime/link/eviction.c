@@ -6,6 +6,7 @@
  * - Extras for peers that are away (outage.h) have only what the others leave of five eighths.
  * - From three quarters of it on, events for peers that are away are dropped, the oldest first. (Where
  *   `overflow` is "wait" or "error" they stay: the emitter waits or gets the error.)
+ *   Calls that nobody waits for are dropped at silent peers. The connection may hold one, so it is cut.
  * - From seven eighths on, emitters wait for acknowledgements, as for a full window.
  * - Beyond it, connections of stalled peers (holt_link_is_stalled) are cut, the one that takes most first;
  *   they are away then.
@@ -62,6 +63,8 @@ static uint64_t memory_of(const struct holt_links *links, const struct holt_conn
 }
 
 static void evict_messages(struct holt_links *links) {
+  for (struct holt_conn *conn; holt__budget_exceeds(links, 5) && holt__links_drop_abandoned(links, &conn);)
+    if (conn != NULL) cut(links, conn, "this peer has taken nothing for a second");
   do {
     while (holt__budget_exceeds(links, 5) && holt__links_drop_oldest(links)) continue;
   } while (holt__budget_exceeds(links, 8) &&

@@ -155,6 +155,54 @@ describe("the sender of an emitter", function()
     end)
   end)
 
+  it("loses nothing to slow subscribers that hold more than the limit for all together", function()
+    simulate(6, function(s, names)
+      for _, name in ipairs(names) do
+        s:eval(name, "assert(news:subscribe('slow ' .. node.name, function() holt.sleep(28) end))")
+      end
+      s:eval("n1", [[
+        local text = ("x"):rep(3 << 20)
+        assert(node:barrier())
+        handled = 0
+        for i = 0, 29 do
+          holt.go(function()
+            local count = #news:publish("slow c" .. i % 6 + 1, text)
+            handled = handled + count
+          end)
+        end
+        holt.sleep(0.1)
+        assert(news:notify("c1", 1))]])
+      s:run(31)
+      assert.same({ 30, {} }, { s:eval("n1", "return handled, lost") })
+      assert.same({ 1 }, s:eval("c1", "heard"))
+    end)
+  end)
+
+  for how, code in pairs({ ["an exit"] = "holt.exit(0)", ["a close"] = "node:close()" }) do
+    it(("sends the events behind a first one without an answer before %s"):format(how), function()
+      simulate(1, function(s)
+        s:pause("c1")
+        s:eval("n1", "holt.go(function() for i = 1, 3 do assert(news:notify('all', i)) end " .. code .. " end) return")
+        s:run(3)
+        s:resume("c1")
+        s:run(1)
+        assert.same({ 1, 2, 3 }, s:eval("c1", "heard"))
+      end)
+    end)
+  end
+
+  it("frees the links of the calls that it has given up, when nodes fall silent in turn", function()
+    simulate(40, function(s, names)
+      s:eval("n1", "news:publish('all', 1) text = ('x'):rep(3 << 20)")
+      for _, name in ipairs(names) do
+        s:pause(name)
+        s:eval("n1", "news:notify(..., 2, text)", name)
+      end
+      s:run(0.1)
+      assert.is_true(s:eval("n1", "link_memory()") <= 96 * MEGABYTE) -- From there on, node:emit waits for an absent peer.
+    end)
+  end)
+
   it("leaves the memory of the links to events, when silent nodes hold much of it", function()
     simulate(12, function(s, names)
       s:eval("n1", "news:publish('all', 1) text = ('x'):rep(3 << 20)")

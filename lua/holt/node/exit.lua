@@ -62,6 +62,9 @@ local function await_events(includes_emit)
     polls = polls + 1
     local is_waiting, ignored = false, polls > SIBLING_POLLS and open or {}
     for _, node in ipairs(open) do
+      if node.emitter_outboxes and core.now() >= deadline - TIMEOUT / 2 then
+        require("holt.objects.emitter.room").await_probes(node, 0)
+      end
       local has_emitted = includes_emit and core.node_hurry_events(node, table.unpack(ignored))
       local is_returning = node.returns and node.returns.tasks > 0
       if has_notifications(node, ignored) or has_emitted or is_returning then

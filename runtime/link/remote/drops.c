@@ -80,6 +80,16 @@ void holt__link_give_up(struct holt_link *link, uint64_t count) {
   holt__link_tell_drops(link);
 }
 
+bool holt__links_drop_abandoned(struct holt_links *links, struct holt_conn **conn) {
+  uint64_t now = holt_env_now_ms(links->env);
+  for (struct holt_link *link = holt_links_first(links); link != NULL; link = holt_links_next(links, link)) {
+    *conn = link->conn;
+    bool is_silent = *conn == NULL || now >= holt__conn_activity(*conn).heard_ms + HOLT_STALLED_MS;
+    if (is_silent && holt__resend_drop_abandoned(link->resend)) return true;
+  }
+  return false;
+}
+
 bool holt__links_drop_oldest(struct holt_links *links) {
   if (links->config.overflow != HOLT_OVERFLOW_DROP_OLDEST || !holt__budget_has_backlog(links)) return false;
   uint64_t now = holt_env_now_ms(links->env), oldest_ms = UINT64_MAX;

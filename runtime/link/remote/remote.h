@@ -86,6 +86,9 @@ void holt__link_drop_all(struct holt_link *link, int why);
 void holt__link_give_up(struct holt_link *link, uint64_t count);
 /* Drop the oldest of what waits for absent remotes. False: there is nothing to drop. */
 bool holt__links_drop_oldest(struct holt_links *links);
+/* Drop the calls that nobody waits for, at one silent remote; `conn` gets its connection or NULL. False: no
+ * remote has any. */
+bool holt__links_drop_abandoned(struct holt_links *links, struct holt_conn **conn);
 
 /* --- flow.c -------------------------------------------------------------------------------------------- */
 

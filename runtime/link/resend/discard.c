@@ -32,6 +32,31 @@ size_t holt__resend_drop_before(struct holt__resend *resend, uint64_t limit_ms, 
   return count;
 }
 
+/* A call that nobody waits for: only buffers hold its shared payload, or its time is over. */
+static bool is_abandoned(const struct holt__resend *resend, const struct holt_msg *msg) {
+  struct holt_wire_call call;
+  if (msg->type != HOLT_WIRE_CALL || holt_wire_call_read(holt_msg_head(msg), &call, NULL) != 0) return false;
+  if (msg->shared != NULL && msg->shared->refs == msg->shared->queued) return true;
+  return msg->born_ms + call.left_ms < holt_env_now_ms(resend->links->env);
+}
+
+/* Its caller has reported the loss of such a call, so on_drop is not told. */
+bool holt__resend_drop_abandoned(struct holt__resend *resend) {
+  struct holt_lane_out *out = &resend->out[HOLT_LANE_CALL];
+  uint64_t before = holt__resend_bytes(resend, HOLT_LANE_CALL);
+  for (size_t i = 0; i < out->unacked.count; i++)
+    if (is_abandoned(resend, holt__ring_at(&out->unacked, i))) holt_msg_release(holt__lane_out_blank(out, i));
+  for (size_t left = out->pending.count; left > 0; left--) {
+    bool is_kept = !is_abandoned(resend, holt__ring_at(&out->pending, 0));
+    struct holt_msg *msg = holt__ring_shift(&out->pending);
+    if (is_kept)
+      holt__ring_push(&out->pending, msg);
+    else
+      holt_msg_release(msg);
+  }
+  return holt__resend_bytes(resend, HOLT_LANE_CALL) < before;
+}
+
 void holt__resend_drop_blanks(struct holt__resend *resend) {
   for (size_t i = 0; i < HOLT_NUMBERED_COUNT; i++) {
     struct holt_ring *unacked = &resend->out[HOLT_NUMBERED[i]].unacked;

@@ -77,6 +77,8 @@ void holt__resend_notice(struct holt__resend *resend, bool is_behind);
 
 /* Drop what was emitted before `limit_ms`. Returns how many messages. */
 size_t holt__resend_drop_before(struct holt__resend *resend, uint64_t limit_ms, int why);
+/* Drop the calls that no caller waits for. False: there is none. */
+bool holt__resend_drop_abandoned(struct holt__resend *resend);
 void holt__resend_drop_all(struct holt__resend *resend, int why);
 /* If only empty messages have numbers, release them: the next handshake starts a new session. */
 void holt__resend_drop_blanks(struct holt__resend *resend);

@@ -11,7 +11,7 @@ local trace = require("holt.trace")
 local M = {}
 
 local BATCH_BYTES = 256 * 1024
-local EVENT_COST, CALL_COST, TOTAL_BYTES_MAX = outbox.EVENT_COST, outbox.CALL_COST, outbox.TOTAL_BYTES_MAX
+local EVENT_COST, CALL_COST = outbox.EVENT_COST, outbox.CALL_COST
 
 ---@class holt.Batch
 ---@field size integer
@@ -134,8 +134,8 @@ function M.add(emitter, list, event, bytes)
   local size = #event + #bytes + EVENT_COST + (context and #context or 0)
   local pool = emitter.node.emitter_pool
   local batch = pool and pool.batch
-  if batch and batch.list == list then
-    if batch.size + size <= batch.size_max and batch.pool.bytes < TOTAL_BYTES_MAX then
+  if batch and batch.list == list then ---@cast pool -nil
+    if batch.size + size <= batch.size_max and pool.bytes < pool.bytes_max then
       append(batch, event, bytes, size, context)
       return batch.own
     end

@@ -23,7 +23,6 @@ local M = {}
 local node_call_patiently, node_post, settle = core.node_call_patiently, core.node_post, reports.settle
 
 local BYTES_MAX = 16 * 1024 * 1024
-local TOTAL_BYTES_MAX = 64 * 1024 * 1024
 local EVENT_COST = 256 -- bytes of memory that an event takes beside its name and its values
 local CALL_COST = 1536 -- bytes of memory that a call takes beside its events
 local STALLED = 1 -- seconds of waiting without an answer
@@ -31,12 +30,15 @@ local SILENT = 0.25 -- seconds without an answer after which a client's writes d
 local ENDS_BACKLOG = { closed = true, denied = true, stalled = true } -- These errors of a probe hold for the events behind it.
 
 M.SUBJECT = "_holt.emitter.%016x"
-M.TOTAL_BYTES_MAX, M.EVENT_COST, M.CALL_COST, M.STALLED = TOTAL_BYTES_MAX, EVENT_COST, CALL_COST, STALLED
+M.EVENT_COST, M.CALL_COST, M.STALLED = EVENT_COST, CALL_COST, STALLED
 M.FRAME_REST = 512 -- bytes of a frame beside the event and the names
 
 ---What the outboxes of a node share. Its clock runs only while a sender waits for room, since a busy sender reads no answers.
 ---@class holt.OutboxPool
 ---@field bytes integer Each request counts once, and each call of it.
+---@field limit integer
+---@field bytes_max integer Above `limit` while nodes that answer need more.
+---@field is_calling_roll? boolean
 ---@field turns holt.WaitQueue The outboxes whose first waiter lacks only room in the pool.
 ---@field waiting integer The number of senders that wait.
 ---@field clock number Seconds, up to `since`.
@@ -53,8 +55,9 @@ M.FRAME_REST = 512 -- bytes of a frame beside the event and the names
 ---@field heard number The pool's clock at the last answer, or when an answer became due.
 ---@field failed_at number When a call of a node that is left out last ended.
 ---@field batch holt.Batch|false It has not been sent yet.
----@field package has_turn? boolean It is in the pool's `turns`.
----@field package answers integer How many have come.
+---@field has_turn? boolean It is in the pool's `turns`.
+---@field answers integer How many have come.
+---@field absent_at? integer The value of `answers` when the node last missed a roll call.
 ---@field package posted integer The events of `notify` that were sent.
 ---@field package settled integer Those of them that were answered, or given up.
 ---@field package progress holt.WaitQueue|false It is woken when `settled` rises.
@@ -96,7 +99,7 @@ end
 ---@param size integer
 ---@return boolean
 function Outbox:has_room(size)
-  if self.waiters.count > 0 or self.pool.bytes >= TOTAL_BYTES_MAX then
+  if self.waiters.count > 0 or self.pool.bytes >= self.pool.bytes_max then
     return false
   end
   local bytes = self.batch and self.bytes + self.batch.size or self.bytes
@@ -117,7 +120,7 @@ function M.sort_out(list, size)
     local box = receiver.outbox
     if not box then
       own = receiver
-    elseif box.bytes > 0 or box.batch or box.pool.bytes >= TOTAL_BYTES_MAX then -- Any other box has no waiters.
+    elseif box.bytes > 0 or box.batch or box.pool.bytes >= box.pool.bytes_max then -- Any other box has no waiters.
       is_idle = false
       if not box:has_room(size) then
         full = full or {}
@@ -147,7 +150,7 @@ local function admit(self)
     local waiter = waiters.first
     if self.bytes > 0 and self.bytes + waiter.request.size > self.bytes_max then
       return
-    elseif self.pool.bytes >= TOTAL_BYTES_MAX then
+    elseif self.pool.bytes >= self.pool.bytes_max then
       self.has_turn = self.has_turn or self.pool.turns:push({ box = self }) ~= nil
       return
     end
@@ -172,7 +175,7 @@ end
 ---@param self holt.EmitterOutbox
 local function wake_waiters(self)
   local pool = self.pool
-  while pool.turns.first and pool.bytes < TOTAL_BYTES_MAX do
+  while pool.turns.first and pool.bytes < pool.bytes_max do
     local box = pool.turns.first.box
     pool.turns:remove(pool.turns.first)
     box.has_turn = false
@@ -180,6 +183,8 @@ local function wake_waiters(self)
   end
   admit(self)
 end
+
+Outbox.wake_waiters = wake_waiters
 
 --- Calls ---------------------------------------------------------------------------------------------------------------
 
@@ -496,7 +501,10 @@ end
 function M.of(node, id)
   if not node.emitter_outboxes then
     node.emitter_outboxes = setmetatable({}, { __mode = "v" })
-    node.emitter_pool = { bytes = 0, turns = wait_queue.new(), waiting = 0, clock = 0, since = 0, look_at = 0 }
+    local links = core.node_link_limits(node)
+    local limit = math.max(2 * BYTES_MAX, links and links.link_memory.max // 4 or 0)
+    local turns = wait_queue.new()
+    node.emitter_pool = { bytes = 0, limit = limit, bytes_max = limit, turns = turns, waiting = 0, clock = 0, since = 0, look_at = 0 }
   end
   local self = node.emitter_outboxes[id]
   if not self then

@@ -2,18 +2,22 @@
 --
 -- - A node is *silent* when senders have waited for a second, in all, since it last answered. So silent nodes share one wait.
 -- - `notify` does not wait for a silent node.
--- - While all outboxes together are full, the silent node that holds most is *left out*: its calls end with `stalled`, and it gets one
---   call at a time until it answers.
+-- - All outboxes together stay full: a *roll call* tells the nodes that are absent from those whose subscribers are slow.
+-- - The absent node that holds most is then *left out*: its calls end with `stalled`, and it gets one call at a time until it answers.
+-- - That makes no room: the limit rises for a while, so that nodes which answer lose nothing.
 -- @module holt.objects.emitter.room
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local outbox = require("holt.objects.emitter.outbox")
 
 local M = {}
 
-local STALLED, TOTAL_BYTES_MAX = outbox.STALLED, outbox.TOTAL_BYTES_MAX
+local STALLED = outbox.STALLED
 local POLL = 0.25 -- seconds; a node falls silent without any notice
+local ROLL_POLLS, ROLL_TIMEOUT = 20, 5 -- polls in a second without an answer; seconds
+local ROLL_REQUEST = { "", "", "", true } -- Any node answers a `publish` for an emitter that it does not have.
 
 ---@param box holt.EmitterOutbox
 ---@return boolean
@@ -43,19 +47,61 @@ end
 
 ---@param node holt.Node
 ---@param pool holt.OutboxPool
-local function leave_out_silent(node, pool)
-  if pool.bytes < TOTAL_BYTES_MAX or outbox.clock(pool) < pool.look_at then
+local function leave_out_absent(node, pool)
+  if pool.bytes < pool.bytes_max or outbox.clock(pool) < pool.look_at then
     return
   end
-  for _, box in ipairs(select_boxes(node, is_silent)) do
+  for _, box in ipairs(select_boxes(node, function(box) return box.absent_at == box.answers and is_silent(box) end)) do
     box.bytes_max, box.failed_at = 0, core.now()
     core.node_stall_calls(node, box.subject)
     core.node_take_answers(node)
-    if pool.bytes < TOTAL_BYTES_MAX then
+    if pool.bytes < pool.bytes_max then
       return
     end
   end
   pool.look_at = outbox.clock(pool) + POLL / 2
+end
+
+---@param pool holt.OutboxPool
+local function restore_limit(pool)
+  while pool.bytes >= pool.limit do
+    core.sleep(STALLED)
+  end
+  pool.bytes_max = pool.limit
+end
+
+-- Make room in the pool for a waiter. The roll call lasts while further nodes answer, since they may share a slow link.
+---@param node holt.Node
+---@param pool holt.OutboxPool
+local function call_roll(node, pool, waiter)
+  pool.is_calling_roll = true
+  local _ <close> = defer(function() pool.is_calling_roll = false end)
+  local boxes, answers = select_boxes(node, function(box) return box.bytes > 0 end), {}
+  for _, box in ipairs(boxes) do
+    answers[box] = box.answers
+    core.node_post(node, { box.subject }, ROLL_TIMEOUT, function(_, is_heard)
+      box.answers = box.answers + (is_heard == nil and 0 or 1)
+    end, nil, ROLL_REQUEST)
+  end
+  local polls = 0
+  while boxes[1] and polls < ROLL_POLLS do
+    waiter:wait(math.min(waiter.deadline, core.now() + STALLED / ROLL_POLLS))
+    if not waiter.queue or core.now() >= waiter.deadline then
+      return
+    end
+    local absent = lists.filter(boxes, function(box) return box.bytes > 0 and box.answers == answers[box] end)
+    boxes, polls = absent, #absent < #boxes and 0 or polls + 1
+  end
+  for _, box in ipairs(boxes) do
+    box.absent_at = box.answers
+  end
+  pool.look_at = 0
+  leave_out_absent(node, pool)
+  if waiter.queue and pool.bytes >= pool.bytes_max then
+    pool.bytes_max = pool.bytes + pool.limit
+    waiter.receiver.outbox:wake_waiters()
+    core.go_quiet(restore_limit, pool)
+  end
 end
 
 ---The waiters of one request. Closing it takes those that are left out of their queues.
@@ -100,10 +146,10 @@ end
 ---@return holt.Error
 local function refusal(box)
   local text = "%d bytes are on their way already%s; this was not sent"
-  if is_silent(box) then
-    return errors.new("stalled", text:format(box.bytes, ", and none of them was answered for a second"), { may_have_run = false })
-  elseif box.pool.bytes >= TOTAL_BYTES_MAX then
+  if box.has_turn then
     return errors.new("buffer_full", text:format(box.pool.bytes, ", to all nodes together"), { may_have_run = false })
+  elseif is_silent(box) then
+    return errors.new("stalled", text:format(box.bytes, ", and none of them was answered for a second"), { may_have_run = false })
   end
   return errors.new("buffer_full", text:format(box.bytes, ""), { may_have_run = false })
 end
@@ -113,19 +159,22 @@ end
 function Wait:await(on_refusal)
   local request = self[1].request
   local node, is_hasty = request.emitter.node, not request.on_reply
-  local pool = assert(node.emitter_pool)
+  local pool, roll_at = assert(node.emitter_pool), core.now() + POLL
   count_waiting(pool, 1)
   local _ <close> = defer(function() count_waiting(pool, -1) end)
   for _, waiter in ipairs(self) do
     local box = waiter.receiver.outbox
     while waiter.queue do
-      leave_out_silent(node, pool)
+      leave_out_absent(node, pool)
+      local is_given_up = is_hasty and not box.has_turn and is_silent(box)
       if not waiter.queue then
         break
-      elseif core.now() >= waiter.deadline or is_hasty and is_silent(box) then
+      elseif core.now() >= waiter.deadline or is_given_up then
         waiter.queue:remove(waiter)
         on_refusal(waiter.receiver.name, refusal(box))
         box:admit()
+      elseif box.has_turn and core.now() >= roll_at and not pool.is_calling_roll then
+        call_roll(node, pool, waiter)
       else
         waiter:wait(math.min(waiter.deadline, core.now() + POLL))
       end
