@@ -80,6 +80,13 @@ describe("the sender of an emitter", function()
     end)
   end)
 
+  it("leaves a flush the time to give up on a silent node that has its first burst", function()
+    simulate(1, function(s)
+      s:pause("c1")
+      assert.is_true(s:eval("n1", "for i = 1, 3 do assert(news:notify('all', i)) end return node:flush(3)"))
+    end)
+  end)
+
   it("reports each event that has waited behind a first one without an answer", function()
     simulate(1, function(s)
       s:pause("c1")

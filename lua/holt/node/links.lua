@@ -217,10 +217,11 @@ function Node:flush(timeout)
   if not self.backend.await_notifications(self, seconds_until(deadline)) then
     return errors.fail("timeout", "flush: events of emitter:notify have not been sent yet")
   end
-  if self.emitter_outboxes then
-    require("holt.objects.emitter.room").await_probes(self, seconds_until(deadline) / 2)
+  local left = seconds_until(deadline)
+  if self.emitter_outboxes then -- This short wait takes none of the time that the links need to give up on a silent peer.
+    require("holt.objects.emitter.room").await_probes(self, left / 10)
   end
-  return core.node_flush(self, seconds_until(deadline))
+  return core.node_flush(self, left)
 end
 
 -- The names of the nodes to which a link is up, sorted. Several peers may lead to one node.
