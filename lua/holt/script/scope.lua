@@ -47,6 +47,7 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field work? fun(resource: any, visit: holt.WorkVisitor, is_serving?: boolean): boolean? Show its work and its canceled tasks, until
 ---`visit` returns true. `is_serving` is that of holt.Drain.
 ---@field cancel? fun(resource: any, spared: table<lightuserdata, true>, reason: holt.EndReason) Cancel its tasks, except the spared ones.
+---@field subjects? fun(resource: any, visit: fun(words: string)) Name what it listens to, or will once it starts.
 ---@field overdue? fun(resource: any) A reload's `drain_timeout` is over: cancel the work that holds up its successor.
 ---@field close? fun(resource: any, reason: holt.EndReason) Give back what it holds.
 
@@ -76,6 +77,7 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field open table<string, integer> How many of its own resources under each key have not ended.
 ---@field checks function[] See `before_active`.
 ---@field is_forced? boolean Its checks add notes, and refuse nothing.
+---@field listens_in_tasks? boolean A background task has set up a handler, a service or a subscriber.
 ---@field notes string[] What the reload that began it could not change.
 
 ---What a task of the script is. `top`: the top level; `task`: a background task, which a reload cancels; `work`: it handles one event,
@@ -306,6 +308,14 @@ function M.await_active()
   if context and context.role == "task" and context.scope.state == "preparing" then
     context.scope.decided:wait()
     core.sleep(0)
+  end
+end
+
+---The running code sets up a handler, a service or a subscriber.
+function M.note_listener()
+  local context = contexts[core.current()]
+  if context and context.role == "task" and context.scope then
+    context.scope.listens_in_tasks = true
   end
 end
 
