@@ -65,6 +65,31 @@ describe("an emitter at a client", function()
   end)
 end)
 
+describe("a subscribed client that is frozen", function()
+  local script = test.write("frozen.lua", [[
+    holt = require "holt"
+    node = holt.node { cluster = { members = 1 } }
+    news, heard = node:emitter("news"), 0
+  ]])
+
+  test.sim("warns that it has missed events, which are dropped until its session ends", { script = script, nodes = 1, clients = 1,
+    seeds = 1 }, function(s)
+    s:ready()
+    s:eval("c1", "assert(news:subscribe('sport', function() heard = heard + 1 end))")
+    assert.not_matches("missed", s:output("c1"))
+    s:pause("c1")
+    s:go("n1", "sent = 0 for _ = 1, 110 do sent = sent + (news:notify('sport') and 1 or 0) holt.sleep(1) end")
+    s:run(120)
+    local sent, dropped = s:eval("n1", "return sent, news:stats().dropped")
+    assert.is_true(sent > 0 and sent < 110, sent)
+    assert.equal(sent, dropped)
+    s:resume("c1")
+    s:wait_output("c1", "emitter 'news': .*missed")
+    s:run(5)
+    assert.same({ { "c1" }, {} }, { s:eval("n1", "return news:publish('sport')") })
+  end)
+end)
+
 describe("a remote map at a client", function()
   cluster.guard(before_each, after_each)
 

@@ -481,6 +481,9 @@ function M.serve(node)
   core.node_serve(node, outbox.SUBJECT:format(id), inboxes.service(node, id), nil, true)
   for _, name in ipairs(lists.keys(node.inboxes)) do
     local inbox = inboxes.of(node, name)
+    if next(inbox.entries) then
+      inbox:warn("renewed", "the cluster had ended this node's subscriptions, so it has missed any events since; it subscribes again")
+    end
     for event in pairs(inbox.subscribers) do
       core.go_quiet(renew, inbox, event)
     end
