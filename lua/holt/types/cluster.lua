@@ -706,21 +706,21 @@ function Record:on(name, f) end
 
 -- Emitters -----------------------------------------------------------------------------------------------------------
 
----Sends events to subscribed members. Each member knows all subscriptions.
+---Sends events to subscribed members and clients. Each member knows all subscriptions.
 ---@class holt.SharedEmitter: holt.Container
 ---@field subscriptions holt.Subscriptions
 local SharedEmitter = {}
 
 ---What an emitter tells about itself.
 ---@alias holt.SharedEmitterEvent
----| "dropped" # (event, name, err) `notify` could not send this event to that member.
+---| "dropped" # (event, name, err) `notify` could not send this event to that node.
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
 ---Run `f(...)` at each event of this name, with its own copy of the values.
 ---@param event string
 ---@param f function
----@param options? { meta?: any, timeout?: number } Other members can read `meta` in `subscriptions`.
+---@param options? { meta?: any, timeout?: number } Other nodes can read `meta` in `subscriptions`.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function SharedEmitter:subscribe(event, f, options) end
@@ -742,24 +742,24 @@ function SharedEmitter:unsubscribe(event, f, options) end
 ---@return any found Or the error: not_subscribed, no_quorum, unknown, timeout, closed.
 function SharedEmitter:update_meta(event, meta, expected) end
 
----Whether a member listens to this event.
+---Whether a node listens to this event.
 ---@param event string
 ---@param options? { own?: boolean, linearizable?: boolean, timeout?: number } `own` asks about this node.
 ---@return boolean|nil
 ---@return holt.Error? err no_quorum, timeout, closed
 function SharedEmitter:has_subscribers(event, options) end
 
----Send an event to all members that listen, and wait until their handlers have returned.
+---Send an event to all nodes that listen, and wait until their handlers have returned.
 ---@param event string
 ---@param ... any
----@return string[]|nil handled The names of the members that handled it.
----@return string[]|holt.Error silent The members that did not answer; or the error: too_large, codec, no_quorum, closed.
+---@return string[]|nil handled The names of the nodes that handled it.
+---@return string[]|holt.Error silent The nodes that did not answer; or the error: too_large, codec, no_quorum, closed.
 ---@return table<string, holt.Error>? why Their errors by name, each with `may_have_run`.
 ---@return table<string, any>? errors By name, the error that a listener there raised or returned; nil if there is none.
 function SharedEmitter:publish(event, ...) end
 
----Send an event to all members that listen, without an answer. Returns whether there are any. Waits while 16 MiB are under way to a member.
----A member (`err.node`) that takes nothing for a second is skipped, and `dropped` reports its events.
+---Send an event to all nodes that listen, without an answer. Returns whether there are any. Waits while 16 MiB are under way to a node.
+---A node (`err.node`) that takes nothing for a second is skipped, and `dropped` reports its events.
 ---@param event string
 ---@param ... any
 ---@return boolean|nil heard
@@ -782,9 +782,9 @@ local Subscriptions = {}
 
 ---What subscriptions tell, on every member.
 ---@alias holt.SubscriptionsEvent
----| "added" # (event, node, meta) A member listens.
+---| "added" # (event, node, meta) A node listens.
 ---| "updated" # (event, node, new, old) Its metadata changed.
----| "removed" # (event, node, meta) A member has unsubscribed.
+---| "removed" # (event, node, meta) A node has unsubscribed.
 ---| "resync" # (missed) Listeners missed changes. `missed` is nil if unknown.
 
 ---How many subscriptions there are.
@@ -793,30 +793,30 @@ local Subscriptions = {}
 ---@return holt.Error? err closed, timeout
 function Subscriptions:size(options) end
 
----The events that members listen to.
+---The events that nodes listen to.
 ---@param options? { timeout?: number }
 ---@return string[]
 function Subscriptions:events(options) end
 
----Iterate over events, names of members, and metadata.
+---Iterate over events, names of nodes, and metadata.
 ---@param options? { timeout?: number }
 ---@return fun(): string, string, any
 function Subscriptions:pairs(options) end
 
----The metadata of an event's subscribers, by member.
+---The metadata of an event's subscribers, by node.
 ---@param event string
 ---@param options? { timeout?: number }
 ---@return table<string, any>
 function Subscriptions:get(event, options) end
 
----Whether a member listens to an event.
+---Whether a node listens to an event.
 ---@param event string
 ---@param node? string Default: any.
 ---@param options? { timeout?: number }
 ---@return boolean
 function Subscriptions:has(event, node, options) end
 
----The names of the members that listen to an event.
+---The names of the nodes that listen to an event.
 ---@param event? string Default: any.
 ---@param options? { timeout?: number }
 ---@return string[]
