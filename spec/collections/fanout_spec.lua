@@ -126,7 +126,8 @@ describe("the sender of an emitter", function()
         local waited = 0
         for i = 2, 20 do
           local began = holt.now()
-          if not news:notify("all", i, ("x"):rep(1 << 20)) then waited = waited + holt.now() - began end
+          local is_sent = news:notify("all", i, ("x"):rep(1 << 20))
+          if not is_sent or holt.now() > began + 0.1 then waited = waited + holt.now() - began end
         end
         return waited]])
       s:run(2)
@@ -224,6 +225,18 @@ describe("the sender of an emitter", function()
       s:resume("c12")
       s:run(2)
       assert.same({ 1, 2, 3 }, s:eval("c12", "heard"))
+    end)
+  end)
+
+  it("keeps pace with many nodes behind a slow link, and loses nothing", function()
+    simulate(12, function(s, names, client)
+      s:eval(client, "hasty = node:emitter('news', { request_timeout = 5 }) hasty:publish('all', 1)")
+      s:throttle(4 * MEGABYTE, client, "n1")
+      s:eval(client, "for i = 2, 9 do assert(hasty:notify('all', i, ('x'):rep(1 << 19))) end")
+      assert.same({ 12, 0 }, { s:eval(client, "return #hasty:publish('all', 10), hasty:stats().dropped") })
+      for _, name in ipairs(names) do
+        assert.same(numbers(10), s:eval(name, "heard"))
+      end
     end)
   end)
 

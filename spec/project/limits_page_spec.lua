@@ -49,6 +49,7 @@ local CONSTANTS = {
   { "changes that wait for the listeners of a handle", "runtime/binding", "CHANGES_MAX" },
   { "listeners of a handle that run at once", "runtime/dispatch/inbox.c", "CALLS_MAX" },
   { "events of an emitter on their way to a member", "lua/holt/objects/emitter/outbox.lua", "BYTES_MAX" },
+  { "copies that `notify` sends to three or more nodes without a wait", "lua/holt/objects/emitter/pacing.lua", "STEP_BYTES" },
   { "operations that wait for the store of a remote map", "runtime/collections", "WAITING_MAX" },
   { "journals that a node opens between two starts, closed ones included", "runtime/journal", "HOLT_JOURNALS_MAX" },
   { "one entry", "runtime/dag/entry.c", "[.]entry_bytes" },

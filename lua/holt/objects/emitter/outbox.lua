@@ -36,6 +36,7 @@ M.FRAME_REST = 512 -- bytes of a frame beside the event and the names
 ---What the outboxes of a node share. Its clock runs only while a sender waits for room, since a busy sender reads no answers.
 ---@class holt.OutboxPool
 ---@field bytes integer Each request counts once, and each call of it.
+---@field unpaced integer Bytes of copies since a sender last kept pace.
 ---@field limit integer
 ---@field bytes_max integer Above `limit` while nodes that answer need more.
 ---@field is_calling_roll? boolean
@@ -58,8 +59,9 @@ M.FRAME_REST = 512 -- bytes of a frame beside the event and the names
 ---@field has_turn? boolean It is in the pool's `turns`.
 ---@field answers integer How many have come.
 ---@field absent_at? integer The value of `answers` when the node last missed a roll call.
----@field package posted integer The events of `notify` that were sent.
----@field package settled integer Those of them that were answered, or given up.
+---@field lagged_at? integer The value of `answers` when a sender last gave up keeping pace with the node.
+---@field posted integer The events of `notify` that were sent.
+---@field settled integer Those of them that were answered, or given up.
 ---@field package progress holt.WaitQueue|false It is woken when `settled` rises.
 ---@field package silent_at? integer The value of `answers` when the node was last found silent.
 ---@field package takes_batches? boolean
@@ -471,16 +473,23 @@ function Outbox:count_unanswered()
   return self.posted - self.settled
 end
 
+---Wait until a call of `notify` ends.
+---@param deadline number
+---@return true|nil has_ended
+function Outbox:await_progress(deadline)
+  self.progress = self.progress or wait_queue.new()
+  return (self.progress:wait(deadline))
+end
+
 ---Wait until the node has answered the events of `notify` so far. A node that falls silent is not waited for until it answers again.
 function Outbox:await_answers()
   if self.batch then
     self.batch:flush()
   end
   local posted = self.posted
-  self.progress = self.progress or wait_queue.new()
   while self.settled < posted and self.silent_at ~= self.answers do
     local answers = self.answers
-    if not self.progress:wait(core.now() + SILENT) then
+    if not self:await_progress(core.now() + SILENT) then
       self.silent_at = answers
     end
   end
@@ -505,6 +514,7 @@ function M.of(node, id)
     local limit = math.max(2 * BYTES_MAX, links and links.link_memory.max // 4 or 0)
     local turns = wait_queue.new()
     node.emitter_pool = { bytes = 0, limit = limit, bytes_max = limit, turns = turns, waiting = 0, clock = 0, since = 0, look_at = 0 }
+    node.emitter_pool.unpaced = 0
   end
   local self = node.emitter_outboxes[id]
   if not self then

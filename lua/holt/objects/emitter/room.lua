@@ -142,6 +142,13 @@ local function count_waiting(pool, change)
   pool.clock, pool.since, pool.waiting = outbox.clock(pool), core.now(), pool.waiting + change
 end
 
+---The pool's clock runs until the result is closed.
+---@param pool holt.OutboxPool
+function M.run_clock(pool)
+  count_waiting(pool, 1)
+  return defer(function() count_waiting(pool, -1) end)
+end
+
 ---@param box holt.EmitterOutbox
 ---@return holt.Error
 local function refusal(box)
@@ -160,8 +167,7 @@ function Wait:await(on_refusal)
   local request = self[1].request
   local node, is_hasty = request.emitter.node, not request.on_reply
   local pool, roll_at = assert(node.emitter_pool), core.now() + POLL
-  count_waiting(pool, 1)
-  local _ <close> = defer(function() count_waiting(pool, -1) end)
+  local _ <close> = M.run_clock(pool)
   for _, waiter in ipairs(self) do
     local box = waiter.receiver.outbox
     while waiter.queue do

@@ -4,6 +4,7 @@ local batches = require("holt.objects.emitter.batches")
 local core = require("holt.core")
 local inbox = require("holt.objects.emitter.inbox")
 local outbox = require("holt.objects.emitter.outbox")
+local pacing = require("holt.objects.emitter.pacing")
 local reports = require("holt.objects.emitter.reports")
 local room = require("holt.objects.emitter.room")
 local subscriptions = require("holt.objects.emitter.subscriptions")
@@ -46,6 +47,9 @@ function M.notify_all(self, receivers, event, bytes)
     wait:await(function(name, err)
       lost = leave_out(self, event, name, err)
     end)
+  end
+  if count > 2 then -- The limits of their outboxes pace one or two nodes.
+    pacing.pace(self, receivers, #event + #bytes)
   end
   if lost then
     return nil, lost

@@ -1,0 +1,59 @@
+--- `notify` keeps pace with many receivers. A payload is held once, but links carry a copy for each node, and an event's timeout runs
+--- while it waits behind them. So after each STEP_BYTES of copies the sender waits for the nodes that lag.
+--
+-- It waits after its event has gone, so pacing changes neither the order nor a result. The nodes may share a slow link: they count as
+-- silent only when none of them answers, and are then not waited for until they answer again.
+-- @module holt.objects.emitter.pacing
+local core = require("holt.core")
+local lists = require("holt.util.lists")
+local outbox = require("holt.objects.emitter.outbox")
+local room = require("holt.objects.emitter.room")
+
+local M = {}
+
+local STEP_BYTES = 4 * 1024 * 1024
+local POLLS = 20 -- in a second without an answer; a sender that was held up reads its answers before it gives up
+
+---Count the copies of an event that has gone to these nodes, and wait if that is due.
+---@param emitter holt.SharedEmitter
+---@param receivers holt.Receiver[]
+---@param size integer
+function M.pace(emitter, receivers, size)
+  local pool = emitter.node.emitter_pool ---@cast pool -nil
+  pool.unpaced = pool.unpaced + size * #receivers
+  if pool.unpaced < STEP_BYTES or not core.can_wait() then
+    return
+  end
+  local boxes, posted = {}, {}
+  for _, receiver in ipairs(receivers) do
+    local box = receiver.outbox
+    if box and box.batch then
+      box.batch:flush()
+    end
+    if box and box.lagged_at ~= box.answers then
+      boxes[#boxes + 1], posted[box] = box, box.posted
+    end
+  end
+  local deadline, polls = core.now() + emitter.timeout, 0
+  local _ <close> = room.run_clock(pool)
+  while polls < POLLS and core.now() < deadline do
+    boxes = lists.filter(boxes, function(box) return box.settled < posted[box] and box.bytes > STEP_BYTES // #receivers end)
+    if not boxes[1] then
+      break
+    end
+    local answers = lists.pluck(boxes, "answers")
+    boxes[#boxes]:await_progress(math.min(deadline, core.now() + outbox.STALLED / POLLS))
+    polls = polls + 1
+    for i, box in ipairs(boxes) do
+      if box.answers ~= answers[i] then
+        polls = 0
+      end
+    end
+  end
+  for _, box in ipairs(boxes) do
+    box.lagged_at = box.answers
+  end
+  pool.unpaced = 0
+end
+
+return M
