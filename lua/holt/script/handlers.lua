@@ -183,11 +183,6 @@ end
 local HANDLER = scope.kind({
   name = "handler",
   start = start_handlers,
-  subjects = function(group, visit)
-    for _, handler in ipairs(group.noted and group.noted:items() or core.node_subscriptions(group.node, group.scope.number)) do
-      visit(("the event '%s'"):format(handler.pattern))
-    end
-  end,
   drain = function(group, reason)
     if reason ~= "stop" and reason ~= "close" then
       retire_handlers(group)
@@ -220,7 +215,9 @@ local last_id = 0
 function M.on(node, handler)
   local run = owner()
   local group = scope.group(run, HANDLER, node)
-  scope.note_listener()
+  if not handler.is_once then
+    scope.note_listener(node, "the event '%s'", handler.pattern)
+  end
   last_id = last_id + 1
   handler.id = last_id
   handler.counters = records.of_script(node, "event", handler.pattern, handler.f, run).counters
@@ -334,13 +331,6 @@ local SERVICE = scope.kind({
     end
     group.members = {}
   end,
-  subjects = function(group, visit)
-    for _, service in pairs(group.scope.state == "preparing" and group.members or served[group.node]) do
-      if service.scope == group.scope then
-        visit(("the request '%s'"):format(service.subject))
-      end
-    end
-  end,
   drain = function(group, reason)
     if reason == "stop" or reason == "close" then
       return core.node_withdraw(group.node)
@@ -372,7 +362,7 @@ function M.serve(node, subject, f, concurrency)
   local run = owner()
   local noted = scope.group(run, SERVICE, node).members
   local service = { subject = subject, f = f, concurrency = concurrency, scope = run, noted = noted }
-  scope.note_listener()
+  scope.note_listener(node, "the request '%s'", subject)
   service.counters = records.of_script(node, "service", subject, f, run).counters
   if run.state ~= "preparing" then
     local number, err = serve(node, service)

@@ -5,7 +5,6 @@
 --   is missed or handled twice.
 -- - Its top level raises: it is closed, and globals and the script's modules are as before.
 -- @module holt.script.reload
-local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local digest = require("holt.script.digest")
 local drain = require("holt.script.drain")
@@ -21,7 +20,6 @@ local text = require("holt.util.text")
 local M = {}
 
 M.TOP_LEVEL_MAX = 30 -- seconds until the top level must have returned
-local TASKS_MAX = 1 -- seconds that the tasks of a new run have to set up their listeners
 local SETTLING = 0.2 -- seconds that a reload waits for the scope that ends: without work under way it is closed by then
 
 local script ---@type { path: string, arguments: string[] }|nil
@@ -177,27 +175,6 @@ local function is_overdue(where)
   return true
 end
 
--- What the active run listens to more often than the preparing one.
-local function find_unheard(run)
-  local surplus, weights = {}, { [assert(active)] = 1, [run] = -1 }
-  for _, entry in ipairs(scope.select(function(each) return each.kind.subjects and weights[each.scope] end)) do
-    entry.kind.subjects(entry.resource, function(words)
-      local name = ("%s at %s"):format(words, entry.node.name)
-      surplus[name] = (surplus[name] or 0) + weights[entry.scope]
-    end)
-  end
-  return lists.filter(lists.keys(surplus), function(name) return surplus[name] > 0 end)
-end
-
--- The active run goes on until the tasks of the new one have set up the same listeners, which can then take over without a gap.
-local function await_listeners(run)
-  local polls, deadline = backoff.new(0.002, 0.1, false), core.now() + TASKS_MAX
-  repeat until not find_unheard(run)[1] or not polls:sleep(deadline)
-  for _, name in ipairs(find_unheard(run)) do
-    table.insert(run.notes, name .. " has lost a listener, and a later one misses what comes first; set listeners up at the top level")
-  end
-end
-
 -- Run the chunk to the end of its top level: true; or nil and why not.
 local function prepare(run, chunk)
   limits[run] = { deadline = core.now() + M.TOP_LEVEL_MAX }
@@ -205,9 +182,6 @@ local function prepare(run, chunk)
   local task = core.go_quiet(scope.within, { role = "top", scope = run }, function()
     core.mark_top_level()
     chunk(table.unpack(script.arguments))
-    if active and active.listens_in_tasks then
-      await_listeners(run)
-    end
     for _, check in ipairs(run.checks) do
       check()
     end

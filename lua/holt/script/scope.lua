@@ -26,6 +26,7 @@ M.KINDS = { "server", "connection",
 
 local MOVES = { preparing = { active = true, closed = true }, active = { draining = true }, draining = { closed = true }, closed = {} }
 local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must not spin
+local LISTENED_MAX = 20 -- subjects that a run remembers; its tasks may listen to a new one for each visitor
 
 ---@alias holt.ScopeState "preparing"|"active"|"draining"|"closed"
 
@@ -47,7 +48,6 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field work? fun(resource: any, visit: holt.WorkVisitor, is_serving?: boolean): boolean? Show its work and its canceled tasks, until
 ---`visit` returns true. `is_serving` is that of holt.Drain.
 ---@field cancel? fun(resource: any, spared: table<lightuserdata, true>, reason: holt.EndReason) Cancel its tasks, except the spared ones.
----@field subjects? fun(resource: any, visit: fun(words: string)) Name what it listens to, or will once it starts.
 ---@field overdue? fun(resource: any) A reload's `drain_timeout` is over: cancel the work that holds up its successor.
 ---@field close? fun(resource: any, reason: holt.EndReason) Give back what it holds.
 
@@ -77,7 +77,8 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field open table<string, integer> How many of its own resources under each key have not ended.
 ---@field checks function[] See `before_active`.
 ---@field is_forced? boolean Its checks add notes, and refuse nothing.
----@field listens_in_tasks? boolean A background task has set up a handler, a service or a subscriber.
+---@field listened string[] The first subjects that its background tasks have listened to.
+---@field listened_before string[] The same for the run that it replaces.
 ---@field notes string[] What the reload that began it could not change.
 
 ---What a task of the script is. `top`: the top level; `task`: a background task, which a reload cancels; `work`: it handles one event,
@@ -103,7 +104,7 @@ local scope_count, serial = 0, 0
 ---@return holt.Scope
 local function new(number, state)
   local scope = { number = number, state = state, decided = core.gate(), pending = {}, groups = {}, keyed = {}, kept = {}, ordinals = {},
-    open = {}, checks = {}, notes = {}, parts = {} }
+    open = {}, checks = {}, notes = {}, parts = {}, listened = {}, listened_before = M.latest and M.latest.listened or {} }
   scope.run = scope
   return scope
 end
@@ -311,11 +312,23 @@ function M.await_active()
   end
 end
 
----The running code sets up a handler, a service or a subscriber.
-function M.note_listener()
+---The running code sets up a listener. If it is a task that comes too late to take over from the former run, the gap is logged.
+---@param node holt.Node
+---@param format string With the further arguments, it names the subject.
+---@param ... string
+function M.note_listener(node, format, ...)
   local context = contexts[core.current()]
-  if context and context.role == "task" and context.scope then
-    context.scope.listens_in_tasks = true
+  local run = context and context.role == "task" and context.scope
+  if not run or run ~= run.run or #run.listened == LISTENED_MAX then -- A part keeps its listeners.
+    return
+  end
+  local words = ("%s: a task listens to %s"):format(node.name, format:format(...))
+  if lists.find(run.listened, words) then
+    return
+  end
+  table.insert(run.listened, words)
+  if run.state == "active" and lists.find(run.listened_before, words) then
+    core.log("warn", words .. " only now, and has missed whatever came since the reload; set listeners up at the top level")
   end
 end
 

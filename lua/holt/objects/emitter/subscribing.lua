@@ -272,11 +272,6 @@ local SUBSCRIBER = scope.kind({
       end
     end)
   end,
-  subjects = function(subscriber, visit)
-    if not subscriber.has_left then
-      visit(("'%s' of emitter '%s'"):format(subscriber.event, subscriber.emitter.name))
-    end
-  end,
   drain = function(subscriber, reason)
     if reason ~= "reload" then
       subscriber.last_awaited = core.subscriber_counts(subscriber.box)
@@ -336,7 +331,7 @@ function M.subscribe(self, event, f, opts)
   subscriber.opts = owner.state == "preparing" and opts or nil
   records.add_backlog(record, subscriber, backlog_of)
   records.tie(record, subscriber, is_open)
-  scope.note_listener()
+  scope.note_listener(self.node, "'%s' of emitter '%s'", event, self.name)
   scope.add_to(owner, SUBSCRIBER, subscriber, self.node)
   if subscriber.opts then
     return true
