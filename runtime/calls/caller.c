@@ -10,12 +10,16 @@
  * run. Any other call waits there for HOLT_MOVE_MS, if its way was lost with a relay.
  * - Each subject has its own wait queue, so a responder that takes nothing holds up no other. A queue is
  * tried when a link reports room, and every RETRY_MS, since the way may have changed.
+ * - Patient calls of one subject keep their order. One follows the call sent before it while that is in
+ * flight. If that way is gone, it waits for the end of that call, but for a limited time.
+ * - After a refusal one patient call goes alone, as a *trial*, so that no later one is taken ahead of it.
  * - A relayed call is made under this node's boot, so the reply finds this node, which passes it back. */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "base/rand.h"
 #include "calls/calls_impl.h"
 #include "wire/direct.h"
 
@@ -33,10 +37,14 @@ struct holt_call {
   uint64_t tried[HOLT_CALL_TRIES_MAX]; /* boots asked */
   size_t tried_count;                  /* 0: it is not sent; else the last one tried has it … */
   bool is_indirect;                    /* … and is a relay that chooses the responder */
-  bool is_patient;
+  bool is_patient, is_trial;
+  uint64_t turn;      /* of a patient call: it chooses among equally near responders */
+  uint64_t order_key; /* of a patient call: the hash of its subject, for calls->last_sent */
+  uint64_t via;       /* the boot of the first node on the way of the last try … */
+  unsigned hops;      /* … and the length of that way */
   struct holt_list
       place; /* in a wait queue; once sent, in `bound` of an edge or in calls->watched; or alone */
-  uint64_t move_until_ms;  /* so long it may wait for a responder that moves; 0: it has not waited yet */
+  uint64_t move_until_ms;  /* so long it may wait for a change of its way; 0: it has not waited yet */
   uint8_t *context;        /* owned: the bytes of wire.context, or NULL */
   struct holt_msg *shared; /* one reference: the bytes of wire.payload, or NULL */
   char node[HOLT_NAME_MAX + 1];
@@ -65,13 +73,20 @@ static void set_node(struct holt_call *call, struct holt_buf name) {
 
 /* --- Ending ------------------------------------------------------------------------------------------ */
 
+/* The call is not in flight any more, so it holds back no later one. */
+static void land(struct holt_call *call) {
+  holt_list_remove(&call->place);
+  if (call->is_patient && holt_map_get(&call->calls->last_sent, call->order_key) == call)
+    holt_map_remove(&call->calls->last_sent, call->order_key);
+}
+
 /* Nothing finds the call afterwards. */
 static void detach(struct holt_call *call) {
   if (call->relayed != NULL)
     call->relayed->on_end(call->relayed);
   else if (!call->is_patient)
     holt_limit_give(&call->calls->limits.calls);
-  holt_list_remove(&call->place);
+  land(call);
   holt_map_remove(&call->calls->open, call->wire.id);
   holt_timer_stop(&call->timer);
   holt_post_cancel(&call->post);
@@ -214,7 +229,7 @@ static struct holt_call_way choose_way(struct holt_calls *calls, const struct ho
   if (attempt->tried_count == HOLT_CALL_TRIES_MAX) return way;
   const struct holt_vertex *server =
       uses_graph ? holt_graph_nearest(calls->overlay->graph, attempt->wire->subject, attempt->tried,
-                                      attempt->tried_count, calls->turn)
+                                      attempt->tried_count, attempt->turn)
                  : NULL;
   if (server != NULL) {
     struct holt_way route =
@@ -251,6 +266,12 @@ static void send_by(struct holt_call *call, const struct holt_call_way *way) {
   msg->len += (uint32_t)shared_len;
   if (call->shared != NULL) msg->shared = holt_msg_retain(call->shared);
   msg->born_ms = holt_env_now_ms(calls->env);
+  if (call->is_patient) {
+    call->via = way->edge->boot;
+    call->hops = way->hops;
+    call->move_until_ms = 0;
+    holt_map_set(&calls->last_sent, call->order_key, call);
+  }
   if (way->hops == 0)
     holt_list_push(&holt__calls_edge(way->edge)->bound, &call->place);
   else if (way->is_indirect || call->relayed != NULL)
@@ -286,6 +307,19 @@ static bool awaits_move(struct holt_call *call, const struct holt_wire_reply *re
         is_moving && call->is_indirect && holt_graph_route(calls->overlay->graph, call->wire.target) == NULL;
   if (is_for_annex(call) || !(is_turned_away || is_moving)) return false;
   if (call->move_until_ms == 0) call->move_until_ms = now + HOLT_MOVE_MS;
+  return now < call->move_until_ms;
+}
+
+/* Whether a patient call waits because it could overtake `last`, which is in flight. The wait is limited,
+ * since `last` may be lost, or may have arrived at a slow handler. */
+static bool awaits_last(struct holt_call *call, const struct holt_call *last,
+                        const struct holt_call_way *way) {
+  bool is_same_way =
+      way->boot == last->wire.target && way->edge->boot == last->via && way->hops == last->hops;
+  if (is_same_way && !last->is_trial) return false;
+  uint64_t now = holt_env_now_ms(call->calls->env);
+  uint64_t half_ms = call->wire.left_ms / 2;
+  if (call->move_until_ms == 0) call->move_until_ms = now + (half_ms < HOLT_MOVE_MS ? half_ms : HOLT_MOVE_MS);
   return now < call->move_until_ms;
 }
 
@@ -329,7 +363,10 @@ static bool try_next(struct holt_call *call, const struct holt_wire_reply *refus
     holt__serve(calls, NULL, 0, &call->wire, call->relayed == NULL);
     return true;
   }
+  const struct holt_call *last = call->is_patient ? holt_map_get(&calls->last_sent, call->order_key) : NULL;
+  if (last != NULL) call->turn = last->turn;
   struct holt_attempt attempt = {.wire = &call->wire,
+                                 .turn = call->is_patient ? call->turn : calls->turn,
                                  .tried = call->tried,
                                  .tried_count = call->tried_count,
                                  .is_patient = call->is_patient};
@@ -345,6 +382,7 @@ static bool try_next(struct holt_call *call, const struct holt_wire_reply *refus
   }
   struct holt_link *link = way.edge->link;
   if (call->is_patient && (!holt_link_is_up(link) || holt_link_hoards_calls(link))) return false;
+  if (last != NULL && awaits_last(call, last, &way)) return false;
   int code = call->relayed != NULL && !call->is_patient ? 0 : check_room(way.edge, &call->wire);
   if (code != 0 && call->is_patient) return false;
   if (code != 0)
@@ -365,6 +403,7 @@ static struct queue *queue_of(const struct holt_call *call) {
 /* The tries so far do not count. */
 static void enqueue(struct holt_call *call) {
   struct holt_calls *calls = call->calls;
+  bool is_refused = call->tried_count > 0;
   call->tried_count = 0;
   call->node[0] = '\0';
   if (holt_overlay_is_closed(calls->overlay) && call->relayed != NULL) {
@@ -382,6 +421,7 @@ static void enqueue(struct holt_call *call) {
   if (!holt_list_is_empty(before) && call_at(before->prev)->wire.id > call->wire.id)
     for (before = before->next; call_at(before)->wire.id < call->wire.id;) before = before->next;
   holt_list_push(before, &call->place);
+  call->is_trial = is_refused && queue->waiters.next == &call->place;
   if (!holt_timer_is_active(&calls->retry)) holt_timer_start(&calls->retry, RETRY_MS);
 }
 
@@ -426,6 +466,8 @@ static struct holt_call *call_new(struct holt_calls *calls, const struct holt_wi
   struct holt_call *call = holt_alloc(sizeof *call + wire->subject.len + copied_len);
   holt_list_init(&call->place);
   call->is_patient = is_patient;
+  if (is_patient) call->order_key = holt_hash_bytes(0, wire->subject.data, wire->subject.len);
+  call->turn = calls->turn;
   call->calls = calls;
   call->wire = *wire;
   call->wire.origin = calls->overlay->boot;
@@ -476,7 +518,7 @@ static int admit(struct holt_calls *calls, const struct holt_wire_call *wire, bo
     return holt_err_set(err, HOLT_ETOOLARGE, "the request '%.*s' has %zu bytes, at most %u fit into a frame",
                         (int)wire->subject.len, subject, size, calls->overlay->frame_max);
   if (is_patient) return 0;
-  struct holt_attempt probe = {.wire = wire, .is_probe = true};
+  struct holt_attempt probe = {.wire = wire, .turn = calls->turn, .is_probe = true};
   const struct holt_edge *likely = choose_way(calls, &probe, true).edge;
   int code = likely != NULL ? check_room(likely, wire) : 0;
   if (code != 0)
@@ -530,7 +572,8 @@ struct holt_call *holt_calls_call_shared(struct holt_calls *calls, struct holt_b
 
 /* It surely did not run. */
 static void try_again(struct holt_call *call, const struct holt_wire_reply *refusal) {
-  holt_list_remove(&call->place);
+  land(call);
+  call->turn++;
   if (call->is_patient || holt_overlay_is_closed(call->calls->overlay) || !try_next(call, refusal))
     enqueue(call);
 }
@@ -598,6 +641,7 @@ void holt__caller_free(struct holt_calls *calls) {
   for (size_t cursor = 0; holt_map_next(&calls->open, &cursor, &id, &call); cursor = 0)
     holt_call_cancel(call);
   holt_map_free(&calls->open);
+  holt_map_free(&calls->last_sent);
   holt__caller_retry(calls); /* frees the empty queues */
   HOLT_ASSERT(holt_list_is_empty(&calls->queues));
   holt_timer_stop(&calls->retry);

@@ -110,6 +110,7 @@ struct holt_attempt {
   const struct holt_wire_call *wire;
   const uint64_t *tried; /* boots asked before */
   size_t tried_count;
+  uint64_t turn; /* chooses among equally near responders */
   bool is_patient;
   bool is_probe; /* nothing will be sent: take no turn, and give a way only if the call is sure to take it */
 };

@@ -33,7 +33,8 @@ struct holt_calls {
   /* caller.c */
   struct holt_map open; /* by id */
   uint64_t next_id, turn;
-  struct holt_list queues; /* of the calls that wait for a way with room */
+  struct holt_map last_sent; /* by the hash of a subject: its last patient call, while that is in flight */
+  struct holt_list queues;   /* of the calls that wait for a way with room */
   struct holt_trie queue_by_subject;
   struct holt_timer retry;  /* runs while there is a queue */
   struct holt_list watched; /* calls that end when their target is out of reach */

@@ -270,7 +270,9 @@ static void choose(void *relay, const struct holt_attempt *attempt, struct holt_
     way->edge = NULL;
     return;
   }
-  if (way->hops == 1 && ++pool->turn % (pool->count + 1) == 0) return;
+  pool->turn += way->hops == 1;
+  uint64_t turn = attempt->is_patient ? attempt->turn : pool->turn;
+  if (way->hops == 1 && turn % (pool->count + 1) == 0) return;
   struct client *client = next_client(pool, attempt);
   if (client != NULL)
     *way = (struct holt_call_way){

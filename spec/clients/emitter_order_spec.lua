@@ -1,0 +1,123 @@
+-- The events of one sender begin in order while their way to a subscriber changes.
+local test = require("holt.test")
+
+describe("the events of an emitter keep their order", function()
+  local SCRIPT = [[
+    holt = require "holt"
+    node = holt.node { cluster = { members = 3 }, request_timeout = 5 }
+    lots, heard, dropped = node:emitter("lots"), {}, 0
+    function subscribe() assert(lots:subscribe("price", function(price) heard[#heard + 1] = price end)) end
+    function send(count, pause)
+      lots:on("dropped", function() dropped = dropped + 1 end)
+      assert(node:barrier())
+      holt.go(function()
+        for price = 1, count do
+          assert(lots:notify("price", price))
+          holt.sleep(pause)
+        end
+      end)
+    end
+    function member() return require("holt.core").cluster_status(node).via end
+  ]]
+
+  local function simulate(f)
+    test.sim("three members", { script = test.write("node.lua", SCRIPT), nodes = 3, seeds = 1 }, function(s)
+      s:ready()
+      f(s)
+    end)
+  end
+
+  local function add_client(s, name, connect)
+    s:add({ name = name, client = true, script = test.write("node.lua", SCRIPT), connect = connect })
+    s:eval(name, "assert(node:ready())")
+  end
+
+  -- At most `lost` of `count` events are missing.
+  local function assert_in_order(s, name, count, lost)
+    local heard = s:eval(name, "heard")
+    for i = 2, #heard do
+      assert(heard[i - 1] < heard[i], ("%s heard %d after %d"):format(name, heard[i], heard[i - 1]))
+    end
+    assert(#heard >= count - lost, ("%s heard %d events"):format(name, #heard))
+    assert.equal(count, heard[#heard])
+  end
+
+  for _, sender in ipairs({ "n1", "n2", "seller" }) do
+    it(("from %s, when subscribed clients spread out%s"):format(sender, sender == "n2" and "" or " #slow"), function()
+      simulate(function(s)
+        local clients, moved = {}, 0
+        add_client(s, "seller", { "n3" })
+        for i = 1, 10 do
+          clients[i] = "c" .. i
+          add_client(s, clients[i], { "n1" })
+          s:eval(clients[i], "subscribe()")
+        end
+        s:delay(0.03, "n1", { "n2", "n3" })
+        s:eval(sender, "send(150, 0.04)")
+        s:run(9)
+        for _, name in ipairs(clients) do
+          assert_in_order(s, name, 150, 0)
+          moved = moved + (s:eval(name, "member()") == "n1" and 0 or 1)
+        end
+        assert.is_true(moved > 0)
+      end)
+    end)
+  end
+
+  for _, fault in ipairs({ "stop", "crash" }) do
+    for _, client in ipairs({ "buyer", "seller" }) do
+      it(("at a %s of the %s's member"):format(fault, client), function()
+        simulate(function(s)
+          add_client(s, "buyer", { "n1" })
+          add_client(s, "seller", { "n2" })
+          s:delay(0.02, "n1", "n2")
+          s:eval("buyer", "subscribe()")
+          s:eval("seller", "send(400, 0.005)")
+          s:run(0.5)
+          s[fault](s, s:eval(client, "member()"))
+          s:run(10)
+          assert_in_order(s, "buyer", 400, fault == "stop" and 0 or s:eval("seller", "dropped"))
+        end)
+      end)
+    end
+  end
+
+  it("when a link breaks and returns", function()
+    simulate(function(s)
+      s:delay(0.02, "n1", "n2")
+      s:eval("n2", "subscribe()")
+      s:eval("n1", "send(400, 0.005)")
+      s:run(0.5)
+      s:drop("n1", "n2")
+      s:run(10)
+      assert_in_order(s, "n2", 400, 0)
+    end)
+  end)
+
+  it("when the link of the subscribed client breaks and returns", function()
+    simulate(function(s)
+      add_client(s, "buyer", { "n1" })
+      s:delay(0.02, "n1", "n2")
+      s:eval("buyer", "subscribe()")
+      s:eval("n2", "send(400, 0.005)")
+      s:run(0.5)
+      s:drop("buyer", "n1")
+      s:run(10)
+      assert_in_order(s, "buyer", 400, s:eval("n2", "dropped"))
+    end)
+  end)
+
+  it("when a shorter route opens", function()
+    simulate(function(s)
+      s:cut("n1", "n2")
+      s:delay(0.1, "n3", "n2")
+      s:run(30)
+      s:eval("n2", "subscribe()")
+      s:eval("n1", "send(600, 0.02)")
+      s:heal()
+      s:delay(0.1, "n3", "n2")
+      s:run(15)
+      assert_in_order(s, "n2", 600, 0)
+    end)
+  end)
+end)
