@@ -240,6 +240,24 @@ describe("the sender of an emitter", function()
     end)
   end)
 
+  it("does not keep pace with a few nodes that are silent or slow", function()
+    simulate(6, function(s, names)
+      s:eval("n1", "news:publish('all', 1)")
+      s:pause(names[1])
+      s:throttle(MEGABYTE, "n1", names[2])
+      local waited = s:eval("n1", [[
+        local began = holt.now()
+        for i = 2, 9 do assert(news:notify("all", i, ("x"):rep(1 << 19))) end
+        return holt.now() - began]])
+      assert.is_true(waited < 0.5)
+      s:resume(names[1])
+      s:run(6)
+      for _, name in ipairs(names) do
+        assert.same(numbers(9), s:eval(name, "heard"))
+      end
+    end)
+  end)
+
   it("gives each node a part of a link that they share", function()
     simulate(2, function(s, _, client)
       s:eval(client, "news:publish('all', 1)")

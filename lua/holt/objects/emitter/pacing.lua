@@ -1,5 +1,6 @@
 --- `notify` keeps pace with many receivers. A payload is held once, but links carry a copy for each node, and an event's timeout runs
---- while it waits behind them. So after each STEP_BYTES of copies the sender waits for the nodes that lag.
+--- while it waits behind them. So after each STEP_BYTES of copies the sender waits while most nodes lag.
+--- A few slow or silent nodes never hold it up: the limits of their outboxes bound them.
 --
 -- It waits after its event has gone, so pacing changes neither the order nor a result. The nodes may share a slow link: they count as
 -- silent only when none of them answers, and are then not waited for until they answer again.
@@ -38,7 +39,8 @@ function M.pace(emitter, receivers, size)
   local _ <close> = room.run_clock(pool)
   while polls < POLLS and core.now() < deadline do
     boxes = lists.filter(boxes, function(box) return box.settled < posted[box] and box.bytes > STEP_BYTES // #receivers end)
-    if not boxes[1] then
+    if #boxes <= #receivers // 2 then
+      boxes = {}
       break
     end
     local answers = lists.pluck(boxes, "answers")
