@@ -10,7 +10,7 @@ static const struct {
   const char *word;
   const char *text;
 } table[] = {
-#define X(name, number, word, text) {HOLT_##name, word, text},
+#define X(name, number, word, text) {name, word, text},
     HOLT_ERRORS(X)
 #undef X
 };

@@ -96,8 +96,8 @@ static void chance_below_a_bound_reaches_every_number_and_no_other(void **state)
 static void every_error_has_a_word_of_its_own(void **state) {
   (void)state;
 #define X(name, number, word, text)                                                                          \
-  assert_string_equal(holt_err_word(HOLT_##name), word);                                                     \
-  assert_int_equal(holt_err_from_word(word), HOLT_##name);
+  assert_string_equal(holt_err_word(name), word);                                                            \
+  assert_int_equal(holt_err_from_word(word), name);
   HOLT_ERRORS(X)
 #undef X
   assert_int_equal(holt_err_from_word("no such word"), 0);
