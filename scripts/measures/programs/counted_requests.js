@@ -1,8 +1,11 @@
-// Sends COUNT writes or jobs of WORKLOAD to the member of counted_writes.lua, 64 at a time.
+// Sends COUNT writes or jobs of WORKLOAD to the member of counted_writes.lua.
 const { isDeepStrictEqual } = require("node:util");
 
+const [WORKLOAD, UNOPENED] = process.env.WORKLOAD.split(/-(?=unopened$)/);
 const AT_ONCE = 64;
 const COUNT = Number(process.env.COUNT);
+const PATIENCE = 600; // A request that timed out on a busy machine would be repeated, and counted twice.
+const PLAIN = { once: false, patience: PATIENCE };
 const TEXT = "x".repeat(64);
 const ORDER = {
   customer: "Ada Lovelace",
@@ -11,8 +14,9 @@ const ORDER = {
 
 function repeat(step) {
   let left = COUNT;
-  return Promise.all(Array.from({ length: AT_ONCE }, async () => {
-    while (left > 0) await step(left--);
+  return Promise.all(Array.from({ length: AT_ONCE }, async (_, caller) => {
+    // Requests that overlap on one object would share the cost of opening it.
+    while (left > 0) await step(left--, UNOPENED ? `-${caller}` : "");
   }));
 }
 
@@ -30,10 +34,13 @@ async function passJobs(queue, body) {
 }
 
 const WORKLOADS = {
-  "api-set": (client) => repeat((number) => client.request("PUT", `/maps/m/entries/k${number % 1000}`, { value: TEXT }, { once: false })),
+  "api-set": (client) => repeat((number, suffix) =>
+    client.request("PUT", `/maps/m${suffix}/entries/k${number % 1000}`, { value: TEXT }, PLAIN)),
+  "api-put": (client) => repeat((_, suffix) =>
+    client.request("POST", `/queues/jobs${suffix}/jobs`, { jobs: [{ body: TEXT }] }, PLAIN)),
   "node-job": (client) => passJobs(client.queue("jobs"), TEXT),
   "node-json": (client) => passJobs(client.queue("jobs"), ORDER),
 };
 
 import("../../../examples/languages/node/holt.mjs")
-  .then(({ connect }) => WORKLOADS[process.env.WORKLOAD](connect("http://127.0.0.1:17013")));
+  .then(({ connect }) => WORKLOADS[WORKLOAD](connect("http://127.0.0.1:17013", { timeout: PATIENCE })));

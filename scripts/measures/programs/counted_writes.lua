@@ -1,4 +1,5 @@
--- A cluster of one member that does COUNT writes or jobs of WORKLOAD, for scripts/measures/instructions.
+-- A cluster of one member, or a client of counted_member.lua, that does COUNT writes or jobs of WORKLOAD.
+-- It is a part of scripts/measures/instructions.
 local core = require("holt.core")
 local holt = require("holt")
 
@@ -6,9 +7,20 @@ local AT_ONCE = 64
 local BODY = ("x"):rep(64)
 local SAMPLED = tonumber(os.getenv("BENCH_SAMPLED") or "") or 0
 
-local node = holt.node { cluster = { members = 1 } }
+local workload = os.getenv("WORKLOAD")
+local settings = { cluster = { members = 1 }, request_timeout = 600 }
+if os.getenv("ROLE") == "client" then
+  settings = { connect = "127.0.0.1:17011", cluster = { client = true }, request_timeout = 600 }
+end
+local node = holt.node(settings)
 assert(node:ready(60))
-local map, queue = node:map("m"), node:queue("jobs")
+while settings.connect and not node:map("m"):get("is_led") do -- The member of this client is about to take the lead.
+  holt.sleep(0.1)
+end
+local map, queue
+if not workload:find("%-unopened$") then
+  map, queue = node:map("m"), node:queue("jobs")
+end
 local left = tonumber(os.getenv("COUNT"))
 local steps = {}
 
@@ -77,11 +89,10 @@ local function in_trace(plain)
   end
 end
 
-local workload = os.getenv("WORKLOAD")
 local traced = workload:match("^(.*)%-in%-trace$")
 local step = traced and in_trace(steps[traced]) or steps[workload]
 if not step then -- counted_requests.js drives this workload
-  node:http { listen = "127.0.0.1:17013", api = true }
+  node:http { listen = "127.0.0.1:17013", api = true, handler_timeout = 600 }
   return
 end
 
