@@ -4,6 +4,7 @@ local audit = require("holt.audit")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local handles = require("holt.api.handles")
 local health = require("holt.cluster.health")
 local must = require("holt.util.must")
 local registry = require("holt.objects.registry")
@@ -38,17 +39,10 @@ local HEALTH_CHECK = 1 -- seconds between two checks during a wait
 ---@field has_written? boolean It has made its change, so a later error concerns only its answer.
 ---@field failure? { code: string, message: string } An error that the operation gives as a part of its answer.
 ---@field needs_member? boolean The call fails or waits while its member applies no writes.
+---@field package may_keep_handle? boolean It has used `open`, and neither waits nor streams.
 ---@field package used holt.api.SharedHandle[]
 local Call = {}
 Call.__index = Call
-
----A handle of an object that the script has not opened. Calls share it, so that a new job wakes only one of them.
----@class holt.api.SharedHandle
----@field id? string Absent if the handle may lack its codec: then it is not shared.
----@field handle any
----@field users integer
-
-local shared = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, table<string, holt.api.SharedHandle>>
 
 ---@param code string
 ---@param format string
@@ -215,16 +209,9 @@ function Call:find(request, opts)
   if not is_new then
     return for_others(handle)
   end
-  shared[node] = shared[node] or {}
-  local id = not opts.any_codec and handle.kind .. "\0" .. name or nil
-  local one = shared[node][id] or { id = id, handle = handle, users = 0 }
-  if one.handle ~= handle then
-    handle:close()
-  elseif id then
-    shared[node][id] = one
-  end
-  one.users, self.used[#self.used + 1] = one.users + 1, one
-  return one.handle
+  local shared = handles.adopt(handle, opts.any_codec)
+  self.used[#self.used + 1] = shared
+  return shared.handle
 end
 
 ---The same for a queue of any codec. One that the script has opened is found before its first job, too.
@@ -235,34 +222,17 @@ function Call:find_queue(request)
   return self:find(request, { kinds = { "queue" }, any_codec = true, default = is_opened and "queue" or nil })
 end
 
----The handle that other calls are using, if `find` would come to the same one.
----@param self holt.api.Call
----@param kind string
----@param name string
----@return any handle
-local function join_shared(self, kind, name)
-  local one = shared[self.node] and shared[self.node][kind .. "\0" .. name]
-  if not one or not self:is_at_member() then
-    return nil
-  end
-  local size, revision = core.object_size(one.handle[1], true)
-  if not size or revision == 0 then -- The object does not exist, or has another kind or codec now.
-    return nil
-  end
-  one.users, self.used[1] = one.users + 1, one
-  return one.handle
-end
-
 ---The same for an object of one kind, which the first write creates.
 ---@param kind "map"|"queue"|"counter"
 ---@param request { name: string, stale?: boolean }
 ---@return any handle
 function Call:open(kind, request)
   if not self.used[1] then
-    local own = registry.first_of_script(self:cluster(), kind, request.name)
-    local handle = own and for_others(own) or join_shared(self, kind, request.name)
-    if handle then
-      return handle
+    local shared = handles.reuse(self.node, kind, request.name)
+    local own = not shared and registry.first_of_script(self:cluster(), kind, request.name)
+    self.used[1], self.may_keep_handle = shared, not self.operation.feed
+    if shared or own then
+      return shared and shared.handle or for_others(own)
     end
   end
   return self:find(request, { kinds = { kind }, default = kind })
@@ -276,6 +246,7 @@ end
 function Call:wait(seconds, f)
   local watch = self.caller.watch
   seconds = math.min(seconds or 0, self.caller.wait_max or math.huge)
+  self.may_keep_handle = self.may_keep_handle and seconds == 0
   if seconds == 0 or not watch then
     return f(seconds)
   end
@@ -309,14 +280,8 @@ end
 
 ---@param self holt.api.Call
 local function release(self)
-  for _, one in ipairs(self.used) do
-    one.users = one.users - 1
-    if one.users == 0 then
-      one.handle:close()
-    end
-    if one.users == 0 and one.id then
-      shared[self.node][one.id] = nil
-    end
+  for i = 1, #self.used do
+    handles.release(self.used[i], self.may_keep_handle)
   end
 end
 

@@ -216,6 +216,13 @@ function Queue.internal.by_stored_options(self)
   return self.twin or self
 end
 
+---Make an idle handle of a member equal to a new one.
+---@param self holt.Queue
+function Queue.internal.refresh(self)
+  self.has_dead, self.others, self.doubts = nil, nil, {}
+  queue_options.learn(self)
+end
+
 Queue.pop = pop.pop
 
 -- The methods for jobs.

@@ -5,11 +5,15 @@
 -- @module holt.objects.registry
 local core = require("holt.core")
 local handles = require("holt.objects.object.handle")
+local kinds = require("holt.objects.object.kinds")
 local lists = require("holt.util.lists")
 local prompt = require("holt.script.prompt")
 local scope = require("holt.script.scope")
 
 local M = {}
+
+---It rises with each new handle and each request for one. Other modules only read it.
+M.count = 0
 
 ---A scope has asked for a handle. Handlers, jobs and prompts count as a part of the latest run.
 ---@class holt.HandleRequest
@@ -23,7 +27,6 @@ local M = {}
 
 local WEAK_KEYS = { __mode = "k" }
 local NONE = {}
-local count = 0
 
 -- The handles by their numbers. While a finaliser refers to a dead handle, it stays a weak key, but not a weak value.
 local living = setmetatable({}, { __mode = "v" }) ---@type table<integer, holt.Object>
@@ -73,10 +76,10 @@ local HANDLE = scope.kind({
 ---@param object holt.Object
 function M.add(object)
   local by_id, id = object.node.objects_open, id_of(object)
-  count = count + 1
+  M.count = M.count + 1
   by_id[id] = by_id[id] or setmetatable({}, WEAK_KEYS)
-  by_id[id][object] = { number = count, requests = {} }
-  living[count] = object
+  by_id[id][object] = { number = M.count, requests = {} }
+  living[M.count] = object
 end
 
 -- Whether a handler that asks for this handle may be the former script at its last work.
@@ -103,8 +106,8 @@ function M.note(object)
     return
   end
   local group = scope.group(owner, HANDLE, object.node)
-  count = count + 1
-  group.members[object], entry.requests[owner] = true, { number = count, group = group, is_of_prompt = prompt.is_calling() }
+  M.count = M.count + 1
+  group.members[object], entry.requests[owner] = true, { number = M.count, group = group, is_of_prompt = prompt.is_calling() }
   handles.set_left_over(object, false)
 end
 
@@ -158,6 +161,19 @@ function M.first_of_script(node, kind, name)
     end
   end
   return first and rawget(first, "whole") or first
+end
+
+---Whether any handle of any kind is open under a name.
+---@param node holt.Node
+---@param name string
+---@return boolean
+function M.has_name(node, name)
+  for kind in pairs(kinds.KINDS) do
+    if node.objects_open[kind .. "\0" .. name] then
+      return true
+    end
+  end
+  return false
 end
 
 ---A handle was closed.

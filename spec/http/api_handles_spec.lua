@@ -1,0 +1,136 @@
+-- The handles that the API keeps for objects that the script has not opened.
+-- Tags: http
+local api = require("holt.api")
+local classes = require("holt.objects.classes")
+local cluster = require("spec.helper.cluster")
+local holt = require("holt")
+local test = require("holt.test")
+
+local PATIENCE = require("holt.test.waiting").timeout
+
+for _, place in ipairs { "member", "client" } do
+  describe("the API at a " .. place, function()
+    local node, other
+    cluster.guard(before_each, after_each)
+    before_each(function()
+      local member, client = cluster.start(1)[1], cluster.client("c", nil, { request_timeout = PATIENCE })
+      node, other = member, client
+      if place == "client" then
+        node, other = client, member
+      end
+    end)
+
+    local function run(operation, request, caller)
+      return api.run(node, api.by_name[operation], request, caller)
+    end
+
+    local function code_of(...)
+      return select(2, pcall(run, ...)).code
+    end
+
+    local function set(name, value)
+      return run("map_set", { name = name, key = "k", value = value })
+    end
+
+    local function put(name, body)
+      return run("job_put", { name = name, jobs = { { body = body } } })
+    end
+
+    local function stored(name, opts)
+      return other:map(name, opts):get("k", { linearizable = true })
+    end
+
+    local function destroy(name)
+      assert(other:destroy(name, { force = true }))
+      assert(node:barrier())
+    end
+
+    it("follows an object that is made again with another codec or kind", function()
+      set("m", "first")
+      destroy("m")
+      assert(other:map("m", { codec = "json" }):set("k", "second"))
+      assert(node:barrier())
+      assert.equal("second", run("map_get", { name = "m", key = "k" }).value)
+      destroy("m")
+      set("m", "third")
+      assert.equal("third", stored("m", { codec = "msgpack" }))
+      destroy("m")
+      put("m", "fourth")
+      assert.equal("wrong_kind", code_of("map_get", { name = "m", key = "k" }))
+      assert.equal("fourth", run("job_reserve", { name = "m" }).jobs[1].body)
+    end)
+
+    it("follows a new codec while another call still uses the old handle", function()
+      assert(other:map("m", { codec = "json" }):set("k", "first"))
+      assert(node:barrier())
+      local call <close> = require("holt.api.call").new(node, api.by_name.map_watch)
+      call:open("map", { name = "m" })
+      destroy("m")
+      set("m", "second")
+      assert.equal("second", stored("m", { codec = "msgpack" }))
+    end)
+
+    it("follows the stored options of a queue, and checks the right to its new dead letter queue", function()
+      local caller = { may = function(_, name) return name == "q" end }
+      put("q", 1)
+      run("job_reserve", { name = "q" }, caller)
+      assert(other:queue("q"):configure { attempts = 1, dead = "failed", visibility = 77 })
+      assert(node:barrier())
+      put("q", 2)
+      assert.equal("denied", code_of("job_reserve", { name = "q" }, caller))
+      assert.equal(77, run("job_reserve", { name = "q" }).visibility)
+    end)
+
+    it("creates a destroyed dead letter queue again, with the codec of its queue", function()
+      local queue = other:queue("q", { codec = "json", attempts = 1, dead = "failed" })
+      assert(queue:put(1) and queue:put(2) and node:barrier())
+      run("job_reserve", { name = "q" })
+      destroy("failed")
+      run("job_reserve", { name = "q" })
+      assert.equal(queue.agreement, assert(other:object("failed")).agreement)
+    end)
+
+    it("uses the handle that the script opens later, until the script closes it", function()
+      set("m", "first")
+      local own = node:map("m", { ttl = 1000 })
+      set("m", "second")
+      assert.is_number(own:ttl_of("k", { linearizable = true }))
+      own:close()
+      set("m", "third")
+      assert.is_falsy(other:map("m"):ttl_of("k", { linearizable = true }))
+      node:queue("m")
+      assert.equal("wrong_kind", code_of("map_get", { name = "m", key = "k" }))
+    end)
+
+    it("leaves no handle that follows changes after a long poll", function()
+      put("q", 1)
+      run("job_reserve", { name = "q", wait = 1 })
+      local member = place == "member" and node or other
+      test.wait_until(function() return not require("holt.jobs.dispatcher").find(member, "q", false) end)
+    end)
+
+    if place == "member" then
+      it("opens an object once for many requests, and keeps at most 256 handles", function()
+        local maps, made, tasks = classes.of("map"), {}, {}
+        local new = maps.new
+        finally(function() maps.new = new end)
+        function maps.new(...)
+          made[#made + 1] = new(...)
+          return made[#made]
+        end
+        for i = 1, 300 do
+          tasks[i] = function() set("m" .. i, i) end
+        end
+        assert(holt.all(tasks))
+        local open = require("holt.util.lists").filter(made, function(handle) return not handle.closed end)
+        assert.equal(256, #open)
+        assert.equal("not_found", code_of("map_get", { name = "absent", key = "k" }))
+        assert.is_true(made[301].closed)
+        for _, handle in ipairs(open) do
+          set(handle.name, "again")
+        end
+        assert.equal(301, #made)
+      end)
+    end
+  end)
+end
