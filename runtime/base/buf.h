@@ -87,13 +87,29 @@ struct holt_writer {
 };
 
 void holt_writer_free(struct holt_writer *w);
+/* Allocate room for `len` more bytes, which do not fit yet. */
+void holt_writer_enlarge(struct holt_writer *w, size_t len);
 /* Make room for `len` more bytes and return where they go; w->len is moved behind them. */
-uint8_t *holt_writer_grow(struct holt_writer *w, size_t len);
-void holt_write_bytes(struct holt_writer *w, const void *data, size_t len);
-void holt_write_u8(struct holt_writer *w, uint8_t v);
-void holt_write_u16(struct holt_writer *w, uint16_t v);
-void holt_write_u32(struct holt_writer *w, uint32_t v);
-void holt_write_u64(struct holt_writer *w, uint64_t v);
+static inline uint8_t *holt_writer_grow(struct holt_writer *w, size_t len) {
+  if (w->cap - w->len < len) holt_writer_enlarge(w, len);
+  w->len += len;
+  return w->data + (w->len - len);
+}
+static inline void holt_write_bytes(struct holt_writer *w, const void *data, size_t len) {
+  if (len > 0) memcpy(holt_writer_grow(w, len), data, len);
+}
+static inline void holt_write_u8(struct holt_writer *w, uint8_t v) {
+  *holt_writer_grow(w, 1) = v;
+}
+static inline void holt_write_u16(struct holt_writer *w, uint16_t v) {
+  holt_put_u16(holt_writer_grow(w, 2), v);
+}
+static inline void holt_write_u32(struct holt_writer *w, uint32_t v) {
+  holt_put_u32(holt_writer_grow(w, 4), v);
+}
+static inline void holt_write_u64(struct holt_writer *w, uint64_t v) {
+  holt_put_u64(holt_writer_grow(w, 8), v);
+}
 /* A text of at most 255 bytes (longer is cut): length in one byte, then the bytes. */
 void holt_write_text8(struct holt_writer *w, const char *text);
 /* Bytes with their length as a u32 in front. */
@@ -117,12 +133,36 @@ static inline struct holt_reader holt_reader(struct holt_buf bytes) {
 static inline size_t holt_reader_left(const struct holt_reader *r) {
   return (size_t)(r->end - r->at);
 }
-uint8_t holt_read_u8(struct holt_reader *r);
-uint16_t holt_read_u16(struct holt_reader *r);
-uint32_t holt_read_u32(struct holt_reader *r);
-uint64_t holt_read_u64(struct holt_reader *r);
+/* Whether `len` more bytes are there; the reader fails for good when they are not. */
+static inline bool holt_reader_expect(struct holt_reader *r, size_t len) {
+  if (!r->failed && holt_reader_left(r) >= len) return true;
+  r->failed = true;
+  return false;
+}
+static inline uint8_t holt_read_u8(struct holt_reader *r) {
+  return holt_reader_expect(r, 1) ? *r->at++ : 0;
+}
+static inline uint16_t holt_read_u16(struct holt_reader *r) {
+  if (!holt_reader_expect(r, 2)) return 0;
+  r->at += 2;
+  return holt_get_u16(r->at - 2);
+}
+static inline uint32_t holt_read_u32(struct holt_reader *r) {
+  if (!holt_reader_expect(r, 4)) return 0;
+  r->at += 4;
+  return holt_get_u32(r->at - 4);
+}
+static inline uint64_t holt_read_u64(struct holt_reader *r) {
+  if (!holt_reader_expect(r, 8)) return 0;
+  r->at += 8;
+  return holt_get_u64(r->at - 8);
+}
 /* The next `len` bytes, borrowed from the reader's source; empty when there are fewer. */
-struct holt_buf holt_read_bytes(struct holt_reader *r, size_t len);
+static inline struct holt_buf holt_read_bytes(struct holt_reader *r, size_t len) {
+  if (!holt_reader_expect(r, len)) return holt_buf(NULL, 0);
+  r->at += len;
+  return holt_buf(r->at - len, len);
+}
 /* The same for bytes written by holt_write_sized. */
 static inline struct holt_buf holt_read_sized(struct holt_reader *r) {
   return holt_read_bytes(r, holt_read_u32(r));

@@ -25,7 +25,7 @@ void *holt_alloc(size_t size_bytes) {
 }
 
 void *holt_realloc(void *old, size_t size_bytes) {
-  return checked(realloc(old, size_bytes), size_bytes);
+  return checked(old ? realloc(old, size_bytes) : malloc(size_bytes), size_bytes);
 }
 
 void *holt_grow(void *items, size_t count, size_t *cap, size_t item_bytes) {
