@@ -11,6 +11,7 @@
 
 struct answer {
   uint64_t seq;
+  uint64_t hash; /* What it has added to the hash of the sessions. */
   uint32_t len;
   uint8_t *data; /* ours */
 };
@@ -25,9 +26,11 @@ static uint64_t client_hash(uint64_t id, uint64_t low) {
   return holt_hash_u64(holt_hash_u64(id) + low);
 }
 
-static uint64_t answer_hash(uint64_t id, const struct answer *a) {
+static void hash_answer(struct holt_sessions *sessions, uint64_t id, struct answer *a) {
   uint64_t key[2] = {id, a->seq};
-  return holt_hash_bytes(holt_hash_bytes(1, key, sizeof key), a->data, a->len);
+  sessions->hash -= a->hash;
+  a->hash = holt_hash_bytes(holt_hash_bytes(1, key, sizeof key), a->data, a->len);
+  sessions->hash += a->hash;
 }
 
 static void session_free(struct holt__session *session) {
@@ -74,7 +77,7 @@ static void forget_below(struct holt_sessions *sessions, struct holt__session *s
   session->low = low;
   while (session->count > 0 && session->answers[session->head].seq < low) {
     struct answer *first = &session->answers[session->head];
-    sessions->hash -= answer_hash(session->id, first);
+    sessions->hash -= first->hash;
     free(first->data);
     session->head++;
     session->count--;
@@ -128,9 +131,8 @@ void holt_sessions_erase_answers(struct holt_sessions *sessions) {
     struct holt__session *session = value;
     for (size_t i = 0; i < session->count; i++) {
       struct answer *answer = &session->answers[session->head + i];
-      sessions->hash -= answer_hash(id, answer);
       answer->len = 0;
-      sessions->hash += answer_hash(id, answer);
+      hash_answer(sessions, id, answer);
     }
   }
 }
@@ -159,7 +161,7 @@ void holt_sessions_end(struct holt_sessions *sessions, uint64_t client, uint64_t
       (struct answer){.seq = seq, .len = (uint32_t)result.len, .data = holt_realloc(NULL, result.len + 1)};
   if (result.len > 0) memcpy(slot->data, result.data, result.len);
   session->count++;
-  sessions->hash += answer_hash(client, slot);
+  hash_answer(sessions, client, slot);
 }
 
 static int by_id(const void *left, const void *right) {
