@@ -11,24 +11,33 @@
 
 enum { T = 16, ITEMS_MAX = 2 * T - 1 };
 
+struct slot {
+  uint64_t prefix;
+  struct holt_item *item;
+};
+
 struct holt_tree_node {
   uint32_t refs;
   uint16_t count;
   bool is_leaf;
-  uint64_t prefixes[ITEMS_MAX];
-  struct holt_item *items[ITEMS_MAX];
+  struct slot slots[ITEMS_MAX];
   struct holt_tree_node *children[]; /* count + 1 of them, unless it is a leaf */
 };
 
 /* --- Items --------------------------------------------------------------------------------------------- */
 
-struct holt_item *holt_item_new(struct holt_buf key, struct holt_buf value, uint64_t revision) {
-  struct holt_item *item = holt_realloc(NULL, sizeof *item + key.len + value.len);
+struct holt_item *holt_item_new_room(struct holt_buf key, size_t value_len, uint64_t revision) {
+  struct holt_item *item = holt_realloc(NULL, sizeof *item + key.len + value_len);
   item->refs = 1;
   item->key_len = (uint32_t)key.len;
-  item->value_len = (uint32_t)value.len;
+  item->value_len = (uint32_t)value_len;
   item->revision = revision;
-  if (key.len > 0) memcpy(item->bytes, key.data, key.len);
+  holt_copy_short(item->bytes, key.data, key.len);
+  return item;
+}
+
+struct holt_item *holt_item_new(struct holt_buf key, struct holt_buf value, uint64_t revision) {
+  struct holt_item *item = holt_item_new_room(key, value.len, revision);
   if (value.len > 0) memcpy(item->bytes + key.len, value.data, value.len);
   return item;
 }
@@ -44,32 +53,41 @@ void holt_item_drop(struct holt_item *item) {
 
 /* --- Keys ---------------------------------------------------------------------------------------------- */
 
-static uint64_t prefix_of(struct holt_buf key) {
+static inline uint64_t prefix_of(struct holt_buf key) {
   if (key.len >= 8) return __builtin_bswap64(holt_get_u64(key.data));
   uint64_t prefix = 0;
-  for (size_t i = 0; i < 8; i++) prefix = prefix << 8 | (i < key.len ? key.data[i] : 0);
+  for (size_t i = 0; i < key.len; i++) prefix |= (uint64_t)key.data[i] << (56 - 8 * i);
   return prefix;
 }
 
+/* As memcmp, for keys with the same prefix. A key that ends within its prefix is the beginning of the other.
+ */
+static inline int compare_rest(struct holt_buf a, struct holt_buf b) {
+  if (a.len <= 8 || b.len <= 8) return (a.len > b.len) - (a.len < b.len);
+  return holt_buf_compare(a, b);
+}
+
 /* The first place whose key is not less than `key`; `found` tells whether it is equal. */
-static uint32_t place_of(const struct holt_tree_node *node, uint64_t prefix, struct holt_buf key,
-                         bool *found) {
-  uint32_t low = 0, high = node->count;
+static inline uint32_t place_of(const struct holt_tree_node *node, uint64_t prefix, struct holt_buf key,
+                                bool *found) {
+  size_t low = 0, high = node->count;
   *found = false;
   while (low < high) {
-    uint32_t middle = (low + high) / 2;
-    int order = (node->prefixes[middle] > prefix) - (node->prefixes[middle] < prefix);
-    if (order == 0) order = holt_buf_compare(holt_item_key(node->items[middle]), key);
-    if (order == 0) {
-      *found = true;
-      return middle;
+    size_t middle = (low + high) / 2;
+    const struct slot *slot = &node->slots[middle];
+    bool is_less = slot->prefix < prefix;
+    if (slot->prefix == prefix) {
+      int order = compare_rest(holt_item_key(slot->item), key);
+      *found = order == 0;
+      if (*found) return (uint32_t)middle;
+      is_less = order < 0;
     }
-    if (order < 0)
+    if (is_less)
       low = middle + 1;
     else
       high = middle;
   }
-  return low;
+  return (uint32_t)low;
 }
 
 /* --- Nodes --------------------------------------------------------------------------------------------- */
@@ -83,42 +101,38 @@ static struct holt_tree_node *node_new(bool is_leaf) {
   return node;
 }
 
-/* The node in `slot` as one that only we hold: itself, or a copy put in its place. */
-static struct holt_tree_node *own(struct holt_tree_node **slot) {
-  struct holt_tree_node *node = *slot;
-  if (node->refs == 1) return node;
+static struct holt_tree_node *copy_of(struct holt_tree_node *node) {
   struct holt_tree_node *copy = node_new(node->is_leaf);
   copy->count = node->count;
-  memcpy(copy->prefixes, node->prefixes, node->count * sizeof node->prefixes[0]);
-  for (uint32_t i = 0; i < node->count; i++) copy->items[i] = holt_item_hold(node->items[i]);
+  memcpy(copy->slots, node->slots, node->count * sizeof node->slots[0]);
+  for (uint32_t i = 0; i < node->count; i++) holt_item_hold(node->slots[i].item);
   if (!node->is_leaf)
     for (uint32_t i = 0; i <= node->count; i++) {
       copy->children[i] = node->children[i];
       copy->children[i]->refs++;
     }
-  node->refs--;
-  *slot = copy;
   return copy;
+}
+
+/* The node at `link` as one that only we hold: itself, or a copy put in its place. */
+static inline struct holt_tree_node *own(struct holt_tree_node **link) {
+  if ((*link)->refs == 1) return *link;
+  (*link)->refs--;
+  return *link = copy_of(*link);
 }
 
 static void node_drop(struct holt_tree_node *node) {
   if (--node->refs > 0) return;
-  for (uint32_t i = 0; i < node->count; i++) holt_item_drop(node->items[i]);
+  for (uint32_t i = 0; i < node->count; i++) holt_item_drop(node->slots[i].item);
   if (!node->is_leaf)
     for (uint32_t i = 0; i <= node->count; i++) node_drop(node->children[i]);
   free(node);
 }
 
-static void set_item(struct holt_tree_node *node, uint32_t at, struct holt_item *item) {
-  node->items[at] = item;
-  node->prefixes[at] = prefix_of(holt_item_key(item));
-}
-
 /* Move `count` items (and their prefixes) within or between nodes. */
 static void move_items(struct holt_tree_node *to, uint32_t to_at, const struct holt_tree_node *from,
                        uint32_t at, uint32_t count) {
-  memmove(&to->items[to_at], &from->items[at], count * sizeof to->items[0]);
-  memmove(&to->prefixes[to_at], &from->prefixes[at], count * sizeof to->prefixes[0]);
+  if (count > 0) memmove(&to->slots[to_at], &from->slots[at], count * sizeof to->slots[0]);
 }
 
 static void move_children(struct holt_tree_node *to, uint32_t to_at, const struct holt_tree_node *from,
@@ -139,15 +153,9 @@ static void split(struct holt_tree_node *parent, uint32_t at) {
   left->count = T - 1;
   move_items(parent, at + 1, parent, at, parent->count - at);
   move_children(parent, at + 2, parent, at + 1, parent->count - at);
-  set_item(parent, at, left->items[T - 1]);
+  parent->slots[at] = left->slots[T - 1];
   parent->children[at + 1] = right;
   parent->count++;
-}
-
-static void insert_at(struct holt_tree_node *leaf, uint32_t at, struct holt_item *item) {
-  move_items(leaf, at + 1, leaf, at, leaf->count - at);
-  set_item(leaf, at, item);
-  leaf->count++;
 }
 
 static void count_in(struct holt_tree *tree, const struct holt_item *item) {
@@ -177,13 +185,15 @@ struct holt_item *holt_tree_put(struct holt_tree *tree, struct holt_item *item) 
     bool found;
     uint32_t at = place_of(node, prefix, key, &found);
     if (found) {
-      struct holt_item *old = node->items[at];
-      node->items[at] = item;
+      struct holt_item *old = node->slots[at].item;
+      node->slots[at].item = item;
       count_out(tree, old);
       return old;
     }
     if (node->is_leaf) {
-      insert_at(node, at, item);
+      move_items(node, at + 1, node, at, node->count - at);
+      node->slots[at] = (struct slot){prefix, item};
+      node->count++;
       return NULL;
     }
     if (node->children[at]->count == ITEMS_MAX) {
@@ -199,7 +209,7 @@ struct holt_item *holt_tree_put(struct holt_tree *tree, struct holt_item *item) 
 /* The item at `at` and both its neighbours' T - 1 items become one child. */
 static struct holt_tree_node *merge(struct holt_tree_node *node, uint32_t at) {
   struct holt_tree_node *left = own(&node->children[at]), *right = own(&node->children[at + 1]);
-  set_item(left, left->count, node->items[at]);
+  left->slots[left->count] = node->slots[at];
   move_items(left, left->count + 1u, right, 0, right->count);
   if (!left->is_leaf) move_children(left, left->count + 1u, right, 0, right->count + 1u);
   left->count = (uint16_t)(left->count + 1 + right->count);
@@ -213,24 +223,24 @@ static struct holt_tree_node *merge(struct holt_tree_node *node, uint32_t at) {
 static void borrow_left(struct holt_tree_node *node, uint32_t at) {
   struct holt_tree_node *child = own(&node->children[at]), *left = own(&node->children[at - 1]);
   move_items(child, 1, child, 0, child->count);
-  set_item(child, 0, node->items[at - 1]);
+  child->slots[0] = node->slots[at - 1];
   if (!child->is_leaf) {
     move_children(child, 1, child, 0, child->count + 1u);
     child->children[0] = left->children[left->count];
   }
-  set_item(node, at - 1, left->items[left->count - 1]);
+  node->slots[at - 1] = left->slots[left->count - 1];
   child->count++;
   left->count--;
 }
 
 static void borrow_right(struct holt_tree_node *node, uint32_t at) {
   struct holt_tree_node *child = own(&node->children[at]), *right = own(&node->children[at + 1]);
-  set_item(child, child->count, node->items[at]);
+  child->slots[child->count] = node->slots[at];
   if (!child->is_leaf) {
     child->children[child->count + 1] = right->children[0];
     move_children(right, 0, right, 1, right->count);
   }
-  set_item(node, at, right->items[0]);
+  node->slots[at] = right->slots[0];
   move_items(right, 0, right, 1, right->count - 1u);
   child->count++;
   right->count--;
@@ -250,15 +260,15 @@ static struct holt_tree_node *descend(struct holt_tree_node *node, uint32_t at) 
   return merge(node, at < node->count ? at : at - 1);
 }
 
-static struct holt_item *take_at(struct holt_tree_node *leaf, uint32_t at) {
-  struct holt_item *item = leaf->items[at];
+static struct slot take_at(struct holt_tree_node *leaf, uint32_t at) {
+  struct slot taken = leaf->slots[at];
   move_items(leaf, at, leaf, at + 1, leaf->count - at - 1);
   leaf->count--;
-  return item;
+  return taken;
 }
 
 /* The first or last item below `node`, which is ours and has one to spare. */
-static struct holt_item *take_edge(struct holt_tree_node *node, bool is_last) {
+static struct slot take_edge(struct holt_tree_node *node, bool is_last) {
   while (!node->is_leaf) node = descend(node, is_last ? node->count : 0);
   return take_at(node, is_last ? node->count - 1u : 0);
 }
@@ -267,10 +277,7 @@ static struct holt_item *take(struct holt_tree_node *node, uint64_t prefix, stru
   for (;;) {
     bool found;
     uint32_t at = place_of(node, prefix, key, &found);
-    if (node->is_leaf) {
-      HOLT_ASSERT(found);
-      return take_at(node, at);
-    }
+    if (node->is_leaf) return found ? take_at(node, at).item : NULL;
     if (!found) {
       node = descend(node, at);
       continue;
@@ -280,21 +287,21 @@ static struct holt_item *take(struct holt_tree_node *node, uint64_t prefix, stru
       node = merge(node, at); /* the item moved into it */
       continue;
     }
-    struct holt_item *item = node->items[at];
-    set_item(node, at, take_edge(own(&node->children[left_spares ? at : at + 1]), left_spares));
+    struct holt_item *item = node->slots[at].item;
+    node->slots[at] = take_edge(own(&node->children[left_spares ? at : at + 1]), left_spares);
     return item;
   }
 }
 
 struct holt_item *holt_tree_remove(struct holt_tree *tree, struct holt_buf key) {
-  if (!holt_tree_get(tree, key)) return NULL;
+  if (!tree->root) return NULL;
   struct holt_item *item = take(own(&tree->root), prefix_of(key), key);
   struct holt_tree_node *root = tree->root;
   if (root->count == 0) {
     tree->root = root->is_leaf ? NULL : root->children[0];
     free(root);
   }
-  count_out(tree, item);
+  if (item) count_out(tree, item);
   return item;
 }
 
@@ -327,7 +334,7 @@ bool holt_grave_dig(struct holt_grave *grave, size_t node_max) {
   for (; node_max > 0 && grave->count > 0; node_max--) {
     struct holt_tree_node *node = grave->nodes[--grave->count];
     if (--node->refs > 0) continue;
-    for (uint32_t i = 0; i < node->count; i++) holt_item_drop(node->items[i]);
+    for (uint32_t i = 0; i < node->count; i++) holt_item_drop(node->slots[i].item);
     if (!node->is_leaf)
       for (uint32_t i = 0; i <= node->count; i++) bury(grave, node->children[i]);
     free(node);
@@ -344,11 +351,12 @@ void holt_grave_free(struct holt_grave *grave) {
 /* --- Looking ------------------------------------------------------------------------------------------- */
 
 struct holt_item *holt_tree_get(const struct holt_tree *tree, struct holt_buf key) {
+  if (!tree->root) return NULL;
   uint64_t prefix = prefix_of(key);
   for (const struct holt_tree_node *node = tree->root; node;) {
     bool found;
     uint32_t at = place_of(node, prefix, key, &found);
-    if (found) return node->items[at];
+    if (found) return node->slots[at].item;
     node = node->is_leaf ? NULL : node->children[at];
   }
   return NULL;
@@ -358,7 +366,7 @@ struct holt_item *holt_tree_first(const struct holt_tree *tree) {
   const struct holt_tree_node *node = tree->root;
   if (!node) return NULL;
   while (!node->is_leaf) node = node->children[0];
-  return node->items[0];
+  return node->slots[0].item;
 }
 
 static void push(struct holt_cursor *cursor, const struct holt_tree_node *node, uint32_t at) {
@@ -391,7 +399,7 @@ struct holt_item *holt_cursor_next(struct holt_cursor *cursor) {
       for (; !below->is_leaf; below = below->children[0]) push(cursor, below, 0);
       push(cursor, below, 0);
     }
-    return node->items[at];
+    return node->slots[at].item;
   }
   return NULL;
 }

@@ -23,6 +23,8 @@ struct holt_item {
 
 /* A new item, one reference, the caller's. `key` and `value` are copied. */
 struct holt_item *holt_item_new(struct holt_buf key, struct holt_buf value, uint64_t revision);
+/* The same with room for a value, which the caller writes before anyone else sees the item. */
+struct holt_item *holt_item_new_room(struct holt_buf key, size_t value_len, uint64_t revision);
 struct holt_item *holt_item_hold(struct holt_item *item);
 void holt_item_drop(struct holt_item *item); /* NULL is nothing */
 
@@ -51,7 +53,8 @@ struct holt_tree holt_tree_share(const struct holt_tree *tree);
 struct holt_item *holt_tree_get(const struct holt_tree *tree, struct holt_buf key);
 /* `item` is taken. Returns the item it replaced, to be dropped by the caller, or NULL. */
 struct holt_item *holt_tree_put(struct holt_tree *tree, struct holt_item *item);
-/* Returns the removed item, to be dropped by the caller; NULL when the key was not there. */
+/* Returns the removed item, to be dropped by the caller; NULL when the key was not there. Even then the
+ * nodes may have changed under a cursor. */
 struct holt_item *holt_tree_remove(struct holt_tree *tree, struct holt_buf key);
 struct holt_item *holt_tree_first(const struct holt_tree *tree); /* borrowed, NULL when empty */
 
