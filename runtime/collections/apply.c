@@ -75,9 +75,7 @@ static int resolve(struct holt__run *run, const struct holt__command_view *view,
     run->uses[*at] = object ? HOLT__USE_FOUND : 0;
     if (!object) continue;
     if (object->kind != wanted->kind) return HOLT_EWRONGKIND;
-    bool is_same = object->options.len == wanted->options.len &&
-                   (wanted->options.len == 0 ||
-                    memcmp(object->options.data, wanted->options.data, wanted->options.len) == 0);
+    bool is_same = holt_buf_is_equal(object->options, wanted->options);
     if (wanted->options.len > 0 && !is_same) return HOLT_EOPTIONS; /* who names none agrees to all */
   }
   return 0;
@@ -117,7 +115,7 @@ static bool is_consistent(const struct holt__command_view *view) {
   for (uint32_t i = 0; i < view->object_count; i++)
     for (uint32_t j = 0; j < i; j++) {
       const struct holt__command_object *a = &view->objects[i], *b = &view->objects[j];
-      if (a->name.len == b->name.len && memcmp(a->name.data, b->name.data, a->name.len) == 0) return false;
+      if (holt_buf_is_equal(a->name, b->name)) return false;
     }
   return true;
 }

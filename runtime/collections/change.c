@@ -18,42 +18,34 @@ void holt__run_tell(struct holt__run *run, struct holt_object *object, enum holt
     c->on_change(c->arg, object, type, NULL, NULL, run->revision);
 }
 
-void holt__run_open(struct holt__run *run, struct holt_object *object) {
-  run->c->hash -= object->counted_hash;
-}
-
-void holt__run_shut(struct holt__run *run, struct holt_object *object) {
+void holt__run_changed(struct holt__run *run, struct holt_object *object) {
   object->revision = run->revision;
-  holt__object_add_hash(run->c, object);
+  holt__object_changed(run->c, object);
 }
 
-/* Put an item into the tree (side -1) or a side. Returns the previous item, for the caller to release. */
-static struct holt_item *put(struct holt__run *run, struct holt_object *object, int side,
-                             struct holt_item *now) {
-  holt__run_open(run, object);
-  object->items_hash += holt__item_hash(object, side, now);
-  struct holt_item *old = holt_tree_put(side < 0 ? &object->tree : &object->sides[side], now);
+struct holt_item *holt__run_replace(struct holt__run *run, struct holt_object *object, int side,
+                                    struct holt_buf key, struct holt_item *now) {
+  struct holt_tree *tree = side < 0 ? &object->tree : &object->sides[side];
+  struct holt_item *old = now ? holt_tree_put(tree, now) : holt_tree_remove(tree, key);
+  if (now) object->items_hash += holt__item_hash(object, side, now);
   if (old) object->items_hash -= holt__item_hash(object, side, old);
-  holt__run_shut(run, object);
-  if (old) holt__object_weigh(run->c, object, side, old, -1);
-  holt__object_weigh(run->c, object, side, now, 1);
+  holt__run_changed(run, object);
   return old;
 }
 
-static struct holt_item *take(struct holt__run *run, struct holt_object *object, int side,
-                              struct holt_buf key) {
-  holt__run_open(run, object);
-  struct holt_item *old = holt_tree_remove(side < 0 ? &object->tree : &object->sides[side], key);
-  if (old) object->items_hash -= holt__item_hash(object, side, old);
-  holt__run_shut(run, object);
+static struct holt_item *replace_and_weigh(struct holt__run *run, struct holt_object *object, int side,
+                                           struct holt_buf key, struct holt_item *now) {
+  struct holt_item *old = holt__run_replace(run, object, side, key, now);
+  holt__quota_count(run->c, object);
   if (old) holt__object_weigh(run->c, object, side, old, -1);
+  if (now) holt__object_weigh(run->c, object, side, now, 1);
   return old;
 }
 
 bool holt__run_put(struct holt__run *run, struct holt_object *object, struct holt_buf key,
                    struct holt_buf value) {
   struct holt_item *now = holt_item_new(key, value, run->revision);
-  struct holt_item *old = put(run, object, -1, now);
+  struct holt_item *old = replace_and_weigh(run, object, -1, key, now);
   holt__run_tell(run, object, old ? HOLT_CHANGE_UPDATE : HOLT_CHANGE_INSERT, old, now);
   holt_item_drop(old);
   return old == NULL;
@@ -61,7 +53,7 @@ bool holt__run_put(struct holt__run *run, struct holt_object *object, struct hol
 
 void holt__run_take(struct holt__run *run, struct holt_object *object, struct holt_buf key,
                     enum holt_change_type as) {
-  struct holt_item *old = take(run, object, -1, key);
+  struct holt_item *old = replace_and_weigh(run, object, -1, key, NULL);
   HOLT_ASSERT(old);
   holt__run_tell(run, object, as, old, NULL);
   holt_item_drop(old);
@@ -69,11 +61,11 @@ void holt__run_take(struct holt__run *run, struct holt_object *object, struct ho
 
 void holt__run_side_put(struct holt__run *run, struct holt_object *object, int side, struct holt_buf key,
                         struct holt_buf value) {
-  holt_item_drop(put(run, object, side, holt_item_new(key, value, run->revision)));
+  holt_item_drop(replace_and_weigh(run, object, side, key, holt_item_new(key, value, run->revision)));
 }
 
 bool holt__run_side_take(struct holt__run *run, struct holt_object *object, int side, struct holt_buf key) {
-  struct holt_item *old = take(run, object, side, key);
+  struct holt_item *old = replace_and_weigh(run, object, side, key, NULL);
   holt_item_drop(old);
   return old != NULL;
 }
@@ -83,9 +75,8 @@ bool holt__run_side_take(struct holt__run *run, struct holt_object *object, int 
 struct holt_object *holt__run_create(struct holt__run *run, uint8_t kind, const char *name,
                                      struct holt_buf options) {
   struct holt_object *object = holt__object_new(run->c, kind, name, options);
-  holt__run_open(run, object);
   if (object->type->begin) object->type->begin(run, object);
-  holt__run_shut(run, object);
+  holt__run_changed(run, object);
   return object;
 }
 
@@ -99,23 +90,31 @@ void holt__object_end_if_idle(struct holt_collections *c, struct holt_object *ob
 /* --- Answers ------------------------------------------------------------------------------------------- */
 
 bool holt__item_is(const struct holt_item *item, struct holt_buf value) {
-  return item->value_len == value.len &&
-         (value.len == 0 || memcmp(holt_item_value(item).data, value.data, value.len) == 0);
+  return holt_buf_is_equal(holt_item_value(item), value);
 }
 
-static void answer(struct holt__run *run, bool is_done, bool has_value, uint64_t revision,
-                   struct holt_buf value) {
+static uint8_t *answer_value(struct holt__run *run, bool is_done, uint64_t revision, size_t len) {
   run->was_done = is_done;
-  holt_write_u8(run->answer, (uint8_t)((is_done ? 1 : 0) | (has_value ? 2 : 0)));
-  if (!has_value) return;
+  holt_write_u8(run->answer, is_done ? HOLT__RESULT_DONE | HOLT__RESULT_VALUE : HOLT__RESULT_VALUE);
   holt_write_u64(run->answer, revision);
-  holt_write_sized(run->answer, value);
+  holt_write_u32(run->answer, (uint32_t)len);
+  return holt_writer_grow(run->answer, len);
 }
 
 void holt__run_answer(struct holt__run *run, bool is_done, const struct holt_item *item) {
-  answer(run, is_done, item, item ? item->revision : 0, item ? holt_item_value(item) : holt_buf(NULL, 0));
+  if (item) {
+    struct holt_buf value = holt_item_value(item);
+    memcpy(answer_value(run, is_done, item->revision, value.len), value.data, value.len);
+  } else {
+    run->was_done = is_done;
+    holt_write_u8(run->answer, is_done ? HOLT__RESULT_DONE : 0);
+  }
+}
+
+uint8_t *holt__run_answer_room(struct holt__run *run, bool is_done, size_t len) {
+  return answer_value(run, is_done, run->revision, len);
 }
 
 void holt__run_answer_bytes(struct holt__run *run, bool is_done, struct holt_buf bytes) {
-  answer(run, is_done, true, run->revision, bytes);
+  holt_copy_short(holt__run_answer_room(run, is_done, bytes.len), bytes.data, bytes.len);
 }

@@ -90,8 +90,9 @@ void holt_collections_on_change(struct holt_collections *c, holt_change_cb cb, v
 /* --- Hash ---------------------------------------------------------------------------------------------- */
 
 uint64_t holt_collections_hash(const struct holt_collections *c) {
-  if (c->version < 3) return c->hash;
+  uint64_t hash = c->hash + (c->last_changed ? holt__object_hash(c->last_changed) : 0);
+  if (c->version < 3) return hash;
   uint64_t counters = holt_hash_u64(c->made ^ holt_hash_u64(c->fences.last ^ holt_hash_u64(c->version_3_at)));
   counters += c->floors.common + c->floors.hash;
-  return c->hash + c->fences.locks.hash + holt_hash_u64(c->fences.jobs.hash) + counters;
+  return hash + c->fences.locks.hash + holt_hash_u64(c->fences.jobs.hash) + counters;
 }

@@ -73,7 +73,7 @@ struct holt_object {
   uint32_t watchers;             /* how many want its changes told: see holt_collections_on_change */
   uint64_t lineage;              /* see holt_object_lineage */
   int64_t size_beside;           /* what its sides add to holt_object_size */
-  uint64_t counted_hash;         /* its share of holt_collections_hash */
+  uint64_t counted_hash;         /* what it has added to the machine's `hash` */
   uint64_t counted_bytes;        /* its share of holt_collections_bytes */
   size_t leases;                 /* how many of the fences that are held are its own: fence.c */
   size_t place;                  /* in the machine's list */

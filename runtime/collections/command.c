@@ -177,11 +177,10 @@ void holt_command_add_context(struct holt_writer *out, uint32_t op, struct holt_
   holt_put_u32(at + CONTEXT_HEAD_BYTES + context.len, (uint32_t)(out->len - CONTEXTS_END_BYTES - bare_len));
 }
 
-/* Move the contexts of a command from `view->rest` to `view->contexts`. False: they are malformed. */
-static bool split_contexts(struct holt__command_view *view, struct holt_buf command) {
+/* Find the contexts of a command, for `view->contexts`. False: they are malformed. */
+static bool find_contexts(struct holt__command_view *view, struct holt_buf command) {
   size_t bare_len = holt_command_bare_len(command);
   if (bare_len + CONTEXTS_END_BYTES >= command.len) return false;
-  view->rest = holt_reader(holt_buf(command.data + HEAD_BYTES, bare_len - HEAD_BYTES));
   view->contexts = holt_buf(command.data + bare_len, command.len - CONTEXTS_END_BYTES - bare_len);
   for (size_t at = 0; at < view->contexts.len;) {
     if (view->contexts.len - at < CONTEXT_HEAD_BYTES) return false;
@@ -220,7 +219,15 @@ void holt_command_set_time(uint8_t *command, size_t len, uint64_t wall_ms) {
 
 /* --- Reading ------------------------------------------------------------------------------------------- */
 
-static struct holt_buf read_short(struct holt_reader *in) {
+static void require_version(struct holt__command_view *view, uint8_t version) {
+  if (version > view->version) view->version = version;
+}
+
+static const struct holt__kind *kind_of(const struct holt__command_view *view, const struct holt__op *op) {
+  return view->model->kinds[view->objects[op->object].kind];
+}
+
+static inline struct holt_buf read_short(struct holt_reader *in) {
   return holt_read_bytes(in, holt_read_u16(in));
 }
 
@@ -239,78 +246,82 @@ static void read_condition(struct holt_reader *in, struct holt__condition *condi
 }
 
 /* The operation on an object of this kind; NULL, and the reader has failed, if the kind does not have it. */
-static const struct holt__op_type *read_op(const struct holt__command_view *view, struct holt_reader *in,
+static const struct holt__op_type *read_op(const struct holt__command_view *view, struct holt_reader *from,
                                            struct holt__op *op) {
-  *op = (struct holt__op){0};
-  op->object = holt_read_u8(in);
-  op->op = holt_read_u8(in);
-  const struct holt__kind *kind =
-      op->object < view->object_count ? holt__kind(view->model, view->objects[op->object].kind) : NULL;
-  const struct holt__op_type *type = kind ? op_type(kind, op->op) : NULL;
+  struct holt_reader in = *from; /* A copy stays in registers. */
+  op->object = holt_read_u8(&in);
+  op->op = holt_read_u8(&in);
+  bool is_named = !in.failed && op->object < view->object_count;
+  const struct holt__op_type *type = is_named ? op_type(kind_of(view, op), op->op) : NULL;
   if (!type) {
-    in->failed = true;
+    from->failed = true;
     return NULL;
   }
-  const struct holt_op_shape *shape = &type->shape;
-  if (shape->fields & HOLT_HAS_KEY) op->key = read_short(in);
-  if (shape->fields & HOLT_HAS_VALUE) op->value = holt_read_sized(in);
-  if (shape->fields & HOLT_HAS_EXPECTED) op->expected = holt_read_sized(in);
-  for (int i = 0; i < shape->numbers; i++) op->numbers[i] = holt_read_u64(in);
-  for (int i = 0; i < shape->texts; i++) op->texts[i] = read_short(in);
-  if (!in->failed && kind->is_fitting && !kind->is_fitting(op)) in->failed = true;
+  struct holt_op_shape shape = type->shape;
+  struct holt_buf none = {0};
+  op->key = shape.fields & HOLT_HAS_KEY ? read_short(&in) : none;
+  op->value = shape.fields & HOLT_HAS_VALUE ? holt_read_sized(&in) : none;
+  op->expected = shape.fields & HOLT_HAS_EXPECTED ? holt_read_sized(&in) : none;
+  op->context = none;
+  for (int i = 0; i < HOLT_OP_NUMBERS_MAX; i++) op->numbers[i] = i < shape.numbers ? holt_read_u64(&in) : 0;
+  for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++) op->texts[i] = i < shape.texts ? read_short(&in) : none;
+  *from = in;
   return type;
 }
 
-static void read_objects(struct holt__command_view *view) {
-  struct holt_reader *in = &view->rest;
-  view->object_count = holt_read_u8(in);
-  for (uint32_t i = 0; i < view->object_count && !in->failed; i++) {
+/* Begin a view with the objects of a command, whatever its version and flags. False: they are malformed. */
+static bool read_objects(struct holt__command_view *view, const struct holt_data_model *model,
+                         struct holt_buf command) {
+  struct holt_reader in = holt_reader(command);
+  holt_read_bytes(&in, HEAD_BYTES);
+  view->model = model;
+  view->version = 1;
+  view->object_count = holt_read_u8(&in);
+  for (uint32_t i = 0; i < view->object_count; i++) {
     struct holt__command_object *object = &view->objects[i];
-    object->kind = holt_read_u8(in);
-    object->name = holt_read_bytes(in, holt_read_u8(in));
-    object->options = read_short(in);
-    const struct holt__kind *kind = holt__kind(view->model, object->kind);
-    bool is_sound = kind && object->name.len > 0 && !memchr(object->name.data, 0, object->name.len);
-    if (!in->failed && !is_sound) in->failed = true;
-    uint8_t needed = holt_kind_version(object->kind);
-    if (is_sound && needed > view->version) view->version = needed;
+    object->kind = holt_read_u8(&in);
+    object->name = holt_read_bytes(&in, holt_read_u8(&in));
+    object->options = read_short(&in);
+    if (in.failed || !holt__kind(model, object->kind)) return false;
+    if (object->name.len == 0 || memchr(object->name.data, 0, object->name.len)) return false;
+    require_version(view, holt_kind_version(object->kind));
   }
+  view->rest = in;
+  return !in.failed;
 }
 
 int holt__command_view(struct holt__command_view *view, const struct holt_data_model *model,
                        struct holt_buf bytes) {
   bool has_time = holt_command_has_time(bytes);
   if (has_time) bytes.len -= HOLT_COMMAND_TIME_BYTES;
-  view->model = model;
-  view->rest = holt_reader(bytes);
-  struct holt_reader *in = &view->rest;
-  uint8_t version = holt_read_u8(in), flags = holt_read_u8(in);
+  if (bytes.len < HEAD_BYTES || bytes.data[0] != VERSION) return HOLT_EINVAL;
+  uint8_t flags = bytes.data[AT_FLAGS];
+  if (flags & ~(SILENT | RESERVE | CONTEXTS | (has_time ? TIMED : 0))) return HOLT_EINVAL;
   view->is_silent = flags & SILENT;
   view->may_use_reserve = flags & RESERVE;
-  view->version = view->may_use_reserve ? 3 : 1;
-  if (has_time) {
-    view->version = HOLT_COMMAND_TIME_VERSION;
-    flags &= (uint8_t)~TIMED;
-  }
-  if (version != VERSION || flags & ~(SILENT | RESERVE | CONTEXTS)) return HOLT_EINVAL;
+  view->has_pop = false;
   view->contexts.len = 0;
-  if ((flags & CONTEXTS) && !split_contexts(view, bytes)) return HOLT_EINVAL;
-  read_objects(view);
-  view->condition_count = holt_read_u32(in);
-  if (in->failed) return HOLT_EINVAL;
-  struct holt_reader look = *in;
-  for (uint32_t i = 0; i < view->condition_count && !look.failed; i++) {
+  if ((flags & CONTEXTS) && !find_contexts(view, bytes)) return HOLT_EINVAL;
+  if (!read_objects(view, model, holt_buf(bytes.data, holt_command_bare_len(bytes)))) return HOLT_EINVAL;
+  if (view->may_use_reserve) require_version(view, 3);
+  if (has_time) require_version(view, HOLT_COMMAND_TIME_VERSION);
+  view->condition_count = holt_read_u32(&view->rest);
+  struct holt_reader look = view->rest;
+  for (uint32_t i = 0; i < view->condition_count; i++) {
     struct holt__condition condition;
     read_condition(&look, &condition);
-    if (condition.object >= view->object_count) look.failed = true;
-    uint8_t needed = holt_condition_version(condition.type);
-    if (needed > view->version) view->version = needed;
+    if (look.failed || condition.object >= view->object_count) return HOLT_EINVAL;
+    require_version(view, holt_condition_version(condition.type));
   }
   view->op_count = holt_read_u32(&look);
-  for (uint32_t i = 0; i < view->op_count && !look.failed; i++) {
+  for (uint32_t i = 0; i < view->op_count; i++) {
     struct holt__op op;
     const struct holt__op_type *type = read_op(view, &look, &op);
-    if (type && type->shape.version > view->version) view->version = type->shape.version;
+    if (!type || look.failed) return HOLT_EINVAL;
+    const struct holt__kind *kind = kind_of(view, &op);
+    if (kind->is_fitting && !kind->is_fitting(&op)) return HOLT_EINVAL;
+    require_version(view, type->shape.version);
+    view->has_pop |= op.op == HOLT_OP_POP;
   }
   return look.failed || holt_reader_left(&look) != 0 ? HOLT_EINVAL : 0;
 }
@@ -322,12 +333,7 @@ uint8_t holt_command_version(const struct holt_data_model *model, struct holt_bu
 
 uint8_t holt_command_kind(const struct holt_data_model *model, struct holt_buf command) {
   struct holt__command_view view; /* too large to be zeroed for each command */
-  view.model = model;
-  view.rest = holt_reader(command);
-  view.version = 1;
-  holt_read_u16(&view.rest); /* version and flags */
-  read_objects(&view);
-  return view.rest.failed || view.object_count == 0 ? 0 : view.objects[0].kind;
+  return read_objects(&view, model, command) && view.object_count > 0 ? view.objects[0].kind : 0;
 }
 
 size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf command) {
@@ -373,7 +379,7 @@ bool holt_command_records_work(const struct holt_data_model *model, struct holt_
   for (uint32_t i = 0; i < view.op_count; i++) {
     struct holt__op op;
     holt__op_next(&view, &op);
-    if (holt__kind(model, view.objects[op.object].kind)->records_work[op.op]) return true;
+    if (kind_of(&view, &op)->records_work[op.op]) return true;
   }
   return false;
 }
@@ -381,12 +387,8 @@ bool holt_command_records_work(const struct holt_data_model *model, struct holt_
 /* Most commands name no queue, and are not read beyond their objects. */
 static bool names_queue(const struct holt_data_model *model, struct holt_buf command) {
   struct holt__command_view view;
-  view.model = model;
-  view.rest = holt_reader(command);
-  view.version = 1;
-  holt_read_u16(&view.rest); /* version and flags */
-  read_objects(&view);
-  for (uint32_t i = 0; !view.rest.failed && i < view.object_count; i++)
+  if (!read_objects(&view, model, command)) return false;
+  for (uint32_t i = 0; i < view.object_count; i++)
     if (view.objects[i].kind == HOLT_KIND_QUEUE) return true;
   return false;
 }
@@ -395,18 +397,16 @@ bool holt_command_pops(const struct holt_data_model *model, struct holt_buf comm
                        void (*each)(void *arg, struct holt_buf queue), void *arg) {
   struct holt__command_view view;
   struct holt__condition condition;
-  bool has_pop = false;
   if (!names_queue(model, command) || holt__command_view(&view, model, command) != 0) return false;
+  if (!view.has_pop || !each) return view.has_pop;
   for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
   holt__ops_begin(&view);
   for (uint32_t i = 0; i < view.op_count; i++) {
     struct holt__op op;
     holt__op_next(&view, &op);
-    if (op.op != HOLT_OP_POP) continue;
-    has_pop = true;
-    if (each) each(arg, view.objects[op.object].name);
+    if (op.op == HOLT_OP_POP) each(arg, view.objects[op.object].name);
   }
-  return has_pop;
+  return true;
 }
 
 bool holt_command_has_lease(const struct holt_data_model *model, struct holt_buf command) {
@@ -430,7 +430,6 @@ bool holt_command_has_lease(const struct holt_data_model *model, struct holt_buf
 
 /* type u8; DONE: results u32, each {flags u8, [revision u64, value u32 + bytes]}; CONFLICT: at u32;
  * ERROR: code u8 (positive), at u32. Then, optionally, the revision of the command u64. */
-enum { RESULT_DONE = 1, RESULT_VALUE = 2 };
 
 int holt_answer_read(struct holt_answer *answer, struct holt_buf bytes) {
   memset(answer, 0, sizeof *answer);
@@ -451,8 +450,8 @@ int holt_answer_next(struct holt_answer *answer, struct holt_result *result) {
   if (answer->at >= answer->count) return HOLT_ENOTFOUND;
   answer->at++;
   uint8_t flags = holt_read_u8(&answer->rest);
-  result->is_done = flags & RESULT_DONE;
-  result->has_value = flags & RESULT_VALUE;
+  result->is_done = flags & HOLT__RESULT_DONE;
+  result->has_value = flags & HOLT__RESULT_VALUE;
   if (result->has_value) {
     result->revision = holt_read_u64(&answer->rest);
     result->value = holt_read_sized(&answer->rest);

@@ -7,7 +7,6 @@ static void clear(struct holt__run *run, struct holt_object *object, const struc
   struct holt_tree *initial = &object->sides[HOLT_SIDE_INITIAL];
   struct holt_tree kept = object->type->has_initial ? holt_tree_share(initial) : (struct holt_tree){0};
   holt__finalizer_detach(run, object, 0);
-  holt__run_open(run, object);
   holt__object_empty(run->c, object);
   *initial = kept;
   holt__quota_count(run->c, object);
@@ -16,7 +15,7 @@ static void clear(struct holt__run *run, struct holt_object *object, const struc
   for (const struct holt_item *item; (item = holt_cursor_next(&cursor)) != NULL;)
     object->items_hash += holt__item_hash(object, HOLT_SIDE_INITIAL, item);
   object->head = object->tail;
-  holt__run_shut(run, object);
+  holt__run_changed(run, object);
   holt__run_tell(run, object, HOLT_CHANGE_CLEAR, NULL, NULL);
   holt__run_answer(run, true, NULL);
 }
@@ -40,9 +39,8 @@ const struct holt__op_type holt__op_destroy = {{.name = "destroy", .op = HOLT_OP
                                                destroy};
 
 static void store_fence(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
-  holt__run_open(run, object);
   if (op->numbers[0] > object->numbers[HOLT_FENCE]) object->numbers[HOLT_FENCE] = op->numbers[0];
-  holt__run_shut(run, object);
+  holt__run_changed(run, object);
   holt__run_answer(run, true, NULL);
 }
 

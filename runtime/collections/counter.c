@@ -8,9 +8,8 @@ static void answer(struct holt__run *run, bool is_done, uint64_t value) {
 }
 
 static void change(struct holt__run *run, struct holt_object *object, uint64_t value) {
-  holt__run_open(run, object);
   object->numbers[0] = value;
-  holt__run_shut(run, object);
+  holt__run_changed(run, object);
   holt__run_tell(run, object, HOLT_CHANGE_UPDATE, NULL, NULL);
 }
 

@@ -122,9 +122,8 @@ struct holt_object *holt__run_create(struct holt__run *run, uint8_t kind, const 
 void holt__object_end_if_idle(struct holt_collections *c, struct holt_object *object);
 /* The fence of a new lease (fence.c). From version 3 on it is higher than all before it. */
 uint64_t holt__fence_next(struct holt__run *run);
-/* Call these two around every change of an object's own fields: they update the hash. */
-void holt__run_open(struct holt__run *run, struct holt_object *object);
-void holt__run_shut(struct holt__run *run, struct holt_object *object);
+/* Call this after every change of an object's own fields: it sets the revision, and updates the hash. */
+void holt__run_changed(struct holt__run *run, struct holt_object *object);
 /* Put an item into the tree, or remove it; listeners get an event. holt__run_put: whether the key is new. */
 bool holt__run_put(struct holt__run *run, struct holt_object *object, struct holt_buf key,
                    struct holt_buf value);
@@ -134,11 +133,19 @@ void holt__run_take(struct holt__run *run, struct holt_object *object, struct ho
 void holt__run_side_put(struct holt__run *run, struct holt_object *object, int side, struct holt_buf key,
                         struct holt_buf value);
 bool holt__run_side_take(struct holt__run *run, struct holt_object *object, int side, struct holt_buf key);
+/* Put `now` (taken) under `key` in a side (-1: the tree), or remove the key if `now` is NULL. Returns the
+ * previous item, to be dropped. The caller adds the weights of both, and counts the object for the quota. */
+struct holt_item *holt__run_replace(struct holt__run *run, struct holt_object *object, int side,
+                                    struct holt_buf key, struct holt_item *now);
+void holt__object_add_weight(struct holt_collections *c, struct holt_object *object,
+                             const struct holt_item *item, struct holt__weight weight, int sign);
 void holt__run_tell(struct holt__run *run, struct holt_object *object, enum holt_change_type type,
                     struct holt_item *old, struct holt_item *now);
 /* The operation's result; `item` NULL: no value. */
 void holt__run_answer(struct holt__run *run, bool is_done, const struct holt_item *item);
 void holt__run_answer_bytes(struct holt__run *run, bool is_done, struct holt_buf bytes);
+/* The same for `len` bytes that the caller writes. Returned: their place, valid until the answer grows. */
+uint8_t *holt__run_answer_room(struct holt__run *run, bool is_done, size_t len);
 
 bool holt__item_is(const struct holt_item *item, struct holt_buf value);
 

@@ -68,9 +68,10 @@ struct holt_collections {
   uint64_t version_3_at;        /* the revision at which version 3 began; UINT64_MAX before */
   struct holt__fences fences;
   struct holt__floors floors;
-  struct holt_map by_name; /* hash of the name -> the first object of that hash */
-  uint64_t hash;           /* sum over all items and objects: order does not matter */
-  uint64_t bytes;          /* sum over all objects: quota.c */
+  struct holt_map by_name;          /* hash of the name -> the first object of that hash */
+  uint64_t hash;                    /* sum over all items and objects: order does not matter */
+  struct holt_object *last_changed; /* The one object whose share is not in `hash`, or NULL. */
+  uint64_t bytes;                   /* sum over all objects: quota.c */
   struct holt_quota quota;
   struct holt_grave grave;
   struct holt__batch *batches; /* owned; the oldest first */
@@ -105,14 +106,15 @@ void holt__object_end(struct holt_collections *c, struct holt_object *object);
 void holt__object_empty(struct holt_collections *c, struct holt_object *object);
 /* Free a piece of the list of a machine that is being freed. False: all of it is gone. */
 bool holt__objects_free_some(struct holt_collections *c);
-/* An item has come into a side (`sign` 1) or has left it (-1): update what is derived from it. */
+/* An item has come into a side (`sign` 1) or has left it (-1): update what its kind derives. */
 void holt__object_weigh(struct holt_collections *c, struct holt_object *object, int side,
                         const struct holt_item *item, int sign);
 /* The share of one item in its object's items_hash (`side`: -1 for the tree); the share of the object in the
  * state's hash. */
 uint64_t holt__item_hash(const struct holt_object *object, int side, const struct holt_item *item);
-/* Add the object to the hash of the state. Before it changes, its `counted_hash` must be subtracted. */
-void holt__object_add_hash(struct holt_collections *c, struct holt_object *object);
+uint64_t holt__object_hash(const struct holt_object *object);
+/* The object's share of the hash has changed. */
+void holt__object_changed(struct holt_collections *c, struct holt_object *object);
 
 /* A number as eight bytes, big-endian, so that keys sort by it; and the reverse. */
 static inline void holt__position_key(uint8_t out[8], uint64_t position) {
@@ -138,6 +140,8 @@ void holt__fences_write(const struct holt__fences *fences, struct holt_writer *o
 int holt__fences_read(struct holt__fences *fences, struct holt_reader *in);
 void holt__fences_free(struct holt__fences *fences);
 
+enum { HOLT__RESULT_DONE = 1, HOLT__RESULT_VALUE = 2 }; /* The flags of a result in an answer. */
+
 /* --- Reading a command --------------------------------------------------------------------------------- */
 
 struct holt__command_object {
@@ -162,7 +166,7 @@ struct holt__op {
 /* A command taken apart; conditions and operations are read one by one, in order. */
 struct holt__command_view {
   const struct holt_data_model *model;
-  bool is_silent, may_use_reserve;
+  bool is_silent, may_use_reserve, has_pop;
   uint8_t version; /* the first cluster version that supports the whole command */
   uint32_t object_count, condition_count, op_count;
   struct holt__command_object objects[HOLT_COMMAND_OBJECTS_MAX];

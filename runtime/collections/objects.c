@@ -96,7 +96,7 @@ uint64_t holt__item_hash(const struct holt_object *object, int side, const struc
   return holt_hash_bytes(seed, item->bytes, item->key_len + item->value_len);
 }
 
-static uint64_t hash_of(const struct holt_object *object) {
+uint64_t holt__object_hash(const struct holt_object *object) {
   uint64_t hash = object->identity + object->items_hash;
   uint64_t numbers[] = {object->revision, object->head, object->tail};
   for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
@@ -106,9 +106,16 @@ static uint64_t hash_of(const struct holt_object *object) {
   return hash;
 }
 
-void holt__object_add_hash(struct holt_collections *c, struct holt_object *object) {
-  object->counted_hash = hash_of(object);
-  c->hash += object->counted_hash;
+/* Changes come in runs on one object, so its share is computed when the run ends, or when someone asks. */
+void holt__object_changed(struct holt_collections *c, struct holt_object *object) {
+  if (c->last_changed == object) return;
+  if (c->last_changed) {
+    c->last_changed->counted_hash = holt__object_hash(c->last_changed);
+    c->hash += c->last_changed->counted_hash;
+  }
+  c->hash -= object->counted_hash;
+  object->counted_hash = 0;
+  c->last_changed = object;
 }
 
 uint64_t holt_object_lineage(uint8_t kind, const char *name, struct holt_buf options) {
@@ -141,7 +148,7 @@ struct holt_object *holt__object_new(struct holt_collections *c, uint8_t kind, c
   object->same_hash = holt_map_set(&c->by_name, name_hash(name), object);
   object->watchers = take_watchers(c, name);
   holt__catalog_add(c, object);
-  holt__object_add_hash(c, object);
+  holt__object_changed(c, object);
   holt__quota_count(c, object);
   return object;
 }
@@ -175,6 +182,7 @@ void holt__object_empty(struct holt_collections *c, struct holt_object *object) 
 void holt__object_end(struct holt_collections *c, struct holt_object *object) {
   HOLT_ASSERT(c->objects[object->place] == object);
   c->hash -= object->counted_hash;
+  if (c->last_changed == object) c->last_changed = NULL;
   holt__object_empty(c, object);
   c->bytes -= object->counted_bytes;
   forget_name(c, object);
@@ -197,17 +205,19 @@ bool holt__objects_free_some(struct holt_collections *c) {
   return c->count > 0;
 }
 
-void holt__object_weigh(struct holt_collections *c, struct holt_object *object, int side,
-                        const struct holt_item *item, int sign) {
-  const struct holt__kind *kind = object->type;
-  holt__quota_count(c, object);
-  if (kind->index_item) kind->index_item(object, item, sign);
-  if (!kind->weigh) return;
-  if (kind->has_work) holt__catalog_update(c, object, kind->has_work(object));
-  struct holt__weight weight = kind->weigh(side, item);
+void holt__object_add_weight(struct holt_collections *c, struct holt_object *object,
+                             const struct holt_item *item, struct holt__weight weight, int sign) {
+  if (object->type->has_work) holt__catalog_update(c, object, object->type->has_work(object));
   object->size_beside += (int64_t)sign * weight.size;
   if (weight.fence != 0) holt__fence_hold(c, object, weight.fence, sign > 0);
   if (weight.needs_finalizing) holt__finalizer_note(object, item, sign);
+}
+
+void holt__object_weigh(struct holt_collections *c, struct holt_object *object, int side,
+                        const struct holt_item *item, int sign) {
+  const struct holt__kind *kind = object->type;
+  if (kind->index_item) kind->index_item(object, item, sign);
+  if (kind->weigh) holt__object_add_weight(c, object, item, kind->weigh(side, item), sign);
 }
 
 uint64_t holt_object_size(const struct holt_object *object) {

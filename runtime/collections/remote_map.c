@@ -50,12 +50,11 @@ static void ask(struct holt__run *run, struct holt_object *object, const struct 
     answer_number(run, false, HOLT_REMOTE_BUSY);
     return;
   }
-  holt__run_open(run, object);
   if (is_lost) object->numbers[SURE] = 0;
   if (flags & HOLT_REMOTE_WRITES) object->numbers[STEPS]++;
   object->head += op->value.len;
   uint64_t index = ++object->tail;
-  holt__run_shut(run, object);
+  holt__run_changed(run, object);
 
   struct holt_writer out = {0};
   holt_write_u64(&out, object->numbers[STEPS]);
@@ -75,9 +74,8 @@ static void tell(struct holt__run *run, struct holt_object *object, const struct
     holt__run_answer(run, false, NULL);
     return;
   }
-  holt__run_open(run, object);
   if (object->numbers[IDENTITY] == 0) object->numbers[IDENTITY] = op->numbers[0] | 1;
-  holt__run_shut(run, object);
+  holt__run_changed(run, object);
   struct holt_item *first = holt_tree_first(&object->sides[WAITING]);
   uint64_t numbers[] = {object->numbers[IDENTITY], object->numbers[SURE],
                         first ? index_of(first) : object->tail + 1};
@@ -105,9 +103,8 @@ static void end(struct holt__run *run, struct holt_object *object, struct holt_i
   holt__position_key(key, index);
   holt_item_hold(item);
   holt__run_side_take(run, object, WAITING, holt_buf(key, 8));
-  holt__run_open(run, object);
   object->head -= item->value_len - HEAD_BYTES;
-  holt__run_shut(run, object);
+  holt__run_changed(run, object);
   if (result.len <= RESULT_BYTES) holt__run_side_put(run, object, RESULTS, holt_buf(key, 8), result);
   if (index > RESULTS_MAX) {
     holt__position_key(old, index - RESULTS_MAX);
@@ -126,9 +123,8 @@ static void done(struct holt__run *run, struct holt_object *object, const struct
   if (!item) return;
   struct holt_buf asked = holt_item_value(item);
   if (asked.data[8] & WRITES) {
-    holt__run_open(run, object);
     object->numbers[SURE] = holt_get_u64(asked.data);
-    holt__run_shut(run, object);
+    holt__run_changed(run, object);
   }
   end(run, object, item, op->value);
 }
@@ -137,9 +133,8 @@ static void lost(struct holt__run *run, struct holt_object *object, const struct
   struct holt_item *item = first_if(object, op->numbers[0]);
   holt__run_answer(run, item != NULL, NULL);
   if (!item) return;
-  holt__run_open(run, object);
   object->numbers[SURE] = LOST;
-  holt__run_shut(run, object);
+  holt__run_changed(run, object);
   for (; item; item = holt_tree_first(&object->sides[WAITING])) end(run, object, item, holt_buf(NULL, 0));
 }
 

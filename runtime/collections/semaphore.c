@@ -128,9 +128,8 @@ static struct turn requested_turn(const struct holt__op *op) {
 }
 
 static void set_limit(struct holt__run *run, struct holt_object *object, uint64_t limit) {
-  holt__run_open(run, object);
   object->numbers[LIMIT] = limit;
-  holt__run_shut(run, object);
+  holt__run_changed(run, object);
 }
 
 static void acquire(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
@@ -144,9 +143,8 @@ static void acquire(struct holt__run *run, struct holt_object *object, const str
     return;
   }
   uint64_t fence = holt__fence_next(run);
-  holt__run_open(run, object);
   turn.ticket = object->tail = run->c->version >= 3 ? fence : object->tail + 1;
-  holt__run_shut(run, object);
+  holt__run_changed(run, object);
   if (is_free)
     grant(run, object, &turn, fence);
   else

@@ -304,12 +304,11 @@ static int take_object(struct holt_restore *restore, struct holt_reader *in) {
   if (number < restore->c->made || number >= restore->made) return HOLT_EPROTOCOL;
   restore->c->made = number;
   struct holt_object *object = restore->object = holt__object_new(restore->c, kind, text, options);
-  restore->c->hash -= object->counted_hash;
   object->revision = revision;
   object->head = head;
   object->tail = tail;
   memcpy(object->numbers, numbers, sizeof numbers);
-  holt__object_add_hash(restore->c, object);
+  holt__object_changed(restore->c, object);
   memcpy(restore->items_left, items, sizeof items);
   restore->objects_left--;
   return 0;
@@ -335,15 +334,14 @@ static int take_item(struct holt_restore *restore, struct holt_reader *in) {
   }
   struct holt_object *object = restore->object;
   int tree = tree_left(restore);
-  restore->c->hash -= object->counted_hash;
   object->items_hash += holt__item_hash(object, tree - 1, item);
-  holt__object_add_hash(restore->c, object);
+  holt__object_changed(restore->c, object);
   struct holt_item *old = holt_tree_put(tree == 0 ? &object->tree : &object->sides[tree - 1], item);
   holt_item_drop(old);
   restore->items_left[tree]--;
-  const struct holt__kind *kind = object->type;
+  holt__quota_count(restore->c, object);
   holt__object_weigh(restore->c, object, tree - 1, item, 1);
-  if (kind->restored) kind->restored(restore->c, object, tree - 1, item);
+  if (object->type->restored) object->type->restored(restore->c, object, tree - 1, item);
   return old ? HOLT_EPROTOCOL : 0;
 }
 

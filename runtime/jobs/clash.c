@@ -16,9 +16,8 @@ static void note(struct holt__run *run, struct holt_object *queue, uint64_t use)
   struct holt_collections *c = run->c;
   if (c->version < 5) return;
   if (use != queue->numbers[HOLT__ID_USE]) {
-    holt__run_open(run, queue);
     queue->numbers[HOLT__ID_USE] = use;
-    holt__run_shut(run, queue);
+    holt__run_changed(run, queue);
   }
   bool has_both_sorts = use > HAS_UNNAMED;
   const struct holt__queues *queues = holt__queues(c);

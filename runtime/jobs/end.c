@@ -93,9 +93,8 @@ void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt
   if (!ending->moves_on) {
     const struct holt__queue_policy *policy = holt__queue_policy(queue);
     if (policy) policy->ended(run->c, queue, job, end.how == HOLT__END_ACK);
-    holt__run_open(run, queue);
     queue->head++;
-    holt__run_shut(run, queue);
+    holt__run_changed(run, queue);
   }
   if (ending->is_forced && job->state == HOLT_JOB_LEASED) {
     holt__queue_tell_revoked(run, queue);

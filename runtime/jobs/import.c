@@ -27,9 +27,8 @@ static void keep_number(struct holt__run *run, struct holt_object *queue, struct
   if (is_retry || would_overtake(queue, job)) {
     job->position = holt__job_number(run, queue);
   } else if (queue->head > 0) { /* The number was counted as gone. */
-    holt__run_open(run, queue);
     queue->head--;
-    holt__run_shut(run, queue);
+    holt__run_changed(run, queue);
   }
 }
 

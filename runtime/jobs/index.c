@@ -161,10 +161,9 @@ static void count_letter(struct holt_object *queue, const struct holt__job *lett
 
 uint64_t holt__index_letter(const struct holt_object *queue, struct holt_buf id) {
   if (id.len == 0 || id.len > HOLT_JOB_TEXT_MAX) return HOLT_JOB_NONE;
-  struct holt_writer room = {0};
-  struct holt_buf key = letter_key(&room, id, 0);
+  uint8_t room[3 + HOLT_JOB_TEXT_MAX + 8]; /* The key fits, so the writer allocates nothing. */
+  struct holt_buf key = letter_key(&(struct holt_writer){.data = room, .cap = sizeof room}, id, 0);
   const struct holt_item *item = holt__index_seek(queue, key, key.len - 8);
-  holt_writer_free(&room);
   return item ? holt__position_of(item->bytes + item->key_len - 8) : HOLT_JOB_NONE;
 }
 

@@ -148,9 +148,7 @@ static inline uint64_t holt__job_after(const struct holt__run *run, uint64_t del
 }
 
 static inline void holt__job_answer(struct holt__run *run, bool is_done, uint64_t number) {
-  uint8_t bytes[8];
-  holt_put_u64(bytes, number);
-  holt__run_answer_bytes(run, is_done, holt_buf(bytes, sizeof bytes));
+  holt_put_u64(holt__run_answer_room(run, is_done, 8), number);
 }
 
 /* The first item from `key` on that begins with the first `shared` bytes of `key`, or NULL. */
@@ -231,7 +229,10 @@ bool holt__job_has_ready_after(const struct holt_object *queue, const struct hol
 void holt__job_close(struct holt__job *job);
 /* Write a text with its length u16 in front; returns its end. */
 uint8_t *holt__job_put_text(uint8_t *at, struct holt_buf text);
-void holt__job_write(struct holt_writer *out, const struct holt__job *job);
+/* A new item with the job's record, to be dropped by the caller. */
+struct holt_item *holt__job_write(const struct holt__job *job, uint64_t revision);
+/* What the record of a job weighs. */
+struct holt__weight holt__job_weight(const struct holt__job *job);
 /* The key of a ready job in the queue's tree. */
 enum { HOLT__READY_KEY_MAX = 40 };
 struct holt_buf holt__job_ready_key(uint8_t out[HOLT__READY_KEY_MAX], const struct holt__job *job);

@@ -29,9 +29,8 @@ static void put_item(struct holt__run *run, struct holt_object *queue, const str
   bool is_new = run->uses[op->object] == 0; /* the command has created it for this operation */
   uint64_t revision = is_new ? 0 : queue->revision;
   holt__run_side_put(run, queue, HOLT__MORE, key, value);
-  holt__run_open(run, queue);
   queue->revision = revision;
-  holt__object_add_hash(run->c, queue);
+  holt__object_changed(run->c, queue);
 }
 
 static bool is_same(const struct holt_queue_options *a, const struct holt_queue_options *b, int option) {
@@ -160,9 +159,8 @@ void holt__queue_pause(struct holt__run *run, struct holt_object *queue, bool is
     holt__run_side_put(run, queue, HOLT__MORE, HOLT__PAUSE_KEY, holt_buf(bytes, sizeof bytes));
     holt__due_add(run->c, queue, until_ms, PAUSE_REF);
   }
-  holt__run_open(run, queue);
   queue->numbers[HOLT__PAUSED] = is_paused;
-  holt__run_shut(run, queue);
+  holt__run_changed(run, queue);
   holt__flow_stir(run->c, queue);
   if (!is_paused && run->c->version >= 4) wake(run, queue);
 }
@@ -188,9 +186,8 @@ static uint64_t hold_back_loosely_ms(struct holt__run *run, struct holt_object *
   if (rate == 0) return 0;
   uint64_t now_us = run->c->now_ms * 1000, next_us = queue->numbers[HOLT__SLOT_US];
   if (next_us > now_us + BURST_US) return (next_us - now_us - BURST_US) / 1000 + 1;
-  holt__run_open(run, queue);
   queue->numbers[HOLT__SLOT_US] = (next_us > now_us ? next_us : now_us) + 1000000000 / rate;
-  holt__run_shut(run, queue);
+  holt__run_changed(run, queue);
   return 0;
 }
 
@@ -198,9 +195,8 @@ static uint64_t hold_back_ms(struct holt__run *run, struct holt_object *queue, u
   uint64_t last_us = queue->numbers[HOLT__SLOT_US],
            wait_ms = holt__rate_wait_ms(last_us, rate, run->c->now_ms);
   if (rate == 0 || wait_ms > 0) return wait_ms;
-  holt__run_open(run, queue);
   queue->numbers[HOLT__SLOT_US] = holt__rate_count(last_us, rate, run->c->now_ms);
-  holt__run_shut(run, queue);
+  holt__run_changed(run, queue);
   return 0;
 }
 

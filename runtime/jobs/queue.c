@@ -86,14 +86,10 @@ static void restored(struct holt_collections *c, struct holt_object *queue, int 
   holt__index_restored(c, queue, side, item);
 }
 
-/* Each job counts once: a ready one in the tree, one that has its id remembered with that id. */
 static struct holt__weight weigh(int side, const struct holt_item *item) {
   struct holt__job job;
-  if (side != HOLT__JOBS || !holt__job_read(item, &job))
-    return (struct holt__weight){.size = side == HOLT__IDS};
-  return (struct holt__weight){.fence = job.fence,
-                               .needs_finalizing = job.reply.len > 0,
-                               .size = (job.state != HOLT_JOB_READY) - (job.id.len > 0 && job.from.len == 0)};
+  if (side == HOLT__JOBS && holt__job_read(item, &job)) return holt__job_weight(&job);
+  return (struct holt__weight){.size = side == HOLT__IDS};
 }
 
 static bool is_tombstone(const struct holt_item *item) {

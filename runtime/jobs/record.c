@@ -354,7 +354,7 @@ static uint8_t *put_reply(uint8_t *at, const struct holt__job *job) {
   return holt__job_put_text(at, job->reply);
 }
 
-void holt__job_write(struct holt_writer *out, const struct holt__job *job) {
+struct holt_item *holt__job_write(const struct holt__job *job, uint64_t revision) {
   bool is_requeued = job->requeued_at != 0, has_times = is_requeued || job->since_ms != 0 || job->at_ms != 0;
   uint8_t flags = (has_times ? HAS_TIMES : 0) | (is_requeued ? IS_REQUEUED : 0);
   struct holt_buf texts[TEXTS] = {job->key, job->id, job->dead, job->error, job->traceback, job->from};
@@ -379,7 +379,11 @@ void holt__job_write(struct holt_writer *out, const struct holt__job *job) {
   bool has_details = holt__job_has_details(job);
   if (has_details) text_bytes += HOLT__DETAILS_BYTES;
   if (job->context.len > 0) text_bytes += 2 + job->context.len;
-  uint8_t *at = holt_writer_grow(out, head_bytes + text_bytes + body_bytes);
+  uint8_t place[PLACE_BYTES];
+  holt__position_key(place, job->number);
+  struct holt_item *record =
+      holt_item_new_room(holt_buf(place, sizeof place), head_bytes + text_bytes + body_bytes, revision);
+  uint8_t *at = record->bytes + PLACE_BYTES;
   bool is_timed = job->state == HOLT_JOB_DELAYED && job->at_ms != 0;
   uint8_t state = job->has_limit && is_timed ? DELAYED_WITH_LIMIT : job->state;
   uint8_t state_or_identity = has_identity ? WITH_IDENTITY : state;
@@ -412,6 +416,13 @@ void holt__job_write(struct holt_writer *out, const struct holt__job *job) {
   if (job->reply.len > 0) at = put_reply(at, job);
   if (job->context.len > 0) at = holt__job_put_text(at, job->context);
   if (body_bytes > 0) memcpy(at, job->body.data, body_bytes);
+  return record;
+}
+
+/* Each job counts once: a ready one in the tree, one that has its id remembered with that id. */
+struct holt__weight holt__job_weight(const struct holt__job *job) {
+  int size = (job->state != HOLT_JOB_READY) - (job->id.len > 0 && job->from.len == 0);
+  return (struct holt__weight){.fence = job->fence, .size = size, .needs_finalizing = job->reply.len > 0};
 }
 
 /* --- Ids ----------------------------------------------------------------------------------------------- */

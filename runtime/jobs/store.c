@@ -1,9 +1,22 @@
 /* store.c - writing jobs into the trees of their queue. It keeps the index and the tenants up to date. */
 #include "jobs/tenant.h"
 
-static void count_out(struct holt__run *run, struct holt_object *queue, const struct holt_item *record) {
+static void count(struct holt_collections *c, struct holt_object *queue, const struct holt_item *record,
+                  const struct holt__job *job, int step) {
+  holt__index_record(c, queue, job, step);
+  holt__object_add_weight(c, queue, record, holt__job_weight(job), step);
+}
+
+/* Put the job's new record (taken) under `key`, or remove its record if `record` is NULL. */
+static void replace(struct holt__run *run, struct holt_object *queue, const struct holt__job *job,
+                    struct holt_buf key, struct holt_item *record) {
+  struct holt_item *old = holt__run_replace(run, queue, HOLT__JOBS, key, record);
   struct holt__job stored;
-  if (record && holt__job_read(record, &stored)) holt__index_record(run->c, queue, &stored, -1);
+  if (old && holt__job_read(old, &stored)) count(run->c, queue, old, &stored, -1);
+  if (record) count(run->c, queue, record, job, 1);
+  holt__quota_count(run->c, queue);
+  holt_item_drop(old);
+  if (job->tenant.len > 0) holt__tenant_note(run, queue, job->record, record ? job : NULL);
 }
 
 void holt__job_store(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
@@ -11,22 +24,12 @@ void holt__job_store(struct holt__run *run, struct holt_object *queue, const str
   HOLT_ASSERT(run->c->version >= 5 || !holt__job_has_identity(job));
   HOLT_ASSERT(run->c->version >= 6 || !holt__job_has_details(job));
   HOLT_ASSERT(job->requeued_at == 0 || job->state == HOLT_JOB_READY);
-  struct holt_writer out = {0};
-  uint8_t place[8];
-  holt__position_key(place, job->number);
-  holt__job_write(&out, job);
-  count_out(run, queue, job->record);
-  holt__index_record(run->c, queue, job, 1);
-  holt__run_side_put(run, queue, HOLT__JOBS, holt_buf(place, sizeof place), holt_buf(out.data, out.len));
-  holt_writer_free(&out);
-  if (job->tenant.len > 0) holt__tenant_note(run, queue, job->record, job);
+  struct holt_item *record = holt__job_write(job, run->revision);
+  replace(run, queue, job, holt_item_key(record), record);
 }
 
 void holt__job_erase(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
-  if (!job->record) return;
-  count_out(run, queue, job->record);
-  holt__run_side_take(run, queue, HOLT__JOBS, holt_item_key(job->record));
-  if (job->tenant.len > 0) holt__tenant_note(run, queue, job->record, NULL);
+  if (job->record) replace(run, queue, job, holt_item_key(job->record), NULL);
 }
 
 void holt__job_offer(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
@@ -49,9 +52,8 @@ uint64_t holt__job_next_number(const struct holt_collections *c, const struct ho
 
 uint64_t holt__job_number(struct holt__run *run, struct holt_object *queue) {
   if (queue->tail == 0) holt__job_skip_to(run, queue, holt__job_next_number(run->c, queue));
-  holt__run_open(run, queue);
   uint64_t number = queue->tail++;
-  holt__run_shut(run, queue);
+  holt__run_changed(run, queue);
   return number;
 }
 
@@ -59,10 +61,9 @@ void holt__job_skip_to(struct holt__run *run, struct holt_object *queue, uint64_
   if (next <= queue->tail) return;
   uint64_t lowest = holt__job_next_number(run->c, queue);
   if (next < lowest) next = lowest;
-  holt__run_open(run, queue);
   queue->head += next - queue->tail;
   queue->tail = next;
-  holt__run_shut(run, queue);
+  holt__run_changed(run, queue);
 }
 
 struct holt_object *holt__other_queue(struct holt__run *run, const char *own, struct holt_buf name,

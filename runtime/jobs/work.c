@@ -9,11 +9,10 @@ enum { ANSWER_HEAD_BYTES = 21, LEASED_BYTES_MAX = 768 << 10 }; /* the log keeps 
 
 /* The number u64; then the id, if the queue has given one. */
 static void answer_put(struct holt__run *run, const struct holt__job *job) {
-  uint8_t bytes[8 + HOLT__ALIAS_BYTES];
   size_t alias_bytes = job->id.data == job->alias ? job->id.len : 0;
-  holt_put_u64(bytes, job->number);
-  memcpy(bytes + 8, job->alias, alias_bytes);
-  holt__run_answer_bytes(run, true, holt_buf(bytes, 8 + alias_bytes));
+  uint8_t *at = holt__run_answer_room(run, true, 8 + alias_bytes);
+  holt_put_u64(at, job->number);
+  holt_copy_short(at + 8, job->alias, alias_bytes);
 }
 
 void holt__op_put(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
@@ -68,7 +67,6 @@ static void answer_job(struct holt__run *run, const struct holt__job *job, const
   bool has_tenant = (op->numbers[4] & HOLT_PACE_HAS_STAMP) && job->tenant.len > 0;
   bool has_key = (op->numbers[1] & HOLT_RESERVE_KNOWS_KEYS) && job->idempotency_key.len > 0;
   uint8_t flags = (has_tenant ? HOLT_JOB_HAS_TENANT : 0) | (is_kept ? HOLT_JOB_IS_KEPT : 0);
-  struct holt_writer out = {0};
   struct holt_buf id = job->worker_id.len > 0 ? job->worker_id : job->id;
   struct holt_buf texts[] = {job->key, id, job->from, job->error, job->traceback};
   size_t len = ANSWER_HEAD_BYTES + job->body.len + (has_tenant ? 2 + job->tenant.len : 0);
@@ -81,7 +79,7 @@ static void answer_job(struct holt__run *run, const struct holt__job *job, const
     flags |= HOLT_JOB_HAS_DETAILS;
     note_details(run, job);
   }
-  uint8_t *at = holt_writer_grow(&out, len);
+  uint8_t *at = holt__run_answer_room(run, true, len);
   holt_put_u64(at, job->number);
   holt_put_u64(at + 8, job->fence);
   holt_put_u32(at + 16, job->attempts);
@@ -92,8 +90,6 @@ static void answer_job(struct holt__run *run, const struct holt__job *job, const
   if (has_key) at = holt__job_put_text(at, job->idempotency_key);
   run->leased_bytes += len;
   if (job->body.len > 0) memcpy(at, job->body.data, job->body.len);
-  holt__run_answer_bytes(run, true, holt_buf(out.data, out.len));
-  holt_writer_free(&out);
 }
 
 /* A worker that reserves several jobs in one command cannot know whose turn it is, and so their size. */
