@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "base/rand.h"
 #include "env/env.h"
 
 #define SPAN_AT      HOLT_TRACE_ID_BYTES
@@ -19,9 +20,12 @@ struct holt_buf holt__trace_current(lua_State *L) {
   return len >= FIXED_BYTES ? holt_buf(bytes, len) : holt_buf(NULL, 0);
 }
 
-/* Fill 8 bytes. An id must not be all zeros. */
+/* Fill 8 bytes, not all with zeros. The environment only seeds, as each of its numbers is a system call. */
 static void draw(lua_State *L, uint8_t *out) {
-  uint64_t bits = holt_env_random(holt_script_env(holt_script_of(L)));
+  struct holt_rand *generator = lua_touserdata(L, lua_upvalueindex(1));
+  if (generator->state[0] == 0)
+    for (int i = 0; i < 4; i++) generator->state[i] = holt_env_random(holt_script_env(holt_script_of(L)));
+  uint64_t bits = holt_rand_next(generator);
   if (bits == 0) bits = 1;
   memcpy(out, &bits, sizeof bits);
 }
@@ -94,7 +98,8 @@ void holt__binding_trace(lua_State *L) {
                                        {"trace_child", l_trace_child},
                                        {"trace_time", l_trace_time},
                                        {NULL, NULL}};
-  luaL_setfuncs(L, functions, 0);
+  memset(lua_newuserdatauv(L, sizeof(struct holt_rand), 0), 0, sizeof(struct holt_rand));
+  luaL_setfuncs(L, functions, 1);
   holt_lua_push_trace_contexts(L);
   lua_setfield(L, -2, "trace_contexts");
 }
