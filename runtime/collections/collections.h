@@ -313,6 +313,7 @@ void holt_command_end(struct holt_command *command);
 /* A command may carry a trace context for each operation that adds a job. Contexts are optional: a command
  * means the same without them, so they are dropped where they do not fit or are not understood. */
 enum { HOLT_CONTEXT_VERSION = 6, HOLT_CONTEXT_MIN = 25, HOLT_CONTEXT_MAX = 25 + 512 /* bytes */ };
+bool holt_context_is_valid(struct holt_buf bytes);
 /* Add one to the ended command that is all of `out`, for its operation number `op`, from 0. The numbers must
  * rise from call to call. `context` is copied; a malformed one is ignored. */
 void holt_command_add_context(struct holt_writer *out, uint32_t op, struct holt_buf context);

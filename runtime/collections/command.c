@@ -156,7 +156,7 @@ size_t holt_command_drop_contexts(uint8_t *command, size_t len) {
 }
 
 /* A trace id and a span id that are not zero, flags, and printable text. Workers put them into headers. */
-static bool is_context(struct holt_buf bytes) {
+bool holt_context_is_valid(struct holt_buf bytes) {
   if (bytes.len < HOLT_CONTEXT_MIN || bytes.len > HOLT_CONTEXT_MAX) return false;
   if ((holt_get_u64(bytes.data) | holt_get_u64(bytes.data + 8)) == 0) return false;
   for (size_t i = HOLT_CONTEXT_MIN; i < bytes.len; i++)
@@ -166,7 +166,7 @@ static bool is_context(struct holt_buf bytes) {
 
 void holt_command_add_context(struct holt_writer *out, uint32_t op, struct holt_buf context) {
   HOLT_ASSERT(out->len > HEAD_BYTES);
-  if (!is_context(context)) return;
+  if (!holt_context_is_valid(context)) return;
   size_t bare_len = holt_command_bare_len(holt_buf(out->data, out->len));
   if (bare_len < out->len) out->len -= CONTEXTS_END_BYTES;
   out->data[AT_FLAGS] |= CONTEXTS;
@@ -197,7 +197,7 @@ static void take_context(struct holt__command_view *view, struct holt__op *op) {
   if (holt_get_u32(next) != view->next_op++) return;
   struct holt_buf context = holt_buf(next + CONTEXT_HEAD_BYTES, holt_get_u16(next + 4));
   view->next_context_at += CONTEXT_HEAD_BYTES + context.len;
-  if (is_context(context)) op->context = context;
+  if (holt_context_is_valid(context)) op->context = context;
 }
 
 /* --- The time of day ----------------------------------------------------------------------------------- */

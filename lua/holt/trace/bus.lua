@@ -13,11 +13,9 @@ local OWN_SUBJECT = "^_holt%."
 
 ---@param bytes any From another node.
 ---@return string|nil context
-local function checked(bytes)
+function M.checked(bytes)
   return context.is_valid(bytes) and bytes or nil
 end
-
-M.checked = checked
 
 ---@param operation string
 ---@param kind "send"|"process"
@@ -174,21 +172,21 @@ end
 
 --- Handlers ------------------------------------------------------------------------------------------------------------
 
----For `core.trace_handlers`. `run` decodes the values and calls the handler.
+---For `core.trace_handlers`. The runtime has checked `parent`. `run` decodes the values and calls the handler.
 M.wrappers = {}
 
 function M.wrappers.event(parent, run, node, delivery, pattern, group)
-  local span <close> = enter(checked(parent), describe_event, pattern, group)
+  local span <close> = enter(parent, describe_event, pattern, group)
   return span:pass(run(node, delivery))
 end
 
 function M.wrappers.request(parent, run, request)
-  local span <close> = enter(checked(parent), describe_request)
+  local span <close> = enter(parent, describe_request)
   return span:pass(run(request))
 end
 
 function M.wrappers.subscriber(parent, run, call, subscriber)
-  local span <close> = enter(checked(parent), describe_subscriber, subscriber)
+  local span <close> = enter(parent, describe_subscriber, subscriber)
   return span:pass(run(call))
 end
 

@@ -1,6 +1,7 @@
 #include "binding/script/trace_handlers.h"
 
 #include "binding/script/trace.h"
+#include "collections/collections.h"
 
 static const char wrappers_key; /* place of the table of wrappers in the registry */
 
@@ -9,7 +10,7 @@ void holt__trace_push_wrapper(lua_State *L, const char *name, struct holt_buf co
   lua_rawgetp(L, LUA_REGISTRYINDEX, &wrappers_key);
   lua_getfield(L, -1, name);
   lua_remove(L, -2);
-  if (context.len > 0)
+  if (holt_context_is_valid(context))
     lua_pushlstring(L, (const char *)context.data, context.len);
   else
     lua_pushnil(L);
