@@ -126,6 +126,37 @@ describe("holt.span", function()
     assert.not_equal(SPAN_ID, context.span_id(changed))
   end)
 
+  it("allocates nothing within a trace that is not sampled", function()
+    local _ <close> = trace.within(context.parse(TRACEPARENT:sub(1, -3) .. "00"))
+    local count = 1000
+    collectgarbage("stop")
+    finally(function() collectgarbage("restart") end)
+    local before_kib = collectgarbage("count")
+    for _ = 1, count do
+      holt.span("outer", holt.span, "inner", nothing)
+    end
+    assert.is_true((collectgarbage("count") - before_kib) * 1024 < 8 * count) -- Any object is larger than 8 bytes.
+  end)
+
+  it("keeps the unsampled contexts of tasks that interleave apart", function()
+    local tasks, given, seen = {}, {}, {}
+    for i = 1, 9 do
+      given[i] = context.parse(("00-%s-%s-00"):format(tostring(i):rep(32), SPAN_ID))
+      tasks[i] = function()
+        local _ <close> = trace.within(given[i])
+        for _ = 1, i do
+          holt.span("waits", holt.sleep, 0)
+          local _ <close> = trace.suppress()
+          holt.sleep(0)
+        end
+        seen[i] = trace.current()
+      end
+    end
+    assert(holt.all(tasks))
+    assert.same(given, seen)
+    assert.is_nil(trace.current())
+  end)
+
   it("samples about the given share of new traces, each as a whole", function()
     trace.set_sampler({ ratio = 0.25, is_parent_based = true })
     for _ = 1, 4000 do

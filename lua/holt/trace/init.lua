@@ -30,6 +30,7 @@ local child_ratio ---@type number|nil Without it, a span is sampled if its paren
 local function nothing() end
 
 ---A span that is not sampled. It only carries a context: { task, previous context } while that is current.
+---Once it is closed, it is used again for another span, so keep no reference to it.
 ---@class holt.InnerSpan
 ---@field context? string What to send or store.
 ---@field is_sampled boolean
@@ -46,12 +47,17 @@ Unsampled.__index = Unsampled
 Unsampled.finish, Unsampled.end_at_exit = nothing, nothing
 Unsampled.pass = function(_, ...) return ... end
 
+local spare = false ---@type table|false The first of the closed spans. Each has the next as its third item.
+
 -- A span in a coroutine has stopped being the current one if that coroutine has yielded.
 Unsampled.__close = function(self)
   local task, context = self[1], self.context
-  if task and (not context or contexts[task] == context) then
+  if not task then
+    return
+  elseif not context or contexts[task] == context then
     contexts[task] = self[2]
   end
+  self[1], self[3], spare = false, spare, self
 end
 
 local SUPPRESSED = setmetatable({}, Unsampled)
@@ -72,7 +78,8 @@ end
 ---@return holt.InnerSpan
 function M.within(context)
   local task = current() or true
-  local restorer = setmetatable({ task, contexts[task] }, Unsampled)
+  local restorer = spare or setmetatable({ false, false, false }, Unsampled)
+  spare, restorer[1], restorer[2], restorer.context = restorer[3], task, contexts[task], nil
   contexts[task] = context
   return restorer
 end
@@ -127,7 +134,8 @@ function M.enter(parent, describe, a, b, c)
     span.task, span.previous = task, previous
     span:end_at_exit()
   else
-    span = setmetatable({ task, previous, context = context }, Unsampled)
+    span = spare or setmetatable({ false, false, false }, Unsampled)
+    spare, span[1], span[2], span.context = span[3], task, previous, context
   end
   contexts[task] = context
   return span
