@@ -125,6 +125,26 @@ describe("a long attribute", function()
   end)
 end)
 
+describe("the attributes of a span", function()
+  local function record_of(attributes, limit)
+    local span = { context = ("\1"):rep(25), name = "resize", attributes = attributes, links = {}, start_ns = 0 }
+    return records.of(span, { attributes = limit, links = 0 })
+  end
+
+  it("are the first by name, if there are too many", function()
+    local record = record_of({ d = 4, a = print, c = 3, b = false, e = 5 }, 2)
+    assert.same({ { b = false, c = 3 }, 3 }, { record.attributes, record.dropped_attributes })
+  end)
+
+  it("take a second byte for their length in protobuf from 128 bytes on", function()
+    for length, head in pairs({ [0] = "\x4A\x07", [120] = "\x4A\x7F", [121] = "\x4A\x80\x01" }) do
+      local text = ("x"):rep(length)
+      local expected = head .. "\x0A\x01k\x12" .. string.char(length + 2, 0x0A, length) .. text
+      assert.is_truthy(protobuf.span(record_of({ k = text }, 1)):find(expected, 1, true), length)
+    end
+  end)
+end)
+
 describe("the answer of a collector", function()
   it("may ask for a pause in seconds or until a date, of five minutes at most", function()
     local date = "Wed, 21 Oct 2015 07:28:00 GMT"

@@ -79,9 +79,14 @@ end
 ---@param values table<string, any>
 ---@return string
 local function attributes(number, values)
-  local fields = {}
+  local fields, own_tag = {}, number << 3 | BYTES
   for key, value in pairs(values) do
-    fields[#fields + 1] = bytes(number, bytes(1, key) .. bytes(2, any_value(value)))
+    local size = type(value) == "string" and #key + #value + 6 -- The key, the value and its text each have a tag and a length.
+    if size and size <= ONE_BYTE_MAX then
+      fields[#fields + 1] = pack("BBBs1BBBs1", own_tag, size, 1 << 3 | BYTES, key, 2 << 3 | BYTES, #value + 2, 1 << 3 | BYTES, value)
+    else
+      fields[#fields + 1] = bytes(number, bytes(1, key) .. bytes(2, any_value(value)))
+    end
   end
   return concat(fields)
 end
@@ -101,8 +106,7 @@ function M.span(record)
     bytes(4, record.parent_id and core.from_hex(record.parent_id)),
     bytes(5, record.name),
     count(6, records.KINDS[record.kind] or 0),
-    tag(7, FIXED64) .. pack("<i8", record.start_ns),
-    tag(8, FIXED64) .. pack("<i8", record.end_ns),
+    pack("<Bi8Bi8", 7 << 3 | FIXED64, record.start_ns, 8 << 3 | FIXED64, record.end_ns),
     attributes(9, record.attributes),
     count(10, record.dropped_attributes),
   }

@@ -77,13 +77,17 @@ end
 ---@return integer dropped
 local function attributes_of(given, limits)
   local attributes, count, dropped = {}, 0, 0
-  for _, key in ipairs(lists.keys(given)) do
-    local value = value_of(given[key], limits.value_length)
-    if value == nil or count == limits.attributes then
+  for key, raw in pairs(given) do
+    local value = value_of(raw, limits.value_length)
+    if value == nil then
       dropped = dropped + 1
     else
       attributes[show.utf8(key)], count = value, count + 1
     end
+  end
+  local sorted = count > limits.attributes and lists.keys(attributes) or {} -- Sorting is slow, and only chooses what to drop.
+  for i = limits.attributes + 1, #sorted do
+    attributes[sorted[i]], dropped = nil, dropped + 1
   end
   return attributes, dropped
 end
@@ -99,16 +103,15 @@ end
 ---@param limits holt.SpanLimits
 ---@return holt.OtlpRecord
 function M.of(span, limits)
-  local record = link_of(span.context) --[[@as holt.OtlpRecord]]
-  record.parent_id = span.parent and context.span_id(span.parent)
-  record.name, record.kind = show.utf8(tostring(span.name)), span.kind
-  record.start_ns, record.end_ns = span.start_ns, span.end_ns or span.start_ns
-  record.attributes, record.dropped_attributes = attributes_of(span.attributes, limits)
-  record.links = {}
+  local own, links = link_of(span.context), {}
   for i = 1, math.min(#span.links, limits.links) do
-    record.links[i] = link_of(span.links[i])
+    links[i] = link_of(span.links[i])
   end
-  record.dropped_links = (span.dropped_links or 0) + #span.links - #record.links
+  local attributes, dropped_attributes = attributes_of(span.attributes, limits)
+  local record = { trace_id = own.trace_id, span_id = own.span_id, trace_state = own.trace_state, flags = own.flags,
+    parent_id = span.parent and context.span_id(span.parent), name = show.utf8(tostring(span.name)), kind = span.kind,
+    start_ns = span.start_ns, end_ns = span.end_ns or span.start_ns, attributes = attributes, dropped_attributes = dropped_attributes,
+    links = links, dropped_links = (span.dropped_links or 0) + #span.links - #links }
   if span.error then
     record.error = { type = show.utf8(tostring(span.error.type)), message = show.utf8(tostring(span.error.message)) }
   end

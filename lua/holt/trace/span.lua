@@ -200,7 +200,7 @@ end
 function M.new(sinks, context, parent, name, kind, attributes)
   local began_ns, start_ns = core.trace_time()
   local span = { sinks = sinks, context = context, parent = parent, name = name, kind = kind, attributes = attributes or {}, links = {},
-    start_ns = start_ns, began_ns = began_ns }
+    start_ns = start_ns, began_ns = began_ns, is_over = false }
   return setmetatable(span, Span)
 end
 
