@@ -60,8 +60,7 @@ static inline uint64_t prefix_of(struct holt_buf key) {
   return prefix;
 }
 
-/* As memcmp, for keys with the same prefix. A key that ends within its prefix is the beginning of the other.
- */
+/* As memcmp, for keys with the same prefix. A key that ends within it is the beginning of the other. */
 static inline int compare_rest(struct holt_buf a, struct holt_buf b) {
   if (a.len <= 8 || b.len <= 8) return (a.len > b.len) - (a.len < b.len);
   return holt_buf_compare(a, b);

@@ -105,6 +105,24 @@ static void a_shared_tree_does_not_see_later_changes(void **state) {
   holt_grave_free(&grave);
 }
 
+/* A prefix is padded with zeros, so these keys all have the same one. */
+static void keys_of_zero_bytes_sort_by_their_length(void **state) {
+  (void)state;
+  enum { LENGTHS = 41 };
+  static const uint8_t ZEROS[LENGTHS];
+  struct holt_tree tree = {0};
+  for (size_t i = 0; i < LENGTHS; i++)
+    assert_null(holt_tree_put(&tree, holt_item_new(holt_buf(ZEROS, i * 7 % LENGTHS), holt_buf(NULL, 0), 0)));
+  for (size_t len = 0; len < LENGTHS; len++) {
+    assert_int_equal(holt_tree_first(&tree)->key_len, len);
+    holt_item_drop(holt_tree_remove(&tree, holt_buf(ZEROS, len)));
+    assert_null(holt_tree_remove(&tree, holt_buf(ZEROS, len)));
+    assert_int_equal(tree.count, LENGTHS - 1 - len);
+  }
+  assert_int_equal(tree.bytes, 0);
+  assert_null(tree.root);
+}
+
 static void a_walk_begins_at_the_key_sought(void **state) {
   (void)state;
   struct holt_tree tree = {0};
@@ -522,6 +540,7 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(a_tree_holds_what_a_plain_table_would),
       cmocka_unit_test(a_shared_tree_does_not_see_later_changes),
+      cmocka_unit_test(keys_of_zero_bytes_sort_by_their_length),
       cmocka_unit_test(a_walk_begins_at_the_key_sought),
       STORY(each_operation_on_a_map_answers),
       STORY(a_member_that_leaves_takes_its_subscriptions_along),
