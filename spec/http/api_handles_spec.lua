@@ -81,6 +81,16 @@ for _, place in ipairs { "member", "client" } do
       assert.equal(77, run("job_reserve", { name = "q" }).visibility)
     end)
 
+    it("follows the options of a queue that is made again", function()
+      for _, visibility in ipairs { 77, 88 } do
+        assert(other:queue("q"):configure { visibility = visibility })
+        assert(node:barrier())
+        put("q", 1)
+        assert.equal(visibility, run("job_reserve", { name = "q" }).visibility)
+        destroy("q")
+      end
+    end)
+
     it("creates a destroyed dead letter queue again, with the codec of its queue", function()
       local queue = other:queue("q", { codec = "json", attempts = 1, dead = "failed" })
       assert(queue:put(1) and queue:put(2) and node:barrier())
@@ -134,3 +144,38 @@ for _, place in ipairs { "member", "client" } do
     end
   end)
 end
+
+describe("the API at a member that has kept handles", function()
+  local SCRIPT = [[
+    node = require("holt").node { cluster = { members = 1 } }
+    function run(operation, request)
+      local api = require("holt.api")
+      return api.run(node, api.by_name[operation], request)
+    end
+    function set(value)
+      run("map_set", { name = "m", key = "k", value = value })
+    end
+  ]]
+  local HAS_TTL = 'local map <close> = node:map("m", {}) return type(map:ttl_of("k")) == "number"'
+
+  it("uses the handle of the present script after each reload, stops, and starts from a copy", function()
+    local report = test.sim.run({ script = test.write("plain.lua", SCRIPT), nodes = 1, seeds = 1 }, function(s)
+      s:ready()
+      s:eval(1, 'set("first") run("job_put", { name = "q", jobs = { { body = 1 } } }) run("job_reserve", { name = "q" })')
+      local copy = s:copy_disk(1)
+      assert(s:reload(1, { script = test.write("expiring.lua", SCRIPT .. 'map = node:map("m", { ttl = 1000 })') }))
+      s:eval(1, 'set("second")')
+      assert.is_true(s:eval(1, HAS_TTL))
+      assert(s:reload(1, { script = test.write("plain.lua", SCRIPT) }))
+      s:eval(1, 'set("third")')
+      assert.is_false(s:eval(1, HAS_TTL))
+      s:stop(1)
+      assert.same({ "down", 0 }, { s:state(1) })
+      s:restore_disk(1, copy)
+      s:restart(1)
+      s:ready()
+      assert.equal("first", s:eval(1, 'return run("map_get", { name = "m", key = "k" }).value'))
+    end)
+    assert.is_nil(report.failure and report.failure.text)
+  end)
+end)

@@ -78,14 +78,10 @@ end
 function M.release(shared, may_idle)
   local kept = shared.pool.kept
   shared.users = shared.users - 1
-  if not may_idle or shared.is_dropped then
+  if not may_idle or shared.is_dropped or not is_current(shared.handle) then
     drop(shared)
-  elseif kept:has(shared) then
-    return
-  elseif is_current(shared.handle) then
+  elseif not kept:has(shared) then
     kept:add(shared)
-  elseif shared.users == 0 then
-    drop(shared)
   end
   if kept.count > KEPT_MAX then
     drop(kept:next())
