@@ -138,6 +138,39 @@ describe("holt.span", function()
     assert.is_true((collectgarbage("count") - before_kib) * 1024 < 8 * count) -- Any object is larger than 8 bytes.
   end)
 
+  it("gives back the memory of a burst of spans that are not sampled, while a later one is open", function()
+    local function nest(depth)
+      return depth > 0 and holt.span("nested", nest, depth - 1)
+    end
+    local unsampled, count = context.parse(TRACEPARENT:sub(1, -3) .. "00"), 5000
+    local _ <close> = trace.within(unsampled)
+    collectgarbage()
+    local before_kib = collectgarbage("count")
+    coroutine.wrap(nest)(count) -- The stack is freed with the coroutine.
+    local _ <close> = trace.within(unsampled)
+    collectgarbage()
+    assert.is_true((collectgarbage("count") - before_kib) * 1024 < 8 * count)
+  end)
+
+  it("gives an open span to nobody else, wherever a hook interrupts the end of another", function()
+    local outer = context.parse(TRACEPARENT)
+    local function close(span, instructions)
+      local _ <close> = span
+      debug.sethook(error, "", instructions)
+    end
+    for instructions = 1, 40 do
+      local _ <close> = trace.within(nil)
+      local interrupted = trace.within(outer)
+      do
+        local _ <close> = trace.suppress()
+        coroutine.resume(coroutine.create(close), interrupted, instructions)
+        local _ <close> = trace.suppress()
+        local _ <close> = trace.suppress()
+      end
+      assert.equal(outer, trace.current(), instructions)
+    end
+  end)
+
   it("keeps the unsampled contexts of tasks that interleave apart", function()
     local tasks, given, seen = {}, {}, {}
     for i = 1, 9 do

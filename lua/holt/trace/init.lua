@@ -47,7 +47,8 @@ Unsampled.__index = Unsampled
 Unsampled.finish, Unsampled.end_at_exit = nothing, nothing
 Unsampled.pass = function(_, ...) return ... end
 
-local spare = false ---@type table|false The first of the closed spans. Each has the next as its third item.
+-- The closed spans, from `spare.first` on, until the collector frees them. Each has the next as its third item.
+local spare = setmetatable({}, { __mode = "v" })
 
 -- A span in a coroutine has stopped being the current one if that coroutine has yielded.
 Unsampled.__close = function(self)
@@ -57,7 +58,8 @@ Unsampled.__close = function(self)
   elseif not context or contexts[task] == context then
     contexts[task] = self[2]
   end
-  self[1], self[3], spare = false, spare, self
+  self[1], self[3] = false, spare.first
+  spare.first = self -- This comes last, because a script's hook may raise at any instruction.
 end
 
 local SUPPRESSED = setmetatable({}, Unsampled)
@@ -78,8 +80,9 @@ end
 ---@return holt.InnerSpan
 function M.within(context)
   local task = current() or true
-  local restorer = spare or setmetatable({ false, false, false }, Unsampled)
-  spare, restorer[1], restorer[2], restorer.context = restorer[3], task, contexts[task], nil
+  local restorer = spare.first or setmetatable({ false, false, false }, Unsampled)
+  spare.first, restorer[3] = restorer[3], false
+  restorer[1], restorer[2], restorer.context = task, contexts[task], nil
   contexts[task] = context
   return restorer
 end
@@ -134,8 +137,9 @@ function M.enter(parent, describe, a, b, c)
     span.task, span.previous = task, previous
     span:end_at_exit()
   else
-    span = spare or setmetatable({ false, false, false }, Unsampled)
-    spare, span[1], span[2], span.context = span[3], task, previous, context
+    span = spare.first or setmetatable({ false, false, false }, Unsampled)
+    spare.first, span[3] = span[3], false
+    span[1], span[2], span.context = task, previous, context
   end
   contexts[task] = context
   return span
