@@ -87,6 +87,18 @@ describe("the sender of an emitter", function()
     end)
   end)
 
+  it("ends a flush at its timeout while a silent node has its first burst", function()
+    simulate(1, function(s)
+      s:pause("c1")
+      local code, is_late = s:eval("n1", [[
+        for i = 1, 3 do assert(news:notify("all", i)) end
+        local is_late = false
+        holt.go(function() holt.sleep(1.05) is_late = true end)
+        return select(2, node:flush(1)).code, is_late]])
+      assert.same({ "timeout", false }, { code, is_late })
+    end)
+  end)
+
   it("reports each event that has waited behind a first one without an answer", function()
     simulate(1, function(s)
       s:pause("c1")
@@ -255,6 +267,33 @@ describe("the sender of an emitter", function()
       for _, name in ipairs(names) do
         assert.same(numbers(9), s:eval(name, "heard"))
       end
+    end)
+  end)
+
+  it("is woken by the nodes that answer, though the last subscriber is silent #slow", function()
+    simulate(6, function(s)
+      local last = s:eval("n1", "news:publish('all', 1) local list = news.index.receivers.all return list[#list].name")
+      local burst = [[
+        local began, text = holt.now(), ("x"):rep(3 << 18)
+        for i = 1, 12 do assert(news:notify("all", i, text)) end
+        return holt.now() - began]]
+      local usual = s:eval("n1", burst)
+      s:run(1)
+      s:pause(last)
+      assert.is_true(s:eval("n1", burst) < usual + 0.2) -- A poll for each event would take 0.6 s of the simulation.
+    end)
+  end)
+
+  it("does not keep pace with two other nodes beside its own subscriber", function()
+    simulate(2, function(s, names)
+      s:eval("n1", "assert(news:subscribe('all', hear)) news:publish('all', 1)")
+      s:pause(names[1])
+      s:pause(names[2])
+      assert.is_false(s:eval("n1", [[
+        local has_waited = false
+        holt.go(function() holt.sleep(0.1) has_waited = true end)
+        assert(news:notify("all", 2, ("x"):rep(2 << 20)))
+        return has_waited]]))
     end)
   end)
 

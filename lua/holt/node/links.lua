@@ -217,11 +217,18 @@ function Node:flush(timeout)
   if not self.backend.await_notifications(self, seconds_until(deadline)) then
     return errors.fail("timeout", "flush: events of emitter:notify have not been sent yet")
   end
-  local left = seconds_until(deadline)
-  if self.emitter_outboxes then -- This short wait takes none of the time that the links need to give up on a silent peer.
-    require("holt.objects.emitter.room").await_probes(self, left / 10)
+  local room = self.emitter_outboxes and require("holt.objects.emitter.room")
+  if not (room and room.held_back(self)[1]) then
+    return core.node_flush(self, seconds_until(deadline))
   end
-  return core.node_flush(self, left)
+  -- The first round trip decides the result, so it has all the time. The second follows the events that a probe has held back.
+  local ok, err = core.node_flush(self, seconds_until(deadline))
+  room.await_probes(self, seconds_until(deadline) / 10)
+  if not ok then
+    return nil, err
+  end
+  core.node_flush(self, seconds_until(deadline))
+  return true
 end
 
 -- The names of the nodes to which a link is up, sorted. Several peers may lead to one node.

@@ -15,6 +15,18 @@ local M = {}
 local STEP_BYTES = 4 * 1024 * 1024
 local POLLS = 20 -- in a second without an answer; a sender that was held up reads its answers before it gives up
 
+-- The node that owes least is likely to answer soon, while a silent one owes most. Among equals, the last was sent to last.
+---@param boxes holt.EmitterOutbox[]
+---@return holt.EmitterOutbox emptiest
+---@return integer answers Of all.
+local function survey(boxes)
+  local emptiest, answers = boxes[1], 0
+  for _, box in ipairs(boxes) do
+    emptiest, answers = box.bytes <= emptiest.bytes and box or emptiest, answers + box.answers
+  end
+  return emptiest, answers
+end
+
 ---Count the copies of an event that has gone to these nodes, and wait if that is due.
 ---@param emitter holt.SharedEmitter
 ---@param receivers holt.Receiver[]
@@ -43,14 +55,9 @@ function M.pace(emitter, receivers, size)
       boxes = {}
       break
     end
-    local answers = lists.pluck(boxes, "answers")
-    boxes[#boxes]:await_progress(math.min(deadline, core.now() + outbox.STALLED / POLLS))
-    polls = polls + 1
-    for i, box in ipairs(boxes) do
-      if box.answers ~= answers[i] then
-        polls = 0
-      end
-    end
+    local emptiest, answers = survey(boxes)
+    emptiest:await_progress(math.min(deadline, core.now() + outbox.STALLED / POLLS))
+    polls = select(2, survey(boxes)) == answers and polls + 1 or 0
   end
   for _, box in ipairs(boxes) do
     box.lagged_at = box.answers

@@ -188,12 +188,19 @@ function Wait:await(on_refusal)
   end
 end
 
+---The outboxes in which events wait behind a probe.
+---@param node holt.Node
+---@return holt.EmitterOutbox[]
+function M.held_back(node)
+  return select_boxes(node, function(box) return box.probe and (box.backlog.first or box.batch) end)
+end
+
 ---Wait until no event is held back by a probe. A probe that takes more than a second is skipped.
 ---@param node holt.Node
 ---@param timeout number
 function M.await_probes(node, timeout)
   local deadline = core.now() + math.min(timeout, STALLED)
-  for _, box in ipairs(select_boxes(node, function(box) return box.probe and (box.backlog.first or box.batch) end)) do
+  for _, box in ipairs(M.held_back(node)) do
     box:await_probe(deadline)
   end
 end

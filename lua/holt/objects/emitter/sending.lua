@@ -48,7 +48,7 @@ function M.notify_all(self, receivers, event, bytes)
       lost = leave_out(self, event, name, err)
     end)
   end
-  if count > 2 then -- The limits of their outboxes pace one or two nodes.
+  if #receivers > (own and 3 or 2) then -- The limits of their outboxes pace one or two other nodes.
     pacing.pace(self, receivers, #event + #bytes)
   end
   if lost then
