@@ -7,6 +7,7 @@ local LEFT_OUT = {
   cron = "it calculates times, and has no node",
   dispatch = "it starts its own clients beside the workers of members",
   fanout = "it starts a member and its clients itself",
+  job_forms = "it reads the bytes in the log of a member",
   kept = "it is about the folders and backups of members; client_reads_spec.lua exports and imports its rows through a client",
   long_loops = "it is about the tasks of a member; a client waits for each read anyway",
   off = "it runs its listeners at a member and at a client",

@@ -1,5 +1,5 @@
 -- One sender and many subscribed nodes: what they share, and what silent ones cost the others.
--- Tags: sample=3
+-- Tags: sample=6
 local test = require("holt.test")
 
 describe("the sender of an emitter", function()
