@@ -409,6 +409,7 @@ local SHARED_FLAGS = {
   { title = "Flags to select a node", short = "node flags", verb = "get", "node", "control", "timeout", "cluster" },
   { title = "Flags to connect to a member", short = "connection flags", verb = "get",
     "connect", "keys", "secret-file", "channel", "transport" },
+  { title = "Flags to connect through HTTPS", short = "HTTPS flags", verb = "get", "proxy", "https-authority" },
   { title = "Flags to filter nodes", short = "filter flags", verb = "ps", "topology", "sockets" },
   { title = "Flags for a topology", short = "topology flags", verb = "up",
     "restart", "only", "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version", "defaults" },
