@@ -55,7 +55,9 @@ for _, kind in ipairs { "sim", "real" } do
       s:throttle(0)
       s:throttle_uplink(0)
       takes(0)
-      assert.equal(s:bytes(), s:bytes("n1") + s:bytes("n2") + s:bytes("n3"))
+      s:wait_until("the bytes of all nodes add up", function() -- On real links, a heartbeat can pass between two counts.
+        return s:bytes() == s:bytes("n1") + s:bytes("n2") + s:bytes("n3")
+      end)
       assert.error_matches(function() s:throttle("fast") end, "expected bytes a second")
       assert.error_matches(function() s:throttle(1e4, "n1", 1) end, "'n1' has no link to itself")
       assert.error_matches(function() s:throttle(1e4, "n1", "n2", "n3") end, "as a list")
