@@ -75,7 +75,8 @@ for _, name in ipairs({ "ttl", "resumes_in", "seconds", "keep", "duration" }) do
   M.RULES[name] = seconds("seconds")
 end
 M.RULES.next, M.RULES.started = M.RULES.number, M.RULES.at
-M.RULES.node, M.RULES.worker = rule_of({ "string", bytes = 255 }), rule_of({ "string", bytes = 255 })
+M.RULES.node = rule_of({ "string", name = "node", version = 1, bytes = 255 })
+M.RULES.worker = M.RULES.node
 
 ---@param given any
 ---@param needed string

@@ -48,6 +48,7 @@ Unsampled.finish, Unsampled.end_at_exit = nothing, nothing
 Unsampled.pass = function(_, ...) return ... end
 
 -- The closed spans, from `spare.first` on, until the collector frees them. Each has the next as its third item.
+---@type table<string, any>
 local spare = setmetatable({}, { __mode = "v" })
 
 -- A span in a coroutine has stopped being the current one if that coroutine has yielded.
@@ -80,6 +81,7 @@ end
 ---@return holt.InnerSpan
 function M.within(context)
   local task = current() or true
+  ---@type any
   local restorer = spare.first or setmetatable({ false, false, false }, Unsampled)
   spare.first, restorer[3] = restorer[3], false
   restorer[1], restorer[2], restorer.context = task, contexts[task], nil
@@ -131,7 +133,7 @@ function M.enter(parent, describe, a, b, c)
   else
     context, is_sampled = trace_root(root_ratio)
   end
-  local span
+  local span ---@type any
   if is_sampled then
     span = sampled.new(sinks, context, parent, describe(a, b, c))
     span.task, span.previous = task, previous

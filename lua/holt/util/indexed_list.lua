@@ -2,7 +2,9 @@
 -- @module holt.util.indexed_list
 local M = {}
 
-local ENDS = false -- It stands before the first item and after the last one.
+---It stands before the first item and after the last one.
+---@type any
+local ENDS = false
 
 ---@class holt.IndexedList
 ---@field count integer
@@ -44,9 +46,10 @@ end
 ---@return boolean was_there
 function List:remove(item)
   local before, after = self.before[item], self.after[item]
-  if after == nil then
+  if item == nil or after == nil then
     return false
   end
+  ---@cast before table
   self.after[before], self.before[after], self.after[item], self.before[item] = after, before, nil, nil
   self.count = self.count - 1
   if self.index then

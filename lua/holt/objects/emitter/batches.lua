@@ -97,7 +97,8 @@ end
 ---@param receivers holt.Receiver[]
 ---@return holt.Batch|nil
 local function place(emitter, receivers, event, bytes, size, context)
-  local batch, count = receivers[1].outbox.batch, #receivers
+  local batch = receivers[1].outbox.batch --[[@as holt.Batch]] -- It is used only if all of them share it.
+  local count = #receivers
   local is_full, batched, sharing = false, 0, 0
   for i = 1, count do
     local other = receivers[i].outbox.batch

@@ -135,9 +135,12 @@ function M.publish(self, event, bytes)
     return nil, problem
   end
   local fields, size, only = { self.name, event, bytes, true, true }, #event + #bytes + EVENT_COST, receivers[1]
-  local box = only and not receivers[2] and only.outbox
-  local is_first_in_line = box and not (box.batch or box.backlog)
-  if not (is_first_in_line and box:has_room(size)) then
+  local box = #receivers == 1 and only.outbox
+  if not box then
+    return publish_to_all(self, receivers, fields, size)
+  end
+  local is_behind_others = box.batch or box.backlog
+  if is_behind_others or not box:has_room(size) then
     return publish_to_all(self, receivers, fields, size)
   end
   -- For one other node this task makes the call itself, at three quarters of the cost.
