@@ -17,6 +17,8 @@ SPECS_LEFT_OUT=(
   '^the documentation has ' '^the documentation links ' '^the documentation names ' '^docs/internals' '^docs/start/install.md'
   '^lua/holt/types/' 'tells the editor where the types are'
   '%(HOLT_OLD' '%(HOLT_PREVIOUS' '^the programs of release '
+  # It fails if the machine stalls for 10 ms. Today's copy asserts the same, with a longer sleep.
+  '^a reload keeps a journal whose options are tables'
 )
 
 # The continuous build has three minutes on two cores for these.
