@@ -558,7 +558,7 @@ struct holt_call *holt_calls_call(struct holt_calls *calls, const char *subject,
 struct holt_msg *holt_payload_new(struct holt_buf bytes) {
   struct holt_msg *payload = holt_realloc(NULL, sizeof *payload + bytes.len);
   *payload = (struct holt_msg){.refs = 1, .len = (uint32_t)bytes.len};
-  memcpy(payload->data, bytes.data, bytes.len);
+  if (bytes.len > 0) memcpy(payload->data, bytes.data, bytes.len);
   return payload;
 }
 

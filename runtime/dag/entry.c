@@ -189,6 +189,7 @@ int holt_dag_certificate_read(struct holt_buf payload, const char *journal,
   holt_read_text8(&in, out->node);
   struct holt_buf signature = holt_read_bytes(&in, HOLT_DAG_SIGNATURE);
   if (in.failed || holt_reader_left(&in) != 0 || !is_text8(out->node)) return HOLT_EPROTOCOL;
+  HOLT_ASSERT(directory.data != NULL);
   memcpy(out->directory, directory.data, HOLT_DAG_KEY);
   memcpy(out->signature, signature.data, HOLT_DAG_SIGNATURE);
   size_t len = certificate_text(out, journal, author, text);

@@ -61,7 +61,7 @@ static struct item *add_item(struct holt_journal_page *page, const struct holt_l
                         .key_len = key.len};
   holt_write_bytes(&page->bytes, entry->bytes.data, entry->bytes.len);
   holt_write_bytes(&page->bytes, key.data, key.len);
-  if (item->is_signed) holt_write_bytes(&page->bytes, entry->signature, HOLT_DAG_SIGNATURE);
+  if (entry->signature != NULL) holt_write_bytes(&page->bytes, entry->signature, HOLT_DAG_SIGNATURE);
   page->range.count++;
   return item;
 }

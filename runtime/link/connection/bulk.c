@@ -83,7 +83,9 @@ static void put_body(struct holt_writer *out, const struct holt_msg *msg, size_t
   struct holt_buf head = holt_msg_head(msg);
   size_t own = at < head.len ? head.len - at : 0;
   if (own > 0) holt_write_bytes(out, head.data + at, own < len ? own : len);
-  if (own < len) holt_write_bytes(out, msg->shared->data + (at + own - head.len), len - own);
+  if (own >= len) return;
+  HOLT_ASSERT(msg->shared != NULL);
+  holt_write_bytes(out, msg->shared->data + (at + own - head.len), len - own);
 }
 
 /* The next piece of the side's frame; the first one has `header` in front. */
