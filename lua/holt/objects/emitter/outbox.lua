@@ -252,13 +252,16 @@ local function charge(receivers, request)
   end
   for i = 1, calls do
     local box = receivers[i].outbox ---@cast box -nil
-    local bytes, posted = box.bytes, box.posted
+    local bytes = box.bytes
     if bytes == 0 and box.bytes_max > 0 then
       box.heard = clock
-    elseif bytes == 0 or count > 0 and posted == box.settled then
+    elseif bytes == 0 or count > 0 and box.posted == box.settled then
       expect_answer(box, clock)
     end
-    box.bytes, box.posted = bytes + cost, posted + count
+    box.bytes = bytes + cost
+    if count > 0 then
+      box.posted = box.posted + count
+    end
     if box.takes_batches and not box.backlog then
       subjects[i] = box.subject
     else
@@ -274,8 +277,8 @@ end
 
 -- A call has ended. `heard` is the first value of its reply, if one has come.
 ---@param self holt.EmitterOutbox
-local function end_call(self, size, heard, takes_batches)
-  local pool = self.pool
+---@param pool holt.OutboxPool Its own.
+local function end_call(self, pool, size, heard, takes_batches)
   self.bytes, pool.bytes = self.bytes - size - CALL_COST, pool.bytes - CALL_COST
   if heard ~= nil then
     self.answers, self.takes_batches = self.answers + 1, takes_batches or false
@@ -290,7 +293,7 @@ end
 ---@param request holt.EmitterRequest
 local function release(self, request, heard, err, takes_batches)
   local pool, size, count, calls = self.pool, request.size, request.count, request.calls - 1
-  end_call(self, size, heard, takes_batches)
+  end_call(self, pool, size, heard, takes_batches)
   request.calls = calls
   if calls == 0 then
     pool.bytes = pool.bytes - size
@@ -299,10 +302,10 @@ local function release(self, request, heard, err, takes_batches)
       request.payload = nil
     end
   end
-  if self.probe == request then
-    end_probe(self, heard == nil and err or nil)
-  end
   if count > 0 then
+    if self.probe == request then
+      end_probe(self, heard == nil and err or nil)
+    end
     self.settled = self.settled + count
     if self.progress then
       self.progress:wake_all(true)
@@ -329,10 +332,12 @@ end
 ---@param receiver holt.Receiver
 ---@param request holt.EmitterRequest
 local function finish(receiver, request, heard, err, takes_batches)
-  local emitter = request.emitter
   if request.count == 0 then
     request.on_reply(receiver.name, heard, err)
-  elseif heard == true then
+    return release(receiver.outbox, request, heard, err, takes_batches)
+  end
+  local emitter = request.emitter
+  if heard == true then
     emitter.sent = emitter.sent + 1
   elseif heard or err then
     emitter.sent = emitter.sent + (heard or 0)
@@ -439,7 +444,7 @@ local Call = {
   __close = function(call)
     local self, size = call[1], call[2]
     local pool = self.pool
-    end_call(self, size, call[3], call[4])
+    end_call(self, pool, size, call[3], call[4])
     pool.bytes = pool.bytes - size
     if self.waiters.count > 0 or pool.turns.count > 0 then
       wake_waiters(self)

@@ -118,7 +118,9 @@ local function publish_to_all(self, receivers, fields, size)
     answered:wait()
   end
   table.sort(handled)
-  table.sort(silent)
+  if why then
+    table.sort(silent)
+  end
   if errors then
     return handled, silent, why, errors
   end
