@@ -26,6 +26,8 @@ M.ROWS = {
     without = "the error is logged", with = "the entry is retried, as with `retry_returned = true`" },
   { name = "stop_drains_channels", since = "0.6", when = "a node stops while a task loops over `channel:values()`",
     without = "a warning counts the lost values", with = "the stop waits until the channel is empty and the loop is idle" },
+  { name = "notify_keeps_pace", since = "0.6", when = "`emitter:notify` sends megabytes to three or more nodes, faster than most take them",
+    without = "events that time out in the sender's links are reported by `dropped`", with = "`notify` waits for those nodes" },
   { name = "children_end", since = "0.6", when = "a node dies, or ends by `holt.exit`",
     without = "its child processes live on", with = "its direct children end; a daemon that has forked lives on" },
   { name = "protect_offline_maps", since = "0.6", when = "a client of a cluster with data directories meets a new, empty cluster",

@@ -2,13 +2,14 @@
 --- while it waits behind them. So after each STEP_BYTES of copies the sender waits while most nodes lag.
 --- A few slow or silent nodes never hold it up: the limits of their outboxes bound them.
 --
--- It waits after its event has gone, so pacing changes neither the order nor a result. The nodes may share a slow link: they count as
--- silent only when none of them answers, and are then not waited for until they answer again.
+-- It is a safe default, because a program can notice the wait. The wait comes after the event has gone, so it changes no order.
+-- The nodes may share a slow link: they count as silent only when none of them answers, and are then not waited for until they answer.
 -- @module holt.objects.emitter.pacing
 local core = require("holt.core")
 local lists = require("holt.util.lists")
 local outbox = require("holt.objects.emitter.outbox")
 local room = require("holt.objects.emitter.room")
+local safe_defaults = require("holt.util.safe_defaults")
 
 local M = {}
 
@@ -35,6 +36,9 @@ function M.pace(emitter, receivers, size)
   local pool = emitter.node.emitter_pool ---@cast pool -nil
   pool.unpaced = pool.unpaced + size * #receivers
   if pool.unpaced < STEP_BYTES or not core.can_wait() then
+    return
+  elseif not safe_defaults.is_on("notify_keeps_pace", emitter.node) then
+    pool.unpaced = 0
     return
   end
   local boxes, posted = {}, {}
