@@ -14,19 +14,24 @@ local function write(path, text)
   assert(file:write(text))
 end
 
+local function assert_readme_quotes_page(top)
+  local page, count = read(top .. "/" .. PAGE), 0
+  local machine, rows = read(top .. "/README.md"):match("<!%-%- figures: readme %-%->\n| on (.-) | holt .-\n[|-]+\n(.-\n)\n")
+  assert.is_truthy(page:find(machine, 1, true), machine)
+  for row in rows:gmatch("[^\n]+") do
+    local ours, other, ratio = row:match("^(| [^|]+ | %d[^|]+ |) [^|]-(%a+ %d[%d.]+)[^|]* | ([%d.]+) times [%a ]+ |$")
+    local at = assert(page:find("\n" .. assert(ours, row), 1, true), ours)
+    assert.equal(ratio, page:match("^[^\n]+| (%S+) |\n", at + 1))
+    assert.is_truthy(page:find(other, 1, true), other)
+    count = count + 1
+  end
+  assert.is_true(count >= 4)
+  assert.is_true(count <= 7)
+end
+
 describe("README.md", function()
-  it("quotes the machine, medians, versions and ratios of the manual", function()
-    local page, count = read(PAGE), 0
-    local machine, rows = read("README.md"):match("<!%-%- figures: readme %-%->\n| on (.-) | holt .-\n[|-]+\n(.-\n)\n")
-    assert.is_truthy(page:find(machine, 1, true), machine)
-    for row in rows:gmatch("[^\n]+") do
-      local ours, other, ratio = row:match("^(| [^|]+ | %d[^|]+ |) [^|]-(%a+ %d[%d.]+)[^|]* | ([%d.]+) times [%a ]+ |$")
-      local at = assert(page:find("\n" .. assert(ours, row), 1, true), ours)
-      assert.equal(ratio, page:match("^[^\n]+| (%S+) |\n", at + 1))
-      assert.is_truthy(page:find(other, 1, true), other)
-      count = count + 1
-    end
-    assert.is_true(count >= 4)
+  it("quotes the machine, medians, versions and ratios of the manual, in at most seven rows", function()
+    assert_readme_quotes_page(".")
   end)
 end)
 
@@ -100,6 +105,69 @@ tell "${1:-apples}" "${HOLT##*/}_$BENCH_SECONDS" "${values[$(wc -l <"$work/runs"
       write(copy .. "/build/" .. files[2], "build: holt 9\n")
       run("scripts/bench " .. verb .. " --write")
     end
+  end)
+
+  it("writes a README that quotes the manual", function()
+    local lines = { "build: holt 9", "machine: 9 cores", "command: c", "system: s" }
+    for name in ("nats zeromq etcd redis bullmq node"):gmatch("%S+") do
+      table.insert(lines, ("%s: %s 1.2"):format(name, name))
+    end
+    for field in read("scripts/measures/manual/tables.md"):gmatch("{(.-)}") do
+      local workload, metric = field:match("^(%S+) ([^/]+)$")
+      if workload and workload ~= "range" then
+        table.insert(lines, ('{"workload":%q,"metric":%q,"value":%d,"unit":"us"}'):format(workload, metric, #lines))
+      end
+    end
+    write(copy .. "/build/figures.txt", table.concat(lines, "\n"))
+    run("scripts/bench manual --write")
+    assert_readme_quotes_page(copy)
+  end)
+
+  it("tells the ratio of two figures of the same run", function()
+    add_program("scripts/measures/ratio", [[
+. scripts/measures/lib/measure.sh
+{ tell ours jobs 90 jobs/s; tell theirs jobs 30 jobs/s; tell theirs cpu 1 us; tell theirs_too jobs 2 jobs/s; } | keep
+compare ours theirs jobs
+compare ours absent jobs
+]])
+    local output = run("HOLT=./other scripts/bench ratio")
+    assert.matches("ours +of theirs +times +3%.00", output)
+    assert.not_matches("absent", output)
+  end)
+
+  describe("manual with the names of measures #slow", function()
+    local MANUAL = "PATH=$PWD/fakes:$PATH HOLT=./other scripts/bench manual 1 1"
+
+    before_each(function()
+      run("mkdir fakes")
+      add_program("fake", "echo 1.2.3")
+      run("for name in nats-server redis-server redis-benchmark etcd node npm go gcc pkg-config; do cp fake fakes/$name; done")
+      add_program("measure", '. scripts/measures/lib/measure.sh\ntell "${0##*/}" m "$VALUE" ""')
+      run("cp fake scripts/setup && find scripts/measures -maxdepth 1 -type f -exec cp measure {} ';'")
+      write(copy .. "/scripts/measures/manual/tables.md", "## one\n\n{build}: {bus m} {tls m} {workflows m}{again}\n")
+      write(copy .. "/README.md", "<!-- figures: one -->\n<!-- end -->\n")
+      run(("tee %s %s </dev/null"):format(PAGE, DETAILS))
+      run("VALUE=10 " .. MANUAL)
+    end)
+
+    it("replaces only their figures, and names each later run and its build", function()
+      add_program("other", "echo holt 10.0.0")
+      run("VALUE=20 " .. MANUAL .. " workflows")
+      run("VALUE=30 " .. MANUAL .. " bus")
+      local readme = read(copy .. "/README.md")
+      assert.matches("holt 9.9.9: 30 10 20\n", readme, 1, true)
+      assert.matches("manual 1 1 workflows`, with holt 10.0.0.\n.*manual 1 1 bus`, with holt 10.0.0.\n", readme)
+    end)
+
+    it("keeps the last run if a measure fails, was not in that run, or has another peer", function()
+      local before = read(copy .. "/build/figures.txt")
+      add_program("scripts/measures/bus", "exit 3")
+      assert.equal(1, (shell(MANUAL .. " bus")))
+      assert.equal(2, (shell("VALUE=20 " .. MANUAL .. " journal")))
+      add_program("fakes/etcd", "echo 4.5.6")
+      assert.equal(2, (shell("VALUE=20 " .. MANUAL .. " tls")))
+      assert.equal(before, read(copy .. "/build/figures.txt"))
+    end)
   end)
 
   describe("manual --write", function()

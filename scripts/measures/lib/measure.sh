@@ -8,6 +8,21 @@ tell() { # WORKLOAD METRIC VALUE UNIT
   printf '{"workload":"%s","metric":"%s","value":%s,"unit":"%s"}\n' "$@"
 }
 
+# Pass figures through, and keep them for `compare`.
+keep() { tee -a "$work/kept"; }
+rm -f "$work/kept"
+
+kept_value() { # WORKLOAD METRIC
+  grep -F "\"workload\":\"$1\"" "$work/kept" | grep -F "\"metric\":\"$2\"" | sed -En '$ s/.*"value":([^,}]*).*/\1/p'
+}
+
+# compare WORKLOAD OTHER METRIC [LABEL]: tell the ratio of two kept figures. It tells nothing if one is missing.
+compare() {
+  local own other
+  own=$(kept_value "$1" "$3") && other=$(kept_value "$2" "$3") || return 0
+  tell "$1" "${4:-of} $2" "$(awk "BEGIN { print $own / $other }")" times
+}
+
 # scaled COUNT: so many for each second that a workload takes.
 scaled() { awk -v count="$1" -v seconds="$BENCH_SECONDS" 'BEGIN { printf "%d", count * seconds + 0.99 }'; }
 

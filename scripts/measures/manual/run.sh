@@ -1,12 +1,15 @@
 # shellcheck shell=bash
-# shellcheck disable=SC2154 # scripts/bench sets runs
+# shellcheck disable=SC2154 # scripts/bench sets runs and repeated
 # What `scripts/bench manual` measures for tables.md, and `scripts/bench details` for details.md. With 3 runs of 1 second, each must fit
 # into ten minutes on two cores.
 PATH=$PATH:$PWD/build/tools # scripts/setup --test puts servers there
 
+# In the lines of a run, `measure: NAME` precedes what that measure has printed. The conditions come last.
 step() { # NAME [ARGUMENT...]
+  [ ${#repeated[@]} = 0 ] || [[ " ${repeated[*]} " = *" $1 "* ]] || return 0
   printf '%4d s  %s\n' $((SECONDS - began)) "$*" >&2
-  measure "$@" >>"$raw"
+  echo "measure: $1" >>"$BENCH_WORK/lines"
+  measure "$@" >>"$BENCH_WORK/lines"
 }
 
 has_http_servers() {
@@ -48,11 +51,34 @@ begin_run() { # VERB
   version nats NATS nats-server --version
   version redis Redis redis-server --version
   version node Node.js node --version
-  : >"$raw"
 }
 
+# Figures can join those of an earlier run only if nothing but holt has changed.
+check_repeated() {
+  local name changed
+  [ ${#repeated[@]} -gt 0 ] || return 0
+  for name in "${repeated[@]}"; do
+    grep -qsxF "measure: $name" "$raw" || refuse "$raw has no run with the measure '$name'; nothing was measured."
+  done
+  changed=$(grep -vE '^(build|command): ' "$BENCH_WORK/conditions" | grep -vxFf "$raw") || return 0
+  refuse "The run in $raw had other conditions, so measure all again. Now there is: $changed"
+}
+
+lines_not_repeated() {
+  awk -v names=" ${repeated[*]} " '/^measure: / { is_old = index(names, " " $2 " ") } /^build: / { is_old = 0 } !is_old' "$raw"
+}
+
+condition() { sed -n "s/^$1: //p" "$BENCH_WORK/conditions"; }
+
+# A run that breaks off leaves the lines of the run before.
 end_run() {
-  cat "$BENCH_WORK/conditions" >>"$raw" # last: a run that broke off has none, and cannot be written
+  if [ ${#repeated[@]} = 0 ]; then
+    cat "$BENCH_WORK/conditions"
+  else
+    lines_not_repeated
+    echo "again: A later run replaced some rows: \`$(condition command) ${repeated[*]}\`, with $(condition build)."
+  fi >>"$BENCH_WORK/lines"
+  cp "$BENCH_WORK/lines" "$raw"
   printf '%4d s  done; the lines are in %s\n' $((SECONDS - began)) "$raw" >&2
 }
 
@@ -65,6 +91,7 @@ measure_manual() {
   version zeromq ZeroMQ pkg-config --modversion libzmq
   version etcd etcd etcd --version
   version bullmq BullMQ node -p 'require("./build/tools/bullmq/node_modules/bullmq/package.json").version'
+  check_repeated
   step sim 5
   step memory $(($(scaled 1) > 1 ? 100000 : $(scaled 100000)))
   step waiting-runs "$(scaled 20000)"
@@ -88,6 +115,7 @@ measure_details() {
   check_installed nats redis http_servers connectors
   begin_run details
   version nginx nginx nginx -v
+  check_repeated
   step expire "$(scaled 100000)" $((2 + $(scaled 3)))
   step ring "$(scaled 2000)"
   step long-journal "$(scaled 1000000)"

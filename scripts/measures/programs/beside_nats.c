@@ -12,7 +12,8 @@
  *   sink     print "ready", and receive that many; FOLDER is the name of the workload
  *   stream   JetStream, three replicas in memory: key-value puts, 1, 64 and 4096 in flight. The servers
  *            are named n1 to n3, and their digit completes URL; the client connects to the stream's leader
- *   queue    the same servers: a work queue, an asynchronous publisher, and a pull consumer beside it */
+ *   queue    the same servers: a work queue, an asynchronous publisher, and a pull consumer beside it;
+ *            at its fastest, and with 64 in flight and confirmed acknowledgements */
 #include <nats/nats.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -20,7 +21,7 @@
 #include <string.h>
 #include <time.h>
 
-enum { SIZE = 64, BURST = 256 };
+enum { SIZE = 64, BURST = 256, BACKLOG = 1024 };
 enum { EVENTS = 1000000, REQUESTS = 5000, PUTS = 20000, JOBS = 30000 }; /* for each of SECONDS */
 
 static const char value[SIZE];
@@ -248,26 +249,30 @@ static void on_refusal(jsCtx *js, jsPubAckErr *refusal, void *arg) {
   must(refusal->Err, "an asynchronous publish");
 }
 
-static jsCtx *connect_to_server(const char *url_start, const char *name, struct window window) {
-  char url[128];
+static jsCtx *with_window(natsConnection *connection, struct window window) {
   jsOptions options;
   jsCtx *js;
-  snprintf(url, sizeof url, "%s%s", url_start, name + 1);
   jsOptions_Init(&options);
   options.PublishAsync.MaxPending = window.in_flight;
   options.PublishAsync.StallWait = 10000;
   options.PublishAsync.ErrHandler = on_refusal;
-  must(natsConnection_JetStream(&js, connect_to(url, window.at_once), &options), "JetStream");
+  must(natsConnection_JetStream(&js, connection, &options), "JetStream");
   return js;
 }
 
-static jsCtx *connect_to_leader(const char *url_start, jsCtx *js, const char *stream, struct window window) {
+static natsConnection *connect_to_server(const char *url_start, const char *name, bool at_once) {
+  char url[128];
+  snprintf(url, sizeof url, "%s%s", url_start, name + 1);
+  return connect_to(url, at_once);
+}
+
+static natsConnection *connect_to_leader(const char *url_start, jsCtx *js, const char *stream, bool at_once) {
   jsStreamInfo *info;
   must(js_GetStreamInfo(&info, js, stream, NULL, NULL), stream);
   if (info->Cluster == NULL || info->Cluster->Leader == NULL) must(NATS_NOT_FOUND, "the stream's leader");
-  js = connect_to_server(url_start, info->Cluster->Leader, window);
+  natsConnection *connection = connect_to_server(url_start, info->Cluster->Leader, at_once);
   jsStreamInfo_Destroy(info);
-  return js;
+  return connection;
 }
 
 static void wait_for_publishes(jsCtx *js) {
@@ -275,18 +280,87 @@ static void wait_for_publishes(jsCtx *js) {
   must(js_PublishAsyncComplete(js, &wait), "published");
 }
 
-static void *publish_jobs(void *js) {
-  for (long i = 0; i < scaled(JOBS); i++) must(js_PublishAsync(js, "jobs", value, SIZE, NULL), "publish");
-  wait_for_publishes(js);
+/* A publisher and a pull consumer, which run side by side on connections of their own. */
+struct work {
+  jsCtx *publisher, *consumer;
+  natsConnection *connection; /* The consumer's. */
+  natsSubscription *jobs;
+  natsSubscription *confirmations; /* NULL if acknowledgements are not confirmed. */
+  int batch;
+  long count;
+  _Atomic long fetched;
+};
+
+/* With confirmations the publisher keeps the queue as short as the producers of `holt bench queue` do. */
+static void *publish_jobs(void *arg) {
+  struct work *work = arg;
+  for (long i = 0; i < work->count; i++) {
+    while (work->confirmations != NULL && i - work->fetched > BACKLOG) nats_Sleep(1);
+    must(js_PublishAsync(work->publisher, "jobs", value, SIZE, NULL), "publish");
+  }
+  wait_for_publishes(work->publisher);
   return NULL;
 }
 
-/* As `nats bench` does it: the publisher and the consumer run side by side on connections of their own, and
- * acknowledgements are not awaited. The clock stops when the stream is empty. Returns jobs per second. */
-static double pass_jobs(const char *url_start, jsCtx *js, int batch) {
-  jsStreamConfig config;
-  natsSubscription *sub;
+/* Returns the number of confirmations to expect. natsMsg_AckSync would allow only one in flight. */
+static int acknowledge(struct work *work, const natsMsgList *list) {
+  for (int i = 0; i < list->Count; i++) {
+    const char *subject = natsMsg_GetReply(list->Msgs[i]);
+    if (work->confirmations == NULL)
+      must(natsMsg_Ack(list->Msgs[i], NULL), "acknowledge");
+    else
+      must(natsConnection_PublishRequestString(work->connection, subject, "confirmed", "+ACK"),
+           "acknowledge");
+  }
+  return work->confirmations == NULL ? 0 : list->Count;
+}
+
+static void wait_for_confirmations(struct work *work, int count) {
+  for (int i = 0; i < count; i++) {
+    natsMsg *confirmation;
+    must(natsSubscription_NextMsg(&confirmation, work->confirmations, 10000), "a confirmation");
+    natsMsg_Destroy(confirmation);
+  }
+}
+
+static void wait_until_empty(jsCtx *js) {
+  double began = now();
+  for (uint64_t messages = 1; messages > 0; nats_Sleep(1)) {
+    jsStreamInfo *info;
+    if (now() - began > 60) must(NATS_TIMEOUT, "an empty stream");
+    must(js_GetStreamInfo(&info, js, "JOBS", NULL, NULL), "stream");
+    messages = info->State.Msgs;
+    jsStreamInfo_Destroy(info);
+  }
+}
+
+/* As with a worker of holt, the request for the next jobs travels with the acknowledgements, and those jobs
+ * begin after the confirmations. The clock stops when the stream is empty. Returns jobs per second. */
+static double pass_jobs(struct work *work, long count) {
   pthread_t thread;
+  int unconfirmed = 0;
+  work->count = count;
+  work->fetched = 0;
+  double began = now();
+  if (pthread_create(&thread, NULL, publish_jobs, work) != 0) must(NATS_SYS_ERROR, "publisher");
+  while (work->fetched < count) {
+    natsMsgList list;
+    long left = count - work->fetched;
+    int batch = left < work->batch ? (int)left : work->batch;
+    must(natsSubscription_Fetch(&list, work->jobs, batch, 10000, NULL), "fetch");
+    wait_for_confirmations(work, unconfirmed);
+    unconfirmed = acknowledge(work, &list);
+    work->fetched += list.Count;
+    natsMsgList_Destroy(&list);
+  }
+  wait_for_confirmations(work, unconfirmed);
+  pthread_join(thread, NULL);
+  wait_until_empty(work->consumer);
+  return (double)count / (now() - began);
+}
+
+static void add_work_queue(jsCtx *js) {
+  jsStreamConfig config;
   const char *subjects[] = {"jobs"};
   jsStreamConfig_Init(&config);
   config.Name = "JOBS";
@@ -296,32 +370,24 @@ static double pass_jobs(const char *url_start, jsCtx *js, int batch) {
   config.Storage = js_MemoryStorage;
   config.Retention = js_WorkQueuePolicy;
   must(js_AddStream(NULL, js, &config, NULL, NULL), "stream of three replicas");
-  struct window window = {.in_flight = batch};
-  jsCtx *publisher = connect_to_leader(url_start, js, "JOBS", window);
-  jsCtx *consumer = connect_to_leader(url_start, js, "JOBS", window);
+}
+
+/* Returns the jobs per second of a new stream after a warm-up. A fetch is as large as the window. */
+static double measure_queue(const char *url_start, jsCtx *js, struct window window, bool is_confirmed) {
+  add_work_queue(js);
+  struct work work = {.batch = window.in_flight};
+  work.publisher = with_window(connect_to_leader(url_start, js, "JOBS", window.at_once), window);
+  work.connection = connect_to_leader(url_start, js, "JOBS", false);
+  work.consumer = with_window(work.connection, window);
   jsSubOptions options;
   jsSubOptions_Init(&options);
   options.Config.MaxAckPending = 10000;
-  must(js_PullSubscribe(&sub, consumer, "jobs", "workers", NULL, &options, NULL), "pull consumer");
-
-  double began = now();
-  if (pthread_create(&thread, NULL, publish_jobs, publisher) != 0) must(NATS_SYS_ERROR, "publisher");
-  for (long left = scaled(JOBS); left > 0;) {
-    natsMsgList list;
-    must(natsSubscription_Fetch(&list, sub, left < batch ? (int)left : batch, 10000, NULL), "fetch");
-    for (int i = 0; i < list.Count; i++) must(natsMsg_Ack(list.Msgs[i], NULL), "acknowledge");
-    left -= list.Count;
-    natsMsgList_Destroy(&list);
-  }
-  pthread_join(thread, NULL);
-  for (uint64_t messages = 1; messages > 0; nats_Sleep(1)) {
-    jsStreamInfo *info;
-    if (now() - began > 60 + 10 * seconds) must(NATS_TIMEOUT, "an empty stream");
-    must(js_GetStreamInfo(&info, consumer, "JOBS", NULL, NULL), "stream");
-    messages = info->State.Msgs;
-    jsStreamInfo_Destroy(info);
-  }
-  double rate = (double)scaled(JOBS) / (now() - began);
+  must(js_PullSubscribe(&work.jobs, work.consumer, "jobs", "workers", NULL, &options, NULL), "pull consumer");
+  if (is_confirmed)
+    must(natsConnection_SubscribeSync(&work.confirmations, work.connection, "confirmed"), "subscribe");
+  pass_jobs(&work, scaled(JOBS) / 3); /* This is the warm-up. */
+  double rate = pass_jobs(&work, scaled(JOBS));
+  if (is_confirmed) must(natsSubscription_Unsubscribe(work.confirmations), "unsubscribe");
   must(js_DeleteStream(js, "JOBS", NULL, NULL), "delete the stream");
   return rate;
 }
@@ -330,18 +396,23 @@ static double larger(double a, double b) {
   return a > b ? a : b;
 }
 
-/* The best batch size depends on the machine, so two are tried. */
+/* The best setting depends on the machine, so several are tried. `nats bench` confirms no acknowledgement. */
 static void queue(const char *url_start, jsCtx *js) {
-  double small = pass_jobs(url_start, js, 100), large = pass_jobs(url_start, js, 1000);
+  double small = measure_queue(url_start, js, (struct window){.in_flight = 100}, false);
+  double large = measure_queue(url_start, js, (struct window){.in_flight = 1000}, false);
+  double buffered = measure_queue(url_start, js, (struct window){.in_flight = 64}, true);
+  double at_once = measure_queue(url_start, js, (struct window){.in_flight = 64, .at_once = true}, true);
+  double confirmed = larger(buffered, at_once);
   tell("jetstream_queue", "by 100", small, "jobs/s");
   tell("jetstream_queue", "by 1000", large, "jobs/s");
-  tell("jetstream_queue", "jobs", larger(small, large), "jobs/s");
+  tell("jetstream_queue", "jobs", larger(larger(small, large), confirmed), "jobs/s");
+  tell("jetstream_queue_c64", "jobs", confirmed, "jobs/s");
 }
 
 /* Returns puts per second. */
 static double put_keys(const char *url_start, jsCtx *js, struct window window) {
   char subject[32];
-  js = connect_to_leader(url_start, js, "KV_BESIDE", window);
+  js = with_window(connect_to_leader(url_start, js, "KV_BESIDE", window.at_once), window);
   double began = now();
   for (int i = 0; i < scaled(PUTS); i++) {
     snprintf(subject, sizeof subject, "$KV.BESIDE.key%d", i % window.in_flight);
@@ -353,7 +424,7 @@ static double put_keys(const char *url_start, jsCtx *js, struct window window) {
 
 static void stream(const char *url_start, bool is_queue) {
   const struct window single = {.in_flight = 1, .at_once = true};
-  jsCtx *js = connect_to_server(url_start, "n1", single);
+  jsCtx *js = with_window(connect_to_server(url_start, "n1", single.at_once), single);
   kvConfig config;
   kvStore *kv = NULL;
   kvConfig_Init(&config);
@@ -369,7 +440,7 @@ static void stream(const char *url_start, bool is_queue) {
     queue(url_start, js);
     return;
   }
-  js = connect_to_leader(url_start, js, "KV_BESIDE", single);
+  js = with_window(connect_to_leader(url_start, js, "KV_BESIDE", single.at_once), single);
   kvStore_Destroy(kv);
   must(js_KeyValue(&kv, js, "BESIDE"), "key-value store");
 
