@@ -29,7 +29,7 @@ local verb = {
   flags = {
     { "node", is_hidden = true, value = "NAME", help = "be one of its nodes (the demo does this by itself)" },
     { "listen", is_hidden = true, value = "ADDRESS", help = "with --node: where it listens" },
-    { "connect", is_hidden = true, value = "ADDRESS", help = "with --node: whom it dials", is_repeatable = true },
+    { "connect", is_hidden = true, value = "ADDRESS", help = "with --node: where it connects", is_repeatable = true },
   },
 }
 

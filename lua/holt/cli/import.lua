@@ -325,10 +325,10 @@ function Import:write_pass(carrier, pass, has_workflows)
     if has_workflows then
       return HALF_DONE
     elseif code == "full" then
-      return (last == 0 and "nothing was done before" or ("everything up to line %d was imported"):format(last))
+      return (last == 0 and "no earlier line was imported" or ("everything up to line %d was imported"):format(last))
         .. "; make room or raise the quota first, then import again; replacing a queue needs spare room, too"
     end
-    return last == 0 and "nothing was done before" or ("everything up to line %d was imported; import again to finish"):format(last)
+    return last == 0 and "no earlier line was imported" or ("everything up to line %d was imported; import again to finish"):format(last)
   end
   local function write(of, lines, items)
     local function line(i)

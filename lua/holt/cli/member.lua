@@ -73,7 +73,7 @@ end
 
 local function run_scrub(values, extra)
   if extra then
-    term.say("member scrub: '%s' is one argument too many; all members scrub their folders", extra)
+    term.say("member scrub: '%s' is one argument too many; all members scrub their data directories", extra)
     return 2
   end
   values.timeout = values.timeout or defaults.scrub.timeout
@@ -155,7 +155,7 @@ return {
     if not list then
       return code
     elseif not action and #list == 0 then
-      term.say("this node is not a member yet: its cluster has not begun, or it is still joining; holt status says what it waits for")
+      term.say("this node is not a member yet: its cluster is not bootstrapped, or it is still joining; holt status says what it waits for")
     end
     for _, member in ipairs(action and {} or list) do
       term.print(values.json and assert(json.encode(member)) or status.member_line(member))

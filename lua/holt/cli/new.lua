@@ -87,7 +87,7 @@ end
 local function busted_settings(folder)
   for _, file in ipairs(templates.busted) do
     if exists(folder .. "/" .. file.path) then
-      term.note("%s/%s exists already, and stays; for pedantic mode, call test.pedantic() in your specs", folder, file.path)
+      term.note("%s/%s already exists, and was not changed; for pedantic mode, call test.pedantic() in your specs", folder, file.path)
       return {}
     end
   end
@@ -97,7 +97,7 @@ end
 local function write_editor_settings(folder)
   local path, text = folder .. "/" .. editor.FILE, editor.settings()
   if exists(path) or exists(path .. "c") then
-    term.note("the editor's settings exist already, and stay; %s says what to add", manual.locate("docs/reference/README.md"))
+    term.note("the editor's settings already exist, and were not changed; %s says what to add", manual.locate("docs/reference/README.md"))
   elseif not text then
     term.note("%s was left out: the types are not installed beside this program; install the whole package of holt", path)
   else
@@ -118,7 +118,7 @@ function verb.run(values, arguments)
   for _, file in ipairs(files) do
     local path = folder .. "/" .. file.path
     if exists(path) then
-      term.stop(1, "%s exists already, and nothing was written; choose another folder", path)
+      term.stop(1, "%s exists already, and nothing was written; choose another directory", path)
     end
   end
   local ok, problem = make_folders(folders_of(folder, files))

@@ -53,7 +53,7 @@ texts.list = {
     elseif list[1] then
       print_table(list)
     else
-      term.say("there is no outbox; a script makes one with node:outbox")
+      term.say("there is no outbox; a script creates one with node:outbox")
     end
   end,
 }

@@ -46,8 +46,8 @@ local function run(values, arguments)
   end
   transfer.must(held:settle(folder, about.cluster, false, values.above))
   state.warn_of_epoch("recover", held:about())
-  term.say("recover: %s begins a new cluster '%s', of one member. Start its node as before, then the others with empty folders: they join. "
-    .. "The old files are kept: the file 'identity' is renamed to before-…", folder, about.cluster)
+  term.say("recover: %s bootstraps a new cluster '%s', of one member. Start its node as before, then the others with empty data "
+    .. "directories: they join. The old files are kept: the file 'identity' is renamed to before-…", folder, about.cluster)
   return 0
 end
 

@@ -150,7 +150,7 @@ function Repl:interrupt()
   if not self.is_waiting then
     return false
   elseif self.is_cut and core.now() - self.is_cut > 1 then
-    self:say("red", "the node does not answer; the call may go on there")
+    self:say("red", "the node does not answer; the call may still be running there")
     self.gate:open()
   elseif not self.is_cut then
     self.is_cut = core.now()

@@ -101,7 +101,7 @@ local function show(report, has_changes)
     row("changes", "%s", counted(report.changes))
   end
   if report.errors > 0 then
-    row("errors", "%d refusals of services, or errors that faults explain; --verbose shows them", report.errors)
+    row("errors", "%d failures of outside services, or errors caused by faults; --verbose shows them", report.errors)
   end
   for _, name in ipairs(lists.keys(report.marks)) do
     row("mark", "%s: %d times, in %d of %d seeds", name, report.marks[name].count, report.marks[name].seeds, report.seeds)

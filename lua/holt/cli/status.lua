@@ -260,7 +260,7 @@ local function print_status(status)
     end
   end
   for _, slow in ipairs(status.slow or {}) do
-    term.print(("slow     %s is %.1f s behind, and holds up events"):format(slow.name, slow.lag))
+    term.print(("slow     %s is %.1f s behind, and delays events"):format(slow.name, slow.lag))
   end
   print_handlers(status.handlers or {})
   for _, line in ipairs(limits.lines(status.limits or {})) do

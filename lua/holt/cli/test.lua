@@ -159,7 +159,7 @@ local function report_coverage(folder, values, paths)
   end
   local ok, err = file.write(values.coverage_file or "lcov.info", coverage.lcov(files))
   if not ok then
-    term.stop(1, "cannot write the coverage report: %s; choose another place with --coverage-file", assert(err).message)
+    term.stop(1, "cannot write the coverage report: %s; choose another path with --coverage-file", assert(err).message)
   end
 end
 
@@ -170,7 +170,7 @@ function verb.run(values, paths, rest)
     end
   end
   if #paths == 0 and not exists("spec") and not exists(".busted") then
-    term.stop(2, "there is no folder spec here; give the path of your specs, or begin with: holt new NAME")
+    term.stop(2, "there is no directory spec here; give the path of your specs, or start with: holt new NAME")
   end
   local bundled = bundled_folder()
   local lua = find_lua(bundled)

@@ -14,7 +14,7 @@ local WORDS = {
   forwarded = "forwarded to %s",
   kept = "kept for %s, which is away",
   dropped = "dropped for %s",
-  withheld = "not sent to %s: its certificate does not let it hear this",
+  withheld = "not sent to %s: its certificate does not let it receive this",
   unwanted = "not sent to %s: no node there or behind it listens to this",
   unheard = "no handler matches",
   waiting = "handler at %s has not ended",
@@ -22,7 +22,7 @@ local WORDS = {
   raised = "handler at %s raised an error after %s",
 }
 local FOLDED_WORDS = {
-  withheld = "not sent to %s: their certificates do not let them hear this",
+  withheld = "not sent to %s: their certificates do not let them receive this",
   unwanted = "not sent to %s: no node there or behind them listens to this",
 }
 
@@ -133,7 +133,7 @@ function verb.run(values, arguments)
   end
   print_missing(answer.missing, answer.steps)
   if not answer.steps[1] then
-    term.say(arguments[1] and "no node that answered has a step of this event; each keeps its latest 32,768" or "no event is known")
+    term.say(arguments[1] and "no node that answered has a record of this event; each keeps its latest 32,768 steps" or "no event is known")
   end
   return answer.steps[1] and 0 or 1
 end

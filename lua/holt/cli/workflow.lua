@@ -54,7 +54,7 @@ local function read_value(request, field, values)
   if not text or values.text or not utf8.len(text) then
     local may_be_json = text and text:find("^[%s\xFE\xFF]*[{[]") -- UTF-16 begins with these two bytes.
     if may_be_json and not values.text then
-      term.say("the %s looks like JSON but is not UTF-8, so the run gets it as a text; convert it with iconv, or give --text", field)
+      term.say("the %s looks like JSON but is not UTF-8, so the run gets it as a string; convert it with iconv, or give --text", field)
     end
     request[field], request[field .. "_exact"] = text and show.utf8(text), jsonable.exact(text)
     return nil

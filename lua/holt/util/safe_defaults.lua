@@ -32,7 +32,7 @@ M.ROWS = {
     without = "its child processes live on", with = "its direct children end; a daemon that has forked lives on" },
   { name = "protect_offline_maps", since = "0.6", when = "a client of a cluster with data directories meets a new, empty cluster",
     without = "its offline maps are erased", with = "it keeps them, as with `protect_offline_maps = true`" },
-  { name = "strict_workflows", since = "0.6", when = "new code of a workflow passes over a step that may have begun",
+  { name = "strict_workflows", since = "0.6", when = "new code of a workflow skips a step that may have started",
     without = "a warning", with = "a replay mismatch, as with `strict = true`" },
   { name = "timeouts_await_relay", since = "0.6", when = "a wait's timeout cannot ask its outbox",
     without = "it waits until the relay has been away for a minute; it times out at once if the relay reports a problem with its database",

@@ -94,7 +94,7 @@ function Stage:finish(driver, words)
   self.group:wait()
   self:remove_folder()
   if driver.code ~= 0 or driver.signal then
-    term.stop(1, "the %s %s; what it said is above", words, children.describe_end(driver))
+    term.stop(1, "the %s %s; see its output above", words, children.describe_end(driver))
   end
 end
 

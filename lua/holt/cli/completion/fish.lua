@@ -3,7 +3,7 @@ local catalog = require("holt.cli.lib.help.catalog")
 
 local OPENING = [[
 # fish completion of holt, made by `holt completion fish`.
-function __holt_is --description 'Whether the command line is for this verb of holt'
+function __holt_is --description 'Whether the command line is for this command of holt'
     set -l words (commandline -opc)
     set -l verb "$words[2]"
     if test (count $words) -gt 2; and contains -- "$words[2] $words[3]" @INNER
@@ -13,7 +13,7 @@ function __holt_is --description 'Whether the command line is for this verb of h
 end
 
 complete -c holt -f
-complete -c holt -n '__holt_is ""' -l version -d 'tell the version'
+complete -c holt -n '__holt_is ""' -l version -d 'print the version'
 ]]
 
 local function quote(text)

@@ -15,7 +15,7 @@ _holt_nodes() {
 _holt_verbs() {
   local -a verbs
   verbs=("$@")
-  _describe -t commands verb verbs
+  _describe -t commands command verbs
 }
 
 _holt() {

@@ -133,7 +133,7 @@ local function import(log, path, values)
       size and "repair that and run it again: it continues here" or "the lines after it were not read; --continue resumes here")
   end
   term.say("%d written, %d refused, %d skipped%s", self.writer.written, self.refused, self.skipped,
-    self.resume.done > 0 and (", after %d lines of the run before"):format(self.resume.done) or "")
+    self.resume.done > 0 and (", after %d lines of the previous run"):format(self.resume.done) or "")
   return self.failure and 1 or self.refused > 0 and 5 or 0
 end
 

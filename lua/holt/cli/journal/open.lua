@@ -198,11 +198,11 @@ function M.open(values, is_old, hints)
   if is_old and not values.db then
     term.stop(2, "which journal? Give --data FOLDER")
   elseif values.db == "" then
-    term.stop(2, "--data has no name of a folder: it is an empty text")
+    term.stop(2, "--data is empty; give the path of a data directory")
   elseif values.key and (#values.key == 0 or #values.key > 255) then
-    term.stop(2, "--key takes a text of 1 to 255 bytes")
+    term.stop(2, "--key takes a string of 1 to 255 bytes")
   elseif is_old and not exists(values.db .. "/journal") then
-    term.stop(1, "%s holds no journal; give the folder that was --data, or a node's `data`", values.db)
+    term.stop(1, "%s holds no journal; give the data directory of the node or command that wrote it", values.db)
   end
   local ok, log = pcall(begin, values, is_old)
   if not ok then

@@ -292,7 +292,7 @@ function Resume:open(input, wishes)
     end
   else
     if note and not wishes.again then
-      term.say("warning: this input was imported before, and its lines are written once more; --continue writes only new lines")
+      term.say("warning: this input was imported before, and its lines are written again; --continue writes only new lines")
     end
     note = { lines = 0, position = position, bytes = 0, sum = 0, head = 0, head_sum = 0, missed = 0, complete = 0, spans = {} }
   end

@@ -159,7 +159,7 @@ function M.run(log, values)
   M.print(function()
     local entry, err = rest:next(LAST_WAIT)
     if err then
-      term.say("%s; the next run continues there, and --skip %d gives the entry up", err.message, rest.position)
+      term.say("%s; the next run continues there, and --skip %d skips the entry", err.message, rest.position)
       input.failure = input.failure or 1
     end
     return entry

@@ -484,7 +484,7 @@ end
 local function lost_answer(err, changes)
   local why = M.silence(err)
   if changes then
-    return ("no answer: %s; whether it was done is unknown, look before you try again [unknown]"):format(why), M.EXIT.unknown
+    return ("no answer: %s; whether it was done is unknown, check before you try again [unknown]"):format(why), M.EXIT.unknown
   end
   return ("no answer: %s [%s]"):format(why, err.code), M.EXIT[err.code] or 1
 end

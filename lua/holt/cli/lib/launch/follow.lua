@@ -126,7 +126,7 @@ local function look_at_topology(self)
   for _, keeper in ipairs(down_first(host.keepers)) do
     local node = plan.by_name[keeper.name]
     if not host.is_over() and not reload.is_alike(keeper.node, node) then
-      renew(self, keeper, node, "its description changed", found.mark)
+      renew(self, keeper, node, "its settings changed", found.mark)
     end
   end
   for _, node in ipairs(plan.nodes) do

@@ -22,9 +22,9 @@ local LAST_LINES = 5
 
 local SIGNALS = {
   SIGKILL = "killed by force, or by the system for lack of memory",
-  SIGSEGV = "a crash: it used memory that is not its own",
+  SIGSEGV = "a crash: an invalid memory access",
   SIGBUS = "a crash: memory or a mapped file could not be read",
-  SIGABRT = "a crash: it found itself in an impossible state",
+  SIGABRT = "a crash: it aborted, as after a failed assertion",
   SIGTERM = "it was asked to end",
   SIGINT = "it was interrupted",
   SIGHUP = "its terminal closed, or a reload came before the node was ready",

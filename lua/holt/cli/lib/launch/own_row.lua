@@ -47,7 +47,7 @@ local function add_unsent(handed, path)
   elseif handed.unsent[1] then
     term.stop(2, "%s; the node needs the file for its option '%s'", tostring(err), handed.unsent[1])
   else
-    core.log("warn", ("%s; the node keeps the settings with which its launcher began"):format(tostring(err)))
+    core.log("warn", ("%s; the node keeps the settings that it was launched with"):format(tostring(err)))
   end
 end
 

@@ -17,7 +17,7 @@ function M.value_of(text, what)
   local value, err = json.decode(text)
   if err then
     if what and text:find("^%s*[{[]") then
-      term.say("warning: %s is not valid JSON (%s), and is taken as a text; fix it, or give --text", what, err.message)
+      term.say("warning: %s is not valid JSON (%s), and is used as a string; fix it, or give --text", what, err.message)
     end
     return text
   end

@@ -126,7 +126,7 @@ M.put = {
     if values.json then
       return print_json({ id = id, is_duplicate = is_duplicate })
     elseif is_duplicate then
-      term.say("queue '%s' has or remembers the id '%s'; nothing was put", request.name, harmless(id))
+      term.say("queue '%s' has or remembers the id '%s'; nothing was enqueued", request.name, harmless(id))
     end
     term.print(harmless(id))
   end,
@@ -197,7 +197,7 @@ local function say_no_job(name, values)
     what = ("%s of tenant '%s'"):format(what, harmless(values.tenant))
   end
   if values.prefix then
-    what = ("%s whose id begins with '%s'"):format(what, harmless(values.prefix))
+    what = ("%s whose id starts with '%s'"):format(what, harmless(values.prefix))
   end
   if values.after then
     what = "further " .. what
@@ -390,7 +390,7 @@ M.purge = {
     local purged = type(answer) == "table" and answer or { count = answer } -- An older node gives only the number.
     verbs.print_json(purged.count)
     if purged.workflow then
-      term.say("runs of workflow '%s' had jobs in this queue; they fail and undo their steps, unless their code handles the error",
+      term.say("runs of workflow '%s' had jobs in this queue; they fail and compensate their steps, unless their code handles the error",
         purged.workflow)
     end
   end,

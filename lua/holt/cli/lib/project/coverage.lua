@@ -133,7 +133,7 @@ end
 ---@return string
 function M.table(files, stream)
   if #files == 0 then
-    return "coverage: the specs ran no script or module below this folder"
+    return "coverage: the specs ran no script or module below this directory"
   end
   local rows = { { "FILE", "LINES", "RAN", "COVERED", "MISSED" } }
   local count, covered, width = 0, 0, #"total"

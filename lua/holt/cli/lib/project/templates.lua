@@ -17,7 +17,7 @@ end)
 ]]
 
 local TOPOLOGY = [[
--- The nodes of PROJECT, and who dials whom.
+-- The nodes of PROJECT, and which connects to which.
 return {
   script = "node.lua",
   base_port = 7001,
@@ -63,7 +63,7 @@ local README = [[
 
 Nodes that greet each other, written for holt.
 
-    holt test                what the specs in spec/ say
+    holt test                run the specs in spec/
     holt up topology.lua     run all nodes, until Ctrl-C
 
 `node.lua` is what a node does, `topology.lua` which nodes there are.

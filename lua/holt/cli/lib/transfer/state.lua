@@ -24,7 +24,7 @@ end
 ---@param about { epoch: integer, epoch_guessed: boolean }
 function M.warn_of_epoch(verb, about)
   if about.epoch_guessed then
-    term.say("%s: warning: the clock of this machine is wrong, or was wrong before. Revisions and fences begin at %d; "
+    term.say("%s: warning: the clock of this machine is wrong, or was wrong before. Revisions and fencing tokens start at %d; "
       .. "if the old cluster gave higher ones, repeat this with --above", verb, about.epoch)
   end
 end

@@ -169,14 +169,14 @@ end
 ---@return string
 function M.remedy(workflow, id, why)
   local need = fit.awaited(why)
-  local last_resort = ("or end it without its undos: %s --force"):format(M.command("workflow cancel", workflow, id))
+  local last_resort = ("or end it without compensation: %s --force"):format(M.command("workflow cancel", workflow, id))
   if need == "version" then
     return "start a worker with that version; " .. last_resort
   elseif need == "code" then
-    return ("deploy such code, or pass over a record with: %s --skip NAME; %s"):format(M.command("workflow retry", workflow, id),
+    return ("deploy such code, or skip a record with: %s --skip NAME; %s"):format(M.command("workflow retry", workflow, id),
       last_resort)
   end
-  return ("fix the cause, then: %s; or give it up: %s"):format(M.command("workflow retry", workflow, id),
+  return ("fix the cause, then: %s; or cancel it: %s"):format(M.command("workflow retry", workflow, id),
     M.command("workflow cancel", workflow, id))
 end
 
@@ -210,7 +210,7 @@ local function advice(run)
   if run.state == "stuck" and hold and hold.kind == "code" then
     return ("The run is stuck, and %s; %s"):format(hold.text, M.remedy(run.workflow, run.id, run.error))
   elseif run.state == "stuck" and run.is_canceled then
-    return ("The run is stuck in its cancel; fix the cause, then: %s; or end it without its undos: %s --force"):format(
+    return ("The run is stuck while being canceled; fix the cause, then: %s; or end it without compensation: %s --force"):format(
       M.command("workflow retry", run.workflow, run.id), M.command("workflow cancel", run.workflow, run.id))
   elseif run.state == "stuck" then
     return "The run is stuck; " .. M.remedy(run.workflow, run.id)
@@ -220,9 +220,9 @@ local function advice(run)
   elseif hold then
     return "The run is held: " .. text(hold.text) .. hold_remedy(run, hold)
   elseif not run.priority then
-    return "This node runs an older holt, which does not tell what holds a run."
+    return "This node runs an older holt, which does not report what blocks a run."
   end
-  return "A worker has the run."
+  return "A worker is executing the run."
 end
 
 ---@param run holt.RunInfo
@@ -234,7 +234,7 @@ function M.describe(run)
   local is_undoing = run.is_canceled and not cancel_waits
   for _, field in ipairs({
     { "id", text(run.id) }, { "state", run.state .. (is_undoing and ", and being canceled" or "") },
-    { "cancel", cancel_waits and "its undos wait for code that fits" },
+    { "cancel", cancel_waits and "its compensations wait for compatible code" },
     { "tenant", run.tenant and text(run.tenant) }, { "key", run.key and text(run.key) },
     { "canceled by", run.canceled_by and text(run.canceled_by) },
     { "trimmed", run.is_trimmed and "its input and steps were dropped to make room" },

@@ -188,7 +188,7 @@ function Reader:head(line)
     items, of.last = { pack("count", nil, nil, number) }, nil
   elseif kind == "queue" then
     if earlier then
-      self.warn(("queue '%s' begins a second time, which replaces the jobs of the first"):format(name))
+      self.warn(("queue '%s' appears a second time; these jobs replace the earlier ones"):format(name))
     end
     local is_paused, next = switch(line, "paused"), option(line, "next")
     items = { pack("clear", nil, nil, next), is_paused ~= nil and pack("pause", nil, nil, is_paused and 1 or 0) or nil }
