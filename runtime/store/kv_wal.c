@@ -120,7 +120,7 @@ static void look_behind_end(struct holt_kv *kv, int pages) {
   if (commits > 1)
     holt_log(HOLT_LOG_WARN,
              "%s/" HOLT__KV_FILE "-wal is damaged: up to %u of the newest commits are lost here; missing "
-             "entries are fetched from linked holders",
+             "entries are fetched from linked replicas",
              kv->path, commits);
 }
 

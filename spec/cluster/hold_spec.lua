@@ -87,7 +87,7 @@ describe("a hold", function()
   end)
 
   local function has_warned(s, name)
-    return s:output(name):find("HOLT_HOLD_VERSION) holds nothing", 1, true) ~= nil
+    return s:output(name):find("HOLT_HOLD_VERSION) has no effect", 1, true) ~= nil
   end
 
   it("gets a warning if it comes after the rise", function()

@@ -175,7 +175,7 @@ void holt__answers_run(struct lua_node *node) {
   for (struct holt_list *at; (at = holt_list_shift(&node->calls->answered)) != NULL;) {
     struct holt_err err;
     if (holt_lua_call(node->script, tell_callback, HOLT_CONTAINER(at, struct call, node_list), &err) != 0)
-      holt_log(HOLT_LOG_ERROR, "taking the answer to a call failed: %s", err.message);
+      holt_log(HOLT_LOG_ERROR, "handling the reply to a call failed: %s", err.message);
   }
 }
 

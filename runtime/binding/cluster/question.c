@@ -82,7 +82,7 @@ bool holt__questions_run(struct lua_node *node) {
     struct telling telling = {.node = node, .asked = asked};
     struct holt_err err = {0};
     if (node->self_ref != LUA_NOREF && holt_lua_call(node->script, tell, &telling, &err) != 0)
-      holt_log(HOLT_LOG_ERROR, "the question of a client failed: %s", err.message);
+      holt_log(HOLT_LOG_ERROR, "a request of a client failed: %s", err.message);
     free(asked);
   }
   return !holt_list_is_empty(&node->questions->waiting);

@@ -99,7 +99,7 @@ static const char **push_environment(lua_State *L, int index) {
   while (lua_next(L, index) != 0) {
     if (lua_toboolean(L, -1)) {
       if (lua_type(L, -2) != LUA_TSTRING || !lua_isstring(L, -1))
-        luaL_error(L, "spawn: env maps names to strings, or to false to remove one");
+        luaL_error(L, "spawn: env must map names to strings, or to false to remove one");
       lua_pushfstring(L, "%s=%s", lua_tostring(L, -2), lua_tostring(L, -1));
       list[count++] = lua_tostring(L, -1);
       lua_rawseti(L, keep, luaL_len(L, keep) + 1);

@@ -150,7 +150,7 @@ static int l_wall(lua_State *L) {
 static int l_turn(lua_State *L) {
   struct holt_script *script = holt_script_of(L);
   if (lua_isyieldable(L) || holt_task_current(script) != NULL)
-    return luaL_error(L, "the loop turns by itself here; this call is for the main thread of plain Lua");
+    return luaL_error(L, "the event loop runs by itself here; this call is for the main thread of plain Lua");
   holt_wait_check(L);
   bool wait = lua_isnoneornil(L, 1) || lua_toboolean(L, 1);
   lua_pushboolean(L, holt_script_turn(script, wait) && !holt_script_is_exiting(script, NULL));
@@ -350,8 +350,7 @@ static int l_on_signal(lua_State *L) {
     lua_pushboolean(L, 1);
     return 1;
   }
-  return luaL_argerror(L, 1,
-                       "not a signal we know: SIGINT, SIGTERM, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH, SIGCONT");
+  return luaL_argerror(L, 1, "expected one of: SIGINT, SIGTERM, SIGHUP, SIGUSR1, SIGUSR2, SIGWINCH, SIGCONT");
 }
 
 static void push_on_signal(lua_State *L) {

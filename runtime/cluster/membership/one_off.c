@@ -28,13 +28,13 @@ void holt__one_off_report(const struct holt_cluster *c) {
   if (!c->config.is_voter) return;
   if (c->is_one_off)
     holt_log(HOLT_LOG_WARN,
-             "%s: joins the cluster '%s' without a vote, because it has no data folder, name or listening "
-             "address; set cluster.voter to false to agree, or to true to vote",
+             "%s: joins the cluster '%s' without a vote, because it has no data directory, name or listening "
+             "address; set cluster.voter to false to confirm this, or to true to vote",
              c->node_name, c->name);
   else if (looks_short_lived(c) && !holt__rights_are_own_limited(c))
     holt_log(HOLT_LOG_WARN,
              "%s: joins the cluster '%s' as a voter under the name of its certificate, and stays one if it "
-             "crashes; set cluster.voter to true to agree, or to false for a one-off script",
+             "crashes; set cluster.voter to true to confirm this, or to false for a one-off script",
              c->node_name, c->name);
 }
 

@@ -111,8 +111,8 @@ bool holt__invitation_explain(struct holt_cluster *c, const struct holt__neighbo
   if (host->purpose == HOLT__PURPOSE_CONNECT)
     snprintf(out, cap, "the `connect` of the member '%s' leads to this node", host->name);
   else if (has_seeds)
-    snprintf(out, cap, "a node that it dials has led it to the member '%s'", host->name);
+    snprintf(out, cap, "a node that it connects to has led it to the member '%s'", host->name);
   else
-    snprintf(out, cap, "the member '%s' has dialled this node", host->name);
+    snprintf(out, cap, "the member '%s' has connected to this node", host->name);
   return has_seeds;
 }
