@@ -186,11 +186,11 @@ end
 
 local function problem_of(name, kind, buckets)
   if type(name) ~= "string" or not name:find(NAME) or name:find("^holt_") then
-    return ("a name has letters, digits and _, and begins with neither a digit nor holt_; got %s"):format(name)
+    return ("a name has letters, digits and _, and starts with neither a digit nor holt_; got %s"):format(name)
   end
   for i, bound in ipairs(buckets) do
     if type(bound) ~= "number" or not (bound > (buckets[i - 1] or -math.huge) and bound < math.huge) then
-      return "option 'buckets' is a list of rising numbers"
+      return "option 'buckets' is a list of increasing numbers"
     end
   end
   local problem = options.problem("kind", kind or "", KIND)

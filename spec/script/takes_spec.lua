@@ -198,7 +198,7 @@ for where, subject in pairs({ ["at a member"] = "n2", ["at a client"] = "c1" }) 
         s:run(0.09) -- The answer has come, and the job is on its way back.
         s:cut(subject)
         s:run(60)
-        assert.matches("queue 'rides': a job that has reached no task could not be given back", s:output(subject), 1, true)
+        assert.matches("queue 'rides': a job that no task received could not be returned", s:output(subject), 1, true)
       end)
     end)
 

@@ -68,7 +68,7 @@ local function insist(self, task)
         break
       end
       core.log("warn", ("%s: an on_leader function still runs although this node does not lead any "
-        .. "more; it caught 'canceled': raise that error again"):format(self.node.name))
+        .. "more; if it catches the error 'canceled', it must raise it again"):format(self.node.name))
     end
     if before then
       before:wait() -- this one may only have waited for it

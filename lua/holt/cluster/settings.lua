@@ -53,7 +53,7 @@ function M.problem(given, listens, origins)
     end
   end
   if not given.members and not given.join and not given.client then
-    return "option 'cluster' needs members = N (how many nodes begin it), or join = { addresses of members }"
+    return "option 'cluster' needs members = N (how many nodes bootstrap it), or join = { addresses of members }"
   end
 end
 

@@ -54,7 +54,7 @@ function M.check_source(what, name, source)
   if source == nil then
     return
   elseif options.problems(source, SOURCE) or (source.file == nil) == (source.env == nil) then
-    arguments.refuse(what, "option '%s' says where it is: { file = '/run/secrets/%s' } or { env = '%s' }", name, name, name:upper())
+    arguments.refuse(what, "option '%s' needs a source: { file = '/run/secrets/%s' } or { env = '%s' }", name, name, name:upper())
   end
   local _, err = M.password(source)
   if err then

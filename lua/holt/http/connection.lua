@@ -227,7 +227,7 @@ local function encode(status, body, headers)
     status, body, headers = 204, nil, nil
   elseif type(status) == "table" or type(status) == "string" then
     if math.type(body) == "integer" and type(status) == "table" then -- not after a string: gsub returns a count
-      error(("the status comes first: return %d, body"):format(body), 0)
+      error(("a handler must return the status first: return %d, body"):format(body), 0)
     end
     status, body, headers = 200, status, nil
   end

@@ -163,7 +163,7 @@ function M.route(node, server)
     local origin = M.origin(request.peer, forwarded, server.settings.trusted_proxies or {})
     if forwarded and origin == request.peer and not has_warned then
       has_warned = true
-      core.log("warn", ("%s: all links through the proxy at %s share the limits of one address; if that proxy is yours, name it in "
+      core.log("warn", ("%s: all links through the proxy at %s share the per-address limits; if that proxy is yours, name it in "
         .. "trusted_proxies (--trusted-proxies)"):format(node.name, host_of(origin)))
     end
     return Connection.TAKE_OVER, function(connection)

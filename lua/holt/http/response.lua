@@ -67,7 +67,7 @@ end
 
 local function own_headers(headers, content_type, body)
   if type(headers) ~= "table" then
-    error("the headers of a response are a table, got " .. type(headers), 0)
+    error("the headers of a response must be a table, got " .. type(headers), 0)
   end
   local lines, given = syntax.encode_headers(headers)
   if not lines then
@@ -101,7 +101,7 @@ end
 ---@return integer? length Of a streamed body, if the headers tell it.
 function M.encode(status, body, headers)
   if math.type(status) ~= "integer" or status < 200 or status > 599 then
-    error(("a handler returns a status from 200 to 599 first, as in: return 200, { … }; got %s"):format(tostring(status)), 0)
+    error(("a handler must return a status from 200 to 599 first, as in: return 200, { … }; got %s"):format(tostring(status)), 0)
   end
   local kind, lines, length = type(body), TEXT, nil
   local has_none = status == 204 or status == 304

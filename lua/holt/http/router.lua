@@ -20,9 +20,9 @@ local ONE, REST, METHODS = {}, {}, {} -- keys of a branch beside its fixed segme
 ---@return string|nil problem
 function Router:add(method, pattern, handler)
   if type(pattern) ~= "string" or not pattern:find("^/[^?#]*$") then
-    return ('the path begins with / and has no query, such as "/orders/:id"; got %s'):format(tostring(pattern))
+    return ('the path must start with / and have no query, such as "/orders/:id"; got %s'):format(tostring(pattern))
   elseif pattern:find("/%*[^/]*/") then
-    return "*name takes the rest of a path, so it comes last"
+    return "*name matches the rest of a path, so it must come last"
   end
   local branch, names = self.root, {}
   for segment in pattern:gmatch("/([^/]*)") do

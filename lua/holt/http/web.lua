@@ -137,7 +137,7 @@ end
 function Web:files(path, folder)
   check_self(self, "files")
   if type(folder) ~= "string" or not core.real_path(folder .. "/") then
-    error(("web:files: there is no folder %s, seen from %s"):format(tostring(folder), core.real_path(".")), 2)
+    error(("web:files: there is no directory %s, relative to %s"):format(tostring(folder), core.real_path(".")), 2)
   end
   local handler, prefix = require("holt.http.files")(folder), tostring(path):gsub("/$", "")
   add(self, "files", "GET", prefix .. "/*file", handler)

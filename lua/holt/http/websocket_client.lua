@@ -51,7 +51,7 @@ local function check_headers(headers)
   arguments.refuse_if(WHAT, not lines and tostring(given))
   for name in pairs(given) do
     if name == "upgrade" or name == "connection" or name:find("^sec%-websocket%-") then
-      arguments.refuse(WHAT, "the header '%s' belongs to the handshake; subprotocols go into the option 'protocols'", name)
+      arguments.refuse(WHAT, "the header '%s' is set by the handshake; subprotocols go into the option 'protocols'", name)
     end
   end
 end

@@ -85,13 +85,13 @@ function Returns:report_rest()
   end
   for _, name in ipairs(lists.keys(counts)) do
     if counts[name] > 0 then
-      local text = "%s: queue '%s': %d popped items may be lost: they have reached no task, and the cluster has not taken them back in time"
+      local text = "%s: queue '%s': %d popped items may be lost: no task received them, and returning them to the queue timed out"
       core.log("warn", text:format(self.node.name, name, counts[name]))
     end
   end
   for _, name in ipairs(lists.keys(self.leases)) do
-    local text = "%s: queue '%s': %d jobs may stay leased until their visibility ends: they have reached no task, "
-      .. "and the cluster has not taken them back in time"
+    local text = "%s: queue '%s': %d jobs may stay leased until their visibility ends: no task received them, and returning them to the "
+      .. "queue timed out"
     core.log("warn", text:format(self.node.name, name, self.leases[name]))
   end
   self.has_reported = true
@@ -192,7 +192,7 @@ function M.give_back(job, timeout)
   local _ <close> = defer(end_lease, job.queue)
   local _, err = jobs.give_back(job, timeout)
   if err and not err.is_lost then ---@diagnostic disable-line: undefined-field
-    warn(job.queue, "a job that has reached no task could not be given back, and may stay leased until its visibility ends", err)
+    warn(job.queue, "a job that no task received could not be returned to the queue, and may stay leased until its visibility ends", err)
   end
 end
 

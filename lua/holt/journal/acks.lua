@@ -88,7 +88,7 @@ local function is_recorded(t, offer, stored)
   end
   place:advance(author, stored[author])
   if place:has_forked(author) then
-    core.log("warn", ("%s: t:ack refuses entry %s: its author has forked, and an entry with its sequence is acknowledged"):format(
+    core.log("warn", ("%s: t:ack refuses entry %s: its author has forked, and another entry with its sequence is acknowledged"):format(
       t.node.name, offer.hash))
   end
   return true
@@ -163,11 +163,11 @@ function M.acknowledge(t, given, opts)
   local entries = bundles[given] or { given }
   local offer = offers[entries[1]]
   if not offer and rawget(given, 1) then
-    objects.misuse("ack", "a list can be acknowledged only if a running handler with the options 'group' and 'batch' has got it")
+    objects.misuse("ack", "a list can be acknowledged only if a running handler with the options 'group' and 'batch' received it")
   elseif not offer then
     objects.misuse("ack", "an entry can be acknowledged only while its handler runs, and that handler needs the option 'group'")
   elseif offer.is_bundled and not bundles[given] then
-    objects.misuse("ack", "a batch is acknowledged as a whole; pass the list of entries that the handler has got")
+    objects.misuse("ack", "a batch is acknowledged as a whole; pass the list of entries that the handler received")
   elseif opts ~= nil then
     objects.misuse("ack", "an entry takes no options")
   end

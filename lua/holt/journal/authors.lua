@@ -4,7 +4,7 @@ local core = require("holt.core")
 
 local M = {}
 
-local WRONG = "option 'authors' lists ids of holders (log.id, 64 hexadecimal digits), not %q; %s"
+local WRONG = "option 'authors' lists ids of replicas (log.id, 64 hexadecimal digits), not %q; %s"
 
 ---@param author string
 ---@return boolean

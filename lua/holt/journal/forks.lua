@@ -76,7 +76,7 @@ end
 ---@param hash string
 function Forks:add(hash)
   if self.count >= HASHES_MAX then
-    self:warn_once(("remembers only %d entries of forked authors, so each hand-over repeats the others; exclude these authors with "
+    self:warn_once(("remembers only %d entries of forked authors, so each failover delivers the others again; exclude these authors with "
       .. "the option 'authors'"):format(HASHES_MAX))
     return
   end

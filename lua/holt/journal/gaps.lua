@@ -283,7 +283,7 @@ local function warn_of_truncated(log)
     local node = node_of(log, author)
     counts[node] = (counts[node] or 0) + sequence - 1
   end
-  warn_of_nodes(log, "a linked holder has dropped entries before this node had them; if it needs them all, also after a restore, "
+  warn_of_nodes(log, "a linked holder (replica) has dropped entries before this node had them; if it needs them all, also after a restore, "
     .. KEEP_LONGER, counts)
 end
 

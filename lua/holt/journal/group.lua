@@ -91,7 +91,7 @@ function M.check(log, given, what)
   if not log.node.cluster_settings.has_cluster then
     arguments.refuse(what, "option 'group' needs a cluster: holt.node { cluster = { … } }; on a single node use option 'cursor'")
   elseif given.cursor then
-    arguments.refuse(what, "give option 'group' or option 'cursor', not both: a group keeps its place in the cluster")
+    arguments.refuse(what, "give option 'group' or option 'cursor', not both: a group keeps its offset in the cluster")
   elseif settings.current(log).fetch == false then
     arguments.refuse(what, "option 'group' needs all entries, and with fetch = false this node has only its own; use option 'cursor'")
   elseif given.group == "" or #given.group > GROUP_MAX then

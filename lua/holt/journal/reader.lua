@@ -19,7 +19,7 @@ local M = {}
 
 local BATCH = 256
 local KEY_MAX = 255
-local PLACES = 'a place is "start", "now", a hash, { time = t } or { author = a, sequence = n }'
+local PLACES = 'a starting point is "start", "now", a hash, { time = t } or { author = a, sequence = n }'
 local GROUP_STALL = 5 -- seconds until a member that cannot read an entry lets the other members of its group try
 local DISK_TIMEOUT = 4 -- A timeout gives the disk at least so many seconds for entries that are there.
 local DROP_PAUSE = 0.01 -- Seconds between two attempts to read an entry that retention is dropping.
@@ -110,7 +110,7 @@ end
 -- cursor if its run of the script is over.
 local function take_cursor(log, name, who)
   if name == "" or #name > 255 then
-    arguments.refuse(who, "the name of a cursor has 1 to 255 bytes")
+    arguments.refuse(who, "the name of a cursor must have 1 to 255 bytes")
   end
   if log.cursors_used[name] then
     loop.sweep() -- a loop that was left gives its cursor back

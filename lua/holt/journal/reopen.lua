@@ -12,7 +12,7 @@ local versioned = require("holt.script.versioned")
 
 local OTHER = "'%s' is open already, with another option '%s'"
 local LIFTED = "journal '%s' takes the entries of all authors, because the script leaves out the option '%s'"
-local UNCHANGED = "journal '%s' still has the option '%s', because the script gives it no options; to lift it, give %s = %s"
+local UNCHANGED = "journal '%s' still has the option '%s', because the script gives it no options; to remove it, give %s = %s"
 local DEFAULTS = { authors = {}, fetch = true, keep = {} }
 
 -- Whether the calls of this run decide the settings: its top level does, or its tasks if a task has opened the journal.

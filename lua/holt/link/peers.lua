@@ -143,7 +143,7 @@ end
 local function log_link(node, peer, format, err)
   local level = peer.is_client and "debug" or "info" -- thousands of clients come and go
   if core.log_enabled(level) and (peer.is_client or is_only(node, peer)) then
-    local address = peer.address ~= "" and peer.address or peer.place or "an unknown place"
+    local address = peer.address ~= "" and peer.address or peer.place or "an unknown address"
     core.log(level, format:format(node.name, peer.name or "a node", address, err and err.message or "closed"))
   end
 end

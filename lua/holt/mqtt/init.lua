@@ -164,7 +164,7 @@ function Client:subscribe(filter, f, given)
   check_topic("mqtt:subscribe", filter, true)
   f = arguments.handler("mqtt:subscribe", f)
   local opts = options.check("mqtt:subscribe", given, SUBSCRIBE_RULES)
-  refuse_if("mqtt:subscribe", opts.qos == 2 and "take qos = 1: with 2 the broker lets go of a message before its handler has run")
+  refuse_if("mqtt:subscribe", opts.qos == 2 and "take qos = 1: with 2 the broker discards a message before its handler has run")
   local intake = { pattern = filter, record = records.without_backlog(records.of(nil, "subscription", "mqtt " .. filter, f)) }
   function intake.deliver(topic, payload, _, is_retained, qos)
     return run_handler(intake, f, topic, payload, is_retained, qos)

@@ -66,7 +66,7 @@ local function seconds(name, timeout, default)
     return arguments.timeout("connection:" .. name, timeout) or default
   end
   if timeout ~= nil and not (type(timeout) == "number" and timeout >= 0) then -- luacheck: ignore 581
-    arguments.refuse("connection:" .. name, "the time-out must be a number of seconds, got %s", tostring(timeout))
+    arguments.refuse("connection:" .. name, "the timeout must be a number of seconds, got %s", tostring(timeout))
   end
   return timeout or default
 end

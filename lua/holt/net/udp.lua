@@ -340,7 +340,7 @@ end
 function Socket:receive(opts)
   local timeout = arguments.unwrap_timeout("socket:receive", opts)
   if timeout ~= nil and options.problem("timeout", timeout, CONNECT_RULES.timeout) then
-    arguments.refuse("socket:receive", "the time-out must be a number of seconds that is not negative")
+    arguments.refuse("socket:receive", "the timeout must be a number of seconds that is not negative")
   elseif self.handler then
     arguments.refuse("socket:receive", "the datagrams of this socket go to its handler")
   elseif not self.peer then

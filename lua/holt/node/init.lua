@@ -167,7 +167,7 @@ end
 -- What is wrong with settings that have the right types, or nil.
 local function settings_problem(settings, origins)
   if settings.data == "" then
-    return "option 'data' is an empty text: name a folder, or leave it out to live in memory"
+    return "option 'data' is an empty text: name a directory, or leave it out to keep data in memory"
   elseif settings.name == "" then
     return "option 'name' is an empty text: name the node, or leave it out for a random one"
   end

@@ -121,7 +121,7 @@ local function compare_after(self, delay)
     elseif not errors.is(err) then
       error(err, 0)
     elseif not errors.is_transient(err, "canceled", "closed", "contended") then
-      core.log("warn", ("%s: presence is not recorded: %s"):format(self.node.name, tostring(err)))
+      core.log("warn", ("%s: this node's presence could not be recorded: %s"):format(self.node.name, tostring(err)))
     end
     compare_after(self, self.pauses:next_delay())
   end)

@@ -73,7 +73,7 @@ end
 
 function Counter.internal.check_import(_, given)
   if type(given) ~= "table" or given.kind ~= "counter" or math.type(given.number) ~= "integer" then
-    error("counter:import: it takes what counter:export() gave: { kind = 'counter', number = … }", 3)
+    error("counter:import: pass the result of counter:export(): { kind = 'counter', number = … }", 3)
   end
 end
 

@@ -43,7 +43,7 @@ local function narrowed(self, method, opts)
   elseif not opts or opts.prefix == nil then
     return tables.merged(opts or {}, { prefix = self.prefix })
   elseif not covers(self, opts.prefix) then
-    local text = "map:%s: option 'prefix' must begin with '%s', the prefix of this handle; for other keys use node:map(name, {})"
+    local text = "map:%s: option 'prefix' must start with '%s', the prefix of this handle; for other keys use node:map(name, {})"
     error(text:format(method, self.prefix), options.script_level())
   end
   return opts

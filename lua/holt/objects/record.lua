@@ -34,7 +34,7 @@ end
 
 local function check_field(method, field)
   if type(field) ~= "string" then
-    error(("record:%s: a field is named by a string, got %s"):format(method, type(field)), 3)
+    error(("record:%s: the name of a field must be a string, got %s"):format(method, type(field)), 3)
   end
 end
 

@@ -281,7 +281,7 @@ function M.warn_of_unread(watch)
     local total = (count or known) + under_way
     if total > 0 or not is_certain then
       local text = "the reload has closed the former script's watch of map '%s' at %s; changes that it has not handled: %d%s; "
-        .. "keep the watch in holt.stash, or close it when it has served"
+        .. "keep the watch in holt.stash, or close it when it is no longer needed"
       core.log("warn", text:format(watch.map.name, watch.place, total, count and "" or " or more"))
     end
   end)
@@ -302,7 +302,7 @@ local function give_up(self)
     end)
   elseif self.change then
     table.insert(watch.waiting, watch.at, self.change)
-    core.log("warn", title .. "; the new loop gets its change again")
+    core.log("warn", title .. "; the new loop receives the interrupted change again")
   end
 end
 

@@ -314,7 +314,7 @@ function M.new(node, db, opts)
   local feeds = lists.joined(opts.feeds or {}, {})
   for _, given in ipairs(lists.joined({ name }, feeds)) do
     if #given > NAME_MAX or not given:find("^[%w_-]+$") then
-      arguments.refuse("node:outbox", "a name in 'name' or 'feeds' has 1 to %d letters, digits, '_' and '-', got %s", NAME_MAX, given)
+      arguments.refuse("node:outbox", "a name in 'name' or 'feeds' must have 1 to %d letters, digits, '_' and '-', got %s", NAME_MAX, given)
     end
   end
   local self = setmetatable({ node = node, db = db, name = name, keep = math.min(opts.keep or defaults.outbox.keep, KEEP_MAX),

@@ -46,7 +46,7 @@ local NO_READ = { at = 0, number = 0 }
 local DELAYED = "%d signal(s) were relayed up to %.0f s after they were written. A wait that did not wait for the relay may have timed "
   .. "out in between. Check the runs of rows %d to %d, such as %s"
 local OLD_ROWS = "this cluster has relayed no row yet, and is about to relay the %d old row(s) of the table. If another cluster has "
-  .. "relayed them, their jobs, runs and signals happen again"
+  .. "relayed them, their jobs, runs and signals are repeated"
 
 ---@class holt.outbox.Relay
 ---@field outbox holt.outbox.Handle

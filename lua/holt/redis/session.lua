@@ -106,7 +106,7 @@ function Sessions:choose(database)
   end
   self:open().database = database
   if database ~= self.database then
-    self:warn_once("SELECT holds only for the task that sends it; the option 'database' holds for all")
+    self:warn_once("SELECT applies only to the task that sends it; the option 'database' applies to all")
   end
 end
 
@@ -129,7 +129,7 @@ end
 ---@param session holt.RedisSession
 function Sessions:warn_of_leaving(session)
   if session.state == "queuing" then
-    core.log("warn", self.pool.label .. ": a task has left its MULTI without EXEC; a transaction belongs to the task that begins it")
+    core.log("warn", self.pool.label .. ": a task has left its MULTI without EXEC; only the task that starts a transaction can finish it")
   elseif session.state == "watching" then
     self:warn_once("a task has left its WATCH without EXEC or UNWATCH; it does not guard the transaction of another task")
   end

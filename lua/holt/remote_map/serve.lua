@@ -151,7 +151,7 @@ end
 ---@param self holt.RemoteMap
 function M.run(self)
   if not self.store then
-    local text = "%s leads, and was given no store for remote_map '%s', so operations on the map wait"
+    local text = "%s is the leader, but has no store for remote_map '%s', so operations on the map wait"
     core.log("warn", text:format(self.node.name, self.name))
     return
   end

@@ -148,7 +148,7 @@ local function warn_of_future(self, found, position, now)
   end
   self.warned = ahead
   core.log("warn", ("%s: schedule '%s' has reached a time %.0f s in the future, so a clock is or was wrong; it %s (docs/run/clocks.md)")
-    :format(self.node.name, self.id, ahead - now, is_waiting and "waits, to repeat no run" or "continues in the present"))
+    :format(self.node.name, self.id, ahead - now, is_waiting and "waits until then, so that no run repeats" or "continues in the present"))
 end
 
 -- The entry of the schedule. At the first start it has the present, so that no earlier due time counts as missed.
@@ -219,7 +219,7 @@ local function claim(self, last, due)
   if done then
     self.found = claimed
   elseif done == nil then
-    core.log("warn", ("%s: schedule '%s': whether this node may run what was due at %s is unclear, so it does not: %s"):format(
+    core.log("warn", ("%s: schedule '%s': the run that was due at %s is skipped here, because this node could not claim it: %s"):format(
       self.node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", due), tostring(err)))
   end
   return done
@@ -537,13 +537,13 @@ local function warn_of_slips(self, given, is_twice, level)
     warn(text)
   end
   if given.leader and not self.node.backend.may_lead then
-    warn("a client never leads, so with option 'leader' it runs no due time; leave the option out, or run the schedule at the members")
+    warn("a client never leads, so with option 'leader' it never runs this schedule; remove the option, or run the schedule at the members")
   end
   if is_twice then
     warn("another schedule of this node has the same id, and only one of them runs at a due time; give each its own id")
   end
   if self.missed ~= "skip" and not self.map then
-    warn("outside a cluster, option 'missed' does not cover the time that the node is stopped; use a cluster of 1 with a data folder")
+    warn("outside a cluster, option 'missed' does not cover the time that the node is stopped; use a cluster of 1 with a data directory")
   end
   if given.interval and self.offset_of then
     warn(ZONE_OF_INTERVAL)

@@ -20,7 +20,7 @@ local function caller()
   while true do
     local info = debug.getinfo(level, "Sl")
     if not info then
-      return "an unknown place"
+      return "an unknown location"
     elseif info.what ~= "C" and not info.source:find("lua/holt/", 1, true) then
       return ("%s:%d"):format(info.short_src, info.currentline)
     end

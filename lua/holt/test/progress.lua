@@ -60,7 +60,7 @@ function M.problem(seen, name, handlers, journals)
   for _, handler in ipairs(handlers) do
     local what = ("the %s handler '%s' of %s (%s)"):format(handler.kind, handler.name, name, handler.place)
     if is_at_work(seen, what, handler) then
-      problem = ("%s has %d calls under way and a backlog of %s"):format(what, handler.running, handler.backlog or "unknown size")
+      problem = ("%s has %d calls in progress and a backlog of %s"):format(what, handler.running, handler.backlog or "unknown size")
     end
   end
   return problem

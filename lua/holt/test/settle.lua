@@ -159,7 +159,7 @@ local function clients_problem(places, statuses, has_cut, is_whole)
       return ("no member with a leader serves the client %s%s"):format(place.name, own.problem and ": " .. own.problem or "")
     elseif via and is_whole and own.applied < via.applied then
       place:ask_member()
-      return ("the client %s has heard of %d of the %d entries of the cluster"):format(place.name, own.applied, via.applied)
+      return ("the client %s has seen %d of the %d entries of the cluster"):format(place.name, own.applied, via.applied)
     end
   end
 end

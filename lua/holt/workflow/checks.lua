@@ -50,7 +50,7 @@ function M.start_options(what, opts, has_timeout)
   opts = options.check(what, opts, has_timeout and START_RULES or TXN_START_RULES)
   puts.check_start_time(what, opts)
   if opts.key_seed == "" then
-    arguments.refuse(what, "option 'key_seed' is empty; give a text that tells this run from all others, such as an invoice number")
+    arguments.refuse(what, "option 'key_seed' is empty; give a string that is unique to this run, such as an invoice number")
   end
   return opts
 end

@@ -149,7 +149,7 @@ local function archive_name(node, queue)
     queue = queue.name
   end
   if queue and store.workflow_of(checks.name("node:workflow", "option 'archive'", queue, QUEUE_NAME_MAX)) then
-    arguments.refuse("node:workflow", "option 'archive' names a queue of your own, and '%s' belongs to a workflow", queue)
+    arguments.refuse("node:workflow", "option 'archive' must name a queue of your own, but '%s' belongs to a workflow", queue)
   end
   return queue
 end
@@ -162,7 +162,7 @@ end
 function M.new(node, name, opts, f)
   opts, f = callable.options_and_handler(opts, f)
   if type(name) ~= "string" or #name > NAME_MAX or not name:find("^[%w_-]+$") then
-    arguments.refuse("node:workflow", "a name has 1 to %d letters, digits, '_' and '-', got %s", NAME_MAX, tostring(name))
+    arguments.refuse("node:workflow", "a name must have 1 to %d letters, digits, '_' and '-', got %s", NAME_MAX, tostring(name))
   elseif f ~= nil then
     arguments.expect("node:workflow", f, "function", "the function of the workflow")
   end

@@ -39,7 +39,7 @@ local WORDS = {
   cancel_run = { label = "Cancel run", verb = "Cancel", done = "is being canceled", form = "cancel", is_risky = true,
     effect = "The run compensates its steps, cancels its children and jobs, and ends." },
   promote = { label = "Retry now", verb = "Retry", done = "is due now",
-    effect = "The next attempt begins without the rest of its backoff." },
+    effect = "The next attempt starts without the rest of its backoff." },
   begin = { label = "Run now", verb = "Run", done = "is due now", effect = "The job is ready at once, without the rest of its delay." },
   retry_job = { label = "Retry", verb = "Retry", done = "is back in its queue",
     effect = "The dead letter goes back into its original queue, and gets new attempts." },

@@ -50,7 +50,7 @@ local Emitter = object.class()
 local function check_event(method, event)
   if type(event) ~= "string" or event == "" or event:find("\0", 1, true) then
     local got = event == "" and "an empty one" or tostring(event)
-    error(("emitter:%s: an event is named by a string without zero bytes, got %s"):format(method, got), 3)
+    error(("emitter:%s: the name of an event must be a string without zero bytes, got %s"):format(method, got), 3)
   end
 end
 

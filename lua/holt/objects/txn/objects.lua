@@ -68,7 +68,7 @@ end
 ---@param method string
 function M.check_open(t, method)
   if t.draft == false then
-    M.misuse(method, "this transaction is over; its t lives only while the body runs")
+    M.misuse(method, "this transaction is over; use its t only inside the body")
   end
 end
 

@@ -273,7 +273,7 @@ end
 
 function methods.stand_in(run, url, f)
   if run.has_begun then
-    refuse("the nodes would miss the stand-in for %s; call s:stand_in before they run", tostring(url))
+    refuse("the nodes would miss the fake for %s; call s:stand_in before they run", tostring(url))
   end
   return require("holt.test.sim.outside.service").new(run, url, f)
 end
@@ -339,7 +339,7 @@ function methods.throttle(run, rate, a, b, ...)
   if ... ~= nil then
     refuse("s:throttle takes a rate and two sides; give several nodes as a list")
   elseif run.stand_ins[from[1]] or run.stand_ins[to[1]] then
-    refuse("s:throttle: the way to a stand-in has no bandwidth; s:delay makes it slow")
+    refuse("s:throttle: a link to a fake cannot be throttled; s:delay makes it slow")
   elseif b and #from == 1 and #to == 1 and from[1] == to[1] then
     refuse("s:throttle: '%s' has no link to itself; name two nodes, or use s:throttle_uplink", from[1])
   end

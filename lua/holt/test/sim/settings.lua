@@ -221,7 +221,7 @@ local function check_changes(self, words)
   elseif named.away and not lists.find_by(self.plans, "is_client", true) then
     refuse("the change 'away' stops the clients, and there are none; add 'clients' (--clients)")
   elseif self.data == false and has_any(named, "disk") then
-    refuse("nodes without a data folder have no disk that could be slow or hang; leave out `data = false` (--no-data)")
+    refuse("nodes without a data directory have no disk that could be slow or hang; leave out `data = false` (--no-data)")
   elseif self.listen == false and has_any(drawn, "members") then
     refuse("with `listen = false` the simulation cannot link new members; list changes other than add, remove and replace")
   elseif self.listen == false and (drawn.stranger or drawn.one_off) then

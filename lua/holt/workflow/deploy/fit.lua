@@ -84,7 +84,7 @@ function M.park(run, problem)
   run.workflow.adoption:note_misfit(run)
   if core.now() >= (quiet_until[run.workflow] or 0) then
     quiet_until[run.workflow] = core.now() + WARNING_INTERVAL
-    local text = "%s: run %s of workflow '%s' is stuck until the code of a worker fits it (holt workflow runs lists all such runs): %s"
+    local text = "%s: run %s of workflow '%s' is stuck until a worker's code can replay it (holt workflow runs lists all such runs): %s"
     core.log("warn", text:format(run.store.node.name, run.id, run.store.name, show.cut(problem, PROBLEM_MAX)))
   end
   return writes.commit(run, false, function(t)

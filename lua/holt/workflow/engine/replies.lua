@@ -122,7 +122,7 @@ local function settle(self, order)
   if not err or err.code ~= "denied" then
     return nil, err
   end
-  local text = "%s: workflow '%s': the dead letter of job '%s' stays delayed: %s; grant that right, and %s the letter with `holt queue`"
+  local text = "%s: workflow '%s': the dead letter of job '%s' stays delayed: %s; grant that permission, and %s it with `holt queue`"
   core.log("warn", text:format(self.node.name, self.name, order.letter, err.message, order.fate))
 end
 

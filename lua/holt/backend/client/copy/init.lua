@@ -342,7 +342,7 @@ local function new(handle, id)
   if node.cluster_settings.data then
     self.files = files.new(self, node.cluster_settings.data)
   else
-    self:log("warn", "it is kept in memory only, and lost at a restart; give the node a data folder (--data)")
+    self:log("warn", "it is kept in memory only, and lost at a restart; give the node a data directory (--data)")
   end
   self.task = core.go_uncounted(follower, self)
   return self

@@ -101,7 +101,7 @@ function M.add(run, change)
   end
   local connect = change.is_variant and statuses[model].voters or { model.name }
   run.is_disturbed = true
-  run:tell(("%s is added, and dials %s"):format(change.target, table.concat(connect, ", ")))
+  run:tell(("%s is added, and connects to %s"):format(change.target, table.concat(connect, ", ")))
   local node = run:add { name = change.target, connect = connect, script = model.script, source = model.source, previous = model.previous,
     args = model.args, env = model.env, options = model.options, is_client = false, is_copy = true,
     listen = model.listen, grant = model.grant and grants.like(model.grant, change.target) }

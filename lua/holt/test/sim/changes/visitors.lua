@@ -98,7 +98,7 @@ function M.one_off(run, change)
     return false
   end
   run.is_disturbed = true
-  run:tell("a one-off script dials " .. member.name)
+  run:tell("a one-off script connects to " .. member.name)
   local script = run:visit(plan_of(ONE_OFF, access, { cluster = { join = { run.machines:address(member.name) } } }))
   local deadline = run.machines.now + JOIN_TIMEOUT
   local place = operator.retry(run, function() return operator.ask(run, script, "place") end, function()

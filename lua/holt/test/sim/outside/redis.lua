@@ -110,7 +110,7 @@ function M.hear(line, bytes)
   local at = 1
   while at <= #bytes and not line.is_over do
     local words, after = M.read_command(bytes, at)
-    at = assert(after, "the stand-in for Redis got bytes that are no command")
+    at = assert(after, "the fake for Redis got bytes that are not a command")
     words[1] = words[1]:upper()
     local is_answered, reply = line:serve(words[1] == "AUTH" and "AUTH" or table.concat(words, " "), function()
       return answer(line, table.unpack(words))

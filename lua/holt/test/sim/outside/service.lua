@@ -296,7 +296,7 @@ function M.new(run, name, f)
   local place = place_of(name)
   local protocol, random = require("holt.test.sim.outside." .. place.kind), dice(run.scenario.seed, 100 + #run.stand_ins)
   if run.nodes[name] or run.stand_ins[name] then
-    refuse("s:stand_in: a node or another stand-in is called '%s'; name the server by its URL", name)
+    refuse("s:stand_in: a node or another fake is called '%s'; name the server by its URL", name)
   elseif not callable.is(f) and (f ~= nil or protocol.needs_function) then
     refuse("s:stand_in takes a function that answers for %s, got %s", name, type(f))
   end

@@ -36,7 +36,7 @@ local LEASE_NAME_MAX = 64 -- bytes
 local MARK_BYTES, CODE_DIGITS = 3, 6
 local GUESSED = crashes.LEASE_ENDED .. "; its worker may have had other code, and been at another step"
 local GUESS_WARNING = "%s: run '%s' of workflow '%s' lost its lease at a worker that may have had other code; this code goes on with %s. "
-  .. "If that worker had begun another step, the run does not know of it and will not undo it: check that step's effect"
+  .. "If that worker had started another step, the run does not know of it and will not compensate it: check that step's effect"
 local UNKNOWN = "its worker has died under other code, and no guard shows which step it had begun; this code would go on with %s. "
   .. "Deploy %s; or check the effect of that worker's step, and retry the run with --skip " .. attempted.UNKNOWN
 local IS_WAIT, IS_HALT = { sleep = true, wait = true, each = true }, { stuck = true, raised = true }
