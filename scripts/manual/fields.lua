@@ -9,7 +9,7 @@ local M = {}
 local NOTE = "Made by scripts/reference from lua/holt/jobs/fields.lua."
 local IS_ALWAYS_SHOWN = lists.set({ "id", "number", "priority", "attempts" })
 local SHOWN_HELP = { -- Where the sentence of the API says too little.
-  attempts = "Attempts so far.", at = "The time of day that it waits for.", delay = "Seconds that are left of its delay or back-off.",
+  attempts = "Attempts so far.", at = "The time of day that it waits for.", delay = "Seconds that are left of its delay or backoff.",
 }
 local TYPES = { seconds = "number", ["string|table"] = "holt.Queue|string" }
 
@@ -49,7 +49,7 @@ local OPTIONS = [[
 ---@field tracestate string|nil Belongs to `traceparent`.
 ---@field lease number|nil Seconds that are left of its lease.
 ---@field holder string|nil The node that has its lease; after a slash the worker, if that gave a name.
----@field history holt.Attempt[]|nil Its last five attempts, the oldest first, with the one under way.
+---@field history holt.Attempt[]|nil Its last five attempts, the oldest first, with the one in progress.
 ]]
 
 local PRIVATE = [[

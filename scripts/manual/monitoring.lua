@@ -39,7 +39,7 @@ member serves it, since a restart would not help.
 
 A member's dashboard draws one circle for all its clients. A client's dashboard shows its member and the other members, but no objects.]] },
   { "Queues", [[
-- The wait of a job leaves out delays, back-offs and the wait for a key. A job that comes again through `promote` is not counted, and
+- The wait of a job leaves out delays, backoffs and the wait for a key. A job that comes again through `promote` is not counted, and
   neither is a run that a signal wakes. The run time leaves out canceled attempts.
 - A batch counts as one busy worker for each job. Idle workers are the tasks that wait in `work` or `reserve`.
 - Jobs are not *unattended* while a pause, a rate or a limit of their tenant holds them back, or in a queue that contains dead letters.

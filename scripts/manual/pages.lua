@@ -43,21 +43,21 @@ local OPTIONS = "holt.NodeOptions" -- on the page of settings
 -- Variables that are no options. What only holt itself sets, or needs for its own tests, is false.
 local VARIABLES = {
   HOLT_AUDIT = "`on`: audit lines are written at the log level `error` too. `off`: they are never written, as at the test kit's nodes.",
-  HOLT_CONTROL = "The path of the control socket, or `none`, for `holt run` and for verbs that ask a node.",
+  HOLT_CONTROL = "The path of the control socket, or `none`, for `holt run` and for commands that ask a node.",
   HOLT_HTTP_TOKEN = "The bearer token or password for /metrics, /status and the dashboard.",
   HOLT_LOG_FORMAT = "`text`, or `json` for one object a line.",
-  HOLT_COVERAGE = "Set by `holt test --coverage`: the folder in which each process counts the lines that it runs.",
+  HOLT_COVERAGE = "Set by `holt test --coverage`: the directory in which each process counts the lines that it runs.",
   HOLT_PROGRAM = "The program `holt` that the test kit starts.",
   HOLT_SEEDS = "The number of seeds that each `test.sim` runs, except a scenario that has only one. With fewer seeds than its own, "
     .. "its `marks` are not checked.",
   HOLT_SIM_REPEAT = "With `off`, a simulation does not run its first seed twice. A seed that fails is still repeated, and so is every seed "
     .. "with `--strict`.",
   HOLT_SIM_SEED = "The same as `holt test --seed`.",
-  HOLT_TEST_DATA = "Set by the test kit: a data folder that a script or a topology names is replaced by a folder with this prefix.",
+  HOLT_TEST_DATA = "Set by the test kit: a data directory that a script or a topology names is replaced by a directory with this prefix.",
   HOLT_SIM_STRICT = "The value 1 is the same as `holt test --strict`.",
-  HOLT_SOCKETS = "The only folder in which nodes put their control sockets and verbs look for nodes. Only its owner may have the right "
-    .. "to write there. A missing folder is created.",
-  HOLT_TOPOLOGY = "Verbs find only the nodes that were started from this topology file. They ask every node for its file.",
+  HOLT_SOCKETS = "The only directory in which nodes put their control sockets and commands look for nodes. Only its owner may be able "
+    .. "to write there. A missing directory is created.",
+  HOLT_TOPOLOGY = "Commands find only the nodes that were started from this topology file. They ask every node for its file.",
   HOLT_TEST_TIMEOUT = "Seconds that the test kit waits before a spec fails.",
   HOLT_LAUNCHED = false,
   HOLT_TEST_PEDANTIC = "1: specs run in pedantic mode, as with `holt test --pedantic`.",
@@ -85,7 +85,7 @@ local VARIABLES = {
   WATCHDOG_PID = "Set by systemd: the process that must report that it is alive.",
   WATCHDOG_USEC = "Set by systemd: the microseconds between its reports.",
   TZDIR = "The time zone database, for schedules. Default `/usr/share/zoneinfo`.",
-  XDG_RUNTIME_DIR = "Control sockets are in its folder `holt` if it belongs to the user, otherwise in `$TMPDIR/holt-UID`.",
+  XDG_RUNTIME_DIR = "Control sockets are in its directory `holt` if it belongs to the user, otherwise in `$TMPDIR/holt-UID`.",
 }
 
 ---Where a page of `M.all` lies.

@@ -65,7 +65,7 @@ client gets 500 without details.
 
   api = [[
 Manual: [The API for other languages](../use/api.md). See also [statuses, streams and tokens](api.md). A node's `/v1/openapi.json`
-describes each field, and lists the rights of each operation in `x-rights`.
+describes each field, and lists the permissions of each operation in `x-rights`.
 
 The name behind a route is its `operationId`. Except for streams, that is also an `op` of the [control socket](control-socket.md), with all
 fields in the request: `{"op": "map_get", "name": "conf", "key": "mode"}`.]],
@@ -79,8 +79,8 @@ The field `operation` of an [audit line](../run/audit.md) has one of these names
 - Audited if a `holt` command or the header `Holt-Audit: 1` asks for the write: %s.]],
 
   control = [[
-A running node answers the verbs of `holt`, and other programs, at a Unix socket. The socket is in `$XDG_RUNTIME_DIR/holt` or
-`/tmp/holt-UID`, which only the node's user and root can enter. Verbs search both folders. `--control PATH` names another place, where no
+A running node answers the commands of `holt`, and other programs, at a Unix socket. The socket is in `$XDG_RUNTIME_DIR/holt` or
+`/tmp/holt-UID`, which only the node's user and root can enter. Commands search both. `--control PATH` names another path, where no
 other user may be able to replace the socket. A removed socket is created again within two seconds.
 
 Each request and each answer is a JSON object on one line:
@@ -134,5 +134,5 @@ functions, options and events, and marks wrong types. `holt new` writes such a f
 ```
 
 This path is for the Debian package. Replace `/usr` by `/usr/local` for LuaRocks, by `~/.luarocks` for `luarocks --local`, or by your
-`--tree` or `--prefix`. In the sources the folder is `lua/holt/types`. `holt types shop.proto` describes the messages of a schema.]],
+`--tree` or `--prefix`. In the sources the directory is `lua/holt/types`. `holt types shop.proto` describes the messages of a schema.]],
 }

@@ -208,7 +208,7 @@ function M.finished(job, is_done, is_nacked)
   return finished(job, true)
 end
 
----Whether the lease has not expired, and this node has heard of no cancel.
+---Whether the lease has not expired, and this node knows of no cancel.
 ---@return boolean
 function Job:is_held()
   if self.is_over or core.now() >= self.ends then

@@ -80,7 +80,7 @@ function M.lua(code)
   return M.program({ own_lua or "lua5.4", "-e", "pcall(require, 'holt.core')", "-e", code, env = env })
 end
 
----End all programs and nodes that the kit has started, and remove the folder.
+---End all programs and nodes that the kit has started, and remove the directory.
 ---@param opts? { timeout?: number }
 function M.stop_all(opts)
   guard.stop_all(arguments.timeout_option("test.stop_all", opts))

@@ -182,7 +182,7 @@ function Node:relaunch()
   end
 end
 
----Where other nodes dial it.
+---Where other nodes connect to it.
 ---@return string
 function Node:address()
   return self.door and self.door.address or self.listen[1]
@@ -325,7 +325,7 @@ function Node:wait_links(count, opts)
   end)
 end
 
----Run a verb of the program `holt` on this node: `ada:holt("get", "stock", "apple")`.
+---Run a command of the program `holt` on this node: `ada:holt("get", "stock", "apple")`.
 ---@param ... string
 ---@return holt.test.Program
 function Node:holt(verb, ...)

@@ -47,7 +47,7 @@ local UP_RULES = { args = { "list" }, env = { "table" }, options = { "table" }, 
 
 ---@class holt.test.RunOptions
 ---@field name? string Default n1, n2 and so on.
----@field connect? holt.test.Node|holt.test.Node[]|string|string[] Nodes or addresses that it dials.
+---@field connect? holt.test.Node|holt.test.Node[]|string|string[] Nodes or addresses that it connects to.
 ---@field listen? boolean false: the script alone says where the node listens. Its links cannot be cut then.
 ---@field client? boolean It is a client of the cluster whose members `connect` names.
 ---@field args? string[] Arguments of the script.

@@ -77,7 +77,7 @@ function M.ring(names)
   return lists.joined(nodes, clients)
 end
 
----All others dial the first.
+---All others connect to the first.
 ---@param names string[]
 ---@return holt.TopologyNode[]
 function M.star(names)

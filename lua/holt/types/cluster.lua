@@ -9,9 +9,9 @@ local Node = {}
 ---@class holt.ClusterOptions
 ---Nodes with different cluster names stay linked, but do not form a cluster; both sides say so.
 ---@field name? string Default "default".
----@field members? integer The number of new nodes that begin the cluster.
+---@field members? integer The number of new nodes that bootstrap the cluster.
 ---@field join? string|string[] Join the cluster whose members listen at these addresses. Works beside `members` and `connect`.
----A member stands for election after hearing no leader for a random one to two times this many seconds.
+---A member stands for election after no contact with a leader for a random one to two times this many seconds.
 ---@field election_timeout? number Default 0.5.
 ---@field heartbeat? number Seconds between the leader's heartbeats. Default 0.05.
 ---`false`: the member votes but does not stand for election, except to pass on committed entries that only it has. Allowed for at most half
@@ -21,7 +21,7 @@ local Node = {}
 ---it. `true` also gives a vote to a [one-off script](../run/members.md#one-off-scripts).
 ---@field voter? boolean Default true, except for a one-off script.
 ---@field priority? integer 0 to 10: members with the highest number stand for election first. Default 0.
----Entries after which a snapshot replaces the log. Without this option a member with a data folder also waits until its log is as
+---Entries after which a snapshot replaces the log. Without this option a member with a data directory also waits until its log is as
 ---large as its state.
 ---@field snapshot_threshold? integer Default 100000.
 ---The same as the node's option `secret`.
@@ -57,12 +57,12 @@ local Node = {}
 ---@field peers? integer How many other nodes must be linked. A member counts its clients too; a client has one link.
 ---@field timeout? number Default 30.
 
----At a member, wait for a leader; at a client, for a member that serves it; at any other node, for a link to each dialled address. An
----address that was given up (`attempts` of `connect`) gives `unreachable` until it is dialled again or its peer is closed.
----Outside a cluster, a time-out names each address without a link, and why.
+---At a member, wait for a leader; at a client, for a member that serves it; at any other node, for a link to each `connect` address. An
+---address that was given up (`attempts` of `connect`) gives `unreachable` until it is retried or its peer is closed.
+---Outside a cluster, a timeout names each address without a link, and why.
 ---
----With `peers`, wait for links to that many nodes, whichever side dials, and until an event that is emitted next
----[reaches them](../use/events.md#waiting-for-peers). The count replaces the wait for each dialled address.
+---With `peers`, wait for links to that many nodes, whichever side connects, and until an event that is emitted next
+---[reaches them](../use/events.md#waiting-for-peers). The count replaces the wait for each `connect` address.
 ---@param options? holt.ReadyOptions|number
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, unreachable, unsupported, closed
@@ -74,7 +74,7 @@ function Node:ready(options) end
 ---@return holt.Error? err no_quorum, timeout, invalid, closed
 function Node:leave(options) end
 
----Dial members, and join the cluster again.
+---Connect to members, and join the cluster again.
 ---@param addresses string|string[]
 ---@return true|nil ok
 ---@return holt.Error? err bad_address, closed
@@ -154,14 +154,14 @@ function Node:transfer(name, options) end
 ---@return holt.Error? err not_found, invalid, no_quorum, timeout, closed
 function Node:remove_member(name, options) end
 
----Set the quota of the cluster's state, in place of the smallest `max_state_bytes` of the voters. It lasts through restarts.
+---Set the quota of the cluster's state, instead of the smallest `max_state_bytes` of the voters. It lasts through restarts.
 ---@param bytes integer|nil At least 64 KiB; nil restores the default, the smallest `max_state_bytes` of the voters.
 ---@param options? { timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, wrong_version, denied, closed
 function Node:set_quota(bytes, options) end
 
----Lift the hold of `hold_version`: the members agree on the newest version, and the previous release refuses their folders from then on.
+---Lift the hold of `hold_version`: the members agree on the newest version, and the previous release then refuses their data directories.
 ---All members must be connected and upgraded. Without a hold it only waits for that version. See docs/run/upgrade.md.
 ---@param options? { timeout?: number }
 ---@return true|nil ok
@@ -172,7 +172,7 @@ function Node:lift_hold(options) end
 ---@field timeout? number Seconds to wait for all members. Default 60.
 
 ---Take deleted data off the disks: every member writes a new snapshot, and removes its older log and snapshots. The error `timeout` names
----each member that is away or sick; such a member scrubs as soon as it can. See docs/run/workflows.md.
+---each member that is away or unhealthy; such a member scrubs as soon as it can. See docs/run/workflows.md.
 ---@param options? holt.ScrubOptions
 ---@return string[]|nil names Of the members.
 ---@return holt.Error? err no_quorum, timeout, wrong_version, denied, closed
@@ -193,7 +193,7 @@ function Node:queues(options) end
 
 ---@class holt.ObjectOptions
 ---@field kinds? string[] Any other kind gives `wrong_kind`.
----@field default? "map"|"queue"|"record"|"counter"|"emitter" The kind to open if there is no such object, in place of `not_found`.
+---@field default? "map"|"queue"|"record"|"counter"|"emitter" The kind to open if there is no such object, instead of `not_found`.
 ---@field any_codec? boolean Also open an object with a custom codec, whose values then cannot be read or written.
 ---@field linearizable? boolean False: do not ask the other members whether the object is new. Default true.
 ---@field timeout? number
@@ -300,7 +300,7 @@ function Node:txn(body, options) end
 ---@class holt.Office
 local Office = {}
 
----Stop running the function, and cancel a run under way. False if already closed.
+---Stop running the function, and cancel a run in progress. False if already closed.
 ---@return boolean
 function Office:close() end
 
@@ -313,7 +313,7 @@ function Office:close() end
 local Shared = {}
 
 ---Wait until this node has the object's state, and `initial` is written.
----@param options? holt.Timeout Default time-out: the request time-out.
+---@param options? holt.Timeout Default timeout: the request timeout.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, closed
 function Shared:ready(options) end
@@ -398,7 +398,7 @@ function Container:import(given, options) end
 ---@field max_batch_bytes? integer Split calls such as `set_all` into writes of about this size. Default 256 KiB.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
 ---@field ttl? number Seconds until an entry expires, if the write has no `ttl` of its own. Default: never.
----@field offline? boolean At a client, keep a copy in the data folder, and answer local reads from it.
+---@field offline? boolean At a client, keep a copy in the data directory, and answer local reads from it.
 ---@field prefix? string With `offline`: the copy, loops, `size`, listeners and watches have only the keys that begin with it.
 
 ---@class holt.CopyStatus
@@ -758,7 +758,7 @@ function SharedEmitter:has_subscribers(event, options) end
 ---@return table<string, any>? errors By name, the error that a listener there raised or returned; nil if there is none.
 function SharedEmitter:publish(event, ...) end
 
----Send an event to all nodes that listen, without an answer. Returns whether there are any. Waits while 16 MiB are under way to a node.
+---Send an event to all nodes that listen, without an answer. Returns whether there are any. Waits while 16 MiB are in progress to a node.
 ---A node (`err.node`) that takes nothing for a second is skipped, and `dropped` reports its events.
 ---@param event string
 ---@param ... any
@@ -899,7 +899,7 @@ function Txn:remove(object, key) end
 ---@param key any
 function Txn:discard(object, key) end
 
----Iterate over keys and values, or places and items. `prefix`, `after` and `limit` select keys as in `map:pairs`; the transaction then
+---Iterate over keys and values, or positions and items. `prefix`, `after` and `limit` select keys as in `map:pairs`; the transaction then
 ---conflicts only with changes in that range. A queue ignores these options, with a warning.
 ---@param object holt.Map|holt.Record|holt.Queue
 ---@param options? { prefix?: string, after?: any, limit?: integer }

@@ -22,10 +22,10 @@
 ---@field worker_id? string The id that its workers see, if that differs from `id`.
 ---@field idempotency_key? string Of the job of a run.
 ---@field own_attempts? integer The run that owns it allows so many, unless 0.
----@field own_backoff_min? number The first back-off that this run asks for.
+---@field own_backoff_min? number The first backoff that this run asks for.
 ---@field own_backoff_max? number The longest one.
 ---@field own_dead? string Takes its dead letter if the queue names no other.
----@field expires_at? number In place of `expires`: that time of day, as `node:time()` gives it.
+---@field expires_at? number Instead of `expires`: that time of day, as `node:time()` gives it.
 ---@field nonce? string Its `unique_key` derives from it.
 ---@field traceparent? string With `tracestate`, the context of its trace.
 ---@field tracestate? string

@@ -135,8 +135,8 @@ local time = {}
 ---@class holt.TimeFormatOptions
 ---@field digits? integer Digits after the second, 0 to 6, cut and not rounded. Default 3.
 ---@field offset? integer Seconds ahead of UTC, in whole minutes. Default 0.
----@field zone? string In place of `offset`: "utc", "local", or a name such as "Europe/Berlin".
----@field pattern? string In place of RFC 3339: a pattern of `os.date`, such as "%Y-%m". `%Z` is the option `zone`, or else the offset.
+---@field zone? string Instead of `offset`: "utc", "local", or a name such as "Europe/Berlin".
+---@field pattern? string Instead of RFC 3339: a pattern of `os.date`, such as "%Y-%m". `%Z` is the option `zone`, or else the offset.
 
 ---@class holt.TimeAddOptions
 ---@field years? integer

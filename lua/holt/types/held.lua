@@ -21,7 +21,7 @@
 ---@field ends number The `holt.now()` until which the lease is certainly valid.
 local Job = {}
 
----Whether the lease has not expired, and this node has heard of no cancel.
+---Whether the lease has not expired, and this node knows of no cancel.
 ---@return boolean
 function Job:is_held() end
 
@@ -90,7 +90,7 @@ function Job:detach() end
 ---@field node string|nil The member or client that reserved the job.
 ---@field worker string|nil The option `worker` of that reserve.
 ---@field started number Seconds since 1970, plus the time that the cluster has been down since.
----@field duration number Seconds; so far, if it is under way.
+---@field duration number Seconds; so far, if it is in progress.
 ---@field error string|nil The first 200 bytes of why it failed.
 
 ---How a job has ended, from `queue:results`.
@@ -132,7 +132,7 @@ function Job:detach() end
 local Workers = {}
 
 ---Take no further jobs, and wait for the running jobs. False if already closed.
----@param options? { timeout?: number } The jobs go on after a time-out. Default: no limit.
+---@param options? { timeout?: number } The jobs go on after a timeout. Default: no limit.
 ---@return boolean|nil
 ---@return holt.Error? err timeout
 function Workers:close(options) end
@@ -151,7 +151,7 @@ function Workers:pause(seconds) end
 ---@alias holt.LockEvent
 ---| "lost" # (err) The lock is lost, and another node may hold it.
 
----A lock or a place of a semaphore that this node holds.
+---A lock or a permit of a semaphore that this node holds.
 ---@class holt.Lock
 ---@field name string
 ---@field fence integer Rises with each holder. Pass it to writes, so that earlier holders' writes are refused.

@@ -81,7 +81,7 @@ function holt.every(seconds, f) end
 ---become a `gap`. Without this call, the script has started when its top level returns, or after `start_timeout`.
 function holt.started() end
 
----Run `f(reason)` after the script's work under way has ended. The reason is "reload" after a reload, and "stop" at SIGTERM, Ctrl-C, the
+---Run `f(reason)` after the script's work in progress has ended. The reason is "reload" after a reload, and "stop" at SIGTERM, Ctrl-C, the
 ---close of the last node or the program's end. The hook may wait and use the node. The newest hook runs first.
 ---@param f fun(reason: "stop"|"reload")
 function holt.on_stop(f) end
@@ -144,7 +144,7 @@ function holt.exit(code) end
 ---
 ---In plain Lua the host program handles signals. Require holt before any module that saves `coroutine.resume` or `coroutine.wrap`:
 ---otherwise links and heartbeats stand still while the coroutines of that module compute.
----@param options? { timeout?: number } After a time-out, the next `holt.run` continues the work. Stop hooks have their own limit.
+---@param options? { timeout?: number } After a timeout, the next `holt.run` continues the work. Stop hooks have their own limit.
 ---@return true|nil ok
 ---@return holt.Error? err timeout
 function holt.run(options) end
@@ -168,7 +168,7 @@ function holt.run(options) end
 local Task = {}
 
 ---Wait for a task to end. An error that the task raised is returned, with `traceback`.
----@param options? holt.Timeout Default time-out: no limit.
+---@param options? holt.Timeout Default timeout: no limit.
 ---@return true|nil ok
 ---@return any ... Its results; or the error: timeout, canceled.
 function Task:join(options) end
@@ -185,7 +185,7 @@ function Task:status() end
 ---@class holt.Timer
 local Timer = {}
 
----Stop the timer. A run under way continues. False if the timer was already over.
+---Stop the timer. A run in progress continues. False if the timer was already over.
 ---@return boolean
 function Timer:cancel() end
 
@@ -271,7 +271,7 @@ holt.log = log
 ---@field hint? string What to try next, if the message does not say it.
 ---@field node? string The other node that failed.
 ---@field cause? any The underlying error or value.
----@field is_lost? boolean The lease of a job or lock has ended, so a repeat cannot succeed. A mere time-out lacks this field.
+---@field is_lost? boolean The lease of a job or lock has ended, so a repeat cannot succeed. A mere timeout lacks this field.
 ---@field traceback? string Where a task or handler raised it.
 ---@field handler? string In an `error` event: the handler or task that raised it.
 ---@field is_misfit? boolean With `schema`: the message is well formed, but a value does not fit the type of its field.
@@ -377,7 +377,7 @@ holt.json = json
 
 ---@class holt.SchemaOptions
 ---@field name? string Name of a text, for messages. Default "schema.proto".
----@field folders? string[] Look for imports here too, after the folder of the file and before the folders above it.
+---@field folders? string[] Look for imports here too, after the directory of the file and before the directories above it.
 ---@field files? table<string, string> Texts by name: imports are looked for here first.
 
 ---A message type of a schema. Call its functions with a dot. Fields have these values in Lua:

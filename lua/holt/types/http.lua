@@ -78,7 +78,7 @@ local Response = {}
 function Response:json() end
 
 ---The next piece of a streamed body, or nil at its end.
----@param options? { timeout?: number } Default: that of the request. A time-out closes the response.
+---@param options? { timeout?: number } Default: that of the request. A timeout closes the response.
 ---@return string|nil piece
 ---@return holt.Error? err timeout, connection_reset, closed
 function Response:read(options) end
@@ -100,7 +100,7 @@ function Response:close() end
 ---@field origins? string[] Other sites whose pages may use WebSockets and server-sent events, such as "https://example.org"; "*": all.
 ---@field links? boolean|string Take [links of other nodes](../use/transports.md#through-https) at `/holt`, or at this path. The node needs keys.
 ---@field trusted_proxies? string[] Addresses or networks whose `X-Forwarded-For` names the origin of links, besides this machine.
----Connections with a request under way. Beyond that, the oldest incomplete request is closed, or else the answer is 503. Default 1024.
+---Connections with a request in progress. Beyond that, the oldest incomplete request is closed, or else the answer is 503. Default 1024.
 ---@field max_connections? integer
 ---Long polls, server-sent events and WebSockets; more get 503 and `Retry-After`. Default 10000, or `max_connections` if that is more.
 ---@field max_waiting? integer
@@ -169,8 +169,8 @@ function Web:any(path, handler) end
 ---@return holt.Web self
 function Web:before(f) end
 
----Serve the files of a folder below a path, with `index.html`, ETags and ranges. It serves no name that begins with a dot, except
----`.well-known`, and follows no link out of the folder. The folder itself may be a symbolic link that each deploy changes.
+---Serve the files of a directory below a path, with `index.html`, ETags and ranges. It serves no name that begins with a dot, except
+---`.well-known`, and follows no link out of the directory. The directory itself may be a symbolic link that each deploy changes.
 ---@param path string
 ---@param folder string
 ---@return holt.Web self
@@ -190,8 +190,8 @@ function Web:websocket(path, handler, options) end
 ---@return holt.Web self
 function Web:events(path, handler) end
 
----Take no more connections, and wait up to the node's `drain_timeout` for requests under way.
----@param options? { timeout?: number } In place of `drain_timeout`. Requests that take longer are canceled.
+---Take no more connections, and wait up to the node's `drain_timeout` for requests in progress.
+---@param options? { timeout?: number } Instead of `drain_timeout`. Requests that take longer are canceled.
 function Web:close(options) end
 
 ---What the handler of a route gets.

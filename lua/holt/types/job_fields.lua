@@ -56,7 +56,7 @@
 ---@field delay? number Seconds until the job is due.
 ---@field at? number Run the job at this time of day, as `node:time()` gives it. Ignored with `delay`.
 ---@field expires? number Seconds from the put after which no attempt begins. The job has then failed.
----@field expires_at? number In place of `expires`: that time of day, as `node:time()` gives it.
+---@field expires_at? number Instead of `expires`: that time of day, as `node:time()` gives it.
 
 ---A job as `queue:get` and `queue:jobs` show it.
 ---@class holt.JobInfo
@@ -68,7 +68,7 @@
 ---@field id string The id that it was put with, else its number.
 ---@field tenant string|nil
 ---@field reply string|nil The queue that its end is reported to.
----@field delay number|nil Seconds that are left of its delay or back-off.
+---@field delay number|nil Seconds that are left of its delay or backoff.
 ---@field at number|nil The time of day that it waits for.
 ---@field number integer Its number in its queue.
 ---@field attempts integer Attempts so far.

@@ -98,7 +98,7 @@ function Queue:options(options) end
 function Queue:configure(changes, options) end
 
 ---@class holt.PauseOptions: holt.WriteOptions
----@field seconds? number The length of the pause. It never shortens a pause under way.
+---@field seconds? number The length of the pause. It never shortens a pause in progress.
 ---@field tenant? string Pause only the jobs of this tenant.
 
 ---Stop all reserving of jobs until `resume`, or for `seconds`.
@@ -121,7 +121,7 @@ function Queue:resume(options) end
 function Queue:retry(options) end
 
 ---@class holt.JobReadOptions: holt.ReadOptions
----@field or_bytes? boolean A body that cannot be decoded is given as its bytes, in place of the error `codec`.
+---@field or_bytes? boolean A body that cannot be decoded is given as its bytes, instead of the error `codec`.
 
 ---@class holt.JobListOptions: holt.JobReadOptions
 ---@field state? holt.JobState|"failing"
@@ -207,7 +207,7 @@ function Queue:results(ids, options) end
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version, fenced
 function Queue:cancel(id, options) end
 
----End the delay or back-off of a job; it stays behind earlier jobs of its key. False if there is no such job, or it has no delay.
+---End the delay or backoff of a job; it stays behind earlier jobs of its key. False if there is no such job, or it has no delay.
 ---@param id string|integer
 ---@param options? { timeout?: number, fence?: integer }
 ---@return boolean|nil promoted

@@ -2,26 +2,26 @@
 -- luacheck: ignore 241
 -- Journals. See docs/use/journal.md.
 
----Options of `node:journal`. Each holder chooses its own.
+---Options of `node:journal`. Each replica chooses its own.
 ---@class holt.JournalOptions
 ---@field schema? string|holt.Schema The text of a .proto file, its path, or a schema. Kept with the journal: the next start needs none.
 ---Without a schema: how messages become bytes, if they have no codec of their own.
 ---@field codec? "json"|"msgpack"|"raw"|holt.CustomCodec Default "raw".
 ---@field authors? string[] Take only entries of this node and of these: names of nodes (with keys), or `log.id`s. Default: all.
 ---@field timeout? number Seconds that this call waits for a compaction, a stalled disk, or another program's lock.
----@field fetch? boolean `false`: send entries to other holders, and receive none. Default true.
+---@field fetch? boolean `false`: send entries to other replicas, and receive none. Default true.
 ---Drop the oldest entries beyond this age in seconds, count or size. With `confirmed_by`, drop only entries that these nodes have.
 ---`confirmed_by = { majority = true }` stands for a majority of the cluster's voters.
 ---@field keep? { time?: number, entries?: integer, bytes?: integer, confirmed_by?: string|string[]|{ majority: boolean } }
 ---The largest entry that this node emits, including up to 5 KiB of metadata. At most 4 MiB.
 ---@field max_entry_bytes? integer Default 1 MiB.
 ---@field announce? boolean Write an entry `EventPeer` that says where this node listens. Default true.
----@field redial? boolean At the start, dial the nodes that this node was linked to before. Default true.
+---@field redial? boolean At the start, connect to the nodes that this node was linked to before. Default true.
 
 ---@class holt.EmitOptions
 ---@field key? string What the entry is about, such as `"order-17"`: 1 to 255 bytes. `log:read` finds its entries by an index.
 ---@field raw? boolean The message is bytes, as `log:read { raw = true }` gives them. The schema may lack its name.
----@field holders? integer Wait until this many other holders have the entry on their disks.
+---@field holders? integer Wait until this many other replicas have the entry on their disks.
 ---@field majority? boolean Wait until a majority of the cluster's voters has the entry on disk.
 ---@field timeout? number Seconds to wait for them. Default: the option `request_timeout` of the node.
 
@@ -38,7 +38,7 @@
 
 ---@class holt.HandlerOptions
 ---@field cursor? string Continue where the cursor of this name is. It moves when the handler has returned.
----@field group? string Run on one member of the cluster at a time, and keep the place in the cluster. Not with `cursor`.
+---@field group? string Run on one member of the cluster at a time, and keep the offset in the cluster. Not with `cursor`.
 ---@field from? "start"|"now"|string|integer|table Where a new cursor or group begins. Default "start"; "now" without cursor or group.
 ---@field key? string Only entries with this key.
 ---@field batch? integer Call `f(messages, entries)` with two lists of up to this many entries, at most 1,000.
@@ -52,7 +52,7 @@
 ---@field author string
 ---@field sequence integer
 ---@field hash string
----@field holder string The id of the author's data folder (`log.id`).
+---@field holder string The id of the author's data directory (`log.id`).
 ---@field node string Name of the author's node.
 ---@field horizon integer Entries up to this number are gone; 0: none.
 ---@field forked boolean The author wrote two entries of one number. `sequence` and `hash` are of the longest branch.
@@ -71,7 +71,7 @@
 ---@field first integer Position of the oldest entry.
 ---@field next integer Position of the next entry.
 ---@field entries integer Your kept events and holt's own entries: openings, announcements and records of `keep`. Keys do not count.
----@field bytes integer On the disk, of all journals of the data folder.
+---@field bytes integer On the disk, of all journals of the data directory.
 ---@field bytes_free integer The unused part, which `log:compact()` returns to the disk.
 ---@field emitted integer This and the following counters begin at the node's start.
 ---@field received integer
@@ -84,10 +84,10 @@
 ---@field damaged integer Entries found damaged.
 ---@field stalls? holt.JournalStall[] Only while a cursor or group waits at an entry.
 ---@field commits integer
----@field unshared integer Kept entries that this node has emitted, at any start, and that no other holder has confirmed.
----@field dropped_unshared integer Entries of this node that `keep` dropped before another holder had confirmed them.
+---@field unshared integer Kept entries that this node has emitted, at any start, and that no other replica has confirmed.
+---@field dropped_unshared integer Entries of this node that `keep` dropped before another replica had confirmed them.
 ---@field holders integer Currently linked.
----@field holders_in_step integer Linked holders that have all of this holder's entries. They may have more.
+---@field holders_in_step integer Linked replicas that have all of this replica's entries. They may have more.
 ---@field authors integer
 ---@field majority_problem? string Why `keep` or an emit waits for a majority of the voters.
 ---@field disk_full boolean
@@ -99,7 +99,7 @@
 ---@class holt.Log
 ---@field name string
 ---@field node holt.Node
----@field id string Names the data folder among all holders.
+---@field id string Names the data directory among all replicas.
 ---@field events holt.JournalEvents
 ---@field closed boolean
 local Log = {}
@@ -111,9 +111,9 @@ local Log = {}
 ---| "skipped" # (entry, err) A handler or reader with a cursor or group gave up this entry and continues.
 ---| "refused" # (node, err) Entries from this neighbour were forged, altered or malformed.
 ---| "forked" # (author, sequence, proof) An author wrote two entries of one number. Both are kept.
----| "truncated" # (author, sequence) Entries of this author up to this number are not kept any more, here or at the holders.
+---| "truncated" # (author, sequence) Entries of this author up to this number are not kept any more, here or at the replicas.
 ---| "gap" # (gap) Unread entries are gone: positions `{ cursor, from, to }`, or `{ group, author, node, sequence, count, may_be_more }`.
----| "damaged" # (position) An entry is damaged on the disk. Linked holders give it back.
+---| "damaged" # (position) An entry is damaged on the disk. Linked replicas give it back.
 ---| "mended" # (position) A damaged entry is repaired.
 ---| "synced" # (node) This neighbour has all entries that are here.
 ---| "disk_error" # (err) The disk is full or damaged, or another program holds the write lock.
@@ -130,7 +130,7 @@ local JournalEvents = {}
 function JournalEvents:on(name, f) end
 
 ---Write an entry. Returns its hash when it is on the disk. After an error with `err.hash` the entry is on this disk, but too few other
----holders have it. With `err.may_have_run` and no `err.hash`, its outcome is unknown.
+---replicas have it. With `err.may_have_run` and no `err.hash`, its outcome is unknown.
 ---@param name string The name of the message.
 ---@param message any
 ---@param options? holt.EmitOptions
@@ -184,7 +184,7 @@ function Log:cursor(name, where) end
 ---@return holt.Error? err not_found, closed
 function Log:skip(position) end
 
----Remove the place of a group, after its handler is removed at every node. A later group of that name handles all entries again.
+---Remove the offset of a group, after its handler is removed at every node. A later group of that name handles all entries again.
 ---@param name string The message, as in `log:on`.
 ---@param options { group: string, key?: string, timeout?: number }
 ---@return boolean|nil was_there
@@ -198,7 +198,7 @@ function Log:drop_place(name, options) end
 ---@return holt.Log self
 function Log:register_codec(name, codec, options) end
 
----The newest entry of each author. Two holders with equal heads have the same entries.
+---The newest entry of each author. Two replicas with equal heads have the same entries.
 ---@return holt.Head[]|nil heads
 ---@return holt.Error? err closed
 function Log:heads() end
@@ -226,11 +226,11 @@ function Log:compact(options) end
 ---@return holt.Error? err closed
 function Log:ready(options) end
 
----The addresses that are dialled at each start, because this node was linked to them once.
+---The addresses that it connects to at each start, because this node was linked to them once.
 ---@return string[] addresses
 function Log:known_peers() end
 
----Wait until emitted entries are on the disk, and close the journal. Its neighbours stop counting this node as a holder.
+---Wait until emitted entries are on the disk, and close the journal. Its neighbours stop counting this node as a replica.
 ---False if already closed.
 ---@param options? { timeout?: number }
 ---@return boolean|nil
@@ -243,7 +243,7 @@ function Log:close(options) end
 local Reader = {}
 
 ---The next entry; nil at the end. With `follow` it waits.
----@param options? { timeout?: number } The reader stays open after a time-out. Default: no limit.
+---@param options? { timeout?: number } The reader stays open after a timeout. Default: no limit.
 ---@return holt.Entry|nil entry
 ---@return holt.Error? err timeout
 function Reader:next(options) end
@@ -260,11 +260,11 @@ function Reader:close() end
 ---@field key? string As given to `emit`.
 ---@field author string Names one start of a node.
 ---@field sequence integer Counts the entries of the author, including its opening entry and keys.
----@field holder string The id of the author's data folder (`log.id`).
----@field node string Name of the author's node. It ends in `?` if it is unproven and belongs to another data folder.
+---@field holder string The id of the author's data directory (`log.id`).
+---@field node string Name of the author's node. It ends in `?` if it is unproven and belongs to another data directory.
 ---@field proven boolean A certificate of the cluster's authority vouches for `node`.
 ---@field time number Seconds since 1970, by the author's clock.
----@field position integer Place in this holder's journal; other holders have another order.
+---@field position integer Position in this replica's journal; other replicas have another order.
 ---@field fence? integer In a handler with `group`: the fence of the group's lock.
 local Entry = {}
 

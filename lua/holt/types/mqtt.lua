@@ -50,7 +50,7 @@ local Mqtt = {}
 function Mqtt:publish(topic, payload, options) end
 
 ---Wait until the buffer is empty.
----@param options? holt.Timeout Default time-out: the client's.
+---@param options? holt.Timeout Default timeout: the client's.
 ---@return true|nil ok
 ---@return holt.Error? err timeout
 function Mqtt:flush(options) end
@@ -101,7 +101,7 @@ function MqttSubscription:close() end
 ---@field retain? boolean MQTT only: the broker retains what is exported. Default false.
 ---@field import_requests? string|table NATS only: its requests that become calls; patterns as for `import`.
 ---@field export_requests? string|table NATS only: subjects, without wildcards, whose calls become its requests.
----@field concurrency? integer NATS only: requests under way for each pattern or subject. Default 256.
+---@field concurrency? integer NATS only: requests in progress for each pattern or subject. Default 256.
 
 ---Carry messages between a broker's topics and subjects.
 ---@param client table From `holt.mqtt` or `holt.nats`.

@@ -43,7 +43,7 @@ function holt.nats(url, options) end
 ---@class holt.NatsFeedOptions
 ---@field stream string The name of a stream that exists.
 ---@field subject string|fun(entry: holt.Entry): string A text gets a dot and the entry's name. A function gets the payload as bytes.
----@field cursor? string The journal's cursor that keeps its place. Default "nats." and the stream's name.
+---@field cursor? string The journal's cursor that keeps its position. Default "nats." and the stream's name.
 ---@field from? "start"|"now"|string|integer|table Where a new cursor begins. Default "start".
 ---@field filter? string|string[] Only messages of these names. Default: all but `EventPeer`.
 ---@field window? integer Entries on the way at most; to a replicated stream, one. Default 256.
@@ -89,7 +89,7 @@ function Nats:subscribe(pattern, f, options) end
 
 ---Wait until the server has received all messages and subscriptions of this client. It may also return a connection error.
 ---`unknown` means that a connection broke with messages since the last flush.
----@param options? holt.Timeout Default time-out: the client's.
+---@param options? holt.Timeout Default timeout: the client's.
 ---@return true|nil ok
 ---@return holt.Error? err unknown, permission, limit, timeout, closed
 function Nats:flush(options) end

@@ -16,7 +16,7 @@ local net = {}
 ---@class holt.TlsOptions
 ---@field authority? string A PEM file with the only authorities to trust.
 ---@field keys? string A PEM file with the client's certificate, followed by its private key.
----@field name? string The name that the client sends (SNI) and that the certificate must have, in place of the host name.
+---@field name? string The name that the client sends (SNI) and that the certificate must have, instead of the host name.
 ---@field verify? boolean `false` accepts any certificate.
 
 ---@class holt.ConnectOptions
@@ -38,7 +38,7 @@ function net.connect(address, options) end
 ---first read that its certificate was refused.
 ---@class holt.ServerTls
 ---@field keys? string Its certificate, intermediate certificates and private key.
----@field certificate? string With `key`, in the place of `keys`.
+---@field certificate? string With `key`, instead of `keys`.
 ---@field key? string The private key of `certificate`. Both may name the same file.
 ---@field authority? string Clients must show a certificate of one of these authorities.
 
@@ -136,7 +136,7 @@ function Connection:read_all(options) end
 ---@return fun(): string|nil
 function Connection:lines(options) end
 
----Send bytes, and wait until the system has taken them. A time-out resets the connection. Writes of several tasks are not interleaved.
+---Send bytes, and wait until the system has taken them. A timeout resets the connection. Writes of several tasks are not interleaved.
 ---@param bytes string
 ---@param options? holt.Timeout
 ---@return true|nil ok

@@ -16,11 +16,11 @@
 ---@field advertise? string|string[] Default: where it listens; for all interfaces (0.0.0.0) the local address of a link.
 ---@field channel? string Only nodes of the same channel link with each other. Default "holt".
 ---@field insecure? boolean Listen outside this machine without encryption.
----Use TLS over TCP, with this PEM file: the node's certificate and private key, and the certificate of its authority. Or a folder that
+---Use TLS over TCP, with this PEM file: the node's certificate and private key, and the certificate of its authority. Or a directory that
 ---has them as `tls.crt`, `tls.key` and `ca.crt`. New keys apply to new connections; a link stays unless its certificate is revoked or its
 ---authority is removed. If the new certificate has other rules, the node's links reconnect, and a client may move to another member.
 ---@field keys? string
----@field admin? string|string[] With `keys`: the certificates that may use the remote verbs at this node: docs/run/remote.md.
+---@field admin? string|string[] With `keys`: the certificates that may use the remote commands at this node: docs/run/remote.md.
 ---@field accept_plain? boolean With `keys`: also link without TLS to nodes that have no keys, while nodes change over.
 ---How bytes travel. With "unix" addresses are paths of sockets; "memory" joins nodes of one process; a table is a transport of your own.
 ---@field transport? "tcp"|"tls"|"unix"|"memory"|holt.Transport Default "tcp", with `keys` "tls".
@@ -33,7 +33,7 @@
 ---How the events of this node cross a graph with loops: by one way to each listener, or by every way, so that a dead link delays nothing.
 ---@field routing? "tree"|"flood" Default "tree".
 ---@field max_peers? integer Links that are up, without clients. Default 1000.
----Absent peers that dialled this node, for which events are kept.
+---Absent peers that connected to this node, for which events are kept.
 ---@field max_away? integer Default 1000.
 ---Clients that are linked to this member.
 ---@field max_clients? integer Default 10000.
@@ -42,7 +42,7 @@
 ---@field max_requests? integer Default 100000.
 ---@field max_subscriptions? integer Handlers of events, and listeners and watches of shared objects. Default 100000.
 ---@field max_services? integer Subjects that the node serves. Default 4096.
----Running tasks and timers of the process; separately, running handlers of events. Of several nodes in one process the smallest value
+---Running tasks and timers of the process; separately, running handlers of events. Of several nodes in a process the smallest value
 ---counts.
 ---@field max_tasks? integer Default 250000.
 ---Shared objects of the cluster, with held locks. Give all members the same value.
@@ -56,32 +56,32 @@
 ---@field handshake_rate? integer New connections in a second; at a member 4000 unless set. Default 1000.
 ---@field handshake_rate_per_host? integer New connections in a second from one address; at a member 2000 unless set. Default 500.
 ---@field flood_rate? integer Frames a second that are read from a peer if they carry nothing or ignore flow control. Default 2000.
----@field handshake_timeout? number The time that a dialling node has for the handshake; at most `timeout`. Default 10.
+---@field handshake_timeout? number The time that a connecting node has for the handshake; at most `timeout`. Default 10.
 ---Bytes that all links hold together. At least four times `frame_max`, and by default at least four times `buffer_bytes`.
 ---@field max_link_memory? integer Default 256 MiB.
 ---@field frame_max? integer Bytes of the largest event or message that is accepted. Default 8 MiB.
----@field backoff_min? number First wait before an address is dialled again; it doubles each time. Default 0.1.
+---@field backoff_min? number First wait before reconnecting to an address; it doubles each time. Default 0.1.
 ---@field backoff_max? number Longest such wait; up to 20 times as long while keys stay refused. Default 30.
 ---How long after `holt.node` the script counts as started at the latest. Until it has started, the events that other nodes kept for this
 ---one wait for their handlers.
 ---@field start_timeout? number Default 10.
----How long a stop or `node:close` waits for work under way, for acknowledgements, and for peers that are being dialled or briefly away.
+---How long a stop or `node:close` waits for work in progress, for acknowledgements, and for peers that are connecting or briefly away.
 ---@field drain_timeout? number Each later step of the stop still gets a second: docs/run/reload.md. Default 5.
----Warn, and report `slow_handler`, if Lua code holds the loop this long; 0: never. Of several nodes in one process the smallest value
+---Warn, and report `slow_handler`, if Lua code blocks the event loop this long; 0: never. Of several nodes in a process the smallest value
 ---counts.
 ---@field handler_warning? number Default 0.1.
----@field request_timeout? number The default time-out of `node:call` and of shared objects. Default 5.
+---@field request_timeout? number The default timeout of `node:call` and of shared objects. Default 5.
 ---@field schema? holt.Schema|string For the codec "protobuf": a schema, the text of a .proto file, or its path.
 ---How values become bytes: "msgpack", "json", "raw", "protobuf", a name from `codecs`, or functions of your own.
 ---@field codec? string|holt.CustomCodec Default "msgpack".
----@field codecs? table<string, holt.CustomCodec> Codecs of your own, by name. Each node that hears their events needs them.
+---@field codecs? table<string, holt.CustomCodec> Codecs of your own, by name. Each node that receives their events needs them.
 ---@field subjects? table<string, string> Codecs of emitted events, by pattern: `{ ["sensor.>"] = "raw" }`.
 ---A text of at least 16 bytes that each neighbour must know. Prefer `--secret-file`.
 ---@field secret? string
 ---@field cluster? holt.ClusterOptions Share objects with other nodes: docs/use/cluster.md.
 ---@field client? boolean Be a client, whatever `cluster` says; its options for members are dropped. It is meant for `--client`.
----@field join_only? boolean Never begin a cluster, whatever `cluster.members` says. It is meant for `--join-only`.
----Keep the cluster at its version, and the data folder in its format, so that the previous release can take over again. The hold lasts
+---@field join_only? boolean Never bootstrap a cluster, whatever `cluster.members` says. It is meant for `--join-only`.
+---Keep the cluster at its version, and the data directory in its format, so that the previous release can take over again. The hold lasts
 ---until `node:lift_hold`. See docs/run/upgrade.md.
 ---@field hold_version? boolean
 ---@field cluster_name? string Replaces the name in `cluster`. A client with neither takes the cluster that it meets.
@@ -96,7 +96,7 @@
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field dashboard_actions? boolean Let [the dashboard](../run/dashboard.md#actions) steer runs and jobs. Needs `api_tokens`.
 ---@field trace? boolean Keep the latest 32,768 steps of events (4 MB), for `holt why`.
----@field data? string Folder for what has to survive the process: the cluster's state, journals. Default: memory only.
+---@field data? string Directory for what has to survive the process: the cluster's state, journals. Default: memory only.
 ---@field log_level? "trace"|"debug"|"info"|"warn"|"error"|"silent" The lowest level that the process logs. Default "warn".
 ---@field app_data? table Any table of yours, available as `node.app_data`.
 
@@ -109,9 +109,9 @@
 ---@field events holt.NodeEvents Events about this node.
 local Node = {}
 
----Wait until this node and all connected nodes know each other's subscriptions. It waits neither for events under way nor for
+---Wait until this node and all connected nodes know each other's subscriptions. It waits neither for events in progress nor for
 ---nodes that are away.
----@param options? holt.Timeout Default time-out: `request_timeout`.
+---@param options? holt.Timeout Default timeout: `request_timeout`.
 ---@return true|nil ok
 ---@return holt.Error? err timeout, closed
 function Node:flush(options) end
@@ -120,8 +120,8 @@ function Node:flush(options) end
 ---a linked peer is busy, or such a handler. If one (`err.node`) takes nothing for a second, the error is `stalled`, and the others got the
 ---event.
 ---
----A node without a link, and without an absent peer for which it keeps events, discards an event that none of its own handlers hears, and
----counts it in `stats().no_peer`. If the node listens or dials, it also reports `dropped`, and warns at most once a minute. What a handler
+---A node without a link, and without an absent peer for which it keeps events, discards an event that none of its handlers receives, and
+---counts it in `stats().no_peer`. A node that listens or connects also reports `dropped`, and warns at most once a minute. What a handler
 ---of that `dropped` raises is only logged at the level `info`.
 ---@param subject string Words joined by dots: "order.new".
 ---@param ... any What the handlers get; nil is kept.
@@ -206,7 +206,7 @@ function Node:listen(address) end
 ---@return holt.Error? err bad_address, closed
 function Node:connect(address, options) end
 
----Close all links, and dial none of these addresses again. The node still listens.
+---Close all links, and connect to none of these addresses again. The node still listens.
 ---@return true|nil ok
 ---@return holt.Error? err closed
 function Node:disconnect() end
@@ -232,7 +232,7 @@ function Node:journal(name, options) end
 ---@return boolean
 function Node:is_open() end
 
----All peers, also those that are being dialled.
+---All peers, also those that are being connected to.
 ---@return holt.Peer[]
 function Node:peers() end
 
@@ -261,11 +261,11 @@ function Node:settings() end
 ---@alias holt.NodeEvent
 ---| "listening" # (address) The node accepts links at this address.
 ---| "peer_connected" # (peer) A link is up.
----| "peer_disconnected" # (peer, err) A link is down. An address that this node dials is dialled again.
+---| "peer_disconnected" # (peer, err) A link is down. This node reconnects if it made the connection.
 ---| "gap" # (origin, missed) Events of the node `origin` never arrived here or at a group, or found no handler at a start.
 ---| "dropped" # (peer, count, err) Events were given up. `peer` is nil only for `no_peer`; `peer.name` is nil until the peer has answered.
 ---| "error" # (err) A handler or task raised an error, or another node was refused. If nothing listens, it is logged.
----| "slow_handler" # (where, seconds) Lua code held the loop longer than `handler_warning`.
+---| "slow_handler" # (where, seconds) Lua code blocked the event loop longer than `handler_warning`.
 ---| "closed" # () The node is closed.
 ---| "joined" # () This node is a member.
 ---| "left" # () This node has left by `node:leave`.
@@ -286,7 +286,7 @@ function Node:settings() end
 ---| "quorum_regained" # () A majority is in touch again.
 ---| "snapshot" # (index) The log up to this index was replaced by a snapshot.
 ---| "conf_changed" # () The members or their votes have changed.
----| "disk_error" # (err) The data folder cannot be written, or is damaged.
+---| "disk_error" # (err) The data directory cannot be written, or is damaged.
 ---| "changes_missed" # (object, missed) Listeners of a shared object were too slow, and missed changes.
 
 ---`node.events`. The events from `joined` on occur only in a cluster.
@@ -322,11 +322,11 @@ local Service = {}
 ---@return boolean
 function Service:close() end
 
----A node that this node is linked to, or dials.
+---A node that this node is linked to, or connects to.
 ---@class holt.Peer
 ---@field name string|nil Known from `peerid` on.
 ---@field id string|nil Known from `peerid` on.
----@field address string The address that this node dials; "" if the other side dialled. At a client it changes with each move.
+---@field address string The address that this node connects to; "" if the other side connected. At a client it changes with each move.
 ---@field is_client boolean Whether the other node is a client of this member.
 ---@field node holt.Node
 ---@field events holt.Emitter The same events as `peer:on`.
@@ -339,11 +339,11 @@ local Peer = {}
 ---| "initialized" # () The link is up.
 ---| "acknowledge" # (sequence) The other node has all events up to this number.
 ---| "disconnect" # (err) The connection is closed.
----| "backoff" # (attempt, delay, err) Dialling failed; the next attempt begins in `delay` seconds.
+---| "backoff" # (attempt, delay, err) Connecting failed; the next attempt begins in `delay` seconds.
 ---| "reconnect" # (attempt, delay) The next attempt begins.
 ---| "gap" # (missed) Events of this peer never arrived.
 ---| "dropped" # (count, err) Events for this peer were given up.
----| "close" # () The peer is closed, and dialled no more.
+---| "close" # () The peer is closed, and does not reconnect.
 
 ---Run `f` at each such event.
 ---@param name holt.PeerEvent
@@ -363,7 +363,7 @@ function Peer:once(name, f) end
 ---@return boolean found
 function Peer:off(name, f) end
 
----Close the link, stop dialling, and drop the peer's kept events. False if already closed.
+---Close the link, stop reconnecting, and drop the peer's kept events. False if already closed.
 ---@return boolean
 function Peer:close() end
 

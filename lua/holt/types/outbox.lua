@@ -38,7 +38,7 @@ local Outbox = {}
 
 ---Create the table and its functions, as the SQL of `holt outbox sql` does. It is safe to call at each start, on each node.
 ---If nothing is missing, it needs only the permissions of the relay.
----@param options? { timeout?: number } Default time-out: the client's.
+---@param options? { timeout?: number } Default timeout: the client's.
 ---@return true|nil ok
 ---@return holt.Error? err unknown, timeout, remote_error, permission, closed
 function Outbox:install(options) end

@@ -9,9 +9,9 @@ local holt = {}
 ---`postgres://user@host:5432/database?sslmode=require`, or libpq's `host=… dbname=…`. Its `connect_timeout` defaults to 10 seconds,
 ---or 3 with several hosts.
 ---@field url? string Default: the `PG…` variables.
----@field user? string In place of the URL's.
+---@field user? string Instead of the URL's.
 ---@field password? { file?: string, env?: string } The file or environment variable with the password; each connection reads it again.
----@field tls? boolean|holt.TlsOptions In place of the URL's `sslmode`.
+---@field tls? boolean|holt.TlsOptions Instead of the URL's `sslmode`.
 ---@field timeout? number Seconds for one statement, with its wait for a connection. Default 10.
 ---@field name? string Its label on /metrics. Default: host, port and database.
 ---@field pool? integer The most connections for statements. Default 10.
@@ -37,7 +37,7 @@ function holt.postgres(url, options) end
 ---@class holt.PostgresTransactionOptions
 ---@field isolation? "read committed"|"repeatable read"|"serializable" Default: the server's.
 ---@field read_only? boolean The server refuses writes.
----@field timeout? number Seconds for the whole transaction; each statement also keeps its own time-out. Default: no limit.
+---@field timeout? number Seconds for the whole transaction; each statement also keeps its own timeout. Default: no limit.
 
 ---@class holt.PostgresSessionOptions
 ---@field timeout? number Seconds to wait for a connection. Default: the client's.

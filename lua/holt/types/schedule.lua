@@ -33,6 +33,6 @@ local Schedule = {}
 ---@return integer
 function Schedule:next() end
 
----Stop the schedule at this node. A run under way continues. False if already closed.
+---Stop the schedule at this node. A run in progress continues. False if already closed.
 ---@return boolean
 function Schedule:close() end

@@ -7,17 +7,17 @@
 ---@field script? string Path of the Lua file that the nodes run.
 ---@field nodes? integer|table A count up to 100 (n1, n2, …) or names, all linked; or nodes as in a topology file. Default 3.
 ---@field clients? integer The number of additional clients (c1, c2, …), up to 100. They run `script` too.
----@field topology? string Path of a topology file, in place of `script` and `nodes`.
+---@field topology? string Path of a topology file, instead of `script` and `nodes`.
 ---@field args? string[] Arguments of the script.
 ---@field env? table<string, string> All that `os.getenv` finds.
 ---@field options? holt.NodeOptions Win over those of the script.
----@field data? boolean Whether each node gets a data folder. Default true.
+---@field data? boolean Whether each node gets a data directory. Default true.
 ---@field listen? boolean false: the script alone names and links its nodes.
 ---@field seeds? integer Number of runs. Default 20; with `seed`, 1.
 ---@field seed? integer The first seed. Default 1.
 ---"none", "network" (cut, delay, drop), "deploy" (stop, reload, bad_reload), "all" (also crash, pause, skew), "throttle" (not part
 ---of "all"); or a list of these, with the mean seconds between two faults: `{ "cut", "deploy", every = 5 }`. `every` defaults to 2.
----"outside" (slow, unreachable, lost_request, lost_answer) strikes stand-ins, and is part of "network" and "all".
+---"outside" (slow, unreachable, lost_request, lost_answer) strikes fakes, and is part of "network" and "all".
 ---@field faults? string|table Default "none".
 ---"none", "members" (add, remove, replace), "disk" (slow_disk, hung_disk), "all" (also deploy, rollback, away, clock), "stranger" and
 ---"one_off" (not part of "all"); or a list of these. `every` scales the time between two changes: `{ "members", "clock", every = 5 }`.
@@ -45,7 +45,7 @@
 ---@field warning? string What kept a long wait from skipping quiet time. It is also printed at once.
 ---@field failure? { seed?: integer, message: string, faults?: integer, story?: string[], text: string } The first failure, shrunk.
 
----The `s` of a scenario. A node is given by its name, or by its place in `nodes`. Times are seconds.
+---The `s` of a scenario. A node is given by its name, or by its index in `nodes`. Times are seconds.
 ---
 ---With `holt.net`, simulated nodes reach each other as `NAME:PORT`, under the faults of the seed. A Unix socket stays within its node. TLS
 ---reads no file and gives no names, and there are no keep-alive probes. A cut loses all datagrams, and a delay reorders them. For five
@@ -121,7 +121,7 @@ function Scenario:output(node) end
 ---@return integer? code
 function Scenario:state(node) end
 
----Where other nodes dial it.
+---Where other nodes connect to it.
 ---@param node string|integer
 ---@return string
 function Scenario:address(node) end
@@ -134,20 +134,20 @@ function Scenario:always(name, predicate) end
 ---Fail unless the predicate is true once in that time. Does not wait.
 ---@param name string
 ---@param predicate fun(): any, string?
----@param options? holt.Timeout Default time-out: 120.
+---@param options? holt.Timeout Default timeout: 120.
 function Scenario:eventually(name, predicate, options) end
 
 ---Like `eventually`, but waits, and returns the predicate's result.
 ---@param name string
 ---@param predicate fun(): any, string?
----@param options? holt.Timeout Default time-out: 120.
+---@param options? holt.Timeout Default timeout: 120.
 ---@return any
 function Scenario:wait_until(name, predicate, options) end
 
 ---Wait until the output of the node matches, and return the match.
 ---@param node string|integer
 ---@param pattern string
----@param options? holt.Timeout Default time-out: 120.
+---@param options? holt.Timeout Default timeout: 120.
 ---@return string
 function Scenario:wait_output(node, pattern, options) end
 
@@ -161,7 +161,7 @@ function Scenario:history(name, options) end
 ---@return holt.TestTraces
 function Scenario:trace() end
 
----Answer in place of an outside server. Call it before the nodes run. `cut`, `heal`, `delay` and `drop` take the result like a node.
+---Fake an outside server. Call it before the nodes run. `cut`, `heal`, `delay` and `drop` take the result like a node.
 ---@param server string A URL without user and path; or "http", "postgres", "redis", "mqtt" or "nats" for all servers of that kind.
 ---@param f? function Runs in the spec for each request, statement, command or message. A broker or an outbox needs none.
 ---@return holt.StandIn
@@ -208,12 +208,12 @@ function Scenario:throttle_uplink(rate, nodes) end
 ---@return integer
 function Scenario:bytes(from, to) end
 
----Reset the connections; bytes under way are lost. For five seconds datagrams are lost, repeated and reordered.
+---Reset the connections; bytes in progress are lost. For five seconds datagrams are lost, repeated and reordered.
 ---@param a? string|string[] Default all.
 ---@param b? string|string[] Default all others.
 function Scenario:drop(a, b) end
 
----End all drawn faults, wait for the end of a drawn change under way, and draw no more.
+---End all drawn faults, wait for the end of a drawn change in progress, and draw no more.
 ---@param options? { timeout?: number } The run fails if the wait takes longer.
 function Scenario:calm(options) end
 
@@ -235,7 +235,7 @@ function Scenario:restart(node, options) end
 ---place, also at later starts. `fail`: the script raises an error at the end of its top level, so the node refuses it.
 ---`force`: as `holt reload --force`.
 ---@param node string|integer
----@param options? { script?: string, fail?: boolean, force?: boolean, timeout?: number } The reload continues after a time-out.
+---@param options? { script?: string, fail?: boolean, force?: boolean, timeout?: number } The reload continues after a timeout.
 ---@return string[]|nil notes What the reload could not change.
 ---@return holt.Error? err script_error, unsupported, timeout, limit, closed, unreachable
 function Scenario:reload(node, options) end
@@ -298,11 +298,11 @@ function Scenario:copy_disk(node) end
 ---@param copy holt.DiskCopy It can be restored more than once.
 function Scenario:restore_disk(node, copy) end
 
----Crash a node, and start it again under its name with an empty disk. It then also dials the members that dial it.
+---Crash a node, and start it again under its name with an empty disk. It then also connects to the members that connect to it.
 ---@param node string|integer
 function Scenario:replace(node) end
 
----Start another node, which by default dials all others. With a topology file it has the options of the first node.
+---Start another node, which by default connects to all others. With a topology file it has the options of the first node.
 ---@param node? string|table A name, or a node as in a topology file.
 ---@return string name
 function Scenario:add(node) end
@@ -317,7 +317,7 @@ function Scenario:remove(node, options) end
 ---@field by? "reload"|"restart" Default "reload".
 ---@field nodes? string|string[] In this order. Default all.
 ---@field pause? number Seconds between two nodes. Default 1.
----@field timeout? number Seconds for the reload or stop of each node, and again until it is ready, in place of 120.
+---@field timeout? number Seconds for the reload or stop of each node, and again until it is ready, instead of 120.
 
 ---Give one node after the other a script, with the modules beside it, and wait until each is ready. A node that is down gets the script
 ---at its next start. The deploy stops at a node that refuses the reload, exits, or is not ready within 120 s; `err.node` names it.
@@ -348,7 +348,7 @@ local History = {}
 ---@return string? why
 function History:check() end
 
----A message that a node has published to the stand-in for a broker.
+---A message that a node has published to the fake for a broker.
 ---@class holt.StandInMessage
 ---@field topic string The topic or subject.
 ---@field payload string

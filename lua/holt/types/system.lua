@@ -111,7 +111,7 @@ function Pipe:write(text, options) end
 ---Close it: for `stdin`, the end of the input.
 function Pipe:close() end
 
----Regular files; opening a folder, pipe or device gives `invalid`. Two calls run at a time, so that a slow disk leaves threads for the
+---Regular files; opening a directory, pipe or device gives `invalid`. Two calls run at a time, so that a slow disk leaves threads for the
 ---cluster's log. Writes to one path keep their order. A call whose task is canceled may still take effect.
 ---@class holt.Files
 local file = {}
@@ -123,7 +123,7 @@ local file = {}
 ---@return holt.Error? err not_found, permission, too_large
 function file.read(path, options) end
 
----Make or replace a file, and sync it. After a crash it has the old text or the new one. Its folder must be writable. The file keeps its
+---Make or replace a file, and sync it. After a crash it has the old text or the new one. Its directory must be writable. The file keeps its
 ---permissions, and its owner, group and access list if the process may set them. Other hard links keep the old text.
 ---@param path string
 ---@param text string
@@ -155,21 +155,21 @@ function file.open(path, mode, options) end
 ---@return holt.Error? err not_found, permission, timeout
 function file.stat(path, options) end
 
----The names in a folder, sorted.
+---The names in a directory, sorted.
 ---@param path string
 ---@param options? { timeout?: number }
 ---@return string[]|nil names
 ---@return holt.Error? err not_found, permission, timeout
 function file.list(path, options) end
 
----Make a folder and those above it, unless they exist.
+---Make a directory and those above it, unless they exist.
 ---@param path string
 ---@param options? { timeout?: number }
 ---@return true|nil ok
 ---@return holt.Error? err exists, permission, timeout, unknown
 function file.mkdir(path, options) end
 
----Remove a file, or an empty folder.
+---Remove a file, or an empty directory.
 ---@param path string
 ---@param options? { timeout?: number }
 ---@return true|nil ok
@@ -188,7 +188,7 @@ holt.file = file
 
 ---What `holt.file.stat` returns.
 ---@class holt.FileStatus
----@field kind "file"|"folder"|"other"
+---@field kind "file"|"directory"|"other"
 ---@field size integer
 ---@field modified number Seconds since 1970.
 ---@field path string Absolute, without links.

@@ -8,7 +8,7 @@
 local test = {}
 
 ---Start the nodes of a topology on free ports, each in a process of its own. Wait until all links are up and each cluster has a leader.
----Each data folder of the topology is replaced by an empty one, unless the spec has chosen it. The whole topology file sees `env`.
+---Each data directory of the topology is replaced by an empty one, unless the spec has chosen it. The whole topology file sees `env`.
 ---@param topology string|holt.TopologyFile Path of a topology file, or what such a file returns. A table needs no `base_port`.
 ---@param options? { args?: string[], env?: table<string, string>, options?: holt.NodeOptions, timeout?: number } Wins over the topology.
 ---@return holt.TestGroup
@@ -20,14 +20,14 @@ function test.up(topology, options) end
 ---@return holt.TestNode
 function test.run(script, options) end
 
----Start one node as `holt run` does, and wait until it answers. It has the default options, and other nodes dial it directly:
+---Start one node as `holt run` does, and wait until it answers. It has the default options, and other nodes connect to it directly:
 ---`cut` and `delay` do not work on it.
 ---@param options holt.TestStartOptions
 ---@return holt.TestNode
 function test.start(options) end
 
 ---Wait until every event has been handled by all nodes, the members of each cluster agree, and their clients have caught up.
----@param options? holt.Timeout Default time-out: 10.
+---@param options? holt.Timeout Default timeout: 10.
 function test.settle(options) end
 
 ---Switch pedantic mode on or off: there an unhandled error or a crash of a node fails the spec, unless it is expected.
@@ -65,11 +65,11 @@ function test.real(name, options, f) end
 ---@return holt.TestGroup
 function test.group(nodes) end
 
----The folder for files of this spec. It is removed at the end of the spec.
+---The directory for files of this spec. It is removed at the end of the spec.
 ---@return string path
 function test.folder() end
 
----Write a file into the folder of this spec.
+---Write a file into the directory of this spec.
 ---@param name string
 ---@param text string
 ---@return string path
@@ -89,7 +89,7 @@ function test.free_ports(count) end
 ---@return holt.TestProgram
 function test.program(command) end
 
----Run a verb of `holt`, without waiting: `test.holt("get", "stock", "apple")`, or `test.holt { "run", "chat.lua", input = true }`.
+---Run a command of `holt`, without waiting: `test.holt("get", "stock", "apple")`, or `test.holt { "run", "chat.lua", input = true }`.
 ---@param ... string|holt.TestCommand
 ---@return holt.TestProgram
 function test.holt(...) end
@@ -99,15 +99,15 @@ function test.holt(...) end
 ---@return holt.TestProgram
 function test.lua(code) end
 
----End all nodes and programs that the kit has started, and remove the folder. A script that runs without busted calls this at its end.
----@param options? { timeout?: number } The time-out is for the end of each process.
+---End all nodes and programs that the kit has started, and remove the directory. A script that runs without busted calls this at its end.
+---@param options? { timeout?: number } The timeout is for the end of each process.
 function test.stop_all(options) end
 
 ---Wait until `check()` returns something true, and return that.
 ---In `test.wait_until(check, timeout, describe)`, the optional function `describe` returns the message of the failure.
 ---@param what string What the spec waits for. The failure names it.
 ---@param check fun(): any
----@param options? holt.Timeout Default time-out: 10.
+---@param options? holt.Timeout Default timeout: 10.
 ---@return any value
 ---@overload fun(check: function, timeout?: number, describe?: fun(): string): any
 function test.wait_until(what, check, options) end
@@ -115,7 +115,7 @@ function test.wait_until(what, check, options) end
 ---@class holt.TestRunOptions
 ---@field name? string Default: n1, n2 and so on.
 ---@field timeout? number Seconds for each stage of the start.
----@field connect? holt.TestNode|holt.TestNode[]|string|string[] Nodes or addresses that it dials.
+---@field connect? holt.TestNode|holt.TestNode[]|string|string[] Nodes or addresses that it connects to.
 ---@field listen? boolean `false`: the script says where the node listens. The spec cannot cut its links then. Default true.
 ---@field client? boolean Make the node a client of the members in `connect`, if its script does not say so.
 ---@field args? string[] Arguments of the script.
@@ -127,9 +127,9 @@ function test.wait_until(what, check, options) end
 ---@field name string
 ---@field timeout? number Seconds for each stage of the start.
 ---@field script? string The text of its script. Default: a script that only makes the global `node`.
----@field file? string Path of a Lua file, in place of `script`.
+---@field file? string Path of a Lua file, instead of `script`.
 ---@field listen? string|false Its address; `false`: none. Default: a free port of 127.0.0.1.
----@field connect? (holt.TestNode|string)[] Nodes or addresses that it dials.
+---@field connect? (holt.TestNode|string)[] Nodes or addresses that it connects to.
 ---@field flags? string[] More flags of `holt run`.
 ---@field args? string[] Arguments of the script.
 ---@field env? table<string, string|false> Environment variables; `false` removes a variable.
@@ -165,7 +165,7 @@ function Program:is_running() end
 
 ---Write to its standard input. It needs `input = true`.
 ---@param text string
----@param options? { timeout?: number } With a time-out, the spec fails if the pipe stays full for that long.
+---@param options? { timeout?: number } With a timeout, the spec fails if the pipe stays full for that long.
 function Program:write(text, options) end
 
 ---Close its standard input.
@@ -176,7 +176,7 @@ function Program:close_input() end
 function Program:describe_end() end
 
 ---Wait until it has ended. If a signal killed it, `code` is 128 plus the signal's number, as in a shell.
----@param options? holt.Timeout Default time-out: 10.
+---@param options? holt.Timeout Default timeout: 10.
 ---@return integer code
 ---@return string? signal
 function Program:wait(options) end
@@ -216,7 +216,7 @@ local Node = {}
 ---@param options? { timeout?: number }
 function Node:restart(options) end
 
----Where other nodes dial it.
+---Where other nodes connect to it.
 ---@return string
 function Node:address() end
 
@@ -227,7 +227,7 @@ function Node:http_address(options) end
 
 ---Run Lua in the node. `node`, `holt` and the globals of the script are there.
 ---@param code string An expression, or statements.
----@param options? holt.Timeout Default time-out: 10.
+---@param options? holt.Timeout Default timeout: 10.
 ---@return any ... What the code returns.
 function Node:eval(code, options) end
 
@@ -244,16 +244,16 @@ function Node:status(options) end
 
 ---Wait until Lua code in the node returns something true, and return that.
 ---@param condition string|fun(node: holt.TestNode): any Code as for `eval`, or a function that runs in the spec.
----@param options? holt.Timeout Default time-out: 10.
+---@param options? holt.Timeout Default timeout: 10.
 ---@return any value
 function Node:wait_for(condition, options) end
 
 ---Wait until exactly this many of its links are up.
 ---@param count integer
----@param options? holt.Timeout Default time-out: 10.
+---@param options? holt.Timeout Default timeout: 10.
 function Node:wait_links(count, options) end
 
----Run a verb of `holt` on this node: `ada:holt("get", "stock", "apple")`.
+---Run a command of `holt` on this node: `ada:holt("get", "stock", "apple")`.
 ---@param verb string
 ---@param ... string
 ---@return holt.TestProgram
@@ -267,26 +267,26 @@ function Node:cut(other, options) end
 
 ---Allow links again.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
----@param options? { timeout?: number } Default time-out: 10.
+---@param options? { timeout?: number } Default timeout: 10.
 ---@overload fun(self: holt.TestNode, options: { timeout: number })
 function Node:heal(other, options) end
 
 ---Delay all bytes, each way.
 ---@param seconds number 0 ends the delay.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
----@param options? { timeout?: number } Default time-out: 10.
+---@param options? { timeout?: number } Default timeout: 10.
 ---@overload fun(self: holt.TestNode, seconds: number, options: { timeout: number })
 function Node:delay(seconds, other, options) end
 
 ---Limit the bandwidth of each link, each way.
 ---@param rate number Bytes a second, at least 1,000. 0 ends the limit.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
----@param options? { timeout?: number } Default time-out: 10.
+---@param options? { timeout?: number } Default timeout: 10.
 ---@overload fun(self: holt.TestNode, rate: number, options: { timeout: number })
 function Node:throttle(rate, other, options) end
 
 ---The same as `test.settle`.
----@param options? holt.Timeout Default time-out: 10.
+---@param options? holt.Timeout Default timeout: 10.
 function Node:settle(options) end
 
 ---Several nodes, by name and in order: `nodes.ada`, `nodes[1]`. Each function acts on all its nodes.
@@ -318,7 +318,7 @@ function Group:restart(options) end
 
 ---Run Lua in each node.
 ---@param code string
----@param options? holt.Timeout Default time-out: 10.
+---@param options? holt.Timeout Default timeout: 10.
 ---@return table<string, any> values The first value that each returns, by name.
 function Group:eval(code, options) end
 
@@ -329,7 +329,7 @@ function Group:emit(subject, ...) end
 
 ---Wait until the code returns something true in each node.
 ---@param condition string|fun(node: holt.TestNode): any
----@param options? holt.Timeout Default time-out: 10.
+---@param options? holt.Timeout Default timeout: 10.
 ---@return table<string, any> values The values by name.
 function Group:wait_for(condition, options) end
 
@@ -348,26 +348,26 @@ function Group:cut(other, options) end
 
 ---Allow links again.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
----@param options? { timeout?: number } Default time-out: 10.
+---@param options? { timeout?: number } Default timeout: 10.
 ---@overload fun(self: holt.TestGroup, options: { timeout: number })
 function Group:heal(other, options) end
 
 ---Delay all bytes, each way.
 ---@param seconds number 0 ends the delay.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
----@param options? { timeout?: number } Default time-out: 10.
+---@param options? { timeout?: number } Default timeout: 10.
 ---@overload fun(self: holt.TestGroup, seconds: number, options: { timeout: number })
 function Group:delay(seconds, other, options) end
 
 ---Limit the bandwidth of each link, each way.
 ---@param rate number Bytes a second, at least 1,000. 0 ends the limit.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.
----@param options? { timeout?: number } Default time-out: 10.
+---@param options? { timeout?: number } Default timeout: 10.
 ---@overload fun(self: holt.TestGroup, rate: number, options: { timeout: number })
 function Group:throttle(rate, other, options) end
 
 ---The same as `test.settle`.
----@param options? holt.Timeout Default time-out: 10.
+---@param options? holt.Timeout Default timeout: 10.
 function Group:settle(options) end
 
 ---A span that has ended.

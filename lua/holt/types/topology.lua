@@ -8,7 +8,7 @@
 ---@field script? string The script of each node without its own. Looked for beside the file.
 ---@field base_port? integer The first node listens at this port, the next one port higher, and so on. Needed unless each node has `listen`.
 ---@field host? string Where they listen. Other machines reach them only with `insecure` or `keys` in `options`. Default "127.0.0.1".
----A folder for keys. Each node gets `NAME.keys` from there; `holt up` makes those that are missing or have other rules.
+---A directory for keys. Each node gets `NAME.keys` from there; `holt up` makes those that are missing or have other rules.
 ---@field authority? string
 ---@field args? string[] Arguments of the scripts.
 ---@field env? table<string, string> Environment variables, besides those of `holt up`.
@@ -18,36 +18,36 @@
 ---A node of a topology file.
 ---@class holt.TopologyNode
 ---@field name string Without spaces; each node has its own.
----The nodes that it dials: names from this file, or addresses. A shape adds to them.
----By default a client dials all nodes that are not clients.
+---The nodes that it connects to: names from this file, or addresses. A shape adds to them.
+---By default a client connects to all nodes that are not clients.
 ---`holt up` starts the clients when those nodes are open, and spreads them over the members.
 ---@field connect? string[]
 ---@field client? boolean Make the node a client, whatever its script says. A client takes no port, and no place in a shape.
 ---@field allow? string[] With `authority`: all that it may do, such as "read prices". `{name}` stands for its name.
 ---@field deny? string[] With `authority`: what it may not do.
 ---@field count? integer Make up to 1000 such nodes, numbered after `name`.
----@field listen? string|string[]|false `false`: the node only dials. Default: `host`, and the port that `base_port` gives it.
+---@field listen? string|string[]|false `false`: the node does not listen. Default: `host`, and the port that `base_port` gives it.
 ---@field script? string Default: the file's.
 ---@field args? string[] Default: the file's.
 ---@field env? table<string, string> Merged over the file's.
 ---@field options? holt.NodeOptions Merged over the file's; so is `cluster`, unless it has `members`, `join` or `client`.
 ---@field restart? "always"|"on-failure"|"never" Default: the file's.
 
----What `require "holt.topology"` returns: functions that say who dials whom. They take names, or nodes as above.
+---What `require "holt.topology"` returns: functions that say which node connects to which. They take names, or nodes as above.
 ---@class holt.Shapes
 local shape = {}
 
----Each node dials the next.
+---Each node connects to the next.
 ---@param names (string|holt.TopologyNode)[]
 ---@return holt.TopologyNode[]
 function shape.chain(names) end
 
----Each node dials the next, and the last the first.
+---Each node connects to the next, and the last the first.
 ---@param names (string|holt.TopologyNode)[]
 ---@return holt.TopologyNode[]
 function shape.ring(names) end
 
----All others dial the first.
+---All others connect to the first.
 ---@param names (string|holt.TopologyNode)[]
 ---@return holt.TopologyNode[]
 function shape.star(names) end
@@ -57,7 +57,7 @@ function shape.star(names) end
 ---@return holt.TopologyNode[]
 function shape.mesh(names) end
 
----The first node is the root; each other node dials its parent.
+---The first node is the root; each other node connects to its parent.
 ---@param names (string|holt.TopologyNode)[]
 ---@param options? { branches?: integer } Each node has `branches` (default 2) children.
 ---@return holt.TopologyNode[]

@@ -13,7 +13,7 @@ local Txn = {}
 ---@field keep? number Seconds for which a run that has ended keeps its result and its id. Default 86400.
 ---@field archive? string|holt.Queue This queue gets each ended run and round as a job, whose body is an `ArchivedRun`.
 ---@field workers? integer Runs that this node works on at once. Waiting runs do not count. Default 16.
----Code that passes over an attempted step does not fit the run; otherwise that gets a warning. The [safe defaults](safe-defaults.md) turn
+---Code that skips an attempted step has a replay mismatch; otherwise that gets a warning. The [safe defaults](safe-defaults.md) turn
 ---it on.
 ---@field strict? boolean
 ---@field attempts? integer Failed attempts of a step until the run is stuck. Default: no limit.
@@ -48,9 +48,9 @@ function Node:workflows(options) end
 ---@field delay? number As for `queue:put`.
 ---@field at? number As for `queue:put`.
 ---@field priority? integer As for `queue:put`.
----@field key? string Runs of one key run one after the other. A stuck run lets the next begin, unless it waits for code that fits.
+---@field key? string Runs of one key run one after the other. A stuck run lets the next begin, unless it waits for compatible code.
 ---@field tenant? string As for `queue:put`. Children and jobs inherit it.
----@field key_seed? string The run's idempotency keys derive from this text and the workflow's name, in place of its id and start time.
+---@field key_seed? string The run's idempotency keys derive from this text and the workflow's name, instead of its id and start time.
 ---@field timeout? number Seconds to wait for the cluster.
 
 ---@class holt.SignalOptions
@@ -89,7 +89,7 @@ function Node:workflows(options) end
 
 ---@class holt.RunPageOptions: holt.RunListOptions
 ---@field after? string The `cursor` of the previous page.
----@field limit? integer The most runs of the page, in place of 100.
+---@field limit? integer The most runs of the page, instead of 100.
 
 ---@class holt.RunPage
 ---@field runs holt.RunSummary[]
@@ -193,7 +193,7 @@ function Workflow:start(id, input, options) end
 ---@return holt.Error? err not_found, too_large, limit, full, no_quorum, unknown, timeout, closed
 function Workflow:signal(id, name, value, options) end
 
----Tell a run to undo its steps and end. False if already ended. With a selection in place of the id, returns how many runs it canceled.
+---Tell a run to compensate and end. False if already ended. With a selection instead of the id, returns how many runs it canceled.
 ---@param id string|holt.CancelSelection
 ---@param options? holt.CancelOptions
 ---@return boolean|integer|nil
@@ -279,7 +279,7 @@ function Workflow:configure(changes, options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Workflow:counts(options) end
 
----Stop this node's workers, and wait until the steps under way are recorded. False if already closed.
+---Stop this node's workers, and wait until the steps in progress are recorded. False if already closed.
 ---@param options? { timeout?: number }
 ---@return boolean|nil
 ---@return holt.Error? err timeout
@@ -356,7 +356,7 @@ local Run = {}
 ---@field failed integer
 ---@field errors string[] The first ten.
 
----For one step, in place of the workflow's options. They may also follow the function.
+---For one step, instead of the workflow's options. They may also follow the function.
 ---@class holt.StepOptions
 ---@field attempts? integer Failed attempts until the run is stuck.
 ---@field backoff? number|{ min?: number, max?: number } As for a queue.

@@ -37,7 +37,7 @@ local JOB = schema.object(tables.merged(SHOWN, {
   body = { description = "Its bytes, if the node cannot decode it." },
   lease = { type = "number", description = "Seconds until its lease ends." },
   holder = schema.bytes("The node that has its lease; after a slash the worker, if that gave a name."),
-  history = schema.list("Its last five attempts, the oldest first, with the attempt under way.", schema.object({
+  history = schema.list("Its last five attempts, the oldest first, with the attempt in progress.", schema.object({
     node = schema.bytes(""), worker = schema.bytes(""), started = { type = "number", description = "Seconds since 1970." },
     duration = { type = "number", description = "Seconds." }, error = schema.bytes("Its first 200 bytes."),
   }, "started", "duration")),

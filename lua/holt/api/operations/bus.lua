@@ -68,7 +68,7 @@ return {
   event_emit = {
     route = "POST /v1/events/{subject}", rights = { subject = "emit" }, errors = { "codec", "schema", "buffer_full" },
     audit = "never",
-    summary = "Emit an event. The handlers of the node that takes the request hear it too.",
+    summary = "Emit an event. The handlers of the node that takes the request receive it too.",
     request = schema.object({ subject = SUBJECT, values = schema.list("The arguments of the event.", {}, 0, VALUES_MAX) }, "subject"),
     answer = schema.object({}),
     run = function(call, request)
@@ -94,7 +94,7 @@ return {
     summary = "Follow events from now on, as server-sent events. A slow client gets a `gap` with the number that it missed.",
     request = schema.object({ subject = schema.text("A pattern: * is one word, > one or more at the end.", 255) }, "subject"),
     answer = schema.object({ subject = SUBJECT, origin = schema.text("The node that emitted it."),
-      values = schema.list("Its arguments.", {}), gap = schema.integer("In place of the other fields: the number of missed events.") }),
+      values = schema.list("Its arguments.", {}), gap = schema.integer("Instead of the other fields: the number of missed events.") }),
     run = function(_, request)
       check_subject(request.subject, true)
       return {}

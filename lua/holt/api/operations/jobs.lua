@@ -319,7 +319,7 @@ return {
     summary = "Report that jobs have failed. Each is tried again, or becomes a dead letter after its last attempt.",
     request = schema.object({ name = NAME, leases = LEASES, error = schema.text("Why; the first 4,000 bytes are kept."),
       traceback = TRACEBACK,
-      delay = schema.seconds("Seconds until the next attempt. Default: the queue's back-off.", 0) }, "name", "leases"),
+      delay = schema.seconds("Seconds until the next attempt. Default: the queue's backoff.", 0) }, "name", "leases"),
     answer = LOST,
     run = function(call, request)
       return finish(call, request, "nack", { delay = request.delay, error = request.error })

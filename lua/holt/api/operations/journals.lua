@@ -12,7 +12,7 @@ local PAGE_BYTES = 1 << 20 -- the entry that passes it is the last of an answer
 
 local NAME, KEY = schema.text("The name of the journal.", 255), schema.text("What the entry is about.", 255)
 local TYPE = schema.text("The name of the event; with a schema, of its message.", 255)
-local HASH = schema.text("Names the entry at every holder.")
+local HASH = schema.text("Names the entry at every replica.")
 local PAYLOAD = { description = "A value that fits the journal's schema or codec." }
 
 ---@param call holt.api.Call
@@ -30,7 +30,7 @@ return {
     audit = "manual",
     summary = "Append an entry. The answer comes once it is on the disk.",
     request = schema.object({ name = NAME, type = TYPE, payload = PAYLOAD, key = KEY,
-      holders = schema.integer("Also wait until this many other holders have it.", 0, 1000),
+      holders = schema.integer("Also wait until this many other replicas have it.", 0, 1000),
       majority = schema.boolean("Also wait until a majority of the cluster's voters has it.") }, "name", "type", "payload"),
     answer = schema.object({ hash = HASH }, "hash"),
     run = function(call, request)
@@ -46,7 +46,7 @@ return {
   journal_read = {
     route = "GET /v1/journals/{name}/entries", rights = { name = "fetch" }, errors = { "not_found" },
     audit = "never",
-    summary = "Read entries in the order of this holder. Other holders have other positions.",
+    summary = "Read entries in the order of this replica. Other replicas have other positions.",
     request = schema.object({ name = NAME, key = KEY, after = schema.integer("Begin after this position. Default 0.", 0),
       limit = schema.integer("At most this many. Default 100.", 1, 1000) }, "name"),
     answer = schema.object({

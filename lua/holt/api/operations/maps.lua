@@ -13,7 +13,7 @@ local QUIET = 5 -- seconds without a change, after which a watch reports its pro
 
 local NAME, KEY = schema.text("The name of the map.", 255), schema.text("The key.", 4096)
 local VALUE = { description = "Any JSON value but null." }
-local REVISION = schema.integer("The revision of the entry: the place of its last write in the cluster's log.")
+local REVISION = schema.integer("The revision of the entry: the index of its last write in the cluster's log.")
 local PREFIX = schema.bytes("Only keys that begin with it.")
 local IF_MATCH = schema.text("Only if the entry has this ETag, which may be weak.", 64)
 local CHANGE = schema.object({ type = schema.text("insert, update, remove, expire or clear."), key = {}, value = VALUE,

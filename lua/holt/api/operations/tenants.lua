@@ -32,7 +32,7 @@ return {
     summary = "Stop workers from taking the jobs of one tenant.",
     request = schema.object({ name = NAME, tenant = TENANT, seconds = schema.seconds("Default: until it is resumed.", 0) },
       "name", "tenant"),
-    answer = schema.object({ has_jobs = schema.boolean("Whether the tenant has jobs in the queue; only with the right to read it.") }),
+    answer = schema.object({ has_jobs = schema.boolean("Whether the tenant has jobs in the queue; only with permission to read it.") }),
     run = function(call, request)
       local queue = call:find_queue(request)
       must(queue:pause({ tenant = request.tenant, seconds = request.seconds, timeout = call.timeout }))

@@ -46,7 +46,7 @@ local REASON = schema.text("It becomes the run's error.", 1000)
 local FORCE = schema.boolean("End it at once: nothing is undone, and its children and jobs continue.")
 local AFTER = schema.text("The `cursor` of the previous page.", 4096)
 local CURSOR = schema.text("Give it as `after` for the next page.")
-local TRACEPARENT = schema.text("The W3C trace context of the caller, in place of that of the request. A malformed one is ignored.")
+local TRACEPARENT = schema.text("The W3C trace context of the caller, instead of that of the request. A malformed one is ignored.")
 local TRACESTATE = schema.text("The W3C trace state that goes with `traceparent`.")
 local PROGRESS = schema.object({ count = schema.integer("How many runs of this page were changed."), has_more = schema.boolean(""),
   cursor = CURSOR }, "count", "has_more")
@@ -435,13 +435,13 @@ return {
     audit = "manual",
     summary = "Start a run, also before any node works on the workflow. Gives `is_new`.",
     request = schema.object({ name = NAME, run = tables.merged(RUN, { maxLength = 255 }), input = { description = "Any JSON value." },
-      key = schema.text("Runs of one key run one after the other. A stuck run lets the next begin, unless it waits for code that fits.",
+      key = schema.text("Runs of one key run one after the other. A stuck run lets the next begin, unless it waits for compatible code.",
         1024),
       tenant = schema.text("Within a priority, tenants take turns.", 255),
       key_seed = schema.text("The run's idempotency keys derive from this text and the workflow's name. Give an invoice number, say.",
         1024),
       delay = schema.seconds("Seconds until it begins.", 0),
-      at = schema.seconds("In place of `delay`: when it begins, in seconds since 1970.", 0, AT_MAX),
+      at = schema.seconds("Instead of `delay`: when it begins, in seconds since 1970.", 0, AT_MAX),
       priority = schema.integer("The highest go first. Default 0.", -100, 100),
       traceparent = TRACEPARENT, tracestate = TRACESTATE,
     }, "name", "run"),

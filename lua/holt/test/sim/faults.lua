@@ -187,7 +187,7 @@ function M.stop(run, node, is_for_good, timeout)
   end
 end
 
----Run a script in place of the node's present one, and wait until its top level has ended.
+---Run a script instead of the node's present one, and wait until its top level has ended.
 ---@param run holt.test.sim.Run
 ---@param node holt.test.sim.Node One that is not down.
 ---@param source string
