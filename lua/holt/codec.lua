@@ -177,7 +177,7 @@ function M.plan(settings)
   end
   for pattern, codec in pairs(settings.subjects or {}) do
     if type(pattern) ~= "string" then
-      refuse("option 'subjects' maps patterns to codecs: { ['sensor.>'] = 'raw' }")
+      refuse("option 'subjects' must map patterns to codecs: { ['sensor.>'] = 'raw' }")
     end
     arguments.refuse_if("holt.node: option 'subjects'", core.subject_problem(pattern, true))
     plan.subjects[#plan.subjects + 1] = { pattern, resolve(("subject '%s'"):format(pattern), codec) }

@@ -318,7 +318,7 @@ File.__close = File.close
 ---@return holt.File|nil, holt.Error?
 function M.open(path, mode)
   check_path("open", path)
-  mode = tostring(mode or "r"):match("^([rwa])b?$") or error('holt.file.open: the mode is "r", "w" or "a"', 2)
+  mode = tostring(mode or "r"):match("^([rwa])b?$") or error('holt.file.open: the mode must be "r", "w" or "a"', 2)
   local changed = mode == "r" and {} or { path }
   local real, err, size, modified, descriptor = change(changed, "open", path, MODES[mode], path)
   if not real then

@@ -158,9 +158,9 @@ local function words_of(what, command)
     if math.type(i) ~= "integer" then
       error(("%s: options such as '%s' go into a second table"):format(what, tostring(i)), 3)
     elseif i > 1 and command[i - 1] == nil then
-      error(("%s: word %d of the command is nil"):format(what, i - 1), 3)
+      error(("%s: item %d of the command is nil"):format(what, i - 1), 3)
     elseif type(word) ~= "string" and type(word) ~= "number" or tostring(word):find("\0", 1, true) then
-      error(("%s: word %d of the command must be a string without a zero byte"):format(what, i), 3)
+      error(("%s: item %d of the command must be a string without a zero byte"):format(what, i), 3)
     end
     words[i] = tostring(word)
   end

@@ -396,7 +396,7 @@ static int l_edit_open(lua_State *L) {
   choose_locale();
   edit->line = el_init("holt", stdin, stdout, stderr);
   edit->history = history_init();
-  if (edit->line == NULL || edit->history == NULL) return luaL_error(L, "the terminal cannot be used");
+  if (edit->line == NULL || edit->history == NULL) return luaL_error(L, "cannot set up the line editor");
   if (file != NULL) edit->history_file = holt_strndup(file, strlen(file));
   snprintf(edit->prompt, sizeof edit->prompt, "%s", prompt);
   history(edit->history, &edit->event, H_SETSIZE, HISTORY_LINES);

@@ -32,13 +32,13 @@ static int l_enter(lua_State *L) {
   if (!screen->is_entered) {
     tcdrain(
         STDIN_FILENO); /* A background job stops here, so it does not save the modes of the shell's prompt. */
-    if (tcgetattr(STDIN_FILENO, &screen->saved) != 0) return luaL_error(L, "the terminal cannot be used");
+    if (tcgetattr(STDIN_FILENO, &screen->saved) != 0) return luaL_error(L, "cannot set up the terminal");
   }
   struct termios modes = screen->saved;
   modes.c_lflag &= ~(tcflag_t)(ICANON | ECHO | ISIG);
   modes.c_cc[VMIN] = 1;
   modes.c_cc[VTIME] = 0;
-  if (tcsetattr(STDIN_FILENO, TCSANOW, &modes) != 0) return luaL_error(L, "the terminal cannot be used");
+  if (tcsetattr(STDIN_FILENO, TCSANOW, &modes) != 0) return luaL_error(L, "cannot set up the terminal");
   screen->is_entered = true;
   put(ENTER);
   return 0;

@@ -103,8 +103,8 @@ local function tell_codecs(name, about)
     is_foreign = is_foreign or field.is_foreign(codec)
   end
   if is_foreign then
-    term.say("export: %s '%s' has a schema or codec that only its script knows: what it encodes is written as base64, "
-      .. "for holt import to put back as it was", about.kind, name)
+    term.say("export: %s '%s' has a schema or codec that only its script knows: its encoded data is written as base64, which holt "
+      .. "import restores unchanged", about.kind, name)
   end
 end
 

@@ -412,7 +412,7 @@ function M.mappings(option, given, source, target)
   local pairs_given, list = {}, {}
   for key, value in pairs(type(given) == "table" and given or { given }) do
     if type(value) ~= "string" or (type(key) ~= "string" and math.type(key) ~= "integer") then
-      arguments.refuse(WHAT, "option '%s' is a pattern, or a table of patterns and of pairs [from] = to", option)
+      arguments.refuse(WHAT, "option '%s' must be a pattern, or a table of patterns and of pairs [from] = to", option)
     end
     pairs_given[#pairs_given + 1] = type(key) == "string" and { key, value } or { value }
   end
@@ -432,7 +432,7 @@ local function codec_of(given)
   if type(given) ~= "table" then
     return CODECS[given or "json"]
   elseif type(given.encode) ~= "function" or type(given.decode) ~= "function" then
-    arguments.refuse(WHAT, "option 'codec' is \"json\", \"raw\" or a table with the functions encode and decode")
+    arguments.refuse(WHAT, "option 'codec' must be \"json\", \"raw\" or a table with the functions encode and decode")
   end
   local function outcome(ok, ...)
     if ok then
@@ -454,7 +454,7 @@ local function broker_of(client)
     scope.depend_on(client)
     return client:broker()
   elseif type(client) ~= "table" or not (client.publish and client.subscribe) then
-    arguments.refuse(WHAT, "the first argument is a client of holt.mqtt or holt.nats, got %s", type(client))
+    arguments.refuse(WHAT, "the first argument must be a client of holt.mqtt or holt.nats, got %s", type(client))
   end
   return {
     kind = "mqtt",

@@ -318,7 +318,7 @@ function Socket:close(code, reason, opts)
   local timeout = arguments.timeout_option("socket:close", opts)
   code, reason = code or NORMAL, reason or ""
   if math.type(code) ~= "integer" or code < 1000 or code > 4999 or #reason > 123 then
-    error("socket:close: the code is from 1000 to 4999, and the reason has at most 123 bytes", 2)
+    error("socket:close: the code must be from 1000 to 4999, and the reason at most 123 bytes", 2)
   elseif not self.code then
     over(self, code)
     local last = frame(self, "close", reason, NEVER_SENT[code] and 0 or code)
@@ -343,7 +343,7 @@ end
 function M.check_protocols(what, protocols)
   for _, protocol in ipairs(protocols or {}) do
     if type(protocol) ~= "string" or not protocol:find(syntax.TOKEN) then
-      arguments.refuse(what, "option 'protocols' is a list of names such as \"chat.v2\", got %q", tostring(protocol))
+      arguments.refuse(what, "option 'protocols' must be a list of names such as \"chat.v2\", got %q", tostring(protocol))
     end
   end
 end

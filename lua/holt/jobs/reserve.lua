@@ -187,7 +187,7 @@ end
 local function check_options(method, opts)
   opts = options.check(method, opts, RESERVE_RULES)
   if opts.worker and (opts.worker == "" or #opts.worker > WORKER_MAX) then
-    error(("%s: option 'worker' has 1 to %d bytes"):format(method, WORKER_MAX), options.script_level())
+    error(("%s: option 'worker' must have 1 to %d bytes"):format(method, WORKER_MAX), options.script_level())
   end
   return opts
 end

@@ -95,7 +95,7 @@ function M.check(log, given, what)
   elseif settings.current(log).fetch == false then
     arguments.refuse(what, "option 'group' needs all entries, and with fetch = false this node has only its own; use option 'cursor'")
   elseif given.group == "" or #given.group > GROUP_MAX then
-    arguments.refuse(what, "the name of a group has 1 to %d bytes", GROUP_MAX)
+    arguments.refuse(what, "the name of a group must have 1 to %d bytes", GROUP_MAX)
   end
 end
 

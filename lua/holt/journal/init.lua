@@ -132,7 +132,7 @@ end
 ---The entry of this hash, or nil and an error (`not_found`).
 function Log:get(hash)
   if type(hash) ~= "string" or #hash ~= 64 or hash:find("%X") then
-    error("log:get: a hash is a string of 64 hexadecimal digits", 2)
+    error("log:get: a hash must be a string of 64 hexadecimal digits", 2)
   end
   local position, err = core.journal_find(self[1], hash)
   if not position then
@@ -151,7 +151,7 @@ end
 ---argument it is set: to a position, "start", "now", a hash, { time = t } or { author = a, sequence = n }.
 function Log:cursor(name, where)
   if type(name) ~= "string" or name == "" or #name > 255 then
-    error("log:cursor: the name of a cursor is a string of 1 to 255 bytes", 2)
+    error("log:cursor: the name of a cursor must be a string of 1 to 255 bytes", 2)
   elseif where == nil then
     return core.journal_cursor(self[1], name)
   end
@@ -171,7 +171,7 @@ end
 ---Let cursors and groups give up the entries up to this position that they cannot read.
 function Log:skip(position)
   if math.type(position) ~= "integer" or position < 1 then
-    arguments.refuse("log:skip", "a position is a whole number of 1 or more, not %s", tostring(position))
+    arguments.refuse("log:skip", "a position must be a whole number of 1 or more, not %s", tostring(position))
   end
   local after, err = reader.resolve(self, "now", "log:skip")
   if not after then

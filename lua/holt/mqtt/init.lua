@@ -140,7 +140,7 @@ options.check_self(Subscription, "subscription", "close")
 ---@return holt.OpenMqttSubscription|nil subscription
 ---@return holt.Error? err
 local function subscribe(self, intake, opts, node)
-  refuse_if("mqtt:subscribe", opts.group and not opts.group:find("^[%w_.-]+$") and "option 'group' is a name of letters, digits and _ . -")
+  refuse_if("mqtt:subscribe", opts.group and not opts.group:find("^[%w_.-]+$") and "option 'group' allows only letters, digits and _ . -")
   intake.filter = opts.group and ("$share/%s/%s"):format(opts.group, intake.pattern) or intake.pattern
   intake.pattern, intake.qos = intake.filter:gsub("^%$share/[^/]+/", ""), math.min(opts.qos or defaults.mqtt_message.qos, 1)
   if self.is_closed then
@@ -274,7 +274,7 @@ local function settings_of(first, second)
   refuse_if(what, given.persistent and not given.client_id and "a persistent session needs the option 'client_id'")
   refuse_if(what, given.client_id and given.client_id == given.publisher_id and "'publisher_id' must differ from 'client_id'")
   for _, name in ipairs({ "client_id", "publisher_id" }) do
-    refuse_if(what, given[name] and not (utf8.len(given[name]) and given[name]:find("^%C+$")) and name .. " is UTF-8 text, and not empty")
+    refuse_if(what, given[name] and not (utf8.len(given[name]) and given[name]:find("^%C+$")) and name .. " must be non-empty UTF-8 text")
   end
   if given.will then
     check_topic(what .. ": in option 'will'", options.check(what .. ": in option 'will'", given.will, WILL_RULES).topic, false)

@@ -74,7 +74,7 @@ local function read_server(text, given)
   local parts, problem = url.parse(text, PORTS)
   parts = parts or arguments.refuse(WHAT, "%s", problem) --[[@as holt.ServiceUrl]]
   if parts.path ~= "" or next(parts.query) then
-    arguments.refuse(WHAT, "a URL of NATS has no path and no query: %s", hide_url(text))
+    arguments.refuse(WHAT, "a NATS URL must have no path and no query: %s", hide_url(text))
   end
   return { address = url.address(parts.host, parts.port), host = parts.host, port = parts.port,
     tls = tls.terms(WHAT, given.tls, parts.host, parts.scheme == "tls" and "tls"), user = parts.user, password = parts.password }
@@ -113,7 +113,7 @@ function M.read(first, second)
   end
   settings.check_file(WHAT, "credentials", given.credentials)
   given.inbox, given.name = given.inbox or "_INBOX", given.name or given.servers[1].address
-  arguments.refuse_if(WHAT .. ": in option 'inbox'", M.subject_problem(given.inbox) or #given.inbox > 255 and "it has at most 255 bytes")
+  arguments.refuse_if(WHAT .. ": in option 'inbox'", M.subject_problem(given.inbox) or #given.inbox > 255 and "it is longer than 255 bytes")
   given.timeout = math.min(given.timeout or defaults.nats.timeout, 86400)
   given.keepalive = given.keepalive or defaults.nats.keepalive
   given.echo = given.echo ~= false

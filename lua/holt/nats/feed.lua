@@ -440,14 +440,14 @@ function M.check(client, log, opts)
   if not given.stream or not given.subject then
     arguments.refuse(WHAT, "it needs the options 'stream' and 'subject', such as { stream = 'ORDERS', subject = 'orders' }")
   elseif #given.stream > 200 or config.subject_problem(given.stream) or given.stream:find("[.*>]") then
-    arguments.refuse(WHAT, "the name of a stream is one word of at most 200 bytes; got %q", given.stream)
+    arguments.refuse(WHAT, "the name of a stream must be one word of at most 200 bytes; got %q", given.stream)
   end
   local problem = type(given.subject) == "string" and config.subject_problem(given.subject)
   local cursor = given.cursor or ("nats." .. given.stream)
   if problem then
     arguments.refuse(WHAT, "%s", problem)
   elseif cursor == "" or #cursor > 255 then
-    arguments.refuse(WHAT, "the name of a cursor has 1 to 255 bytes")
+    arguments.refuse(WHAT, "the name of a cursor must have 1 to 255 bytes")
   end
   return setmetatable({ client = client, log = log, stream = given.stream, subject = given.subject, cursor = cursor, filter = given.filter,
     from = given.from or "start", window = given.window or defaults.nats_feed.window,

@@ -29,13 +29,13 @@ function M.fields(what, headers)
   local fields, bytes = {}, #"NATS/1.0\r\n\r\n"
   for name, values in pairs(headers) do
     if type(name) ~= "string" or not name:find("^[!-9;-~]+$") then
-      arguments.refuse(what, "the name of a header is ASCII without spaces and colons; got %q", tostring(name))
+      arguments.refuse(what, "the name of a header must be ASCII without spaces and colons; got %q", tostring(name))
     end
     for _, value in ipairs(type(values) == "table" and values or { values }) do
       if type(value) ~= "string" or value:find("[\0\r\n]") then
         arguments.refuse(what, "header '%s' must be a string without line ends and zero bytes, or a list of them", name)
       elseif #fields == 2 * FIELDS_MAX then
-        arguments.refuse(what, "a message has at most %d headers", FIELDS_MAX)
+        arguments.refuse(what, "a message may have at most %d headers", FIELDS_MAX)
       end
       fields[#fields + 1], fields[#fields + 2] = name, value
       bytes = bytes + #name + #value + 4

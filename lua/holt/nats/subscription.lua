@@ -311,7 +311,7 @@ local SUBSCRIPTION = scope.kind({
 ---@return holt.Error? err closed, limit
 function M.open(what, client, subject, f, given, node)
   if given.queue and config.subject_problem(given.queue) then
-    error(("%s: the name of a queue group has the form of a subject; got %q"):format(what, given.queue), options.script_level())
+    error(("%s: the name of a queue group must have the form of a subject; got %q"):format(what, given.queue), options.script_level())
   elseif client.is_closed then
     return nil, client.connection:error("closed", "the client is closed")
   elseif client.connection.inlet_count >= SUBSCRIPTIONS_MAX then

@@ -272,7 +272,7 @@ function M.new(node, name, given, level)
   local fields, needs_looking = {}, given.equal ~= nil or not value.canonical
   for field, codec in pairs(given.codecs or {}) do
     if type(field) ~= "string" then
-      error("node:record: option 'codecs' maps fields to codecs: { photo = 'raw' }", level)
+      error("node:record: option 'codecs' must map fields to codecs: { photo = 'raw' }", level)
     end
     fields[field] = codecs.resolve("node:record", "codecs." .. field, codec, known, level)
     needs_looking = needs_looking or not fields[field].canonical
@@ -291,7 +291,7 @@ function M.new(node, name, given, level)
   self.watched = object.view(self, codecs.raw, codecs.raw)
   for field in pairs(given.initial or {}) do
     if type(field) ~= "string" then
-      error("node:record: option 'initial' is a table of named fields", level)
+      error("node:record: option 'initial' must be a table of named fields", level)
     end
   end
   initial.entries(self, fields_of(self, OP.initial, given.initial or {}), level)

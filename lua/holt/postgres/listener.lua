@@ -205,7 +205,7 @@ local function sql_of(channels)
   local parts = {}
   for i, name in ipairs(type(channels) == "table" and channels or { channels }) do
     if type(name) ~= "string" or name == "" or #name > CHANNEL_BYTES_MAX or values.text_problem(name) then
-      error(("db:listen: the name of a channel is a text of 1 to %d bytes"):format(CHANNEL_BYTES_MAX), options.script_level())
+      error(("db:listen: the name of a channel must be a string of 1 to %d bytes"):format(CHANNEL_BYTES_MAX), options.script_level())
     end
     parts[i] = ('LISTEN "%s"'):format(name:gsub('"', '""'))
   end

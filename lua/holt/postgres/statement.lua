@@ -66,7 +66,7 @@ function M.new(what, pool, given, ...)
   end
   for i = 1, parameters.n do
     if not IS_VALUE[type(parameters[i])] and parameters[i] ~= core.null then
-      error(("%s: parameter $%d is a %s"):format(what, i, type(parameters[i])), options.script_level())
+      error(("%s: parameter $%d is a %s, which cannot be sent"):format(what, i, type(parameters[i])), options.script_level())
     end
   end
   local timeout = opts and opts.timeout or pool.timeout

@@ -637,7 +637,7 @@ function M.new(node, text, given, f, level)
   if has_cluster and not id then
     error("node:every: in a cluster a schedule needs an id, the same on every member: { id = 'nightly' }", level)
   elseif id and (id == "" or #id > 200 or id:find("\0", 1, true)) then
-    error("node:every: option 'id' has 1 to 200 bytes and no zero byte", level)
+    error("node:every: option 'id' must have 1 to 200 bytes and no zero byte", level)
   elseif not has_cluster and (given.leader or given.retry) then
     error("node:every: the options leader and retry need a cluster: holt.node { cluster = { … } }", level)
   end

@@ -84,4 +84,4 @@
 ---@field tracestate string|nil Belongs to `traceparent`.
 ---@field lease number|nil Seconds that are left of its lease.
 ---@field holder string|nil The node that has its lease; after a slash the worker, if that gave a name.
----@field history holt.Attempt[]|nil Its last five attempts, the oldest first, with the one under way.
+---@field history holt.Attempt[]|nil Its last five attempts, the oldest first, with the one in progress.

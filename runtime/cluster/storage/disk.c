@@ -138,7 +138,7 @@ static void on_saved(void *arg, uint64_t seq, int status) {
     drop_old(c);
     holt_raft_driver_persisted(&c->driver, seq + disk->shift, holt__cluster_now(c));
   } else { /* the shortage has passed */
-    holt_log(HOLT_LOG_INFO, "%s: this member writes again", holt_dir_path(c->dir));
+    holt_log(HOLT_LOG_INFO, "%s: this member can write again", holt_dir_path(c->dir));
     uint64_t covers = disk->full_covers;
     disk->shift = covers - seq;
     disk->full_seq = disk->last_seq > covers ? seq + 1 : 0;

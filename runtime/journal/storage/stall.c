@@ -92,7 +92,7 @@ static void on_sample(void *arg) {
     holt_log(HOLT_LOG_WARN, "%s: %s; journals wait for it", all->node_name, s->error.message);
   } else if (!is_stalled && s->error.code != 0) {
     s->error.code = 0;
-    holt_log(HOLT_LOG_INFO, "%s: the store in '%s' writes again", all->node_name, all->directory);
+    holt_log(HOLT_LOG_INFO, "%s: the store in '%s' is writable again", all->node_name, all->directory);
   }
   probe_reads(all, &sample);
   if (has_work || holt_kv_is_reading(all->kv) || is_stalled) holt_timer_start(&s->timer, SAMPLE_MS);

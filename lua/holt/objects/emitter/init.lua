@@ -303,7 +303,7 @@ function M.new(node, name, given, level)
   local fields, payloads = {}, {}
   for event, wanted in pairs(given.codecs or {}) do
     if type(event) ~= "string" then
-      error("node:emitter: option 'codecs' maps events to codecs: { photo = 'raw' }", level)
+      error("node:emitter: option 'codecs' must map events to codecs: { photo = 'raw' }", level)
     end
     fields[event] = codecs.resolve("node:emitter", "codecs." .. event, wanted, node.cluster_settings.codecs, level)
     payloads[event] = payload_codec(event, fields[event])

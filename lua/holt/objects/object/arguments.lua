@@ -52,7 +52,7 @@ function M.check_keys(self, method, keys)
     if math.type(place) == "integer" and place > 0 then
       count, most = count + 1, math.max(most, place)
     elseif place ~= "n" then -- of table.pack
-      local text = "%s:%s: expected a list of keys, { 'a', 'b' }, but it has the key %s"
+      local text = "%s:%s: expected a list of keys, { 'a', 'b' }, but got a table with the key %s"
       error(text:format(self.kind, method, tostring(place)), 3)
     end
   end

@@ -60,7 +60,7 @@ end
 -- Within a spec, and without busted, it runs at once.
 local function define(name, given, f, is_real)
   if type(name) ~= "string" or type(given) ~= "table" or not callable.is(f) then
-    error('a scenario has a name, options and a function: test.sim("name", { script = "node.lua" }, function(s) … end)', 2)
+    error('a scenario needs a name, options and a function: test.sim("name", { script = "node.lua" }, function(s) … end)', 2)
   elseif not package.loaded.busted or require("holt.test.guard").is_in_spec() then
     return check(name, given, f, is_real)
   end

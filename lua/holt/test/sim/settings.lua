@@ -141,7 +141,7 @@ end
 local function nodes_of(given)
   local count = type(given) == "table" and #given or math.tointeger(given)
   if not count or count < 1 or count > NODES_MAX then
-    refuse("option 'nodes' is a number from 1 to %d, a list of names, or a shape of holt.topology", NODES_MAX)
+    refuse("option 'nodes' must be a number from 1 to %d, a list of names, or a shape of holt.topology", NODES_MAX)
   end
   local nodes = {}
   for i = 1, count do
@@ -197,7 +197,7 @@ local function next_files_of(self)
   end
   for old, new in pairs(type(given) == "table" and given or { [scripts[1]] = given }) do
     if type(old) ~= "string" or type(new) ~= "string" then
-      refuse("option 'next_script' is a path, or maps paths to paths: { [\"v1/node.lua\"] = \"v2/node.lua\" }")
+      refuse("option 'next_script' must be a path, or map paths to paths: { [\"v1/node.lua\"] = \"v2/node.lua\" }")
     end
     local replaced = lists.filter(scripts, function(script) return core.real_path(script) == core.real_path(old) end)
     if not replaced[1] then
