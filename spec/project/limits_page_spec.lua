@@ -53,7 +53,7 @@ local CONSTANTS = {
   { "operations that wait for the store of a remote map", "runtime/collections", "WAITING_MAX" },
   { "journals that a node opens between two starts, closed ones included", "runtime/journal", "HOLT_JOURNALS_MAX" },
   { "one entry", "runtime/dag/entry.c", "[.]entry_bytes" },
-  { "authors: each start of a holder is a new author", "runtime/dag/dag.c", "[.]chains_max" },
+  { "authors: each start of a replica is a new author", "runtime/dag/dag.c", "[.]chains_max" },
   { "branches of an author that forks", "runtime/dag/dag.c", "[.]branches_max" },
   { "damaged entries under repair", "runtime/journal", "HOLT__DAMAGES_MAX" },
   { "headers of a request", "runtime/modules/http", "FIELDS_MAX" },
@@ -92,7 +92,7 @@ describe("docs/reference/limits.md", function()
     assert(node:ready(PATIENCE))
     for what, try in pairs({
       ["name of a node, channel or cluster"] = function(n) return holt.node({ name = ("n"):rep(n) }):close() end,
-      ["members that begin a cluster"] = function(n) return holt.node({ cluster = { members = n } }):close() end,
+      ["members that bootstrap a cluster"] = function(n) return holt.node({ cluster = { members = n } }):close() end,
       ["subject or pattern"] = function(n) return node:emit(("s"):rep(n)) end,
       ["arguments of an event"] = function(n) return node:emit("many", ("a"):rep(n):byte(1, n)) end,
       ["name of an object"] = function(n) return node:map(("m"):rep(n)):set(1, 1) end,
