@@ -136,6 +136,13 @@ describe("the attributes of a span", function()
     assert.same({ { b = false, c = 3 }, 3 }, { record.attributes, record.dropped_attributes })
   end)
 
+  it("are escaped, cut and limited if that is their only fault", function()
+    assert.same({ ["\\xff"] = 1, b = true }, record_of({ ["\xFF"] = 1, b = true }, 2).attributes)
+    assert.same({ a = "\\xff", b = true }, record_of({ a = "\xFF", b = true }, 2).attributes)
+    assert.same({ a = "x" }, record_of({ a = "x", b = true }, 1).attributes)
+    assert.equal(records.BYTES_MAX, #record_of({ a = ("x"):rep(records.BYTES_MAX + 1) }, 1).attributes.a)
+  end)
+
   it("take a second byte for their length in protobuf from 128 bytes on", function()
     for length, head in pairs({ [0] = "\x4A\x07", [120] = "\x4A\x7F", [121] = "\x4A\x80\x01" }) do
       local text = ("x"):rep(length)

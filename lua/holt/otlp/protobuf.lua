@@ -7,19 +7,21 @@ local records = require("holt.otlp.record")
 local M = { CONTENT_TYPE = "application/x-protobuf" }
 
 local VARINT, FIXED64, BYTES, FIXED32 = 0, 1, 2, 5 -- wire types
-local ONE_BYTE_MAX = 127 -- The highest varint of one byte. Most tags and lengths are that small.
 
-local char, concat, pack = string.char, table.concat, string.pack
+local concat, from_hex, pack = table.concat, core.from_hex, string.pack
+
+local SHORT = {} ---@type table<integer, string> The varints of one byte. Most tags and lengths are that small.
+for value = 0, 127 do
+  SHORT[value] = string.char(value)
+end
+local FIRST, SECOND = SHORT[1 << 3 | BYTES], SHORT[2 << 3 | BYTES] -- These are the tags of the fields 1 and 2.
 
 --- Fields --------------------------------------------------------------------------------------------------------------
 
 ---@param value integer A negative one takes ten bytes.
 ---@return string
 local function varint(value)
-  if value >> 7 == 0 then
-    return char(value)
-  end
-  return char(value & 0x7F | 0x80) .. varint(value >> 7)
+  return SHORT[value] or string.char(value & 0x7F | 0x80) .. varint(value >> 7)
 end
 
 ---@param number integer
@@ -30,18 +32,14 @@ local function tag(number, wire_type)
 end
 
 ---A text, bytes or a message.
----@param number integer
+---@param number integer Below 16.
 ---@param value string|nil Nil leaves the field out.
 ---@return string
 local function bytes(number, value)
   if not value then
     return ""
   end
-  local key = number << 3 | BYTES
-  if key <= ONE_BYTE_MAX and #value <= ONE_BYTE_MAX then
-    return pack("Bs1", key, value)
-  end
-  return varint(key) .. varint(#value) .. value
+  return SHORT[number << 3 | BYTES] .. varint(#value) .. value
 end
 
 ---@param number integer
@@ -79,11 +77,12 @@ end
 ---@param values table<string, any>
 ---@return string
 local function attributes(number, values)
-  local fields, own_tag = {}, number << 3 | BYTES
+  local fields, own_tag = {}, SHORT[number << 3 | BYTES]
   for key, value in pairs(values) do
-    local size = type(value) == "string" and #key + #value + 6 -- The key, the value and its text each have a tag and a length.
-    if size and size <= ONE_BYTE_MAX then
-      fields[#fields + 1] = pack("BBBs1BBBs1", own_tag, size, 1 << 3 | BYTES, key, 2 << 3 | BYTES, #value + 2, 1 << 3 | BYTES, value)
+    local size = type(value) == "string" and SHORT[#key + #value + 6] -- The key, the value and its text each have a tag and a length.
+    if size then
+      fields[#fields + 1] = own_tag .. size .. FIRST .. SHORT[#key] .. key
+        .. SECOND .. SHORT[#value + 2] .. FIRST .. SHORT[#value] .. value
     else
       fields[#fields + 1] = bytes(number, bytes(1, key) .. bytes(2, any_value(value)))
     end
@@ -95,30 +94,28 @@ end
 ---@param link holt.OtlpLink
 ---@return string
 local function identity(link)
-  return bytes(1, core.from_hex(link.trace_id)) .. bytes(2, core.from_hex(link.span_id)) .. bytes(3, link.trace_state)
+  return FIRST .. SHORT[16] .. from_hex(link.trace_id) .. SECOND .. SHORT[8] .. from_hex(link.span_id) .. bytes(3, link.trace_state)
 end
 
 ---@param record holt.OtlpRecord
 ---@return string span For `request`.
 function M.span(record)
-  local fields = {
-    identity(record),
-    bytes(4, record.parent_id and core.from_hex(record.parent_id)),
-    bytes(5, record.name),
-    count(6, records.KINDS[record.kind] or 0),
-    pack("<Bi8Bi8", 7 << 3 | FIXED64, record.start_ns, 8 << 3 | FIXED64, record.end_ns),
-    attributes(9, record.attributes),
-    count(10, record.dropped_attributes),
-  }
-  for _, link in ipairs(record.links) do
-    table.insert(fields, bytes(13, identity(link) .. tag(6, FIXED32) .. pack("<I4", link.flags)))
+  local links = {}
+  for i, link in ipairs(record.links) do
+    links[i] = bytes(13, identity(link) .. tag(6, FIXED32) .. pack("<I4", link.flags))
   end
-  table.insert(fields, count(14, record.dropped_links))
-  if record.error then
-    table.insert(fields, bytes(15, bytes(2, record.error.message) .. count(3, records.STATUS_ERROR)))
-  end
-  table.insert(fields, tag(16, FIXED32) .. pack("<I4", record.flags))
-  return bytes(2, concat(fields))
+  local status = record.error and bytes(2, record.error.message) .. count(3, records.STATUS_ERROR)
+  return bytes(2, identity(record)
+    .. bytes(4, record.parent_id and from_hex(record.parent_id))
+    .. bytes(5, record.name)
+    .. count(6, records.KINDS[record.kind] or 0)
+    .. pack("<Bi8Bi8", 7 << 3 | FIXED64, record.start_ns, 8 << 3 | FIXED64, record.end_ns)
+    .. attributes(9, record.attributes)
+    .. count(10, record.dropped_attributes)
+    .. concat(links)
+    .. count(14, record.dropped_links)
+    .. bytes(15, status)
+    .. tag(16, FIXED32) .. pack("<I4", record.flags))
 end
 
 ---@param resource table<string, string>

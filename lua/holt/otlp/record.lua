@@ -8,6 +8,9 @@ local M = {}
 
 local FLAGS_AT = 25 -- The place of the flags in a context.
 local CHARACTER_BYTES_MAX = 4
+local NEEDS_NO_CHECK = { number = true, boolean = true }
+
+local utf8_len = utf8.len
 
 ---The exporter drops a larger span.
 M.BYTES_MAX = 1024 * 1024
@@ -71,21 +74,41 @@ local function value_of(value, length_max)
   return list
 end
 
+---Whether all attributes are scalars within the limits, in valid UTF-8. Nearly all spans have such, which need no copy.
+---@param given table<string, any>
+---@param limits holt.SpanLimits
+---@return boolean
+local function is_exportable(given, limits)
+  local count, length_max = 0, math.min(limits.value_length or M.BYTES_MAX, M.BYTES_MAX)
+  for key, value in pairs(given) do
+    local kind = type(value)
+    local is_text = kind == "string" and #value <= length_max and utf8_len(value)
+    if not (is_text or NEEDS_NO_CHECK[kind]) or not utf8_len(key) then
+      return false
+    end
+    count = count + 1
+  end
+  return count <= limits.attributes
+end
+
 ---@param given table<string, any>
 ---@param limits holt.SpanLimits
 ---@return table<string, any> attributes
 ---@return integer dropped
 local function attributes_of(given, limits)
-  local attributes, count, dropped = {}, 0, 0
+  if is_exportable(given, limits) then
+    return given, 0
+  end
+  local attributes, dropped = {}, 0
   for key, raw in pairs(given) do
     local value = value_of(raw, limits.value_length)
     if value == nil then
       dropped = dropped + 1
     else
-      attributes[show.utf8(key)], count = value, count + 1
+      attributes[show.utf8(key)] = value
     end
   end
-  local sorted = count > limits.attributes and lists.keys(attributes) or {} -- Sorting is slow, and only chooses what to drop.
+  local sorted = lists.keys(attributes)
   for i = limits.attributes + 1, #sorted do
     attributes[sorted[i]], dropped = nil, dropped + 1
   end
