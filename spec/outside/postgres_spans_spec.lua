@@ -31,6 +31,13 @@ describe("the spans of PostgreSQL", function()
     assert.equal(server:psql("select current_database()"), span.attributes["db.namespace"])
   end)
 
+  it("are canceled if the process ends while their statement is in flight", function()
+    local task = holt.go(db.query, db, "select 1")
+    holt.go(require("holt.trace").end_open)
+    assert(task:join())
+    assert.equal("canceled", spans.named.SELECT.error.type)
+  end)
+
   it("lie within their transaction, and fail with the SQLSTATE but not with the values", function()
     db:transaction(function(tx)
       assert.same({ n = 1 }, tx:rows("select 1 as n")())

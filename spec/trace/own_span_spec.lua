@@ -235,6 +235,36 @@ describe("a span that is open when its process ends", function()
       assert.equal("canceled", traces:wait("beside").error.type)
     end)
   end
+
+  it("is canceled while its put, start, signal or commit is in flight, and while its job is held", function()
+    local traces = test.trace()
+    test.holt("run", test.write("flight.lua", [[
+      local holt = require "holt"
+      local node = holt.node { cluster = { members = 1 } }
+      local held, flow = node:queue "held", node:workflow("flow", function() end)
+      local put, pushed, drafted = node:queue "put", node:queue "pushed", node:queue "drafted"
+      local inner = node:workflow("inner", function() end)
+      assert(held:put(1))
+      assert(node:queue("detached"):put(1))
+      collectgarbage "stop"
+      assert(node:queue("detached"):reserve()):detach()
+      job = assert(held:reserve())
+      for _, call in ipairs {
+        function() put:put(1) end,
+        function() pushed:push(1, 2) end,
+        function() flow:start("a") end,
+        function() flow:signal("b", "paid") end,
+        function() node:txn(function(t) t:put(drafted, 1) t:start(inner, "c") end, { optimistic = true }) end,
+      } do
+        holt.go(call)
+      end
+      holt.go(holt.exit, 0)
+    ]])):wait()
+    for _, name in ipairs({ "process held", "send put", "send pushed", "send drafted", "start flow", "signal flow", "start inner" }) do
+      assert.equal("canceled", traces:wait(name).error.type, name)
+    end
+    assert.same({}, traces:spans("process detached"))
+  end)
 end)
 
 describe("a line of the log", function()

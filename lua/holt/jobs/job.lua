@@ -562,8 +562,9 @@ function Job:detach()
   local queue = self.queue
   queue.leases[self], self.may_be_reported = nil, true
   note_detached(self)
-  if trace.is_on then
-    self.attempt_span = nil -- The process that does the job makes its span.
+  if trace.is_on and self.attempt_span then
+    self.attempt_span:discard() -- The process that does the job makes its span.
+    self.attempt_span = nil
   end
   return leases.write(queue.node, "queue", queue.name, self.number, self.is_void and M.NO_FENCE or self.fence)
 end

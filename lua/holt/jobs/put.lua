@@ -244,6 +244,7 @@ end
 
 local function put_in_span(self, item, opts, span)
   local _ <close> = span
+  span:end_at_exit()
   local done, found = put_by_options(self, item, opts, span.context)
   spans.note_put(span, opts, done, found)
   return done, found

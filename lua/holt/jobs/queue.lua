@@ -65,6 +65,7 @@ end
 
 local function push_in_span(self, list, span)
   local _ <close> = span
+  span:end_at_exit()
   return span:pass(push_list(self, list))
 end
 

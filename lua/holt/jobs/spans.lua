@@ -67,37 +67,9 @@ function M.note_put(span, opts, is_new, number_or_err)
   end
 end
 
----The spans of one commit.
----@class holt.CommitSpans
----@field [integer] holt.InnerSpan
-local CommitSpans = {}
-CommitSpans.__index = CommitSpans
-
----@param outcome holt.TxnOutcome
----@param err any
-function CommitSpans:conclude(outcome, err)
-  for _, span in ipairs(self) do
-    if outcome == "again" then -- The body runs again, and its next commit has spans of its own.
-      span:discard()
-    elseif outcome ~= "committed" then
-      span:fail(err)
-    end
-  end
-end
-
----@param raised any
-function CommitSpans:__close(raised)
-  for _, span in ipairs(self) do
-    if raised ~= nil then
-      span:fail(raised)
-    end
-    span:finish()
-  end
-end
-
 ---Begin a span for each queue that the draft puts jobs into, and give these jobs its context, unless theirs is set.
 ---@param draft holt.Draft
----@return holt.CommitSpans|nil spans Nil if none is sampled.
+---@return holt.InnerSpan[]|nil spans Nil if none is sampled.
 function M.begin_commit(draft)
   local spans
   local place, queue, count = draft:next_puts(0)
@@ -112,7 +84,7 @@ function M.begin_commit(draft)
         draft:set_contexts(place, context)
       end
       if span then
-        spans = spans or setmetatable({}, CommitSpans)
+        spans = spans or {}
         table.insert(spans, span)
       end
     end
@@ -162,6 +134,7 @@ function M.begin_reserved(jobs)
     if parent and has_sampled_children(parent) then
       local span = begin(parent, describe_attempt, job)
       span:link(current())
+      span:end_at_exit()
       job.attempt_span = span
     end
   end

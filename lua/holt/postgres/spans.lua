@@ -55,6 +55,7 @@ end
 ---@return holt.Error? err
 function M.statement(run, owner, call)
   local span <close> = trace.begin(trace.current(), describe_statement, owner.pool.target, call.sql)
+  span:end_at_exit()
   local _ <close> = span.is_sampled and defer(function()
     M.set_server(span, call.host or owner.pool.target.hosts[1])
   end)

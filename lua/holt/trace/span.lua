@@ -174,6 +174,40 @@ function Span:__close(err)
   self:finish()
 end
 
+---The spans of one commit. They end when the list is closed, or with the process.
+---@class holt.CommitSpans
+---@field [integer] holt.SampledSpan
+local CommitSpans = {}
+CommitSpans.__index = CommitSpans
+
+---@param is_reported boolean|nil
+---@param err any
+function CommitSpans:conclude(is_reported, err)
+  for _, span in ipairs(self) do
+    if is_reported then
+      span:pass(nil, err)
+    else
+      span:discard()
+    end
+  end
+end
+
+---@param raised any
+function CommitSpans:__close(raised)
+  for _, span in ipairs(self) do
+    span:__close(raised)
+  end
+end
+
+---@param spans holt.InnerSpan[] They are sampled, and their commit is about to be sent.
+---@return holt.CommitSpans
+function M.of_commit(spans)
+  for _, span in ipairs(spans) do
+    span:end_at_exit()
+  end
+  return setmetatable(spans, CommitSpans)
+end
+
 ---End the spans that `end_at_exit` has noted, the newest first.
 ---@param done_task? lightuserdata|true Its spans have succeeded. All others are canceled.
 function M.end_open(done_task)

@@ -107,6 +107,7 @@ function M.send_message(self, id, message, timeout, parent)
   if not span then
     return deliver(self, id, message, timeout)
   end
+  span:end_at_exit()
   local function link_run(...)
     span:link(spans.checked(message.run_trace))
     return ...

@@ -84,6 +84,7 @@ local function commit_traced(self, id, head, opts, parent)
     return commit(self, id, head, opts)
   end
   local _ <close> = span
+  span:end_at_exit()
   local is_new, err = span:pass(commit(self, id, head, opts))
   span:set("holt.run.is_new", is_new)
   return is_new, err

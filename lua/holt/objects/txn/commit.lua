@@ -149,6 +149,12 @@ function M.run(t, draft, state, body, fence)
   end
 end
 
+---@param spans holt.InnerSpan[]|nil
+---@return holt.CommitSpans|nil
+local function hold(spans)
+  return spans and require("holt.trace.span").of_commit(spans)
+end
+
 ---As `run`, while tracing is on. The spans of the body are reported only if what stores their contexts may have been written.
 ---@param t holt.TxnRun
 ---@param draft holt.Draft
@@ -159,16 +165,14 @@ end
 ---@return any err
 function M.run_traced(t, draft, state, body, fence)
   local has_puts = state == "writes" and draft:next_puts(0) ~= nil
-  local put_spans <close> = has_puts and extensions.begin_spans(draft)
+  local put_spans <close> = has_puts and hold(extensions.begin_spans(draft))
+  local body_spans <close> = hold(t.spans)
   local outcome, err = M.run(t, draft, state, body, fence)
   if put_spans then
-    put_spans:conclude(outcome, err)
+    put_spans:conclude(outcome ~= "again", err) -- If the body runs again, its next commit has spans of its own.
   end
-  if t.spans and MAY_BE_WRITTEN[outcome] then
-    for _, span in ipairs(t.spans) do
-      span:pass(nil, err)
-      span:finish()
-    end
+  if body_spans then
+    body_spans:conclude(MAY_BE_WRITTEN[outcome], err)
   end
   return outcome, err
 end

@@ -32,14 +32,14 @@ end
 local tracer_module ---@type string
 local tracer ---@type table|nil
 
----@param module string It has the function `begin_commit(draft)`, which may return holt.CommitSpans.
+---@param module string It has the function `begin_commit(draft)`, which may return a list of spans.
 function M.register_tracer(module)
   tracer_module = module
 end
 
 ---Begin the spans of a draft that is about to be sent. Call it only while tracing is on.
 ---@param draft holt.Draft
----@return holt.CommitSpans|nil
+---@return holt.InnerSpan[]|nil
 function M.begin_spans(draft)
   tracer = tracer or require(tracer_module)
   return tracer.begin_commit(draft)
