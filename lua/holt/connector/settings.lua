@@ -84,7 +84,7 @@ function M.check(what, rules, first, second)
   if type(first) == "string" or first == nil then
     given = second
   elseif second ~= nil and first ~= options.api then
-    arguments.refuse(what, "give a URL and a table of options, or only that table")
+    arguments.refuse(what, "expected a URL and a table of options, or only a table of options")
   end
   local settings = tables.merged(options.check(what, given --[[@as table?]], rules))
   if type(first) == "string" then

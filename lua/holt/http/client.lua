@@ -420,7 +420,7 @@ function M.request(url, opts)
   opts = options.check(WHAT, opts, RULES)
   local given_tls = tls.check(WHAT, opts.tls)
   if given_tls and (opts.authority or opts.keys) then
-    arguments.refuse(WHAT, "with the option 'tls', 'authority' and 'keys' belong inside it")
+    arguments.refuse(WHAT, "'authority' and 'keys' belong inside the option 'tls' if it is given")
   elseif given_tls == false and url:lower():find("^https:") then
     arguments.refuse(WHAT, "https:// asks for TLS, but option 'tls' is false")
   end

@@ -197,7 +197,7 @@ local function take(node, path, found)
   node.own_rules = rules_of(node, keys)
   core.log("info", ("%s: new keys are in use, from %s"):format(node.name, path))
   if issuer then
-    return ("the revocation list of '%s' is gone from %s or from the keys, or was replaced by an older one; it stays in force "
+    return ("the revocation list of '%s' is gone from %s or from the keys, or an older one is in its place; it stays in force "
       .. "for now, but copy it there again"):format(issuer, list_path(path))
   end
   warn_of_list(path)

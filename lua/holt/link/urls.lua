@@ -83,9 +83,9 @@ function M.problem(address)
   if not url then
     return problem
   elseif url.user or url.password then
-    return "the URL of a link must not have a user or password, since logs show it; the node's keys prove who it is"
+    return "the URL of a link has no user and password, since logs show it; the node's keys prove who it is"
   elseif #address > URL_BYTES then
-    return ("the URL of a link may have at most %d bytes, not %d"):format(URL_BYTES, #address)
+    return ("the URL of a link has at most %d bytes, not %d"):format(URL_BYTES, #address)
   end
 end
 

@@ -240,7 +240,7 @@ end
 local function export(self, batch, deadline)
   local outcome = persist(self, body_of(self, batch), deadline)
   if outcome.state == "oversized" and #batch > 1 then
-    warn(self, "split", outcome.problem .. "; holt splits the batch, which a lower OTEL_BSP_MAX_EXPORT_BATCH_SIZE avoids")
+    warn(self, "split", outcome.problem .. "; holt splits the batch; lower OTEL_BSP_MAX_EXPORT_BATCH_SIZE to avoid this")
     local half = #batch // 2
     export(self, table.move(batch, 1, half, 1, {}), deadline)
     return export(self, table.move(batch, half + 1, #batch, 1, {}), deadline)

@@ -147,7 +147,7 @@ local function await_deadline(replay, calls, seconds)
   elseif seconds == math.huge or not history.still_open(replay, calls)[1] then
     return nil
   elseif record or replay.used[name] then
-    arguments.refuse("w:join", "its timeout needs the name '%s'; give that step another name", name)
+    arguments.refuse("w:join", "the name '%s' is reserved for this timeout; give that step another name", name)
   end
   replay.used[name] = true
   while not (record and record.ended) do
