@@ -44,13 +44,15 @@ enum {
   HOLT__M_TIME,
   HOLT__M_MARK,
   HOLT__M_FEATURES,
-  HOLT__M_REFERRAL
+  HOLT__M_REFERRAL,
+  HOLT__M_RUN
 };
 enum {
   HOLT__CAN_MOVE = 1,
   HOLT__TAKES_TIME = 2,
   HOLT__KEEPS_MARK = 4,
-  HOLT__TAKES_REFERRAL = 8
+  HOLT__TAKES_REFERRAL = 8,
+  HOLT__TAKES_RUNS = 16
 };                                                   /* of HELLO */
 enum { HOLT__TAKES_CONTEXTS = 1 };                   /* of FEATURES */
 enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };       /* of CHANGE */

@@ -187,6 +187,7 @@ static bool on_welcome(struct holt_client *c, struct holt_reader *in) {
   holt__follows_welcome(c, is_other); /* first, so that it hears of its own operations */
   holt__writes_welcome(c, has_session);
   holt__questions_welcome(c);
+  holt__leased_runs_drop(c);
   c->was_active = true;
   enter(c, HOLT__SERVED);
   return true;
@@ -237,6 +238,7 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   if (kind == HOLT__M_MARK) return holt__history_record(c, in);
   if (kind == HOLT__M_RELEASED) c->released = holt_read_u64(in);
   if (kind == HOLT__M_MOVE || kind == HOLT__M_REFERRAL) return on_advice(c, kind, in);
+  if (kind == HOLT__M_RUN) return holt__leased_runs_record(c, in);
   return holt__writes_record(c, kind, in);
 }
 
@@ -272,7 +274,8 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
   holt_write_u64(out, c->cluster_id);
   holt_write_u64(out, c->seen);
   holt_write_u64(out, c->session);
-  holt_write_u8(out, HOLT__CAN_MOVE | HOLT__TAKES_TIME | HOLT__KEEPS_MARK | HOLT__TAKES_REFERRAL);
+  holt_write_u8(out, HOLT__CAN_MOVE | HOLT__TAKES_TIME | HOLT__KEEPS_MARK | HOLT__TAKES_REFERRAL |
+                         HOLT__TAKES_RUNS);
   holt__client_clock_greet(c, out);
   holt__history_greet(c, out);
 }
@@ -476,6 +479,7 @@ static void free_client(struct holt_clients_end *end) {
   holt_cluster_free(end->cluster);
   holt__follows_free(c);
   holt__trackers_free(c);
+  holt__leased_runs_drop(c);
   holt_channel_free(&c->channel);
   holt_map_free(&c->question_by_tag);
   free((void *)(uintptr_t)c->about.options.data);

@@ -5,6 +5,7 @@
  *   history.c    which history of the cluster it has seen
  *   writes.c     its session, operations and barriers
  *   questions.c  reads and waits
+ *   leased_runs.c  the entries of runs that came with their leases
  *   follows.c    changes of objects
  *   tracker.c    what offline copies need to know
  *   clock.c      the cluster's time of day
@@ -88,6 +89,9 @@ struct holt_client {
   struct holt_list questions, unasked;
   struct holt_map question_by_tag;
   uint64_t last_tag;
+  /* leased_runs.c */
+  struct holt_map leased_runs; /* By fence: an item whose value is the entries. */
+  size_t leased_run_bytes;
   /* follows.c */
   struct holt_list follows;
   struct holt_map follow_by_name;
@@ -137,6 +141,9 @@ void holt__questions_end(struct holt_client *c, uint64_t due_ms, int code);
 void holt__questions_end_passive(struct holt_client *c, int code);
 uint64_t holt__questions_latest_ms(const struct holt_client *c); /* the first deadline, with its slack */
 void holt__questions_cancel(struct holt_cluster *cluster, struct holt_cluster_request *request);
+
+bool holt__leased_runs_record(struct holt_client *c, struct holt_reader *in);
+void holt__leased_runs_drop(struct holt_client *c);
 
 bool holt__follows_record(struct holt_client *c, uint8_t kind, struct holt_reader *in);
 void holt__follows_watch(struct holt_cluster *cluster, const char *name, bool is_wanted);

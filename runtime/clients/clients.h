@@ -52,6 +52,9 @@ void holt_client_ask(struct holt_client *client, struct holt_cluster_request *re
                      struct holt_buf question, uint64_t timeout_ms, uint64_t slack_ms, bool is_passive);
 /* A question without a reply, for the present member alone: without one it is dropped. */
 void holt_client_notify(struct holt_client *client, struct holt_buf question);
+/* An item whose value is the entries (runs/open_run.h) that came with the lease of this fence, or NULL. The
+ * caller drops it. */
+struct holt_item *holt_client_take_run(struct holt_client *client, uint64_t fence);
 /* Wait until the client has a session, so that the members know its name by holt_cluster_self. */
 void holt_client_await_session(struct holt_client *client, struct holt_cluster_request *request,
                                uint64_t timeout_ms);

@@ -5,12 +5,16 @@
  * proposed it.
  *
  * - Applied: ANSWER. The member refuses it (rules, size, max_objects): ANSWER, too, which says so.
+ * - It has leased runs of a workflow: a RUN with the entries of each comes first, which saves a read.
  * - Its time is over before it was proposed, or too much is under way: AGAIN, and this try went nowhere.
  * - The member cannot tell any more what became of it: AGAIN, and the try stays open. */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "cluster/quota.h"
+#include "link/rights.h"
+#include "runs/open_run.h"
+#include "runs/runs.h"
 #include "server/server_impl.h"
 
 enum {
@@ -117,17 +121,36 @@ static void describe(struct holt__connection *conn, const char *name) {
   if (object->options.len > 0) holt_write_bytes(out, object->options.data, object->options.len);
 }
 
+static void send_runs(const struct relay *relay, struct holt_answer *answer) {
+  struct holt__connection *conn = relay->conn;
+  struct holt_server *s = conn->server;
+  for (struct holt_result result; holt_answer_next(answer, &result) == 0;) {
+    struct holt_leased_run run;
+    if (!result.has_value) continue;
+    if (!holt_leased_run_find(holt_cluster_collections(s->end.cluster), relay->name, &result, &run)) continue;
+    if (holt__connection_is_choked(conn)) return;
+    if (!holt_link_may(conn->channel.link, HOLT_MAY_READ, run.map->name, strlen(run.map->name))) return;
+    s->run.len = 0;
+    holt_write_u64(&s->run, run.fence);
+    if (holt_open_run_write(run.map, run.id, &s->run))
+      holt_write_bytes(holt__to_client(conn, HOLT__M_RUN), s->run.data, s->run.len);
+  }
+}
+
 /* The client cannot look up why the objects have refused. */
 static void pass_answer(const struct relay *relay, struct holt_buf bytes) {
   struct holt_answer answer;
   struct holt_err err;
-  bool is_error = holt_answer_read(&answer, bytes) == 0 && answer.type == HOLT_ANSWER_ERROR;
+  bool is_read = holt_answer_read(&answer, bytes) == 0;
+  bool is_error = is_read && answer.type == HOLT_ANSWER_ERROR;
   if (is_error && answer.code == HOLT_EQUOTA) {
     holt_cluster_refusal(relay->conn->server->end.cluster, &err);
     send_answer(relay->conn, relay->number, err.code, true, holt_buf_text(err.message));
     return;
   }
   if (is_error) describe(relay->conn, relay->name);
+  bool wants_runs = (relay->conn->features & HOLT__TAKES_RUNS) && holt_workflow_of_queue(relay->name).len > 0;
+  if (wants_runs && is_read && answer.type == HOLT_ANSWER_DONE) send_runs(relay, &answer);
   send_answer(relay->conn, relay->number, 0, true, bytes);
 }
 

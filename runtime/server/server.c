@@ -281,6 +281,7 @@ static void close_server(void *server) {
   holt_map_free(&s->silences);
   holt_map_free(&s->surveyed);
   holt_writer_free(&s->state);
+  holt_writer_free(&s->run);
 }
 
 /* --- Life ---------------------------------------------------------------------------------------------- */

@@ -56,6 +56,7 @@ struct holt_server {
   struct holt_map by_link, by_number;
   struct holt_cluster_view view; /* of the last review */
   struct holt_writer state;      /* that view as the body of STATE */
+  struct holt_writer run;        /* Room for the body of a RUN. */
   struct holt_clock_report told_time;
   struct holt_timer pump;
   struct holt_upkeep upkeep;

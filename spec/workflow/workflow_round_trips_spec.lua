@@ -6,7 +6,7 @@ local test = require("holt.test")
 local ROUND_TRIP = 1 -- second of simulated time, so that the members' work adds little
 
 describe("w:job at a client", function()
-  it("takes 7 round trips from one step to the next, with those of the job's worker", function()
+  it("takes 6 round trips from one step to the next, with those of the job's worker", function()
     flows.at_client([[
       queue = node:queue("slips")
       queue:work(function() end)
@@ -19,7 +19,7 @@ describe("w:job at a client", function()
       s:delay(ROUND_TRIP / 2, at)
       s:eval(at, "assert(flow:start('r'))")
       local seconds = flows.await(s, at, "r", "done").result
-      assert.equal(1 + 7, math.floor(seconds / ROUND_TRIP + 0.5)) -- The first one records the step before.
+      assert.equal(1 + 6, math.floor(seconds / ROUND_TRIP + 0.5)) -- The first one records the step before.
     end)
   end)
 

@@ -128,7 +128,7 @@ end
 ---@param queue holt.Queue
 ---@param gate holt.Gate
 ---@return holt.Guard
-function M.tie(queue, gate)
+local function tie(queue, gate)
   local own = gates_of[queue] or {}
   own[gate], gates_of[queue] = true, own
   return defer(function() own[gate] = nil end)
@@ -161,7 +161,7 @@ function M.await(node, name, ids, wait, timeout, queue)
     end
   end
   local _ <close> = enlist(node, name, numbers, gate)
-  local _ <close> = queue and M.tie(queue, gate)
+  local _ <close> = queue and tie(queue, gate)
   while pending == #ids and core.now() < deadline do
     if queue and queue.closed then
       break
@@ -186,9 +186,10 @@ end
 ---@param method string
 ---@param ids (string|integer)[]
 ---@param opts holt.ResultOptions
+---@param ... any Further arguments for the backend's `results`.
 ---@return holt.StoredResult[]|nil
 ---@return holt.Error? err
-function M.stored(queue, method, ids, opts)
+function M.stored(queue, method, ids, opts, ...)
   if opts.linearizable or not queue.has_read_results or queue.closed then -- a client saves this question from then on
     local reading = { linearizable = opts.linearizable, timeout = opts.timeout }
     local figures, err = object.read(queue, method, reading, queue_options.read, queue)
@@ -200,7 +201,7 @@ function M.stored(queue, method, ids, opts)
     queue.has_read_results = true
   end
   local wait = opts.wait or defaults.result.wait
-  local list, problem = queue.node.backend.results(queue, ids, wait, opts.timeout or core.cap_timeout(queue.timeout))
+  local list, problem = queue.node.backend.results(queue, ids, wait, opts.timeout or core.cap_timeout(queue.timeout), ...)
   if queue.closed then
     return object.fail(queue, "closed", "this handle is closed")
   end

@@ -100,9 +100,10 @@ function core.cluster_wait(node, what, timeout, name) end
 ---@param bytes string
 ---@param slack? number A simulation may end the wait so many seconds after `timeout`.
 ---@param is_passive? boolean The client counts as idle while it waits for the reply.
+---@param box? holt.Box Closing it withdraws the question, which then fails with `closed`.
 ---@return string|nil reply
 ---@return holt.Error? err
-function core.client_ask(node, timeout, bytes, slack, is_passive) end
+function core.client_ask(node, timeout, bytes, slack, is_passive, box) end
 
 ---At a client: a question without a reply, for its present member.
 ---@param node holt.Node
@@ -727,6 +728,13 @@ function core.runs_children(node, workflow, id, most) end
 ---@return string|nil jobs The queue, id, form and number of each, packed as "<s4s4Bi8".
 ---@return holt.Error? err
 function core.runs_jobs(node, prefix, most) end
+
+---The entries of a leased run, with its head first, if they are at hand: in a member's state, or sent to a client with the lease.
+---@param box holt.Box Of the map of runs.
+---@param id string
+---@param fence integer Of the lease.
+---@return { key: string, value: any, revision: integer }[]|nil
+function core.run_entries(box, id, fence) end
 
 ---The histograms of a queue at a member.
 ---@param node holt.Node

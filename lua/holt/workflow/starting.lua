@@ -42,6 +42,16 @@ local function started(ok, err)
   return object.later(err, started)
 end
 
+---@param t holt.Txn
+---@param self holt.workflow.Handle
+---@param id string
+---@param head holt.workflow.Head
+---@param opts holt.StartOptions
+local function write_new(t, self, id, head, opts)
+  store.expect_none(t, self.store, id)
+  store.start(t, self.store, id, head, opts)
+end
+
 ---@param self holt.workflow.Handle
 ---@param id string
 ---@param head holt.workflow.Head
@@ -56,13 +66,14 @@ local function commit(self, id, head, opts)
     return producer.write(self, "start", request)
   end
   local timeout = clock.await(self.node, opts.timeout)
-  local txn_options = timeout and { optimistic = true, timeout = timeout } or txn.OPTIMISTIC
   head.started = clock.now(self.node)
   head.seed = opts.key_seed and keys.seed_of_option(self.store.name, opts.key_seed)
-  local is_started, problem = started(self.node:txn(function(t)
-    store.expect_none(t, self.store, id)
-    store.start(t, self.store, id, head, opts)
-  end, txn_options))
+  local outcome, err = txn.write(self.node, timeout, write_new, self, id, head, opts)
+  local ok = outcome == "committed" or nil
+  if outcome == "again" then
+    ok, err = self.node:txn(function(t) write_new(t, self, id, head, opts) end, { optimistic = true, timeout = timeout })
+  end
+  local is_started, problem = started(ok, err)
   if problem and quota.is_refusal(problem) and store.find(self.store, id) then
     return false
   end

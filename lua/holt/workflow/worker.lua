@@ -156,7 +156,7 @@ function M.work(workflow, job)
   elseif clock.state(workflow.node) == "unknown" then
     return nil, select(2, job:snooze(NO_TIME))
   end
-  local run, err = writes.retrying(job, store.load, workflow.store, job.id)
+  local run, err = writes.retrying(job, store.load, workflow.store, job.id, job.fence)
   if not run then
     return nil, err or select(2, set_aside(workflow, job))
   end

@@ -221,7 +221,7 @@ static int call_finish(lua_State *L, struct holt_wait *wait) {
     call_free(call);
     return holt_lua_fail(L, &refusal);
   }
-  struct blame blame = {.what = call->what, .object = call->object};
+  struct blame blame = {.what = call->what, .object = call->shape == SHAPE_REPLY ? NULL : call->object};
   struct lua_node *node = call->node;
   int code = call->code;
   uint64_t number = call->number;

@@ -56,7 +56,8 @@ static int l_cluster_wait(lua_State *L) {
   return holt__call_park(L, call);
 }
 
-/* client_ask(node, timeout, bytes, slack?, is_passive?) -> the bytes of the member's reply | nil, err */
+/* client_ask(node, timeout, bytes, slack?, is_passive?, box?) -> the bytes of the member's reply | nil, err
+ */
 static int l_client_ask(lua_State *L) {
   struct lua_node *node = holt__node_of(L, 1);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
@@ -64,13 +65,14 @@ static int l_client_ask(lua_State *L) {
   question.data = (const uint8_t *)luaL_checklstring(L, 3, &question.len);
   uint64_t slack_ms = lua_isnoneornil(L, 4) ? 0 : holt_lua_check_seconds(L, 4);
   bool is_passive = lua_toboolean(L, 5);
+  struct lua_object *handle = lua_isnoneornil(L, 6) ? NULL : holt__check_object(L, 6);
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL) return holt__call_refuse(L, node, &err);
   luaL_argcheck(L, holt_node_client(node->node) != NULL, 1, "not a client");
   if (question.len > HOLT_QUESTION_MAX) return holt_lua_fail_code(L, HOLT_ETOOLARGE);
   holt_wait_check(L);
-  struct cluster_call *call = holt__call_new(node, NULL, "a read", SHAPE_REPLY);
+  struct cluster_call *call = holt__call_new(node, handle, "a read", SHAPE_REPLY);
   holt_client_ask(holt_node_client(node->node), &call->request, question, timeout_ms, slack_ms, is_passive);
   return holt__call_park(L, call);
 }

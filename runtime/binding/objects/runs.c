@@ -1,4 +1,4 @@
-/* runs.c - searches for the ended runs of workflows, and for what a run has left in queues. At a member.
+/* runs.c - the entries of a leased run. At a member: searches for ended runs, and for what a run has left.
  *
  * A search collects its finds in the node's scratch space, packed, so that no Lua error can jump over
  * it. */
@@ -7,8 +7,10 @@
 #include "binding/base/types.h"
 #include "binding/cluster/hand_over.h"
 #include "binding/objects/object_impl.h"
+#include "clients/clients.h"
 #include "collections/catalog.h"
 #include "jobs/by_prefix.h"
+#include "runs/open_run.h"
 #include "runs/search.h"
 
 struct finds {
@@ -109,8 +111,48 @@ static int l_runs_jobs(lua_State *L) {
   return push_finds(L, &finds);
 }
 
+/* Append the entries of a run to `out`, if this node has them at hand. */
+static void write_entries(struct lua_object *map, struct holt_buf id, uint64_t fence,
+                          struct holt_writer *out) {
+  struct holt_object *there;
+  struct holt_err err;
+  int rc = holt__object_find(map, &there, &err);
+  if (rc == 0) holt_open_run_write(there, id, out);
+  struct holt_client *client = rc == HOLT_EAGAIN ? holt_node_client(map->node->node) : NULL;
+  struct holt_item *sent = client != NULL ? holt_client_take_run(client, fence) : NULL;
+  if (sent != NULL && sent->value_len > 0) holt_write_bytes(out, holt_item_value(sent).data, sent->value_len);
+  holt_item_drop(sent);
+}
+
+/* run_entries(box, id, fence) -> a list of { key, value, revision } | nothing: the run must be read */
+static int l_run_entries(lua_State *L) {
+  struct lua_object *map = holt__check_object(L, 1);
+  struct holt_writer *out = &map->node->scratch.parts[0];
+  out->len = 0;
+  write_entries(map, holt__check_buf(L, 2), (uint64_t)luaL_checkinteger(L, 3), out);
+  if (out->len == 0) return 0;
+  size_t len = out->len; /* A codec may use the scratch space, so the bytes move to the stack. */
+  struct holt_reader in = holt_reader(holt_buf(lua_pushlstring(L, (const char *)out->data, len), len));
+  lua_createtable(L, 1, 0);
+  for (lua_Integer i = 1; holt_reader_left(&in) > 0; i++) {
+    struct holt_buf key = holt_read_sized(&in), value = holt_read_sized(&in);
+    uint64_t revision = holt_read_u64(&in);
+    struct holt_err err;
+    lua_createtable(L, 0, 3);
+    if (in.failed || holt__value_push(L, map, value, &err) != 0) return 0;
+    lua_setfield(L, -2, "value");
+    holt__push_buf(L, key);
+    lua_setfield(L, -2, "key");
+    lua_pushinteger(L, (lua_Integer)revision);
+    lua_setfield(L, -2, "revision");
+    lua_rawseti(L, -2, i);
+  }
+  return 1;
+}
+
 void holt__binding_runs(lua_State *L) {
-  static const luaL_Reg functions[] = {{"runs_ended", l_runs_ended},
+  static const luaL_Reg functions[] = {{"run_entries", l_run_entries},
+                                       {"runs_ended", l_runs_ended},
                                        {"runs_children", l_runs_children},
                                        {"runs_jobs", l_runs_jobs},
                                        {NULL, NULL}};

@@ -6,7 +6,8 @@ local errors = require("holt.errors")
 
 local M = {}
 
-local ASK_AGAIN = 3600 -- seconds until a question that the member holds is asked anew
+M.ASK_AGAIN = 3600 -- seconds until a question that the member holds is asked anew
+
 local PASSIVE = { ["fleet.report"] = true, ["watches.poll"] = true } -- A client that has only these questions open counts as idle.
 
 local encode, decode = core.msgpack_encode, core.msgpack_decode
@@ -23,6 +24,22 @@ local function results(is_decoded, is_done, ...)
   return ...
 end
 
+---M.poll for a question that closing `box` withdraws.
+---@param node holt.Node
+---@param box? holt.Box
+---@param timeout number
+---@param limit number
+---@param name string
+---@return any ...
+function M.through(node, box, timeout, limit, name, ...)
+  local slack = limit > timeout and limit - timeout or nil
+  local reply, err = core.client_ask(node, timeout, assert(encode(name, ...)), slack, PASSIVE[name], box)
+  if not reply then
+    return nil, err
+  end
+  return results(decode(reply))
+end
+
 ---M.call for a caller that asks again after each time-out, for `limit` seconds in all. A quiet simulation skips these rounds.
 ---@param node holt.Node
 ---@param timeout number
@@ -30,11 +47,7 @@ end
 ---@param name string
 ---@return any ...
 function M.poll(node, timeout, limit, name, ...)
-  local reply, err = core.client_ask(node, timeout, assert(encode(name, ...)), limit > timeout and limit - timeout or nil, PASSIVE[name])
-  if not reply then
-    return nil, err
-  end
-  return results(decode(reply))
+  return M.through(node, nil, timeout, limit, name, ...)
 end
 
 ---The member has applied all that this client has seen. A caller that is canceled, or whose time is over, withdraws the question.
@@ -43,7 +56,7 @@ end
 ---@param name string
 ---@return any ... What the member's function returned; or nil, err.
 function M.call(node, timeout, name, ...)
-  return M.poll(node, timeout, timeout, name, ...)
+  return M.through(node, nil, timeout, timeout, name, ...)
 end
 
 ---One round of a wait of `limit` seconds for a question that the member holds until it has the answer.
@@ -52,7 +65,7 @@ end
 ---@param name string
 ---@return any ...
 function M.wait(node, limit, name, ...)
-  return M.poll(node, math.min(ASK_AGAIN, limit), limit, name, ...)
+  return M.through(node, nil, math.min(M.ASK_AGAIN, limit), limit, name, ...)
 end
 
 ---The same without waiting, for what the present member keeps for this client. It is dropped while no member serves.

@@ -2,51 +2,31 @@
 -- @module holt.jobs.backend.client_results
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
-local defer = require("holt.util.defer")
-local results = require("holt.jobs.results")
+local targets = require("holt.backend.client.target")
 
 ---After a move the next member begins the wait anew. So the client keeps the time, and its last question waits for no job.
----@param queue holt.Queue
+---@param queue holt.Queue Closing it withdraws the question.
 ---@param ids (string|integer)[]
 ---@param wait number
 ---@param timeout number
+---@param map? holt.Map
+---@param ... string Keys of that map. A member of release 0.5 ignores them.
 ---@return holt.StoredResult[]|nil
 ---@return holt.Error? err
-local function await(queue, ids, wait, timeout)
+return function(queue, ids, wait, timeout, map, ...)
+  local node, box, target = queue.node, queue[1], map and targets.of(map[1]).text
+  local left = wait
   local deadline = core.now() + wait
-  while core.now() < deadline do
-    local list, err = ask.wait(queue.node, deadline - core.now(), "results.wait", queue.name, ids, math.huge, timeout)
+  while left > 0 and not queue.closed do
+    local round = math.min(ask.ASK_AGAIN, left)
+    local list, err = ask.through(node, box, round, left, "results.wait", queue.name, ids, math.huge, timeout, target, ...)
     if list or err.code ~= "timeout" then
       return list, err
     end
-  end
-  return ask.call(queue.node, timeout, "results.wait", queue.name, ids, 0, timeout)
-end
-
----The question has a task of its own, so that closing the handle can withdraw it. Then there is no result.
----@param queue holt.Queue
----@param ids (string|integer)[]
----@param wait number
----@param timeout number
----@return holt.StoredResult[]|nil
----@return holt.Error? err
-return function(queue, ids, wait, timeout)
-  local over = core.gate()
-  local task = core.go_uncounted(function()
-    local _ <close> = defer(over.open, over)
-    return await(queue, ids, wait, timeout)
-  end)
-  local _ <close> = defer(task.cancel, task)
-  local _ <close> = results.tie(queue, over)
-  if not queue.closed then
-    over:wait()
+    left = deadline - core.now()
   end
   if queue.closed then
     return nil
   end
-  local has_returned, list, err = task:join()
-  if not has_returned then
-    error(list, 0)
-  end
-  return list, err
+  return ask.through(node, box, timeout, timeout, "results.wait", queue.name, ids, 0, timeout, target, ...)
 end

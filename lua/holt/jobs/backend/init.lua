@@ -27,8 +27,9 @@ function member.idle_workers(node, name)
   return require("holt.jobs.dispatcher").idle_workers(node, name)
 end
 
----The results of jobs, once one of them is not pending or `wait` seconds are over.
----@type fun(queue: holt.Queue, ids: (string|integer)[], wait: number, timeout: number): holt.StoredResult[]|nil, holt.Error?
+---The results of jobs, once one of them is not pending or `wait` seconds are over. A map and keys may follow the arguments: then a
+---client's first result may have the `entry` under one of them.
+---@type fun(queue: holt.Queue, ids: (string|integer)[], wait: number, timeout: number, ...): holt.StoredResult[]|nil, holt.Error?
 function member.results(queue, ids, wait, timeout)
   local await = require("holt.jobs.results").await
   return require("holt.objects.object").caught(pcall(await, queue.node, queue.name, ids, wait, timeout, queue))
@@ -51,8 +52,8 @@ local client = {
     return require("holt.jobs.backend.client_waits").new(queue, rate)
   end,
   idle_workers = function() end,
-  results = function(queue, ids, wait, timeout)
-    return require("holt.jobs.backend.client_results")(queue, ids, wait, timeout)
+  results = function(...)
+    return require("holt.jobs.backend.client_results")(...)
   end,
   ended_leases = function(queue, leases, wait)
     return ask.poll(queue.node, wait + queue.timeout, math.huge, "workers.ended_leases", queue.name, leases, wait)

@@ -46,6 +46,26 @@ trace.on_switch(choose_commit)
 
 local pool, pool_size = {}, 0 -- Empty drafts. A draft whose body raises is left to the collector.
 
+---@return holt.Draft
+local function take_draft()
+  if pool_size == 0 then
+    return core.draft_new()
+  end
+  local draft = pool[pool_size]
+  pool[pool_size], pool_size = false, pool_size - 1
+  return draft
+end
+
+---@param draft holt.Draft
+---@param outcome string After "unknown", `err:outcome` needs the draft.
+local function recycle(draft, outcome)
+  local is_reusable = outcome ~= "unknown" and draft:reset()
+  if is_reusable and pool_size < POOL_MAX then
+    pool_size = pool_size + 1
+    pool[pool_size] = draft
+  end
+end
+
 --- One run ------------------------------------------------------------------------------------------------------------
 
 ---The body has returned `nil, err`. With the safe default that is the same as `t:abort(err)`.
@@ -162,10 +182,7 @@ local function run_series(node, body, opts, job)
     if not ok then
       return cut_short(job, t, err)
     end
-    local draft = pool[pool_size] or core.draft_new()
-    if pool_size > 0 then
-      pool[pool_size], pool_size = false, pool_size - 1
-    end
+    local draft = take_draft()
     t = draft:begin(Txn, node, deadline)
     if not t then
       return errors.fail("closed", "node:txn: the node is closed")
@@ -177,11 +194,7 @@ local function run_series(node, body, opts, job)
     if IS_FINAL[state] then
       outcome, err = committer.run(t, draft, state, body, opts.fence)
     end
-    local is_reusable = outcome ~= "unknown" and draft:reset() -- After "unknown", `err:outcome` needs the draft.
-    if is_reusable and pool_size < POOL_MAX then
-      pool_size = pool_size + 1
-      pool[pool_size] = draft
-    end
+    recycle(draft, outcome)
     if outcome == "committed" then
       return t.results or NO_RESULTS
     end
@@ -232,6 +245,44 @@ function M.run(node, body, opts)
     return true, table.unpack(results, 1, results.n)
   end
   return nil, err
+end
+
+---A shortcut for an optimistic transaction of holt that writes and expects, but reads nothing: `body(t, ...)` needs no snapshot read.
+---With "again" nothing was written, and the caller uses `node:txn`. That happens when the body would have to wait, as for the first check
+---of a client's handle, and when the test kit records the node's transactions.
+---@param node holt.Node
+---@param timeout? number
+---@param body function
+---@return holt.TxnOutcome
+---@return any err
+---@return holt.TxnRun? t
+function M.write(node, timeout, body, ...)
+  if rawget(node, "txn") or not core.cluster_has_state(node) then
+    return "again"
+  end
+  local draft = take_draft()
+  timeout = timeout or core.cap_timeout(node.cluster_settings.request_timeout)
+  local t = draft:begin(Txn, node, core.now() + timeout) ---@type any
+  if not t then
+    return "again"
+  end
+  local is_drafted, raised = pcall(core.unblockable, body, t, ...)
+  t.draft = false
+  if not is_drafted and errors.is(raised) and raised.code == "canceled" then
+    error(raised, 0)
+  elseif not is_drafted or t.wanted then
+    return "again"
+  end
+  local job = leases.by_task[core.current() or false] ---@type any
+  if job and job.barrier_error then
+    job.barrier_error = nil
+  end
+  local outcome, err = committer.run(t, draft, "writes", body)
+  recycle(draft, outcome)
+  if err then
+    commit.fail(t, err)
+  end
+  return outcome, err, t
 end
 
 return M

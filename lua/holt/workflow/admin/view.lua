@@ -27,6 +27,7 @@ local M = {}
 local ID_MAX = core.constants.limit.job_text
 local ADOPTION_TIME = 5 -- seconds that a wait for a result gives other workers to take a misfit
 local PAUSE_MIN, PAUSE_MAX = 0.02, 2 -- seconds between two looks at a misfit, whose dead letter a producer may not watch
+local DONE, FAILED = store.prefix_of("done"), store.prefix_of("failed")
 local RESULT_RULES = tables.merged(object.READ_RULES, { wait = { "seconds" } })
 
 ---@param self holt.workflow.Store
@@ -132,15 +133,25 @@ local function get(self, id, reading)
   return object.caught(pcall(read, self, id, reading))
 end
 
--- Wait until the job of a run has left its queue. False: it is still there.
----@param self holt.workflow.Store
+-- Wait until the job of a run has left its queue. At a client the entry of the ended run may come with the answer.
+---@param workflow holt.workflow.Handle
 ---@param id string
 ---@param opts table
----@return boolean|nil
+---@return holt.StoredResult[]|nil
 ---@return holt.Error? err
-local function has_left(self, id, opts)
-  local list, err = results.stored(self.jobs, "results", { id }, opts)
-  return list and list[1].state ~= "pending", err
+local function await_job(workflow, id, opts)
+  local jobs = workflow.store.jobs
+  if workflow.node.backend.reads_locally or producer.needs_member(workflow, "read") then
+    return results.stored(jobs, "results", { id }, opts)
+  end
+  return results.stored(jobs, "results", { id }, opts, workflow.store.runs, DONE .. id, FAILED .. id)
+end
+
+---@param id string
+---@param head holt.workflow.Head Of a run that has ended.
+---@return holt.workflow.ProducerOutcome
+local function outcome_of(id, head)
+  return { id = id, state = head.state, result = store.unpack(head.value), error = head.error }
 end
 
 ---@param workflow holt.workflow.Handle
@@ -152,9 +163,9 @@ local function read_outcome(workflow, id, timeout)
   if producer.needs_member(workflow, "read") then
     return producer.outcome(workflow, id, timeout)
   end
-  local head = workflow.store.runs:get(store.prefix_of("done") .. id) -- Most runs end well, and this costs a client one read.
+  local head = workflow.store.runs:get(DONE .. id) or workflow.store.runs:get(FAILED .. id)
   if head then
-    return { id = id, state = "done", result = store.unpack(head.value) }
+    return outcome_of(id, head)
   end
   local info, err = get(workflow.store, id)
   if not info then
@@ -189,12 +200,20 @@ local function await(workflow, id, opts)
   local pauses, paused = nil, 0
   while true do
     local asked_at = core.now()
-    local is_over, err = has_left(workflow.store, id, opts)
-    if err then
+    local list, err = await_job(workflow, id, opts)
+    if not list then
       return nil, err
-    elseif not is_over then
+    elseif list[1].state == "pending" then
       return { id = id, state = "running" }
-    elseif core.now() > asked_at + ADOPTION_TIME then -- The run has gone on since the last look.
+    end
+    local runs, entry = workflow.store.runs --[[@as any]], list[1].entry
+    if entry and not runs.closed then
+      local is_decoded, head = core.object_decode(runs[1], entry)
+      if is_decoded then
+        return outcome_of(id, head)
+      end
+    end
+    if core.now() > asked_at + ADOPTION_TIME then -- The run has gone on since the last look.
       pauses, paused = nil, 0
     end
     local outcome, problem = M.outcome(workflow, id, opts.timeout)

@@ -100,25 +100,37 @@ local function has_ended(last, is_done, err)
   return is_done
 end
 
+-- The part of a transaction that needs the lease, and with `is_guarded` the head as it was read.
+---@param t holt.Txn
+---@param run holt.workflow.LeasedRun
+---@param is_guarded boolean
+local function require_lease(t, run, is_guarded)
+  t:progress(run.job)
+  if is_guarded then
+    t:expect(run.store.runs, run.key, run.revision)
+  end
+end
+
 -- Run `body` in a transaction that needs the lease. With `is_guarded` it also needs the head as it was read: that is how a signal or a
 -- cancel is noticed without a read. False: an expectation was not met, and the run was read again.
 ---@param run holt.workflow.LeasedRun
 ---@param is_guarded boolean
 ---@param body fun(t: holt.Txn, is_unguarded: boolean)
+---@param last? any The `t` of a first try that `commit_blind` has made.
+---@param err? any Its error.
 ---@return integer|false|nil revision
 ---@return any err
 ---@return any? abortion What the body has given to `t:abort`.
-function M.commit(run, is_guarded, body)
-  local last ---@type any
+function M.commit(run, is_guarded, body, last, err)
   local function leased_body(t)
     last = t
-    t:progress(run.job)
-    if is_guarded then
-      t:expect(run.store.runs, run.key, run.revision)
-    end
+    require_lease(t, run, is_guarded)
     body(t, not is_guarded)
   end
-  local ok, err = run.store.node:txn(leased_body, M.OPTIMISTIC)
+  local ok
+  if not err then
+    ok, err = run.store.node:txn(leased_body, M.OPTIMISTIC)
+  end
   if not ok then
     ok, err = retry(run.job, has_ended(last, ok, err), err, function()
       local is_done, problem = run.store.node:txn(leased_body, M.OPTIMISTIC)
@@ -133,6 +145,25 @@ function M.commit(run, is_guarded, body)
     return M.refresh(run)
   end
   return nil, err
+end
+
+local function guarded_body(t, run, body, first, second)
+  require_lease(t, run, true)
+  body(t, run, first, second)
+end
+
+-- A guarded `commit` of `body(t, run, first, second)`, which writes and reads nothing. That costs much less.
+---@param run holt.workflow.LeasedRun
+---@param body function
+---@param first any
+---@param second any
+---@return any ... As `commit`.
+function M.commit_blind(run, body, first, second)
+  local outcome, err, last = txn.write(run.store.node, nil, guarded_body, run, body, first, second)
+  if outcome == "committed" then
+    return assert(last).revision or 0, nil
+  end
+  return M.commit(run, true, function(t) body(t, run, first, second) end, last, err)
 end
 
 -- Commit what no signal and no cancel can make wrong. `body` hears whether this is its second try.
@@ -238,6 +269,19 @@ end
 ---@param record holt.workflow.Record
 function M.write(t, run, call, record)
   t:set(run.store.runs, run.key .. call.name, record)
+end
+
+-- Write a record that no signal and no cancel can make wrong.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@param record holt.workflow.Record
+---@return any ... As `commit`.
+function M.insist_on(run, call, record)
+  local ok, err = M.commit_blind(run, M.write, call, record)
+  if ok == false then
+    return M.commit(run, false, function(t) M.write(t, run, call, record) end)
+  end
+  return ok, err
 end
 
 -- Pass on the results of a commit; if it has written the record, note that.

@@ -287,21 +287,29 @@ end
 ---An open run, or nil.
 ---@param store holt.workflow.Store
 ---@param id string
+---@param fence? integer Of a lease that this worker has just got. The entries may have come with it.
 ---@return holt.workflow.Run|nil
 ---@return holt.Error? err
-function M.load(store, id)
-  local key = head_key(id)
-  local page, err = (store.runs --[[@as any]]).internal.page(store.runs, { prefix = key })
-  local first = page and page.entries[1]
-  if not (page and first and first.key == key) then
-    return nil, err
+function M.load(store, id, fence)
+  local key, runs = head_key(id), store.runs --[[@as any]]
+  local entries = fence and core.run_entries(runs[1], id, fence)
+  if not entries then
+    local page, err = runs.internal.page(runs, { prefix = key })
+    if not page then
+      return nil, err
+    end
+    entries = page.entries
   end
-  local first_record = first.value.split and layout.join(page.entries) or 2
+  local first = entries[1]
+  if not (first and first.key == key) then
+    return nil
+  end
+  local first_record = first.value.split and layout.join(entries) or 2
   local run = { store = store, id = id, key = key, head = first.value, revision = first.revision, count = 0,
     records = core.new_table(0, M.FEW_STEPS), bytes = #first.value.input, version = first.value.version }
-  for i = first_record, #page.entries do
-    local record = page.entries[i].value
-    M.note(run, page.entries[i].key:sub(#key + 1), record)
+  for i = first_record, #entries do
+    local record = entries[i].value
+    M.note(run, entries[i].key:sub(#key + 1), record)
     if record.trace and not run.head.trace then
       run.head.trace = record.trace
     end

@@ -28,18 +28,27 @@ local function end_round(run, next_round, is_too_large)
   end)
 end
 
+---@param t holt.Txn
+---@param run holt.workflow.LeasedRun
+---@param ending any
+---@param is_too_large? boolean For the archive.
+local function write_end(t, run, ending, is_too_large)
+  store.finish(t, run, ending, run.workflow.keep)
+  if run.workflow.archive then
+    archive.put(t, run.workflow.archive, run, ending, is_too_large)
+  end
+  t:ack(run.job)
+end
+
 ---@param run holt.workflow.LeasedRun
 ---@param ending any
 ---@param is_too_large? boolean For the archive.
 ---@return any ...
 local function end_run(run, ending, is_too_large)
-  return writes.commit(run, true, function(t)
-    store.finish(t, run, ending, run.workflow.keep)
-    if run.workflow.archive then
-      archive.put(t, run.workflow.archive, run, ending, is_too_large)
-    end
-    t:ack(run.job)
-  end)
+  if run.head.parent or run.has_branches then -- These ends read.
+    return writes.commit(run, true, function(t) write_end(t, run, ending, is_too_large) end)
+  end
+  return writes.commit_blind(run, write_end, ending, is_too_large)
 end
 
 -- The next round begins a trace, or an endless loop would be one endless trace.

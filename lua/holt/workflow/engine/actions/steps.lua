@@ -210,12 +210,9 @@ end
 ---@return any ok
 ---@return any err
 local function write_record(run, call, record)
-  local function body(t)
-    writes.write(t, run, call, record)
-  end
-  local ok, err = writes.insist(run, body)
+  local ok, err = writes.insist_on(run, call, record)
   if err and quota.is_refusal(err) then
-    ok, err = unrecorded.hold(run, call, function() return writes.insist(run, body) end)
+    ok, err = unrecorded.hold(run, call, function() return writes.insist_on(run, call, record) end)
   end
   if err and err.code == "too_large" then
     return stick(run, call, "its result: " .. err.message)
