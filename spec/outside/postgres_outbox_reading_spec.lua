@@ -193,6 +193,7 @@ describe("the outbox's database", function()
     local exact = { math.maxinteger, 2 ^ 64, 1e23, 2 ^ 89, 0.12345678901234567890123, 89014103211118510720.5, "89014103211118510720" }
     assert.same({ exact, 1e23 }, await_jobs(2))
     await_errors("failed failed failed failed failed")
+    assert.is_true(#first_row("select error from holt.outbox where number = 5").error < 300)
   end)
 
   it("counts months and years by the calendar in UTC, and a day as 86,400 s", function()

@@ -15,6 +15,8 @@ local wide = require("holt.util.wide")
 
 local M = {}
 
+local LONG_NUMBER = "(" .. ("%d"):rep(40) .. ")%d+" -- An error shows only its first digits. PostgreSQL writes all 401 of 1e400.
+
 ---The kinds of rows that go to a workflow.
 M.IS_OF_RUN = { start = true, signal = true }
 
@@ -133,6 +135,7 @@ local function body_of(row)
   end
   local problem = wide.problem(row.body, wide.is_lossy_numeric)
   if problem then
+    problem.message = problem.message:gsub(LONG_NUMBER, "%1…")
     error(problem, 0)
   end
   return (must(json_reader.decode(row.body, true)))
