@@ -62,10 +62,11 @@ static struct holt_buf worker_error(struct holt_buf error) {
 }
 
 /* A snooze or a shutdown takes an attempt back but leaves the fence. A retried letter has only its error.
- * A job expires under a lease only if it has reached its worker too late, so that lease does not count. */
+ * A job expires under a lease only if it has reached its worker too late, so that lease does not count.
+ * Nothing says whether a lease from before version 7 was the first. */
 static bool may_have_run(const struct holt__job *job) {
   if (job->attempts > 0 || job->error.len > 0) return true;
-  bool has_had_lease = job->state != HOLT_JOB_LEASED && job->fence != 0;
+  bool has_had_lease = job->state == HOLT_JOB_LEASED ? !job->has_first_lease : job->fence != 0;
   return has_had_lease || job->has_past;
 }
 

@@ -68,9 +68,9 @@ struct holt__job {
   struct holt_item *ready;  /* held: its item in the queue's tree, which has its body. NULL: it has none */
   uint64_t number;
   uint8_t state, rank;
-  bool has_limit; /* its wait for `at_ms` ends at `due_ms` at the latest */
-  /* It can expire, and a worker may have had it before the lease of `fence`, or before an import. */
-  bool has_past;
+  bool has_limit;       /* its wait for `at_ms` ends at `due_ms` at the latest */
+  bool has_past;        /* It can expire, and a worker may have had it before an import. */
+  bool has_first_lease; /* It can expire, and is known to have had no lease before that of `fence`. */
   uint32_t attempts, attempts_max;
   uint64_t due_ms, fence, holder, backoff_min_ms, backoff_max_ms;
   /* When it was first ready, plus HOLT__FAR_MS: an imported job can be older than the cluster. 0: never. */

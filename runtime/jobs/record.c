@@ -20,7 +20,8 @@
  *
  * From version 6 on, WITH_DETAILS may stand in place of the state. Then these come before all of the above:
  * what else would stand there u8; nonce, expires_ms u64. If that first byte has the flag HAS_CONTEXT, the
- * job's trace context precedes the body, u16 + bytes. From version 7 on, it may have HAS_PAST.
+ * job's trace context precedes the body, u16 + bytes. From version 7 on, it may have HAS_PAST and
+ * HAS_FIRST_LEASE.
  *
  * sides[HOLT__IDS] maps an id to number, until_ms u64. */
 #include <string.h>
@@ -30,7 +31,7 @@
 enum { HAS_TIMES = 0x80, IS_REQUEUED = 0x40, HAS_TENANT = 0x20, HAS_HISTORY = 0x10, HAS_REPLY = 0x08 };
 enum { STATE_BITS = 0x07 };
 enum { WITH_IDENTITY = 6, DELAYED_WITH_LIMIT }; /* They stand in place of the state, from version 5 on. */
-enum { WITH_DETAILS = 5, HAS_CONTEXT = 0x80, HAS_PAST = 0x40, DETAIL_FLAGS = 0xc0 };
+enum { WITH_DETAILS = 5, HAS_CONTEXT = 0x80, HAS_PAST = 0x40, HAS_FIRST_LEASE = 0x20, DETAIL_FLAGS = 0xe0 };
 enum { TEXTS = 6, ID_BYTES = 16 };
 enum { PLACE_BYTES = 8, TIMED_PLACE_BYTES = 16, NONCE_PLACE_BYTES = 24 };
 enum { REQUEUED_PLACE_BYTES = 40, REQUEUED_NUMBER_AT = 24 };
@@ -79,6 +80,7 @@ static bool read_details(const uint8_t **at, const uint8_t *end, struct holt__jo
   if (end - *at < HOLT__DETAILS_BYTES) return false;
   *has_context = **at & HAS_CONTEXT;
   job->has_past = **at & HAS_PAST;
+  job->has_first_lease = **at & HAS_FIRST_LEASE;
   job->state = **at & (uint8_t)~DETAIL_FLAGS;
   job->nonce = holt_get_u64(*at + 1);
   job->expires_ms = holt_get_u64(*at + 9);
@@ -126,7 +128,7 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   at += head_bytes_of(at[AT_STATE]);
   job->position = job->origin = job->nonce = job->expires_ms = 0;
   job->worker_id = job->idempotency_key = holt_buf(NULL, 0);
-  job->has_past = false;
+  job->has_past = job->has_first_lease = false;
   if (job->state == WITH_DETAILS && !read_details(&at, end, job, &has_context)) return false;
   if (job->state == WITH_IDENTITY && !read_identity(&at, end, job)) return false;
   job->has_limit = job->state == DELAYED_WITH_LIMIT;
@@ -333,6 +335,7 @@ uint8_t *holt__job_put_text(uint8_t *at, struct holt_buf text) {
 static uint8_t *put_details(uint8_t *at, uint8_t state, const struct holt__job *job) {
   at[0] = job->context.len > 0 ? state | HAS_CONTEXT : state;
   if (job->has_past) at[0] |= HAS_PAST;
+  if (job->has_first_lease) at[0] |= HAS_FIRST_LEASE;
   holt_put_u64(at + 1, job->nonce);
   holt_put_u64(at + 9, job->expires_ms);
   return at + HOLT__DETAILS_BYTES;

@@ -122,7 +122,7 @@ static void reserve_one(struct holt__run *run, struct holt_object *queue, const 
   holt__flow_taken(run->c, queue, &job, HOLT_USE_JOBS);
   holt__policy_observe(run, queue, &job, HOLT__JOB_LEASING);
   job.attempts++;
-  if (job.fence != 0) job.has_past = run->c->version >= 7 && job.expires_ms != 0;
+  job.has_first_lease = run->c->version >= 7 && job.expires_ms != 0 && job.fence == 0;
   job.fence = holt__fence_next(run);
   job.due_ms = holt__job_after(run, op->numbers[0]);
   job.attempts_max = (uint32_t)op->numbers[1];
