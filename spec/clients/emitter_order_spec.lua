@@ -40,6 +40,9 @@ describe("the events of an emitter keep their order", function()
     end
     assert(#heard >= count - lost, ("%s heard %d events"):format(name, #heard))
     assert.equal(count, heard[#heard])
+    for _, member in ipairs({ "n1", "n2", "n3" }) do
+      assert.not_matches("out of order", s:output(member))
+    end
   end
 
   for _, sender in ipairs({ "n1", "n2", "seller" }) do
@@ -104,6 +107,25 @@ describe("the events of an emitter keep their order", function()
       s:drop("buyer", "n1")
       s:run(10)
       assert_in_order(s, "buyer", 400, s:eval("n2", "dropped"))
+    end)
+  end)
+
+  it("or the sender warns, when the subscribed client returns within one round trip", function()
+    simulate(function(s)
+      add_client(s, "buyer", { "n1" })
+      s:cut("buyer", { "n2", "n3" })
+      s:delay(0.45, "n1", "n2")
+      s:eval("buyer", "subscribe()")
+      s:run(2)
+      s:eval("n2", "send(700, 0.005)")
+      s:run(1.5)
+      s:drop("buyer", "n1")
+      s:run(10)
+      local heard, is_in_order = s:eval("buyer", "heard"), true
+      for i = 2, #heard do
+        is_in_order = is_in_order and heard[i - 1] < heard[i]
+      end
+      assert.equal(is_in_order, not s:output("n2"):find("have reached buyer out of order"))
     end)
   end)
 

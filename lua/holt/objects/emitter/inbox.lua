@@ -244,22 +244,25 @@ local function publish_in_trace(box, event, bytes)
   return inbox_publish(box, event, bytes)
 end
 
+local arrival_count = 0
+
 -- The reply to one event of `notify`, or to a batch.
 ---@param self holt.Inbox
 ---@param request any[]
 ---@param contexts table<integer, string>|false
 local function take(self, request, contexts)
-  local left, batch = assert(core.event().left), request[5]
+  local left, batch, arrival = assert(core.event().left), request[5], arrival_count + 1
+  arrival_count = arrival
   if not request[2] then
     local heard, refused = tally(self, #batch // 2, core.inbox_take(self.box, batch, core.cap_timeout(left), contexts))
-    return heard, refused, true
+    return heard, refused, arrival
   end
   local heard, refused = tally(self, 1, core.inbox_take(self.box, { request[2], request[3] }, left, contexts))
   if refused then
     invoke.logged[refused[1]] = refused[1].code == "busy" or nil
     error(refused[1], 0)
   end
-  return heard > 0, nil, true
+  return heard > 0, nil, arrival
 end
 
 -- The reply to `notify` while the script starts. An event that is kept counts as heard.

@@ -5,8 +5,10 @@
 -- | request                                              | reply                                                |
 -- |------------------------------------------------------|------------------------------------------------------|
 -- | `publish`: { emitter, event, bytes, true, true }     | is_heard, the encoded error of a subscriber, true    |
--- | `notify`: { emitter, event, bytes, false }           | is_heard, nil, true                                  |
--- | a batch: { emitter, false, false, false, events }    | how many were heard, the refusals by number, true    |
+-- | `notify`: { emitter, event, bytes, false }           | is_heard, nil, arrival                               |
+-- | a batch: { emitter, false, false, false, events }    | how many were heard, the refusals by number, arrival |
+--
+-- `arrival` numbers the requests that a node has taken, and so shows that one was overtaken on its way. It may be just `true`.
 --
 -- A node of 0.4 replies with one value, and hears nothing of a batch. So the first call of `notify` is a *probe*: later events wait in
 -- a backlog until its reply shows whether the node takes batches.
@@ -28,6 +30,7 @@ local CALL_COST = 1536 -- bytes of memory that a call takes beside its events
 local STALLED = 1 -- seconds of waiting without an answer
 local SILENT = 0.25 -- seconds without an answer after which a client's writes do not wait for the node
 local ENDS_BACKLOG = { closed = true, denied = true, stalled = true } -- These errors of a probe hold for the events behind it.
+local OVERTAKEN = "events of notify have reached %s out of order, because the route to it changed or broke while they were in flight"
 
 M.SUBJECT = "_holt.emitter.%016x"
 M.EVENT_COST, M.CALL_COST, M.STALLED = EVENT_COST, CALL_COST, STALLED
@@ -64,7 +67,9 @@ M.FRAME_REST = 512 -- bytes of a frame beside the event and the names
 ---@field settled integer Those of them that were answered, or given up.
 ---@field package progress holt.WaitQueue|false It is woken when `settled` rises.
 ---@field package silent_at? integer The value of `answers` when the node was last found silent.
----@field package takes_batches? boolean
+---@field package takes_batches? boolean|integer
+---@field package last_post integer The number of the latest call of `notify` that was answered.
+---@field package last_arrival integer That of its reply.
 ---@field probe holt.EmitterRequest|false
 ---@field backlog holt.WaitQueue|false Its entries are like `waiters`, but they have their room.
 local Outbox = {}
@@ -348,13 +353,26 @@ local function finish(receiver, request, heard, err, takes_batches)
   return release(receiver.outbox, request, heard, err, takes_batches)
 end
 
+local post_count = 0
+
 -- Make calls that `charge` has counted. Each waits for a route and for room on it, within `timeout`.
 ---@param receivers holt.Receiver[]
 ---@param subjects (string|false)[]
 ---@param request holt.EmitterRequest
 local function post(receivers, subjects, request, timeout)
-  local ok, problem = node_post(request.emitter.node, subjects, timeout, function(i, heard, err, takes_batches)
-    return finish(receivers[i], request, heard, err, takes_batches)
+  local number = post_count + 1
+  post_count = number
+  local ok, problem = node_post(request.emitter.node, subjects, timeout, function(i, heard, err, arrival)
+    local receiver = receivers[i]
+    if arrival and arrival ~= true then
+      local box = receiver.outbox ---@cast box -nil
+      if number >= box.last_post then
+        box.last_post, box.last_arrival = number, arrival
+      elseif arrival > box.last_arrival then
+        request.emitter.inbox:warn("order", OVERTAKEN:format(receiver.name))
+      end
+    end
+    return finish(receiver, request, heard, err, arrival)
   end, request.context, request.payload or request.fields)
   for i = 1, ok and 0 or #receivers do
     if subjects[i] then
@@ -525,6 +543,7 @@ function M.of(node, id)
   if not self then
     self = setmetatable({ node = node, pool = node.emitter_pool, subject = M.SUBJECT:format(id), bytes = 0, bytes_max = BYTES_MAX }, Outbox)
     self.heard, self.failed_at, self.answers, self.posted, self.settled = 0, 0, 0, 0, 0
+    self.last_post, self.last_arrival = 0, 0
     self.waiters, self.batch, self.probe, self.backlog, self.progress = wait_queue.new(), false, false, false, false
     node.emitter_outboxes[id] = self
   end
