@@ -28,6 +28,52 @@ local SCRIPT = [[
 
 local OPTIONS = { script = test.write("tasks.lua", SCRIPT), nodes = 1, seeds = 1 }
 
+local function late_listeners(s)
+  local named = {}
+  for name in s:output("n1"):gmatch("a task listens to (.-) only now, and has missed") do
+    table.insert(named, name)
+  end
+  return named
+end
+
+-- The first script calls `listen` at its top level, and the next one in a task, after a pause.
+local function after_move(name, code, expected)
+  local script = test.write(name:gsub("%W", "_") .. ".lua", [[
+    holt = require "holt"
+    node = holt.node { cluster = { members = 1 } }
+    assert(node:ready())
+    local function hear() end
+    local function listen() ]] .. code .. [[ end
+    if has_run then holt.go(function() holt.sleep(1) listen() end) else listen() end
+    has_run = true
+  ]])
+  test.sim(name, { script = script, nodes = 1, seeds = 1 }, function(s)
+    s:ready()
+    s:run(2)
+    s:reload("n1")
+    s:run(3)
+    assert.same(expected, late_listeners(s))
+  end)
+end
+
+describe("a reload that moves a listener from the top level into a task", function()
+  local subjects = {}
+  for i = 1, 30 do
+    subjects[i] = ("the event 'n%d'"):format(i)
+  end
+  after_move("warns of any number of subjects", "for i = 1, 30 do node:on('n' .. i, hear) end", subjects)
+  after_move("warns of a service", "node:serve('quote', hear)", { "the request 'quote'" })
+  after_move("warns of the node's own events", "node.events:on('gap', hear)", { "'gap' of node.events" })
+  after_move("warns of an object's once", "node:map('m'):once('insert', hear)", { "'insert' of map 'm'" })
+  after_move("warns of the subscriptions of an emitter", "node:emitter('e').subscriptions:on('added', hear)",
+    { "'added' of subscriptions of emitter 'e'" })
+  after_move("warns of a watch", "holt.go(function() for _ in node:map('m'):watch { prefix = 'a' } do end end)",
+    { "the changes of map 'm' under 'a'" })
+  after_move("says nothing of a watch that reads the entries again",
+    "holt.go(function() for _ in node:map('m'):watch { resync = true } do end end)", {})
+  after_move("says nothing of a listener that had left before", "node:on('n', hear) node:off('n', hear)", {})
+end)
+
 describe("a reload of a script that listens in a task", function()
   test.sim("ends the old task before the new one goes on", OPTIONS, function(s)
     s:ready()
@@ -44,10 +90,7 @@ describe("a reload of a script that listens in a task", function()
     assert.not_matches("missed", s:output("n1"))
     s:reload("n1")
     s:run(2)
-    local named = {}
-    for name in s:output("n1"):gmatch("a task listens to (.-) only now, and has missed") do
-      table.insert(named, name)
-    end
-    assert.same({ "'bid' of emitter 'lots'", "the event 'order'", "the request 'quote'", "'update' of map 'prices'" }, named)
+    assert.same({ "'bid' of emitter 'lots'", "the event 'order'", "the request 'quote'", "'update' of map 'prices'", "the event 'answer'" },
+      late_listeners(s))
   end)
 end)

@@ -406,6 +406,7 @@ function M.open(node, name, given, addresses)
     skipped_to = 0,
     events = emitter.new("log.events", EVENTS),
   }, Log)
+  log.events.source = node
   local ok
   ok, log.codecs, err = pcall(require("holt.journal.payloads").new, box, name, given)
   if not ok or not log.codecs then

@@ -307,6 +307,7 @@ function M.new(given)
   end
   node[1] = box
   tables.assign(node, core.node_identity(node))
+  node.events.source = node
   if settings.schema then
     require("holt.node.schema").attach(node, plan.customs)
   end

@@ -309,6 +309,7 @@ function M.new(map, opts)
   elseif opts.resync then
     self.next, self.is_listing = list_again(self), true
   else
+    scope.note_listener(map.node, "%s", self.family.subject)
     self.next = select(2, must(core.object_past(map[1])))
   end
   self.began = self.next

@@ -218,6 +218,7 @@ local function find_last(self)
   if latest then
     return of_line or latest
   end
+  scope.note_ended_listener(self.watch.map.node, "%s", family.subject)
   local list, present = core.object_past(self.watch.map[1])
   return list and present --[[@as integer]] or nil
 end
@@ -359,6 +360,7 @@ end
 function M.register(watch)
   local key = ("%s\0%s\0%s"):format(watch.map.node.boot, watch.map.name, watch.prefix or "")
   local family = families[key] or {
+    subject = ("the changes of map '%s'%s"):format(watch.map.name, watch.prefix and (" under '%s'"):format(watch.prefix) or ""),
     watches = setmetatable({}, WEAK_KEYS),
     ending = {},
     polling = setmetatable({}, { __mode = "kv" }),

@@ -17,6 +17,7 @@ local spawn = require("holt.script.spawn")
 local M = {}
 
 local WEAK_KEYS = { __mode = "k" }
+local SUBJECT = "'%s' of %s" -- It names an event in the log.
 local BY_FUNCTION, EMPTY = { field = "f" }, indexed_list.EMPTY
 
 ---@class holt.Emitter
@@ -27,6 +28,7 @@ local BY_FUNCTION, EMPTY = { field = "f" }, indexed_list.EMPTY
 ---@field private names string[]
 ---@field private what string
 ---@field node? holt.Node Its close waits for the handlers under way.
+---@field source? holt.Node The events come from this node also across a reload, so a listener that returns late has missed some.
 ---@field private on_change? fun(name: string, count: integer)
 ---@field advise? fun(method: string, name: string): string What a script may have meant by a name that is not among the events.
 local Emitter = {}
@@ -62,12 +64,16 @@ local function retire(self, listener)
 end
 
 -- Take away the handlers of a run of the script.
-local function forget(self, run)
+local function forget(self, run, reason)
+  local source = reason == "reload" and self.source
   for name, list in pairs(self.handlers) do
     local count = list.count
     for _, handler in ipairs(list:items()) do
       if handler.owner == run then
         retire(self, handler)
+        if source and not options.is_own(handler.f) then
+          scope.note_ended_listener(source, SUBJECT, name, self.what)
+        end
       end
     end
     if list.count < count then
@@ -82,7 +88,7 @@ local LISTENER = scope.kind({
   is_weak = true,
   drain = function(group, reason)
     for emitter in pairs((reason == "reload" or reason == "refused") and group.members or {}) do
-      forget(emitter, group.scope)
+      forget(emitter, group.scope, reason)
     end
   end,
 })
@@ -128,6 +134,9 @@ local function add(self, method, name, f)
   self.handlers[name]:add(listener) -- It is a holt.Spawner.
   if run then
     scope.group(run, LISTENER).members[self] = true
+  end
+  if self.source then
+    scope.note_listener(self.source, SUBJECT, name, self.what)
   end
   note_change(self, name)
 end

@@ -20,6 +20,7 @@ local M = {}
 local FLUSH_TIMEOUT = 1 -- seconds for which a node that leaves its groups waits for a silent one
 local RETURN_TIMEOUT = 300 -- seconds for which a client without a member keeps a leaving handler, for the events that wait there
 local QUIET = 0.05 -- seconds, besides a round trip, in which it must hear no event from before it left
+local EVENT, REQUEST = "the event '%s'", "the request '%s'" -- These name a subject in the log.
 local NOTED_INDEX = { field = "pattern", next = { field = "f" } }
 
 ---A handler of events.
@@ -155,6 +156,9 @@ end
 ---@param group holt.ResourceGroup
 local function retire_handlers(group)
   local node, run = assert(group.node), group.scope.number
+  for _, handler in ipairs(core.node_subscriptions(node, run)) do
+    scope.note_ended_listener(node, EVENT, handler.pattern)
+  end
   core.node_off_run(node, run, true)
   if core.node_leave_groups(node, run) then
     leaving[group] = core.go_quiet(function()
@@ -215,9 +219,7 @@ local last_id = 0
 function M.on(node, handler)
   local run = owner()
   local group = scope.group(run, HANDLER, node)
-  if not handler.is_once then
-    scope.note_listener(node, "the event '%s'", handler.pattern)
-  end
+  scope.note_listener(node, EVENT, handler.pattern)
   last_id = last_id + 1
   handler.id = last_id
   handler.counters = records.of_script(node, "event", handler.pattern, handler.f, run).counters
@@ -337,6 +339,7 @@ local SERVICE = scope.kind({
     end
     for _, service in pairs(served[group.node]) do
       if service.scope == group.scope then
+        scope.note_ended_listener(group.node, REQUEST, service.subject)
         M.unserve(group.node, service)
       end
     end
@@ -362,7 +365,7 @@ function M.serve(node, subject, f, concurrency)
   local run = owner()
   local noted = scope.group(run, SERVICE, node).members
   local service = { subject = subject, f = f, concurrency = concurrency, scope = run, noted = noted }
-  scope.note_listener(node, "the request '%s'", subject)
+  scope.note_listener(node, REQUEST, subject)
   service.counters = records.of_script(node, "service", subject, f, run).counters
   if run.state ~= "preparing" then
     local number, err = serve(node, service)

@@ -26,7 +26,6 @@ M.KINDS = { "server", "connection",
 
 local MOVES = { preparing = { active = true, closed = true }, active = { draining = true }, draining = { closed = true }, closed = {} }
 local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must not spin
-local LISTENED_MAX = 20 -- subjects that a run remembers; its tasks may listen to a new one for each visitor
 
 ---@alias holt.ScopeState "preparing"|"active"|"draining"|"closed"
 
@@ -77,8 +76,7 @@ local LISTENED_MAX = 20 -- subjects that a run remembers; its tasks may listen t
 ---@field open table<string, integer> How many of its own resources under each key have not ended.
 ---@field checks function[] See `before_active`.
 ---@field is_forced? boolean Its checks add notes, and refuse nothing.
----@field listened string[] The first subjects that its background tasks have listened to.
----@field listened_before string[] The same for the run that it replaces.
+---@field subjects table<string, "heard"|"unheard"> "unheard": the former run listened until the reload, and this one has not begun to.
 ---@field notes string[] What the reload that began it could not change.
 
 ---What a task of the script is. `top`: the top level; `task`: a background task, which a reload cancels; `work`: it handles one event,
@@ -104,7 +102,7 @@ local scope_count, serial = 0, 0
 ---@return holt.Scope
 local function new(number, state)
   local scope = { number = number, state = state, decided = core.gate(), pending = {}, groups = {}, keyed = {}, kept = {}, ordinals = {},
-    open = {}, checks = {}, notes = {}, parts = {}, listened = {}, listened_before = M.latest and M.latest.listened or {} }
+    open = {}, checks = {}, notes = {}, parts = {}, subjects = {} }
   scope.run = scope
   return scope
 end
@@ -312,23 +310,37 @@ function M.await_active()
   end
 end
 
----The running code sets up a listener. If it is a task that comes too late to take over from the former run, the gap is logged.
+---@param node holt.Node
+---@param format string With the further arguments, it names the subject.
+---@param ... string
+---@return string
+local function listening(node, format, ...)
+  return ("%s: a task listens to %s"):format(node.name, format:format(...))
+end
+
+---A reload ends a listener of the former run. The arguments are those of `note_listener`.
+---@param node holt.Node
+---@param format string
+---@param ... string
+function M.note_ended_listener(node, format, ...)
+  local subjects, words = M.latest.subjects, listening(node, format, ...)
+  subjects[words] = subjects[words] or "unheard"
+end
+
+---The running code sets up a listener. If it comes too late to take over from the former run, the gap is logged.
 ---@param node holt.Node
 ---@param format string With the further arguments, it names the subject.
 ---@param ... string
 function M.note_listener(node, format, ...)
-  local context = contexts[core.current()]
-  local run = context and context.role == "task" and context.scope
-  if not run or run ~= run.run or #run.listened == LISTENED_MAX then -- A part keeps its listeners.
-    return
-  end
-  local words = ("%s: a task listens to %s"):format(node.name, format:format(...))
-  if lists.find(run.listened, words) then
-    return
-  end
-  table.insert(run.listened, words)
-  if run.state == "active" and lists.find(run.listened_before, words) then
-    core.log("warn", words .. " only now, and has missed whatever came since the reload; set listeners up at the top level")
+  local run = M.current_run()
+  if run and run.state == "preparing" then
+    run.subjects[listening(node, format, ...)] = "heard"
+  elseif run and next(run.subjects) then
+    local words = listening(node, format, ...)
+    if run.subjects[words] == "unheard" then
+      run.subjects[words] = "heard"
+      core.log("warn", words .. " only now, and has missed whatever came since the reload; set listeners up at the top level")
+    end
   end
 end
 

@@ -22,6 +22,7 @@ local stale = require("holt.objects.emitter.stale")
 
 local M = {}
 
+local SUBJECT = "'%s' of emitter '%s'" -- It names an event in the log.
 local OP = object.ops("emitter")
 local NONE, EMPTY = {}, indexed_list.EMPTY
 
@@ -279,6 +280,7 @@ local SUBSCRIBER = scope.kind({
     end
     subscriber.has_left = true
     if remove_one(subscriber) then
+      scope.note_ended_listener(subscriber.emitter.node, SUBJECT, subscriber.event, subscriber.emitter.name)
       tidy(subscriber.emitter, subscriber.event)
     end
   end,
@@ -331,7 +333,7 @@ function M.subscribe(self, event, f, opts)
   subscriber.opts = owner.state == "preparing" and opts or nil
   records.add_backlog(record, subscriber, backlog_of)
   records.tie(record, subscriber, is_open)
-  scope.note_listener(self.node, "'%s' of emitter '%s'", event, self.name)
+  scope.note_listener(self.node, SUBJECT, event, self.name)
   scope.add_to(owner, SUBSCRIBER, subscriber, self.node)
   if subscriber.opts then
     return true

@@ -12,7 +12,6 @@ local kinds = require("holt.objects.object.kinds")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 local registry = require("holt.objects.registry")
-local scope = require("holt.script.scope")
 
 local M = {}
 
@@ -71,9 +70,6 @@ local function listen(self, method, name, f)
     return nil, err
   end
   self.events[method](self.events, name, f)
-  if method == "on" then
-    scope.note_listener(self.node, "'%s' of %s '%s'", name, self.spec.kind, self.name)
-  end
   return self
 end
 

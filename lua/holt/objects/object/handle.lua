@@ -99,7 +99,7 @@ end
 ---Listeners that are slow hold back so many events at most.
 ---@param events holt.Emitter
 function M.bound(self, events)
-  events.node = self.node
+  events.node, events.source = self.node, self.node
   events:bound({ ---@diagnostic disable-line: invisible
     tasks = math.min(self.events_max, LISTENERS_MAX),
     count = self.events_max,
