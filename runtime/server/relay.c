@@ -30,6 +30,7 @@
 #define SHARED_MIN       512                       /* bytes of a payload from which sharing it pays */
 #define DENIALS_MAX      16 /* of one client, which has a new subject after each end of its session */
 #define EMITTERS         "_holt.emitter."
+#define INSPECTION       "_holt.inspect." /* A dashboard serves it unasked; `holt why` names a missing rule. */
 
 struct holt_relay {
   struct holt_overlay *overlay;
@@ -148,6 +149,7 @@ static void take_seat(void *arg, const char *subject) {
   char room[64];
   bool may_serve = holt_link_may(client->edge->link, HOLT_MAY_SERVE, subject, strlen(subject));
   if (!may_serve) {
+    if (strncmp(subject, INSPECTION, strlen(INSPECTION)) == 0) return;
     holt_link_deny(client->edge->link, HOLT_MAY_SERVE, subject, strlen(subject));
     uint64_t id = client_id_in(holt_buf_text(subject));
     if (id == 0 || client->denials++ >= DENIALS_MAX) return;

@@ -61,6 +61,15 @@ local function start_client(hub)
 end
 
 describe("the right produce", function()
+  it("is enough for a client with a dashboard, whose member logs no refusal", function()
+    local hub = start_hub()
+    local flags = { "--connect", hub:address(), keys("issue", "web", RULES), "--http", "127.0.0.1:0" }
+    local client = test.start { name = "web", script = CLIENT .. "node:serve('marker', print)", listen = false, flags = flags }
+    hub:wait_output("may not serve 'marker'")
+    client:wait_for("order ~= nil and node:flush()")
+    assert.not_matches("inspect", hub:output())
+  end)
+
   it("follows from write, and falls with read or write", function()
     for _, row in ipairs({
       { true, "produce", "allow write mail" },
