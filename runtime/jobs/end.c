@@ -70,6 +70,13 @@ static bool may_have_run(const struct holt__job *job) {
   return has_had_lease || job->has_past;
 }
 
+/* Whether the old cluster may have run the job after its backup. A restore raises the common floor, and every
+ * queue's next number with it: see epoch.h. */
+static bool is_from_backup(const struct holt_collections *c, const struct holt_object *queue,
+                           const struct holt__job *job) {
+  return job->number < c->floors.common && c->floors.common <= queue->tail;
+}
+
 /* The order of the steps is part of the log's meaning: near the quota it decides whether a result fits. */
 void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt__job *job,
                    struct holt__end end) {
@@ -87,7 +94,7 @@ void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt
   if (has_outcome) holt__reply_send(run, queue ? queue->name : end.purged_queue, job, result, is_revoked);
   if (!queue) return;
   if (end.how == HOLT__END_FAIL && run->c->version >= 6) result.error = worker_error(result.error);
-  bool is_unbegun = end.how == HOLT__END_EXPIRE && !may_have_run(job);
+  bool is_unbegun = end.how == HOLT__END_EXPIRE && !may_have_run(job) && !is_from_backup(run->c, queue, job);
   if (is_unbegun && run->c->version >= 7) result.value = holt_buf_text(NEVER_BEGUN);
   if (has_outcome && run->c->version >= ending->result_version) holt__result_keep(run, queue, job, result);
   if (ending->outcome == HOLT_JOB_DONE) holt__flow_finished(run->c, queue);
