@@ -7,5 +7,8 @@ again(_ENV, "collections", {
   ["runs again when what it read was changed"] = "it counts the runs of a body whose reads do not wait",
   ["a node without a cluster"] = "it has no members",
 })
-again(_ENV, "ranges", { ["holt keys"] = "it starts a member of its own" })
+again(_ENV, "ranges", {
+  ["holt keys"] = "it starts a member of its own",
+  ["`after` behind a first page without a range"] = "it simulates a member",
+})
 again(_ENV, "initial", { ["over restarts, snapshots and clear"] = "it restarts a member" })

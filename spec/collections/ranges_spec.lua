@@ -2,6 +2,7 @@
 -- Tags: sample=2
 local carry = require("spec.helper.carry")
 local cluster = require("spec.helper.cluster")
+local test = require("holt.test")
 
 local function keys_of(map, opts)
   local list = {}
@@ -158,5 +159,26 @@ describe("holt keys", function()
     assert.equal(2, (carry.on(a, "keys", "m", "--limit", "some")))
     assert.equal(2, (carry.on(a, "keys", "--prefix", "a")))
     assert.matches("record", (select(3, carry.on(a, "keys", "r", "--prefix", "a"))))
+  end)
+end)
+
+describe("`after` behind a first page without a range", function()
+  local SCRIPT = [[
+    node = require("holt").node { cluster = { members = 1 } }
+    function page_twice(limit)
+      local map, last = node:map("m"), nil
+      assert(map:set_all { b = 1, aa = 2 })
+      for _ = 1, 2 do
+        for key in map:keys { after = last, limit = limit } do last = key break end
+      end
+    end
+  ]]
+
+  test.sim("gets a warning", { script = test.write("pages.lua", SCRIPT), nodes = 1, seeds = 1 }, function(s)
+    s:ready()
+    s:eval("n1", "page_twice(10)")
+    assert.equal("", s:output("n1"))
+    s:eval("n1", "page_twice()")
+    assert.matches("^[^\n]*pages.lua:6: map:keys: pages can skip or repeat keys[^\n]*\n?$", s:output("n1"))
   end)
 end)

@@ -9,6 +9,8 @@ local M = {}
 
 M.RULES = { prefix = { "string" }, after = { "any" }, limit = { "integer", min = 0 } }
 
+local unordered_at = setmetatable({}, { __mode = "k" }) ---@type table<table, string> By handle: the line of its last loop without a range.
+
 ---@class holt.KeyRange
 ---@field prefix? string
 ---@field after? string A key as bytes.
@@ -27,6 +29,20 @@ function M.new(handle, what, opts)
     error(("%s: option 'after' is not a number (NaN); give the last key of the page before"):format(what), options.script_level())
   end
   return { prefix = opts.prefix, after = after ~= nil and must(core.object_encode(handle[1], after, true)) or nil, limit = opts.limit }
+end
+
+---Warn of a loop whose `after` continues a first page without a range, which had another order.
+---@param handle table
+---@param what string
+---@param range holt.KeyRange
+function M.check_paging(handle, what, range)
+  if range.limit or range.prefix or handle.spec.key ~= codecs.msgpack then
+    return
+  elseif not range.after then
+    unordered_at[handle] = options.script_line()
+  elseif unordered_at[handle] and unordered_at[handle] == options.script_line() then
+    options.warn(what .. ": pages can skip or repeat keys, because a loop without 'after' has another order; give 'limit' to each page")
+  end
 end
 
 ---The keys that lie in a range, in its order.
