@@ -387,6 +387,7 @@ end
 local function write_all(node, request, conditions)
   local options = must(core.from_base64(request.options), errors.new("invalid", "the options of the object are not base64"))
   local bytes = must(core.from_base64(request.items), errors.new("invalid", "the entries are not base64"))
+  local version = request.version or job_fields.VERSION
   local step = {
     node = node,
     kind = request.kind,
@@ -394,7 +395,7 @@ local function write_all(node, request, conditions)
     conditions = conditions,
     is_guarded = request.revision ~= nil,
     steps_left = request.steps_left,
-    version = request.has_old_members and 2 or request.version or job_fields.VERSION,
+    version = request.has_old_members and 2 or version,
     timeout = request.timeout or node.cluster_settings.request_timeout,
   }
   local finish

@@ -32,7 +32,10 @@ end
 ---@param value number|nil
 ---@return integer
 function M.ms(value)
-  return value and value > 0 and math.max(1, math.ceil(math.min(value, FAR) * 1000 - 0.01)) or 0
+  if value and value > 0 then
+    return math.max(1, math.ceil(math.min(value, FAR) * 1000 - 0.01))
+  end
+  return 0
 end
 
 ---@param ms integer|nil

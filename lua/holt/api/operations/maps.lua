@@ -33,8 +33,11 @@ end
 ---@param request table
 ---@return integer|nil
 local function read_revision(call, map, request)
-  local entry = request.value ~= nil and not call.caller.is_shell and map:entry(request.key, call:reading(request))
-  return entry and tables.is_same(entry.value, request.value) and entry.revision or nil
+  local is_wanted = request.value ~= nil and not call.caller.is_shell
+  local entry = is_wanted and map:entry(request.key, call:reading(request))
+  if entry and tables.is_same(entry.value, request.value) then
+    return entry.revision
+  end
 end
 
 ---A write that has a condition or a record.

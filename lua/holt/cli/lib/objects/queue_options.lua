@@ -15,6 +15,14 @@ for i, row in ipairs(values.STORED) do
     option = (row.whole or row).name, field = row.whole and row.name, version = row.version }
 end
 
+---@type fun(flag: table, text: string): string|number|false|nil False removes the option, and nil means that the text does not fit.
+local function value_of(flag, text)
+  if text == "none" then
+    return false
+  end
+  return flag.value == "QUEUE" and text or tonumber(text)
+end
+
 ---@param request table
 ---@param given table The flags.
 ---@return string|nil problem
@@ -22,15 +30,19 @@ local function prepare(request, given)
   local changes, version = {}, 0
   for _, flag in ipairs(FLAGS) do
     local text = given[flag[1]:gsub("-", "_")]
-    local value = text ~= "none" and (flag.value == "QUEUE" and text or tonumber(text or ""))
-    version = text and math.max(version, flag.version) or version
-    if text and value == nil then
-      return ("--%s takes a number, or none to remove the option; got '%s'"):format(flag[1], text)
-    elseif text and flag.field and (value or not values.RULES[flag.option].is_whole) then
-      changes[flag.option] = changes[flag.option] or {}
-      changes[flag.option][flag.field] = value
-    elseif text then
-      changes[flag.option] = value
+    if text then
+      local value = value_of(flag, text)
+      if value == nil then
+        return ("--%s takes a number, or none to remove the option; got '%s'"):format(flag[1], text)
+      end
+      version = math.max(version, flag.version)
+      local removes_whole = flag.field and not value and values.RULES[flag.option].is_whole
+      if flag.field and not removes_whole then
+        changes[flag.option] = changes[flag.option] or {}
+        changes[flag.option][flag.field] = value
+      else
+        changes[flag.option] = value
+      end
     end
   end
   if next(changes) then
