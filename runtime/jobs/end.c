@@ -40,7 +40,10 @@ static void free_id(struct holt__run *run, struct holt_object *queue, const stru
                     bool is_forced) {
   struct holt__id known;
   if (!holt__id_load(queue, job->id, &known) || known.number != job->number) return;
-  if (is_forced || known.until_ms == 0) holt__id_forget(run, queue, job->id);
+  if (known.until_ms == 0)
+    holt__run_side_take(run, queue, HOLT__IDS, job->id); /* It has no deadline to remove. */
+  else if (is_forced)
+    holt__id_forget(run, queue, job->id);
 }
 
 static void remove_job(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {

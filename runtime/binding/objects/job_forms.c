@@ -6,7 +6,8 @@
 #include "binding/objects/object_impl.h"
 #include "jobs/forms.h"
 
-int holt__push_operation(lua_State *L, uint8_t op, const struct holt_op_args *args) {
+/* Push an operation of a queue: its version, its number, its numbers and texts. Returns how many. */
+static int push_operation(lua_State *L, uint8_t op, const struct holt_op_args *args) {
   const struct holt_op_shape *shape = holt_op_shape(HOLT_CLUSTER_MODEL, HOLT_KIND_QUEUE, op);
   luaL_checkstack(L, 2 * LUA_MINSTACK, NULL);
   lua_pushinteger(L, shape->version);
@@ -37,7 +38,7 @@ static int push_put(lua_State *L, struct holt_job_put *put) {
   put->id = text_field(L, "id");
   put->tenant = text_field(L, "tenant");
   struct holt_op_args args;
-  return holt__push_operation(L, holt_job_put_write(put, &args), &args);
+  return push_operation(L, holt_job_put_write(put, &args), &args);
 }
 
 /* put_operation(job, delay_ms, at_ms, expires_ms, remember_ms) */
@@ -79,7 +80,7 @@ static bool read_options(lua_State *L, int first, int end, struct holt_queue_opt
 static int push_change(lua_State *L, const struct holt_options_change *change) {
   uint8_t room[HOLT_PAGE_BYTES];
   struct holt_op_args args;
-  return holt__push_operation(L, holt_options_change_write(change, room, &args), &args);
+  return push_operation(L, holt_options_change_write(change, room, &args), &args);
 }
 
 static int check_index(lua_State *L, int count) {

@@ -83,9 +83,6 @@ int holt__value_push(lua_State *L, const struct lua_object *object, struct holt_
 /* change.c. Begin, or end, to queue the changes of its object for this handle. */
 void holt__changes_follow(struct lua_object *object);
 void holt__changes_unfollow(struct lua_object *object);
-/* job_forms.c. Push an operation of a queue: its version, its number, its numbers and texts. Returns how
- * many. */
-int holt__push_operation(lua_State *L, uint8_t op, const struct holt_op_args *args);
 /* records.c. The parts of an emitter's key: pushes the event's name, then the member's id. */
 void holt__subscription_push(lua_State *L, struct holt_buf key);
 

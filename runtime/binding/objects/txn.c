@@ -343,17 +343,15 @@ static int l_amend(lua_State *L) {
   return 0;
 }
 
-void holt__txn_put(lua_State *L, struct lua_draft *self, uint8_t object, const struct lua_object *codecs,
-                   int at, int top) {
-  lua_Integer type = top > at ? lua_tointeger(L, at + 1) : HOLT_OP_PUT;
+struct draft_op *holt__txn_put(lua_State *L, struct lua_draft *self, uint8_t object,
+                               const struct lua_object *codecs, int at, lua_Integer type) {
   struct draft_span value = holt__draft_keep(&self->draft, holt__txn_encode(L, self, codecs, at, false));
+  lua_createtable(L, 0, 3);
   struct draft_op *op = add_op(L, self, object, type);
   op->value = value;
-  take_args(L, &self->draft, op, at + 2, top);
-  size_t id = op->id;
-  lua_createtable(L, 0, 3);
-  set_note(L, OP_NOTES, id, lua_gettop(L));
+  set_note(L, OP_NOTES, op->id, lua_gettop(L));
   self->has_receipts = true;
+  return op;
 }
 
 /* put(place, box, item, op, number, …, text, …) -> receipt */
@@ -361,8 +359,8 @@ static int l_put(lua_State *L) {
   struct lua_draft *self = holt__txn_check(L);
   uint8_t object = check_place(L, self);
   const struct lua_object *codecs = holt__check_object(L, 3);
-  luaL_checkinteger(L, 5);
-  holt__txn_put(L, self, object, codecs, 4, lua_gettop(L));
+  int top = lua_gettop(L);
+  take_args(L, &self->draft, holt__txn_put(L, self, object, codecs, 4, luaL_checkinteger(L, 5)), 6, top);
   return 1;
 }
 

@@ -42,10 +42,10 @@ int holt__txn_enter(lua_State *L, struct lua_draft *self, int index, unsigned ki
 /* Set the key at `at` to the value behind it. Returns the key. */
 struct draft_span holt__txn_set(lua_State *L, struct lua_draft *self, uint8_t object,
                                 const struct lua_object *codecs, int at);
-/* Put the item at `at`, and push the receipt. The operation and its arguments may follow the item, up to
- * `top`. */
-void holt__txn_put(lua_State *L, struct lua_draft *self, uint8_t object, const struct lua_object *codecs,
-                   int at, int top);
+/* Put the item at `at` by an operation of this type, and push the receipt. Returned: the operation, whose
+ * arguments the caller fills in; valid until the next one is added. */
+struct draft_op *holt__txn_put(lua_State *L, struct lua_draft *self, uint8_t object,
+                               const struct lua_object *codecs, int at, lua_Integer type);
 /* Require the lease of the job at index `job`. */
 void holt__txn_lease(lua_State *L, struct lua_draft *self, uint8_t object, int job, uint64_t number,
                      uint64_t fence);

@@ -177,10 +177,12 @@ static int put_with_texts(lua_State *L) {
   put.has_remember = lua_toboolean(L, -1);
   put.remember_ms = (uint64_t)lua_tointeger(L, -1);
   struct holt_op_args args;
-  int item = lua_gettop(L) + 1;
-  holt__push_operation(L, holt_job_put_write(&put, &args), &args);
-  lua_copy(L, 3, item); /* It takes the place of the version. */
-  holt__txn_put(L, call.self, call.object, call.handle, item, lua_gettop(L));
+  uint8_t type = holt_job_put_write(&put, &args);
+  struct draft_span texts[HOLT_OP_TEXTS_MAX]; /* They are copied first: a codec may change the options. */
+  for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++) texts[i] = holt__draft_keep(&call.self->draft, args.texts[i]);
+  struct draft_op *op = holt__txn_put(L, call.self, call.object, call.handle, 3, type);
+  memcpy(op->numbers, args.numbers, sizeof op->numbers);
+  memcpy(op->texts, texts, sizeof op->texts);
   return 1;
 }
 
@@ -190,7 +192,7 @@ static int l_put(lua_State *L) {
   if (lua_istable(L, 4)) return put_with_texts(L);
   if (!begin(L, &call, 3) || lua_isnil(L, 3) || !enter(L, &call, 2, HOLT_KIND_QUEUE))
     return pass_on(L, &call);
-  holt__txn_put(L, call.self, call.object, call.handle, 3, 3);
+  holt__txn_put(L, call.self, call.object, call.handle, 3, HOLT_OP_PUT);
   return 1;
 }
 
