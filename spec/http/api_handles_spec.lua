@@ -119,7 +119,48 @@ for _, place in ipairs { "member", "client" } do
       test.wait_until(function() return not require("holt.jobs.dispatcher").find(member, "q", false) end)
     end)
 
+    it("acknowledges the jobs of a request in one entry, although some leases have ended, and frees the key of a canceled job", function()
+      local queue = other:queue("q")
+      for body, opts in ipairs { {}, { id = "canceled", key = "k" }, {}, { key = "k" } } do
+        assert(queue:put(body, opts))
+      end
+      local jobs = run("job_reserve", { name = "q", count = 3 }).jobs
+      local a, b, c = jobs[1].lease, jobs[2].lease, jobs[3].lease
+      assert(queue:cancel("canceled"))
+      local before = set("m", "before").revision
+      assert.same({ b, a }, run("job_ack", { name = "q", leases = { a, b, a, c } }).lost)
+      local entries = set("m", "after").revision - before - 1
+      assert.is_true(entries <= 2, entries) -- The leader may add an entry that only tells the time.
+      assert.equal("fenced", code_of("job_ack", { name = "q", leases = { a, b, c } }))
+      assert.equal(4, run("job_reserve", { name = "q" }).jobs[1].body)
+    end)
+
+    it("keeps the fields of each job apart in a put and in a reserve", function()
+      local given = { { body = 1 }, { body = 2, id = "named", key = "k" }, { body = "\xff" }, { body = 4, tenant = "t" }, { body = 5 } }
+      local ids = run("job_put", { name = "q", jobs = given }, { key = "request", fingerprint = "" }).ids
+      local found = {}
+      for _, job in ipairs(run("job_reserve", { name = "q", count = 5 }).jobs) do
+        found[job.id] = { job.body_exact or job.body, key = job.key, tenant = job.tenant }
+      end
+      assert.same({ [ids[1]] = { 1 }, named = { 2, key = "k" }, [ids[3]] = { { ["$bytes"] = "/w==" } }, [ids[4]] = { 4, tenant = "t" },
+        [ids[5]] = { 5 } }, found)
+    end)
+
     if place == "member" then
+      it("opens a queue once for many long polls", function()
+        put("q", 1)
+        local queues = classes.of("queue")
+        local new = queues.new
+        finally(function() queues.new = new end)
+        function queues.new()
+          error("the queue was opened again")
+        end
+        for body = 1, 3 do
+          assert.equal(body, run("job_reserve", { name = "q", wait = 1 }).jobs[1].body)
+          put("q", body + 1)
+        end
+      end)
+
       it("opens an object once for many requests, and keeps at most 256 handles", function()
         local maps, made, tasks = classes.of("map"), {}, {}
         local new = maps.new

@@ -39,7 +39,7 @@ local HEALTH_CHECK = 1 -- seconds between two checks during a wait
 ---@field has_written? boolean It has made its change, so a later error concerns only its answer.
 ---@field failure? { code: string, message: string } An error that the operation gives as a part of its answer.
 ---@field needs_member? boolean The call fails or waits while its member applies no writes.
----@field package may_keep_handle? boolean It has used `open`, and neither waits nor streams.
+---@field package may_keep_handle? boolean It has used `open`, and has not made the handle follow changes.
 ---@field package used holt.api.SharedHandle[]
 local Call = {}
 Call.__index = Call
@@ -276,6 +276,11 @@ function Call:wait(seconds, f)
     error(result, 0)
   end
   return result
+end
+
+---The call has waited only for a turn at its queue. So its handle can serve later calls, unless the wait was canceled.
+function Call:keep_handle()
+  self.may_keep_handle = not self.has_left
 end
 
 ---@param self holt.api.Call

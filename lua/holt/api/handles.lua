@@ -83,6 +83,9 @@ function M.release(shared, may_idle)
   elseif not kept:has(shared) then
     kept:add(shared)
   end
+  if shared.users == 0 and shared.handle.kind == "queue" and not shared.is_dropped then
+    shared.handle.job_waits:leave()
+  end
   if kept.count > KEPT_MAX then
     drop(kept:next())
   end

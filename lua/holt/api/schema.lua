@@ -368,6 +368,15 @@ end
 
 --- Answers ------------------------------------------------------------------------------------------------------------
 
+local Shaped = {}
+
+---Mark a list whose items have only fields of their schema, with the right types. If it is exact, `render` does not copy it.
+---@param list table[] It is not empty.
+---@return table[] list
+function M.shaped(list)
+  return setmetatable(list, Shaped)
+end
+
 local prepare_render ---@type fun(schema: holt.api.Schema): fun(value: any): any
 
 ---@param schema holt.api.Schema
@@ -416,6 +425,8 @@ local function array_render(items)
   local render_item = prepare_render(items)
   return function(value)
     if type(value) ~= "table" then
+      return value
+    elseif getmetatable(value) == Shaped and is_exact(value) then
       return value
     end
     local shown = json.array({})

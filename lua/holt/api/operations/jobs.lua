@@ -5,18 +5,23 @@ local core = require("holt.core")
 local fields = require("holt.jobs.fields")
 local jobs = require("holt.jobs.job")
 local json = require("holt.json")
+local lease_texts = require("holt.objects.lease")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
+local object = require("holt.objects.object")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
 local trace = require("holt.trace")
 local trace_fields = require("holt.jobs.trace_fields")
+local txn_objects = require("holt.objects.txn.objects")
 local uuid = require("holt.uuid")
 
 local fail = calls.fail
+local ACK = object.ops("queue").ack
 local BATCH_MAX = 1000
 local AT_MAX = 1e11 -- seconds; a later time is one in milliseconds
+local ALL_LOST = "queue '%s': the lease has ended: it has expired, or the job was finished or canceled. Another worker may have the job"
 
 local NAME = schema.text("The name of the queue.", 255)
 local BODY, ID = { description = "Any JSON value but null." }, "The id that it was put with, else its number."
@@ -74,14 +79,18 @@ local function put(call, request)
   end
   local recorded = { ids = ids, duplicates = duplicates }
   must(once.commit(call, queue, recorded, function(t)
+    local bare = { remember = 0 } -- The jobs that have only a body share these options.
     for i = 1, #given do
-      local job, opts = given[i], {}
-      for name, value in pairs(job) do
-        if IS_OPTION[name] then
-          opts[name] = value
+      local job, opts = given[i], bare
+      if next(job) ~= "body" or next(job, "body") then
+        opts = { remember = not job.id and 0 or nil }
+        for name, value in pairs(job) do
+          if IS_OPTION[name] then
+            opts[name] = value
+          end
         end
       end
-      opts.id, opts.remember = ids[i], not job.id and 0 or nil
+      opts.id = ids[i]
       receipts[i] = t:put(queue, job.body, opts)
       if job.traceparent then
         set_parent(t, job)
@@ -94,6 +103,9 @@ local function put(call, request)
       recorded.duplicates = nil
     end
   end))
+  if is_recorded and not may_be_duplicate then -- Each job has the id that was made for it.
+    return recorded
+  end
   local numbers, has_nameless = {}, false
   for i = 1, #receipts do
     local receipt = receipts[i]
@@ -128,6 +140,7 @@ local function reserve(call, request)
   local taken = call:wait(request.wait, function(seconds)
     return (must(queue:reserve_many(request.count or 1, { wait = seconds, visibility = request.visibility, worker = request.worker })))
   end)
+  call:keep_handle()
   local dead = queue:dead_letter_queue() -- the options may have changed during the wait
   local is_denied = dead and not call:may("dead_letters", dead)
   local is_kept
@@ -136,12 +149,19 @@ local function reserve(call, request)
     if call.has_left or is_denied then
       job:give_back()
     else
-      list[i] = { lease = job:detach(), id = job.id, key = job.key, body = job.body, attempts = job.attempts, fence = job.fence,
-        error = job.error, tenant = job.tenant, idempotency_key = job.idempotency_key ~= job.id and job.idempotency_key or nil,
+      local shown = { lease = job:detach(), id = job.id, body = job.body, attempts = job.attempts, fence = job.fence,
         unique_key = job.unique_key }
-      if job.trace_context then
-        trace_fields.add(list[i], job.trace_context)
+      local key, why, tenant = job.key, job.error, job.tenant
+      if key or why or tenant then -- Without these fields, the table is half as large.
+        shown.key, shown.error, shown.tenant = key, why, tenant
       end
+      if job.idempotency_key ~= job.id then
+        shown.idempotency_key = job.idempotency_key
+      end
+      if job.trace_context then
+        trace_fields.add(shown, job.trace_context)
+      end
+      list[i] = shown
     end
   end
   call:reach("dead_letters", dead)
@@ -149,7 +169,7 @@ local function reserve(call, request)
   if not first then
     return { jobs = list }
   end
-  return { jobs = list, visibility = first.visibility, timeout = queue.policy.timeout, keeps_results = is_kept }
+  return { jobs = schema.shaped(list), visibility = first.visibility, timeout = queue.policy.timeout, keeps_results = is_kept }
 end
 
 ---@param answer table Of a reserve.
@@ -226,8 +246,38 @@ local function finish(call, request, step, argument)
     end
     sift(held, step ~= "extend")
   end
-  return fail("fenced", "queue '%s': the lease has ended: it has expired, or the job was finished or canceled. Another worker may have "
-    .. "the job", queue.name)
+  return fail("fenced", ALL_LOST, queue.name)
+end
+
+---Acknowledge jobs without results and without a record. This needs no jobs and no conditions: the cluster refuses each ack whose lease
+---has ended, and that frees the key of a canceled job.
+---@param call holt.api.Call
+---@param request table
+---@return table answer
+local function acknowledge(call, request)
+  local queue, leases = call:open("queue", request), request.leases
+  local numbers, fences = {}, {}
+  for i = 1, #leases do
+    local number, fence = lease_texts.read(call.node, "queue", queue.name, leases[i])
+    numbers[i], fences[i] = number or error(fence, 0), fence
+  end
+  local lost, settled = json.array({}), 0
+  local function on_result(is_done)
+    settled = settled + 1
+    if not is_done then
+      table.insert(lost, leases[settled])
+    end
+  end
+  must(once.commit(call, queue, {}, function(t)
+    local draft, place = txn_objects.enter(t, queue, "ack", txn_objects.QUEUE)
+    for i = 1, #leases do
+      draft:operate(place, ACK, on_result, nil, numbers[i], fences[i])
+    end
+  end))
+  if #lost == #leases then
+    fail("fenced", ALL_LOST, queue.name)
+  end
+  return { lost = lost }
 end
 
 ---@type table<string, table>
@@ -282,7 +332,9 @@ return {
     answer = LOST,
     run = function(call, request)
       local results = request.results
-      if results and #results ~= #request.leases then
+      if not results and not call.caller.key then
+        return acknowledge(call, request)
+      elseif results and #results ~= #request.leases then
         fail("invalid", "'results' has %d items for %d leases; give null for a job without a result", #results, #request.leases)
       end
       return finish(call, request, "ack", results and function(i)

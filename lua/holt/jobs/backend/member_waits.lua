@@ -39,7 +39,7 @@ local function new_turn(dispatcher, rate, covered)
 end
 
 ---@class holt.MemberWaits
----@field dispatcher? holt.Dispatcher From the first wait on, until the handle is closed.
+---@field dispatcher? holt.Dispatcher From the first wait on, until `leave`.
 ---@field is_rarely_used? boolean It matters only at a client.
 ---@field package queue holt.Queue
 ---@field package rate integer
@@ -128,6 +128,14 @@ function Waits:wake_all()
     return queue.closed or (waiter.is_over and waiter.is_over())
   end)
   if queue.closed then
+    self:leave()
+  end
+end
+
+---Release the dispatcher, and so stop following the queue until the next wait. No task of the handle waits.
+function Waits:leave()
+  local dispatcher = self.dispatcher
+  if dispatcher then
     self.dispatcher = nil
     dispatcher:release()
   end
