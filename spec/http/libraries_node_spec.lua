@@ -12,6 +12,7 @@ local MEMBER = [[
 local QUICK_ROWS = {
   { "fields", "has exact counters and keys" },
   { "properties", "gives a true Map whose entries are also properties, and sends back what was changed in either way" },
+  { "gathered", "asks once for the handlers that are idle and those that end at once, and does not wait for the others" },
   { "curried", "fails a job whose handler returns a function, also if no result is kept" },
 }
 local SLOW_ROWS = {

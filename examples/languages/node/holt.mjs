@@ -1083,9 +1083,11 @@ function tracebackOf(thrown) {
  *   error?: string, idempotency_key?: string, unique_key?: string, traceparent?: string, tracestate?: string }} Reserved
  * @typedef {{ access: Access, queue: string, path: string, workers: number, drain: number, visibility?: number, timeout?: number,
  *   name: string, signals: boolean }} Settings
- * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, canceled?: string, warning?: string,
- *   end?: { error?: [string, string, number] } }} FromKeeper `reserved` is the JSON text of the answer to a reserve.
- * @typedef {{ begun?: string, ended?: string, stop?: true }} ToKeeper `ended` is a list of [lease, Step] as JSON text.
+ * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, wantsReply?: boolean, canceled?: string, warning?: string,
+ *   end?: { error?: [string, string, number] } }} FromKeeper `reserved` is the JSON text of the answer to a reserve. With `wantsReply`
+ *   the keeper waits for any message, which is due when these jobs have begun.
+ * @typedef {string | [string, Step]} Ended A lease with its outcome. A lease alone stands for ACK.
+ * @typedef {{ begun?: string, ended?: Ended[], stop?: true }} ToKeeper
  */
 
 /** @param {string} text @param {number} length */
@@ -1096,6 +1098,9 @@ function failure(verb, why) {
   const traceback = tracebackOf(why);
   return { verb, fields: `"error":${encodeText(String(why), 4000)}`, traceback: traceback && encodeText(traceback, 16000) };
 }
+
+/** @type {Step} */
+const ACK = { verb: "ack" };
 
 /** @type {Step} */
 const GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };
@@ -1681,6 +1686,7 @@ function failure(verb, why) {
   const traceback = tracebackOf(why);
   return { verb, fields: \`"error":\${encodeText(String(why), 4000)}\`, traceback: traceback && encodeText(traceback, 16000) };
 }
+const ACK = { verb: "ack" };
 const GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };
 const WATCH_PAUSE = 0.2; // A job that has run so long is watched for a cancel; also the least time between two such polls.
 const WATCH_WAIT = 5;
@@ -1703,6 +1709,7 @@ class Keeper {
   #reporting = 0; // outcomes that the cluster has not confirmed
   #cutAt = Infinity; // the end of \`drain\`, once the worker stops
   #isTaking = true;
+  #isGathering = false; // The next reserve waits for a word from the handlers' thread.
   #isCutOff = false; // a warning has said that no member answers
   #wake = () => {};
   #error;
@@ -1728,11 +1735,13 @@ class Keeper {
   #tell(message) {
     this.#port.postMessage(message);
   }
-  #receive({ begun = "", ended = "[]", stop }) {
+  #receive({ begun = "", ended = [], stop }) {
+    this.#isGathering = false;
     const timed = this.#held.get(begun);
     if (timed?.timeout) timed.due = now() + timed.timeout;
     if (stop) this.#stop();
-    for (const [text, outcome] of JSON.parse(ended)) {
+    for (const item of ended) {
+      const [text, outcome] = typeof item === "string" ? [item, ACK] : item;
       const lease = this.#held.get(text);
       this.#running--;
       if (lease) this.#end(lease, outcome);
@@ -1747,7 +1756,7 @@ class Keeper {
     const { path, workers, visibility, name } = this.#settings;
     while (this.#cutAt === Infinity) {
       const count = Math.min(workers - this.#running, 2 * workers - this.#running - this.#reporting, BATCH_MAX);
-      if (count <= 0) {
+      if (count <= 0 || this.#isGathering) {
         await new Promise((resolve) => (this.#wake = () => resolve(undefined)));
         continue;
       }
@@ -1802,7 +1811,9 @@ class Keeper {
     }
     if (!isWanted) return;
     this.#running += jobs.length;
-    this.#tell({ reserved, hasResult, isTimed: timeout !== undefined });
+    const idle = this.#settings.workers - this.#running;
+    this.#isGathering = idle > 0 && idle < jobs.length;
+    this.#tell({ reserved, hasResult, isTimed: timeout !== undefined, wantsReply: this.#isGathering });
   }
   #tend(lease) {
     const time = now();
@@ -1888,7 +1899,7 @@ class Keeper {
         this.#report(lease, { ...outcome, traceback: undefined });
       } else if (isRefused && outcome.result) {
         const refused = failure("fail", \`its result was refused: \${error.message}\`);
-        this.#report(lease, lease.hasResult ? refused : { verb: "ack" });
+        this.#report(lease, lease.hasResult ? refused : ACK);
       } else this.#tell({ warning: \`job \${lease.id} may run again: \${error.message}\` });
     }
     this.#reporting--;
@@ -2040,7 +2051,7 @@ export class Worker {
   #isStopping = false;
   /** @type {Map<string, Job>} By lease. */
   #jobs = new Map();
-  /** @type {[string, Step][]} */
+  /** @type {Ended[]} */
   #outcomes = [];
 
   /** @param {(job: Job) => unknown} handler @param {Settings} settings */
@@ -2085,9 +2096,10 @@ export class Worker {
   }
 
   /** @param {FromKeeper} message */
-  #receive({ reserved, hasResult = false, isTimed = false, canceled = "", warning = "" }) {
+  #receive({ reserved, hasResult = false, isTimed = false, wantsReply, canceled = "", warning = "" }) {
     if (warning) this.#warn(warning);
     if (reserved) this.#begin(decodeAnswer(reserved, JSON.parse(reserved), this.#textKeys).jobs, hasResult, isTimed);
+    if (wantsReply) setImmediate(() => this.#tell({}));
     this.#jobs.get(canceled)?._cancel(warning);
   }
 
@@ -2119,8 +2131,8 @@ export class Worker {
       job._span?.end();
     }
     this.#jobs.delete(fields.lease);
-    if (this.#outcomes.push([fields.lease, outcome]) === 1) {
-      process.nextTick(() => this.#tell({ ended: JSON.stringify(this.#outcomes.splice(0)) }));
+    if (this.#outcomes.push(outcome === ACK ? fields.lease : [fields.lease, outcome]) === 1) {
+      process.nextTick(() => this.#tell({ ended: this.#outcomes.splice(0) }));
     }
   }
 
@@ -2136,7 +2148,7 @@ export class Worker {
       return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect(error));
     }
     if (job._outcome) return job._outcome;
-    if (result == null) return { verb: "ack" };
+    if (result == null) return ACK;
     try {
       if (typeof result === "function" || isGenerator(result)) {
         const why = "its handler has returned a generator or a function, which nothing runs; do the work in the handler itself";
@@ -2147,7 +2159,7 @@ export class Worker {
       const { text, needsTwin } = hasResult ? encodeValue(result) : encodeValue(result, () => {});
       return { verb: "ack", result: text, needsTwin };
     } catch (error) {
-      if (!hasResult) return { verb: "ack" };
+      if (!hasResult) return ACK;
       job._span?.fail("its result is no JSON value"); // The error quotes the result, which must stay out of a span.
       return failure("fail", `its result is no JSON value: ${error}`);
     }

@@ -214,6 +214,22 @@ const ROWS = {
     assert.deepEqual(results, Array(1001).fill(null));
   },
 
+  async gathered() {
+    const counts = [];
+    const server = http.createServer(async (request, response) => {
+      const { count } = await json(request);
+      if (!count) return response.end('{"lost":[]}');
+      if (counts.push(count) > 2) return server.emit("asked");
+      const leases = counts.length === 1 ? ["quick", "fast", "rapid"] : ["stuck", "hung", "frozen"];
+      response.end(JSON.stringify({ jobs: leases.map((lease) => ({ lease, id: lease, body: counts.length })), visibility: 600 }));
+    }).listen(0, "127.0.0.1");
+    await once(server, "listening");
+    const handler = (job) => (job.body === 1 ? undefined : new Promise(() => {}));
+    connect(`http://127.0.0.1:${server.address().port}`).queue(name).work(handler, { workers: 4 });
+    await once(server, "asked");
+    assert.deepEqual(counts, [4, 4, 1]);
+  },
+
   async copies() {
     await queue.work(() => {}).close();
     assert.equal(process.listenerCount("SIGTERM"), 0);

@@ -4,7 +4,7 @@ import threads from "node:worker_threads";
 import { BATCH_MAX, Batches } from "./batches.mjs";
 import { HoltError, isTransient } from "./errors.mjs";
 import { Members } from "./members.mjs";
-import { failure, GIVE_BACK } from "./messages.mjs";
+import { ACK, failure, GIVE_BACK } from "./messages.mjs";
 import { now, POLL, SILENCE, TICK } from "./time.mjs";
 /** @import { Arriving, Reply } from "./exchange.mjs" */
 /** @import { GoesOn } from "./members.mjs" */
@@ -48,6 +48,7 @@ class Keeper {
   #reporting = 0; // outcomes that the cluster has not confirmed
   #cutAt = Infinity; // the end of `drain`, once the worker stops
   #isTaking = true;
+  #isGathering = false; // The next reserve waits for a word from the handlers' thread.
   #isCutOff = false; // a warning has said that no member answers
   #wake = () => {};
   /** @type {HoltError | undefined} */
@@ -81,11 +82,13 @@ class Keeper {
   }
 
   /** @param {ToKeeper} message */
-  #receive({ begun = "", ended = "[]", stop }) {
+  #receive({ begun = "", ended = [], stop }) {
+    this.#isGathering = false;
     const timed = this.#held.get(begun);
     if (timed?.timeout) timed.due = now() + timed.timeout;
     if (stop) this.#stop();
-    for (const [text, outcome] of JSON.parse(ended)) {
+    for (const item of ended) {
+      const [text, outcome] = typeof item === "string" ? [item, ACK] : item;
       const lease = this.#held.get(text);
       this.#running--;
       if (lease) this.#end(lease, outcome);
@@ -102,7 +105,7 @@ class Keeper {
     const { path, workers, visibility, name } = this.#settings;
     while (this.#cutAt === Infinity) {
       const count = Math.min(workers - this.#running, 2 * workers - this.#running - this.#reporting, BATCH_MAX);
-      if (count <= 0) {
+      if (count <= 0 || this.#isGathering) {
         await new Promise((resolve) => (this.#wake = () => resolve(undefined)));
         continue;
       }
@@ -167,7 +170,10 @@ class Keeper {
     }
     if (!isWanted) return;
     this.#running += jobs.length;
-    this.#tell({ reserved, hasResult, isTimed: timeout !== undefined });
+    // A few idle handlers wait for the many that may end at once. Otherwise two groups would take turns, and double the requests.
+    const idle = this.#settings.workers - this.#running;
+    this.#isGathering = idle > 0 && idle < jobs.length;
+    this.#tell({ reserved, hasResult, isTimed: timeout !== undefined, wantsReply: this.#isGathering });
   }
 
   /** @param {Lease} lease */
@@ -269,7 +275,7 @@ class Keeper {
         this.#report(lease, { ...outcome, traceback: undefined });
       } else if (isRefused && outcome.result) {
         const refused = failure("fail", `its result was refused: ${error.message}`);
-        this.#report(lease, lease.hasResult ? refused : { verb: "ack" });
+        this.#report(lease, lease.hasResult ? refused : ACK);
       } else this.#tell({ warning: `job ${lease.id} may run again: ${error.message}` });
     }
     this.#reporting--;

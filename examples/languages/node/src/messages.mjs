@@ -9,9 +9,11 @@ import { tracebackOf } from "./traceback.mjs";
  *   error?: string, idempotency_key?: string, unique_key?: string, traceparent?: string, tracestate?: string }} Reserved
  * @typedef {{ access: Access, queue: string, path: string, workers: number, drain: number, visibility?: number, timeout?: number,
  *   name: string, signals: boolean }} Settings
- * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, canceled?: string, warning?: string,
- *   end?: { error?: [string, string, number] } }} FromKeeper `reserved` is the JSON text of the answer to a reserve.
- * @typedef {{ begun?: string, ended?: string, stop?: true }} ToKeeper `ended` is a list of [lease, Step] as JSON text.
+ * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, wantsReply?: boolean, canceled?: string, warning?: string,
+ *   end?: { error?: [string, string, number] } }} FromKeeper `reserved` is the JSON text of the answer to a reserve. With `wantsReply`
+ *   the keeper waits for any message, which is due when these jobs have begun.
+ * @typedef {string | [string, Step]} Ended A lease with its outcome. A lease alone stands for ACK.
+ * @typedef {{ begun?: string, ended?: Ended[], stop?: true }} ToKeeper
  */
 
 /** @param {string} text @param {number} length */
@@ -22,6 +24,9 @@ export function failure(verb, why) {
   const traceback = tracebackOf(why);
   return { verb, fields: `"error":${encodeText(String(why), 4000)}`, traceback: traceback && encodeText(traceback, 16000) };
 }
+
+/** @type {Step} */
+export const ACK = { verb: "ack" };
 
 /** @type {Step} */
 export const GIVE_BACK = { verb: "snooze", fields: '"seconds":0' };

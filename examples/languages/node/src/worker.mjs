@@ -7,11 +7,11 @@ import { encodeValue } from "./encode.mjs";
 import { HoltError } from "./errors.mjs";
 import { Job } from "./job.mjs";
 import { KEEPER_SOURCE } from "./keeper-source.mjs";
-import { failure, GIVE_BACK } from "./messages.mjs";
+import { ACK, failure, GIVE_BACK } from "./messages.mjs";
 import { stopAtSignals } from "./signals.mjs";
 import { now, TICK } from "./time.mjs";
 import { beginProcess, withContext } from "./tracing.mjs";
-/** @import { FromKeeper, Reserved, Settings, Step, ToKeeper } from "./messages.mjs" */
+/** @import { Ended, FromKeeper, Reserved, Settings, Step, ToKeeper } from "./messages.mjs" */
 
 /** Also one that a compiler has rewritten for an older JavaScript, and the `map` of an iterator. @param {any} value */
 function isGenerator(value) {
@@ -50,7 +50,7 @@ export class Worker {
   #isStopping = false;
   /** @type {Map<string, Job>} By lease. */
   #jobs = new Map();
-  /** @type {[string, Step][]} */
+  /** @type {Ended[]} */
   #outcomes = [];
 
   /** @param {(job: Job) => unknown} handler @param {Settings} settings */
@@ -95,9 +95,10 @@ export class Worker {
   }
 
   /** @param {FromKeeper} message */
-  #receive({ reserved, hasResult = false, isTimed = false, canceled = "", warning = "" }) {
+  #receive({ reserved, hasResult = false, isTimed = false, wantsReply, canceled = "", warning = "" }) {
     if (warning) this.#warn(warning);
     if (reserved) this.#begin(decodeAnswer(reserved, JSON.parse(reserved), this.#textKeys).jobs, hasResult, isTimed);
+    if (wantsReply) setImmediate(() => this.#tell({}));
     this.#jobs.get(canceled)?._cancel(warning);
   }
 
@@ -129,8 +130,8 @@ export class Worker {
       job._span?.end();
     }
     this.#jobs.delete(fields.lease);
-    if (this.#outcomes.push([fields.lease, outcome]) === 1) {
-      process.nextTick(() => this.#tell({ ended: JSON.stringify(this.#outcomes.splice(0)) }));
+    if (this.#outcomes.push(outcome === ACK ? fields.lease : [fields.lease, outcome]) === 1) {
+      process.nextTick(() => this.#tell({ ended: this.#outcomes.splice(0) }));
     }
   }
 
@@ -146,7 +147,7 @@ export class Worker {
       return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect(error));
     }
     if (job._outcome) return job._outcome;
-    if (result == null) return { verb: "ack" };
+    if (result == null) return ACK;
     try {
       if (typeof result === "function" || isGenerator(result)) {
         const why = "its handler has returned a generator or a function, which nothing runs; do the work in the handler itself";
@@ -157,7 +158,7 @@ export class Worker {
       const { text, needsTwin } = hasResult ? encodeValue(result) : encodeValue(result, () => {});
       return { verb: "ack", result: text, needsTwin };
     } catch (error) {
-      if (!hasResult) return { verb: "ack" };
+      if (!hasResult) return ACK;
       job._span?.fail("its result is no JSON value"); // The error quotes the result, which must stay out of a span.
       return failure("fail", `its result is no JSON value: ${error}`);
     }
