@@ -31,6 +31,7 @@ void holt__requests_done(struct holt_cluster *c, const struct holt_raft_done *do
     return;
   }
   if (done->type != HOLT_RAFT_DONE_PROPOSE) return;
+  if (done->tag == HOLT__SESSION_TAG) c->requests->outbox.is_session_put_off = done->code == HOLT_EBUSY;
   struct holt__op *op = holt_map_get(&c->requests->op_by_seq, done->tag);
   if (op && !op->is_answered && holt__outbox_answered(c, op, done))
     holt__op_end(c, op, HOLT_EDENIED, holt_buf(NULL, 0));

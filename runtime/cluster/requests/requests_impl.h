@@ -34,6 +34,9 @@ struct holt__op {
 };
 
 /* See outbox.c. */
+#define HOLT__SESSION_TAG                                                                                    \
+  UINT64_MAX /* Of the proposal that opens the session; no operation has this number. */
+
 struct holt__outbox {
   uint64_t bytes;              /* of the operations that are not OP_HERE */
   uint64_t answer_bytes;       /* that their answers are expected to have */
@@ -46,6 +49,7 @@ struct holt__outbox {
   uint64_t ended_bytes[2];     /* of the operations that left the window: in this period, in the last one */
   uint32_t refusals, silences; /* in a row */
   bool has_leader_resigned;    /* The last answer said so, before this node's own timeout. */
+  bool is_session_put_off;     /* The leader was too busy to open the session, as during a hand-over. */
 };
 
 /* claim.c */

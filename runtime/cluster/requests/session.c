@@ -6,7 +6,8 @@
 
 enum { ASKED_AGAIN = 4 }; /* times within the first holt__cluster_repeat_ms, and then once in each */
 
-/* These proposals get no answer, and each repeat is an entry that all members are sent. */
+/* These proposals are repeated until they are applied, and each repeat is an entry that all members are sent.
+ */
 static bool is_due(uint64_t *asked_ms, const struct holt_cluster *c) {
   uint64_t now = holt__cluster_now(c), times = c->requests->repeats < ASKED_AGAIN ? ASKED_AGAIN : 1;
   if (*asked_ms != 0 && now < *asked_ms + holt__cluster_repeat_ms(c) / times) return false;
@@ -22,7 +23,10 @@ void holt__session_ask(struct holt_cluster *c) {
   holt_write_u64(&data, c->requests->client);
   holt_write_u64(&data, c->self);
   holt_write_u64(&data, holt__disk_boot(c));
-  holt__cluster_propose(c, data.data, (uint32_t)data.len);
+  struct holt_raft_entry entry = {.type = HOLT_RAFT_COMMAND, .data = data.data, .len = (uint32_t)data.len};
+  struct holt_raft_event event = {
+      .type = HOLT_RAFT_EV_PROPOSE, .entries = &entry, .count = 1, .tag = HOLT__SESSION_TAG};
+  holt__cluster_step(c, &event);
   holt_writer_free(&data);
 }
 
