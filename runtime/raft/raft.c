@@ -126,6 +126,7 @@ void holt_raft_status(const struct holt_raft *r, struct holt_raft_status *out) {
       .uncommitted_bytes = r->uncommitted_bytes,
       .log_bytes = r->log.bytes,
       .refused_messages = r->refused_messages,
+      .trip_ms = r->trip_ms,
       .reads = r->read_count,
   };
   if (r->role != HOLT_RAFT_LEADER) return;

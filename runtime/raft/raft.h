@@ -340,6 +340,7 @@ struct holt_raft_status {
   uint64_t term, vote, leader, first, last, stable, commit, applied, snapshot_index, conf_index;
   uint64_t sending_index; /* the snapshot that members are receiving: keep it; 0: none */
   uint64_t uncommitted_bytes, log_bytes, refused_messages;
+  uint64_t trip_ms; /* The slowest answer of a voter since this member heard a leader. */
   size_t reads, peer_count;
   struct holt_raft_peer_status peers[HOLT_RAFT_MEMBERS_MAX]; /* of a leader */
 };

@@ -99,15 +99,10 @@ local function judge(s)
   end
 end
 
--- Faults strike while the cluster begins, too. A node that has withdrawn from that beginning stays out and says so; the majority writes.
+-- Faults strike while the cluster begins, too. A node that has withdrawn from that beginning joins later.
 local function assert_all_write(s)
-  local withdrawn = 0
   for _, name in ipairs(s.nodes) do
-    local is_written, err = s:eval(name, "node:map('after'):set(node.name, true, { timeout = 30 })")
-    if not is_written then
-      withdrawn = withdrawn + 1
-      assert(withdrawn == 1 and tostring(err):find("has promised the others to take no part in that", 1, true), err)
-    end
+    assert(s:eval(name, "node:map('after'):set(node.name, true, { timeout = 30 })"))
   end
 end
 

@@ -62,6 +62,8 @@ struct holt_cluster {
   uint64_t closing_ms;   /* when this node began to close; 0: it is not closing */
   uint64_t trip_ms;      /* The round trip to the nearest member; 0: it is not known. */
   bool is_closed;
+  uint64_t led_ms;          /* When holt__diagnose_distance last saw a leader that had committed. */
+  uint64_t distance_due_ms; /* No warning of slow round trips is repeated before this time. */
 
   struct holt_raft *raft; /* NULL while there is no cluster */
   struct holt_raft_driver driver;

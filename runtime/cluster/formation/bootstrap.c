@@ -13,6 +13,8 @@
  *     together with one that is only out of sight.
  * - Who began, but never voted nor stored anything, is in the same position once less than a majority of the
  *   set is in sight: it promises as well, asks as well, and starts again under a new id, as if wiped.
+ * - A request to void can cross the last pledges, so that a majority begins all the same. Who has promised
+ *   then starts again under a new id too, and joins. The old id never votes, as it has promised.
  * - Whoever has seen a member of a cluster and not yet joined it begins none while that one, or a successor
  *   of its name, is away.
  * - No clock decides: time only says when to ask.
@@ -382,6 +384,24 @@ void holt__bootstrap_on_voided(struct holt_cluster *c, struct holt_reader *in) {
     if (pledge->conf.members[i].id == id) c->bootstrap->voided |= 1u << i;
 }
 
+/* Whether a majority of a set that this node has voided is running as a cluster. */
+static bool is_shut_out(struct holt_cluster *c) {
+  for (uint32_t i = 0; i < c->identity.voided_count; i++) {
+    uint32_t members = 0;
+    HOLT__EACH_NEIGHBOUR(c, next) {
+      if (!holt__neighbour_is_ours(c, next) || next->cluster_id != c->identity.voided_sets[i]) continue;
+      members += next->state == STATE_MEMBER;
+      if (members > next->wanted / 2) return true;
+    }
+  }
+  return false;
+}
+
+static void renew_if_shut_out(struct holt_cluster *c) {
+  if (c->state != STATE_EMPTY || holt_env_is_held(c->env) || !is_shut_out(c)) return;
+  if (holt__incarnation_renew(c) == 0) holt__hello_broadcast(c);
+}
+
 /* --- Members in sight ---------------------------------------------------------------------------------- */
 
 void holt__bootstrap_note_member(struct holt_cluster *c, const struct holt__neighbour *next) {
@@ -451,6 +471,7 @@ void holt__bootstrap_tick(struct holt_cluster *c) {
   if (c->state == STATE_MEMBER) b->seen_count = 0;
   forget_seen(c);
   if (had_seen) leave_dead_cluster(c);
+  renew_if_shut_out(c);
   if (c->state == STATE_EMPTY && may_begin(c) && b->seen_count == 0 && !holt__neighbour_find_member(c))
     pledge(c);
   if (c->state == STATE_PLEDGED) begin_set(c);

@@ -33,7 +33,7 @@ int holt__diagnose_neighbour(const struct holt_cluster *c, const struct holt__ne
     return holt_err_set(
         err, HOLT_EFOREIGN,
         "node '%s' began the cluster '%s' while it was unreachable, and this node has promised the "
-        "others to take no part in that: restart one of the two without its data",
+        "others to take no part in that: it joins under a new id once it is linked to a majority of them",
         next->name, c->name);
   if (c->cluster_id && next->cluster_id && c->cluster_id != next->cluster_id)
     return holt_err_set(err, HOLT_EFOREIGN,
@@ -168,6 +168,26 @@ static bool say_stranger(struct holt_cluster *c, char *out, size_t cap) {
   return false;
 }
 
+bool holt__diagnose_distance(struct holt_cluster *c, char *out, size_t cap) {
+  enum { ELECTIONS = 10 };
+  struct holt_raft_status status;
+  uint64_t election_ms = c->config.election_ms;
+  if (c->state != STATE_MEMBER) return false;
+  holt_raft_status(c->raft, &status);
+  /* A leader that is deposed before its first commit does not count. */
+  const struct holt_raft_entry *committed = holt_raft_entry_at(c->raft, status.commit);
+  bool is_led = c->leader != 0 && status.commit > 0 && (!committed || committed->term == status.term);
+  if (is_led || c->led_ms == 0) c->led_ms = holt__cluster_now(c);
+  if (holt__cluster_now(c) < c->led_ms + ELECTIONS * election_ms) return false;
+  uint64_t trip_ms = status.trip_ms > c->trip_ms ? status.trip_ms : c->trip_ms;
+  if (trip_ms < 2 * election_ms) return false;
+  snprintf(out, cap,
+           "the cluster '%s' keeps no leader, and a round trip between its members takes at least %.1f "
+           "s: raise cluster.election_timeout (%g s) on all members",
+           c->name, (double)trip_ms / 1000, (double)election_ms / 1000);
+  return true;
+}
+
 void holt__diagnose(struct holt_cluster *c, char *out, size_t cap) {
   struct holt_err err;
   out[0] = '\0';
@@ -191,6 +211,7 @@ void holt__diagnose(struct holt_cluster *c, char *out, size_t cap) {
   bool is_bare = holt__bootstrap_is_bare(c) || c->state == STATE_PLEDGED;
   if (is_bare && say_set(c, out, cap)) return;
   if (!is_bare && say_lost(c, out, cap)) return;
+  if (holt__diagnose_distance(c, out, cap)) return;
   if (c->is_joined && !holt__join_is_change_refused(c)) return;
   if (holt__join_refusal(c)[0])
     snprintf(out, cap, "%s", holt__join_refusal(c));

@@ -1,6 +1,7 @@
 /* discovery.c - keeps this node linked to all members, and acts on what the neighbours say of themselves. */
 #include <string.h>
 
+#include "base/log.h"
 #include "cluster/formation/formation_impl.h"
 #include "cluster/hello.h"
 #include "cluster/membership/membership.h"
@@ -108,11 +109,22 @@ static void forget_stale_addresses(struct holt_cluster *c) {
   }
 }
 
+/* A node that has not joined yet reports its problem by HOLT_CLUSTER_WAITING. */
+static void warn_of_distance(struct holt_cluster *c) {
+  enum { REPEAT_MS = 60000 };
+  char problem[400];
+  if (!holt__diagnose_distance(c, problem, sizeof problem)) return;
+  if (!c->is_joined || holt__cluster_now(c) < c->distance_due_ms) return;
+  c->distance_due_ms = holt__cluster_now(c) + REPEAT_MS;
+  holt_log(HOLT_LOG_WARN, "%s: %s", c->node_name, problem);
+}
+
 void holt__formation_tick(struct holt_cluster *c) {
   holt__strangers_update(c);
   holt__search_update(c);
   if (holt__hello_is_due(c)) {
     pace_links(c);
+    warn_of_distance(c);
     meet_members(c);
     forget_stale_addresses(c);
     holt__hello_broadcast(c);

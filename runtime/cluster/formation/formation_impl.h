@@ -42,5 +42,8 @@ const struct holt__seen *holt__bootstrap_missing(struct holt_cluster *c);
 /* What is wrong between this node and that one: 0, or HOLT_EFOREIGN, HOLT_EINVAL with a sentence. */
 int holt__diagnose_neighbour(const struct holt_cluster *c, const struct holt__neighbour *next,
                              struct holt_err *err);
+/* Whether elections have failed for a while on paths that are too slow for them. Then `out` says so.
+ * Call it regularly. */
+bool holt__diagnose_distance(struct holt_cluster *c, char *out, size_t cap);
 
 #endif /* HOLT_CLUSTER_FORMATION_FORMATION_IMPL_H */

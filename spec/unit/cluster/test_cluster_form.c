@@ -1,5 +1,6 @@
 /* How clusters begin: nodes started in any order, wiped, restarted and cut off while they do. */
 #include "base/rand.h"
+#include "cluster/formation/formation.h"
 #include "clusters.h"
 
 /* --- Stories ------------------------------------------------------------------------------------------- */
@@ -147,6 +148,48 @@ static void who_has_voided_a_set_takes_no_part_in_it(void **state) {
     room_free(room);
   }
   assert_true(alone_count >= sample_of(5, 1));
+}
+
+static void ask_to_void(struct holt_cluster *founder, uint64_t set) {
+  struct holt_writer body = {0};
+  holt_write_u64(&body, set);
+  holt_write_u32(&body, founder->identity.pledge.round);
+  struct holt_reader in = holt_reader(holt_buf(body.data, body.len));
+  HOLT__EACH_NEIGHBOUR(founder, asker) {
+    holt__bootstrap_on_void(founder, asker, &in);
+    break;
+  }
+  holt_writer_free(&body);
+}
+
+/* A request to void reaches n1 before the last pledges, while n2 and n3 have seen them all. */
+static void who_has_voided_a_set_that_began_joins_it_under_a_new_id(void **state) {
+  (void)state;
+  unsigned crossed_count = 0;
+  for (uint64_t seed = 1; seed <= sample_of(20, 4); seed++) {
+    struct room *room = room_new(seed);
+    room->is_durable = seed % 2;
+    for (int i = 0; i < 3; i++) start(room, i, 3);
+    while (!is_in_state(room, 0, "forming")) holt_sim_step(room->sim);
+    cut_off(room, 1, 0, true);
+    cut_off(room, 2, 0, true);
+    holt_sim_run(room->sim, 100);
+    struct holt_cluster *founder = cluster_of(room, 0);
+    uint64_t set = founder->identity.pledge.set, old_id = founder->self;
+    if (is_in_state(room, 0, "forming")) ask_to_void(founder, set);
+    cut_off(room, 1, 0, false);
+    cut_off(room, 2, 0, false);
+    bool has_voided = holt__identity_has_voided(&founder->identity, set);
+    for (int i = 0; i < 3; i++) ready(room, i, 40000);
+    assert_same_state(room, 3);
+    assert_int_equal(status_of(room, 0).member_count, 3);
+    if (has_voided && status_of(room, 0).cluster_id == set) {
+      crossed_count++;
+      assert_int_not_equal(status_of(room, 0).member_id, old_id); /* The old id keeps its promise. */
+    }
+    room_free(room);
+  }
+  assert_true(crossed_count >= sample_of(10, 2));
 }
 
 /* Until one of three is in that state: which. */
@@ -614,6 +657,7 @@ int main(void) {
       cmocka_unit_test(a_node_that_missed_a_pledge_begins_with_who_saw_them_all),
       cmocka_unit_test(who_knows_each_other_by_hearsay_meets_again_after_a_long_parting),
       cmocka_unit_test(who_has_voided_a_set_takes_no_part_in_it),
+      cmocka_unit_test(who_has_voided_a_set_that_began_joins_it_under_a_new_id),
       cmocka_unit_test(nodes_that_join_together_do_not_wait_for_a_long_election_timeout),
       cmocka_unit_test(settings_may_change_between_pledge_and_begin),
       cmocka_unit_test(a_member_that_starts_with_other_settings_gets_them_or_is_told),

@@ -1,4 +1,5 @@
 /* Members with default settings on paths that are slow, but lose nothing. */
+#include "base/log.h"
 #include "clusters.h"
 
 enum { MEMBERS = 3 };
@@ -86,8 +87,42 @@ static void a_leader_whose_path_has_recovered_steps_down_after_the_set_timeout(v
   room_free(room);
 }
 
+static void count_advice(void *count, enum holt_log_level level, const char *text) {
+  *(int *)count += level == HOLT_LOG_WARN && strstr(text, "raise cluster.election_timeout") != NULL;
+}
+
+static void founders_that_are_too_far_apart_name_the_option(void **state) {
+  (void)state;
+  struct room *room = room_new(first_seed());
+  for (int i = 0; i < MEMBERS; i++) start(room, i, MEMBERS);
+  set_paths(room, 1000, 0);
+  holt_sim_run(room->sim, 60000);
+  for (int i = 0; i < MEMBERS; i++)
+    assert_non_null(strstr(status_of(room, i).problem, "raise cluster.election_timeout (0.5 s)"));
+  room_free(room);
+}
+
+static void members_warn_when_their_path_becomes_too_slow_and_not_when_it_is_cut(void **state) {
+  (void)state;
+  static int count;
+  struct room *room = begin(first_seed(), 0);
+  holt_log_set_sink(count_advice, &count);
+  for (int i = 0; i < MEMBERS; i++) cut_between(room, i, (i + 1) % MEMBERS, true, false);
+  holt_sim_run(room->sim, 20000);
+  heal(room);
+  holt_sim_run(room->sim, 10000);
+  assert_int_equal(count, 0);
+  set_paths(room, 730, 0);
+  holt_sim_run(room->sim, 55000);
+  holt_log_set_sink(NULL, NULL);
+  assert_in_range(count, 1, MEMBERS);
+  room_free(room);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
+      cmocka_unit_test(founders_that_are_too_far_apart_name_the_option),
+      cmocka_unit_test(members_warn_when_their_path_becomes_too_slow_and_not_when_it_is_cut),
       cmocka_unit_test(members_whose_round_trip_exceeds_the_election_timeout_keep_a_leader),
       cmocka_unit_test(heartbeats_leave_room_on_a_narrow_path),
       cmocka_unit_test(proposals_that_are_under_way_do_not_swell_the_log),
