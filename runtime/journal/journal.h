@@ -156,7 +156,7 @@ const char *holt_journal_name(const struct holt_journal *journal);
 struct holt_journal_emit {
   struct holt_list node;
   /* code 0: durable here (and at `holders` others); `hash` is borrowed until return. HOLT_ENOSPC, HOLT_EIO,
-   * HOLT_ELOCKED, HOLT_ECLOSED: not written, and never will be. */
+   * HOLT_ELOCKED, HOLT_ECLOSED: not written, and never will be, unless `is_in_doubt`. */
   void (*cb)(void *arg, int code, const uint8_t hash[32]);
   void *arg;
   uint32_t holders;    /* how many other holders must have it on their disks before `cb` runs */
@@ -166,6 +166,7 @@ struct holt_journal_emit {
   uint32_t have;   /* others that have it */
   uint64_t number; /* of the entry, 0 until it has one */
   uint8_t hash[32];
+  bool is_in_doubt; /* It has failed with HOLT_EIO, but the next start may find it on the disk. */
   struct holt__batch *batch;
   uint32_t index;
 };

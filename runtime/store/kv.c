@@ -80,8 +80,13 @@ static int transact(struct holt_kv *kv, const struct holt_kv_job *job) {
   }
   if (rc != 0) kv->counted_pages = 0;
   /* A commit whose sync has failed is still in the log, and would count after a crash. */
-  if (rc == HOLT_ENOSPC || rc == HOLT_EIO) (void)holt__kv_commit_nothing(kv);
+  bool is_left = (rc == HOLT_ENOSPC || rc == HOLT_EIO) && holt__kv_commit_nothing(kv) != 0;
+  if (is_left && rc == HOLT_EIO) kv->is_in_doubt = true;
   return rc;
+}
+
+bool holt_kv_is_in_doubt(const struct holt_kv *kv) {
+  return kv->is_in_doubt;
 }
 
 /* On a full disk a closing store leaves its log as it is: it might not get the blocks back. */

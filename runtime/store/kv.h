@@ -92,6 +92,8 @@ bool holt_kv_has_room(struct holt_kv *kv, size_t bytes);
 /* 0, unless the disk was found full and has not shown room since. Then it is the size of the reserve: a job
  * that adds nothing, and changes or deletes well below so many bytes, can still be written. */
 size_t holt_kv_shortage(const struct holt_kv *kv);
+/* Ask after a job has ended in HOLT_EIO. True: it could not be overwritten, so the next start may find it. */
+bool holt_kv_is_in_doubt(const struct holt_kv *kv);
 
 /* The table of this name (1 to 127 bytes, not "store"), made when it is missing; `*table` stays valid
  * until the close. Holds the loop up, behind a job under way too: for start. Errors: HOLT_EFULL

@@ -114,6 +114,7 @@ struct holt_kv {
   struct holt_err failed; /* code not 0: no write is possible any more */
   int wal_pages;
   uint64_t counted_pages; /* Of the database, if the job in flight has committed and counted them; else 0. */
+  bool is_in_doubt;       /* See holt_kv_is_in_doubt. */
   bool is_contended;      /* the last transaction waited for another program's lock in vain */
   bool is_checkpoint_due;
   int64_t allocated_bytes;           /* The database is known to have blocks up to here. */

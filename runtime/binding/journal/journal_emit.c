@@ -4,6 +4,7 @@
  * - Durable here, and at as many other holders as were asked for: the hash, as text.
  * - Too much waits to be written (busy): wait for room, try again.
  * - Not written (disk full, closed): nil, err.
+ * - The disk has failed, and may have kept the entry: nil, io, with err.may_have_run.
  * - Too few other holders in time: nil, timeout; err.hash tells the entry, which is durable here, and
  * err.holders how many others have it.
  * - The journal is closed meanwhile: nil, closed, with the same two once it is durable here.
@@ -134,6 +135,10 @@ static int emit_finish(lua_State *L, struct holt_wait *wait) {
   if (code == HOLT_ETIMEOUT) return fail_late(L, &told, is_durable, why);
   if (is_shut) return fail_shut(L, &told, is_durable);
   struct holt_err err;
+  if (told.is_in_doubt) {
+    holt_err_set(&err, code, "emit: the disk has failed, and the entry may be there after a restart");
+    return fail_taken(L, &err, &told, false);
+  }
   if (code != 0) {
     holt_err_set(&err, code, "emit: nothing was written: %s", holt_err_text(code));
     return holt_lua_fail(L, &err);

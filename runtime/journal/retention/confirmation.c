@@ -7,6 +7,7 @@
  *
  * A node that is no member must ask for the majority. To save traffic it asks in rounds: a round covers the
  * entries that are here at its start. */
+#include "base/log.h"
 #include "journal/retention/retention_impl.h"
 #include "journal/storage/pages.h"
 #include "journal/storage/storage.h"
@@ -147,6 +148,13 @@ void holt__confirmations_look_soon(struct holt_journal *j) {
 void holt__confirmations_waive(struct holt_journal *j) {
   struct holt__confirmations *c = &j->retention->confirmations;
   if (!is_timed(j)) return;
+  if (!c->has_waived)
+    holt_log(
+        HOLT_LOG_WARN,
+        "%s: journal '%s': the disk is full, so confirmed entries are deleted before keep.time has passed "
+        "since their confirmation; an older backup of their replicas would lose them, so take a new one",
+        j->all->node_name, j->name);
+  c->has_waived = true;
   memset(c->marks, 0, sizeof c->marks);
   c->to = c->marks[TO] = holt_logstore_next(j->log);
   save(j);

@@ -41,6 +41,7 @@ struct holt__confirmations {
   uint64_t to;                                  /* The marks cover our entries below this position. */
   uint64_t passed;                              /* The number of positions that the last look has passed. */
   uint64_t round_to, next_round_ms;
+  bool has_waived;
   struct holt_journal_page *ahead; /* See holt__read_ahead. */
   struct holt_timer timer;
 };

@@ -140,7 +140,9 @@ void holt__emit_queue_fail(struct holt_journal *j, struct holt__batch *batch, in
   for (uint32_t i = 0; i < batch->count; i++) {
     struct holt_journal_emit *emit = batch->items[i].emit;
     j->emits->waiting_bytes -= batch->items[i].payload_len;
-    if (emit != NULL) answer(emit, code);
+    if (emit == NULL) continue;
+    emit->is_in_doubt = code == HOLT_EIO && emit->number != 0 && holt_kv_is_in_doubt(j->all->kv);
+    answer(emit, code);
   }
   holt__emit_queue_discard(batch);
 }

@@ -1,5 +1,6 @@
 /* Journals on simulated nodes: what is emitted is durable, everywhere, in causal order, through cuts and
  * deaths. */
+#include "base/rand.h"
 #include "env/sim.h"
 #include "journal/peers/peers.h" /* a forger speaks for itself */
 #include "node/node.h"
@@ -316,11 +317,24 @@ static void a_failing_disk_ends_the_journal_and_says_so(void **state) {
   holt_sim_run(room, 100);
   assert_true(emitted.is_done);
   assert_int_equal(emitted.code, HOLT_EIO);
+  assert_false(emitted.emit.is_in_doubt);
   assert_int_equal(h[0].disk_errors, 1);
   struct holt_journal_emit again = {.cb = on_emitted, .arg = &emitted};
   assert_int_equal(holt_journal_emit(h[0].journal, &again, holt_buf_text("x"), holt_buf_text("")), HOLT_EIO);
   read_all(&h[0]);
   assert_int_equal(h[0].read, 1);
+}
+
+static void a_failed_entry_that_cannot_be_overwritten_is_in_doubt(void **state) {
+  (void)state;
+  struct emitted emitted;
+  start(&h[0], true);
+  emit_now(&h[0], "before");
+  holt_sim_disk_lack(holt_sim_disk_of(room, "h0", "journal"), HOLT_FILE_SYNC, HOLT_EIO, 0);
+  emit(&h[0], &emitted, "doubtful", 0);
+  holt_sim_run(room, 100);
+  assert_int_equal(emitted.code, HOLT_EIO);
+  assert_true(emitted.emit.is_in_doubt);
 }
 
 static void what_is_damaged_is_fetched_again(void **state) {
@@ -442,6 +456,42 @@ static void a_gateway_keeps_what_a_full_centre_could_not_write(void **state) {
   assert_true(holt_journal_first(h[1].journal) > 64);
   read_all(&h[0]);
   assert_int_equal(h[0].read, 1 + 1 + 80);
+}
+
+static void write_random_note(struct holt_rand *rand, const char *key, size_t fields) {
+  struct holt_writer note = {0};
+  uint64_t next = holt_journal_next(h[1].journal);
+  for (size_t i = 0; i < fields; i++) {
+    const uint64_t choices[] = {0, holt_rand_below(rand, 2 * next), UINT64_MAX - holt_rand_below(rand, 3),
+                                holt_rand_below(rand, UINT64_MAX)};
+    holt_write_u64(&note, choices[holt_rand_below(rand, 4)]);
+  }
+  if (holt_rand_below(rand, 8) == 0) note.len = holt_rand_below(rand, note.len);
+  holt_journal_set_note(h[1].journal, key, holt_buf(note.data, note.len));
+  holt_writer_free(&note);
+}
+
+/* A seeded fuzz run of the notes that retention reads at an opening. The centre is away throughout. */
+static void no_note_of_retention_drops_an_unconfirmed_entry(void **state) {
+  (void)state;
+  struct holt_rand rand;
+  holt_rand_seed(&rand, first_seed());
+  keep_ms = 1000;
+  keep_entries = 3;
+  is_gateway = true;
+  start(&h[1], true);
+  for (unsigned round = 1; round <= sample_of(400, 40); round++) {
+    write_random_note(&rand, "confirmed", 40);
+    write_random_note(&rand, "unshared", 5);
+    write_random_note(&rand, "tally", 4);
+    write_random_note(&rand, "age", 5);
+    emit_now(&h[1], "reading");
+    die(&h[1]);
+    start(&h[1], true);
+    holt_sim_run(room, 3000);
+    read_all(&h[1]);
+    assert_int_equal(h[1].read, round);
+  }
 }
 
 /* More than are taken up at once; each for itself and side by side, each once. */
@@ -879,12 +929,15 @@ int main(void) {
       cmocka_unit_test_setup_teardown(cursors_and_notes_outlive_the_node, set_up, tear_down),
       cmocka_unit_test_setup_teardown(a_full_disk_refuses_and_goes_on_when_there_is_room, set_up, tear_down),
       cmocka_unit_test_setup_teardown(a_failing_disk_ends_the_journal_and_says_so, set_up, tear_down),
+      cmocka_unit_test_setup_teardown(a_failed_entry_that_cannot_be_overwritten_is_in_doubt, set_up,
+                                      tear_down),
       cmocka_unit_test_setup_teardown(what_is_damaged_is_fetched_again, set_up, tear_down),
       cmocka_unit_test_setup_teardown(neighbours_that_are_damaged_are_fetched_again, set_up, tear_down),
       cmocka_unit_test_setup_teardown(more_damage_than_is_taken_up_at_once_is_mended_in_turns, set_up,
                                       tear_down),
       cmocka_unit_test_setup_teardown(a_gateway_gets_its_damaged_entries_back, set_up, tear_down),
       cmocka_unit_test_setup_teardown(a_gateway_keeps_what_a_full_centre_could_not_write, set_up, tear_down),
+      cmocka_unit_test_setup_teardown(no_note_of_retention_drops_an_unconfirmed_entry, set_up, tear_down),
       cmocka_unit_test_setup_teardown(what_was_mended_can_be_sent_on, set_up, tear_down),
       cmocka_unit_test_setup_teardown(who_cannot_give_a_damaged_entry_yet_is_asked_again, set_up, tear_down),
       cmocka_unit_test_setup_teardown(damage_found_before_is_mended_by_the_next_start, set_up, tear_down),

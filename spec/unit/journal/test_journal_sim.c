@@ -543,6 +543,7 @@ static void all_holders_end_up_with_everything_that_was_acknowledged(void **stat
       2196};      /* what had been mended was without the signature that another needed to be mended */
   for (size_t i = 0; !has_first_seed() && i < sizeof ONCE_BROKEN / sizeof ONCE_BROKEN[0]; i++)
     run_seed(ONCE_BROKEN[i], HOLDERS, false);
+  if (!has_first_seed() && count < 2) run_seed(2, BRIEF_HOLDERS, false); /* The first seed with a liar. */
   unsigned holder_count = has_first_seed() ? HOLDERS : sample_of(HOLDERS, BRIEF_HOLDERS);
   for (uint64_t seed = first; seed < first + count; seed++) {
     print_message("seed %llu\r", (unsigned long long)seed);
