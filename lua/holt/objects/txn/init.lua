@@ -255,7 +255,7 @@ end
 ---@param body function
 ---@return holt.TxnOutcome
 ---@return any err
----@return holt.TxnRun? t
+---@return any t Its holt.TxnRun, unless the outcome is "again".
 function M.write(node, timeout, body, ...)
   if rawget(node, "txn") or not core.cluster_has_state(node) then
     return "again"

@@ -133,20 +133,6 @@ local function get(self, id, reading)
   return object.caught(pcall(read, self, id, reading))
 end
 
--- Wait until the job of a run has left its queue. At a client the entry of the ended run may come with the answer.
----@param workflow holt.workflow.Handle
----@param id string
----@param opts table
----@return holt.StoredResult[]|nil
----@return holt.Error? err
-local function await_job(workflow, id, opts)
-  local jobs = workflow.store.jobs
-  if workflow.node.backend.reads_locally or producer.needs_member(workflow, "read") then
-    return results.stored(jobs, "results", { id }, opts)
-  end
-  return results.stored(jobs, "results", { id }, opts, workflow.store.runs, DONE .. id, FAILED .. id)
-end
-
 ---@param id string
 ---@param head holt.workflow.Head Of a run that has ended.
 ---@return holt.workflow.ProducerOutcome
@@ -198,17 +184,17 @@ end
 local function await(workflow, id, opts)
   local deadline = core.now() + (opts.wait or 0)
   local pauses, paused = nil, 0
+  local runs = workflow.store.runs ---@type any
+  local readable = not producer.needs_member(workflow, "read") and runs or nil -- A client gets its entry with the wake-up.
   while true do
     local asked_at = core.now()
-    local list, err = await_job(workflow, id, opts)
+    local list, err = results.stored(workflow.store.jobs, "results", { id }, opts, readable, DONE .. id, FAILED .. id)
     if not list then
       return nil, err
     elseif list[1].state == "pending" then
       return { id = id, state = "running" }
-    end
-    local runs, entry = workflow.store.runs --[[@as any]], list[1].entry
-    if entry and not runs.closed then
-      local is_decoded, head = core.object_decode(runs[1], entry)
+    elseif list[1].entry and not runs.closed then
+      local is_decoded, head = core.object_decode(runs[1], list[1].entry)
       if is_decoded then
         return outcome_of(id, head)
       end

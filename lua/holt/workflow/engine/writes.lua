@@ -161,7 +161,7 @@ end
 function M.commit_blind(run, body, first, second)
   local outcome, err, last = txn.write(run.store.node, nil, guarded_body, run, body, first, second)
   if outcome == "committed" then
-    return assert(last).revision or 0, nil
+    return last.revision or 0, nil
   end
   return M.commit(run, true, function(t) body(t, run, first, second) end, last, err)
 end
@@ -269,19 +269,6 @@ end
 ---@param record holt.workflow.Record
 function M.write(t, run, call, record)
   t:set(run.store.runs, run.key .. call.name, record)
-end
-
--- Write a record that no signal and no cancel can make wrong.
----@param run holt.workflow.LeasedRun
----@param call holt.workflow.Call
----@param record holt.workflow.Record
----@return any ... As `commit`.
-function M.insist_on(run, call, record)
-  local ok, err = M.commit_blind(run, M.write, call, record)
-  if ok == false then
-    return M.commit(run, false, function(t) M.write(t, run, call, record) end)
-  end
-  return ok, err
 end
 
 -- Pass on the results of a commit; if it has written the record, note that.

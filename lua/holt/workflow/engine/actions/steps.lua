@@ -210,9 +210,13 @@ end
 ---@return any ok
 ---@return any err
 local function write_record(run, call, record)
-  local ok, err = writes.insist_on(run, call, record)
+  local ok, err = writes.commit_blind(run, writes.write, call, record)
+  if ok == false then
+    ok, err = writes.commit(run, false, function(t) writes.write(t, run, call, record) end)
+  end
   if err and quota.is_refusal(err) then
-    ok, err = unrecorded.hold(run, call, function() return writes.insist_on(run, call, record) end)
+    local function body(t) writes.write(t, run, call, record) end
+    ok, err = unrecorded.hold(run, call, function() return writes.insist(run, body) end)
   end
   if err and err.code == "too_large" then
     return stick(run, call, "its result: " .. err.message)
