@@ -138,7 +138,7 @@ async function measure(size) {
   await sleep(WARM_UP * 1000);
   const [before, began, used] = [run.done, performance.now(), processorMicroseconds()];
   await sleep(seconds * 1000);
-  while (run.done === before) await sleep(5);
+  while (run.done - before < 4 * AT_ONCE) await sleep(5); // jobs end in waves, and a part of one wave gives no rate
   const value = Math.round((run.done - before) / (performance.now() - began) * 1000);
   const costs = Object.entries(processorMicroseconds()).map(([metric, total]) => [metric, (total - used[metric]) / (run.done - before)]);
   run.isOver = true;
