@@ -137,7 +137,7 @@ local Workers = {}
 ---@return holt.Error? err timeout
 function Workers:close(options) end
 
----Take no job at this node for this many seconds.
+---Take no job at this node for this many seconds. It never shortens a pause.
 ---@param seconds number|{ seconds: number }
 function Workers:pause(seconds) end
 
