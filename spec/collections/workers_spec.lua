@@ -25,6 +25,69 @@ describe("a busy worker", function()
     end)
   end)
 
+  it("spends fewer than 450 instructions of Lua on a job", function()
+    virtual(1, function(s, name)
+      s:eval(name, FILL, 52)
+      s:eval(name, [[spent = 0 queue:work(function(n)
+        if n == 2 then debug.sethook(function() spent = spent + 1 end, "", 1) elseif n == 52 then debug.sethook() end
+      end)]])
+      s:run(2)
+      local each = s:eval(name, "spent") / 50
+      assert.is_true(each > 0 and each < 450, each)
+    end)
+  end)
+
+  it("finds its last job finished when the next one begins", function()
+    virtual(1, function(s, name)
+      s:eval(name, FILL, 3)
+      s:eval(name, [[queue:work(function(_, job)
+        if last then done[#done + 1] = { last:is_held(), job:is_held(), select(2, last:ack()).code } end
+        last = job
+      end)]])
+      s:run(2)
+      assert.same({ { false, true, "timeout" }, { false, true, "timeout" } }, s:eval(name, "done"))
+    end)
+  end)
+
+  it("leases the next job by the options that the queue has now", function()
+    virtual(1, function(s, name)
+      s:eval(name, FILL, 3)
+      s:eval(name, [[assert(queue:configure { visibility = 100 }) queue:work(function(n, job)
+        done[n] = math.ceil(queue:get(job.id).lease / 100)
+        assert(queue:configure { visibility = 100 * (n + 1) })
+      end)]])
+      s:run(2)
+      assert.same({ 1, 2, 3 }, s:eval(name, "done"))
+    end)
+  end)
+
+  it("acknowledges its job though the next one cannot be decoded", function()
+    virtual(1, function(s, name)
+      s:eval(name, [[
+        local codec = { encode = tostring, decode = function(text) return assert(tonumber(text)) end }
+        queue, done = node:queue("q", { codec = codec, attempts = 1 }), {}
+        assert(queue:push(1, 2, "three", 4))
+        queue:work(function(n) done[#done + 1] = n end)]])
+      s:run(2)
+      assert.same({ { 1, 2, 4 }, 0, 1 }, { s:eval(name, "done, queue:counts().leased, queue:counts().dead") })
+    end)
+  end)
+
+  it("frees its turn when its task is canceled during an acknowledgement", function()
+    virtual(1, function(s, name)
+      s:eval(name, FILL, 4)
+      s:eval(name, [[queue:work(function(n)
+        done[#done + 1] = n
+        if n == 2 then holt.go(require("holt.core").canceler()) end
+      end)]])
+      s:run(5)
+      local done = s:eval(name, "done")
+      table.sort(done)
+      assert.same({ 1, 2, 3, 4 }, done)
+      assert.same({ 0, 0 }, { s:eval(name, "queue:counts().ready, queue:counts().leased") })
+    end)
+  end)
+
   it("gets the next job though the lease of the last one is lost", function()
     virtual(1, function(s, name)
       s:eval(name, FILL, 3)

@@ -62,7 +62,8 @@ local function rule_of(field)
     end
   end
   return function(value)
-    if type(value) ~= "string" or #value > field.bytes or (field.is_name and value:find("\0", 1, true)) then
+    local is_text = type(value) == "string" and #value <= field.bytes
+    if not is_text or (field.is_name and value:find("\0", 1, true)) then
       return ("is a text of at most %d bytes%s"):format(field.bytes, field.is_name and " and no zero byte" or "")
     end
   end
@@ -262,9 +263,11 @@ function M.put_back(job, version, now)
   if version >= 3 or (job.tenant or "") ~= "" then
     return M.listed(core.put_back_operation(job, ms(job.delay), not job.delay and ms(job.at) or nil, ms(job.age)))
   end
-  local priority, key, id = job.priority or 0, job.key or "", job.id or ""
+  local priority = job.priority or 0
+  local key, id = job.key or "", job.id or ""
   local delay = ms(job.delay or job.at and job.at - now)
-  if delay == 0 and priority == 0 and key == "" and id == "" then
+  local is_unnamed = key == "" and id == ""
+  if is_unnamed and delay == 0 and priority == 0 then
     return object.ops("queue").push, false
   end
   return M.listed(core.put_operation({ priority = priority, key = key, id = not job.from and id }, delay))

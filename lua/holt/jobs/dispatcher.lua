@@ -260,7 +260,8 @@ function Dispatcher:try(box, rate, wanted, is_eager)
       return "empty"
     end
   elseif state == "open" then
-    count = math.min(wanted, supply - self.covered - self.grants.turns)
+    local room = supply - self.covered - self.grants.turns
+    count = wanted < room and wanted or room
     local is_paced = (stored_rate or rate) > 0 or self.next_slot > 0
     local has_room = count > 0 and self.turns < self.window
     if is_paced or not has_room or self.waiters.first then
@@ -278,8 +279,11 @@ end
 ---@param taken integer How many items it has got.
 ---@param retry_after? number
 function Dispatcher:end_turn(rate, covered, outcome, taken, retry_after)
-  assert(self.turns > 0 and self.covered >= covered, "this turn has ended before")
-  self.turns, self.covered = self.turns - 1, self.covered - covered
+  local turns, still_covered = self.turns - 1, self.covered - covered
+  if turns < 0 or still_covered < 0 then
+    error("this turn has ended before")
+  end
+  self.turns, self.covered = turns, still_covered
   if rate ~= self.rate and self.has_own_rates then
     set_rate(self, rate)
   end

@@ -600,18 +600,6 @@ function Job:__tostring()
   return ("holt.job (%s, attempt %d)"):format(self.id, self.attempts)
 end
 
----The jobs in the answer to a reserve, which was sent at `asked`. runtime/binding/objects/reserve_answer.c makes them.
----@param queue holt.Queue
----@param bytes string
----@param asked number
----@param visibility number
----@param has_ack boolean The command began with an acknowledgement.
----@param is_recalled? boolean
----@return holt.ReserveAnswer
-function M.of_answer(queue, bytes, asked, visibility, has_ack, is_recalled)
-  return core.reserve_answer(queue[1], bytes, Job, queue, visibility, asked + visibility, has_ack, is_recalled)
-end
-
 ---The job of a lease that any node has detached. It has no body, and its number as its id.
 ---@param queue holt.Queue
 ---@param lease string
@@ -628,7 +616,7 @@ function M.attach(queue, lease)
   return job
 end
 
-M.class = Job
+M.class = Job -- runtime/binding/objects/reserve_answer.c makes the jobs of a reserve.
 M.ack_when_room = ack_when_room
 M.ack, M.is_held = Job.ack, Job.is_held -- for workers: without the check of `self` that the next line adds
 

@@ -251,7 +251,12 @@ local function put_in_span(self, item, opts, span)
 end
 
 ---Put a job into the queue: true and its number; or false and the number of the earlier job with the same `id`.
-function M.put(self, item, opts)
+function M.put(self, item, opts, surplus)
+  if type(self) ~= "table" or self.kind ~= "queue" then -- These two checks cost half of those of object.finish.
+    error("put is a method: call it with a colon, queue:put(…)", 2)
+  elseif surplus then
+    options.surplus("queue:put", surplus)
+  end
   local span, context
   if item == nil then
     object.check_value(self, "put", item, "item")

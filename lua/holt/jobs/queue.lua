@@ -239,7 +239,7 @@ Queue.dead_letter_queue = steering.dead_letter_queue
 queue_options.extend(Queue) -- options, configure
 admin.extend(Queue) -- cancel, promote, get, jobs, page, counts, first_of, remembers
 results.extend(Queue) -- result, results
-object.finish(Queue, "queue", "kind")
+object.finish(Queue, "queue", "kind", { put = true })
 
 -- The owner of a queue learns of the jobs that an operator removes.
 ---@param self table

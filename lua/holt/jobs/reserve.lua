@@ -26,13 +26,12 @@ local M = {}
 
 local WORKER_MAX = 64 -- bytes of a worker's name
 local OLD_BATCH_BYTES = 512 * 1024 -- of the jobs that `fill_batch` adds; the log keeps an answer of up to 1 MiB
-local NO_OPTIONS = {}
 
 local STORED = option_values.RULES
 local RESERVE_RULES = { wait = { "seconds" }, visibility = STORED.visibility, worker = { "string" }, timeout = { "seconds" } }
 local WORK_RULES = { workers = { "integer", min = 1 }, visibility = STORED.visibility, timeout = STORED.timeout }
 
-local is_unfit, now, send = health.is_unfit, core.now, command.send
+local is_unfit, now, send, send_once = health.is_unfit, core.now, command.send, command.send_once
 
 ---Whether a sick member has ended the reserve, and given its jobs back (runtime/cluster/requests/recall.c).
 ---@param queue holt.Queue
@@ -123,26 +122,6 @@ local function lease(queue, request)
   return lease_now(queue, request)
 end
 
----Acknowledge `finished` and lease the next job in one entry of the log. Does nothing if the worker would have to wait for that job.
----@param queue holt.Queue
----@param request holt.ReserveRequest
----@param finished holt.Job
----@param result any
----@return holt.ReserveAnswer|nil leased
----@return holt.Error? err
-local function lease_after(queue, request, finished, result)
-  if not queue.has_dead or queue.is_beginning then
-    return nil
-  end
-  local turn <close> = queue.job_waits:try()
-  if not turn then
-    return nil
-  end
-  local answer = send(queue, request, true, finished, result)
-  turn:report(answer.outcome, #answer, answer.retry_after)
-  return answer[1] and answer, answer.err
-end
-
 --- Batches before version 5 -------------------------------------------------------------------------------------------
 
 -- How many of the first `most` ready jobs fit into one answer.
@@ -217,7 +196,7 @@ end
 ---Lease the next job; returns the job, or nil if there is none. `{ wait = seconds }` waits for one.
 function M.reserve(self, opts)
   if opts == nil then
-    return held_job(lease_now(self, NO_OPTIONS))
+    return held_job(lease_now(self, command.PLAIN))
   end
   return held_job(lease(self, check_options("queue:reserve", opts)))
 end
@@ -263,7 +242,8 @@ function M.work(self, opts, f)
   opts, f = callable.options_and_handler(opts, f)
   opts = options.check("queue:work", opts, WORK_RULES)
   arguments.expect("queue:work", f, "function", "a function that does a job")
-  return M.hire(self, { count = opts.workers or defaults.work.workers, timeout = opts.timeout }, { visibility = opts.visibility }, f)
+  local request = opts.visibility and { visibility = opts.visibility } or command.PLAIN
+  return M.hire(self, { count = opts.workers or defaults.work.workers, timeout = opts.timeout }, request, f)
 end
 
 ---Leases chosen jobs for workers, before these ask for any job. When it becomes due, it wakes the queue's `job_waits`.
@@ -291,9 +271,22 @@ function M.hire(self, settings, request, f)
     end
     return lease_next(function() return supplier.is_due or is_over() end)
   end
-  return workers.new(self, settings, f, supplier and lease_supplied or lease_next, function(finished, result)
-    return only_job(lease_after(self, request, finished, result))
-  end)
+  -- Acknowledge `finished` and lease the next job in one entry of the log. It does nothing if the worker would have to wait for that job.
+  local function lease_after(turn, finished, result)
+    if not self.has_dead or self.is_beginning or not turn:try() then
+      return nil
+    elseif request.worker and not self.settings.stamp then
+      queue_options.learn(self)
+    end
+    local answer, successor = send_once(self, request, request.timeout or self.timeout, true, finished, result)
+    if not answer then
+      turn:report("leased", 1)
+      return successor
+    end
+    turn:report(answer.outcome, #answer, answer.retry_after)
+    return only_job(answer[1] and answer, answer.err)
+  end
+  return workers.new(self, settings, f, supplier and lease_supplied or lease_next, lease_after)
 end
 
 ---Initialise the fields of a new handle that concern reserves.

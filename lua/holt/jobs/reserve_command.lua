@@ -19,7 +19,7 @@ local OP = object.ops("queue")
 local RECALL_AFTER = 0.2 -- seconds for which a job may wait behind Lua that computes
 local CLOCK_RETRY = 0.05 -- seconds until the next reserve, while the cluster's time is unknown
 
-local now = core.now
+local now, Job = core.now, jobs.class
 
 ---@alias holt.ReserveOutcome
 ---| "leased" The caller has one job or more.
@@ -50,6 +50,11 @@ local now = core.now
 ---@field timeout? number
 ---@field worker? string
 ---@field attempts? integer In place of the limit of the handle's policy; 0: none.
+
+---The request for one job by the handle's policy. Its terms are made once for each policy.
+---@type holt.ReserveRequest
+local PLAIN = {}
+M.PLAIN = PLAIN
 
 ---@param err holt.Error
 ---@return holt.ReserveAnswer
@@ -108,24 +113,12 @@ local function drop_expired(queue, answer)
   end
 end
 
----The answer in the results of core.queue_reserve, which was called at `asked`.
+---Complete an answer of core.reserve_answer.
 ---@param queue holt.Queue
----@param asked number
----@param visibility number
----@param finished? holt.Job|false False: the pick of a letter stands in place of an acknowledgement.
----@param bytes string|nil
----@param err any
----@param is_recalled? boolean
+---@param answer holt.ReserveAnswer
+---@param finished? holt.Job
 ---@return holt.ReserveAnswer
-local function read(queue, asked, visibility, finished, bytes, err, is_recalled)
-  if not bytes then
-    object.later(err, function(...)
-      local late = read(queue, asked, visibility, finished, ...)
-      return late[1] and late, late.err
-    end)
-    return failed(err)
-  end
-  local answer = jobs.of_answer(queue, bytes, asked, visibility, finished ~= nil, is_recalled)
+local function conclude(queue, answer, finished)
   if finished then
     jobs.finished(finished, answer.is_acknowledged == true)
   end
@@ -138,20 +131,59 @@ local function read(queue, asked, visibility, finished, bytes, err, is_recalled)
   return answer
 end
 
+---The answer for an error of core.queue_reserve. If the error has an `outcome`, that gives the jobs.
+---@param queue holt.Queue
+---@param visibility number
+---@param asked number When the command was sent.
+---@param has_ack boolean The command began with an acknowledgement, or with the pick of a letter.
+---@param finished? holt.Job
+---@param err holt.Error
+---@return holt.ReserveAnswer
+local function unanswered(queue, visibility, asked, has_ack, finished, err)
+  object.later(err, function(bytes, problem, is_recalled)
+    if not bytes then
+      return nil, unanswered(queue, visibility, asked, has_ack, finished, problem).err
+    end
+    local answer = core.reserve_answer(queue[1], bytes, Job, queue, visibility, asked, has_ack, is_recalled)
+    local late = conclude(queue, assert(answer), finished)
+    return late[1] and late, late.err
+  end)
+  return failed(err)
+end
+
+---@param queue holt.Queue
+---@param request holt.ReserveRequest
+---@return string terms For core.queue_reserve.
+---@return number visibility
+local function terms_of(queue, request)
+  local policy = queue.policy
+  local visibility_ms = request.visibility and jobs.ms(request.visibility) or policy.visibility_ms
+  local text = policy.dead
+  if request.worker and queue.settings.stamp then -- Members before version 4 know no names of workers.
+    text = text .. "\0" .. request.worker
+  end
+  local attempts = request.attempts or policy.attempts
+  local terms = core.reserve_terms(visibility_ms, attempts, policy.min, policy.max, policy.rate, text, request.count, request.repeats)
+  if request == PLAIN then
+    policy.plain_terms = terms
+  end
+  return terms, request.visibility or policy.visibility
+end
+
+---Send one command.
 ---@param queue holt.Queue
 ---@param request holt.ReserveRequest
 ---@param timeout number
 ---@param is_claim boolean
----@param finished? holt.Job|false
+---@param finished? holt.Job The same entry of the log acknowledges this job, with `result`.
 ---@param result any
----@return holt.ReserveAnswer
+---@return holt.ReserveAnswer|nil answer Nil if all went well: `finished` is acknowledged, and there is a successor.
+---@return holt.Job? successor
 local function send_once(queue, request, timeout, is_claim, finished, result)
-  local policy = queue.policy
-  local visibility = request.visibility or policy.visibility
-  local visibility_ms = request.visibility and jobs.ms(visibility) or policy.visibility_ms
-  local text = policy.dead
-  if request.worker and queue.settings.stamp then -- Members before version 4 know no names of workers.
-    text = text .. "\0" .. request.worker
+  local box, policy = queue[1], queue.policy
+  local terms, visibility = policy.plain_terms, policy.visibility
+  if request ~= PLAIN or not terms then
+    terms, visibility = terms_of(queue, request)
   end
   local dead_box
   if not queue.has_dead and policy.dead ~= "" then -- The command creates the dead letter queue, with the codec of this one.
@@ -161,57 +193,67 @@ local function send_once(queue, request, timeout, is_claim, finished, result)
   if finished then
     ack_op, value, number, fence, problem = jobs.ack_args(finished, result)
   elseif request.letter then
-    finished, ack_op, number, fence = false, OP.pick, request.letter.number, request.letter.queue --[[@as any]]
+    ack_op, number, fence = OP.pick, request.letter.number, request.letter.queue --[[@as any]]
   end
-  local recall_after = is_claim and math.min(queue.recall_after, visibility / 3)
+  local recall_after = is_claim and queue.recall_after
 
   local asked, taken, node_returns = now(), queue.taken, queue.node.returns or returns.open(queue.node)
   node_returns.reserves = node_returns.reserves + 1
-  local has_returned, bytes, err, is_recalled = pcall(core.queue_reserve, queue[1], timeout, recall_after, dead_box, request.count,
-    request.repeats, visibility_ms, request.attempts or policy.attempts, policy.min, policy.max, policy.rate, text,
+  local has_returned, bytes, err, is_recalled = pcall(core.queue_reserve, box, terms, timeout, recall_after, dead_box,
     ack_op, value, number, fence, problem)
   node_returns.reserves = node_returns.reserves - 1
-  local is_closing = node_returns.is_closing
+  local is_closing, has_ack = node_returns.is_closing, ack_op ~= nil
   if is_closing then
     node_returns.changed:wake_all()
   end
   if not has_returned then
     local raised = bytes --[[@as any]]
     if type(raised) == "table" and raised.cause then
-      M.abandon(queue, read(queue, asked, visibility, finished, nil, raised.cause).err)
+      M.abandon(queue, unanswered(queue, visibility, asked, has_ack, finished, raised.cause).err)
       raised.cause = nil
     end
     error(raised, 0)
+  elseif not bytes then
+    ---@cast err holt.Error
+    if dead_box and (err.code == "wrong_kind" or err.code == "option_conflict") then
+      err.message = ("queue '%s', or '%s' for its dead letters: %s"):format(queue.name, policy.dead, err.message)
+    end
+    local answer = unanswered(queue, visibility, asked, has_ack, finished, err)
+    if err.code == "closed" then
+      M.abandon(queue, err)
+    end
+    return answer
   end
 
-  local is_mismatch = err and (err.code == "wrong_kind" or err.code == "option_conflict")
-  if bytes and policy.dead == queue.policy.dead then
+  if not queue.has_dead and policy.dead == queue.policy.dead then
     queue.has_dead = true
-  elseif dead_box and err and is_mismatch then
-    err.message = ("queue '%s', or '%s' for its dead letters: %s"):format(queue.name, policy.dead, err.message)
   end
-  local answer = read(queue, asked, visibility, finished, bytes, err, is_recalled)
-  if answer[1] and is_closing then
-    returns.give_back_all(answer)
-    return failed(errors.new("closed", "this script is ending, and takes nothing new"))
-  elseif answer[1] then
-    queue.recall_after, queue.taken = RECALL_AFTER, queue.taken + 1
-  elseif answer.outcome == "recalled" and taken == queue.taken then
-    queue.recall_after = 2 * recall_after -- So a process that always computes still gets jobs.
-  elseif err and err.code == "closed" then
-    M.abandon(queue, err)
+  local preceding = not is_closing and finished
+  local answer, successor = core.reserve_answer(box, bytes, Job, queue, visibility, asked, preceding or has_ack, is_recalled)
+  if answer then
+    answer = conclude(queue, answer, finished)
+    if not answer[1] then
+      if answer.outcome == "recalled" and taken == queue.taken then
+        queue.recall_after = 2 * math.min(recall_after --[[@as number]], visibility / 3) -- So a busy process still gets jobs.
+      end
+      return answer
+    elseif is_closing then
+      returns.give_back_all(answer)
+      return failed(errors.new("closed", "this script is ending, and takes nothing new"))
+    end
   end
-  return answer
+  queue.recall_after, queue.taken = RECALL_AFTER, queue.taken + 1
+  return answer, successor
 end
+
+M.send_once = send_once
 
 ---Ask the cluster for jobs.
 ---@param queue holt.Queue
 ---@param request holt.ReserveRequest
 ---@param is_claim boolean The caller will ask again. So the leader may decline without an entry of the log, and the loop may recall.
----@param finished? holt.Job The same entry of the log acknowledges this job, with `result`.
----@param result? any
 ---@return holt.ReserveAnswer
-function M.send(queue, request, is_claim, finished, result)
+function M.send(queue, request, is_claim)
   local timeout = request.timeout or core.cap_timeout(queue.timeout)
   if queue.is_beginning then
     timeout = queue_options.await(queue, timeout)
@@ -220,8 +262,8 @@ function M.send(queue, request, is_claim, finished, result)
     queue_options.learn(queue)
   end
   while true do
-    local answer = send_once(queue, request, timeout, is_claim, finished, result)
-    if answer[1] or finished then
+    local answer = send_once(queue, request, timeout, is_claim) --[[@as holt.ReserveAnswer]]
+    if answer[1] then
       return answer
     elseif answer.outcome == "outdated" then
       local figures, err = queue_options.learn(queue)

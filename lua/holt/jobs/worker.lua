@@ -53,6 +53,7 @@ local LONG = 0.1 -- seconds; after a job that took longer, other queues of this 
 local OVERDUE = "it did not end within %g s (option 'timeout')"
 
 local by_task, is_news = txn_leases.by_task, failures.is_news
+local now, node_is_open = core.now, core.node_is_open
 local worker_of_task = {}
 
 ---@class holt.WorkerSettings
@@ -111,7 +112,7 @@ local function is_lost(job)
   if job.is_over then
     return job.is_revoked
   end
-  return job.ends <= core.now()
+  return job.ends <= now()
 end
 
 -- A renewal, or the watch of the queue's leases, opens `lost` when a lease has ended.
@@ -129,15 +130,14 @@ local function watch_leases(self)
   end
 end
 
+-- Renew the lease of this job, in place of the worker's last one.
 local function hold(self, worker, job)
-  local queue = self.queue
   self.told, worker.job = false, job
-  queue.leases[worker] = true -- A new key for each job would rehash the table each time.
   if job.visibility ~= self.visibility then
     self.visibility, self.visibility_ms = job.visibility, jobs.ms(job.visibility)
   end
   worker.renewal:start(job, self.visibility_ms, job.number, job.fence)
-  if not queue.lease_watch then
+  if not self.queue.lease_watch then
     lease_watch.start(job)
   end
 end
@@ -158,18 +158,19 @@ end
 local function limit_runs(self)
   local was_woken = false
   while self.running > 0 do
-    local now, next_due = core.now(), core.now() + (self.timeout or math.huge)
+    local time = now()
+    local next_due = time + (self.timeout or math.huge)
     self.is_limit_resting = not was_woken
     for _, worker in ipairs(self.list) do
-      if worker.is_inside and worker.due <= now then
-        worker.due, worker.is_overdue = now + CANCEL_AGAIN, true
+      if worker.is_inside and worker.due <= time then
+        worker.due, worker.is_overdue = time + CANCEL_AGAIN, true
         interrupt(worker)
       end
       if worker.is_inside then
         next_due, self.is_limit_resting = math.min(next_due, worker.due), false
       end
     end
-    was_woken = self.limit_changed:wait(self.is_limit_resting and NEVER or next_due - now)
+    was_woken = self.limit_changed:wait(self.is_limit_resting and NEVER or next_due - time)
     self.limit_changed:shut()
   end
 end
@@ -205,7 +206,7 @@ local function settle(self, job, outcome, value)
   repeat
     local ok, err = report(self, job, outcome, value)
     if not ok and err.outcome then
-      ok = err:outcome(math.max(0, job.ends - core.now()))
+      ok = err:outcome(math.max(0, job.ends - now()))
     end
     if not ok and job:is_held() then
       core.sleep(PAUSE)
@@ -249,15 +250,12 @@ local function warn_of_false(self, why)
   end
 end
 
--- Run the function: its outcome, and the first two values that come with that.
-local function call(self, worker, job)
-  local timeout = self.own_timeout or self.queue.policy.timeout
-  if timeout ~= self.timeout then -- The stored options have changed since the last job.
+-- Start the timeout of an attempt. The stored options may have changed it since the last job.
+local function limit_attempt(self, worker, timeout)
+  if timeout ~= self.timeout then
     self.timeout = timeout
     self.limit_changed:open()
   end
-  worker.is_inside, worker.is_canceled, worker.is_overdue = true, false, false
-  worker.due = NEVER
   if timeout then
     worker.timeout, worker.due = timeout, worker.began + timeout
     core.limit_run(worker.due)
@@ -265,17 +263,6 @@ local function call(self, worker, job)
       self.limit_changed:open()
     end
   end
-  by_task[worker.current] = job
-  local outcome, first, second = invoke.try(self.record, self.f, job.body, job)
-  worker.is_inside, by_task[worker.current] = false, nil
-  if worker.due ~= NEVER and core.limit_run() then
-    worker.is_canceled, worker.is_overdue = true, true
-  end
-  pieces.finish()
-  if worker.is_canceled then
-    pcall(core.sleep, 0) -- This takes a cancellation that came too late for the function.
-  end
-  return outcome, first, second
 end
 
 -- Whether the function has caught its own cancellation and returned it, as `return pcall(…)` does.
@@ -297,7 +284,21 @@ end
 ---@return holt.JobOutcome
 ---@return any value
 local function attempt(self, worker, job)
-  local outcome, result, why = call(self, worker, job)
+  local timeout, task = self.own_timeout or self.queue.policy.timeout, worker.current
+  worker.is_inside, worker.is_canceled, worker.is_overdue, worker.due = true, false, false, NEVER
+  if timeout or self.timeout then
+    limit_attempt(self, worker, timeout)
+  end
+  by_task[task] = job
+  local outcome, result, why = invoke.try(self.record, self.f, job.body, job)
+  worker.is_inside, by_task[task] = false, nil
+  if worker.due ~= NEVER and core.limit_run() then
+    worker.is_canceled, worker.is_overdue = true, true
+  end
+  pieces.finish()
+  if worker.is_canceled then
+    pcall(core.sleep, 0) -- This takes a cancellation that came too late for the function.
+  end
   if outcome == "raised" then
     job.raised = traceback_of(result)
     return "raised", result.value
@@ -325,11 +326,11 @@ local function is_ended_by_signal(worker, err)
   return core.was_interrupted() and not worker.is_canceled and is_cancellation(err)
 end
 
--- The results of a lease, once it is known whether a job was leased. A job that comes later than its visibility is given back:
--- its lease may still hold, because the cluster's clock stops during an outage.
-local function certain(self, job, err)
-  if job or not (err and err.outcome) then
-    return job, err
+-- The results of a lease that has failed, once it is known whether a job was leased. A job that comes later than its visibility is
+-- given back: its lease may still hold, because the cluster's clock stops during an outage.
+local function certain(self, err)
+  if not err.outcome then
+    return nil, err
   end
   local late, problem = err:outcome(self.queue.policy.visibility)
   if type(problem) == "table" and problem.code == "unknown" then
@@ -382,15 +383,20 @@ local function fail(self, worker, job, outcome, err, span)
 end
 
 -- Returns the next job, if the acknowledgement has brought one.
-local function acknowledge(self, worker, job, result)
+local function acknowledge(self, worker, turn, job, result)
   if job.given_result ~= nil then
     result = job.given_result
   end
   if result ~= nil and not results.is_worth_sending(job, result) then
     result = nil
   end
-  if core.now() < worker.began + LONG and not self.is_idle() then
-    local following, err = certain(self, self.lease_after(job, result))
+  local time = now()
+  local may_go_on = time < worker.began + LONG and time >= self.resumes
+  if may_go_on and not (self.is_stopped or self.queue.closed) then
+    local following, err = self.lease_after(turn, job, result)
+    if err then
+      following, err = certain(self, err)
+    end
     if job.is_over then
       return following, err
     end
@@ -422,27 +428,6 @@ local function attempt_for_owner(self, worker, job)
   return outcome, value
 end
 
--- Do one job. Returns what `acknowledge` returns.
-local function run(self, worker, job)
-  local outcome, value
-  if trace.is_on and self.queue.is_traced then
-    outcome, value = attempt_in_span(self, worker, job)
-  elseif trace.is_on and self.tracer then
-    outcome, value = attempt_for_owner(self, worker, job)
-  else
-    outcome, value = attempt(self, worker, job)
-    if outcome ~= "done" then
-      fail(self, worker, job, outcome, value)
-    end
-  end
-  if outcome == "done" and not job.is_over then
-    return acknowledge(self, worker, job, value)
-  end
-  if job.must_let_go then
-    jobs.let_go(job, self.is_left and LEAVING or nil)
-  end
-end
-
 -- Log an error that affects all jobs only once.
 local function complain(self, err)
   if self.told ~= err.message then
@@ -451,21 +436,55 @@ local function complain(self, err)
   end
 end
 
-local function take_some(self, worker)
-  if self.resumes > core.now() then
-    self.closing:wait(self.resumes - core.now())
+-- Do this job, and each that an acknowledgement brings. Returns the error of the last lease, if that has failed.
+local function run(self, worker, turn, job)
+  local queue, is_over = self.queue, self.is_over
+  while true do
+    local began = now()
+    if began >= job.ends or is_over() then
+      release(self, worker)
+      returns.give_back(job, LEAVING)
+      return nil
+    end
+    worker.began, queue.leases[worker] = began, true -- A new key for each job would rehash the table each time.
+    hold(self, worker, job)
+    local outcome, value, following, err
+    if trace.is_on and queue.is_traced then
+      outcome, value = attempt_in_span(self, worker, job)
+    elseif trace.is_on and self.tracer then
+      outcome, value = attempt_for_owner(self, worker, job)
+    else
+      outcome, value = attempt(self, worker, job)
+      if outcome ~= "done" then
+        fail(self, worker, job, outcome, value)
+      end
+    end
+    if outcome == "done" and not job.is_over then
+      following, err = acknowledge(self, worker, turn, job, value)
+    elseif job.must_let_go then
+      jobs.let_go(job, self.is_left and LEAVING or nil)
+    end
+    if not following then
+      release(self, worker)
+      return err
+    elseif changed.first then
+      changed:wake_all()
+    end
+    job = following
+  end
+end
+
+local function take_some(self, worker, turn)
+  if self.resumes > now() then
+    self.closing:wait(self.resumes - now())
     return
   end
-  local job, err = certain(self, self.lease(self.is_idle))
-  while job do
-    worker.began = core.now()
-    if worker.began >= job.ends or self.is_over() then
-      returns.give_back(job, LEAVING)
-      return
-    end
-    hold(self, worker, job)
-    job, err = run(self, worker, job)
-    release(self, worker)
+  local job, err = self.lease(self.is_idle)
+  if err then
+    job, err = certain(self, err)
+  end
+  if job then
+    err = run(self, worker, turn, job)
   end
   if err and not self.is_over() then
     complain(self, err)
@@ -474,11 +493,12 @@ local function take_some(self, worker)
 end
 
 local function take_all(self, worker)
+  local turn <close> = self.queue.job_waits:new_turn() -- An error ends the turn, too.
   while not self.is_over() and not core.cluster_wait(self.queue.node, "ready", PAUSE) do
     core.sleep(PAUSE)
   end
   while not self.is_over() do
-    take_some(self, worker)
+    take_some(self, worker, turn)
   end
 end
 
@@ -588,7 +608,7 @@ end
 function M.restart_timeout(worker, seconds)
   local timeout = seconds or worker.pool.timeout
   if timeout then
-    worker.timeout, worker.due = timeout, core.now() + timeout
+    worker.timeout, worker.due = timeout, now() + timeout
     core.limit_run(worker.due)
   end
   if seconds then
@@ -600,10 +620,10 @@ end
 
 -- Wait for all workers except `caller`, the task that called this.
 local function join(self, timeout, caller)
-  local deadline = timeout and core.now() + timeout
+  local deadline = timeout and now() + timeout
   for _, worker in ipairs(self.list) do
     if not caller or worker.current ~= caller then
-      local _, err = worker.task:join(deadline and math.max(0, deadline - core.now()))
+      local _, err = worker.task:join(deadline and math.max(0, deadline - now()))
       if deadline and errors.is(err) and err.code == "timeout" then
         return false
       end
@@ -653,7 +673,7 @@ function Workers:pause(seconds)
   if type(seconds) ~= "number" or seconds < 0 or seconds ~= seconds then
     arguments.refuse("workers:pause", "expected a number of seconds, 0 or more, got %s", tostring(seconds))
   end
-  self.resumes = math.max(self.resumes, core.now() + seconds)
+  self.resumes = math.max(self.resumes, now() + seconds)
   self.queue.job_waits:wake_all()
 end
 
@@ -690,12 +710,12 @@ local WORKER = scope.kind({
     end
   end,
   close = function(self)
-    local deadline = core.now() + LEAVING
+    local deadline = now() + LEAVING
     for _, worker in ipairs(self.list) do
       if worker.job and not worker.job.is_over then -- its function goes on
-        self.give_back(worker.job, math.max(0, deadline - core.now()))
+        self.give_back(worker.job, math.max(0, deadline - now()))
       elseif not worker.job then -- a reserve may be under way
-        worker.task:join(math.max(0, deadline - core.now()))
+        worker.task:join(math.max(0, deadline - now()))
       end
     end
   end,
@@ -717,7 +737,7 @@ end
 ---@param settings holt.WorkerSettings
 ---@param f fun(body: any, job: holt.Job): ...
 ---@param lease fun(is_over: fun(): boolean): holt.Job|nil, holt.Error|nil Waits for a job, until is_over.
----@param lease_after fun(finished: holt.Job, result: any): holt.Job|nil, holt.Error|nil It may acknowledge `finished`.
+---@param lease_after fun(turn: table, finished: holt.Job, result: any): holt.Job|nil, holt.Error|nil It may acknowledge `finished`.
 ---@return holt.Workers
 function M.new(queue, settings, f, lease, lease_after)
   local self = setmetatable({ queue = queue, count = settings.count, own_timeout = settings.timeout, f = f, lease = lease,
@@ -731,10 +751,10 @@ function M.new(queue, settings, f, lease, lease_after)
     records.without_backlog(self.record)
   end
   function self.is_over()
-    return self.is_stopped or queue.closed or not core.node_is_open(queue.node)
+    return self.is_stopped or queue.closed or not node_is_open(queue.node)
   end
   function self.is_idle()
-    local is_paused = self.resumes > 0 and self.resumes > core.now()
+    local is_paused = self.resumes > 0 and self.resumes > now()
     return is_paused or self.is_over()
   end
   self.entry = records.tie(self.record, scope.add(WORKER, self, queue.node, queue.name))

@@ -23,7 +23,7 @@ local M = {}
 
 local QUIET_PERIOD = 60 -- seconds between two log lines about the errors that one handler returns
 
-local record_enter, record_xpcall = core.record_enter, core.record_xpcall
+local record_enter, record_try = core.record_enter, core.record_try
 
 ---How a function has ended. "failed": it has returned `nil, err`.
 ---@alias holt.Outcome "returned"|"failed"|"raised"
@@ -223,20 +223,6 @@ local function catch(value)
   return { value = value, traceback = debug.traceback(nil, 2) }
 end
 
----@param has_returned boolean
----@param ... any
----@return holt.Outcome
----@return any ...
-local function outcome_of(has_returned, ...)
-  local first, err = ...
-  if not has_returned then
-    return "raised", type(first) == "table" and first or { value = first, traceback = "" } -- A lack of memory bypasses `catch`.
-  elseif first == nil and err ~= nil then
-    return "failed", err
-  end
-  return "returned", ...
-end
-
 ---Call a function in protected mode. With "returned" come its results, with "failed" its error, and with "raised" a holt.Raised.
 ---@param record holt.HandlerRecord
 ---@param f function
@@ -244,7 +230,7 @@ end
 ---@return holt.Outcome
 ---@return any ...
 function M.try(record, f, ...)
-  return outcome_of(record_xpcall(record.counters, catch, f, ...))
+  return record_try(record.counters, catch, f, ...)
 end
 
 --- What the runtime brings ---------------------------------------------------------------------------------------------

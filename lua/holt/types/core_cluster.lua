@@ -465,18 +465,22 @@ function core.object_apply(box, op, timeout, value, context, ...) end
 ---@return any found
 function core.object_claim(box, op, timeout) end
 
+---What a reserve asks for, as `queue_reserve` takes it.
+---@param ... nil|integer|string Visibility, attempts, two back-offs, pace and text; the most jobs; how many such reserves the command has.
+---@return string terms
+function core.reserve_terms(...) end
+
 ---A reserve, alone or behind an acknowledgement. With `recall_after` the leader may decline one that is alone.
 ---@param box holt.Box
+---@param terms string
 ---@param timeout number
----@param recall_after number|false The loop gives back jobs that have waited so many seconds while other Lua computes.
+---@param recall_after number|false The loop gives back jobs that wait so many seconds, or a third of their lease, while other Lua computes.
 ---@param dead? holt.Box The command creates this queue.
----@param count? integer The most jobs, from version 5 on.
----@param repeats? integer How many such reserves the command has.
----@param ... nil|integer|string Visibility, attempts, two back-offs, pace and text; then an acknowledgement's operation, value, arguments.
+---@param ... nil|integer|string An acknowledgement's operation, value and arguments.
 ---@return string|nil answer For `reserve_answer`.
 ---@return holt.Error? err
 ---@return boolean? is_recalled
-function core.queue_reserve(box, timeout, recall_after, dead, count, repeats, ...) end
+function core.queue_reserve(box, terms, timeout, recall_after, dead, ...) end
 
 ---The outcome of a reserve, and its jobs as tables of `class`.
 ---@param box holt.Box
@@ -484,11 +488,12 @@ function core.queue_reserve(box, timeout, recall_after, dead, count, repeats, ..
 ---@param class table
 ---@param queue holt.Queue
 ---@param visibility number
----@param ends number
----@param has_ack boolean
+---@param asked number When the command was sent. The leases count from then.
+---@param finished? holt.Job|boolean The job that the command has acknowledged first, or whether it has such an operation.
 ---@param is_recalled? boolean
----@return holt.ReserveAnswer
-function core.reserve_answer(box, answer, class, queue, visibility, ends, has_ack, is_recalled) end
+---@return holt.ReserveAnswer|nil answer Nil if the job `finished` is now marked as acknowledged, and its successor may begin.
+---@return holt.Job? successor
+function core.reserve_answer(box, answer, class, queue, visibility, asked, finished, is_recalled) end
 
 ---What this member has to give of a queue. It never waits.
 ---@param box holt.Box

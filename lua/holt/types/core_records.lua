@@ -19,14 +19,14 @@ function core.record_enter(counters) end
 ---@param task? lightuserdata By default the running one.
 function core.record_leave(counters, task) end
 
----As xpcall, and counted as a call.
+---A protected call that is counted. Its results are those of `invoke.try`.
 ---@param counters userdata|nil
 ---@param on_error function
 ---@param f function
 ---@param ... any
----@return boolean ok
+---@return holt.Outcome
 ---@return any ...
-function core.record_xpcall(counters, on_error, f, ...) end
+function core.record_try(counters, on_error, f, ...) end
 
 ---@param counters userdata
 ---@return integer calls

@@ -4,6 +4,8 @@
  * - Applied: Lua gets the bytes of the answer, of which reserve_answer.c makes the jobs.
  * - The jobs have waited too long while other Lua computes: the loop gives them back, and Lua is told so.
  * - Anything else: as call.c says. */
+#include <string.h>
+
 #include "binding/binding.h"
 #include "binding/objects/call.h"
 #include "jobs/jobs.h"
@@ -66,19 +68,10 @@ static void on_recall(void *arg) {
 }
 
 /* The arguments of queue_reserve. */
-enum {
-  BOX = 1,
-  TIMEOUT,
-  RECALL_AFTER,
-  DEAD_BOX,
-  COUNT,
-  REPEATS,
-  NUMBERS,
-  TEXT = NUMBERS + 5,
-  ACK_OP,
-  ACK_VALUE,
-  ACK_ARGS
-};
+enum { BOX = 1, TERMS, TIMEOUT, RECALL_AFTER, DEAD_BOX, ACK_OP, ACK_VALUE, ACK_ARGS };
+
+/* The terms of a reserve are a string, which Lua can keep: its numbers, its repeats, and then its text. */
+enum { TERM_NUMBERS = 5, REPEATS_AT = 8 * TERM_NUMBERS, TEXT_AT = REPEATS_AT + 8 };
 
 static uint64_t check_count(lua_State *L, int place) {
   lua_Integer count = luaL_optinteger(L, place, 1);
@@ -86,12 +79,33 @@ static uint64_t check_count(lua_State *L, int place) {
   return count < HOLT_RESERVE_COUNT_MAX ? (uint64_t)count : HOLT_RESERVE_COUNT_MAX;
 }
 
-static void check_reserve(lua_State *L, struct holt_op_args *args) {
-  for (int i = 0; i < TEXT - NUMBERS; i++) args->numbers[i] = (uint64_t)luaL_checkinteger(L, NUMBERS + i);
-  args->numbers[1] |= (check_count(L, COUNT) - 1) << HOLT_RESERVE_MORE_SHIFT;
-  args->numbers[1] |= HOLT_RESERVE_KNOWS_KEYS;
-  args->texts[0].data = (const uint8_t *)luaL_checklstring(L, TEXT, &args->texts[0].len);
-  luaL_argcheck(L, args->texts[0].len <= HOLT_KEY_MAX, TEXT, "too long");
+/* reserve_terms(visibility, attempts, backoff_min, backoff_max, pace, text, count, repeats) -> terms */
+static int l_reserve_terms(lua_State *L) {
+  enum { TEXT = TERM_NUMBERS + 1, COUNT, REPEATS };
+  uint64_t numbers[TERM_NUMBERS + 1];
+  for (int i = 0; i < TERM_NUMBERS; i++) numbers[i] = (uint64_t)luaL_checkinteger(L, 1 + i);
+  numbers[1] |= (check_count(L, COUNT) - 1) << HOLT_RESERVE_MORE_SHIFT | HOLT_RESERVE_KNOWS_KEYS;
+  numbers[TERM_NUMBERS] = check_count(L, REPEATS);
+  size_t len;
+  const char *text = luaL_checklstring(L, TEXT, &len);
+  luaL_Buffer terms;
+  luaL_buffinit(L, &terms);
+  luaL_addlstring(&terms, (const char *)numbers, sizeof numbers);
+  luaL_addlstring(&terms, text, len);
+  luaL_pushresult(&terms);
+  return 1;
+}
+
+/* Returns the repeats. */
+static uint64_t check_terms(lua_State *L, struct holt_op_args *args) {
+  size_t len;
+  const uint8_t *terms = (const uint8_t *)luaL_checklstring(L, TERMS, &len);
+  luaL_argcheck(L, len >= TEXT_AT && len <= TEXT_AT + HOLT_KEY_MAX, TERMS, "not the terms of a reserve");
+  memcpy(args->numbers, terms, REPEATS_AT);
+  args->texts[0] = holt_buf(terms + TEXT_AT, len - TEXT_AT);
+  uint64_t repeats;
+  memcpy(&repeats, terms + REPEATS_AT, sizeof repeats);
+  return repeats;
 }
 
 /* NULL: the command acknowledges nothing. */
@@ -116,20 +130,20 @@ static int admit(struct holt_cluster *cluster, const struct lua_object *queue, c
   return rc;
 }
 
-/* queue_reserve(box, timeout, recall_after | false, box of dead letters | nil, count, repeats, visibility,
- * attempts, backoff_min, backoff_max, pace, text, [op, value, number, …, text, …])
+/* queue_reserve(box, terms, timeout, recall_after | false, box of dead letters | nil,
+ * [op, value, number, …, text, …])
  * -> the bytes of the answer, nil, is_recalled | nil, err.
  *
  * A caller that names `recall_after` will ask again. So its reserve is a claim, if the command does nothing
  * else. */
 static int l_queue_reserve(lua_State *L) {
   struct lua_object *queue = holt__check_object(L, BOX);
-  uint64_t timeout_ms = holt_lua_check_seconds(L, TIMEOUT), repeats = check_count(L, REPEATS);
+  uint64_t timeout_ms = holt_lua_check_seconds(L, TIMEOUT);
   bool asks_again = lua_toboolean(L, RECALL_AFTER);
   uint64_t recall_after_ms = asks_again ? holt_lua_check_seconds(L, RECALL_AFTER) : 0;
   const struct lua_object *dead = lua_toboolean(L, DEAD_BOX) ? holt__check_object(L, DEAD_BOX) : NULL;
   struct holt_op_args reserve = {0}, ack_args = {0};
-  check_reserve(L, &reserve);
+  uint64_t repeats = check_terms(L, &reserve);
   const struct holt_op_shape *ack = check_ack(L, queue, &ack_args);
   holt_wait_check_take(L);
   holt_wait_check(L);
@@ -158,7 +172,7 @@ static int l_queue_reserve(lua_State *L) {
   if (call == NULL) return holt__call_refuse(L, node, &err);
   if (asks_again && reserve.numbers[0] != 0) {
     call->lease_ms = reserve.numbers[0];
-    call->recall_after_ms = recall_after_ms;
+    call->recall_after_ms = recall_after_ms < call->lease_ms / 3 ? recall_after_ms : call->lease_ms / 3;
     holt_timer_init(&call->recall, holt_script_env(node->script), on_recall, call);
     holt_timer_start(&call->recall, RECALL_LOOK_MS);
   }
@@ -200,7 +214,7 @@ static int l_queue_supply(lua_State *L) {
 void holt__binding_reserves(lua_State *L) {
   static const luaL_Reg functions[] = {{"queue_reserve", l_queue_reserve},
                                        {"queue_supply", l_queue_supply},
-
+                                       {"reserve_terms", l_reserve_terms},
                                        {NULL, NULL}};
   holt__object_functions(L, functions);
   holt__binding_reserve_answers(L);

@@ -1,13 +1,14 @@
 /* reserve_answer.c - the answer to a reserve as Lua gets it: a named outcome, and a table for each job.
  *
+ * A worker that has acknowledged a job and got the next needs no more than that job, so it gets no outcome.
  * jobs/work.c writes the bytes of a job. holt.jobs.reserve_command describes the result. */
 #include "binding/binding.h"
 #include "binding/objects/call.h"
 #include "jobs/jobs.h"
 #include "jobs/unique_key.h"
 
-/* The arguments of reserve_answer, and the table that it returns. */
-enum { BOX = 1, BYTES, CLASS, QUEUE, VISIBILITY, ENDS, HAS_ACK, IS_RECALLED, ANSWER };
+/* The arguments of reserve_answer, and the table that it returns. That is nil until open_answer makes it. */
+enum { BOX = 1, BYTES, CLASS, QUEUE, VISIBILITY, ASKED, FINISHED, IS_RECALLED, ANSWER };
 enum { TRACE_ID_BYTES = 16 }; /* at the start of a context */
 enum { JOB_FIELDS = 16 };     /* The table has room for the fields that a job gets later. */
 
@@ -29,18 +30,20 @@ enum name {
   BODY,
   OF_QUEUE,
   OF_VISIBILITY,
-  OF_ENDS,
+  ENDS,
   OUTCOME,
   IS_ACKNOWLEDGED,
+  IS_OVER,
   HAS_REFUSAL,
   TRACE_CONTEXT,
   TRACE_ID,
   NAME_COUNT
 };
 static const char *const NAMES[NAME_COUNT] = {
-    "key",        "id",     "from",    "error",           "traceback",   "tenant",        "idempotency_key",
-    "unique_key", "number", "fence",   "attempts",        "is_kept",     "body",          "queue",
-    "visibility", "ends",   "outcome", "is_acknowledged", "has_refusal", "trace_context", "trace_id"};
+    "key",        "id",     "from",    "error",           "traceback", "tenant",      "idempotency_key",
+    "unique_key", "number", "fence",   "attempts",        "is_kept",   "body",        "queue",
+    "visibility", "ends",   "outcome", "is_acknowledged", "is_over",   "has_refusal", "trace_context",
+    "trace_id"};
 
 static void push_name(lua_State *L, int name) {
   lua_pushvalue(L, lua_upvalueindex(2 + name));
@@ -63,6 +66,12 @@ static void set_argument(lua_State *L, enum name name, int place) {
   push_name(L, (int)name);
   lua_pushvalue(L, place);
   lua_rawset(L, -3);
+}
+
+static void open_answer(lua_State *L, int job_count) {
+  if (!lua_isnil(L, ANSWER)) return;
+  lua_createtable(L, job_count, 1 + lua_toboolean(L, FINISHED));
+  lua_replace(L, ANSWER);
 }
 
 /* snprintf would cost as much as half of the job's other fields. */
@@ -108,12 +117,12 @@ static uint64_t read_details(lua_State *L, struct details *details) {
     details->is_open = true;
     holt_read_u64(&details->in); /* the revision */
   }
-  const uint8_t *bytes = holt_read_bytes(&details->in, 2 * sizeof(uint64_t)).data;
+  uint64_t nonce = holt_read_u64(&details->in), expires_ms = holt_read_u64(&details->in);
   luaL_argcheck(L, !details->in.failed, BYTES, "the details of a job are cut short");
-  uint64_t nonce = holt_get_u64(bytes), expires_ms = holt_get_u64(bytes + 8);
   if (expires_ms != 0) {
     lua_pushnumber(L, (lua_Number)expires_ms / 1000);
     lua_setfield(L, -2, "expires_at");
+    open_answer(L, 1);
     lua_pushboolean(L, true);
     lua_setfield(L, ANSWER, "has_expiry");
   }
@@ -179,7 +188,9 @@ static int push_job(lua_State *L, const struct lua_object *queue, struct holt_bu
   luaL_argcheck(L, !in.failed, BYTES, "a job is cut short");
   set_argument(L, OF_QUEUE, QUEUE);
   set_argument(L, OF_VISIBILITY, VISIBILITY);
-  set_argument(L, OF_ENDS, ENDS);
+  push_name(L, ENDS);
+  lua_pushnumber(L, lua_tonumber(L, ASKED) + lua_tonumber(L, VISIBILITY));
+  lua_rawset(L, -3);
   push_name(L, BODY);
   int rc = holt__value_push(L, queue, holt_read_bytes(&in, holt_reader_left(&in)), err);
   if (rc != 0) lua_pushnil(L);
@@ -192,6 +203,7 @@ static int push_job(lua_State *L, const struct lua_object *queue, struct holt_bu
 /* Pop the job on top, and add it to the answer's list `undecodable`. */
 static void add_undecodable(lua_State *L, const struct holt_err *err) {
   int job = lua_gettop(L);
+  open_answer(L, 0);
   luaL_getsubtable(L, ANSWER, "undecodable");
   lua_createtable(L, 0, 2);
   lua_pushvalue(L, job);
@@ -212,7 +224,17 @@ static const char *read_refusal(lua_State *L, struct holt_buf bytes) {
   return "throttled";
 }
 
-/* reserve_answer(box, bytes, class, queue, visibility, ends, has_ack, is_recalled) -> holt.ReserveAnswer */
+/* Return nil and the job on top, which follows the acknowledged one. */
+static int succeed(lua_State *L) {
+  lua_pushvalue(L, FINISHED);
+  set_if_true(L, IS_OVER, true);
+  set_if_true(L, IS_ACKNOWLEDGED, true);
+  lua_pop(L, 1);
+  return 2;
+}
+
+/* reserve_answer(box, bytes, class, queue, visibility, asked, finished job | has_ack, is_recalled)
+ * -> holt.ReserveAnswer | nil, job */
 static int l_reserve_answer(lua_State *L) {
   const struct lua_object *queue = holt__check_object(L, BOX);
   struct holt_buf bytes;
@@ -222,16 +244,20 @@ static int l_reserve_answer(lua_State *L) {
   bool is_done = holt_answer_read(&answer, bytes) == 0 && answer.type == HOLT_ANSWER_DONE;
   luaL_argcheck(L, is_done && answer.count <= bytes.len, BYTES, "not the answer to a reserve");
   lua_settop(L, IS_RECALLED);
-  bool has_ack = lua_toboolean(L, HAS_ACK), is_recalled = lua_toboolean(L, IS_RECALLED);
-  lua_createtable(L, (int)answer.count, 1 + has_ack);
-
+  lua_pushnil(L);
+  bool is_recalled = lua_toboolean(L, IS_RECALLED);
   struct holt_result result;
-  if (has_ack && holt_answer_next(&answer, &result) == 0) set_if_true(L, IS_ACKNOWLEDGED, result.is_done);
+  bool is_acknowledged =
+      lua_toboolean(L, FINISHED) && holt_answer_next(&answer, &result) == 0 && result.is_done;
+  bool may_succeed = is_acknowledged && answer.count == 2 && lua_istable(L, FINISHED);
+  if (!may_succeed) open_answer(L, (int)answer.count);
+
   struct details details = {.answer = &answer};
   const char *outcome = NULL;
   lua_Integer count = 0;
   while (holt_answer_next(&answer, &result) == 0) {
     if (!result.is_done) {
+      open_answer(L, 0);
       if (outcome == NULL)
         outcome = read_refusal(L, result.value);
       else
@@ -241,11 +267,15 @@ static int l_reserve_answer(lua_State *L) {
     outcome = is_recalled ? "recalled" : "leased";
     if (is_recalled) break;
     struct holt_err err;
-    if (push_job(L, queue, result.value, &details, &err) == 0)
-      lua_rawseti(L, ANSWER, ++count);
-    else
+    if (push_job(L, queue, result.value, &details, &err) != 0)
       add_undecodable(L, &err);
+    else if (lua_isnil(L, ANSWER))
+      return succeed(L);
+    else
+      lua_rawseti(L, ANSWER, ++count);
   }
+  open_answer(L, 0);
+  set_if_true(L, IS_ACKNOWLEDGED, is_acknowledged);
   push_name(L, OUTCOME);
   lua_pushstring(L, outcome != NULL ? outcome : "empty");
   lua_rawset(L, ANSWER);

@@ -51,21 +51,41 @@ static int l_leave(lua_State *L) {
   return 0;
 }
 
-static int finish_call(lua_State *L, int status, lua_KContext entered) {
-  if (entered != 0) holt_record_leave(holt_script_of(L), (struct holt_record *)entered);
-  luaL_checkstack(L, 1, NULL);
-  lua_pushboolean(L, status == LUA_OK || status == LUA_YIELD);
-  lua_replace(L, 2);
-  return lua_gettop(L) - 1;
+enum { COUNTERS = 1, CATCH, FIRST_RESULT }; /* the stack of record_try after its call */
+
+/* Lua calls no message handler for a lack of memory. */
+static void wrap_uncaught(lua_State *L) {
+  lua_createtable(L, 0, 2);
+  lua_insert(L, FIRST_RESULT);
+  lua_setfield(L, FIRST_RESULT, "value");
+  lua_pushliteral(L, "");
+  lua_setfield(L, FIRST_RESULT, "traceback");
 }
 
-/* record_xpcall(counters | nil, message handler, f, …) -> as xpcall */
-static int l_xpcall(lua_State *L) {
-  struct holt_record *record = lua_toboolean(L, 1) ? *check_box(L) : NULL;
+static int finish_try(lua_State *L, int status, lua_KContext entered) {
+  if (entered != 0) holt_record_leave(holt_script_of(L), (struct holt_record *)entered);
+  luaL_checkstack(L, 2, NULL);
+  if (status != LUA_OK && status != LUA_YIELD) {
+    if (!lua_istable(L, FIRST_RESULT)) wrap_uncaught(L);
+    lua_pushliteral(L, "raised");
+  } else if (lua_isnil(L, FIRST_RESULT) && !lua_isnoneornil(L, FIRST_RESULT + 1)) {
+    lua_settop(L, FIRST_RESULT + 1);
+    lua_remove(L, FIRST_RESULT);
+    lua_pushliteral(L, "failed");
+  } else {
+    lua_pushliteral(L, "returned");
+  }
+  lua_replace(L, CATCH);
+  return lua_gettop(L) - COUNTERS;
+}
+
+/* record_try(counters | nil, message handler, f, …) -> holt.Outcome, …: see holt.script.invoke */
+static int l_try(lua_State *L) {
+  struct holt_record *record = lua_toboolean(L, COUNTERS) ? *check_box(L) : NULL;
   int count = lua_gettop(L) - 3;
-  luaL_argcheck(L, count >= 0 && lua_isfunction(L, 2), 2, "expected two functions");
+  luaL_argcheck(L, count >= 0 && lua_isfunction(L, CATCH), CATCH, "expected two functions");
   lua_KContext entered = holt_record_enter(holt_script_of(L), record) ? (lua_KContext)record : 0;
-  return finish_call(L, lua_pcallk(L, count, LUA_MULTRET, 2, entered, finish_call), entered);
+  return finish_try(L, lua_pcallk(L, count, LUA_MULTRET, CATCH, entered, finish_try), entered);
 }
 
 /* record_read(counters) -> calls, running, seconds, bytes, oldest, backlog, is_held */
@@ -103,10 +123,9 @@ static int l_place_of(lua_State *L) {
 
 void holt_binding_records(lua_State *L) {
   static const luaL_Reg methods[] = {{"__gc", l_gc}, {"__close", l_leave}, {NULL, NULL}};
-  static const luaL_Reg functions[] = {{"record_new", l_new},     {"record_enter", l_enter},
-                                       {"record_leave", l_leave}, {"record_xpcall", l_xpcall},
-                                       {"record_read", l_read},   {"record_ids", l_ids},
-                                       {"place_of", l_place_of},  {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"record_new", l_new},   {"record_enter", l_enter}, {"record_leave", l_leave}, {"record_try", l_try},
+      {"record_read", l_read}, {"record_ids", l_ids},     {"place_of", l_place_of},  {NULL, NULL}};
   luaL_newmetatable(L, COUNTERS_TYPE);
   lua_pushvalue(L, -1);
   luaL_setfuncs(L, methods, 1);

@@ -20,6 +20,8 @@ local PAUSE = 0.2 -- seconds after a refusal
 local DELAY_MAX = 0.1 -- seconds from a grant to its last turn
 local POP = -1 -- in place of a rate: the tasks call `pop`
 
+local is_unfit = health.is_unfit
+
 local serial = 0
 
 ---@class holt.ClientWaits
@@ -61,15 +63,23 @@ local function tell_finished(self, id, retry_after)
   ask.notify(self.queue.node, "queues.finish", self.queue.name, self.rate, id, retry_after)
 end
 
+---Begin this turn, if the task need not wait for it.
+---@return boolean has_begun
+function Turn:try()
+  local waits = self.waits
+  return waits.is_busy and not is_unfit(waits.queue.node)
+end
+
 ---@param outcome holt.ReserveOutcome
 ---@param retry_after? number
 function Turn:report(outcome, _, retry_after)
   local waits = self.waits
-  waits.is_busy = outcome == "leased" and not has_rate(waits)
   if outcome == "leased" then
-    waits.window = waits.window + 1
+    waits.is_busy, waits.window = not has_rate(waits), waits.window + 1
   elseif outcome == "recalled" then
-    waits.window = 1
+    waits.is_busy, waits.window = false, 1
+  else
+    waits.is_busy = false
   end
   if self.grant and (outcome == "leased" or outcome == "throttled") then
     self.grant.retry_after = retry_after
@@ -163,12 +173,10 @@ local function leave(self)
   end
 end
 
----A turn, if the task need not wait for it.
----@return holt.ClientTurn|nil
-function Waits:try()
-  if self.is_busy and not health.is_unfit(self.queue.node) then
-    return setmetatable({ waits = self }, Turn)
-  end
+---A turn that has not begun. A worker tries it after each job.
+---@return holt.ClientTurn
+function Waits:new_turn()
+  return setmetatable({ waits = self }, Turn)
 end
 
 ---Wake the tasks whose wait is over.
@@ -203,8 +211,8 @@ function Waits:wait(deadline, is_over, _, is_eager)
     return nil
   end
   local needs_no_grant = self.is_busy or (is_eager and not has_rate(self))
-  if needs_no_grant and not health.is_unfit(queue.node) then
-    return setmetatable({ waits = self }, Turn)
+  if needs_no_grant and not is_unfit(queue.node) then
+    return self:new_turn()
   end
   local turn = await_grant(self, deadline, is_over)
   if not turn then

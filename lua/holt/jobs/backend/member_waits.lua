@@ -8,34 +8,51 @@ local M = {}
 
 local SPARES_MAX = 128
 
----The permission to ask the cluster once. Closing it ends the turn.
+---The permission to ask the cluster once. A report ends the turn, and so does closing it.
 ---@class holt.Turn
----@field package [1] holt.Dispatcher
----@field package [2] integer The items that it covers.
----@field package [3] holt.ReserveOutcome|"unused"
----@field package [4] integer
----@field package [5] number?
----@field package [6] integer The rate of its handle.
+---@field package waits holt.MemberWaits
+---@field package dispatcher holt.Dispatcher|false False once the turn has ended.
+---@field package covered integer The items that it covers.
 local Turn = {}
 Turn.__index = Turn
 
----@param outcome holt.ReserveOutcome
+---Begin this turn, if the task need not wait for it.
+---@return boolean has_begun
+function Turn:try()
+  local waits = self.waits
+  local dispatcher = waits.dispatcher
+  if not dispatcher then
+    return false
+  end
+  local verdict, covered = dispatcher:try(waits.queue[1], waits.rate, 1)
+  if verdict ~= "turn" then
+    return false
+  end
+  self.dispatcher, self.covered = dispatcher, covered --[[@as integer]]
+  return true
+end
+
+---@param outcome holt.ReserveOutcome|"unused"
 ---@param taken integer How many items the task has got.
 ---@param retry_after? number
 function Turn:report(outcome, taken, retry_after)
-  self[3], self[4], self[5] = outcome, taken, retry_after
+  local dispatcher = self.dispatcher --[[@as holt.Dispatcher]]
+  self.dispatcher = false
+  dispatcher:end_turn(self.waits.rate, self.covered, outcome, taken, retry_after)
 end
 
 function Turn:__close()
-  self[1]:end_turn(self[6], self[2], self[3], self[4], self[5])
+  if self.dispatcher then
+    self:report("unused", 0)
+  end
 end
 
----@param dispatcher holt.Dispatcher
----@param rate integer
+---@param waits holt.MemberWaits
+---@param dispatcher holt.Dispatcher|false
 ---@param covered integer?
 ---@return holt.Turn
-local function new_turn(dispatcher, rate, covered)
-  return setmetatable({ dispatcher, covered, "unused", 0, 0, rate }, Turn)
+local function new_turn(waits, dispatcher, covered)
+  return setmetatable({ waits = waits, dispatcher = dispatcher, covered = covered }, Turn)
 end
 
 ---@class holt.MemberWaits
@@ -60,15 +77,10 @@ local function open(self)
   return dispatcher
 end
 
----A turn, if the task need not wait for it.
----@return holt.Turn|nil
-function Waits:try()
-  local dispatcher = self.dispatcher
-  if not dispatcher then
-    return nil
-  end
-  local verdict, covered = dispatcher:try(self.queue[1], self.rate, 1)
-  return verdict == "turn" and new_turn(dispatcher, self.rate, covered) or nil
+---A turn that has not begun. A worker tries it after each job.
+---@return holt.Turn
+function Waits:new_turn()
+  return new_turn(self, false, 0)
 end
 
 ---Wait for a turn. There is none at the deadline, once the handle is closed, or when `is_over`.
@@ -85,7 +97,7 @@ function Waits:wait(deadline, is_over, wanted, is_eager)
   local dispatcher = self.dispatcher or open(self)
   local verdict, covered = dispatcher:try(queue[1], self.rate, wanted, is_eager)
   if verdict == "turn" then
-    return new_turn(dispatcher, self.rate, covered)
+    return new_turn(self, dispatcher, covered)
   end
 
   local waiter <close> = dispatcher.waiters:push(table.remove(self.spares) or { party = "own", rate = self.rate, handle = queue })
@@ -106,7 +118,7 @@ function Waits:wait(deadline, is_over, wanted, is_eager)
     waiter.is_over = nil -- It would keep closed workers alive.
     self.spares[#self.spares + 1] = waiter
   end
-  return new_turn(dispatcher, self.rate, covered)
+  return new_turn(self, dispatcher, covered)
 end
 
 ---Whether a task whose wait is over should ask a last time. At a member only the log can tell.

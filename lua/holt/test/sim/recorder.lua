@@ -160,8 +160,15 @@ local function watch_renewals()
   local new = core.renewal
   function core.renewal(...)
     local own, job = new(...), nil
+    local function tell_extended()
+      if job then
+        tell("job", names[job.queue], "extended", job.number, job.fence, job.ends)
+      end
+      job = nil
+    end
     return {
       start = function(_, holder, ...)
+        tell_extended()
         job = names[holder.queue or false] and holder
         own:start(holder, ...)
       end,
@@ -172,10 +179,7 @@ local function watch_renewals()
         return own:is_replaced()
       end,
       stop = function()
-        if job then
-          tell("job", names[job.queue], "extended", job.number, job.fence, job.ends)
-        end
-        job = nil
+        tell_extended()
         return own:stop()
       end,
     }
@@ -194,10 +198,10 @@ local function watch_replies()
   end
 end
 
--- Every lease, of `reserve` and of `work`, passes through holt.jobs.job.
+-- Every lease, of `reserve` and of `work`, passes through core.reserve_answer.
 local function watch_leases()
   local jobs = require("holt.jobs.job")
-  local of_answer, class = jobs.of_answer, nil
+  local reserve_answer, class = core.reserve_answer, nil
   watch_job_methods(jobs)
   watch_shared_acks(jobs)
   watch_renewals()
@@ -215,12 +219,15 @@ local function watch_leases()
       tell("job", job.from, "buried_one", job.number, job.body)
     end
   end
-  function jobs.of_answer(queue, bytes, asked, ...)
-    local answer = of_answer(queue, bytes, asked, ...)
-    for _, job in ipairs(answer) do
+  function core.reserve_answer(box, bytes, job_class, queue, visibility, asked, finished, ...)
+    local answer, successor = reserve_answer(box, bytes, job_class, queue, visibility, asked, finished, ...)
+    for _, job in ipairs(answer or { successor }) do
       leased(queue, job, asked)
     end
-    return answer
+    if successor then
+      jobs.finished(finished, true)
+    end
+    return answer, successor
   end
 end
 
