@@ -52,7 +52,8 @@ enum {
   HOLT__TAKES_TIME = 2,
   HOLT__KEEPS_MARK = 4,
   HOLT__TAKES_REFERRAL = 8,
-  HOLT__TAKES_RUNS = 16
+  HOLT__TAKES_RUNS = 16,
+  HOLT__MAY_SHARE = 32
 };                                                   /* of HELLO */
 enum { HOLT__TAKES_CONTEXTS = 1 };                   /* of FEATURES */
 enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };       /* of CHANGE */

@@ -68,6 +68,11 @@ static void log_lost_reply(void *arg, const char *queue, struct holt_buf id, str
            c->node_name, (int)id.len, (const char *)id.data, queue, (int)reply.len, (const char *)reply.data);
 }
 
+static void on_part(void *arg, const struct holt_raft_entry *part) {
+  struct holt_cluster *c = arg;
+  if (c->state != STATE_FAILED) holt__requests_applied(c, part, &c->drive->applied);
+}
+
 /* The process that has appended an entry logs its warnings: no other member does, and no replay. */
 static void io_apply(void *arg, const struct holt_raft_entry *entry) {
   struct holt_cluster *c = arg;
@@ -367,6 +372,7 @@ static void init_drive(struct holt_cluster *c) {
   c->io = &driver_io;
   c->after_step = after_step;
   holt_post_init(&c->turn, on_turn, c);
+  c->drive->applied = (struct holt__applied){.on_part = on_part, .arg = c};
   holt_post_init(&drive->free_tick, on_tick, c);
   holt_timer_init(&c->raft_timer, c->env, on_deadline, c);
   holt_timer_init(&drive->tick, c->env, on_tick, c);

@@ -90,7 +90,7 @@ struct holt_cluster_notice {
 
 struct holt_cluster_ops {
   void (*on_event)(void *arg, const struct holt_cluster_notice *notice);
-  /* See holt_change_cb; after the apply that made it, in order. */
+  /* See holt_change_cb and holt_cluster_heard_revision; after the apply that made it, in order. */
   holt_change_cb on_change;
   /* The whole state was replaced: every holt_object pointer is invalid; look the objects up again. Sent
    * again when a node that rejoined has the state, see holt_cluster_is_returning. */
@@ -145,6 +145,7 @@ struct holt_cluster_op {
   uint64_t session, seq, low; /* low: the lowest number without an answer */
   uint32_t timeout_ms;
   bool is_claim;
+  enum holt_command_class class; /* The member sets it, when it checks the command. */
   struct holt_buf command;
 };
 

@@ -94,14 +94,15 @@ void holt_cluster_open_session(struct holt_cluster *c, struct holt_cluster_reque
   holt_write_u8(&entry, HOLT__ENTRY_CLIENT_OPEN);
   holt_write_u64(&entry, id);
   holt_write_text8(&entry, name);
-  holt__op_relay(c, request, holt_buf(entry.data, entry.len), holt_buf(NULL, 0), timeout_ms);
+  holt__op_relay(c, request, holt_buf(entry.data, entry.len), holt_buf(NULL, 0), HOLT_COMMAND_PLAIN,
+                 timeout_ms);
   holt_writer_free(&entry);
 }
 
 void holt_cluster_close_sessions(struct holt_cluster *c, struct holt_buf sessions) {
   static const uint8_t head = HOLT__ENTRY_CLIENT_CLOSE;
   HOLT_ASSERT(sessions.len <= HOLT_CLUSTER_LIST_BYTES);
-  holt__op_relay(c, NULL, holt_buf(&head, 1), sessions, CLOSING_MS);
+  holt__op_relay(c, NULL, holt_buf(&head, 1), sessions, HOLT_COMMAND_PLAIN, CLOSING_MS);
 }
 
 void holt_cluster_tell_present(struct holt_cluster *c, struct holt_buf sessions) {
@@ -133,7 +134,8 @@ void holt_cluster_relay(struct holt_cluster *c, struct holt_cluster_request *req
   holt_put_u64(head + 1, op->session);
   holt_put_u64(head + 9, op->seq);
   holt_put_u64(head + 17, op->low);
-  uint64_t seq = holt__op_relay(c, request, holt_buf(head, sizeof head), op->command, op->timeout_ms);
+  uint64_t seq =
+      holt__op_relay(c, request, holt_buf(head, sizeof head), op->command, op->class, op->timeout_ms);
   if (holt_command_has_contexts(op->command)) holt__op_fit_contexts(c, seq, sizeof head);
   if (op->is_claim && holt__claims_fit(c, seq)) holt__claims_add(c, seq);
 }

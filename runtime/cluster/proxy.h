@@ -43,6 +43,10 @@ void holt_cluster_deter_clients(struct holt_cluster *cluster, bool deters);
 bool holt_cluster_is_ready(const struct holt_cluster *cluster);
 uint64_t holt_cluster_id(const struct holt_cluster *cluster); /* 0: none yet */
 uint64_t holt_cluster_applied_index(const struct holt_cluster *cluster);
+/* The revision that listeners get for a change that is being applied. They take changes of one revision for
+ * one operation, so for a queue the top byte has the number of its part in a shared entry. */
+uint64_t holt_cluster_heard_revision(const struct holt_cluster *cluster, const struct holt_object *object,
+                                     uint64_t revision);
 
 /* --- Histories: see core/marks.h ----------------------------------------------------------------------- */
 

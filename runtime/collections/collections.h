@@ -326,8 +326,8 @@ size_t holt_command_drop_contexts(uint8_t *command, size_t len);
 /* A command that pops ends with the cluster's time of day, so that it takes no job which has expired. The
  * member that proposes it adds that time, after any contexts. */
 enum { HOLT_COMMAND_TIME_VERSION = 6, HOLT_COMMAND_TIME_BYTES = 8 };
-/* Whether it has a pop. `each` may be NULL; it gets the name of the queue of each pop. */
-bool holt_command_pops(const struct holt_data_model *model, struct holt_buf command,
+/* `each` gets the name of the queue of each pop. */
+void holt_command_pops(const struct holt_data_model *model, struct holt_buf command,
                        void (*each)(void *arg, struct holt_buf queue), void *arg);
 bool holt_command_has_time(struct holt_buf command);
 /* In milliseconds since 1970; 0: it has none. */
@@ -345,9 +345,20 @@ bool holt_command_records_work(const struct holt_data_model *model, struct holt_
 bool holt_command_has_lease(const struct holt_data_model *model, struct holt_buf command);
 /* The mean size of the entries or ready jobs of its first object, one of which its answer may hold. */
 size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf command);
-/* The names of the objects that a command touches, until `each` returns false. HOLT_EINVAL: no command. */
-int holt_command_names(const struct holt_data_model *model, struct holt_buf command,
-                       bool (*each)(void *arg, struct holt_buf name), void *arg);
+
+/* What the member that proposes a command needs to know of it. */
+enum holt_command_class {
+  HOLT_COMMAND_INVALID,
+  HOLT_COMMAND_PLAIN,
+  HOLT_COMMAND_POP, /* It needs the time of day. */
+  /* One put, or one acknowledgement with any reserves, without conditions. It may share a log entry. */
+  HOLT_COMMAND_SHAREABLE,
+};
+/* A command that names no queue is plain, and is not checked. */
+enum holt_command_class holt_command_classify(const struct holt_data_model *model, struct holt_buf command);
+/* Check a command, and tell the names of the objects that it touches until `each` returns false. */
+enum holt_command_class holt_command_names(const struct holt_data_model *model, struct holt_buf command,
+                                           bool (*each)(void *arg, struct holt_buf name), void *arg);
 
 /* --- Applying and answers ------------------------------------------------------------------------------ */
 

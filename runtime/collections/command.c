@@ -290,6 +290,24 @@ static bool read_objects(struct holt__command_view *view, const struct holt_data
   return !in.failed;
 }
 
+/* What an operation means for the class of its command. */
+enum role { ROLE_OTHER, ROLE_POP, ROLE_PUT, ROLE_REPLY_TO, ROLE_ACK, ROLE_RESERVE, ROLES };
+
+static const uint8_t ROLE_OF[HOLT_OPS] = {
+    [HOLT_OP_POP] = ROLE_POP,     [HOLT_OP_PUT] = ROLE_PUT,       [HOLT_OP_PUT_AT] = ROLE_PUT,
+    [HOLT_OP_PUT_FOR] = ROLE_PUT, [HOLT_OP_PUT_UNTIL] = ROLE_PUT, [HOLT_OP_REPLY_TO] = ROLE_REPLY_TO,
+    [HOLT_OP_ACK] = ROLE_ACK,     [HOLT_OP_FINISH] = ROLE_ACK,    [HOLT_OP_RESERVE] = ROLE_RESERVE,
+};
+
+/* `counts` has the number of its operations in each role. */
+static enum holt_command_class class_of(const struct holt__command_view *view, const uint32_t counts[ROLES]) {
+  if (counts[ROLE_POP] > 0) return HOLT_COMMAND_POP;
+  if (view->condition_count > 0) return HOLT_COMMAND_PLAIN;
+  bool is_put = counts[ROLE_PUT] == 1 && view->op_count == 1 + counts[ROLE_REPLY_TO];
+  bool is_ack = counts[ROLE_ACK] == 1 && view->op_count == 1 + counts[ROLE_RESERVE];
+  return is_put || is_ack ? HOLT_COMMAND_SHAREABLE : HOLT_COMMAND_PLAIN;
+}
+
 int holt__command_view(struct holt__command_view *view, const struct holt_data_model *model,
                        struct holt_buf bytes) {
   bool has_time = holt_command_has_time(bytes);
@@ -299,7 +317,6 @@ int holt__command_view(struct holt__command_view *view, const struct holt_data_m
   if (flags & ~(SILENT | RESERVE | CONTEXTS | (has_time ? TIMED : 0))) return HOLT_EINVAL;
   view->is_silent = flags & SILENT;
   view->may_use_reserve = flags & RESERVE;
-  view->has_pop = false;
   view->contexts.len = 0;
   if ((flags & CONTEXTS) && !find_contexts(view, bytes)) return HOLT_EINVAL;
   if (!read_objects(view, model, holt_buf(bytes.data, holt_command_bare_len(bytes)))) return HOLT_EINVAL;
@@ -314,6 +331,7 @@ int holt__command_view(struct holt__command_view *view, const struct holt_data_m
     require_version(view, holt_condition_version(condition.type));
   }
   view->op_count = holt_read_u32(&look);
+  uint32_t counts[ROLES] = {0};
   for (uint32_t i = 0; i < view->op_count; i++) {
     struct holt__op op;
     const struct holt__op_type *type = read_op(view, &look, &op);
@@ -321,8 +339,9 @@ int holt__command_view(struct holt__command_view *view, const struct holt_data_m
     const struct holt__kind *kind = kind_of(view, &op);
     if (kind->is_fitting && !kind->is_fitting(&op)) return HOLT_EINVAL;
     require_version(view, type->shape.version);
-    view->has_pop |= op.op == HOLT_OP_POP;
+    counts[ROLE_OF[op.op]]++;
   }
+  view->class = class_of(view, counts);
   return look.failed || holt_reader_left(&look) != 0 ? HOLT_EINVAL : 0;
 }
 
@@ -345,13 +364,13 @@ size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf comma
   return object && object->tree.count > 0 ? (size_t)(object->tree.bytes / object->tree.count) : 0;
 }
 
-int holt_command_names(const struct holt_data_model *model, struct holt_buf command,
-                       bool (*each)(void *arg, struct holt_buf name), void *arg) {
+enum holt_command_class holt_command_names(const struct holt_data_model *model, struct holt_buf command,
+                                           bool (*each)(void *arg, struct holt_buf name), void *arg) {
   struct holt__command_view view;
-  int rc = holt__command_view(&view, model, command);
-  for (uint32_t i = 0; rc == 0 && i < view.object_count; i++)
-    if (!each(arg, view.objects[i].name)) return 0;
-  return rc;
+  if (holt__command_view(&view, model, command) != 0) return HOLT_COMMAND_INVALID;
+  for (uint32_t i = 0; i < view.object_count; i++)
+    if (!each(arg, view.objects[i].name)) break;
+  return view.class;
 }
 
 void holt__condition_next(struct holt__command_view *view, struct holt__condition *condition) {
@@ -393,12 +412,17 @@ static bool names_queue(const struct holt_data_model *model, struct holt_buf com
   return false;
 }
 
-bool holt_command_pops(const struct holt_data_model *model, struct holt_buf command,
+enum holt_command_class holt_command_classify(const struct holt_data_model *model, struct holt_buf command) {
+  struct holt__command_view view;
+  if (!names_queue(model, command)) return HOLT_COMMAND_PLAIN;
+  return holt__command_view(&view, model, command) == 0 ? view.class : HOLT_COMMAND_INVALID;
+}
+
+void holt_command_pops(const struct holt_data_model *model, struct holt_buf command,
                        void (*each)(void *arg, struct holt_buf queue), void *arg) {
   struct holt__command_view view;
   struct holt__condition condition;
-  if (!names_queue(model, command) || holt__command_view(&view, model, command) != 0) return false;
-  if (!view.has_pop || !each) return view.has_pop;
+  if (holt__command_view(&view, model, command) != 0) return;
   for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
   holt__ops_begin(&view);
   for (uint32_t i = 0; i < view.op_count; i++) {
@@ -406,7 +430,6 @@ bool holt_command_pops(const struct holt_data_model *model, struct holt_buf comm
     holt__op_next(&view, &op);
     if (op.op == HOLT_OP_POP) each(arg, view.objects[op.object].name);
   }
-  return true;
 }
 
 bool holt_command_has_lease(const struct holt_data_model *model, struct holt_buf command) {

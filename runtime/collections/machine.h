@@ -166,7 +166,8 @@ struct holt__op {
 /* A command taken apart; conditions and operations are read one by one, in order. */
 struct holt__command_view {
   const struct holt_data_model *model;
-  bool is_silent, may_use_reserve, has_pop;
+  bool is_silent, may_use_reserve;
+  enum holt_command_class class;
   uint8_t version; /* the first cluster version that supports the whole command */
   uint32_t object_count, condition_count, op_count;
   struct holt__command_object objects[HOLT_COMMAND_OBJECTS_MAX];

@@ -99,7 +99,7 @@ static void send_change(void *arg, struct holt_object *object, enum holt_change_
   holt_write_u8(out, object->kind);
   holt_write_u8(out, (uint8_t)type);
   holt_write_u8(out, (old ? HOLT__HAS_OLD : 0) | (now ? HOLT__HAS_NOW : 0));
-  holt_write_u64(out, revision);
+  holt_write_u64(out, holt_cluster_heard_revision(feed->conn->server->end.cluster, object, revision));
   holt_write_u64(out, object->tree.count);
   holt_write_u64(out, object->numbers[0]);
   holt_write_sized(out, object->options);

@@ -197,11 +197,15 @@ static int check_version(struct holt_cluster *cluster, struct holt_buf command, 
   return version < FIRST_CHECKED ? 0 : holt_cluster_knows(cluster, version, err);
 }
 
-static int check_command(struct check *check, struct holt_buf command) {
+static int check_command(struct check *check, struct holt_cluster_op *op) {
+  struct holt_buf command = op->command;
   struct holt__connection *conn = check->conn;
   int rc = holt_cluster_check_command(conn->server->end.cluster, conn->channel.link, command, &check->err);
   if (rc != 0) return rc;
-  if (holt_command_names(HOLT_CLUSTER_MODEL, command, check_name, check) != 0)
+  op->class = holt_command_names(HOLT_CLUSTER_MODEL, command, check_name, check);
+  if (op->class == HOLT_COMMAND_SHAREABLE && !(conn->features & HOLT__MAY_SHARE))
+    op->class = HOLT_COMMAND_PLAIN;
+  if (op->class == HOLT_COMMAND_INVALID)
     return holt_err_set(&check->err, HOLT_EINVAL, "the member does not know this operation; update its holt");
   if (check->err.code != 0) return check->err.code;
   return check_version(conn->server->end.cluster, command, &check->err);
@@ -225,7 +229,7 @@ static bool on_operation(struct holt__connection *conn, struct holt_reader *in) 
   if (in->failed) return false;
   struct check check = {.conn = conn};
   bool is_taken = op.session != 0 && op.session == conn->session && has_room(conn, op.command.len);
-  int rc = is_taken ? check_command(&check, op.command) : HOLT_EAGAIN;
+  int rc = is_taken ? check_command(&check, &op) : HOLT_EAGAIN;
   if (rc == HOLT_EAGAIN)
     holt__answer(conn, HOLT__M_AGAIN, op.seq, false);
   else if (rc != 0)

@@ -54,6 +54,28 @@ for _, role in ipairs { "member", "client" } do
       assert.equal(1, select(2, busy:output():gsub("begun", "")))
     end)
 
+    it("runs none of the jobs that it has given back, if their reserves shared an entry of the log", function()
+      other:eval("queue, taken = node:queue('q'), 0 queue:on('remove', function() taken = taken + 1 end)")
+      busy:eval([[
+        local queue, gate = node:queue("q", { visibility = 600 }), holt.channel(1)
+        assert(queue:push(1, 2, 3, 4, 5, 6, 7, 8))
+        begun, done = 0, {}
+        queue:work({ workers = 4 }, function(n, job)
+          begun = begun + 1
+          if begun == 4 then
+            gate:close()
+            holt.go(compute_until, "go")
+          end
+          gate:receive()
+          done[#done + 1] = n .. "/" .. job.attempts
+        end)]])
+      other:wait_for("taken == 8 and queue:size() == 4")
+      other:eval("for _, job in ipairs(queue:reserve_many(4)) do assert(job:ack()) end assert(queue:put(9))")
+      test.write("go", "")
+      busy:wait_for("#done > 4")
+      assert.same({ "1/1", "2/1", "3/1", "4/1", "9/1" }, busy:eval("table.sort(done) return done"))
+    end)
+
     it("gives back all jobs of a batch that it cannot begin, untried", function()
       other:eval("queue, taken = node:queue('q'), 0 queue:on('remove', function() taken = taken + 1 end)")
       busy:eval([[

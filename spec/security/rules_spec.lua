@@ -96,6 +96,30 @@ describe("a node whose certificate has rules", function()
     assert.is_true(clerk:eval([[return (node:map("stock"):destroy())]]))
   end)
 
+  it("is denied only the forbidden puts among those of one turn", function()
+    local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
+    local clerk = start("clerk", {
+      cluster = ("cluster = { name = 'shop', join = { %q } }"):format(hub:address()),
+      rules = { "--allow", "join shop", "--allow", "write mail" },
+    })
+    clerk:eval([[
+      assert(node:ready(20))
+      function put_all(names)
+        local calls = {}
+        for i, name in ipairs(names) do
+          calls[i] = function()
+            local done, err = node:queue(name):put(i)
+            return done and "done" or err.code
+          end
+        end
+        return { table.unpack(assert(holt.all(calls))) }
+      end
+    ]], 30)
+    assert.same({ "done", "done" }, clerk:eval([[put_all { "mail", "mail" }]]))
+    assert.same({ "done", "denied", "done" }, clerk:eval([[put_all { "mail", "wages", "mail" }]], 30))
+    assert.same({ 4, 0 }, { hub:eval([[node:queue("mail"):size(), node:queue("wages"):size()]]) })
+  end)
+
   it("is told that it may not lift a hold, set the quota, remove a member or move the lead #slow", function()
     local hub = start("hub", { cluster = "hold_version = true, cluster = { name = 'shop', members = 1 }" })
     local viewer = start("viewer", {

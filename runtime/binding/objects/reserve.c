@@ -37,16 +37,30 @@ static void give_back(struct cluster_call *call, struct holt_cluster *cluster) {
   holt_writer_free(&bytes);
 }
 
-/* The reserve is committed, and this member has yet to apply it. */
+/* Whether the command that gives back the jobs of `call` at `index` takes those of `other`, too. */
+static bool is_recalled_with(struct cluster_call *other, const struct cluster_call *call, uint64_t index) {
+  if (!other->is_open || other->lease_ms != call->lease_ms) return false;
+  if (strcmp(other->object->name, call->object->name) != 0) return false;
+  const struct holt_raft_entry *entry =
+      holt_cluster_committed(holt_node_cluster(call->node->node), &other->request);
+  return entry != NULL && entry->index == index;
+}
+
+/* The reserve is committed, and this member has yet to apply it. Other reserves may share its entry. */
 static void recall(struct cluster_call *call, struct holt_cluster *cluster,
                    const struct holt_raft_entry *entry) {
   if (holt_cluster_knows(cluster, RECALL_VERSION, &(struct holt_err){0}) != 0) return;
   struct holt_op_args args = {.numbers = {entry->index, entry->stamp_ms + call->lease_ms}};
   struct holt_lease_source queue = holt__lease_source(call->object);
   holt_lease_submit(cluster, &queue, NULL, HOLT_OP_UNRESERVE, &args, call->lease_ms);
-  call->is_recalled = true;
-  holt_cluster_cancel(cluster, &call->request); /* after a time-out err:outcome would give the job */
-  holt_cluster_outcome(cluster, &call->request, call->request.number, FOR_EVER_MS);
+  HOLT_LIST_EACH(&call->node->objects->calls, at, next) {
+    struct cluster_call *other = HOLT_CONTAINER(at, struct cluster_call, node_list);
+    if (!is_recalled_with(other, call, args.numbers[0])) continue;
+    other->is_recalled = true;
+    holt_timer_stop(&other->recall);
+    holt_cluster_cancel(cluster, &other->request); /* after a time-out err:outcome would give the job */
+    holt_cluster_outcome(cluster, &other->request, other->request.number, FOR_EVER_MS);
+  }
 }
 
 static void on_recall(void *arg) {

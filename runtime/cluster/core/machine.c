@@ -9,6 +9,7 @@
 
 #include "base/size.h"
 #include "cluster/core/machine.h"
+#include "cluster/core/shared_entry.h"
 #include "cluster/quota.h"
 #include "jobs/unique_key.h"
 
@@ -282,18 +283,14 @@ void holt__machine_stand(struct holt__machine *machine, const struct holt_raft_s
   holt_collections_stand(machine->collections, meta->index, meta->stamp_ms);
 }
 
-void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_entry *entry,
-                         struct holt__applied *applied) {
+static void clear_result(struct holt__applied *applied) {
   applied->is_operation = applied->is_postponed = false;
   applied->code = 0;
   applied->answer = holt_buf(NULL, 0);
-  if (entry->term != machine->applied_term) holt__marks_end_term(&machine->marks, machine->applied);
-  machine->applied = entry->index;
-  machine->applied_term = entry->term;
-  holt_collections_set_chance(machine->collections, chance_of(machine));
-  applied->deadlines = holt_collections_advance(machine->collections, entry->index, entry->stamp_ms);
-  if (entry->type == HOLT_RAFT_CONF) change_conf(machine, entry);
-  if (entry->type != HOLT_RAFT_COMMAND) return;
+}
+
+static void apply_command(struct holt__machine *machine, const struct holt_raft_entry *entry,
+                          struct holt__applied *applied) {
   struct holt_buf bytes = holt_buf(entry->data, entry->len), command = holt__entry_command(bytes);
   if (!holt_queues_expire_before(machine->collections, entry->index, command, &applied->deadlines)) {
     applied->is_operation = applied->is_postponed = true;
@@ -321,6 +318,33 @@ void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_e
   else if (what >= HOLT__ENTRY_CLIENT_OPEN && what <= HOLT__ENTRY_RELAYED &&
            holt_collections_version(machine->collections) >= 3)
     apply_for_client(machine, entry->index, what, &in, applied);
+}
+
+static void apply_shared(struct holt__machine *machine, const struct holt_raft_entry *entry,
+                         struct holt__applied *applied) {
+  if (holt_collections_version(machine->collections) < HOLT__SHARED_VERSION) return;
+  for (struct holt__parts parts = holt__parts_of(entry); holt__parts_next(&parts); machine->part++) {
+    apply_command(machine, &parts.part, applied);
+    if (applied->on_part) applied->on_part(applied->arg, &parts.part);
+    clear_result(applied);
+  }
+  machine->part = 0;
+}
+
+void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_entry *entry,
+                         struct holt__applied *applied) {
+  clear_result(applied);
+  if (entry->term != machine->applied_term) holt__marks_end_term(&machine->marks, machine->applied);
+  machine->applied = entry->index;
+  machine->applied_term = entry->term;
+  holt_collections_set_chance(machine->collections, chance_of(machine));
+  applied->deadlines = holt_collections_advance(machine->collections, entry->index, entry->stamp_ms);
+  if (entry->type == HOLT_RAFT_CONF)
+    change_conf(machine, entry);
+  else if (holt__entry_is_shared(entry))
+    apply_shared(machine, entry, applied);
+  else if (entry->type == HOLT_RAFT_COMMAND)
+    apply_command(machine, entry, applied);
 }
 
 uint64_t holt__machine_hash(const struct holt__machine *machine) {

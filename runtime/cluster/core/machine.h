@@ -26,6 +26,7 @@ enum {
   HOLT__ENTRY_RELAYED,      /* session, seq, low u64, then a command */
   HOLT__ENTRY_SCRUB,        /* no data: see cluster/scrub.h */
   HOLT__ENTRY_MARK,         /* u64: see marks.h */
+  HOLT__ENTRY_SHARED,       /* several operations: see shared_entry.h; from version 7 on */
 };
 enum { HOLT__SCRUB_VERSION = 6 };
 enum { HOLT__RELAYED_HEAD = 25 };
@@ -54,10 +55,15 @@ struct holt__machine {
   uint64_t voters_bytes, set_bytes; /* the quota of the voters, and that of an operator; 0: none */
   uint64_t scrub_index;             /* of the last entry SCRUB; 0: none */
   struct holt__marks marks;
+  uint8_t part; /* The number of the part of a shared entry that is being applied, from 0. */
 };
 
 /* What applying one entry came to. */
 struct holt__applied {
+  /* If the caller has set it, it runs after each part of a shared entry, while the fields below describe that
+   * part. The entry itself is no operation. */
+  void (*on_part)(void *arg, const struct holt_raft_entry *part);
+  void *arg;
   bool is_operation;
   bool is_postponed;       /* Expired jobs are in the way of its pop: it must be proposed again. */
   uint32_t deadlines;      /* that the entry let expire */

@@ -46,9 +46,14 @@ void holt_cluster_tell_change(struct holt_cluster *c, struct holt_object *object
   if (c->ops->on_change) c->ops->on_change(c->arg, object, type, old, now, revision);
 }
 
+uint64_t holt_cluster_heard_revision(const struct holt_cluster *c, const struct holt_object *object,
+                                     uint64_t revision) {
+  return object->kind == HOLT_KIND_QUEUE ? revision | (uint64_t)c->machine.part << 56 : revision;
+}
+
 void holt__notify_change(void *arg, struct holt_object *object, enum holt_change_type type,
                          struct holt_item *old, struct holt_item *now, uint64_t revision) {
   struct holt_cluster *c = arg;
-  holt_cluster_tell_change(c, object, type, old, now, revision);
+  holt_cluster_tell_change(c, object, type, old, now, holt_cluster_heard_revision(c, object, revision));
   if (c->proxy) c->proxy->on_change(c->proxy_arg, object, type, old, now, revision);
 }

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/core/shared_entry.h"
 #include "cluster/peers/peers.h"
 #include "jobs/produce.h"
 #include "jobs/reach.h"
@@ -121,7 +122,8 @@ int holt__rights_check_command(const struct holt_cluster *c, struct holt_link *l
   if (holt_link_may_all(link, HOLT_MAY_WRITE)) return 0;
   struct look look = {.link = link, .err = err};
   holt_command_produces(HOLT_CLUSTER_MODEL, command, look.is_produced);
-  if (holt_command_names(HOLT_CLUSTER_MODEL, command, look_at_listed, &look) != 0) return HOLT_EINVAL;
+  if (holt_command_names(HOLT_CLUSTER_MODEL, command, look_at_listed, &look) == HOLT_COMMAND_INVALID)
+    return HOLT_EINVAL;
   if (look.code == 0) holt_command_reach(c->machine.collections, command, look_at_name, &look);
   return look.code;
 }
@@ -133,8 +135,8 @@ static bool is_session_of_another(const struct holt__machine *machine, uint64_t 
 }
 
 /* Its session and its own name are its business; of the rest it may propose operations only. */
-bool holt__rights_allow_entry(const struct holt_cluster *c, const struct holt__neighbour *next,
-                              const struct holt_raft_entry *entry) {
+static bool allows_alone(const struct holt_cluster *c, const struct holt__neighbour *next,
+                         const struct holt_raft_entry *entry) {
   struct holt_reader in = holt_reader(holt_buf(entry->data, entry->len));
   struct holt_err err;
   switch (holt_read_u8(&in)) {
@@ -149,6 +151,15 @@ bool holt__rights_allow_entry(const struct holt_cluster *c, const struct holt__n
   default:
     return false;
   }
+}
+
+bool holt__rights_allow_entry(const struct holt_cluster *c, const struct holt__neighbour *next,
+                              const struct holt_raft_entry *entry) {
+  if (!holt__entry_is_shared(entry)) return allows_alone(c, next, entry);
+  struct holt__parts parts = holt__parts_of(entry);
+  while (holt__parts_next(&parts))
+    if (!allows_alone(c, next, &parts.part)) return false;
+  return !parts.rest.failed;
 }
 
 static void answer_denied(struct holt_cluster *c, struct holt_link *link,

@@ -83,13 +83,13 @@ static bool accept_claim(struct holt_cluster *c, const struct holt_raft_entry *e
                          uint64_t *queue) {
   char name[256] = "";
   struct holt_buf command = holt__entry_command(holt_buf(entry->data, entry->len));
-  int rc = holt_command_names(HOLT_CLUSTER_MODEL, command, copy_name, name);
+  bool is_valid = holt_command_names(HOLT_CLUSTER_MODEL, command, copy_name, name) != HOLT_COMMAND_INVALID;
   const struct holt_object *object = holt_collections_find(c->machine.collections, name);
   *queue = holt_hash_bytes(1, name, strlen(name));
   uintptr_t count = count_of(c, *queue);
   bool is_empty = !object || (object->kind == HOLT_KIND_QUEUE &&
                               holt_queue_items_for(c->machine.collections, object, command) <= count);
-  if (rc == 0 && is_empty && !is_behind) return false;
+  if (is_valid && is_empty && !is_behind) return false;
   set_count(c, *queue, count + 1);
   return true;
 }

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/core/shared_entry.h"
 #include "cluster/requests/requests_impl.h"
 
 /* What has ended is out of its list before it is freed; the analyser does not see that through the list's
@@ -104,8 +105,9 @@ void holt_cluster_submit_upkeep(struct holt_cluster *c, struct holt_cluster_requ
 }
 
 uint64_t holt__op_relay(struct holt_cluster *c, struct holt_cluster_request *request, struct holt_buf head,
-                        struct holt_buf rest, uint64_t timeout_ms) {
+                        struct holt_buf rest, enum holt_command_class class, uint64_t timeout_ms) {
   struct holt__op *op = op_new(c, request, head, rest, timeout_ms);
+  op->class = class;
   op->is_relayed = true;
   return op->seq;
 }
@@ -233,6 +235,11 @@ void holt__outcomes_answer(struct holt_cluster *c) {
   }
 }
 
+static void note_committed(struct holt__requests *r, const struct holt_raft_entry *entry) {
+  struct holt__op *op = holt_map_get(&r->op_by_seq, entry->seq);
+  if (op && op->committed_at == 0) op->committed_at = entry->index;
+}
+
 /* The session of a member that was removed is closed: its entries do nothing. */
 const struct holt_raft_entry *holt_cluster_committed(struct holt_cluster *c,
                                                      const struct holt_cluster_request *request) {
@@ -243,9 +250,11 @@ const struct holt_raft_entry *holt_cluster_committed(struct holt_cluster *c,
   for (; r->looked_to < c->driver.apply_to; r->looked_to++) {
     const struct holt_raft_entry *entry = holt_raft_entry_at(c->raft, r->looked_to + 1);
     if (!entry) break;
-    bool is_ours = entry->type == HOLT_RAFT_COMMAND && entry->client == r->client;
-    struct holt__op *op = is_ours ? holt_map_get(&r->op_by_seq, entry->seq) : NULL;
-    if (op && op->committed_at == 0) op->committed_at = entry->index;
+    if (entry->type != HOLT_RAFT_COMMAND || entry->client != r->client) continue;
+    note_committed(r, entry);
+    if (!holt__entry_is_shared(entry)) continue;
+    for (struct holt__parts parts = holt__parts_of(entry); holt__parts_next(&parts);)
+      note_committed(r, &parts.part);
   }
   const struct holt__op *op = holt_map_get(&r->op_by_seq, request->number);
   return op && op->committed_at > c->driver.applied ? holt_raft_entry_at(c->raft, op->committed_at) : NULL;

@@ -15,7 +15,10 @@
  * - Overdue: no answer has come, although the link holds nothing more, or although later proposals were
  *   answered. The time allowed for that doubles as well.
  * - A pop gets the cluster's time of day each time that it goes, and waits here while that is unknown. One
- *   that meets more expired jobs than an entry can end goes again. */
+ *   that meets more expired jobs than an entry can end goes again.
+ * - Consecutive puts and acknowledgements share an entry (core/shared_entry.h). Each stays an operation of
+ *   its own, and nothing waits for company: the entries are made anew for each proposal. */
+#include "cluster/core/shared_entry.h"
 #include "cluster/requests/requests_impl.h"
 
 enum {
@@ -29,6 +32,10 @@ enum {
   DOUBLINGS_MAX = 4,
   SLOW_BYTES_PER_MS = 1000, /* a socket may still hold what was sent: allow for 8 Mbit/s */
 };
+
+/* The tag of a proposal has the lower half of its first number, the count of its operations, and 16 bits in
+ * which Raft counts its entries. */
+enum { TAG_SEQ_SHIFT = 32, TAG_COUNT_SHIFT = 16 };
 
 void holt__outbox_bring_back(struct holt_cluster *c, struct holt__op *op) {
   if (op->place == OP_HERE) return;
@@ -106,11 +113,18 @@ static size_t expect_answer(struct holt_cluster *c, const struct holt__op *op) {
   return holt_command_item_bytes(c->machine.collections, holt__entry_command(holt_buf(op->command, op->len)));
 }
 
+static enum holt_command_class class_of(struct holt__op *op) {
+  if (op->class == HOLT_COMMAND_INVALID)
+    op->class =
+        holt_command_classify(HOLT_CLUSTER_MODEL, holt__entry_command(holt_buf(op->command, op->len)));
+  return op->class;
+}
+
 /* Give a command that pops the present time of day. False: that is unknown, so it cannot go yet. */
 static bool set_time(struct holt_cluster *c, struct holt__op *op) {
-  struct holt_buf command = holt__entry_command(holt_buf(op->command, op->len));
   if (holt_collections_version(c->machine.collections) < HOLT_COMMAND_TIME_VERSION) return true;
-  if (!holt_command_pops(HOLT_CLUSTER_MODEL, command, NULL, NULL)) return true;
+  if (class_of(op) != HOLT_COMMAND_POP) return true;
+  struct holt_buf command = holt__entry_command(holt_buf(op->command, op->len));
   struct holt_time_of_day time = holt_day_clock_read(holt_cluster_day_clock(c));
   if (time.state == HOLT_TIME_UNKNOWN) return false;
   size_t head_len = op->len - command.len;
@@ -150,12 +164,22 @@ bool holt__outbox_admit(struct holt_cluster *c, struct holt__op *op, uint64_t lo
   return true;
 }
 
+/* Operations with the same key may share an entry, unless it is 0. A member recalls its own reserves by the
+ * index of their entry (jobs/unreserve.c). So these must not share it with a reserve that the recall cannot
+ * tell: one of a client, or one that has timed out earlier. */
+static uint64_t sharing_key(const struct holt__op *op) {
+  static const uint64_t OF_CLIENTS = UINT64_MAX - 1;
+  if (op->class != HOLT_COMMAND_SHAREABLE) return 0;
+  return op->is_relayed ? OF_CLIENTS : op->deadline_ms;
+}
+
 /* Propose a run of operations with consecutive numbers. Returns false when nothing could be sent. */
 static bool propose_run(struct holt_cluster *c) {
   struct holt__requests *r = c->requests;
   struct holt_raft_entry entries[BATCH_ENTRIES];
+  uint64_t keys[BATCH_ENTRIES];
   uint64_t low = holt__outbox_lowest(c), first = 0, now = holt__cluster_now(c);
-  size_t count = 0, bytes = 0;
+  size_t count = 0, bytes = 0, shareable = 0;
   while (count < BATCH_ENTRIES && may_send(c)) {
     struct holt__op *op = HOLT_CONTAINER(r->unsent.next, struct holt__op, queue);
     if (count == 0) first = op->seq;
@@ -163,6 +187,8 @@ static bool propose_run(struct holt_cluster *c) {
     if (count > 0 && (op->is_apart || bytes + op->len > BATCH_BYTES)) break;
     if (!set_time(c, op)) break;
     note_sent(c, op, now);
+    keys[count] = sharing_key(op);
+    shareable += keys[count] != 0;
     entries[count++] = (struct holt_raft_entry){.type = HOLT_RAFT_COMMAND,
                                                 .client = r->client,
                                                 .seq = op->seq,
@@ -174,9 +200,15 @@ static bool propose_run(struct holt_cluster *c) {
     if (op->is_apart) break;
   }
   if (count == 0) return false;
-  struct holt_raft_event event = {
-      .type = HOLT_RAFT_EV_PROPOSE, .entries = entries, .count = count, .tag = first};
+  struct holt_raft_event event = {.type = HOLT_RAFT_EV_PROPOSE,
+                                  .entries = entries,
+                                  .count = count,
+                                  .tag = first << TAG_SEQ_SHIFT | count << TAG_COUNT_SHIFT};
+  struct holt_writer room = {0};
+  if (shareable > 1 && holt_collections_version(c->machine.collections) >= HOLT__SHARED_VERSION)
+    event.count = holt__entries_share(entries, keys, count, c->config.entry_bytes_max, &room);
   holt__cluster_step(c, &event);
+  holt_writer_free(&room);
   return true;
 }
 
@@ -213,7 +245,8 @@ static bool is_denied(struct holt_cluster *c, struct holt__op *op) {
   return false;
 }
 
-bool holt__outbox_answered(struct holt_cluster *c, struct holt__op *op, const struct holt_raft_done *done) {
+/* Returns whether the operation is certainly denied. */
+static bool take_answer(struct holt_cluster *c, struct holt__op *op, const struct holt_raft_done *done) {
   struct holt__outbox *outbox = &c->requests->outbox;
   if (done->code == 0) {
     if (op->place != OP_SENT || done->term != outbox->term) return false;
@@ -231,6 +264,19 @@ bool holt__outbox_answered(struct holt_cluster *c, struct holt__op *op, const st
   holt__outbox_bring_back(c, op);
   pause_sending(c);
   return false;
+}
+
+/* The leader takes or refuses a proposal as a whole, so the answer for its first entry stands for all. Raft
+ * answers again for an entry that it overwrites, but then the term has changed, and all goes again. */
+void holt__outbox_answered(struct holt_cluster *c, const struct holt_raft_done *done,
+                           void (*on_denied)(struct holt_cluster *c, struct holt__op *op)) {
+  if ((uint16_t)done->tag != 0) return;
+  uint64_t next = c->requests->next_seq, first = next - (uint32_t)(next - (done->tag >> TAG_SEQ_SHIFT));
+  uint16_t count = (uint16_t)(done->tag >> TAG_COUNT_SHIFT);
+  for (uint64_t seq = first; seq < first + count; seq++) {
+    struct holt__op *op = holt_map_get(&c->requests->op_by_seq, seq);
+    if (op && !op->is_answered && take_answer(c, op, done)) on_denied(c, op);
+  }
 }
 
 /* --- Time ---------------------------------------------------------------------------------------------- */

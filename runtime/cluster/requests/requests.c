@@ -25,16 +25,17 @@ void holt__requests_free(struct holt_cluster *c) {
 
 /* --- Changes of the cluster ---------------------------------------------------------------------------- */
 
+static void end_denied(struct holt_cluster *c, struct holt__op *op) {
+  holt__op_end(c, op, HOLT_EDENIED, holt_buf(NULL, 0));
+}
+
 void holt__requests_done(struct holt_cluster *c, const struct holt_raft_done *done) {
-  if (done->type == HOLT_RAFT_DONE_READ) {
-    holt__reads_done(c, done);
-    return;
-  }
+  if (done->type == HOLT_RAFT_DONE_READ) holt__reads_done(c, done);
   if (done->type != HOLT_RAFT_DONE_PROPOSE) return;
-  if (done->tag == HOLT__SESSION_TAG) c->requests->outbox.is_session_put_off = done->code == HOLT_EBUSY;
-  struct holt__op *op = holt_map_get(&c->requests->op_by_seq, done->tag);
-  if (op && !op->is_answered && holt__outbox_answered(c, op, done))
-    holt__op_end(c, op, HOLT_EDENIED, holt_buf(NULL, 0));
+  if (done->tag == HOLT__SESSION_TAG)
+    c->requests->outbox.is_session_put_off = done->code == HOLT_EBUSY;
+  else
+    holt__outbox_answered(c, done, end_denied);
 }
 
 void holt__requests_retry(struct holt_cluster *c) {

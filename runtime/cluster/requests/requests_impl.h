@@ -17,7 +17,8 @@ struct holt__op {
   uint64_t committed_at; /* its index, if holt_cluster_committed has come by it; else 0 */
   uint64_t declined_at;  /* claim.c: the index that it waits for */
   enum holt__op_place place;
-  uint32_t tries_open;     /* proposals under way that may have been appended */
+  enum holt_command_class class; /* HOLT_COMMAND_INVALID also while it is not known. */
+  uint32_t tries_open;           /* proposals under way that may have been appended */
   uint32_t tries_doubtful; /* … when the first was denied: as many more denials may be of a whole batch */
   bool is_apart;           /* was denied: to be proposed by itself … */
   bool was_alone;          /* … as it was the last time */
@@ -101,8 +102,9 @@ bool holt__requests_may_send(const struct holt_cluster *c);
 void holt__outbox_send(struct holt_cluster *c);
 /* The operation waits for no leader any more, and takes no part of the window. */
 void holt__outbox_remove(struct holt_cluster *c, struct holt__op *op);
-/* The leader's answer to its proposal. Returns whether the operation is certainly denied. */
-bool holt__outbox_answered(struct holt_cluster *c, struct holt__op *op, const struct holt_raft_done *done);
+/* The leader's answer to a proposal. `on_denied` runs for each of its operations that is certainly denied. */
+void holt__outbox_answered(struct holt_cluster *c, const struct holt_raft_done *done,
+                           void (*on_denied)(struct holt_cluster *c, struct holt__op *op));
 /* It is OP_HERE again; holt_cluster_line_up puts those back into `unsent`. */
 void holt__outbox_bring_back(struct holt_cluster *c, struct holt__op *op);
 /* One of its proposals was in the log without effect: it goes again. */

@@ -1,0 +1,181 @@
+-- Each history of a queue runs twice: with shared log entries, and in a cluster that is held at a version without them.
+-- A history is a list of turns. In a turn many callers put at once, and workers end their jobs.
+local steps = require("spec.model.steps")
+local test = require("holt.test")
+
+local FIRST, COUNT = tonumber(os.getenv("HOLT_SEED")) or 1, tonumber(os.getenv("HOLT_SEEDS")) or 1
+local TURNS, WORKERS, BACKLOG = 10, 8, 100
+local SETTLE = 15 -- Seconds in which a turn ends, also if its answers are lost.
+
+local SCRIPT = [[
+  holt = require "holt"
+  node = holt.node { request_timeout = 60, cluster = { members = 3, max_state_bytes = 1 << 20 } }
+  local queue, aside, gates, is_listening
+  seen = { results = {}, begun = {}, events = {} }
+
+  local function work(body, job)
+    table.insert(seen.begun, ("%s, attempt %d"):format(body.name, job.attempts))
+    local gate = holt.channel(1)
+    table.insert(gates, gate)
+    gate:receive()
+  end
+
+  local function listen(to)
+    for _, event in ipairs { "add", "remove", "not_empty" } do
+      to:on(event, function(body)
+        if is_listening then
+          table.insert(seen.events, ("%s: %s %s"):format(to.name, event, body and body.name))
+        end
+      end)
+    end
+  end
+
+  function begin(workers, backlog)
+    queue, gates = node:queue("mail", { visibility = 3600 }), {}
+    for i = 1, backlog do
+      assert(queue:put { name = "old " .. i })
+    end
+    aside = node:queue("aside") -- It is empty before each turn.
+    listen(queue)
+    listen(aside)
+    for _ = 1, workers do
+      queue:work(work)
+      holt.sleep(1)
+    end
+  end
+
+  local function put(call)
+    seen.results[call.name] = "canceled"
+    local done, found = (call.is_aside and aside or queue):put({ name = call.name, text = ("x"):rep(call.size) }, call.options)
+    seen.results[call.name] = done == nil and found.code or ("%s %d"):format(done, found)
+  end
+
+  -- All tasks begin in one turn of the loop, in the order of the calls.
+  function turn(calls, is_heard)
+    is_listening = is_heard
+    for _, call in ipairs(calls) do
+      if call.is_ack then
+        table.remove(gates, 1):close()
+      else
+        local task = holt.go(put, call)
+        if call.is_canceled then
+          holt.go(task.cancel, task)
+        end
+      end
+    end
+  end
+
+  function fill_quota(room)
+    local map, count = node:map("filler"), 0
+    assert(map:set("room", ("x"):rep(room)))
+    for _, size in ipairs { 100000, 2000 } do
+      repeat count = count + 1 until not map:set(count, ("x"):rep(size))
+    end
+    assert(map:remove("room"))
+  end
+
+  function finish()
+    seen.left = {}
+    for job in queue:jobs() do
+      table.insert(seen.left, job.body.name .. " " .. job.state)
+    end
+    return seen
+  end
+]]
+
+local function draw_put(dice, name)
+  local kinds = { {}, {}, { id = "id " .. dice:roll(6) }, { key = "key " .. dice:roll(3) }, { priority = dice:roll(2) }, { delay = 36000 } }
+  local options = dice:pick(kinds)
+  return { name = name, size = dice:pick({ 0, 10, 300, 5000 }), options = next(options) and options or nil,
+    is_canceled = dice:roll(6) == 1, is_aside = dice:roll(4) == 1 }
+end
+
+local function draw(seed)
+  local dice, turns = steps.dice(seed), {}
+  for number = 1, TURNS do
+    local calls, acks = {}, 0
+    for i = 1, 10 + dice:roll(20) do
+      if acks < WORKERS and dice:roll(3) == 1 then
+        calls[i], acks = { is_ack = true }, acks + 1
+      else
+        calls[i] = draw_put(dice, ("%d.%d"):format(number, i))
+      end
+    end
+    turns[number] = { calls = calls, loses_answers = number % 3 == 0, fills_quota = number == TURNS - 3 }
+  end
+  return turns
+end
+
+local function applied(s)
+  return s:eval("n1", "node:status().cluster.applied")
+end
+
+local function follower(s)
+  return s:eval("n1", "node:is_leader()") and "n2" or "n1"
+end
+
+-- The commands of `caller` arrive, and its connections break before their answers do.
+local function lose_answers(s, caller, calls)
+  local others = {}
+  for _, name in ipairs(s.nodes) do
+    others[#others + 1] = name ~= caller and name or nil
+  end
+  s:delay(0.05, caller, others)
+  s:eval(caller, "turn(...)", calls, false) -- A client's listeners may miss these changes.
+  s:run(0.075)
+  s:drop(caller, others)
+  s:delay(0, caller, others)
+end
+
+---@return table seen
+---@return integer entries Of the log, for all turns.
+local function play(turns, is_client, is_held)
+  local seen, entries
+  local given = { script = test.write("sharing.lua", SCRIPT), clients = 1, seeds = 1, options = { hold_version = is_held } }
+  test.sim("a history", given, function(s)
+    s:ready()
+    local caller = is_client and "c1" or follower(s)
+    s:eval(caller, "begin(...)", WORKERS, BACKLOG)
+    entries = 0
+    for _, turn in ipairs(turns) do
+      if turn.fills_quota then
+        s:eval(caller, "fill_quota(10000)")
+      end
+      s:eval(caller, "assert(node:queue('aside'):clear())")
+      local before = applied(s)
+      if turn.loses_answers then
+        lose_answers(s, caller, turn.calls)
+      else
+        s:eval(caller, "turn(...)", turn.calls, true)
+      end
+      s:run(SETTLE)
+      entries = entries + applied(s) - before
+    end
+    seen = s:eval(caller, "finish()")
+  end)
+  return seen, entries
+end
+
+describe("a history of a queue", function()
+  for _, where in ipairs({ "member", "client" }) do
+    it("has the same results with and without shared entries, at a " .. where, function()
+      local kinds = {}
+      for seed = FIRST, FIRST + COUNT - 1 do
+        local turns, calls = draw(seed), 0
+        for _, turn in ipairs(turns) do
+          calls = calls + #turn.calls
+        end
+        local alone, single_entries = play(turns, where == "client", true)
+        local shared, shared_entries = play(turns, where == "client", false)
+        assert.same(alone, shared, "HOLT_SEED=" .. seed)
+        assert.is_true(#shared.events > 0)
+        assert.is_true(single_entries > calls + TURNS, "the held cluster has shared entries, or has repeated no command")
+        assert.is_true(shared_entries < single_entries - calls / 2, ("%d entries of %d are left"):format(shared_entries, single_entries))
+        for _, result in pairs(shared.results) do
+          kinds[result:match("^%a+")] = true
+        end
+      end
+      assert.same({ ["true"] = true, ["false"] = true, full = true, canceled = true }, kinds)
+    end)
+  end
+end)
