@@ -439,6 +439,7 @@ end
 -- Do this job, and each that an acknowledgement brings. Returns the error of the last lease, if that has failed.
 local function run(self, worker, turn, job)
   local queue, is_over = self.queue, self.is_over
+  queue.leases[worker] = true -- A new key for each job would rehash the table each time.
   while true do
     local began = now()
     if began >= job.ends or is_over() then
@@ -446,7 +447,7 @@ local function run(self, worker, turn, job)
       returns.give_back(job, LEAVING)
       return nil
     end
-    worker.began, queue.leases[worker] = began, true -- A new key for each job would rehash the table each time.
+    worker.began = began
     hold(self, worker, job)
     local outcome, value, following, err
     if trace.is_on and queue.is_traced then
@@ -576,7 +577,7 @@ end
 ---@param worker table
 ---@return boolean
 function M.is_draining(worker)
-  return worker.pool.is_stopped == true
+  return worker.pool.is_stopped
 end
 
 ---Whether this error is the cancellation of the worker's function.
@@ -741,7 +742,7 @@ end
 ---@return holt.Workers
 function M.new(queue, settings, f, lease, lease_after)
   local self = setmetatable({ queue = queue, count = settings.count, own_timeout = settings.timeout, f = f, lease = lease,
-    lease_after = lease_after, list = {}, running = 0, resumes = 0, closing = core.gate(), lost = core.gate(),
+    lease_after = lease_after, list = {}, running = 0, resumes = 0, is_stopped = false, closing = core.gate(), lost = core.gate(),
     limit_changed = core.gate(), report_failure = settings.report_failure, give_back = settings.give_back or jobs.give_back }, Workers)
   self.record = settings.record or records.of_script(queue.node, "job", queue.name, f)
   self.workflow, self.tracer = settings.workflow, settings.tracer
