@@ -110,7 +110,8 @@ struct holt_conn {
   uint64_t reported_ms;          /* When it last reported progress: see input.c. */
   uint64_t timed_ms;             /* When a ping last had a mark behind it. */
   uint64_t silence_ms;           /* holt_link_pace */
-  uint64_t grace_ms;             /* A client allows so much more silence until its first pong. */
+  uint64_t up_ms;                /* The handshake ended then. */
+  uint64_t grace_ms;             /* Extra silence after the handshake: see keepalive.c. */
   uint64_t woken_ms;             /* When it ceased to be idle. Earlier silence does not count. */
   enum holt_heartbeat heartbeat; /* holt_link_set_heartbeat */
   bool has_answered, has_answered_tls, is_probed;

@@ -124,6 +124,7 @@ static void end_handshake(struct holt_conn *conn) {
 static void on_timer(void *arg) {
   struct holt_conn *conn = arg;
   uint64_t now = holt_env_now_ms(conn->links->env);
+  if (!conn->links->config.is_client && conn->heard_ms > conn->up_ms) conn->grace_ms = 0;
   uint64_t timeout_ms = holt__conn_limit_ms(conn) + conn->grace_ms;
   forgive_own_delay(conn, now);
   if (now - silent_since_ms(conn) >= timeout_ms) {
@@ -150,11 +151,16 @@ void holt__keepalive_init(struct holt_conn *conn) {
   holt__conn_watch(conn);
 }
 
-/* The handshake has shown a client how far its member is. */
+/* The handshake has shown how far the other side is. That side may come up half a round trip later, so its
+ * first bytes can take longer than the limit between members. A member's grace ends with those bytes, and a
+ * client's with its first pong. */
 void holt__keepalive_established(struct holt_conn *conn) {
-  if (!conn->links->config.is_client) return;
-  conn->grace_ms = 2 * (holt_env_now_ms(conn->links->env) - conn->began_ms);
-  conn->bulk.is_mark_wanted = conn->bulk.flight.is_adaptive;
+  bool is_client = conn->links->config.is_client;
+  conn->up_ms = holt_env_now_ms(conn->links->env);
+  uint64_t grace_ms = 2 * (conn->up_ms - conn->began_ms);
+  bool is_far = conn->silence_ms != 0 && grace_ms > conn->silence_ms;
+  if (is_client || is_far) conn->grace_ms = grace_ms;
+  if (is_client) conn->bulk.is_mark_wanted = conn->bulk.flight.is_adaptive;
 }
 
 void holt__keepalive_measured(struct holt_conn *conn) {

@@ -119,8 +119,32 @@ static void members_warn_when_their_path_becomes_too_slow_and_not_when_it_is_cut
   room_free(room);
 }
 
+/* A round trip of 1.1 s is longer than the limit of silence, and short enough for an election. */
+static void members_meet_again_on_a_path_that_is_slower_than_their_limit_of_silence(void **state) {
+  (void)state;
+  struct room *room = begin(first_seed(), 0);
+  for (int i = 0; i < MEMBERS; i++) cut_between(room, i, (i + 1) % MEMBERS, true, false);
+  holt_sim_run(room->sim, 2000);
+  heal(room);
+  set_paths(room, 550, 0);
+  assert_int_equal(set(room, 0, "k", "v", 120000), 0);
+  room_free(room);
+}
+
+static void members_whose_round_trip_leaps_to_seconds_name_the_option(void **state) {
+  (void)state;
+  struct room *room = begin(first_seed(), 0);
+  set_paths(room, 1500, 0);
+  holt_sim_run(room->sim, 90000);
+  for (int i = 0; i < MEMBERS; i++)
+    assert_non_null(strstr(status_of(room, i).problem, "raise cluster.election_timeout"));
+  room_free(room);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
+      cmocka_unit_test(members_meet_again_on_a_path_that_is_slower_than_their_limit_of_silence),
+      cmocka_unit_test(members_whose_round_trip_leaps_to_seconds_name_the_option),
       cmocka_unit_test(founders_that_are_too_far_apart_name_the_option),
       cmocka_unit_test(members_warn_when_their_path_becomes_too_slow_and_not_when_it_is_cut),
       cmocka_unit_test(members_whose_round_trip_exceeds_the_election_timeout_keep_a_leader),
