@@ -33,7 +33,7 @@ int holt__diagnose_neighbour(const struct holt_cluster *c, const struct holt__ne
     return holt_err_set(
         err, HOLT_EFOREIGN,
         "node '%s' began the cluster '%s' while it was unreachable, and this node has promised the "
-        "others to take no part in that: it joins under a new id once it is linked to a majority of them",
+        "others to take no part in that: restart one of the two without its data",
         next->name, c->name);
   if (c->cluster_id && next->cluster_id && c->cluster_id != next->cluster_id)
     return holt_err_set(err, HOLT_EFOREIGN,
