@@ -42,6 +42,7 @@ local function after_move(name, code, expected)
     holt = require "holt"
     node = holt.node { cluster = { members = 1 } }
     assert(node:ready())
+    node:presence("devices") -- Its listeners are holt's own, and take over from none of the script's.
     local function hear() end
     local function listen() ]] .. code .. [[ end
     if has_run then holt.go(function() holt.sleep(1) listen() end) else listen() end
@@ -63,7 +64,7 @@ describe("a reload that moves a listener from the top level into a task", functi
   end
   after_move("warns of any number of subjects", "for i = 1, 30 do node:on('n' .. i, hear) end", subjects)
   after_move("warns of a service", "node:serve('quote', hear)", { "the request 'quote'" })
-  after_move("warns of the node's own events", "node.events:on('gap', hear)", { "'gap' of node.events" })
+  after_move("warns of the node's own events", "node.events:on('peer_connected', hear)", { "'peer_connected' of node.events" })
   after_move("warns of an object's once", "node:map('m'):once('insert', hear)", { "'insert' of map 'm'" })
   after_move("warns of the subscriptions of an emitter", "node:emitter('e').subscriptions:on('added', hear)",
     { "'added' of subscriptions of emitter 'e'" })

@@ -135,7 +135,7 @@ local function add(self, method, name, f)
   if run then
     scope.group(run, LISTENER).members[self] = true
   end
-  if self.source then
+  if self.source and not options.is_own(f) then
     scope.note_listener(self.source, SUBJECT, name, self.what)
   end
   note_change(self, name)
