@@ -335,8 +335,8 @@ uint64_t holt_command_time_ms(struct holt_buf command);
 /* `len` includes the HOLT_COMMAND_TIME_BYTES at the end, which this overwrites. */
 void holt_command_set_time(uint8_t *command, size_t len, uint64_t wall_ms);
 
-/* The kind of the first object that a command names; 0: it is no command. */
-uint8_t holt_command_kind(const struct holt_data_model *model, struct holt_buf command);
+/* Whether it is a command, and the first object that it names is of this kind. */
+bool holt_command_is_for(const struct holt_data_model *model, struct holt_buf command, uint8_t kind);
 /* The version of the shared objects that a command needs, its contexts aside; 0: it is no command. */
 uint8_t holt_command_version(const struct holt_data_model *model, struct holt_buf command);
 /* Whether it reports on a leased job, or on an operation of a remote map: the work is lost without it. */

@@ -12,7 +12,7 @@
 #include "base/assert.h"
 #include "collections/model.h"
 
-enum { VERSION = 1, SILENT = 1, RESERVE = 2, CONTEXTS = 4, TIMED = 8, AT_FLAGS = 1 };
+enum { VERSION = 1, SILENT = 1, RESERVE = 2, CONTEXTS = 4, TIMED = 8, AT_FLAGS = 1, AT_FIRST_KIND = 3 };
 enum { HEAD_BYTES = 2, CONTEXT_HEAD_BYTES = 6, CONTEXTS_END_BYTES = 4 };
 
 enum { HAS_KEY = 1, HAS_VALUE = 2, HAS_REVISION = 4 };
@@ -194,7 +194,7 @@ static bool find_contexts(struct holt__command_view *view, struct holt_buf comma
 /* Give the next operation its context, if it has a valid one. */
 static void take_context(struct holt__command_view *view, struct holt__op *op) {
   const uint8_t *next = view->contexts.data + view->next_context_at;
-  if (holt_get_u32(next) != view->next_op++) return;
+  if (holt_get_u32(next) != view->next_op) return;
   struct holt_buf context = holt_buf(next + CONTEXT_HEAD_BYTES, holt_get_u16(next + 4));
   view->next_context_at += CONTEXT_HEAD_BYTES + context.len;
   if (holt_context_is_valid(context)) op->context = context;
@@ -333,13 +333,14 @@ int holt__command_view(struct holt__command_view *view, const struct holt_data_m
   view->op_count = holt_read_u32(&look);
   uint32_t counts[ROLES] = {0};
   for (uint32_t i = 0; i < view->op_count; i++) {
-    struct holt__op op;
-    const struct holt__op_type *type = read_op(view, &look, &op);
-    if (!type || look.failed) return HOLT_EINVAL;
-    const struct holt__kind *kind = kind_of(view, &op);
-    if (kind->is_fitting && !kind->is_fitting(&op)) return HOLT_EINVAL;
-    require_version(view, type->shape.version);
-    counts[ROLE_OF[op.op]]++;
+    struct holt__checked_op *read = &view->checked[i < HOLT__CHECKED_OPS ? i : HOLT__CHECKED_OPS];
+    read->type = read_op(view, &look, &read->op);
+    read->rest = look;
+    if (!read->type || look.failed) return HOLT_EINVAL;
+    const struct holt__kind *kind = kind_of(view, &read->op);
+    if (kind->is_fitting && !kind->is_fitting(&read->op)) return HOLT_EINVAL;
+    require_version(view, read->type->shape.version);
+    counts[ROLE_OF[read->op.op]]++;
   }
   view->class = class_of(view, counts);
   return look.failed || holt_reader_left(&look) != 0 ? HOLT_EINVAL : 0;
@@ -350,9 +351,10 @@ uint8_t holt_command_version(const struct holt_data_model *model, struct holt_bu
   return holt__command_view(&view, model, command) == 0 ? view.version : 0;
 }
 
-uint8_t holt_command_kind(const struct holt_data_model *model, struct holt_buf command) {
+bool holt_command_is_for(const struct holt_data_model *model, struct holt_buf command, uint8_t kind) {
+  if (command.len <= AT_FIRST_KIND || command.data[AT_FIRST_KIND] != kind) return false;
   struct holt__command_view view; /* too large to be zeroed for each command */
-  return read_objects(&view, model, command) && view.object_count > 0 ? view.objects[0].kind : 0;
+  return read_objects(&view, model, command) && view.object_count > 0;
 }
 
 size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf command) {
@@ -384,8 +386,18 @@ void holt__ops_begin(struct holt__command_view *view) {
 }
 
 const struct holt__op_type *holt__op_next(struct holt__command_view *view, struct holt__op *op) {
-  const struct holt__op_type *type = read_op(view, &view->rest, op);
+  HOLT_ASSERT(view->next_op < view->op_count);
+  const struct holt__op_type *type;
+  if (view->next_op < HOLT__CHECKED_OPS) {
+    const struct holt__checked_op *checked = &view->checked[view->next_op];
+    *op = checked->op;
+    type = checked->type;
+    view->rest = checked->rest;
+  } else {
+    type = read_op(view, &view->rest, op);
+  }
   if (view->next_context_at < view->contexts.len) take_context(view, op);
+  view->next_op++;
   return type;
 }
 

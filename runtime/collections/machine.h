@@ -163,6 +163,14 @@ struct holt__op {
   struct holt_buf context; /* See holt_command_add_context. */
 };
 
+/* An operation as the check of its command has read it. */
+struct holt__checked_op {
+  struct holt__op op;
+  const struct holt__op_type *type;
+  struct holt_reader rest; /* It stands behind the operation. */
+};
+enum { HOLT__CHECKED_OPS = 2 }; /* Most commands have no more operations, and so are read only once. */
+
 /* A command taken apart; conditions and operations are read one by one, in order. */
 struct holt__command_view {
   const struct holt_data_model *model;
@@ -175,6 +183,7 @@ struct holt__command_view {
   struct holt_buf contexts; /* Empty if the command has none. */
   size_t next_context_at;   /* An offset in `contexts`. */
   uint32_t next_op;
+  struct holt__checked_op checked[HOLT__CHECKED_OPS + 1]; /* The first ones, and room for any later one. */
 };
 
 /* HOLT_EINVAL: not a command. Conditions and operations are looked through as well, so that reading them
@@ -185,7 +194,6 @@ void holt__condition_next(struct holt__command_view *view, struct holt__conditio
 /* The number of operations, once the conditions are read. */
 void holt__ops_begin(struct holt__command_view *view);
 /* Returned: the operation on an object of its kind. */
-struct holt__op_type;
 const struct holt__op_type *holt__op_next(struct holt__command_view *view, struct holt__op *op);
 
 /* --- The quota (quota.c) ------------------------------------------------------------------------------- */

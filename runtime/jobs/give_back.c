@@ -11,7 +11,7 @@ enum { LEASE_BYTES = 16, RESULT_BYTES = 1 + LEASE_BYTES };
 uint64_t holt_reserve_lease_ms(const struct holt_data_model *model, struct holt_buf command) {
   struct holt__command_view view;
   uint64_t lease_ms = 0;
-  if (holt_command_kind(model, command) != HOLT_KIND_QUEUE) return 0;
+  if (!holt_command_is_for(model, command, HOLT_KIND_QUEUE)) return 0;
   if (holt__command_view(&view, model, command) != 0 || view.condition_count > 0) return 0;
   holt__ops_begin(&view);
   for (uint32_t i = 0; i < view.op_count; i++) {

@@ -66,7 +66,7 @@ int holt__roster_open(struct holt__roster *roster, uint64_t index, uint64_t id, 
 }
 
 void holt__roster_note(struct holt__roster *roster, uint64_t session, struct holt_buf command) {
-  if (holt_command_kind(HOLT_CLUSTER_MODEL, command) != HOLT_KIND_EMITTER) return;
+  if (!holt_command_is_for(HOLT_CLUSTER_MODEL, command, HOLT_KIND_EMITTER)) return;
   struct holt__enrolled *client = holt_map_get(&roster->by_session, session);
   roster->hash -= hash_of(client);
   client->has_subscribed = true;
