@@ -200,7 +200,7 @@ static void on_look(void *arg) {
   int rc = open_socket(control, &err);
   if (rc != 0 && holt__control_path_move(control->path)) rc = open_socket(control, &err);
   if (rc == 0)
-    holt_log(HOLT_LOG_INFO, "the control socket was removed and is there again: %s", control->path);
+    holt_log(HOLT_LOG_INFO, "the control socket was removed and has been recreated: %s", control->path);
   else if (was_open)
     holt_log(HOLT_LOG_WARN, "the control socket was removed and cannot be made again yet: %s", err.message);
 }

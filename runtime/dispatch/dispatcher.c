@@ -97,7 +97,7 @@ static HOLT_COLD void begin_crowding(struct holt_dispatcher *dispatcher) {
   if (dispatcher->crowded_told_ms != 0 && now < dispatcher->crowded_told_ms + TELL_MS) return;
   dispatcher->crowded_told_ms = now;
   holt_log(HOLT_LOG_WARN,
-           "%s: events wait: %llu of their handlers have not ended, which is the limit; see with holt tasks "
+           "%s: events wait: %llu of their handlers have not ended, which is the limit; holt tasks shows "
            "what they wait for, or raise the option max_tasks",
            dispatcher->config.name, (unsigned long long)dispatcher->limits.handlers.used);
 }

@@ -48,7 +48,7 @@ function verb.send(values, request)
   local client, problem, exit = asking.client(values, true)
   if not client then
     local is_alone = exit == 2 and not (values.connect or {})[1] and #core.control_find() == 0
-    term.say(is_alone and "%s; it goes out from a running node: `holt run` starts one" or "%s", problem)
+    term.say(is_alone and "%s; holt emit needs a running node: `holt run` starts one" or "%s", problem)
     return nil, exit
   end
   local answer

@@ -146,7 +146,7 @@ end
 local function export_one(carrier, found, write, exported, needed)
   local name = found.name
   if not found.pin and select(2, store.workflow_of(name)) == "runs" then
-    term.say("export: this node runs an older holt, so '%s' fits its queues only if the workflow's workers are stopped", name)
+    term.say("export: this node runs an older holt, so '%s' is consistent with its queues only if the workflow's workers are stopped", name)
   end
   local is_there, about = pcall(carrier.ask, carrier, "view", { name = name, whole = true, pin = found.pin })
   if not is_there and type(about) == "table" and about.code == "not_found" and not found.pin then

@@ -118,7 +118,7 @@ local verb = verbs.new("fleet", {
       end
     end
     if #fleet.clients < fleet.count and not values.limit then
-      term.say("these are the worst %d of %d; --limit, --state and --prefix show others", #fleet.clients, fleet.count)
+      term.say("these are the %d least healthy of %d clients; --limit, --state and --prefix show others", #fleet.clients, fleet.count)
     end
     for _, warning in ipairs(fleet.warnings) do
       term.say("warning: %s", text(warning))

@@ -32,7 +32,7 @@ local function print_table(list)
       term.say("outbox '%s' relays nothing: %s", one.name, one.problem:gsub("%c", " "))
     end
     if one.held[1] then
-      term.say("held until the relay has caught up, or until holt outbox release %s: %s", one.name, table.concat(one.held, ", "))
+      term.say("workflows held until the relay has caught up, or until holt outbox release %s: %s", one.name, table.concat(one.held, ", "))
     end
   end
 end
@@ -75,7 +75,7 @@ texts.resume = {
   examples = { { "holt outbox resume --node n1", "resume after the database was restored to an earlier point in time" } },
   show = function(answer)
     if not answer.was_stopped then
-      term.say("the relay has not stopped for missing rows; see: holt outbox list")
+      term.say("nothing to resume: the relay has not stopped for missing rows; see: holt outbox list")
       return 1
     end
   end,

@@ -56,7 +56,7 @@ local function settle(held, folder, values, do_journals_follow)
 end
 
 local function say_cluster(folder, name)
-  term.say("restore: %s bootstraps a new cluster '%s'. Start one node with it, then the others with empty directories", folder, name)
+  term.say("restore: %s bootstraps a new cluster '%s'. Start one node with it; the others join from empty directories", folder, name)
   term.say("restore: changes that operators made after the backup, such as canceling or resuming a run, are lost, even if an outbox "
     .. "repeats the run's signals. Repeat these changes from the audit log before you start workers: see \"Repeat operators' changes\" "
     .. "in the manual")

@@ -327,7 +327,7 @@ function verb.run(values, arguments, rest)
   if not ok then
     local message = hints.add(errors.text(raised.value), require("holt"))
     if require("holt.node").is_end(raised.value) then
-      core.log("info", "the script ends with its node: " .. message)
+      core.log("info", "the script ends because its node has closed: " .. message)
       return nil -- the shutdown that is under way sets the exit code
     end
     term.say("the script raised an error: %s%s", message, script_lines(raised.traceback, message))

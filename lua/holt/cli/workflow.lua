@@ -335,7 +335,7 @@ texts.delete = {
     if values.json then
       print_json(answer)
     elseif not answer.was_kept then
-      term.say("there is no %s; anything that such a run had left is deleted", run_of(request))
+      term.say("there is no %s; any leftover data of such a run was deleted", run_of(request))
     end
     return answer.was_kept and 0 or 1
   end,

@@ -77,7 +77,7 @@ local function own_headers(headers, content_type, body)
   end
   local length = given["content-length"] and math.tointeger(tonumber(given["content-length"]:match("^%d+$") or ""))
   if given["content-length"] and (not length or type(body) == "string" and length ~= #body) then
-    error("the header Content-Length is not the length of the body; leave it out", 0)
+    error("the header Content-Length does not match the body; leave it out", 0)
   end
   lines[#lines + 1] = given["content-type"] and "" or content_type
   return table.concat(lines, "\r\n"), length

@@ -160,7 +160,7 @@ local function values_of(name, given)
     return { given }
   elseif not has_warned and not is_list(given) then
     has_warned = true
-    core.log("warn", ("the header '%s' is a table with names, which are not sent; give a string or a list of strings"):format(name))
+    core.log("warn", ("the header '%s' is a table with names as keys, which are not sent; give a string or a list of strings"):format(name))
   end
   return given
 end

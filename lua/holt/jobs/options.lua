@@ -214,12 +214,12 @@ local function tell_overridden(queue, before)
     end
   end
   if replaced[1] then
-    local text = "%s: queue '%s': this script changes what an operator or an earlier script has stored: %s"
+    local text = "%s: queue '%s': this script changes options that an operator or an earlier script has stored: %s"
     core.log("warn", text:format(queue.node.name, queue.name, table.concat(replaced, ", ")))
   end
   local names = lists.keys(kept)
   if names[1] then
-    local text = "%s: queue '%s' keeps what an operator or another script has stored for: %s; `holt queue options` shows and changes that"
+    local text = "%s: queue '%s' keeps these options as an operator or another script has stored them: %s; see `holt queue options`"
     core.log("info", text:format(queue.node.name, queue.name, table.concat(names, ", ")))
   end
 end

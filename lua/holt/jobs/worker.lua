@@ -432,7 +432,7 @@ end
 local function complain(self, err)
   if self.told ~= err.message then
     self.told = err.message
-    core.log("warn", ("%s: queue '%s': no job is taken: %s"):format(self.queue.node.name, self.queue.name, tostring(err)))
+    core.log("warn", ("%s: queue '%s': this worker cannot reserve jobs: %s"):format(self.queue.node.name, self.queue.name, tostring(err)))
   end
 end
 

@@ -37,7 +37,7 @@ end
 local function warn_of_nodes(log, text, counts)
   for node, count in pairs(counts) do
     warn(log, ("%s. Missing from node '%s'"):format(text, node),
-      (": up to %d entries, not counting its starts that are unknown here"):format(count))
+      (": up to %d entries, plus any from starts of that node that this one never saw"):format(count))
   end
 end
 

@@ -339,7 +339,7 @@ local HANDLER = scope.kind({
   end,
   overdue = function(handler)
     if handler.entry then
-      local text = "%s: journal '%s': the former handler of '%s' is canceled, because drain_timeout is over; its entry is not handled yet"
+      local text = "%s: journal '%s': the former handler of '%s' is canceled, because drain_timeout is over; its entry stays unhandled"
       core.log("warn", text:format(handler.log.node.name, handler.log.name, handler.name))
       handler.task:cancel()
     end

@@ -211,7 +211,7 @@ local function take_list(node, path)
   local keys = revocations.update(files.in_force, as_text(paths.read(list_path(path)) or ""))
   if keys and core.node_renew_keys(node, keys) then
     files.in_force = keys
-    core.log("info", ("%s: the former keys are in use with the revocations of %s"):format(node.name, list_path(path)))
+    core.log("info", ("%s: the node keeps its former certificate, and applies the revocation list %s"):format(node.name, list_path(path)))
   end
 end
 

@@ -270,7 +270,7 @@ local function settings_of(first, second)
   local place, problem = url.parse(given.url or "mqtt://", { mqtt = 1883, mqtts = 8883 })
   refuse_if(what, problem)
   assert(place)
-  refuse_if(what, (place.path ~= "" or next(place.query)) and "the URL has no path and no query: give topics and options separately")
+  refuse_if(what, (place.path ~= "" or next(place.query)) and "the URL must have no path or query: give topics and options separately")
   refuse_if(what, given.persistent and not given.client_id and "a persistent session needs the option 'client_id'")
   refuse_if(what, given.client_id and given.client_id == given.publisher_id and "'publisher_id' must differ from 'client_id'")
   for _, name in ipairs({ "client_id", "publisher_id" }) do

@@ -395,7 +395,7 @@ end
 ---@param owner? holt.Node
 function M.report(value, traceback, what, owner)
   if M.is_end(value) then
-    core.log("info", ("%s ends with its node: %s"):format(what, errors.text(value)))
+    core.log("info", ("%s ends because its node has closed: %s"):format(what, errors.text(value)))
   else
     events.raised(value, traceback, what, owner)
   end

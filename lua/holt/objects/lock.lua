@@ -700,7 +700,7 @@ end
 function M.acquire(node, what, name, limit, opts, level)
   opts = options.check("node:" .. what, opts, RULES)
   if opts.cancel and not core.current() then
-    error(("node:%s: option 'cancel' needs a task to cancel; this is the main thread"):format(what), level)
+    error(("node:%s: option 'cancel' works only inside a task (holt.go), not in the main thread"):format(what), level)
   end
   local given = {
     limit = limit,

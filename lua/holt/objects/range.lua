@@ -41,7 +41,7 @@ function M.check_paging(handle, what, range)
   elseif not range.after then
     unordered_at[handle] = options.script_line()
   elseif unordered_at[handle] and unordered_at[handle] == options.script_line() then
-    options.warn(what .. ": pages can skip or repeat keys, because a loop without 'after' has another order; give 'limit' to each page")
+    options.warn(what .. ": pages can skip or repeat keys, because the first page was not read in key order; give 'limit' to each page")
   end
 end
 

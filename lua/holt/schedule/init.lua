@@ -501,7 +501,7 @@ local function due_of(text, given, level)
   elseif given.missed and not MISSED[given.missed] then
     refuse("option 'missed' is \"skip\", \"once\" or \"all\", not '%s'", given.missed)
   elseif type(given.retry) == "number" and given.retry < 1 then
-    refuse("option 'retry' is true, or at least 1 second, not %s", given.retry)
+    refuse("option 'retry' must be true, or at least 1 second, not %s", given.retry)
   elseif given.interval then
     return { interval = given.interval }
   elseif type(text) ~= "string" then

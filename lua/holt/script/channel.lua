@@ -240,7 +240,7 @@ local function warn_of_unread(group)
     local is_unread = #channel > 0 and not channel.has_receiver
     local has_work = channel.is_fed or is_start_cut_short
     if has_work and is_unread then
-      local text = "%s: the stop has come before any task received from this channel; values that were left: %d"
+      local text = "%s: shutdown began before any task received from this channel; values that were left: %d"
       core.log("warn", text:format(channel.place, #channel))
     end
   end

@@ -88,7 +88,7 @@ end
 
 local function wait_unnamed(check, timeout, describe)
   return waiting.until_true(check, timeout, describe or function()
-    return ("timed out after %s"):format(waiting.seconds(timeout))
+    return ("waited %s in vain"):format(waiting.seconds(timeout))
   end)
 end
 

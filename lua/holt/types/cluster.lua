@@ -758,7 +758,7 @@ function SharedEmitter:has_subscribers(event, options) end
 ---@return table<string, any>? errors By name, the error that a listener there raised or returned; nil if there is none.
 function SharedEmitter:publish(event, ...) end
 
----Send an event to all nodes that listen, without an answer. Returns whether there are any. Waits while 16 MiB are in progress to a node.
+---Send an event to all nodes that listen, without an answer. Returns whether there are any. Waits while 16 MiB are in flight to a node.
 ---A node (`err.node`) that takes nothing for a second is skipped, and `dropped` reports its events.
 ---@param event string
 ---@param ... any

@@ -109,7 +109,7 @@
 ---@field events holt.NodeEvents Events about this node.
 local Node = {}
 
----Wait until this node and all connected nodes know each other's subscriptions. It waits neither for events in progress nor for
+---Wait until this node and all connected nodes know each other's subscriptions. It waits neither for events in flight nor for
 ---nodes that are away.
 ---@param options? holt.Timeout Default timeout: `request_timeout`.
 ---@return true|nil ok
@@ -232,7 +232,7 @@ function Node:journal(name, options) end
 ---@return boolean
 function Node:is_open() end
 
----All peers, also those that are being connected to.
+---All peers, also those whose link is still being set up.
 ---@return holt.Peer[]
 function Node:peers() end
 

@@ -208,7 +208,7 @@ function Scenario:throttle_uplink(rate, nodes) end
 ---@return integer
 function Scenario:bytes(from, to) end
 
----Reset the connections; bytes in progress are lost. For five seconds datagrams are lost, repeated and reordered.
+---Reset the connections; bytes in flight are lost. For five seconds datagrams are lost, repeated and reordered.
 ---@param a? string|string[] Default all.
 ---@param b? string|string[] Default all others.
 function Scenario:drop(a, b) end

@@ -188,7 +188,7 @@ holt.file = file
 
 ---What `holt.file.stat` returns.
 ---@class holt.FileStatus
----@field kind "file"|"directory"|"other"
+---@field kind "file"|"folder"|"other"
 ---@field size integer
 ---@field modified number Seconds since 1970.
 ---@field path string Absolute, without links.

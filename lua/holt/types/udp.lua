@@ -22,7 +22,7 @@ local udp = {}
 ---process alive until its socket is closed.
 ---
 ---A reload keeps the port and its queue if the new top level listens on the same address. At a stop the handler empties the queue within
----`drain_timeout`. A socket on `0.0.0.0` or `[::]` answers a peer from the address at which it last received from that peer.
+---`drain_timeout`. A socket on `0.0.0.0` or `[::]` answers a peer from the address at which that peer's last datagram arrived.
 ---@param address string "host:port"; ":port" is 127.0.0.1, and the port 0 is a free one.
 ---@param options? holt.UdpListenOptions|function May be left out.
 ---@param handler? fun(data: string, from: string, socket: holt.UdpSocket)

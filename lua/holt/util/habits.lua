@@ -43,7 +43,7 @@ end
 function M.no_table(class, advice)
   M.no_list(class, advice)
   function class:__pairs()
-    options.warn(("pairs: it shows only the fields of %s; %s"):format(tostring(self), advice), options.script_line())
+    options.warn(("pairs: this iterates only over the internal fields of %s; %s"):format(tostring(self), advice), options.script_line())
     return next, self
   end
 end

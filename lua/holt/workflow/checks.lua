@@ -25,7 +25,7 @@ function M.name(what, words, text, most)
   most = most or NAME_MAX
   if type(text) ~= "string" or text == "" or #text > most or text:find("\0", 1, true) then
     local given = type(text) ~= "string" and type(text) or ("one of %d bytes"):format(#text)
-    arguments.refuse(what, "%s is a string of 1 to %d bytes without a zero byte, got %s", words, most, given)
+    arguments.refuse(what, "%s must be a string of 1 to %d bytes without a zero byte, got %s", words, most, given)
   end
   return text
 end

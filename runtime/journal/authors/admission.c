@@ -92,7 +92,7 @@ static void compare_name(struct holt_journal *j, struct holt__author *author,
   author->is_disputed = true;
   holt__author_save(j, author);
   holt_log(HOLT_LOG_WARN,
-           "journal '%s': entries without a proof claim the name '%s', which belongs to another data "
+           "journal '%s': unauthenticated entries claim the node name '%s', which belongs to another data "
            "directory; readers see '%s'",
            j->name, author->node, holt__author_name(author));
 }

@@ -55,7 +55,7 @@ local function report(node, self)
   end
   for _, origin in ipairs(lists.keys(self.missed)) do
     if not node.events:fire("gap", origin, self.missed[origin]) then ---@diagnostic disable-line: invisible
-      local text = "%s: %d events that %s has sent to an emitter are lost, because the starting script has not taken them"
+      local text = "%s: %d events that %s has sent to an emitter are lost, because the starting script did not listen for them in time"
       core.log("warn", text:format(node.name, self.missed[origin], origin))
     end
   end

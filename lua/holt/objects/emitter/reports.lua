@@ -50,7 +50,7 @@ local function flush(group, reason)
   end
   -- After a mere close, the emitters report these events as dropped. A process that stops does not live that long.
   if group.count > 0 and reason == "stop" then
-    core.log("warn", ("%s: it stops, and %d events of emitter:notify have not been acknowledged"):format(node.name, group.count))
+    core.log("warn", ("%s: the node stops, and %d events of emitter:notify have not been acknowledged"):format(node.name, group.count))
   end
 end
 

@@ -31,7 +31,7 @@ local function function_to_node(f, name, within)
   local is_lua, code = pcall(string.dump, f)
   if not is_lua then
     local module, field = origin_of(f)
-    return module and { [TAG] = "module", module, field } or error(("'%s' is a C function, which cannot go to a node"):format(name), 0)
+    return module and { [TAG] = "module", module, field } or error(("'%s' is a C function, which cannot be sent to a node"):format(name), 0)
   end
   local locals = {}
   for i = 1, math.huge do

@@ -96,7 +96,7 @@ end
 
 local function request(code, ...)
   if type(code) ~= "function" and type(code) ~= "string" then
-    refuse("expected a function or a text of Lua for the node, got %s", type(code))
+    refuse("expected a function or Lua source for the node, got %s", type(code))
   end
   local ok, bytes = pcall(parcel.to_node, ...)
   return ok and bytes or refuse("%s", errors.text(bytes))
@@ -373,7 +373,7 @@ function methods.calm(run, given)
   run.is_calm = true
   run:wait(timeout and after(run, timeout) or math.maxinteger, function() return run.striking == 0 end)
   if timeout and run.striking > 0 then
-    refuse("s:calm: a drawn fault or change has not ended within %g s", timeout)
+    refuse("s:calm: a random fault or change has not ended within %g s", timeout)
   end
 end
 

@@ -176,7 +176,7 @@ local function profile_of(option, given)
     if key == "every" and type(value) == "number" and value >= 0.001 and value <= 1e9 then
       profile.every = value
     elseif math.type(key) ~= "integer" then
-      refuse("option '%s' lists kinds, and the mean seconds between two: { %s, every = 5 }; '%s' is wrong", option.name, option.example,
+      refuse("option '%s' must list kinds, and a mean interval in seconds: { %s, every = 5 }; '%s' is wrong", option.name, option.example,
         key)
     end
   end

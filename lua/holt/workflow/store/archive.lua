@@ -129,7 +129,7 @@ local function insist(workflow)
     if not err or err.code == "closed" then
       return
     elseif not (errors.is_transient(err) or quota.is_refusal(err)) then
-      local text = "%s: workflow '%s': the option 'archive' could not be stored, so forced cancels at other nodes archive nothing: %s"
+      local text = "%s: workflow '%s': the option 'archive' could not be stored, so forced cancels at other nodes ignore it: %s"
       return workflow.archive and core.log("warn", text:format(workflow.node.name, workflow.name, err))
     end
     core.sleep(pauses:next_delay())

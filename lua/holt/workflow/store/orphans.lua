@@ -181,7 +181,7 @@ end
 local function try_collect(self)
   local _, err = object.caught(pcall(M.collect, self))
   if err then
-    local text = "%s: workflow '%s': runs may have lost their jobs, and the search for them failed: %s; a worker will repeat it"
+    local text = "%s: workflow '%s': the search for runs that have lost their job failed: %s; a worker will repeat it"
     core.log("warn", text:format(self.node.name, self.name, err.message))
   end
   return not err

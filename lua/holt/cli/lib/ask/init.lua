@@ -177,7 +177,7 @@ local function started_from(file, list, timeout, keeps_silent)
       found.client:close()
     end
     if err then
-      term.say("%s is left out, because the request for the path of its topology file failed: %s", found.name, tostring(err))
+      term.say("%s is skipped, because asking it for its topology file failed: %s", found.name, tostring(err))
       has_doubt = true
     end
   end
@@ -410,7 +410,7 @@ function M.client(values, is_for_subjects)
   local list, unreachable, has_doubt = M.running(nil, values)
   if #list == 1 then
     if addresses then
-      term.say("warning: %s runs here and is asked, although HOLT_CONNECT is set; give --node or --connect", list[1].name)
+      term.say("warning: asking the local node %s, although HOLT_CONNECT is set; give --node or --connect", list[1].name)
     end
     return choose(list)
   elseif #list == 0 and addresses then

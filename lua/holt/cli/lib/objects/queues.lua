@@ -126,7 +126,7 @@ M.put = {
     if values.json then
       return print_json({ id = id, is_duplicate = is_duplicate })
     elseif is_duplicate then
-      term.say("queue '%s' has or remembers the id '%s'; nothing was enqueued", request.name, harmless(id))
+      term.say("queue '%s' has or recently had a job with the id '%s'; nothing was enqueued", request.name, harmless(id))
     end
     term.print(harmless(id))
   end,

@@ -108,7 +108,7 @@ local function print_report(report)
   end
   local more = count > SHOWN_MAX and "; --json prints all that do not" or ""
   if report.warnings then
-    more = ("%s; in %d of them the code skips an attempted step, which --strict refuses"):format(more, #report.warnings)
+    more = ("%s; in %d runs the code skips an attempted step, which --strict refuses"):format(more, #report.warnings)
   end
   term.print(("%s: %d of %d open runs fit%s"):format(report.workflow, report.checked - count, report.checked, more))
 end

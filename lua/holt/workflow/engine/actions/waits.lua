@@ -160,7 +160,7 @@ local function take(run, call, record, place, now)
   record.sent = signal.restore and lateness.time_of(signal)
   local ok, err = commit(run, call, record, { awaited = false, inbox = #inbox > 0 and inbox })
   if ok and doubt then
-    core.log("warn", ("%s: workflow '%s': run '%s': %s. The run has taken it"):format(node.name, run.store.name, run.id, doubt))
+    core.log("warn", ("%s: workflow '%s': run '%s': %s. The run has accepted the signal"):format(node.name, run.store.name, run.id, doubt))
   end
   return ok, err
 end

@@ -75,7 +75,7 @@ end
 function Run:start(name, workflow, input, opts)
   checks.handle("w:start", workflow, "workflow", history.enter(self, "start").run.store.node)
   if type(opts) == "table" and rawget(opts, "timeout") then
-    arguments.refuse("w:start", "it does not wait; give the option 'timeout' to w:join")
+    arguments.refuse("w:start", "this call does not wait; give the option 'timeout' to w:join")
   end
   opts = check_options("w:start", opts, CHILD_RULES)
   return branch(self, "start", { kind = "child", name = name, target = workflow, input = input, options = opts })

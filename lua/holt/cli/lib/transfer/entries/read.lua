@@ -273,7 +273,7 @@ function Reader:job(line, of)
   job.key, job.state, job.history = option(line, "group", "key") or job.key, nil, option(line, "history")
   local remember = option(line, "remember")
   if job.at and job.delay then
-    self.warn('"at" is ignored beside "delay"')
+    self.warn('"at" is ignored, because "delay" is given too')
   elseif job.at and job.at >= queue_contents.AT_DOUBTFUL and not (job.number and job.at == queue_contents.NEVER) then
     self.warn('"at" is thousands of years ahead: it counts seconds since 1970, not milliseconds')
   end
