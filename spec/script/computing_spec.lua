@@ -56,6 +56,8 @@ for _, role in ipairs { "member", "client" } do
 
     it("runs none of the jobs that it has given back, if their reserves shared an entry of the log", function()
       other:eval("queue, taken = node:queue('q'), 0 queue:on('remove', function() taken = taken + 1 end)")
+      -- At a member the first recall takes the jobs of the patient reserves along.
+      busy:eval("patience = " .. (role == "member" and 5 or 0.2))
       busy:eval([[
         local queue, gate = node:queue("q", { visibility = 600 }), holt.channel(1)
         assert(queue:push(1, 2, 3, 4, 5, 6, 7, 8))
@@ -63,11 +65,14 @@ for _, role in ipairs { "member", "client" } do
         queue:work({ workers = 4 }, function(n, job)
           begun = begun + 1
           if begun == 4 then
-            gate:close()
-            holt.go(compute_until, "go")
+            holt.go(function()
+              gate:close()
+              holt.go(compute_until, "go")
+            end)
           end
           gate:receive()
           done[#done + 1] = n .. "/" .. job.attempts
+          queue.recall_after = n == 1 and 0.2 or patience
         end)]])
       other:wait_for("taken == 8 and queue:size() == 4")
       other:eval("for _, job in ipairs(queue:reserve_many(4)) do assert(job:ack()) end assert(queue:put(9))")
