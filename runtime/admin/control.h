@@ -36,9 +36,7 @@ typedef void (*holt_control_found_cb)(void *arg, const char *name, const char *p
 /* Every socket of a node called `name` (NULL: of any node) in the default folders, including dead sockets.
  * Sockets in folders derived from another XDG_RUNTIME_DIR or TMPDIR are found if a node listens there. Under
  * sudo, root also finds the sockets of the calling user. Folders in which another user can put a socket are
- * left out. With $HOLT_SOCKETS only that folder is searched. */
-void holt_control_find(const char *name, holt_control_found_cb cb, void *arg);
-/* The same in the folder `only` alone, unless it is NULL. */
+ * left out. With `only` (may be NULL) or else $HOLT_SOCKETS, only that folder is searched. */
 void holt_control_find_in(const char *only, const char *name, holt_control_found_cb cb, void *arg);
 /* The process that listens at `path`, or 0 if that is unknown. The system answers, so the process may be
  * frozen. */

@@ -190,10 +190,6 @@ static bool is_open_to_others(const struct stat *folder) {
   return !is_ours || (folder->st_mode & (S_IWGRP | S_IWOTH)) != 0;
 }
 
-void holt_control_find(const char *name, holt_control_found_cb cb, void *arg) {
-  holt_control_find_in(NULL, name, cb, arg);
-}
-
 void holt_control_find_in(const char *only, const char *name, holt_control_found_cb cb, void *arg) {
   struct folders list = {.count = 0};
   struct stat seen[HOLT_CONTROL_FOLDERS_MAX] = {0};

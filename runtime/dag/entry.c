@@ -7,21 +7,11 @@ void holt_dag_limits_default(struct holt_dag_limits *limits) {
   *limits = (struct holt_dag_limits){.entry_bytes = 1u << 20, .run_entries = 1024, .run_bytes = 4u << 20};
 }
 
-static const char *const REASON_WORDS[] = {
-#define X(name, word, text) word,
-    HOLT_DAG_REASONS(X)
-#undef X
-};
 static const char *const REASON_TEXTS[] = {
-#define X(name, word, text) text,
+#define X(name, text) text,
     HOLT_DAG_REASONS(X)
 #undef X
 };
-
-const char *holt_dag_reason_word(enum holt_dag_reason reason) {
-  HOLT_ASSERT((size_t)reason < sizeof REASON_WORDS / sizeof REASON_WORDS[0]);
-  return REASON_WORDS[reason];
-}
 
 const char *holt_dag_reason_text(enum holt_dag_reason reason) {
   HOLT_ASSERT((size_t)reason < sizeof REASON_TEXTS / sizeof REASON_TEXTS[0]);

@@ -49,26 +49,25 @@ enum holt_dag_kind {
   HOLT_DAG_HORIZON = 3 /* its payload is a horizon: what the author's holder no longer keeps; or a label */
 };
 
-/* Why something was refused. The words are stable. X(NAME, word, text) */
+/* Why something was refused. X(NAME, text) */
 #define HOLT_DAG_REASONS(X)                                                                                  \
-  X(HOLT_DAG_NONE, "none", "nothing was refused")                                                            \
-  X(HOLT_DAG_MALFORMED, "malformed", "the bytes are not an entry")                                           \
-  X(HOLT_DAG_TOO_LARGE, "too_large", "an entry or a run is larger than allowed")                             \
-  X(HOLT_DAG_BAD_LINK, "bad_link", "the entry does not follow the one before it")                            \
-  X(HOLT_DAG_BAD_SIGNATURE, "bad_signature", "the signature is not the author's")                            \
-  X(HOLT_DAG_BAD_CERTIFICATE, "bad_certificate", "the opening is not certified for this journal")            \
-  X(HOLT_DAG_NOT_ALLOWED, "not_allowed", "this author may not write here")                                   \
-  X(HOLT_DAG_BELOW_HORIZON, "below_horizon", "older than what is kept here")                                 \
-  X(HOLT_DAG_BRANCHES, "too_many_branches", "its author has forked into more branches than are kept")        \
-  X(HOLT_DAG_FULL, "full", "there are too many authors")                                                     \
-  X(HOLT_DAG_STORE, "store", "the store could not be read")
+  X(HOLT_DAG_NONE, "nothing was refused")                                                                    \
+  X(HOLT_DAG_MALFORMED, "the bytes are not an entry")                                                        \
+  X(HOLT_DAG_TOO_LARGE, "an entry or a run is larger than allowed")                                          \
+  X(HOLT_DAG_BAD_LINK, "the entry does not follow the one before it")                                        \
+  X(HOLT_DAG_BAD_SIGNATURE, "the signature is not the author's")                                             \
+  X(HOLT_DAG_BAD_CERTIFICATE, "the opening is not certified for this journal")                               \
+  X(HOLT_DAG_NOT_ALLOWED, "this author may not write here")                                                  \
+  X(HOLT_DAG_BELOW_HORIZON, "older than what is kept here")                                                  \
+  X(HOLT_DAG_BRANCHES, "its author has forked into more branches than are kept")                             \
+  X(HOLT_DAG_FULL, "there are too many authors")                                                             \
+  X(HOLT_DAG_STORE, "the store could not be read")
 
 enum holt_dag_reason {
-#define X(name, word, text) name,
+#define X(name, text) name,
   HOLT_DAG_REASONS(X)
 #undef X
 };
-const char *holt_dag_reason_word(enum holt_dag_reason reason);
 const char *holt_dag_reason_text(enum holt_dag_reason reason);
 
 /* An entry named from elsewhere. */

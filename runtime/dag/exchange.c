@@ -100,10 +100,6 @@ static size_t begin_have(struct holt_writer *w, uint8_t flags) {
   return start;
 }
 
-bool holt_dag_have_all(const struct holt_dag *dag, uint32_t *chain, struct holt_writer *w) {
-  return holt_dag_have_shown(dag, NULL, true, chain, w);
-}
-
 bool holt_dag_have_shown(const struct holt_dag *dag, const struct holt_dag_link *link, bool is_final,
                          uint32_t *chain, struct holt_writer *w) {
   if (*chain == HOLT__DAG_NONE) return false;

@@ -57,9 +57,6 @@ void holt_dag_message_tip(const struct holt_dag_message *message, uint32_t index
  * HOLT_DAG_TAKES_MAX. */
 bool holt_dag_takes_encode(const struct holt_dag *dag, struct holt_writer *w);
 
-/* What we have, in as many messages as it takes. Begin with *chain 0 and call until it returns false: each
- * call appends one message to `w`. */
-bool holt_dag_have_all(const struct holt_dag *dag, uint32_t *chain, struct holt_writer *w);
 /* News: the tips of these authors, all branches. At most HOLT_DAG_HAVE_MAX tips are written; returns how many
  * of the authors are in the message (0: nothing was written). */
 size_t holt_dag_have_some(const struct holt_dag *dag, const uint32_t *authors, size_t count,
@@ -90,8 +87,9 @@ bool holt_dag_link_shows(const struct holt_dag_link *link, uint32_t author);
 bool holt_dag_link_withholds(const struct holt_dag_link *link);
 /* True once after the other has named a withheld author: send it a full HAVE. */
 bool holt_dag_link_next_reveal(struct holt_dag_link *link);
-/* As holt_dag_have_all, without the authors that `link` withholds (NULL: none). Only a final one has an end,
- * and lets the other begin to send. */
+/* What we have, without the authors that `link` withholds (NULL: none). Begin with *chain 0 and call until it
+ * returns false: each call appends one message to `w`. Only a final one has an end, and lets the other begin
+ * to send. */
 bool holt_dag_have_shown(const struct holt_dag *dag, const struct holt_dag_link *link, bool is_final,
                          uint32_t *chain, struct holt_writer *w);
 /* Whether the other is told that this tip has become durable. */

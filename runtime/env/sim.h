@@ -21,7 +21,6 @@ struct holt_sim_config {
   uint32_t send_buffer;                /* bytes in flight before a writer must wait; 0: 256 KiB */
   uint32_t disk_min_us, disk_max_us;   /* how long a file job or a work takes; drawn for each */
   uint32_t turn_us; /* until a host that has work left goes on; so time passes for one that never rests */
-  int disk_loss;    /* what a host's death does to its disks: 1 + enum holt_sim_loss, 0: drawn */
 };
 
 struct holt_sim *holt_sim_new(const struct holt_sim_config *config);

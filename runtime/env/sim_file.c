@@ -199,9 +199,8 @@ void holt__sim_host_files_free(struct sim_host *host) {
   HOLT_LIST_EACH(&sim->disks, other, after) {
     struct sim_slot *slot = HOLT_CONTAINER(other, struct sim_slot, node);
     if (strcmp(slot->host, host->name) != 0) continue;
-    int loss = sim->config.disk_loss;
-    if (loss == 0) loss = 1 + (int)holt_rand_below(&sim->rand, HOLT_SIM_LOSSES);
-    holt_sim_disk_crash(slot->disk, &sim->rand, (enum holt_sim_loss)(loss - 1));
+    enum holt_sim_loss loss = (enum holt_sim_loss)holt_rand_below(&sim->rand, HOLT_SIM_LOSSES);
+    holt_sim_disk_crash(slot->disk, &sim->rand, loss);
   }
 }
 

@@ -360,7 +360,5 @@ const struct holt_raft_snapshot *holt_raft_newest_snapshot(const struct holt_raf
 /* Term and membership for a snapshot of everything up to `index` (at most what was applied).
  * HOLT_ENOTFOUND when that is not in memory any more. */
 int holt_raft_snapshot_at(const struct holt_raft *raft, uint64_t index, struct holt_raft_snapshot *out);
-/* Over all that decides its future, clocks as time left: equal states of a search have equal hashes. */
-uint64_t holt_raft_hash(const struct holt_raft *raft);
 
 #endif /* HOLT_RAFT_RAFT_H */

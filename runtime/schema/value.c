@@ -40,14 +40,6 @@ void *holt_arena_alloc(struct holt_arena *arena, size_t size_bytes) {
   return result;
 }
 
-char *holt_arena_text(struct holt_arena *arena, const char *text, size_t len) {
-  char *copy = holt_arena_alloc(arena, len + 1);
-  if (copy == NULL) return NULL;
-  if (len > 0) memcpy(copy, text, len);
-  copy[len] = '\0';
-  return copy;
-}
-
 void holt_arena_free(struct holt_arena *arena) {
   struct block *block = arena->blocks;
   while (block != NULL) {

@@ -55,8 +55,6 @@ struct holt_arena {
 /* `size_bytes`, aligned for anything, not zeroed; returned until holt_arena_free. NULL past the limit or when
  * memory is out. */
 void *holt_arena_alloc(struct holt_arena *arena, size_t size_bytes);
-/* A copy with a NUL behind it. NULL as above. */
-char *holt_arena_text(struct holt_arena *arena, const char *text, size_t len);
 /* Give everything back; empty again. */
 void holt_arena_free(struct holt_arena *arena);
 

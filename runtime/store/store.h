@@ -1,4 +1,4 @@
-/* store.h - where a member of a cluster keeps its term, vote and log: on disk, or nowhere.
+/* store.h - where a member of a cluster keeps its term, vote and log.
  *
  * Writes are told apart by the `seq` of the core's persists, which count up by one. Call from the loop's
  * thread only. */
@@ -11,7 +11,7 @@
 struct holt_store;
 
 struct holt_store_options {
-  const char *path;       /* the log's own folder; not for memory. Copied */
+  const char *path;       /* the log's own folder. Copied */
   uint64_t cluster, self; /* 0: as the folder says */
   uint32_t segment_bytes; /* 0: 8 MiB */
   /* status 0: everything up to `seq` is durable. Otherwise `seq` and everything written after it is not:
@@ -30,10 +30,6 @@ struct holt_store_options {
  * Errors, with a sentence: those of holt_dir_open and holt_wal_open. */
 int holt_store_open_disk(struct holt_env *env, const struct holt_store_options *options,
                          struct holt_store **out, struct holt_err *err);
-/* A store that forgets everything with the process: it answers in the same way, and keeps no entries, which
- * the core has in memory anyhow. */
-int holt_store_open_memory(struct holt_env *env, const struct holt_store_options *options,
-                           struct holt_store **out, struct holt_err *err);
 /* Close the store. Pending writes may or may not become durable, and their callbacks do not run. If the
  * commit index is not stored yet, this blocks the loop for one write. `closed` (may be NULL) runs once, on a
  * later turn, when the folder is free again. */
@@ -59,7 +55,7 @@ int holt_store_write(struct holt_store *store, const struct holt_raft_persist *p
  * HOLT_STORE_NOTE_MS without one, and by holt_store_close. There is no callback. */
 void holt_store_commit(struct holt_store *store, uint64_t index);
 enum { HOLT_STORE_NOTE_MS = 50 };
-/* What the disk does for this store. A store in memory has no jobs. */
+/* What the disk does for this store. */
 struct holt_store_activity {
   uint64_t jobs; /* Number of jobs that have ended. Each has a sync. */
   bool is_busy;  /* A job is under way. */
@@ -69,17 +65,8 @@ struct holt_store_activity holt_store_activity(const struct holt_store *store);
 void holt_store_probe(struct holt_store *store);
 /* See holt_wal_drop. */
 int holt_store_drop(struct holt_store *store, uint64_t index);
-/* See holt_wal_rotate and holt_wal_segments. Only for a store on disk. */
+/* See holt_wal_rotate and holt_wal_segments. */
 void holt_store_rotate(struct holt_store *store);
 struct holt_wal_segments holt_store_segments(const struct holt_store *store, uint64_t drop_index);
-
-/* `entries` are borrowed until return, `count` may be less than asked for, but not 0 when status is 0.
- * HOLT_ENOTFOUND: the first is not there; HOLT_ECORRUPT, HOLT_EIO; HOLT_ECANCELED: the store was closed. */
-typedef void (*holt_store_read_cb)(void *arg, int status, const struct holt_raft_entry *entries,
-                                   uint32_t count);
-/* Read from `first` to at most `last`, at least one entry and as many as `max_bytes` and one segment hold.
- * The callback runs exactly once, on a later turn. */
-void holt_store_read(struct holt_store *store, uint64_t first, uint64_t last, size_t max_bytes,
-                     holt_store_read_cb cb, void *arg);
 
 #endif /* HOLT_STORE_STORE_H */

@@ -268,7 +268,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   struct holt_reader in = holt_reader(holt_buf(data, size));
   begin_with(holt_read_u8(&in));
   while (!is_over && !in.failed && holt_reader_left(&in) > 0) do_one(&in);
-  (void)holt_raft_hash(raft);
   holt_raft_free(raft);
   return 0;
 }

@@ -392,12 +392,12 @@ static void test_sockets_are_found_wherever_a_node_was_started(void **state) {
   snprintf(folder, sizeof folder, "%s/holt", f->folder);
   snprintf(dead, sizeof dead, "%s/dead.sock", folder);
   assert_int_equal(0, link(path, dead));
-  holt_control_find("web", on_found, &found);
-  holt_control_find("we", on_found, &found);
+  holt_control_find_in(NULL, "web", on_found, &found);
+  holt_control_find_in(NULL, "we", on_found, &found);
   assert_int_equal(4, found.len);
   unsetenv("XDG_RUNTIME_DIR"); /* as cron does */
-  holt_control_find("web", on_found, &found);
-  holt_control_find("dead", on_found, &found);
+  holt_control_find_in(NULL, "web", on_found, &found);
+  holt_control_find_in(NULL, "dead", on_found, &found);
   assert_int_equal(13, found.len);
   assert_memory_equal("web|web|dead|", found.data, found.len);
   holt_writer_free(&found);
@@ -408,7 +408,7 @@ static void test_sockets_are_found_wherever_a_node_was_started(void **state) {
 
 static int count_found(const char *name) {
   struct holt_writer found = {0};
-  holt_control_find(name, on_found, &found);
+  holt_control_find_in(NULL, name, on_found, &found);
   size_t count = found.len / (strlen(name) + 1);
   holt_writer_free(&found);
   return (int)count;

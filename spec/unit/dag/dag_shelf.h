@@ -70,7 +70,7 @@ static inline enum holt_dag_outcome give(struct shelf *s, const struct holt_dag_
 static inline void assert_refused(struct shelf *s, const struct holt_dag_run *run,
                                   enum holt_dag_reason reason) {
   assert_int_equal(give(s, run, 1), HOLT_DAG_REFUSED);
-  assert_string_equal(holt_dag_reason_word(s->last.reason), holt_dag_reason_word(reason));
+  assert_string_equal(holt_dag_reason_text(s->last.reason), holt_dag_reason_text(reason));
   assert_int_equal(s->last.admitted_count, 0);
 }
 

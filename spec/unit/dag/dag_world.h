@@ -216,7 +216,8 @@ static inline void post_and_clear(struct world *w, struct holder *h, uint32_t to
 
 static inline void send_all_tips(struct world *w, struct holder *h, uint32_t to) {
   struct holt_writer out = {0};
-  for (uint32_t chain = 0; holt_dag_have_all(h->dag, &chain, &out);) post_and_clear(w, h, to, &out);
+  for (uint32_t chain = 0; holt_dag_have_shown(h->dag, NULL, true, &chain, &out);)
+    post_and_clear(w, h, to, &out);
   holt_writer_free(&out);
 }
 

@@ -8,7 +8,7 @@
 static bool tell_all(struct shelf *from, struct holt_dag_link *link) {
   struct holt_writer w = {0};
   bool is_begun = false;
-  for (uint32_t chain = 0; holt_dag_have_all(dag_of(from), &chain, &w); w.len = 0) {
+  for (uint32_t chain = 0; holt_dag_have_shown(dag_of(from), NULL, true, &chain, &w); w.len = 0) {
     struct holt_dag_message m;
     assert_false(is_begun);
     assert_int_equal(holt_dag_message_decode(holt_buf(w.data, w.len), &m), 0);
@@ -264,7 +264,7 @@ static void thousands_of_authors_are_told_in_pieces(void **state) {
     if (i % 2) holt_dag_offer(y, &run, 1, &result);
   }
   struct holt_dag_link *link = holt_dag_link_new(x, 1);
-  for (uint32_t chain = 0; holt_dag_have_all(y, &chain, &w); w.len = 0) {
+  for (uint32_t chain = 0; holt_dag_have_shown(y, NULL, true, &chain, &w); w.len = 0) {
     assert_false(is_begun);
     assert_int_equal(holt_dag_message_decode(holt_buf(w.data, w.len), &m), 0);
     assert_true(m.count <= HOLT_DAG_HAVE_MAX);

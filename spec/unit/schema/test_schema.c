@@ -79,7 +79,6 @@ static void test_arena_gives_room_of_any_size(void **state) {
     assert_int_equal((uintptr_t)room % _Alignof(max_align_t), 0);
     memset(room, 1, size);
   }
-  assert_string_equal(holt_arena_text(&arena, "abcdef", 3), "abc");
   holt_arena_free(&arena);
 }
 

@@ -1,4 +1,4 @@
-/* The stores a member has: on disk, on the real machine and on simulated hosts, and in memory. */
+/* A member's store, on the real machine and on simulated hosts. */
 /* Tags: tsan */
 #include <unistd.h>
 
@@ -18,10 +18,6 @@ struct member {
   uint64_t failed_from;
   int failed_with;
   unsigned calls, closed;
-  unsigned reads, read_count;
-  int read_status;
-  uint64_t read_first;
-  uint8_t read_byte;
 };
 
 static void on_saved(void *arg, uint64_t seq, int status) {
@@ -104,24 +100,6 @@ static void wait_told(struct member *m, uint64_t seq) {
   assert_int_equal(m->told, seq);
 }
 
-static void on_read(void *arg, int status, const struct holt_raft_entry *entries, uint32_t count) {
-  struct member *m = arg;
-  m->reads++;
-  m->read_status = status;
-  m->read_count = count;
-  if (status != 0) return;
-  m->read_first = entries[0].index;
-  m->read_byte = entries[count - 1].data[99];
-}
-
-static void read_back(struct member *m, uint64_t first, uint64_t last, size_t max_bytes) {
-  m->reads = 0;
-  holt_store_read(m->store, first, last, max_bytes, on_read, m);
-  assert_int_equal(m->reads, 0);
-  for (int i = 0; i < 10000 && m->reads == 0; i++) turn(m);
-  assert_int_equal(m->reads, 1);
-}
-
 /* --- The same on both machines -------------------------------------------------------------------- */
 
 static void what_was_told_durable_is_there_after_a_restart(struct member *m) {
@@ -145,22 +123,6 @@ static void what_was_told_durable_is_there_after_a_restart(struct member *m) {
   holt_wal_restored_free(&restored);
 }
 
-static void entries_are_read_back_in_pieces(struct member *m) {
-  for (uint64_t i = 1; i <= 60; i++) assert_int_equal(write_entry(m, i), 0);
-  wait_told(m, 60);
-  read_back(m, 1, 60, 1000);
-  assert_int_equal(m->read_status, 0);
-  assert_int_equal(m->read_first, 1);
-  assert_true(m->read_count >= 2 && m->read_count < 10);
-  assert_int_equal(m->read_byte, m->read_count);
-  read_back(m, 60, 1000, 1);
-  assert_int_equal(m->read_status, 0);
-  assert_int_equal(m->read_count, 1); /* one at least */
-  assert_int_equal(m->read_byte, 60);
-  read_back(m, 61, 70, 1000);
-  assert_int_equal(m->read_status, HOLT_ENOTFOUND);
-}
-
 static void closing_in_the_midst_of_things_ends_each_of_them_once(struct member *m) {
   for (uint64_t i = 1; i <= 10; i++) assert_int_equal(write_entry(m, i), 0);
   wait_told(m, 10);
@@ -168,11 +130,7 @@ static void closing_in_the_midst_of_things_ends_each_of_them_once(struct member 
   holt_env_turn(m->env, false); /* it is under way */
   unsigned calls = m->calls;
   uint64_t told = m->told;
-  m->reads = 0;
-  holt_store_read(m->store, 1, 5, 1000, on_read, m);
-  holt_store_read(m->store, 500, 505, 1000, on_read, m);
   close_store(m);
-  assert_int_equal(m->reads, 2);
   assert_int_equal(m->calls, calls); /* nobody is told any more */
   open_store(m);
   assert_true(holt_store_state(m->store)->last >= told);
@@ -228,7 +186,6 @@ static void a_folder_in_use_is_refused_in_words(struct member *m) {
   }
 
 ON_BOTH(what_was_told_durable_is_there_after_a_restart)
-ON_BOTH(entries_are_read_back_in_pieces)
 ON_BOTH(closing_in_the_midst_of_things_ends_each_of_them_once)
 ON_BOTH(how_far_it_is_committed_is_known_after_a_restart)
 ON_BOTH(a_folder_in_use_is_refused_in_words)
@@ -400,42 +357,12 @@ static void whatever_a_host_dies_of_its_store_comes_back_and_a_seed_gives_one_ru
   assert_true(deaths > 1500);
 }
 
-/* --- In memory ------------------------------------------------------------------------------------ */
-
-static void a_store_in_memory_answers_on_a_later_turn_and_keeps_nothing(void **state) {
-  (void)state;
-  struct member m;
-  struct holt_err err = {0};
-  struct holt_wal_restored restored;
-  begin_sim(&m, 5);
-  close_store(&m);
-  struct holt_store_options options = {.saved = on_saved, .arg = &m};
-  assert_int_equal(holt_store_open_memory(m.env, &options, &m.store, &err), HOLT_EINVAL);
-  options.cluster = 7;
-  options.self = 3;
-  assert_int_equal(holt_store_open_memory(m.env, &options, &m.store, &err), 0);
-  assert_int_equal(holt_store_restore(m.store, &restored, &err), 0);
-  assert_int_equal(restored.restore.count, 0);
-  for (uint64_t i = 1; i <= 5; i++) assert_int_equal(write_entry(&m, i), 0);
-  assert_int_equal(write_entry(&m, 9), HOLT_EINVAL);
-  assert_int_equal(m.calls, 0);
-  assert_int_equal(holt_store_state(m.store)->last, 0);
-  holt_sim_run(m.sim, 1);
-  assert_int_equal(m.calls, 1);
-  assert_int_equal(m.told, 5);
-  assert_int_equal(holt_store_state(m.store)->last, 5);
-  read_back(&m, 1, 5, 1000);
-  assert_int_equal(m.read_status, HOLT_ENOTFOUND);
-  end(&m);
-}
-
 #define T(name)    cmocka_unit_test(name)
 #define BOTH(name) cmocka_unit_test(name##_on_the_real_machine), cmocka_unit_test(name##_on_a_simulated_one)
 
 int main(void) {
   const struct CMUnitTest tests[] = {
       BOTH(what_was_told_durable_is_there_after_a_restart),
-      BOTH(entries_are_read_back_in_pieces),
       BOTH(closing_in_the_midst_of_things_ends_each_of_them_once),
       BOTH(how_far_it_is_committed_is_known_after_a_restart),
       BOTH(a_folder_in_use_is_refused_in_words),
@@ -446,7 +373,6 @@ int main(void) {
       T(a_disk_that_fails_is_told_once_and_never_written_again),
       T(a_probe_tells_nothing_but_a_failed_disk),
       T(whatever_a_host_dies_of_its_store_comes_back_and_a_seed_gives_one_run),
-      T(a_store_in_memory_answers_on_a_later_turn_and_keeps_nothing),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
