@@ -466,7 +466,6 @@ void holt_sim_disk_fade(struct holt_sim_disk *disk, uint64_t ops) {
 }
 
 void holt_sim_disk_crash(struct holt_sim_disk *disk, struct holt_rand *rand, enum holt_sim_loss loss) {
-  disk->stats.crashes++;
   disk->dead_from = 0;
   if (loss == HOLT_SIM_LOSS_NONE) return;
   if (loss == HOLT_SIM_LOSS_PREFIX) lose_to_prefix(disk, rand);

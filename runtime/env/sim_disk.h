@@ -81,7 +81,7 @@ int holt_sim_disk_lose(struct holt_sim_disk *disk, const char *name);
 /* --- Questions ------------------------------------------------------------------------------------ */
 
 struct holt_sim_disk_stats {
-  uint64_t ops, syncs, crashes;
+  uint64_t ops, syncs;
 };
 
 struct holt_sim_disk_stats holt_sim_disk_stats(const struct holt_sim_disk *disk);

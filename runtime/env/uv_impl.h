@@ -31,7 +31,6 @@ struct holt_uv_signal {
   uv_signal_t handle;
   void (*cb)(void *arg, int signal_number);
   void *arg;
-  bool is_open;
 };
 
 struct holt_uv {

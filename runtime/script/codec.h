@@ -55,6 +55,10 @@ void holt_json_mark_kept_map(lua_State *L);
 
 /* --- Within this folder --------------------------------------------------------------------------- */
 
+/* Push the registry's table at `key`, whose keys are weak. It is made if it is missing. Needs 3 free slots.
+ */
+void holt__push_weak_table(lua_State *L, const void *key);
+
 /* Where a value lies, from the outside in; built on the C stack while walking. */
 struct holt_codec_path {
   const struct holt_codec_path *outer;

@@ -26,16 +26,7 @@ static bool find_unknown_fields(lua_State *L, int at, struct holt_value *out) {
 
 /* Keep `fields` for the table on top of the stack. */
 static void keep_unknown_fields(lua_State *L, const struct holt_value *fields) {
-  if (lua_rawgetp(L, LUA_REGISTRYINDEX, &unknown_fields_key) != LUA_TTABLE) {
-    lua_pop(L, 1);
-    lua_newtable(L);
-    lua_newtable(L);
-    lua_pushliteral(L, "k");
-    lua_setfield(L, -2, "__mode");
-    lua_setmetatable(L, -2);
-    lua_pushvalue(L, -1);
-    lua_rawsetp(L, LUA_REGISTRYINDEX, &unknown_fields_key);
-  }
+  holt__push_weak_table(L, &unknown_fields_key);
   lua_pushvalue(L, -2);
   holt_value_push(L, fields);
   lua_rawset(L, -3);

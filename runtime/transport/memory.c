@@ -196,12 +196,6 @@ static struct holt_transport_handle *memory_dial(struct holt_transport *transpor
   return &d->handle;
 }
 
-static bool always_safe(const struct holt_transport *transport, const char *address) {
-  (void)transport;
-  (void)address;
-  return true;
-}
-
 static void memory_free(struct holt_transport *transport) {
   free(transport);
 }
@@ -209,7 +203,7 @@ static void memory_free(struct holt_transport *transport) {
 static const struct holt_transport_ops memory_ops = {.name = "memory",
                                                      .listen = memory_listen,
                                                      .dial = memory_dial,
-                                                     .is_safe = always_safe,
+                                                     .is_safe = holt_transport_always_safe,
                                                      .free = memory_free};
 
 struct holt_transport *holt_transport_memory(struct holt_env *env) {

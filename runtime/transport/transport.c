@@ -19,3 +19,9 @@ struct holt_transport *holt_transport_by_name(struct holt_env *env, const char *
 void holt_transport_free(struct holt_transport *transport) {
   if (transport != NULL) transport->ops->free(transport);
 }
+
+bool holt_transport_always_safe(const struct holt_transport *transport, const char *address) {
+  (void)transport;
+  (void)address;
+  return true;
+}

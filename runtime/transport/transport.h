@@ -29,6 +29,8 @@ struct holt_transport_ops {
   bool (*is_safe)(const struct holt_transport *transport, const char *address);
   void (*free)(struct holt_transport *transport);
 };
+/* The `is_safe` of a transport that is safe at every address. */
+bool holt_transport_always_safe(const struct holt_transport *transport, const char *address);
 
 struct holt_transport {
   const struct holt_transport_ops *ops;

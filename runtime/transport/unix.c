@@ -27,16 +27,10 @@ static struct holt_transport_handle *unix_dial(struct holt_transport *transport,
   return holt__socket_dial(transport, full_address(address, full), cb, arg);
 }
 
-static bool always_safe(const struct holt_transport *transport, const char *address) {
-  (void)transport;
-  (void)address;
-  return true;
-}
-
 static const struct holt_transport_ops unix_ops = {.name = "unix",
                                                    .listen = unix_listen,
                                                    .dial = unix_dial,
-                                                   .is_safe = always_safe,
+                                                   .is_safe = holt_transport_always_safe,
                                                    .free = holt__socket_free};
 
 struct holt_transport *holt_transport_unix(struct holt_env *env) {

@@ -222,16 +222,11 @@ end
 
 -- One peer a link: two nodes that dial each other have a peer for each end of it.
 local function links_of(status)
-  local dialled, list = {}, {}
+  local dialled = {}
   for _, peer in ipairs(status.peers or {}) do
     dialled[peer.name or ""] = dialled[peer.name or ""] or peer.address ~= ""
   end
-  for _, peer in ipairs(status.peers or {}) do
-    if peer.address ~= "" or not dialled[peer.name or ""] then
-      list[#list + 1] = peer
-    end
-  end
-  return list
+  return lists.filter(status.peers or {}, function(peer) return peer.address ~= "" or not dialled[peer.name or ""] end)
 end
 
 -- A client without a link tries the addresses of all members, so the name of its last member does not fit the address.

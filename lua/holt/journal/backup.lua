@@ -144,13 +144,8 @@ end
 ---@param lacking holt.LackingEntry[]
 ---@return holt.LackingEntry[] absent Those that have not come in time.
 local function catch_up(lacking)
-  local absent, deadline = {}, core.now() + M.catch_up_timeout
-  for _, entry in ipairs(lacking) do
-    if not await(entry.log, entry.author, entry.sequence, deadline) then
-      table.insert(absent, entry)
-    end
-  end
-  return absent
+  local deadline = core.now() + M.catch_up_timeout
+  return lists.filter(lacking, function(entry) return not await(entry.log, entry.author, entry.sequence, deadline) end)
 end
 
 ---@param entries holt.LackingEntry[]

@@ -12,7 +12,7 @@ static uint64_t field_ms(lua_State *L, const char *name, uint64_t otherwise) {
   return value;
 }
 
-static uint64_t field_integer(lua_State *L, const char *name, uint64_t otherwise) {
+uint64_t holt__option_integer(lua_State *L, const char *name, uint64_t otherwise) {
   uint64_t value = otherwise;
   if (lua_getfield(L, 1, name) != LUA_TNIL) value = (uint64_t)luaL_checkinteger(L, -1);
   lua_pop(L, 1);
@@ -32,25 +32,25 @@ static void read_options(lua_State *L, struct holt_node_config *config) {
   link->backoff_min_ms = field_ms(L, "backoff_min", link->backoff_min_ms);
   link->backoff_max_ms = field_ms(L, "backoff_max", link->backoff_max_ms);
   config->drain_timeout_ms = field_ms(L, "drain_timeout", config->drain_timeout_ms);
-  link->buffer_max = (uint32_t)field_integer(L, "buffer_max", link->buffer_max);
-  link->buffer_bytes = field_integer(L, "buffer_bytes", link->buffer_bytes);
-  link->window_bytes = field_integer(L, "window_bytes", link->window_bytes);
-  link->frame_max = (uint32_t)field_integer(L, "frame_max", link->frame_max);
-  link->max_peers = (uint32_t)field_integer(L, "max_peers", link->max_peers);
-  link->max_away = (uint32_t)field_integer(L, "max_away", link->max_away);
-  link->max_clients = (uint32_t)field_integer(L, "max_clients", link->max_clients);
-  link->max_connections = (uint32_t)field_integer(L, "max_connections", link->max_connections);
-  link->max_handshakes = (uint32_t)field_integer(L, "max_handshakes", link->max_handshakes);
+  link->buffer_max = (uint32_t)holt__option_integer(L, "buffer_max", link->buffer_max);
+  link->buffer_bytes = holt__option_integer(L, "buffer_bytes", link->buffer_bytes);
+  link->window_bytes = holt__option_integer(L, "window_bytes", link->window_bytes);
+  link->frame_max = (uint32_t)holt__option_integer(L, "frame_max", link->frame_max);
+  link->max_peers = (uint32_t)holt__option_integer(L, "max_peers", link->max_peers);
+  link->max_away = (uint32_t)holt__option_integer(L, "max_away", link->max_away);
+  link->max_clients = (uint32_t)holt__option_integer(L, "max_clients", link->max_clients);
+  link->max_connections = (uint32_t)holt__option_integer(L, "max_connections", link->max_connections);
+  link->max_handshakes = (uint32_t)holt__option_integer(L, "max_handshakes", link->max_handshakes);
   link->max_connections_per_host =
-      (uint32_t)field_integer(L, "max_connections_per_host", link->max_connections_per_host);
+      (uint32_t)holt__option_integer(L, "max_connections_per_host", link->max_connections_per_host);
   link->max_handshakes_per_host =
-      (uint32_t)field_integer(L, "max_handshakes_per_host", link->max_handshakes_per_host);
-  link->handshake_rate = (uint32_t)field_integer(L, "handshake_rate", link->handshake_rate);
-  link->flood_rate = (uint32_t)field_integer(L, "flood_rate", link->flood_rate);
+      (uint32_t)holt__option_integer(L, "max_handshakes_per_host", link->max_handshakes_per_host);
+  link->handshake_rate = (uint32_t)holt__option_integer(L, "handshake_rate", link->handshake_rate);
+  link->flood_rate = (uint32_t)holt__option_integer(L, "flood_rate", link->flood_rate);
   link->handshake_rate_per_host =
-      (uint32_t)field_integer(L, "handshake_rate_per_host", link->handshake_rate_per_host);
+      (uint32_t)holt__option_integer(L, "handshake_rate_per_host", link->handshake_rate_per_host);
   link->handshake_timeout_ms = field_ms(L, "handshake_timeout", link->handshake_timeout_ms);
-  link->max_link_memory = field_integer(L, "max_link_memory", link->max_link_memory);
+  link->max_link_memory = holt__option_integer(L, "max_link_memory", link->max_link_memory);
   lua_getfield(L, 1, "insecure");
   config->insecure = lua_toboolean(L, -1);
   lua_pop(L, 1);

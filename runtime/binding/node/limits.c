@@ -16,22 +16,15 @@
 
 /* --- Options ------------------------------------------------------------------------------------------- */
 
-static uint64_t option(lua_State *L, const char *name, uint64_t otherwise) {
-  uint64_t value = otherwise;
-  if (lua_getfield(L, 1, name) != LUA_TNIL) value = (uint64_t)luaL_checkinteger(L, -1);
-  lua_pop(L, 1);
-  return value;
-}
-
 void holt__limits_read(lua_State *L, struct lua_node *node) {
   struct holt_calls_limits *limits = holt_calls_limits(holt_node_calls(node->node));
-  limits->calls.max = option(L, "max_calls", limits->calls.max);
-  limits->requests.max = option(L, "max_requests", limits->requests.max);
+  limits->calls.max = holt__option_integer(L, "max_calls", limits->calls.max);
+  limits->requests.max = holt__option_integer(L, "max_requests", limits->requests.max);
   struct holt_dispatch_limits *events = holt_dispatcher_limits(node->dispatcher);
-  events->subscriptions.max = option(L, "max_subscriptions", SUBSCRIPTIONS_MAX);
-  holt__services_limit(node)->max = option(L, "max_services", SERVICES_MAX);
-  events->handlers.max = option(L, "max_tasks", HOLT_TASKS_MAX);
-  holt__objects_limit(node)->max = option(L, "max_objects", OBJECTS_MAX);
+  events->subscriptions.max = holt__option_integer(L, "max_subscriptions", SUBSCRIPTIONS_MAX);
+  holt__services_limit(node)->max = holt__option_integer(L, "max_services", SERVICES_MAX);
+  events->handlers.max = holt__option_integer(L, "max_tasks", HOLT_TASKS_MAX);
+  holt__objects_limit(node)->max = holt__option_integer(L, "max_objects", OBJECTS_MAX);
 }
 
 /* limit_tasks(most | nil): of the whole script; nil: the default */

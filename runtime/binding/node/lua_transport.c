@@ -410,16 +410,10 @@ static void transport_free(struct holt_transport *transport) {
 }
 
 /* Whom a transport of the user's own lets in is the user's affair. */
-static bool always_safe(const struct holt_transport *transport, const char *address) {
-  (void)transport;
-  (void)address;
-  return true;
-}
-
 static const struct holt_transport_ops transport_ops = {.name = "lua",
                                                         .listen = transport_listen,
                                                         .dial = transport_dial,
-                                                        .is_safe = always_safe,
+                                                        .is_safe = holt_transport_always_safe,
                                                         .free = transport_free};
 
 /* transport_new(dial, listen?) -> transport. The functions are the driver's; that for URLs does not listen.

@@ -8,6 +8,7 @@ local places = require("holt.api.places")
 local show = require("holt.util.show")
 local store = require("holt.workflow.store")
 local syntax = require("holt.http.syntax")
+local tables = require("holt.util.tables")
 local texts = require("holt.monitor.pages.texts")
 
 local M = {}
@@ -73,9 +74,7 @@ local function action(words, operation, target)
   local _, path = places.of(api.by_name[operation])
   local new = { object = show.utf8(target.object), body = {} } ---@type table<string, any>
   new.path = path:gsub("{name}", { ["{name}"] = syntax.escape(target.name) })
-  for key, value in pairs(WORDS[words]) do
-    new[key] = value
-  end
+  tables.assign(new, WORDS[words])
   for field, value in pairs(target.fields) do
     new.body[field] = type(value) == "string" and show.utf8(value) or value
     new.body[field .. "_exact"] = jsonable.exact(value)

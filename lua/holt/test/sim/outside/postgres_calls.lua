@@ -4,6 +4,7 @@
 local core = require("holt.core")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
+local tables = require("holt.util.tables")
 local waiting = require("holt.test.waiting")
 
 local M = {}
@@ -215,9 +216,7 @@ function M.for_spec(add)
     elseif options ~= nil and type(options) ~= "table" then
       waiting.fail("outbox:%s takes a table of options, got %s", kind, type(options))
     end
-    for name, option in pairs(options or {}) do
-      given[name] = option
-    end
+    tables.assign(given, options)
     if value ~= nil then
       local name = assert(lists.find_by(FUNCTIONS[kind], "type", "json")).name
       given[name] = json.encode(value) or waiting.fail("outbox:%s: the %s has no JSON form", kind, name)
