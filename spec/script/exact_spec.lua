@@ -1,6 +1,7 @@
 local core = require("holt.core")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local parcel = require("holt.test.sim.parcel")
 
 local SCALARS = { true, false, json.null, 0, -1, (1 << 53) - 1, 1 << 53, -(1 << 53) - 1, math.maxinteger, math.mininteger, 0.1, 1 / 3, 9.0,
   0.0, -0.0, 1e300, 5e-324, 0 / 0, math.huge, -math.huge, "", "a", "é😀", "\0", "\0n1", "\255", "\xED\xA0\x80", "$bytes", "\\xff" }
@@ -99,6 +100,32 @@ describe("the exact form of a value", function()
     local value = { 1.0 }
     value[2] = value
     assert.equal("table", jsonable.exact(value)[2]["$type"])
+  end)
+
+  it("ends for tables that all hold each other, like the plain form and a result in a simulation", function()
+    local all = {}
+    for i = 1, 30 do
+      all[i] = { number = i + 0.0 }
+    end
+    for _, one in ipairs(all) do
+      table.move(all, 1, #all, 1, one)
+    end
+    local plain = jsonable.value(all)
+    assert.same({ 30, 1 }, { #plain, plain[1].number })
+    assert.same({ ["$type"] = "table", text = "a table that holds itself" }, plain[1]["1"])
+    assert.same({ ["$type"] = "table", text = "a table repeated too often" }, plain[30])
+    assert.same(plain[30], jsonable.exact(all)[30])
+    assert.equal("table", select(2, core.msgpack_decode(parcel.to_spec(all)))[30])
+  end)
+
+  it("has every copy of a shared table, like the plain form, also beside a cycle", function()
+    local shared, rows = { list = {} }, {}
+    for i = 1, 400 do
+      shared.list[i], rows[i + 1] = i, { shared }
+    end
+    rows[1], rows[402] = rows, 1.0
+    assert.same({ shared }, jsonable.value(rows)[401])
+    assert.same({ shared }, jsonable.exact(rows)[401])
   end)
 
   it("is refused when it is malformed", function()

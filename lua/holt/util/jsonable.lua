@@ -15,6 +15,7 @@ local errors = require("holt.errors")
 local json = require("holt.json")
 local reader = require("holt.util.json_reader")
 local show = require("holt.util.show")
+local walks = require("holt.util.walk")
 
 local M = {}
 
@@ -33,6 +34,10 @@ local function strange(value)
   return { ["$type"] = math.type(value) or type(value), text = show.utf8(text_of(value)) }
 end
 
+local function left_out(reason)
+  return { ["$type"] = "table", text = reason }
+end
+
 -- The length of a table whose keys are 1 to n, whatever its metamethods say; nil for any other table.
 local function list_length(value)
   local count = 0
@@ -47,34 +52,34 @@ end
 
 local convert
 
-local function convert_table(value, depth, seen)
-  if seen[value] or depth > DEPTH_MAX then
-    return { ["$type"] = "table", text = seen[value] and "a table that holds itself" or "a table nested too deep" }
+local function convert_table(value, depth, walk)
+  local reason = walks.enter(walk, value, depth > DEPTH_MAX)
+  if reason then
+    return left_out(reason)
   end
-  seen[value] = true
   local result, count = {}, list_length(value)
   if count and count > 0 then
     for i = 1, count do
-      result[i] = convert(rawget(value, i), depth + 1, seen)
+      result[i] = convert(rawget(value, i), depth + 1, walk)
     end
   elseif count == 0 and core.json_is_exact(value) then -- The encoder would follow a __pairs.
     result = value -- an empty array or object stays what it was
   else
     for key, item in next, value do
       local name = show.utf8(type(key) == "string" and key or text_of(key))
-      result[name] = convert(item, depth + 1, seen)
+      result[name] = convert(item, depth + 1, walk)
     end
   end
-  seen[value] = nil
+  walks.leave(walk, value)
   return result
 end
 
-function convert(value, depth, seen)
+function convert(value, depth, walk)
   local kind = type(value)
   if kind == "nil" or value == json.null then
     return json.null
   elseif kind == "table" then
-    return convert_table(value, depth, seen)
+    return convert_table(value, depth, walk)
   elseif kind == "boolean" or (kind == "number" and value == value and value ~= math.huge and value ~= -math.huge) then
     return value
   elseif kind == "string" and utf8.len(value) then
@@ -92,14 +97,14 @@ end
 ---@param value any
 ---@return any
 function M.value(value)
-  return convert(value, 1, {})
+  return convert(value, 1, walks.new())
 end
 
 ---Like `value`, without the tables below a depth that every reader of JSON takes.
 ---@param value any
 ---@return any
 function M.shallow(value)
-  return convert(value, DEPTH_MAX - SHALLOW_DEPTH + 1, {})
+  return convert(value, DEPTH_MAX - SHALLOW_DEPTH + 1, walks.new())
 end
 
 ---Several values as a list.
@@ -182,12 +187,15 @@ local function by_text(a, b)
   return (json.encode(a[1]) or "") < (json.encode(b[1]) or "")
 end
 
-local function exact_table(value, depth, seen)
+local function exact_table(value, depth, walk)
+  local reason = walks.enter(walk, value, depth > DEPTH_MAX)
+  if reason then
+    return left_out(reason), false
+  end
   local is_list = list_length(value) ~= nil and not core.is_kept_map(value)
   local forms, is_lossy, needs_pairs = {}, false, false
-  seen[value] = true
   for key, item in next, value do
-    local form, is_item_lossy = exact(item, depth + 1, seen)
+    local form, is_item_lossy = exact(item, depth + 1, walk)
     local is_odd_key = not is_list and not (type(key) == "string" and utf8.len(key))
     forms[key], is_lossy = form, is_lossy or is_item_lossy or is_odd_key
     needs_pairs = needs_pairs or is_odd_key or not is_list and key:sub(1, 1) == "$"
@@ -195,32 +203,32 @@ local function exact_table(value, depth, seen)
   if needs_pairs then
     local list = {}
     for key, form in pairs(forms) do
-      list[#list + 1] = { (exact(key, depth + 1, seen)), form }
+      list[#list + 1] = { (exact(key, depth + 1, walk)), form }
     end
     table.sort(list, list_length(value) and by_number or by_text)
     forms = { ["$pairs"] = list }
   end
-  seen[value] = nil
+  walks.leave(walk, value)
   return forms, is_lossy
 end
 
-function exact(value, depth, seen)
+function exact(value, depth, walk)
   local kind = type(value)
   if kind == "number" then
     return exact_number(value)
   elseif kind == "string" and not utf8.len(value) then
     return { ["$bytes"] = core.to_base64(value) }, true
-  elseif kind == "table" and next(value) ~= nil and not seen[value] and depth <= DEPTH_MAX then
-    return exact_table(value, depth, seen)
+  elseif kind == "table" and next(value) ~= nil then
+    return exact_table(value, depth, walk)
   end
-  return convert(value, depth, seen), false
+  return convert(value, depth, walk), false
 end
 
 ---The exact form of a value. What no node can store or send, such as a function, keeps its plain form.
 ---@param value any
 ---@return any form nil: the plain form is exact.
 function M.exact(value)
-  local form, is_lossy = exact(value, 1, {})
+  local form, is_lossy = exact(value, 1, walks.new())
   return is_lossy and form or nil
 end
 
@@ -231,7 +239,7 @@ function M.pack(...)
   local boxes, is_lossy = table.pack(...), false
   for i = 1, boxes.n do
     local value = boxes[i]
-    local form, is_changed = exact(value, 1, {})
+    local form, is_changed = exact(value, 1, walks.new())
     is_lossy = is_lossy or is_changed
     boxes[i] = { is_nil = value == nil or value == json.null, form = form }
   end

@@ -3,6 +3,7 @@
 -- On the way back, what is not data becomes text.
 -- @module holt.test.sim.parcel
 local core = require("holt.core")
+local walks = require("holt.util.walk")
 
 local M = {}
 
@@ -61,25 +62,27 @@ function to_node(value, name, depth)
   return copy
 end
 
-local function to_spec(value, open)
+local function to_spec(value, walk)
   if DATA[type(value)] or value == core.null then
     return value
   end
   local class = getmetatable(value)
-  open = open or {}
-  if type(value) ~= "table" or open[value] then
+  if type(value) ~= "table" then
     return type(value)
   elseif class ~= ERROR and type(class) == "table" and class.__tostring then
     return tostring(value)
   end
+  walk = walk or walks.new()
+  if walks.enter(walk, value) then
+    return "table"
+  end
   local copy = { [TAG] = class == ERROR and "error" or nil }
-  open[value] = true
   for key, item in next, value do
     if DATA[type(key)] then
-      copy[key] = to_spec(item, open)
+      copy[key] = to_spec(item, walk)
     end
   end
-  open[value] = nil
+  walks.leave(walk, value)
   return copy
 end
 
