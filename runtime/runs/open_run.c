@@ -36,6 +36,13 @@ bool holt_open_run_write(const struct holt_object *map, struct holt_buf id, stru
   return true;
 }
 
+bool holt_open_run_read(struct holt_reader *in, struct holt_run_entry *out) {
+  out->key = holt_read_sized(in);
+  out->value = holt_read_sized(in);
+  out->revision = holt_read_u64(in);
+  return !in->failed;
+}
+
 /* jobs/work.c describes the bytes of a leased job. */
 bool holt_leased_run_find(struct holt_collections *c, const char *queue, const struct holt_result *result,
                           struct holt_leased_run *out) {

@@ -12,6 +12,14 @@ enum { HOLT_OPEN_RUN_MAX = 16 << 10 }; /* bytes; the worker reads a larger run i
  * (may be NULL) has no such run. */
 bool holt_open_run_write(const struct holt_object *map, struct holt_buf id, struct holt_writer *out);
 
+struct holt_run_entry {
+  struct holt_buf key, value; /* Both are borrowed from the reader's bytes. */
+  uint64_t revision;
+};
+
+/* Read the next entry. False: it is cut short. */
+bool holt_open_run_read(struct holt_reader *in, struct holt_run_entry *out);
+
 struct holt_leased_run {
   const struct holt_object *map; /* Borrowed until the state changes. */
   struct holt_buf id;            /* Borrowed from the result. */

@@ -9,6 +9,7 @@
 #include "clients/client_impl.h"
 #include "env/sim.h"
 #include "node/node.h"
+#include "runs/open_run.h"
 #include "server/server_impl.h"
 
 enum {
@@ -113,6 +114,19 @@ static void deliver(struct holt_clients_end *end, struct holt_link *link, struct
   end->message(end, link, &frame);
 }
 
+/* Read the runs with odd fences as their workers would. The client must free the others. */
+static void take_runs(struct holt_client *client) {
+  for (uint64_t fence = 1; fence < UINT8_MAX - SMALL_U64; fence += 2) {
+    struct holt_item *sent = holt_client_take_run(client, fence);
+    if (sent == NULL) continue;
+    struct holt_reader in = holt_reader(holt_item_value(sent));
+    for (struct holt_run_entry entry; holt_open_run_read(&in, &entry);)
+      HOLT_ASSERT(entry.key.len + entry.value.len < sent->value_len);
+    holt_item_drop(sent);
+  }
+  HOLT_ASSERT((client->leased_runs.count == 0) == (client->leased_run_bytes == 0));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   if (size == 0) return 0;
@@ -137,6 +151,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   }
   deliver(end, link, data[0] & IS_RAW ? holt_read_rest(&in) : holt_buf(batch.out.data, batch.out.len));
   holt_channel_free(&batch);
+  take_runs(client);
   holt_sim_run(room, 300);
 
   holt_node_free(start_writer(room, "c1"));

@@ -65,6 +65,34 @@ describe("a client that works on runs and waits for them", function()
     end)
   end)
 
+  it("notices a signal or a cancel that comes after the entries were sent", function()
+    local script = [[
+      local core = require "holt.core"
+      local run_entries = core.run_entries
+      in_gap, steps = {}, {}
+      function core.run_entries(box, id, fence)
+        local act = in_gap[id]
+        in_gap[id] = nil
+        assert(not act or act())
+        return assert(run_entries(box, id, fence))
+      end
+      flow = node:workflow("flow", function(w, id)
+        w:step("first", function() end)
+        w:step("second", function() steps[#steps + 1] = id end)
+        return (select(2, w:wait("go")))
+      end)]]
+    flows.at_client(script, function(s, at)
+      assert.same({ true, 7 }, s:eval(at, [[
+        function in_gap.a() return flow:signal("a", "go", 7) end
+        assert(flow:start("a", "a"))
+        return { flow:result("a", { wait = 30 }) }]]))
+      assert.same({ false, "canceled", { "a" } }, s:eval(at, [[
+        function in_gap.b() return flow:cancel("b") end
+        assert(flow:start("b", "b"))
+        return { flow:result("b", { wait = 30 }), flow:get("b").state, steps }]]))
+    end)
+  end)
+
   it("goes on after more leases than it keeps runs for, which no worker has taken", function()
     flows.at_client("flow = node:workflow('flow')", function(s, at)
       assert.same({ false, true }, s:eval(at, [[

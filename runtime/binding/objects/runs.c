@@ -135,15 +135,14 @@ static int l_run_entries(lua_State *L) {
   struct holt_reader in = holt_reader(holt_buf(lua_pushlstring(L, (const char *)out->data, len), len));
   lua_createtable(L, 1, 0);
   for (lua_Integer i = 1; holt_reader_left(&in) > 0; i++) {
-    struct holt_buf key = holt_read_sized(&in), value = holt_read_sized(&in);
-    uint64_t revision = holt_read_u64(&in);
+    struct holt_run_entry entry;
     struct holt_err err;
     lua_createtable(L, 0, 3);
-    if (in.failed || holt__value_push(L, map, value, &err) != 0) return 0;
+    if (!holt_open_run_read(&in, &entry) || holt__value_push(L, map, entry.value, &err) != 0) return 0;
     lua_setfield(L, -2, "value");
-    holt__push_buf(L, key);
+    holt__push_buf(L, entry.key);
     lua_setfield(L, -2, "key");
-    lua_pushinteger(L, (lua_Integer)revision);
+    lua_pushinteger(L, (lua_Integer)entry.revision);
     lua_setfield(L, -2, "revision");
     lua_rawseti(L, -2, i);
   }
