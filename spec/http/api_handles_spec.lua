@@ -70,6 +70,19 @@ for _, place in ipairs { "member", "client" } do
       assert.equal("second", stored("m", { codec = "msgpack" }))
     end)
 
+    it("ends a long poll without an error if a put makes its queue again with another codec", function()
+      local member = place == "member" and node or other
+      assert(other:queue("q", { codec = "json" }):put("first"))
+      assert(node:barrier())
+      run("job_reserve", { name = "q" })
+      local poll = holt.go(pcall, run, "job_reserve", { name = "q", wait = 20 })
+      test.wait_until(function() return require("holt.jobs.dispatcher").idle_workers(member, "q") > 0 end)
+      destroy("q")
+      put("q", "second")
+      assert.same({ true, true, { jobs = {} } }, { poll:join() })
+      assert.equal("second", run("job_reserve", { name = "q" }).jobs[1].body)
+    end)
+
     it("follows the stored options of a queue, and checks the right to its new dead letter queue", function()
       local caller = { may = function(_, name) return name == "q" end }
       put("q", 1)

@@ -283,6 +283,12 @@ function Call:keep_handle()
   self.may_keep_handle = not self.has_left
 end
 
+---Whether a later call has opened the object anew, because it was destroyed or has another codec than this call's handle.
+---@return boolean
+function Call:is_outdated()
+  return self.used[1] ~= nil and handles.is_replaced(self.used[1])
+end
+
 ---@param self holt.api.Call
 local function release(self)
   for i = 1, #self.used do

@@ -73,6 +73,12 @@ function M.adopt(handle, is_private)
   return shared
 end
 
+---@param shared holt.api.SharedHandle One that is in use, and not private.
+---@return boolean
+function M.is_replaced(shared)
+  return shared.pool.by_name[shared.handle.name] ~= shared
+end
+
 ---@param shared holt.api.SharedHandle
 ---@param may_idle? boolean The call has not made the handle follow the changes of its object.
 function M.release(shared, may_idle)

@@ -138,7 +138,12 @@ local function reserve(call, request)
   local queue, list = call:open("queue", request), {}
   call:reach("dead_letters", queue:dead_letter_queue())
   local taken = call:wait(request.wait, function(seconds)
-    return (must(queue:reserve_many(request.count or 1, { wait = seconds, visibility = request.visibility, worker = request.worker })))
+    local leased, err = queue:reserve_many(request.count or 1, { wait = seconds, visibility = request.visibility, worker = request.worker })
+    local is_conflict = err and err.code == "option_conflict"
+    if is_conflict and seconds > 0 and call:is_outdated() then -- The next poll opens the queue with its new codec.
+      return nil
+    end
+    return (must(leased, err))
   end)
   call:keep_handle()
   local dead = queue:dead_letter_queue() -- the options may have changed during the wait
