@@ -159,6 +159,16 @@ for _, place in ipairs { "member", "client" } do
         [ids[5]] = { 5 } }, found)
     end)
 
+    it("gives the exact twin of each field of a job that JSON cannot say, also before a plain job", function()
+      local queue = other:queue("q")
+      for field, opts in pairs { body = {}, id = { id = "\xff" }, key = { key = "\xff" }, tenant = { tenant = "\xff" } } do
+        assert(queue:put(field == "body" and "\xff" or "odd", opts) and queue:put("plain"))
+        local jobs = run("job_reserve", { name = "q", count = 2 }).jobs
+        local odd = jobs[1].body == "plain" and jobs[2] or jobs[1]
+        assert.same({ ["$bytes"] = "/w==" }, odd[field .. "_exact"], field)
+      end
+    end)
+
     if place == "member" then
       it("opens a queue once for many long polls", function()
         put("q", 1)

@@ -368,13 +368,13 @@ end
 
 --- Answers ------------------------------------------------------------------------------------------------------------
 
-local Shaped = {}
+local Rendered = {}
 
----Mark a list whose items have only fields of their schema, with the right types. If it is exact, `render` does not copy it.
----@param list table[] It is not empty.
----@return table[] list
-function M.shaped(list)
-  return setmetatable(list, Shaped)
+---Mark a list that `render` need not check or copy: it is exact, and its items have only the fields of their schema.
+---@param list any[] It is not empty.
+---@return any[] list
+function M.rendered(list)
+  return setmetatable(list, Rendered)
 end
 
 local prepare_render ---@type fun(schema: holt.api.Schema): fun(value: any): any
@@ -424,9 +424,7 @@ end
 local function array_render(items)
   local render_item = prepare_render(items)
   return function(value)
-    if type(value) ~= "table" then
-      return value
-    elseif getmetatable(value) == Shaped and is_exact(value) then
+    if type(value) ~= "table" or getmetatable(value) == Rendered then
       return value
     end
     local shown = json.array({})

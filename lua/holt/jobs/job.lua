@@ -618,7 +618,7 @@ end
 
 M.class = Job -- runtime/binding/objects/reserve_answer.c makes the jobs of a reserve.
 M.ack_when_room = ack_when_room
-M.ack, M.is_held = Job.ack, Job.is_held -- for workers: without the check of `self` that the next line adds
+M.ack, M.is_held, M.detach = Job.ack, Job.is_held, Job.detach -- for workers: without the check of `self` that the next line adds
 
 object.finish(Job, "job", "fence")
 

@@ -17,7 +17,7 @@ local trace_fields = require("holt.jobs.trace_fields")
 local txn_objects = require("holt.objects.txn.objects")
 local uuid = require("holt.uuid")
 
-local fail = calls.fail
+local fail, is_exact = calls.fail, core.json_is_exact
 local ACK = object.ops("queue").ack
 local BATCH_MAX = 1000
 local AT_MAX = 1e11 -- seconds; a later time is one in milliseconds
@@ -104,7 +104,7 @@ local function put(call, request)
     end
   end))
   if is_recorded and not may_be_duplicate then -- Each job has the id that was made for it.
-    return recorded
+    return { ids = schema.rendered(ids), duplicates = schema.rendered(duplicates) }
   end
   local numbers, has_nameless = {}, false
   for i = 1, #receipts do
@@ -130,6 +130,24 @@ local function duplicates_of_repeat(request)
   return duplicates
 end
 
+---Detach a job, and describe it for the answer of a reserve.
+---@param job any
+---@return table shown
+---@return boolean is_exact Whether JSON can say it as it is.
+local function hand_out(job)
+  local id, body = job.id, job.body
+  local shown = { lease = jobs.detach(job), id = id, body = body, attempts = job.attempts, fence = job.fence, unique_key = job.unique_key }
+  local has_own_key = job.idempotency_key ~= id
+  local has_texts = job.key or job.error or job.tenant
+  if has_own_key or has_texts or job.trace_context then -- Without these fields, the table is half as large.
+    shown.key, shown.error, shown.tenant = job.key, job.error, job.tenant
+    shown.idempotency_key = has_own_key and job.idempotency_key or nil
+    trace_fields.add(shown, job.trace_context)
+    return shown, is_exact(shown)
+  end
+  return shown, is_exact(id) and is_exact(body)
+end
+
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
@@ -148,33 +166,24 @@ local function reserve(call, request)
   call:keep_handle()
   local dead = queue:dead_letter_queue() -- the options may have changed during the wait
   local is_denied = dead and not call:may("dead_letters", dead)
-  local is_kept
+  local is_kept, are_exact = nil, true
   for i, job in ipairs(taken or {}) do
     is_kept = job.is_kept or is_kept
     if call.has_left or is_denied then
       job:give_back()
     else
-      local shown = { lease = job:detach(), id = job.id, body = job.body, attempts = job.attempts, fence = job.fence,
-        unique_key = job.unique_key }
-      local key, why, tenant = job.key, job.error, job.tenant
-      if key or why or tenant then -- Without these fields, the table is half as large.
-        shown.key, shown.error, shown.tenant = key, why, tenant
-      end
-      if job.idempotency_key ~= job.id then
-        shown.idempotency_key = job.idempotency_key
-      end
-      if job.trace_context then
-        trace_fields.add(shown, job.trace_context)
-      end
-      list[i] = shown
+      local shown, is_job_exact = hand_out(job)
+      list[i], are_exact = shown, are_exact and is_job_exact
     end
   end
   call:reach("dead_letters", dead)
   local first = list[1] and taken and taken[1]
   if not first then
     return { jobs = list }
+  elseif are_exact then
+    schema.rendered(list)
   end
-  return { jobs = schema.shaped(list), visibility = first.visibility, timeout = queue.policy.timeout, keeps_results = is_kept }
+  return { jobs = list, visibility = first.visibility, timeout = queue.policy.timeout, keeps_results = is_kept }
 end
 
 ---@param answer table Of a reserve.
