@@ -73,7 +73,8 @@ static void send_ops(struct holt_client *c) {
     holt_write_u64(out, op.seq);
     holt_write_u64(out, op.low);
     holt_write_u32(out, op.timeout_ms);
-    holt_write_u8(out, op.is_claim);
+    bool may_share = op.may_share && (c->member_features & HOLT__SHARES);
+    holt_write_u8(out, (uint8_t)(op.is_claim * HOLT__IS_CLAIM | may_share * HOLT__MAY_SHARE));
     write_command(c, out, op.command);
   }
 }

@@ -144,7 +144,7 @@ struct holt_cluster_request {
 struct holt_cluster_op {
   uint64_t session, seq, low; /* low: the lowest number without an answer */
   uint32_t timeout_ms;
-  bool is_claim;
+  bool is_claim, may_share;
   enum holt_command_class class; /* The member sets it, when it checks the command. */
   struct holt_buf command;
 };
@@ -162,6 +162,8 @@ void holt_cluster_claim(struct holt_cluster *cluster, struct holt_cluster_reques
  * because the loop sends it also while Lua computes. */
 void holt_cluster_submit_upkeep(struct holt_cluster *cluster, struct holt_cluster_request *request,
                                 struct holt_buf command, uint64_t timeout_ms);
+/* Let the operation that was just submitted share no entry of the log, so that its revision is its own. */
+void holt_cluster_unshare(struct holt_cluster *cluster, const struct holt_cluster_request *request);
 /* The number that the next operation gets. It is never 0. */
 uint64_t holt_cluster_next_number(const struct holt_cluster *cluster);
 /* A client holds back the operations from this number on, each for at most half its time-out. 0 holds

@@ -203,8 +203,7 @@ static int check_command(struct check *check, struct holt_cluster_op *op) {
   int rc = holt_cluster_check_command(conn->server->end.cluster, conn->channel.link, command, &check->err);
   if (rc != 0) return rc;
   op->class = holt_command_names(HOLT_CLUSTER_MODEL, command, check_name, check);
-  if (op->class == HOLT_COMMAND_SHAREABLE && !(conn->features & HOLT__MAY_SHARE))
-    op->class = HOLT_COMMAND_PLAIN;
+  if (op->class == HOLT_COMMAND_SHAREABLE && !op->may_share) op->class = HOLT_COMMAND_PLAIN;
   if (op->class == HOLT_COMMAND_INVALID)
     return holt_err_set(&check->err, HOLT_EINVAL, "the member does not know this operation; update its holt");
   if (check->err.code != 0) return check->err.code;
@@ -224,7 +223,9 @@ static bool on_operation(struct holt__connection *conn, struct holt_reader *in) 
   op.seq = holt_read_u64(in);
   op.low = holt_read_u64(in);
   op.timeout_ms = holt_read_u32(in);
-  op.is_claim = holt_read_u8(in) != 0;
+  uint8_t flags = holt_read_u8(in);
+  op.is_claim = flags & HOLT__IS_CLAIM;
+  op.may_share = flags & HOLT__MAY_SHARE;
   op.command = holt_read_rest(in);
   if (in->failed) return false;
   struct check check = {.conn = conn};

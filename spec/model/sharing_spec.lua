@@ -110,6 +110,14 @@ local function applied(s)
   return s:eval("n1", "node:status().cluster.applied")
 end
 
+local function leader_of(s)
+  for _, name in ipairs({ "n1", "n2", "n3" }) do
+    if s:eval(name, "node:is_leader()") then
+      return name
+    end
+  end
+end
+
 local function follower(s)
   return s:eval("n1", "node:is_leader()") and "n2" or "n1"
 end
@@ -155,6 +163,86 @@ local function play(turns, is_client, is_held)
   end)
   return seen, entries
 end
+
+describe("a transaction that only puts a job", function()
+  for _, name in ipairs({ "n1", "c1" }) do
+    it("has a revision of its own among the puts of one turn, at " .. name, function()
+      local given = { script = test.write("sharing.lua", SCRIPT), clients = 1, seeds = 1 }
+      test.sim("transactions", given, function(s)
+        s:ready()
+        local revisions = s:eval(name, [[
+          local queue, calls = node:queue("mail"), {}
+          assert(queue:put("first"))
+          for i = 1, 6 do
+            calls[i] = function()
+              local run
+              assert(node:txn(function(t)
+                run = t
+                t:put(queue, i)
+              end))
+              return run.revision
+            end
+          end
+          return { table.unpack(assert(holt.all(calls))) }
+        ]])
+        assert.equal(6, #revisions)
+        for i = 2, #revisions do
+          assert.is_true(revisions[i] > revisions[i - 1], table.concat(revisions, " "))
+        end
+      end)
+    end)
+  end
+end)
+
+describe("the parts of shared entries", function()
+  local ROUNDS, PUTS = 8, 20
+  local BURSTS = [[
+    holt = require "holt"
+    node = holt.node { request_timeout = 60, cluster = { members = 3, snapshot_threshold = 7 } }
+    numbers = {}
+
+    function burst(first, last)
+      for i = first, last do
+        holt.go(function() numbers[i] = select(2, assert(node:queue("mail"):put(i))) end)
+      end
+    end
+
+    function left()
+      local jobs = {}
+      for job in node:queue("mail"):jobs() do
+        jobs[#jobs + 1] = job.body
+      end
+      return jobs
+    end
+  ]]
+
+  for _, where in ipairs({ "member", "client" }) do
+    it("are applied once and in order, while leaders crash and restart, at a " .. where, function()
+      test.sim("crashes", { script = test.write("bursts.lua", BURSTS), clients = 1, seeds = COUNT }, function(s)
+        s:ready()
+        local expected = {}
+        for round = 1, ROUNDS do
+          local leader = leader_of(s)
+          local caller = where == "client" and "c1" or follower(s)
+          s:delay(0.01)
+          s:eval(caller, "burst(...)", #expected + 1, round * PUTS)
+          s:run(0.005 * round) -- Each round meets the entry at a later step.
+          s:crash(leader)
+          s:run(SETTLE)
+          s:restart(leader)
+          s:run(SETTLE)
+          for i = #expected + 1, round * PUTS do
+            expected[i] = i
+            assert.equal(i - 1, s:eval(caller, "numbers[...]", i)) -- Jobs are numbered from 0.
+          end
+        end
+        for _, name in ipairs({ "n1", "n2", "n3" }) do
+          assert.same(expected, s:eval(name, "left()"))
+        end
+      end)
+    end)
+  end
+end)
 
 describe("a history of a queue", function()
   for _, where in ipairs({ "member", "client" }) do

@@ -81,6 +81,34 @@ for _, role in ipairs { "member", "client" } do
       assert.same({ "1/1", "2/1", "3/1", "4/1", "9/1" }, busy:eval("table.sort(done) return done"))
     end)
 
+    it("keeps the job of a reserve that cannot be recalled, when it gives back another of the same turn", function()
+      other:eval("queue, taken = node:queue('q'), 0 queue:on('remove', function() taken = taken + 1 end)")
+      busy:eval([[
+        local queue, gate = node:queue("q", { visibility = 600 }), holt.channel(1)
+        assert(queue:push(1, 2, 3, 4))
+        begun, done = 0, {}
+        queue:work({ workers = 2 }, function(n)
+          begun = begun + 1
+          if begun == 2 then
+            holt.go(function()
+              gate:close()
+              holt.go(compute_until, "go")
+            end)
+          end
+          gate:receive()
+          done[#done + 1] = n
+          queue.recall_after = n ~= 2 and 0.2
+        end)]])
+      other:wait_for("taken == 4 and queue:size() > 0")
+      local returned = other:eval([[
+        local jobs = queue:reserve_many(2)
+        for _, job in ipairs(jobs) do assert(job:ack()) end
+        return #jobs]])
+      test.write("go", "")
+      busy:wait_for("#done > 2")
+      assert.same({ 1, 3 }, { returned, busy:eval("#done") })
+    end)
+
     it("gives back all jobs of a batch that it cannot begin, untried", function()
       other:eval("queue, taken = node:queue('q'), 0 queue:on('remove', function() taken = taken + 1 end)")
       busy:eval([[

@@ -379,6 +379,7 @@ struct cluster_call *holt__call_begin(lua_State *L, struct lua_node *node, struc
   struct cluster_call *call = holt__call_new(node, object, "this operation", shape);
   call->began_ns = holt__probe_ns(node);
   (is_claim ? holt_cluster_claim : holt_cluster_submit)(cluster, &call->request, command, timeout_ms);
+  if (shape == SHAPE_COMMIT || shape == SHAPE_ANSWER) holt_cluster_unshare(cluster, &call->request);
   return call;
 }
 

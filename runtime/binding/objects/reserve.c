@@ -189,6 +189,8 @@ static int l_queue_reserve(lua_State *L) {
     call->recall_after_ms = recall_after_ms < call->lease_ms / 3 ? recall_after_ms : call->lease_ms / 3;
     holt_timer_init(&call->recall, holt_script_env(node->script), on_recall, call);
     holt_timer_start(&call->recall, RECALL_LOOK_MS);
+  } else if (ack != NULL) { /* The recall of another reserve must not take its jobs along. */
+    holt_cluster_unshare(cluster, &call->request);
   }
   return holt__call_park(L, call);
 }

@@ -78,6 +78,7 @@ bool holt_cluster_take_op(struct holt_cluster *c, struct holt_cluster_op *out) {
                                   .low = low,
                                   .timeout_ms = (uint32_t)left_ms,
                                   .is_claim = op->is_claimed && is_first,
+                                  .may_share = !op->is_unshared,
                                   .command = holt_buf(op->command + 1, op->len - 1)};
   return true;
 }

@@ -104,6 +104,10 @@ void holt_cluster_submit_upkeep(struct holt_cluster *c, struct holt_cluster_requ
   ((struct holt__op *)holt_map_get(&c->requests->op_by_seq, seq))->is_upkeep = true;
 }
 
+void holt_cluster_unshare(struct holt_cluster *c, const struct holt_cluster_request *request) {
+  ((struct holt__op *)holt_map_get(&c->requests->op_by_seq, request->number))->is_unshared = true;
+}
+
 uint64_t holt__op_relay(struct holt_cluster *c, struct holt_cluster_request *request, struct holt_buf head,
                         struct holt_buf rest, enum holt_command_class class, uint64_t timeout_ms) {
   struct holt__op *op = op_new(c, request, head, rest, timeout_ms);

@@ -169,7 +169,7 @@ bool holt__outbox_admit(struct holt_cluster *c, struct holt__op *op, uint64_t lo
  * tell: one of a client, or one that has timed out earlier. */
 static uint64_t sharing_key(const struct holt__op *op) {
   static const uint64_t OF_CLIENTS = UINT64_MAX - 1;
-  if (op->class != HOLT_COMMAND_SHAREABLE) return 0;
+  if (op->class != HOLT_COMMAND_SHAREABLE || op->is_unshared) return 0;
   return op->is_relayed ? OF_CLIENTS : op->deadline_ms;
 }
 

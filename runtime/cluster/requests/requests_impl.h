@@ -26,6 +26,7 @@ struct holt__op {
   bool is_relayed;         /* for a client: see holt__op_relay */
   bool is_forgotten;       /* no caller waits for its outcome */
   bool is_upkeep;          /* It passes holt_cluster_hold_from. */
+  bool is_unshared;        /* See holt_cluster_unshare. */
   bool is_answered;        /* kept for holt_cluster_outcome only */
   int code;
   struct holt_buf answer; /* then: ours */
