@@ -133,7 +133,7 @@ local function series_of(self, method, value, labels)
   if getmetatable(self) ~= Metric then
     error(("metric:%s: call it with a colon, on what holt.metric returned"):format(method), 3)
   elseif not METHODS[self.kind]:find(method, 1, true) then
-    error(("metric:%s: '%s' is a %s, which supports only %s"):format(method, self.name, self.kind, METHODS[self.kind]), 3)
+    error(("metric:%s: '%s' is a %s, which has %s"):format(method, self.name, self.kind, METHODS[self.kind]), 3)
   elseif type(value) ~= "number" or value ~= value or value < 0 and self.kind == "counter" then
     error(("metric:%s: expected a number%s, got %s"):format(method, self.kind == "counter" and " from 0 on" or "", value), 3)
   end
