@@ -85,14 +85,14 @@ function Returns:report_rest()
   end
   for _, name in ipairs(lists.keys(counts)) do
     if counts[name] > 0 then
-      local text = "%s: queue '%s': %d popped items may be lost: no task received them, and returning them to the queue timed out"
-      core.log("warn", text:format(self.node.name, name, counts[name]))
+      local text = "%s: queue '%s': %d popped item%s may be lost: no task took delivery, and the return to the queue timed out"
+      core.log("warn", text:format(self.node.name, name, counts[name], counts[name] == 1 and "" or "s"))
     end
   end
   for _, name in ipairs(lists.keys(self.leases)) do
-    local text = "%s: queue '%s': %d jobs may stay leased until their visibility ends: no task received them, and returning them to the "
+    local text = "%s: queue '%s': %d job%s may stay leased until the visibility ends: no task took delivery, and the return to the "
       .. "queue timed out"
-    core.log("warn", text:format(self.node.name, name, self.leases[name]))
+    core.log("warn", text:format(self.node.name, name, self.leases[name], self.leases[name] == 1 and "" or "s"))
   end
   self.has_reported = true
 end
@@ -102,7 +102,8 @@ end
 local function finish(self, deadline)
   self:hurry()
   self.changed:wait_until(function()
-    return self.tasks == 0 and not self:is_taking()
+    local is_returning = self.tasks > 0 or next(self.leases) ~= nil -- A worker gives its job back in its own task.
+    return not is_returning and not self:is_taking()
   end, deadline)
   self:report_rest()
 end
@@ -180,8 +181,10 @@ end
 
 ---@param queue holt.Queue
 local function end_lease(queue)
-  local leases = open(queue.node).leases
+  local self = open(queue.node)
+  local leases = self.leases
   leases[queue.name] = leases[queue.name] > 1 and leases[queue.name] - 1 or nil
+  self.changed:wake_all()
 end
 
 ---Give back a job that has reached no task, and wait for that.
