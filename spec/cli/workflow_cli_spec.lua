@@ -105,6 +105,23 @@ describe("holt workflow", function()
       assert.equal("it's/1", json.decode((select(2, workflow("runs", "order", "--state", "done", "--json")))).id)
     end)
 
+    it("names the reply that holds a run whose job has ended", function()
+      node:eval([[
+        local pages, replies = node:queue "pages", node:queue "workflow.book.replies"
+        book = node:workflow("book", function(w) return w:job("print", pages, 1) end)
+        assert(book:start("b"))
+        function finish_job() assert(book:close() and assert(pages:reserve()):ack()) end
+        function lease_reply() reply = assert(replies:configure { visibility = 9000 } and replies:reserve()) end]])
+      node:wait_for("book:get('b').state == 'waiting'")
+      prints("it waits for the job 'book/b/print' in queue 'pages'", "get", "book", "b")
+      node:eval("finish_job()")
+      prints("has ended, and its reply in queue 'workflow.book.replies' waits for a worker", "get", "book", "b")
+      node:eval("lease_reply()")
+      prints("is leased to a worker; [^\n]* in %d%d%d%d s %(the option visibility", "get", "book", "b")
+      local hold = json.decode((select(2, workflow("get", "book", "b", "--json")))).held_by
+      assert.same({ "job", "print", "pages", "book/b/print" }, { hold.kind, hold.step, hold.target, hold.id })
+    end)
+
     it("says why a run is stuck, retries it, and cancels it", function()
       workflow("start", "order", "a", "bug")
       says(1, "a bug; fix the cause, then: holt workflow retry order a", "result", "order", "a", "--wait", "600")

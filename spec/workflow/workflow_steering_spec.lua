@@ -38,6 +38,24 @@ for _, place in ipairs { "member", "client" } do
       end)
     end
 
+    it("sees that a reply is leased to a worker that is gone, and shortens that wait", function()
+      scenario(function(eval, s)
+        eval([[(function()
+          local replies = node:queue "workflow.bill.replies"
+          assert(replies:configure { visibility = 7 } and flow:start("r", "job"))
+          holt.sleep(1)
+          -- The lease follows the acknowledgement at once, so no worker of the workflow gets the reply.
+          local job = assert(node:queue("absent"):reserve())
+          holt.go(job.ack, job)
+          holt.sleep(0)
+          held = assert(replies:reserve())
+        end)()]])
+        assert.matches("is leased to a worker; if that has died, another takes over in 7 s", eval("flow:get('r').held_by.text"), 1, true)
+        s:run(10)
+        assert.equal("signal", eval("flow:get('r').held_by.kind"))
+      end)
+    end)
+
     it("sees the one thing that holds each run", function()
       scenario(function(eval, s)
         eval([[

@@ -1,15 +1,19 @@
 --- Why an open run does not go on: the one thing that holds it.
 -- @module holt.workflow.admin.blockers
 local admission = require("holt.workflow.store.admission")
+local core = require("holt.core")
 local fit = require("holt.workflow.deploy.fit")
 local job_counts = require("holt.jobs.counts")
 local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local outbox_hold = require("holt.workflow.store.outbox_hold")
+local store = require("holt.workflow.store")
 local values = require("holt.jobs.option_values")
 
 local M = {}
+
+local REPLY_BYTES = 64 * 1024 -- A reply has no id, so this much of each state is searched for it.
 
 ---@param kind holt.HoldKind
 ---@param format string
@@ -108,9 +112,41 @@ local function awaited_step(run, steps)
   return stuck or joined or last
 end
 
+---@param self holt.workflow.Store
+---@param step holt.StepInfo
+---@param state "leased"|"ready"
+---@return holt.StoredJob|nil
+local function find_reply(self, step, state)
+  local view <close> = core.queue_view(self.node, store.names(self.name).replies, state)
+  for _, reply in ipairs(view and lookup.try(view.jobs, view, REPLY_BYTES) or {}) do
+    local is_decoded, body = pcall(store.unpack, reply.bytes)
+    if is_decoded and type(body) == "table" and body.id == step.id then
+      return reply
+    end
+  end
+  return nil
+end
+
+-- A job that has ended holds its run until a worker of the workflow has recorded its reply.
+---@param self holt.workflow.Store
 ---@param step holt.StepInfo
 ---@return holt.RunHold
-local function of_step(step)
+local function of_job(self, step)
+  local replies, leased = store.names(self.name).replies, find_reply(self, step, "leased")
+  local ended = ("the job '%s' in queue '%s' has ended, and its reply in queue '%s'"):format(step.id, step.target, replies)
+  if leased then
+    return hold("job", "%s is leased to a worker; if that has died, another takes over in %.0f s (the option visibility of that queue)",
+      ended, lookup.seconds(leased.lease_ms) or 0)
+  elseif find_reply(self, step, "ready") then
+    return hold("job", "%s waits for a worker of the workflow", ended)
+  end
+  return hold("job", "it waits for the job '%s' in queue '%s'", step.id, step.target)
+end
+
+---@param self holt.workflow.Store
+---@param step holt.StepInfo
+---@return holt.RunHold
+local function of_step(self, step)
   local found
   if step.kind == "sleep" then
     found = hold("time", "it sleeps in '%s'", step.name)
@@ -119,7 +155,7 @@ local function of_step(step)
   elseif step.kind == "child" then
     found = hold("child", "it waits for the %schild '%s' in workflow '%s'", step.is_stuck and "stuck " or "", step.id, step.target)
   else
-    found = hold("job", "it waits for the job '%s' in queue '%s'", step.id, step.target)
+    found = of_job(self, step)
   end
   found.step, found.target, found.id = step.name, step.target, step.id
   return found
@@ -171,7 +207,7 @@ function M.of(run, job, info, others)
   elseif has_signal(step, info) then
     return hold("code", "it has its signal, and waits for a node with version %d or newer", info.version or 1)
   end
-  return of_step(step)
+  return of_step(run.store, step)
 end
 
 return M

@@ -10,6 +10,7 @@ local M = {}
 
 local BRIEF_MAX = 60 -- bytes of a value in a table
 local QUEUED_MIN = 1 -- seconds; a shorter wait for a worker gets no row
+local KNOWS_MORE = { outbox = true, job = true } -- The text of these holds says more than the step does.
 local text = jobs.text
 
 ---@param seconds? number Since 1970.
@@ -206,7 +207,7 @@ end
 ---@return string
 local function advice(run)
   local hold = run.held_by
-  local step = hold and hold.kind ~= "outbox" and lists.find_by(run.steps, "name", hold.step)
+  local step = hold and not KNOWS_MORE[hold.kind] and lists.find_by(run.steps, "name", hold.step)
   if run.state == "stuck" and hold and hold.kind == "code" then
     return ("The run is stuck, and %s; %s"):format(hold.text, M.remedy(run.workflow, run.id, run.error))
   elseif run.state == "stuck" and run.is_canceled then
