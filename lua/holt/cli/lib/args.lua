@@ -63,13 +63,13 @@ end
 
 local function unknown(verb, shown, name)
   local names = lists.joined(lists.pluck(M.shown_flags(verb), 1), { "help" })
-  local near = #name > 1 and options.nearest(name, names)
+  local near = options.nearest(name, names)
   table.sort(names)
   local all = "--" .. table.concat(names, ", --")
   if verb.verbs then
     all = ("%s; further options follow a verb: %s"):format(all, table.concat(verb.verbs, ", "))
   end
-  if near then
+  if near and options.distance(name:lower(), near) <= #name // 2 then -- Two edits turn a short word into any other.
     return ("unknown option %s, did you mean --%s? There are: %s"):format(shown, near, all)
   end
   return ("unknown option %s (see: holt %s --help); there are: %s"):format(shown, verb.name, all)
