@@ -58,7 +58,8 @@ error instead, at the line of the call. `holt explain CODE` prints the advice be
 ## Statuses of errors
 
 When a handler returns `nil, err`, the code decides the status. Any other code, or an `err` that is a string, counts as a raised error: the
-client gets 500 without details.
+client gets 500 without details. `may_have_run` in the answer means that the handler was entered, even if the call that failed in it did
+nothing.
 
 | status | `err.code` |
 |---|---|]],

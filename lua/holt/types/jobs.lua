@@ -8,10 +8,10 @@ local Queue = {}
 
 ---What a queue tells, on every member.
 ---@alias holt.QueueEvent
----| "add" # (item) A new item.
----| "remove" # (item) An item is gone.
----| "empty" # () The last item is gone.
----| "not_empty" # () There are items again.
+---| "add" # (item) An item has become ready, also after a delay or for a retry.
+---| "remove" # (item) A ready item was popped, reserved or canceled. `ack` and `clear` send none.
+---| "empty" # () No item is ready any more. Leased and delayed jobs may remain.
+---| "not_empty" # () An item is ready again.
 ---| "resync" # (missed) Listeners missed changes. `missed` is nil if unknown.
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
