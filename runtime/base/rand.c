@@ -9,16 +9,20 @@ uint64_t holt_hash_u64(uint64_t v) {
   return v ^ (v >> 31);
 }
 
+/* FNV-1a in a step of eight bytes, folded so that high bits count too. */
+static inline uint64_t hash_word(uint64_t hash, const uint8_t *at) {
+  uint64_t word;
+  memcpy(&word, at, 8);
+  hash = (hash ^ word) * 0x9e3779b97f4a7c15u;
+  return hash ^ hash >> 32;
+}
+
 uint64_t holt_hash_bytes(uint64_t seed, const void *data, size_t len) {
   const uint8_t *at = data;
   uint64_t hash = 0xcbf29ce484222325u ^ seed;
-  for (; len >= 8;
-       at += 8, len -= 8) { /* FNV-1a in steps of eight bytes, folded so that high bits count too */
-    uint64_t word;
-    memcpy(&word, at, 8);
-    hash = (hash ^ word) * 0x9e3779b97f4a7c15u;
-    hash ^= hash >> 32;
-  }
+  for (; len >= 32; at += 32, len -= 32)
+    hash = hash_word(hash_word(hash_word(hash_word(hash, at), at + 8), at + 16), at + 24);
+  for (; len >= 8; at += 8, len -= 8) hash = hash_word(hash, at);
   for (size_t i = 0; i < len; i++) hash = (hash ^ at[i]) * 0x100000001b3u;
   return holt_hash_u64(hash);
 }

@@ -122,7 +122,8 @@ void holt_command_op_args(struct holt_command *command, uint8_t object, uint8_t 
   if (shape->fields & HOLT_HAS_KEY) write_short(command->out, args->key);
   if (shape->fields & HOLT_HAS_VALUE) holt_write_sized(command->out, args->value);
   if (shape->fields & HOLT_HAS_EXPECTED) holt_write_sized(command->out, args->expected);
-  for (int i = 0; i < shape->numbers; i++) holt_write_u64(command->out, args->numbers[i]);
+  uint8_t *numbers = holt_writer_grow(command->out, shape->numbers * sizeof(uint64_t));
+  for (size_t i = 0; i < shape->numbers; i++) holt_put_u64(numbers + 8 * i, args->numbers[i]);
   for (int i = 0; i < shape->texts; i++) write_short(command->out, args->texts[i]);
   holt_put_u32(command->out->data + command->ops_at, ++command->ops);
 }
@@ -263,8 +264,11 @@ static const struct holt__op_type *read_op(const struct holt__command_view *view
   op->value = shape.fields & HOLT_HAS_VALUE ? holt_read_sized(&in) : none;
   op->expected = shape.fields & HOLT_HAS_EXPECTED ? holt_read_sized(&in) : none;
   op->context = none;
-  for (int i = 0; i < HOLT_OP_NUMBERS_MAX; i++) op->numbers[i] = i < shape.numbers ? holt_read_u64(&in) : 0;
-  for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++) op->texts[i] = i < shape.texts ? read_short(&in) : none;
+  memset(op->numbers, 0, sizeof op->numbers);
+  struct holt_buf numbers = holt_read_bytes(&in, shape.numbers * sizeof(uint64_t));
+  for (size_t i = 0; i < numbers.len / 8; i++) op->numbers[i] = holt_get_u64(numbers.data + 8 * i);
+  for (int i = 0; i < HOLT_OP_TEXTS_MAX; i++) op->texts[i] = none;
+  for (int i = 0; i < shape.texts; i++) op->texts[i] = read_short(&in);
   *from = in;
   return type;
 }

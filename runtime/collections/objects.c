@@ -49,6 +49,7 @@ static uint64_t name_hash(const char *name) {
 }
 
 struct holt_object *holt_collections_find(struct holt_collections *c, const char *name) {
+  if (c->last_changed && strcmp(c->last_changed->name, name) == 0) return c->last_changed;
   struct holt_object *object = holt_map_get(&c->by_name, name_hash(name));
   while (object && strcmp(object->name, name) != 0) object = object->same_hash;
   return object;

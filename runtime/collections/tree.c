@@ -66,13 +66,15 @@ static inline int compare_rest(struct holt_buf a, struct holt_buf b) {
   return holt_buf_compare(a, b);
 }
 
+/* Where a search looks first. Queues and deadlines grow at the back, and are read and taken at the front. */
+enum guess { FRONT, BACK };
+
 /* The first place whose key is not less than `key`; `found` tells whether it is equal. */
 static inline uint32_t place_of(const struct holt_tree_node *node, uint64_t prefix, struct holt_buf key,
-                                bool *found) {
+                                enum guess guess, bool *found) {
   size_t low = 0, high = node->count;
   *found = false;
-  while (low < high) {
-    size_t middle = (low + high) / 2;
+  for (size_t middle = guess == FRONT ? 0 : high - 1; low < high; middle = (low + high) / 2) {
     const struct slot *slot = &node->slots[middle];
     bool is_less = slot->prefix < prefix;
     if (slot->prefix == prefix) {
@@ -182,7 +184,7 @@ struct holt_item *holt_tree_put(struct holt_tree *tree, struct holt_item *item) 
   }
   for (;;) {
     bool found;
-    uint32_t at = place_of(node, prefix, key, &found);
+    uint32_t at = place_of(node, prefix, key, BACK, &found);
     if (found) {
       struct holt_item *old = node->slots[at].item;
       node->slots[at].item = item;
@@ -275,7 +277,7 @@ static struct slot take_edge(struct holt_tree_node *node, bool is_last) {
 static struct holt_item *take(struct holt_tree_node *node, uint64_t prefix, struct holt_buf key) {
   for (;;) {
     bool found;
-    uint32_t at = place_of(node, prefix, key, &found);
+    uint32_t at = place_of(node, prefix, key, FRONT, &found);
     if (node->is_leaf) return found ? take_at(node, at).item : NULL;
     if (!found) {
       node = descend(node, at);
@@ -354,7 +356,7 @@ struct holt_item *holt_tree_get(const struct holt_tree *tree, struct holt_buf ke
   uint64_t prefix = prefix_of(key);
   for (const struct holt_tree_node *node = tree->root; node;) {
     bool found;
-    uint32_t at = place_of(node, prefix, key, &found);
+    uint32_t at = place_of(node, prefix, key, FRONT, &found);
     if (found) return node->slots[at].item;
     node = node->is_leaf ? NULL : node->children[at];
   }
@@ -379,7 +381,7 @@ void holt_cursor_seek(struct holt_cursor *cursor, const struct holt_tree *tree, 
   cursor->depth = 0;
   for (const struct holt_tree_node *node = tree->root; node;) {
     bool found;
-    uint32_t at = place_of(node, prefix, key, &found);
+    uint32_t at = place_of(node, prefix, key, FRONT, &found);
     push(cursor, node, at);
     node = found || node->is_leaf ? NULL : node->children[at];
   }

@@ -71,6 +71,7 @@ struct holt__job {
   bool has_limit;       /* its wait for `at_ms` ends at `due_ms` at the latest */
   bool has_past;        /* It can expire, and a worker may have had it before an import. */
   bool has_first_lease; /* It can expire, and is known to have had no lease before that of `fence`. */
+  bool is_as_stored;    /* It equals `record` and will not change, so nobody need read that again. */
   uint32_t attempts, attempts_max;
   uint64_t due_ms, fence, holder, backoff_min_ms, backoff_max_ms;
   /* When it was first ready, plus HOLT__FAR_MS: an imported job can be older than the cluster. 0: never. */

@@ -128,7 +128,7 @@ bool holt__job_read(const struct holt_item *record, struct holt__job *job) {
   at += head_bytes_of(at[AT_STATE]);
   job->position = job->origin = job->nonce = job->expires_ms = 0;
   job->worker_id = job->idempotency_key = holt_buf(NULL, 0);
-  job->has_past = job->has_first_lease = false;
+  job->has_past = job->has_first_lease = job->is_as_stored = false;
   if (job->state == WITH_DETAILS && !read_details(&at, end, job, &has_context)) return false;
   if (job->state == WITH_IDENTITY && !read_identity(&at, end, job)) return false;
   job->has_limit = job->state == DELAYED_WITH_LIMIT;

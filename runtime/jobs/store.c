@@ -12,7 +12,10 @@ static void replace(struct holt__run *run, struct holt_object *queue, const stru
                     struct holt_buf key, struct holt_item *record) {
   struct holt_item *old = holt__run_replace(run, queue, HOLT__JOBS, key, record);
   struct holt__job stored;
-  if (old && holt__job_read(old, &stored)) count(run->c, queue, old, &stored, -1);
+  if (old && old == job->record && job->is_as_stored)
+    count(run->c, queue, old, job, -1);
+  else if (old && holt__job_read(old, &stored))
+    count(run->c, queue, old, &stored, -1);
   if (record) count(run->c, queue, record, job, 1);
   holt__quota_count(run->c, queue);
   holt_item_drop(old);

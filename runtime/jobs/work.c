@@ -183,6 +183,7 @@ void holt__job_come_again(struct holt__run *run, struct holt_object *queue, stru
 void holt__op_ack(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job;
   if (!take_lease(run, queue, op, &job)) return;
+  job.is_as_stored = true;
   if (job.fence > run->c->version_3_at) /* no lease follows this one, so the fence names the job */
     holt__grants_add(&run->c->fences.jobs, (struct holt__grant){job.fence, job.fence});
   holt__flow_ran(run->c, queue, &job);
