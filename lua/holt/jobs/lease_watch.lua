@@ -71,18 +71,35 @@ local function is_watched(job, now)
   return now < job.ends
 end
 
----The keys of `queue.leases` are jobs that were reserved by hand, and workers that have a job.
+---The keys of `queue.leases` are jobs that were reserved by hand, and workers that have a job. Only a worker has the value true.
 ---@param queue holt.Queue
 ---@param visit fun(job: table, worker?: table)
 local function each_job(queue, visit)
   local now = core.now()
-  for holder in pairs(queue.leases) do
-    local worker = not jobs.is_job(holder) and holder or nil
+  for holder, value in pairs(queue.leases) do
+    local worker = value == true and holder or nil
     local job = worker and worker.job or holder
     if is_watched(job, now) then
       visit(job, worker)
     end
   end
+end
+
+---The lowest and the highest fence of the watched jobs. Without such jobs, the first is above the second.
+---@param queue holt.Queue
+---@return integer lowest
+---@return integer highest
+local function fence_range(queue)
+  local now, lowest, highest = core.now(), math.maxinteger, math.mininteger
+  for holder, value in pairs(queue.leases) do
+    local job = value == true and holder.job or holder
+    local fence = job.fence
+    local is_outside = fence < lowest or fence > highest
+    if is_outside and is_watched(job, now) then
+      lowest, highest = math.min(lowest, fence), math.max(highest, fence)
+    end
+  end
+  return lowest, highest
 end
 
 ---@param job holt.Job
@@ -101,9 +118,15 @@ local function confirm(job, worker)
 end
 
 ---@param queue holt.Queue
----@param leases holt.LeaseKey[]
----@param visibility number The shortest of these leases.
-local function await_cancel(queue, leases, visibility)
+local function await_cancel(queue)
+  local leases, visibility = {}, math.huge
+  each_job(queue, function(job)
+    leases[#leases + 1] = { job.number, job.fence }
+    visibility = math.min(visibility, job.visibility)
+  end)
+  if not leases[1] then
+    return
+  end
   local wait = math.min(math.max(WAIT_MIN, visibility / 3, core.rest()), WAIT_MAX)
   local places, err = queue.node.backend.ended_leases(queue, leases, wait)
   if err and (err.code == "wrong_version" or err.code == "denied") then
@@ -132,18 +155,12 @@ end
 local function watch(queue, fence_before)
   repeat
     core.doze(PAUSE, math.huge)
-    local leases, lowest, highest = {}, math.maxinteger, 0
-    local visibility = math.huge
-    each_job(queue, function(job)
-      leases[#leases + 1] = { job.number, job.fence }
-      lowest, highest = math.min(lowest, job.fence), math.max(highest, job.fence)
-      visibility = math.min(visibility, job.visibility)
-    end)
+    local lowest, highest = fence_range(queue)
     if lowest <= fence_before then
-      await_cancel(queue, leases, visibility)
+      await_cancel(queue)
     end
     fence_before = highest
-  until not leases[1] or not core.node_is_open(queue.node)
+  until lowest > highest or not core.node_is_open(queue.node)
 end
 
 ---@param queue holt.Queue
@@ -194,8 +211,8 @@ end
 
 ---@param queue holt.Queue
 local function void_jobs(queue)
-  for holder in pairs(queue.leases) do
-    local worker = not jobs.is_job(holder) and holder or nil
+  for holder, value in pairs(queue.leases) do
+    local worker = value == true and holder or nil
     local job = worker and worker.job or holder
     jobs.void(job)
     if worker then

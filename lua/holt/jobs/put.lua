@@ -26,6 +26,9 @@ local ms = jobs.ms
 local PUT_RULES = tables.merged(fields.by_name(fields.with(fields.JOB, "is_option")), { timeout = { "seconds" }, fence = { "integer" } })
 local FIRST_VERSION = 2 -- of the cluster that has `put`
 
+---@type table<holt.Queue, true> A put has worked with these handles, so all members support it.
+local has_put = setmetatable({}, { __mode = "k" })
+
 -- Warn of a time that is probably not what the script means, once for a handle.
 local function warn_once(queue, method, doubt)
   if not queue.doubts[doubt] then
@@ -187,7 +190,7 @@ function M.operation(queue, opts, has_old_members)
 end
 
 local function numbered(self, done, bytes)
-  self.has_put = true -- so all members support it
+  has_put[self] = true
   return done, (core.result_of(OP.put, bytes))
 end
 
@@ -202,7 +205,7 @@ end
 ---@return boolean|nil done
 ---@return any number_or_err
 local function send(self, item, context, replies, timeout, fence, version, op, ...)
-  local is_supported = version == FIRST_VERSION and self.has_put
+  local is_supported = version == FIRST_VERSION and has_put[self]
   local is_alone = not replies and not fence
   if is_supported and is_alone and not self.closed then
     timeout = timeout or core.cap_timeout(self.timeout)
@@ -252,7 +255,8 @@ end
 
 ---Put a job into the queue: true and its number; or false and the number of the earlier job with the same `id`.
 function M.put(self, item, opts, surplus)
-  if type(self) ~= "table" or self.kind ~= "queue" then -- These two checks cost half of those of object.finish.
+  local is_queue = has_put[self] or type(self) == "table" and self.kind == "queue" -- This costs less than the checks of object.finish.
+  if not is_queue then
     error("put is a method: call it with a colon, queue:put(…)", 2)
   elseif surplus then
     options.surplus("queue:put", surplus)
@@ -266,10 +270,10 @@ function M.put(self, item, opts, surplus)
       return put_in_span(self, item, opts, span)
     end
   end
-  if self.has_put and opts == nil and not self.closed then
-    local done, found = core.object_apply(self[1], OP.put, core.cap_timeout(self.timeout), item, context)
+  if has_put[self] and opts == nil and not self.closed then
+    local done, found = core.queue_put(self[1], OP.put, core.cap_timeout(self.timeout), item, context)
     if done then
-      return true, (core.result_of(OP.put, found --[[@as string]]))
+      return true, found
     end
     return object.applied(numbered, self, done, found)
   end

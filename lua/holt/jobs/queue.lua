@@ -282,7 +282,7 @@ function M.new(node, name, given, level, fallback)
   queue_options.begin(self, given, fallback)
   reserve.begin(self)
   self.splits_pushes = given.max_batch_bytes ~= nil
-  self.has_put, self.doubts = false, {}
+  self.doubts = {}
   self.twin, self.lease_watch = false, false
   self.pop_waits = node.backend.queue_waits(self)
   self.job_waits = node.backend.queue_waits(self, (fallback or self.settings.own).rate or 0)

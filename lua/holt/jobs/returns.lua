@@ -36,7 +36,7 @@ local MAYBE_DONE = lists.set({ "unknown", "not_found", "closed" })
 ---@field tasks integer Those of `M.go` that have not ended.
 ---@field changed holt.WaitQueue
 ---@field closing holt.Gate
----@field is_closing? boolean
+---@field is_closing boolean
 ---@field has_reported? boolean Its close has counted what is left.
 local Returns = {}
 Returns.__index = Returns
@@ -120,7 +120,8 @@ local RETURNS = scope.kind({
 local function open(node)
   local self = node.returns
   if not self then
-    self = { node = node, stocks = {}, leases = {}, reserves = 0, tasks = 0, changed = wait_queue.new(), closing = core.gate() }
+    self = { node = node, stocks = {}, leases = {}, reserves = 0, tasks = 0, changed = wait_queue.new(), closing = core.gate(),
+      is_closing = false }
     node.returns = setmetatable(self, Returns)
     scope.add_to(scope.process, RETURNS, self, node)
   end

@@ -741,10 +741,11 @@ end
 ---@param lease_after fun(turn: table, finished: holt.Job, result: any): holt.Job|nil, holt.Error|nil It may acknowledge `finished`.
 ---@return holt.Workers
 function M.new(queue, settings, f, lease, lease_after)
-  local self = setmetatable({ queue = queue, count = settings.count, own_timeout = settings.timeout, f = f, lease = lease,
+  local self = setmetatable({ queue = queue, count = settings.count, f = f, lease = lease,
     lease_after = lease_after, list = {}, running = 0, resumes = 0, is_stopped = false, closing = core.gate(), lost = core.gate(),
     limit_changed = core.gate(), report_failure = settings.report_failure, give_back = settings.give_back or jobs.give_back }, Workers)
   self.record = settings.record or records.of_script(queue.node, "job", queue.name, f)
+  self.own_timeout, self.timeout = settings.timeout or false, false -- An absent field would cost each job a look at the class.
   self.workflow, self.tracer = settings.workflow, settings.tracer
   if self.record.name ~= records.OTHERS then -- Names are never collected, and that record has any number of them.
     records.add_backlog(self.record, queue.name, backlog_of)

@@ -457,6 +457,10 @@ function core.command(node, timeout, is_silent, boxes, conditions, operations) e
 ---@return string|false|holt.Error bytes
 function core.object_apply(box, op, timeout, value, context, ...) end
 
+---A put as by `object_apply`. If it is done at once, the job's number stands in place of the bytes.
+---@type fun(box: holt.Box, op: integer, timeout: number, value: any, context?: string): boolean|nil, any
+function core.queue_put(box, op, timeout, value, context) end
+
 ---A pop as by `object_write`, for a caller that waits for items. The leader may decline it.
 ---@param box holt.Box
 ---@param op integer

@@ -23,7 +23,10 @@
 static void call_free(struct cluster_call *call) {
   if (call->is_open && call->node->node != NULL)
     holt_cluster_cancel(holt_node_cluster(call->node->node), &call->request);
-  if (call->lease_ms != 0) holt_timer_stop(&call->recall);
+  if (call->lease_ms != 0) {
+    holt_list_remove(&call->reserve_list);
+    if (holt_list_is_empty(&call->node->objects->reserves)) holt_timer_stop(&call->node->objects->recall);
+  }
   holt_list_remove(&call->node_list);
   if (call->object != NULL) holt__object_release(call->object);
   holt__node_release(call->node);
@@ -153,11 +156,16 @@ static int push_answer(lua_State *L, struct lua_node *node, const struct blame *
     lua_pushlstring(L, (const char *)bytes.data, bytes.len);
     return 3;
   }
-  if (shape == SHAPE_BYTES) {
+  if (shape == SHAPE_BYTES || shape == SHAPE_PUT) {
     struct holt_result result;
     if (holt_answer_next(&answer, &result) != 0) return holt__call_fail(L, node, blame, HOLT_EPROTOCOL);
     lua_pushboolean(L, result.is_done);
-    push_bytes(L, &result);
+    if (shape == SHAPE_BYTES || !result.is_done)
+      push_bytes(L, &result);
+    else if (result.value.len >= sizeof(uint64_t))
+      lua_pushinteger(L, (lua_Integer)holt_get_u64(result.value.data));
+    else
+      return holt__call_fail(L, node, blame, HOLT_EPROTOCOL);
     return 2;
   }
   if (shape == SHAPE_JOB) {
@@ -210,7 +218,7 @@ static bool is_take(enum shape shape) {
 
 /* The shape of an outcome that no caller waits for. */
 static enum shape orphaned(enum shape shape) {
-  return shape == SHAPE_POP ? SHAPE_BYTES : shape;
+  return shape == SHAPE_POP || shape == SHAPE_PUT ? SHAPE_BYTES : shape;
 }
 
 /* Place 1 of the stack is the box of the object, or the node's table. */
@@ -240,7 +248,7 @@ static int call_finish(lua_State *L, struct holt_wait *wait) {
     return is_recalled && count == 1 ? push_recalled(L) : count;
   }
   if (code == HOLT_EUNKNOWN && number != 0)
-    return fail_with_outcome(L, node, &blame, shape, number, HOLT_EUNKNOWN);
+    return fail_with_outcome(L, node, &blame, shape == SHAPE_PUT ? SHAPE_BYTES : shape, number, code);
   if (code == HOLT_ECLOSED && is_take(shape) && number != 0) /* Lua gives back what it gets. */
     return fail_with_outcome(L, node, &blame, orphaned(shape), number, code);
   blame.words = answer;
@@ -314,7 +322,7 @@ struct cluster_call *holt__call_new(struct lua_node *node, struct lua_object *ob
 int holt__call_park(lua_State *L, struct cluster_call *call) {
   holt_wait_init(&call->wait, L, call_finish, call_cancel);
   call->wait.is_take = is_take(call->shape);
-  if (call->wait.is_take || call->shape == SHAPE_BYTES) call->wait.abandon = call_abandon;
+  if (call->wait.is_take || orphaned(call->shape) == SHAPE_BYTES) call->wait.abandon = call_abandon;
   return holt_wait_park(L, &call->wait);
 }
 

@@ -16,6 +16,7 @@ enum shape {
   SHAPE_IF,      /* true | false, found */
   SHAPE_REPLY,   /* bytes */
   SHAPE_BYTES,   /* done, bytes or false */
+  SHAPE_PUT,     /* true, the job's number | false, bytes; an outcome has SHAPE_BYTES */
   SHAPE_JOB,     /* as l_queue_reserve says */
   SHAPE_COMMIT,  /* true, revision */
   SHAPE_ANSWER,  /* true, revision, the bytes of the answer */
@@ -38,7 +39,7 @@ struct cluster_call {
   lua_CFunction read;       /* runs once this member has the state; NULL: nothing */
   int read_count;           /* its arguments */
   struct holt_writer answer;
-  struct holt_timer recall; /* of a reserve whose `lease_ms` is not 0 */
+  struct holt_list reserve_list; /* of a reserve whose `lease_ms` is not 0 */
   uint64_t lease_ms, recall_after_ms;
   uint64_t recall_ms; /* when its job goes back; 0: the job has not waited for Lua */
   bool is_recalled;

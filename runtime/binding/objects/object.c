@@ -11,6 +11,7 @@
 void holt__objects_init(struct lua_node *node) {
   node->objects = holt_alloc(sizeof *node->objects);
   holt_list_init(&node->objects->calls);
+  holt_list_init(&node->objects->reserves);
 }
 
 struct holt_limit *holt__objects_limit(struct lua_node *node) {

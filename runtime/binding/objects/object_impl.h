@@ -12,6 +12,8 @@
 /* This folder's part of a lua_node. */
 struct node_objects {
   struct holt_list calls;       /* struct cluster_call: operations and reads that wait for the cluster */
+  struct holt_list reserves;    /* The calls whose jobs may have to be recalled. */
+  struct holt_timer recall;     /* It runs while there are such calls. */
   const lua_State *busy_caller; /* whose write found no room last; only compared */
   unsigned epoch;               /* how often a snapshot took the place of the state */
   struct holt_limit limit;

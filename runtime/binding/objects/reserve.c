@@ -57,28 +57,53 @@ static void recall(struct cluster_call *call, struct holt_cluster *cluster,
     struct cluster_call *other = HOLT_CONTAINER(at, struct cluster_call, node_list);
     if (!is_recalled_with(other, call, args.numbers[0])) continue;
     other->is_recalled = true;
-    holt_timer_stop(&other->recall);
+    holt_list_remove(&other->reserve_list);
     holt_cluster_cancel(cluster, &other->request); /* after a time-out err:outcome would give the job */
     holt_cluster_outcome(cluster, &other->request, other->request.number, FOR_EVER_MS);
   }
 }
 
+/* Lua holds the loop. Returns whether the jobs of this call have waited behind it for too long. */
+static bool is_overdue(struct cluster_call *call, const struct holt_raft_entry *entry, uint64_t now_ms) {
+  if (call->is_open && entry == NULL) return false;
+  if (call->recall_ms == 0) call->recall_ms = now_ms + call->recall_after_ms;
+  return now_ms >= call->recall_ms;
+}
+
+static void recall_overdue(struct holt_list *reserves, struct holt_cluster *cluster, uint64_t now_ms) {
+  struct holt_list unseen; /* A recall takes other calls out of either list. */
+  holt_list_init(&unseen);
+  holt_list_move(&unseen, reserves);
+  for (struct holt_list *at; (at = holt_list_shift(&unseen)) != NULL;) {
+    struct cluster_call *call = HOLT_CONTAINER(at, struct cluster_call, reserve_list);
+    const struct holt_raft_entry *entry =
+        call->is_open ? holt_cluster_committed(cluster, &call->request) : NULL;
+    if (!is_overdue(call, entry, now_ms))
+      holt_list_push(reserves, at);
+    else if (entry != NULL)
+      recall(call, cluster, entry);
+    else
+      give_back(call, cluster);
+  }
+}
+
 static void on_recall(void *arg) {
-  struct cluster_call *call = arg;
-  struct holt_cluster *cluster = holt__open_cluster(call->node, NULL);
-  struct holt_env *env = holt_script_env(call->node->script);
+  struct lua_node *node = arg;
+  struct node_objects *objects = node->objects;
+  struct holt_cluster *cluster = holt__open_cluster(node, NULL);
+  struct holt_env *env = holt_script_env(node->script);
   if (cluster == NULL) return;
-  bool is_held = holt_env_is_held(env);
-  const struct holt_raft_entry *entry =
-      is_held && call->is_open ? holt_cluster_committed(cluster, &call->request) : NULL;
-  bool is_behind_lua = entry != NULL || (is_held && !call->is_open);
-  if (is_behind_lua && call->recall_ms == 0) call->recall_ms = holt_env_now_ms(env) + call->recall_after_ms;
-  if (!is_behind_lua || holt_env_now_ms(env) < call->recall_ms)
-    holt_timer_start(&call->recall, RECALL_LOOK_MS);
-  else if (entry != NULL)
-    recall(call, cluster, entry);
-  else
-    give_back(call, cluster);
+  if (holt_env_is_held(env)) recall_overdue(&objects->reserves, cluster, holt_env_now_ms(env));
+  if (!holt_list_is_empty(&objects->reserves)) holt_timer_start(&objects->recall, RECALL_LOOK_MS);
+}
+
+static void watch_for_recall(struct lua_node *node, struct cluster_call *call) {
+  struct node_objects *objects = node->objects;
+  holt_list_init(&call->reserve_list);
+  holt_list_push(&objects->reserves, &call->reserve_list);
+  if (holt_timer_is_active(&objects->recall)) return;
+  holt_timer_init(&objects->recall, holt_script_env(node->script), on_recall, node);
+  holt_timer_start(&objects->recall, RECALL_LOOK_MS);
 }
 
 /* The arguments of queue_reserve. */
@@ -187,8 +212,7 @@ static int l_queue_reserve(lua_State *L) {
   if (asks_again && reserve.numbers[0] != 0) {
     call->lease_ms = reserve.numbers[0];
     call->recall_after_ms = recall_after_ms < call->lease_ms / 3 ? recall_after_ms : call->lease_ms / 3;
-    holt_timer_init(&call->recall, holt_script_env(node->script), on_recall, call);
-    holt_timer_start(&call->recall, RECALL_LOOK_MS);
+    watch_for_recall(node, call);
   } else if (ack != NULL) { /* The recall of another reserve must not take its jobs along. */
     holt_cluster_unshare(cluster, &call->request);
   }

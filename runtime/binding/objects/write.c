@@ -112,6 +112,11 @@ static int l_object_apply(lua_State *L) {
   return apply(L, SHAPE_BYTES, false);
 }
 
+/* queue_put(box, op, timeout, value, context) -> true, number | as object_apply */
+static int l_queue_put(lua_State *L) {
+  return apply(L, SHAPE_PUT, false);
+}
+
 int holt__may_claim(struct lua_object *object, bool *out, struct holt_err *err) {
   int rc = holt__object_find(object, &(struct holt_object *){NULL}, err);
   *out = rc == 0 || (rc == HOLT_EAGAIN && holt_node_client(object->node->node) != NULL);
@@ -132,6 +137,7 @@ void holt__binding_writes(lua_State *L) {
   static const luaL_Reg functions[] = {{"object_write", l_object_write},
                                        {"object_apply", l_object_apply},
                                        {"object_claim", l_object_claim},
+                                       {"queue_put", l_queue_put},
                                        {NULL, NULL}};
   holt__object_functions(L, functions);
 }

@@ -45,7 +45,7 @@ Waits.__index = Waits
 ---The permission to ask the cluster once. Closing it ends the turn.
 ---@class holt.ClientTurn
 ---@field package waits holt.ClientWaits
----@field package grant? holt.Grant
+---@field package grant holt.Grant|false
 ---@field package delay? number Seconds from the grant to this turn.
 local Turn = {}
 Turn.__index = Turn
@@ -176,7 +176,7 @@ end
 ---A turn that has not begun. A worker tries it after each job.
 ---@return holt.ClientTurn
 function Waits:new_turn()
-  return setmetatable({ waits = self }, Turn)
+  return setmetatable({ waits = self, grant = false }, Turn)
 end
 
 ---Wake the tasks whose wait is over.
