@@ -16,6 +16,13 @@ void holt_cluster_set_proxy(struct holt_cluster *c, const struct holt_cluster_pr
 
 /* --- The view ------------------------------------------------------------------------------------------ */
 
+/* As snprintf with "%s", which is too slow for a view that is made in each turn. */
+static void copy_text(char *to, size_t cap, const char *text) {
+  size_t len = strnlen(text, cap - 1);
+  memcpy(to, text, len);
+  to[len] = 0;
+}
+
 static bool can_serve(struct holt_cluster *c, char *why, size_t cap) {
   struct holt_err err = {0};
   if (!holt_cluster_has_state(c) || c->state != STATE_MEMBER) {
@@ -37,8 +44,8 @@ static void view_member(struct holt_cluster *c, const struct holt_raft_member *m
                                       .can_lead = member->can_lead,
                                       .diagnosis = holt__checkup_of(c, member->id),
                                       .is_linked = member->id == c->self || next != NULL};
-  snprintf(out->name, sizeof out->name, "%s", holt_cluster_member_name(c, member->id));
-  snprintf(out->address, sizeof out->address, "%s", label ? label->address : address);
+  copy_text(out->name, sizeof out->name, holt_cluster_member_name(c, member->id));
+  copy_text(out->address, sizeof out->address, label ? label->address : address);
 }
 
 void holt_cluster_view(struct holt_cluster *c, struct holt_cluster_view *out) {
