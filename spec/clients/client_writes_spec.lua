@@ -106,6 +106,24 @@ describe("a client process", function()
   end)
 end)
 
+describe("the number of a client's job", function()
+  local SCRIPT = [[node = require("holt").node { request_timeout = 1, cluster = { members = 3 } } queue = node:queue("q")]]
+
+  test.sim("comes from a plain put, and from the outcome of one whose answer was lost",
+    { script = test.write("numbers.lua", SCRIPT), nodes = 3, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      local first = s:eval("c1", "return select(2, assert(queue:put('a')))")
+      assert.same({ true, first + 1 }, s:eval("c1", "return { queue:put('b') }"))
+      s:delay(0.8, "c1")
+      s:go("c1", "err = select(2, queue:put('c'))")
+      s:run(1.2) -- The answer is on its way.
+      s:delay(0, "c1")
+      s:run(20)
+      assert.equal("unknown", s:eval("c1", "return err.code"))
+      assert.same({ true, first + 2 }, s:eval("c1", "return { err:outcome(10) }"))
+    end)
+end)
+
 describe("the revision of a client's write", function()
   local SCRIPT = [[node = require("holt").node { cluster = { %s } } map = node:map("m")]]
 
