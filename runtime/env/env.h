@@ -205,6 +205,7 @@ struct holt_stream {
   /* The other end may not be linked with, for this reason (HOLT_E*, `why` says more), and can be told so: it
    * came without encryption where that is asked for. 0: it may. */
   int refusal;
+  bool is_patient; /* Set by the owner, for holt_stream_close. */
   const char *why; /* once on_end runs: a sentence that says more than its status, or NULL */
   /* Set by the owner. `on_data`: borrowed until return. `on_end`: the stream is broken (HOLT_E*) or ended by
    * the other side (HOLT_EEOF); once, and no data follows; the owner must still close. After HOLT_EEOF it may
@@ -223,7 +224,8 @@ struct holt_stream {
 int holt_stream_write(struct holt_stream *stream, const void *data, size_t len);
 /* Let go. The stream must not be used any more, no callback follows. With `abort` what is still
  * to be sent is thrown away (TCP: reset); without it is sent first, in the background, for at most five
- * seconds. */
+ * seconds. On a socket that `is_patient` they count from its last progress, and a loss resets TCP. The input
+ * of a child has no limit until holt_process_close. */
 void holt_stream_close(struct holt_stream *stream, bool abort);
 
 /* While a stream is held it delivers no data, so that the sender has to wait (back-pressure). What TLS has

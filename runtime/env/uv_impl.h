@@ -73,13 +73,16 @@ struct holt_uv_stream {
   uv_write_t write; /* in use while `pending` is set */
   uint8_t *pending; /* bytes that the system did not take at once */
   uv_shutdown_t shutdown;
-  uv_timer_t linger; /* bounds a close that still sends */
-  unsigned looks;    /* how often `linger` has asked whether all has arrived */
+  uv_timer_t linger;    /* bounds a close that still sends */
+  uint64_t progress_ms; /* when the close began, or `unsent` last changed */
+  size_t unsent;
+  struct holt_uv_stream **child_input; /* the field of the running child that reads this stream, or NULL */
   unsigned handles_open;
   char *dialled;      /* the address that led here, when its name has others; else NULL */
   uint64_t full_turn; /* the turn that filled the read buffer last */
   bool is_closing;    /* holt_stream_close was called */
   bool is_shutting;   /* `shutdown` is in use */
+  bool is_looking;    /* `linger` asks whether all has arrived */
   bool is_handle_closing;
   bool is_reading;
   bool is_tuned; /* see holt_stream_tune */

@@ -24,7 +24,8 @@ struct holt_process {
   int status; /* As waitpid gives it. */
   holt_exit_cb exit_cb;
   void *arg;
-  uint64_t outputs[2]; /* as in struct holt_family */
+  struct holt_uv_stream *input; /* NULL once it is freed. */
+  uint64_t outputs[2];          /* as in struct holt_family */
 };
 
 static void update_keep_alive(struct holt_uv *uv) {
@@ -119,6 +120,8 @@ int holt__uv_spawn(struct holt_env *env, const struct holt_process_options *opti
       pipes[i] = ends[i] == NULL ? NULL : &ends[i]->stream;
       if (ends[i] != NULL) holt__uv_stream_open(ends[i]);
     }
+    p->input = ends[STDIN_FILENO];
+    if (p->input != NULL) p->input->child_input = &p->input;
     *out = p;
     return 0;
   }
@@ -141,6 +144,7 @@ int holt_process_kill(struct holt_process *process, int signal_number) {
 }
 
 void holt_process_close(struct holt_process *process) {
+  if (process->input != NULL) process->input->child_input = NULL;
   process->uv->open.processes--;
   holt_list_remove(&process->node);
   update_keep_alive(process->uv);

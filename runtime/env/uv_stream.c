@@ -6,7 +6,7 @@
  * - end of stream or error: on_end once; the owner closes. A write that fails after the other side's end is
  * told by the next write.
  * - close: abort closes at once (TCP resets); otherwise what is pending is sent, then a shutdown, bounded by
- * a timer of five seconds. Memory is freed when libuv has let go of every handle.
+ *   five seconds (see holt_stream_close). Memory is freed when libuv has let go of every handle.
  * - close of a tuned stream: it goes on reading until the other side has acknowledged all. The system answers
  *   data for a closed socket with a reset, and forgets what it has not sent. */
 #include <errno.h>
@@ -21,11 +21,13 @@
 
 #define LINGER_MS 5000
 #define LOOK_MS   20
-#define PROBES    4 /* of keep-alive, without an answer */
+#define CHECK_MS  100 /* between two checks of a close that has bytes pending */
+#define PROBES    4   /* of keep-alive, without an answer */
 
 static void release(uv_handle_t *handle) {
   struct holt_uv_stream *s = handle->data;
   if (--s->handles_open > 0) return;
+  if (s->child_input != NULL) *s->child_input = NULL;
   holt_list_remove(&s->node);
   s->uv->open.streams--;
   free(s->pending);
@@ -96,15 +98,37 @@ static int stream_write(struct holt_stream *stream, const void *data, size_t len
   return holt__uv_code(rc);
 }
 
+/* Whether a close has had its time. Progress on a patient socket starts that time again. */
+static bool is_overdue(struct holt_uv_stream *s) {
+  uv_os_fd_t fd;
+  int queued = 0;
+  if (s->stream.is_patient && uv_fileno(&s->h.handle, &fd) == 0 && ioctl(fd, SIOCOUTQ, &queued) == 0) {
+    size_t unsent = (size_t)queued + uv_stream_get_write_queue_size(&s->h.stream);
+    if (unsent != s->unsent) s->progress_ms = uv_now(&s->uv->loop);
+    s->unsent = unsent;
+  }
+  return uv_now(&s->uv->loop) - s->progress_ms >= LINGER_MS;
+}
+
+/* The reader must not take a loss for the end. uv_tcp_close_reset refuses a stream that is shutting down. */
+static void give_up(struct holt_uv_stream *s) {
+  const struct linger reset = {.l_onoff = 1};
+  uv_os_fd_t fd;
+  if (s->stream.is_patient && s->pending != NULL && uv_fileno(&s->h.handle, &fd) == 0)
+    (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+  close_handles(s);
+}
+
 static void on_linger(uv_timer_t *timer) {
-  close_handles(timer->data);
+  struct holt_uv_stream *s = timer->data;
+  if (s->child_input == NULL && is_overdue(s)) give_up(s);
 }
 
 static void on_shutdown(uv_shutdown_t *request, int status) {
   (void)status;
   struct holt_uv_stream *s = HOLT_CONTAINER(request, struct holt_uv_stream, shutdown);
   s->is_shutting = false;
-  if (s->is_closing && s->looks == 0) close_handles(s);
+  if (s->is_closing && !s->is_looking) close_handles(s);
 }
 
 static int stream_shutdown(struct holt_stream *stream) {
@@ -128,7 +152,7 @@ static bool is_delivering(const struct holt_stream *stream) {
 
 static void on_look(uv_timer_t *timer) {
   struct holt_uv_stream *s = timer->data;
-  if (++s->looks > LINGER_MS / LOOK_MS || !is_delivering(&s->stream)) close_handles(s);
+  if (is_overdue(s) || !is_delivering(&s->stream)) give_up(s);
 }
 
 static void stream_hold(struct holt_stream *stream, bool is_held);
@@ -137,8 +161,9 @@ static void stream_close(struct holt_stream *stream, bool abort) {
   struct holt_uv_stream *s = (struct holt_uv_stream *)stream;
   if (s->is_closing) return;
   s->is_closing = true;
+  s->progress_ms = uv_now(&s->uv->loop);
   if (s->is_tuned && !abort && !s->uv->is_closing && is_delivering(stream)) {
-    s->looks = 1;
+    s->is_looking = true;
     stream_hold(stream, false);
     (void)stream_shutdown(stream); /* fails if that half is closed already */
     uv_timer_start(&s->linger, on_look, 1, LOOK_MS);
@@ -151,7 +176,7 @@ static void stream_close(struct holt_stream *stream, bool abort) {
   else if (s->uv->is_closing || stream_shutdown(stream) != 0)
     close_handles(s);
   else
-    uv_timer_start(&s->linger, on_linger, LINGER_MS, 0);
+    uv_timer_start(&s->linger, on_linger, stream->is_patient ? CHECK_MS : LINGER_MS, CHECK_MS);
 }
 
 void holt__uv_stream_cut(struct holt_uv_stream *s) {

@@ -257,6 +257,7 @@ static void close_now(struct tls_stream *s, bool abort) {
   s->dial = NULL;
   if (s->inner != NULL) {
     if (s->state == UP && !abort && !s->is_blocked) send_close_notify(s);
+    s->inner->is_patient = s->stream.is_patient;
     holt_stream_close(s->inner, abort && !s->has_alerted);
   }
   s->inner = NULL;

@@ -192,6 +192,13 @@ describe("holt.process", function()
     assert(child.stdin:write(("x"):rep(200000), PATIENCE))
   end)
 
+  it("gives a program all that was written before a close, however late it reads #slow", function()
+    local child <close> = assert(process.spawn({ "sh", "-c", "sleep 6; wc -c" }))
+    assert.equal("timeout", code_of(child.stdin:write(("x"):rep(2000000), 0.01)))
+    child.stdin:close()
+    assert.equal("2000000", child.stdout:read_line())
+  end)
+
   it("talks to a program line by line", function()
     local child <close> = assert(process.spawn({ "cat" }))
     assert(child.stdin:write("a\nb"))

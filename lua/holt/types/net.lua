@@ -168,6 +168,6 @@ function Connection:peer() end
 ---@return boolean
 function Connection:is_draining() end
 
----Close the connection, without waiting. For up to five seconds holt discards what arrives, so that no reset destroys written bytes.
+---Close the connection, without waiting. Until delivery stalls for five seconds, holt discards input, so no reset destroys written bytes.
 ---@param abort? boolean Reset it: what has not arrived yet is lost.
 function Connection:close(abort) end

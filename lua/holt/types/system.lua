@@ -108,7 +108,7 @@ function Pipe:lines(options) end
 ---@return holt.Error? err timeout, closed, connection_reset
 function Pipe:write(text, options) end
 
----Close it: for `stdin`, the end of the input.
+---Close it. `stdin` ends after all that was written.
 function Pipe:close() end
 
 ---Regular files; opening a directory, pipe or device gives `invalid`. Two calls run at a time, so that a slow disk leaves threads for the

@@ -34,7 +34,9 @@ struct holt_stream *holt__stream_detach(struct holt__lua_stream *s, int why) {
 }
 
 static void let_go(struct holt__lua_stream *s, bool abort, int why) {
-  if (s->stream != NULL) holt_stream_close(holt__stream_detach(s, why), abort);
+  if (s->stream == NULL) return;
+  s->stream->is_patient = true;
+  holt_stream_close(holt__stream_detach(s, why), abort);
 }
 
 static void on_data(void *arg, const uint8_t *data, size_t len) {
