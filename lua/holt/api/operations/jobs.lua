@@ -283,7 +283,7 @@ local function acknowledge(call, request)
     end
   end
   must(once.commit(call, queue, {}, function(t)
-    local draft, place = txn_objects.enter(t, queue, "ack", txn_objects.QUEUE)
+    local draft, place = txn_objects.enter(t --[[@as holt.TxnRun]], queue, "ack", txn_objects.QUEUE)
     for i = 1, #leases do
       draft:operate(place, ACK, on_result, nil, numbers[i], fences[i])
     end

@@ -39,7 +39,8 @@ function M.later.wait(asker, name, ids, wait, timeout, target, ...)
   local list = results.await(asker.node, name, ids, wait, timeout)
   if target and list[1].state == "unknown" then
     local is_read, bytes = pcall(first_entry, asker, target, ...) -- After an error the client reads for itself, and hears the reason.
-    list[1] = { state = "unknown", entry = is_read and bytes or nil }
+    local found = { state = "unknown", entry = is_read and bytes or nil } ---@type table
+    list[1] = found
   end
   return list
 end
