@@ -83,6 +83,24 @@ describe("a deploy that changes the signals of a wait", function()
     end, { clients = 2 })
   end)
 
+  for _, place in ipairs({ "member", "client" }) do
+    it("replays a stuck run with its tenant, at a " .. place, function()
+      local BY_TENANT = [[
+        flow = node:workflow("flow", function(w)
+          return w:wait("month", "%s of " .. tostring(w.tenant))
+        end)]]
+      flows["at_" .. place]("if arg[1] then return load(arg[1])() end " .. BY_TENANT:format("plan"), function(s, at)
+        s:eval(at, "assert(flow:start('stuck', nil, { tenant = 'acme' }))")
+        flows.await(s, at, "stuck", "waiting")
+        s:eval(at, "assert(node:queue('workflow.flow.jobs'):clear())")
+        flows.await(s, at, "stuck", "stuck")
+        start(s, at, "other") -- Without a waiting run there is no pass.
+        deploy(s, "restart", { at }, BY_TENANT:format("quit"))
+        assert.same({ "quit of acme" }, s:eval(at, "flow:get('stuck').steps[1].signals"))
+      end)
+    end)
+  end
+
   it("is found if only a setting has changed", function()
     flows.at_client(code("setting", [[
       assert(node:ready(60))

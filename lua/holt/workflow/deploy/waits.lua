@@ -103,7 +103,7 @@ local function examine(self, pass, id)
     return
   end
   local job = must(core.queue_job(workflow.node, workflow.store.jobs.name, lookup.address(id)))
-  run.tenant, run.workflow = job and job.tenant, workflow
+  run.tenant, run.workflow = (job or run.head).tenant, workflow -- The queue has no job for a run that is stuck, or has just ended.
   local call = replays.new(workflow.f, run):next()
   local record = call.kind == "wait" and run.records[call.name]
   if call.kind == "raised" then
