@@ -24,22 +24,21 @@ describe("the garbage collector", function()
     assert.equal("generational", printed_by("print(mode())"))
   end)
 
-  it("frees a large heap over many turns, and is generational again afterwards #slow", function()
+  it("frees a large heap in several steps, and is generational again afterwards", function()
     local freed_kb, mode = printed_by([[
       grow()
       holt.sleep(0.001)
       collectgarbage()
-      rows = nil
+      rows = {} -- Lua sweeps up to the first live object in one step, so one must lie before the old rows.
       local freed_max = 0
-      repeat
+      repeat -- It never waits, so that no slice of the periodic cleanup adds to a step.
         local before = collectgarbage("count")
         local _ = ("y"):rep(2000)
-        holt.sleep(0)
         freed_max = math.max(freed_max, before - collectgarbage("count"))
       until before < 3000
       print(freed_max, mode())
     ]]):match("(%S+)%s+(%S+)")
-    assert(tonumber(freed_kb) < 18000, freed_kb .. " kB were freed in one turn")
+    assert(tonumber(freed_kb) < 18000, freed_kb .. " kB were freed in one step")
     assert.equal("generational", mode)
   end)
 

@@ -109,8 +109,12 @@ fault("turns", "a start forgets the key", function()
 end, nil, 5)
 
 fault("cancels", "the record of a step does not look for a cancel", function()
+  local commit = require("holt.workflow.engine.writes").commit
   wrap("workflow.engine.writes", "insist", function(_, run, body)
-    return require("holt.workflow.engine.writes").commit(run, false, function(t) body(t, true) end)
+    return commit(run, false, function(t) body(t, true) end)
+  end)
+  wrap("workflow.engine.writes", "commit_blind", function(_, run, body, first, second)
+    return commit(run, false, function(t) body(t, run, first, second) end)
   end)
 end, nil, 10)
 
