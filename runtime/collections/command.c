@@ -246,8 +246,9 @@ static void read_condition(struct holt_reader *in, struct holt__condition *condi
   if (fields & HAS_REVISION) condition->revision = holt_read_u64(in);
 }
 
-/* The operation on an object of this kind; NULL, and the reader has failed, if the kind does not have it. */
-static const struct holt__op_type *read_op(const struct holt__command_view *view, struct holt_reader *from,
+/* The operation on an object of this kind; NULL, and the reader has failed, if the kind does not have it.
+ * `op` may be a part of `view`. */
+static const struct holt__op_type *read_op(struct holt__command_view *view, struct holt_reader *from,
                                            struct holt__op *op) {
   struct holt_reader in = *from; /* A copy stays in registers. */
   op->object = holt_read_u8(&in);
