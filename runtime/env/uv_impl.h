@@ -74,6 +74,7 @@ struct holt_uv_stream {
   uint8_t *pending; /* bytes that the system did not take at once */
   uv_shutdown_t shutdown;
   uv_timer_t linger;    /* bounds a close that still sends */
+  uint64_t closed_ms;   /* when the close began */
   uint64_t progress_ms; /* when the close began, or `unsent` last changed */
   size_t unsent;
   struct holt_uv_stream **child_input; /* the field of the running child that reads this stream, or NULL */

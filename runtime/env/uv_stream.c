@@ -20,6 +20,7 @@
 #include "env/uv_impl.h"
 
 #define LINGER_MS 5000
+#define CLOSE_MS  60000 /* A reader that trickles keeps a closed socket no longer. */
 #define LOOK_MS   20
 #define CHECK_MS  100 /* between two checks of a close that has bytes pending */
 #define PROBES    4   /* of keep-alive, without an answer */
@@ -102,6 +103,7 @@ static int stream_write(struct holt_stream *stream, const void *data, size_t len
 static bool is_overdue(struct holt_uv_stream *s) {
   uv_os_fd_t fd;
   int queued = 0;
+  if (uv_now(&s->uv->loop) - s->closed_ms >= CLOSE_MS) return true;
   if (s->stream.is_patient && uv_fileno(&s->h.handle, &fd) == 0 && ioctl(fd, SIOCOUTQ, &queued) == 0) {
     size_t unsent = (size_t)queued + uv_stream_get_write_queue_size(&s->h.stream);
     if (unsent != s->unsent) s->progress_ms = uv_now(&s->uv->loop);
@@ -161,7 +163,7 @@ static void stream_close(struct holt_stream *stream, bool abort) {
   struct holt_uv_stream *s = (struct holt_uv_stream *)stream;
   if (s->is_closing) return;
   s->is_closing = true;
-  s->progress_ms = uv_now(&s->uv->loop);
+  s->closed_ms = s->progress_ms = uv_now(&s->uv->loop);
   if (s->is_tuned && !abort && !s->uv->is_closing && is_delivering(stream)) {
     s->is_looking = true;
     stream_hold(stream, false);

@@ -50,6 +50,7 @@ local CONSTANTS = {
   { "listeners of a handle that run at once", "runtime/dispatch/inbox.c", "CALLS_MAX" },
   { "events of an emitter on their way to a member", "lua/holt/objects/emitter/outbox.lua", "BYTES_MAX" },
   { "copies that `notify` sends to three or more nodes without a wait", "lua/holt/objects/emitter/pacing.lua", "STEP_BYTES" },
+  { "unsent bytes of a closed socket", "runtime/env/uv_stream.c", "CLOSE_MS" },
   { "operations that wait for the store of a remote map", "runtime/collections", "WAITING_MAX" },
   { "journals that a node opens between two starts, closed ones included", "runtime/journal", "HOLT_JOURNALS_MAX" },
   { "one entry", "runtime/dag/entry.c", "[.]entry_bytes" },
