@@ -280,7 +280,7 @@ describe("the log gets one line", function()
         map:on("insert", print)
         for i = 1, 20 do map:set(i, i) end]])
       s:run(1)
-      assert.equal(1, count_lines(s:output(name), "reporting a change failed"))
+      assert.equal(1, count_lines(s:output(name), "an event could not be decoded"))
     end, "ignore")
   end)
 

@@ -27,7 +27,7 @@ local function run(values, arguments)
     or term.stop(2, "recover: FOLDER is missing; usage: holt recover --data FOLDER [--yes]")
   state.check_above(values.above)
   if not paths.exists(folder .. "/identity") then -- opening it as a data folder would create it
-    transfer.fail("%s is not the data folder of a member: it has no file 'identity'", folder)
+    transfer.fail("%s is not the data directory of a member: it has no file 'identity'", folder)
   end
   local held <close> = core.state_new()
   local ok, err = held:load(folder)

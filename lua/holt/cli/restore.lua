@@ -48,7 +48,7 @@ local function settle(held, folder, values, do_journals_follow)
     if unmark then
       unmark()
     end
-    transfer.fail("%s; give another folder, or --replace to begin a new cluster there all the same", err.message)
+    transfer.fail("%s; use another directory, or --replace to bootstrap a new cluster there anyway", err.message)
   end
   transfer.must(ok, err)
   state.warn_of_epoch("restore", held:about())

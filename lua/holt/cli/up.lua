@@ -212,7 +212,7 @@ function verb.run(values, arguments)
     display.talk(kept, kind == "bad" and term.say or term.note, display.paint("red", text))
   end
   function host.on_ready(kept)
-    local place = kept.node.listen[1] and " at " .. table.concat(kept.node.listen, ", ") or ", only dials"
+    local place = kept.node.listen[1] and " at " .. table.concat(kept.node.listen, ", ") or ", does not listen"
     display.talk(kept, term.note, display.paint("green", kept.count > 0 and "ready again" or "ready")
       .. (kept.node.is_client and ", as a client" or place))
     local ready = 0

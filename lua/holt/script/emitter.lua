@@ -332,7 +332,8 @@ end
 local function begin(self, name, decode, ...)
   local bound, values = self.bounded, table.pack(pcall(decode, ...))
   if not values[1] then
-    return M.log(self, "error", "decode", ("%s: reporting a change failed: %s"):format(self.what, core.error_text(values[2])))
+    local text = "%s: an event could not be decoded, so its handlers did not run: %s"
+    return M.log(self, "error", "decode", text:format(self.what, core.error_text(values[2])))
   end
   for i, handler in ipairs(take_hearers(self, name)) do
     bound.running = bound.running + 1

@@ -145,7 +145,7 @@ function M.run(script, given)
   end
   local connect, wants = targets(given.connect)
   if given.client and #connect == 0 then
-    waiting.fail("test.run: a client needs a member to dial, as in { client = true, connect = nodes.n1 }")
+    waiting.fail("test.run: a client needs a member to connect to, as in { client = true, connect = nodes.n1 }")
   end
   local name = given.name or free_name()
   check_unused(name)

@@ -100,7 +100,7 @@ function Job:detach() end
 ---@field result any
 ---@field error string|nil Why it has failed; or why a job that is done has lost its result.
 ---@field reason "expired"|nil Set if the job has failed because it expired.
----@field may_have_run true|nil Set if the job has expired, but a worker may have begun it before.
+---@field may_have_run true|nil Set if the job has expired, but a worker may have started it before.
 
 ---What `queue:counts` gives. For one tenant it has the states, `failing`, `is_paused`, `resumes_in` and `is_queue_paused`.
 ---@class holt.JobCounts

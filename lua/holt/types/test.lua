@@ -254,10 +254,10 @@ function Node:wait_for(condition, options) end
 function Node:wait_links(count, options) end
 
 ---Run a command of `holt` on this node: `ada:holt("get", "stock", "apple")`.
----@param verb string
+---@param command string
 ---@param ... string
 ---@return holt.TestProgram
-function Node:holt(verb, ...) end
+function Node:holt(command, ...) end
 
 ---End the links to other nodes, and refuse new ones until `heal`. A client that is cut from one member moves to another.
 ---@param other? holt.TestNode|holt.TestGroup|string Default: all others.

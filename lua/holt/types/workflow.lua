@@ -128,7 +128,7 @@ function Node:workflows(options) end
 ---@field parent? { workflow: string, id: string }
 ---@field inbox { name: string, value: any, at: number }[] Signals that no wait has taken.
 ---@field steps holt.StepInfo[] In the order in which they began.
----@field attempted holt.AttemptedStep[] The steps, transactions and undos that have begun, also those without a record.
+---@field attempted holt.AttemptedStep[] The steps, transactions and compensations that have started, even without a record.
 ---@field timeline holt.RunPhase[] Where its time has gone, beside the sleeps, waits, children and jobs in `steps`.
 
 ---@class holt.AttemptedStep
@@ -451,7 +451,7 @@ function Run:each(name, target, items, options) end
 ---@return boolean
 function Run:has(name) end
 
----Whether the call with this name may have begun: it has a record, an attempt has failed or lost its worker, or a cancel has come at it.
+---Whether the call with this name may have started: it has a record, an attempt failed or lost its worker, or the run was canceled at it.
 ---@param name string
 ---@return boolean
 function Run:began(name) end

@@ -179,7 +179,8 @@ static struct holt_dir *check_dir(lua_State *L) {
 static const char *check_name(lua_State *L, int index) {
   const char *name = luaL_checkstring(L, index);
   bool is_name = *name != '\0' && *name != '.' && strchr(name, '/') == NULL;
-  luaL_argcheck(L, is_name && strlen(name) <= HOLT_FILE_NAME_MAX, index, "not the name of a file");
+  luaL_argcheck(L, is_name && strlen(name) <= HOLT_FILE_NAME_MAX, index,
+                "invalid file name: empty, too long, hidden or a path");
   return name;
 }
 

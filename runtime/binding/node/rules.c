@@ -26,7 +26,7 @@ static const struct holt_rules *check_rules(lua_State *L) {
 
 static enum holt_right check_right(lua_State *L) {
   enum holt_right right = holt_right_named(holt__check_buf(L, 2));
-  luaL_argcheck(L, right != HOLT_RIGHT_COUNT, 2, "not a right");
+  luaL_argcheck(L, right != HOLT_RIGHT_COUNT, 2, "unknown permission");
   return right;
 }
 

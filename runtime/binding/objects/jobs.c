@@ -429,7 +429,7 @@ static int l_queue_result(lua_State *L) {
 static int l_queue_has_declaration(lua_State *L) {
   struct holt_buf dead = holt__check_buf(L, 3), numbers = holt__check_buf(L, 4);
   struct holt_options_change asked = {.family = HOLT_OP_DECLARE, .node = holt__check_buf(L, 5)};
-  luaL_argcheck(L, numbers.len == HOLT_PAGE_BYTES, 4, "not the numbers of all options");
+  luaL_argcheck(L, numbers.len == HOLT_PAGE_BYTES, 4, "the packed queue options have the wrong length");
   holt_options_page_read(&asked.options, 0, numbers.data, dead);
   const struct holt_object *queue;
   uint64_t now_ms;

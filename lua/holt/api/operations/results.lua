@@ -13,7 +13,7 @@ local RESULT = schema.object({
   result = { description = "What its worker gave." },
   error = schema.bytes("Why it has failed; or why a job that is done has lost its result."),
   reason = { type = "string", enum = { "expired" }, description = "Set if the job has failed because it expired." },
-  may_have_run = { type = "boolean", description = "True if the job has expired, but a worker may have begun it before." },
+  may_have_run = { type = "boolean", description = "True if the job has expired, but a worker may have started it before." },
   keep = { type = "number", description = "With `unknown`: the queue's option `keep`; 0: it keeps no results." },
 }, "id", "state")
 

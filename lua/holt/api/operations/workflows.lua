@@ -108,7 +108,7 @@ local INFO = schema.object(tables.merged(SUMMARY, {
   inbox = schema.list("Signals that no wait has taken.",
     schema.object({ name = schema.bytes(""), value = { description = "As it was given." }, at = time("When it arrived.") }, "name", "at")),
   steps = schema.list("In the order in which they began.", STEP),
-  attempted = schema.list("The steps, transactions and undos that have begun, also those without a record.", ATTEMPTED),
+  attempted = schema.list("The steps, transactions and compensations that have started, even without a record.", ATTEMPTED),
   timeline = schema.list("Where its time has gone, beside the waits in `steps`.", PHASE),
 }), "id", "state", "started", "workflow", "inbox", "steps")
 
