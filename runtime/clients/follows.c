@@ -64,7 +64,8 @@ void holt__follows_free(struct holt_client *c) {
 void holt__follows_lost(struct holt_client *c) {
   HOLT_LIST_EACH(&c->follows, at, next) {
     struct follow *follow = HOLT_CONTAINER(at, struct follow, node);
-    if (follow->is_live) follow->since = c->seen;
+    bool is_unconfirmed = follow->since == 0; /* To ask from now on again would skip the outage. */
+    if (follow->is_live || is_unconfirmed) follow->since = c->seen;
     follow->is_live = false;
   }
 }
