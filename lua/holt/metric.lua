@@ -131,9 +131,9 @@ local METHODS = { counter = "add", gauge = "set and add", histogram = "observe" 
 
 local function series_of(self, method, value, labels)
   if getmetatable(self) ~= Metric then
-    error(("metric:%s: call it with a colon, on what holt.metric returned"):format(method), 3)
+    error(("metric:%s: call it with a colon, on the object that holt.metric returned"):format(method), 3)
   elseif not METHODS[self.kind]:find(method, 1, true) then
-    error(("metric:%s: '%s' is a %s, which has %s"):format(method, self.name, self.kind, METHODS[self.kind]), 3)
+    error(("metric:%s: '%s' is a %s, which has %s but not this method"):format(method, self.name, self.kind, METHODS[self.kind]), 3)
   elseif type(value) ~= "number" or value ~= value or value < 0 and self.kind == "counter" then
     error(("metric:%s: expected a number%s, got %s"):format(method, self.kind == "counter" and " from 0 on" or "", value), 3)
   end
@@ -186,11 +186,11 @@ end
 
 local function problem_of(name, kind, buckets)
   if type(name) ~= "string" or not name:find(NAME) or name:find("^holt_") then
-    return ("a name has letters, digits and _, and starts with neither a digit nor holt_; got %s"):format(name)
+    return ("the name may contain only letters, digits and _, and must not start with a digit or holt_; got %s"):format(name)
   end
   for i, bound in ipairs(buckets) do
     if type(bound) ~= "number" or not (bound > (buckets[i - 1] or -math.huge) and bound < math.huge) then
-      return "option 'buckets' is a list of increasing numbers"
+      return "option 'buckets' must be a list of increasing numbers"
     end
   end
   local problem = options.problem("kind", kind or "", KIND)
@@ -213,7 +213,7 @@ function M.new(name, kind, opts)
   for _, taken in ipairs(names) do
     local other = by_name[taken]
     if other and (other.name ~= name or other.kind ~= kind) then
-      error(("holt.metric: the name '%s' belongs to the %s '%s'"):format(taken, other.kind, other.name), 2)
+      error(("holt.metric: the name '%s' already belongs to the %s '%s'"):format(taken, other.kind, other.name), 2)
     end
   end
   local self = by_name[name]

@@ -156,7 +156,7 @@ local function words_of(what, command)
   local words = {}
   for i, word in pairs(command) do
     if math.type(i) ~= "integer" then
-      error(("%s: options such as '%s' go into a second table"):format(what, tostring(i)), 3)
+      error(("%s: options such as '%s' go into a second table, passed as the argument after the command"):format(what, tostring(i)), 3)
     elseif i > 1 and command[i - 1] == nil then
       error(("%s: item %d of the command is nil"):format(what, i - 1), 3)
     elseif type(word) ~= "string" and type(word) ~= "number" or tostring(word):find("\0", 1, true) then

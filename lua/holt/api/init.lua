@@ -184,7 +184,7 @@ function M.audit_entry(operation, request, is_manual)
   local rule = operation.audit
   if type(rule) == "function" then
     local entry = rule(request)
-    assert(not entry or lists.find(operation.audit_names, entry.operation), "the row does not list this name in audit_names")
+    assert(not entry or lists.find(operation.audit_names, entry.operation), "the audited operation is missing from audit_names")
     return entry
   elseif rule == "never" then
     return nil

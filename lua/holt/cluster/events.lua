@@ -134,7 +134,7 @@ function M.tells.quorum_lost(node)
     local names = missing(node)
     local _, certificate_problem = core.node_certificate(node)
     if names and certificate_problem then
-      log(node, "warn", "this node reaches no majority of the cluster '%s'; not connected: %s; %s", names, certificate_problem)
+      log(node, "warn", "this node cannot reach a majority of the cluster '%s'; not connected: %s; %s", names, certificate_problem)
     elseif names then
       log(node, "warn", "the cluster '%s' has lost its majority and takes no writes; not connected: %s; start them, or repair the network",
         names)
@@ -171,7 +171,7 @@ end
 
 function M.tells.member_left(node, _, told)
   peers.note_removal(node, told.name, told.address)
-  log_other(node, "the cluster '%s' goes on without %s", told.name)
+  log_other(node, "the cluster '%s' goes on without %s, which is no longer a member", told.name)
   node.events:fire("member_left", told.name, ("%016x"):format(told.number))
 end
 

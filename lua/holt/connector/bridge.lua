@@ -516,8 +516,8 @@ function M.new(node, client, given)
     settings[name], has_route = value, has_route or name == "import" or name == "export" or rules[name].is_route
   end
   if not has_route then
-    arguments.refuse(WHAT, "give 'import' or 'export': { import = \"sensors%s%s\", export = \"alerts.>\" }", broker.syntax.separator,
-      broker.syntax.rest)
+    arguments.refuse(WHAT, "give 'import' or 'export' as an option, such as { import = \"sensors%s%s\", export = \"alerts.>\" }",
+      broker.syntax.separator, broker.syntax.rest)
   end
   local name = settings.name or broker.name
   local self = setmetatable({

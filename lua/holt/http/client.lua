@@ -148,7 +148,7 @@ local function feed(call)
   elseif not call.transfer then
     return fail(call, "closed", "the response was closed")
   elseif piece ~= nil and type(piece) ~= "string" then
-    error(("%s: the stream of the body must give strings, and nil at its end; got %s"):format(WHAT, type(piece)), 0)
+    error(("%s: the body stream must return strings, and nil at its end; got %s"):format(WHAT, type(piece)), 0)
   elseif piece == nil and err then
     return fail(call, errors.is(err) and err.code or "io", "the stream of the body failed: " .. errors.text(err))
   end
@@ -420,7 +420,7 @@ function M.request(url, opts)
   opts = options.check(WHAT, opts, RULES)
   local given_tls = tls.check(WHAT, opts.tls)
   if given_tls and (opts.authority or opts.keys) then
-    arguments.refuse(WHAT, "'authority' and 'keys' belong inside the option 'tls' if it is given")
+    arguments.refuse(WHAT, "when you pass the option 'tls', 'authority' and 'keys' belong inside it")
   elseif given_tls == false and url:lower():find("^https:") then
     arguments.refuse(WHAT, "https:// asks for TLS, but option 'tls' is false")
   end

@@ -266,7 +266,7 @@ local function send_pieces(self, body, length, is_chunked)
     elseif piece == nil then
       return not is_chunked or self:write(responses.chunk(""))
     elseif type(piece) ~= "string" then
-      error("the stream of a body must give strings, and nil at its end; got " .. type(piece), 0)
+      error("a body stream must return strings, and nil at its end; got " .. type(piece), 0)
     elseif length then
       piece = piece:sub(1, length)
       length = length - #piece

@@ -275,7 +275,8 @@ local function watch_keys(self)
       err = use_keys(self, pem)
     end
     if err and err.message ~= self.keys_problem then
-      core.log("warn", ("%s: HTTP at %s keeps its former keys: %s"):format(self.node.name, self.address, err.message))
+      core.log("warn", ("%s: HTTP at %s keeps its former keys, because the new TLS keys cannot be used: %s")
+        :format(self.node.name, self.address, err.message))
     end
     self.keys_problem = err and err.message
   end

@@ -85,7 +85,8 @@ local senders = setmetatable({}, {
       end
     end
     if count > 0 then
-      core.log("warn", ("the process ends, and the close of %d WebSockets is not confirmed; their last messages may be lost"):format(count))
+      core.log("warn", ("the process is exiting, but the close of %d WebSockets is not confirmed; their last messages may be lost")
+        :format(count))
     end
   end,
 })

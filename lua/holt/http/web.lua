@@ -80,7 +80,7 @@ Web.__index = Web
 
 local function check_self(self, name)
   if getmetatable(self) ~= Web then
-    error(("web:%s: call it with a colon, on what node:http returned"):format(name), 3)
+    error(("web:%s: call it with a colon, on the object that node:http returned"):format(name), 3)
   end
 end
 
@@ -283,8 +283,8 @@ end
 
 local function key_files_of(node, given)
   if given == true then
-    return { setting(node, "keys") or error("node:http: tls = true takes the node's keys, and it has none; start it with --keys FILE, "
-      .. "or write tls = { certificate = FILE, key = FILE }", 3) }
+    return { setting(node, "keys") or error("node:http: tls = true uses the node's TLS keys, but the node has none; "
+      .. "start it with --keys FILE, or write tls = { certificate = FILE, key = FILE }", 3) }
   elseif type(given) ~= "table" then
     return { given or nil }
   end

@@ -96,7 +96,7 @@ function M.route(handler, route)
       return responses.refusal(400, "this WebSocket speaks only these subprotocols: " .. table.concat(route.protocols, ", "))
     elseif offered and not protocol and not has_warned then -- without the client's words: some put a token there
       has_warned = true
-      core.log("warn", ("a client of the WebSocket %s asks for a subprotocol, and browsers give up if the answer names none; "
+      core.log("warn", ("a client of the WebSocket %s asks for a subprotocol, and browsers disconnect if the server does not select one; "
         .. 'write web:websocket(path, handler, { protocols = { "NAME" } })'):format(route.path))
     end
     return Connection.TAKE_OVER, function(connection)

@@ -281,7 +281,7 @@ end
 function Dispatcher:end_turn(rate, covered, outcome, taken, retry_after)
   local turns, still_covered = self.turns - 1, self.covered - covered
   if turns < 0 or still_covered < 0 then
-    error("this turn has ended before")
+    error("the dispatcher's turn was ended twice")
   end
   self.turns, self.covered = turns, still_covered
   if rate ~= self.rate and self.has_own_rates then

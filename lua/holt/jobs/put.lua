@@ -66,9 +66,9 @@ local function check_expiry(queue, method, opts)
   elseif expires_at and expires_at >= contents.AT_DOUBTFUL and expires_at < math.huge then
     warn_once(queue, method, "option 'expires_at' is thousands of years ahead; give seconds since 1970, not milliseconds")
   elseif expires and expires >= clock.EARLIEST and expires < math.huge then
-    warn_once(queue, method, "option 'expires' counts seconds from the put; for a time of day, give 'expires_at'")
+    warn_once(queue, method, "option 'expires' is a duration in seconds, but looks like a timestamp; for a timestamp, use 'expires_at'")
   elseif expires and opts.delay and expires <= opts.delay then
-    warn_once(queue, method, "the job expires before its delay is over, because 'expires' counts from the put")
+    warn_once(queue, method, "the job expires before its delay is over, because 'expires' counts from when the job is enqueued")
   end
 end
 

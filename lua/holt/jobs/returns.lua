@@ -90,7 +90,7 @@ function Returns:report_rest()
     end
   end
   for _, name in ipairs(lists.keys(self.leases)) do
-    local text = "%s: queue '%s': %d job%s may stay leased until the visibility ends: no task took delivery, and the return to the "
+    local text = "%s: queue '%s': %d job%s may stay leased until the visibility timeout: no task took delivery, and the return to the "
       .. "queue timed out"
     core.log("warn", text:format(self.node.name, name, self.leases[name], self.leases[name] == 1 and "" or "s"))
   end
@@ -196,7 +196,7 @@ function M.give_back(job, timeout)
   local _ <close> = defer(end_lease, job.queue)
   local _, err = jobs.give_back(job, timeout)
   if err and not err.is_lost then ---@diagnostic disable-line: undefined-field
-    warn(job.queue, "a job that no task received could not be returned to the queue, and may stay leased until its visibility ends", err)
+    warn(job.queue, "a job that no task received could not be returned to the queue, and may stay leased until its visibility timeout", err)
   end
 end
 
@@ -220,7 +220,7 @@ function M.expect_jobs(queue, unknown, outcome)
     if taken then
       M.give_back_all(jobs.is_job(taken) and { taken } or taken)
     elseif err and err.code == "unknown" then
-      warn(queue, "a canceled reserve may have taken a job, which then stays leased until its visibility ends", err)
+      warn(queue, "a canceled reserve may have taken a job, which then stays leased until its visibility timeout", err)
     end
   end)
 end
@@ -289,7 +289,7 @@ local function keep(queue, stock, item)
     if ok then
       return
     elseif MAYBE_DONE[err.code] then
-      return warn(queue, "the item of a canceled pop may be lost, because it could not be pushed again", err)
+      return warn(queue, "the item of a canceled pop may be lost, because it could not be returned to the queue", err)
     elseif not has_warned then
       has_warned = true
       warn(queue, "the item of a canceled pop cannot be pushed again; this node keeps it for its next pop, and tries again", err)

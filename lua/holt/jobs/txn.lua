@@ -138,7 +138,7 @@ end
 ---@return integer place
 local function require_lease(t, method, job)
   if not is_job(job) then
-    objects.misuse(method, "expected a job of queue:reserve or queue:work, got %s", type(job))
+    objects.misuse(method, "expected a job from queue:reserve or queue:work, got %s", type(job))
   end
   local draft, place = enter(t, job.queue, method, QUEUE)
   draft:lease(place, job, job.number, job.is_void and jobs.NO_FENCE or job.fence)

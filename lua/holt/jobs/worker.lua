@@ -100,7 +100,8 @@ local function lose(worker, job)
   if job.is_void then
     text = "%s: queue '%s': the lease of job %s has ended, because the cluster was restored or replaced"
   elseif job.is_revoked and jobs.may_have_ended(job) then
-    text = "%s: queue '%s': the lease of job %s has ended, perhaps by its worker's own report (ack or nack), whose outcome is unknown"
+    text = "%s: queue '%s': the lease of job %s has ended, perhaps because its worker's own report (an ack or nack that was never "
+      .. "confirmed) took effect"
   elseif job.is_revoked then
     text = "%s: queue '%s': job %s was canceled while it ran"
   end

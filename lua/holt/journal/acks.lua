@@ -88,8 +88,8 @@ local function is_recorded(t, offer, stored)
   end
   place:advance(author, stored[author])
   if place:has_forked(author) then
-    core.log("warn", ("%s: t:ack refuses entry %s: its author has forked, and another entry with its sequence is acknowledged"):format(
-      t.node.name, offer.hash))
+    core.log("warn", ("%s: t:ack refuses entry %s: its author has forked (written two entries with the same sequence number), "
+      .. "and the other entry is already acknowledged"):format(t.node.name, offer.hash))
   end
   return true
 end
@@ -169,7 +169,7 @@ function M.acknowledge(t, given, opts)
   elseif offer.is_bundled and not bundles[given] then
     objects.misuse("ack", "a batch is acknowledged as a whole; pass the list of entries that the handler received")
   elseif opts ~= nil then
-    objects.misuse("ack", "an entry takes no options")
+    objects.misuse("ack", "options are not allowed when you acknowledge a journal entry")
   end
   M.ack(t, entries)
 end

@@ -98,7 +98,7 @@ local function understand(name, given)
   elseif schemas.is_message(given) then
     return given
   elseif type(given) ~= "table" then
-    return nil, ("a codec is a table { encode, decode }, but it is a %s"):format(type(given))
+    return nil, ("a codec must be a table { encode, decode }, but it is a %s"):format(type(given))
   end
   local functions = { encode = given.encode or given[1], decode = given.decode or given[2] }
   if not functions.encode or not functions.decode then
@@ -172,7 +172,7 @@ function Codecs:try_register(first, second, third)
   if problem then
     return problem
   elseif opts ~= nil and type(opts) ~= "table" then
-    return ("options are a table, but they are a %s"):format(type(opts))
+    return ("options must be a table, got a %s"):format(type(opts))
   end
   problem = options.problems(opts or {}, REGISTER_RULES)
   local replaces = opts ~= nil and opts.replace == true

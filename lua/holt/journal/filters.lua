@@ -25,8 +25,9 @@ function M.carry_over(log, cursor, wanted)
     local position = next(former) and core.journal_cursor(log[1], cursor)
     for _, name in ipairs(lists.keys(names)) do
       if position and not former[name] then
-        core.log("warn", ("%s: journal '%s': cursor '%s' has passed any entries '%s' before position %d; a new cursor gets them"):format(
-          log.node.name, log.name, cursor, name, position))
+        core.log("warn", ("%s: journal '%s': cursor '%s' has passed any entries '%s' before position %d without delivering them, "
+          .. "because its filter did not include them; use a new cursor to read them")
+          :format(log.node.name, log.name, cursor, name, position))
       end
     end
     notes.set(log[1], key, names)

@@ -13,7 +13,7 @@ local M = {}
 
 local WARN_EVERY = 60 -- seconds between two warnings about the same subject
 local GATHER = 0.25 -- seconds in which the losses at linked holders add up to one warning
-local KEEP_LONGER = "set or raise keep.time at their author, and raise any other limits of keep"
+local KEEP_LONGER = "set or raise keep.time at their author (the node that wrote them), and raise any other limits of keep"
 
 ---@type table<holt.Log, table<string, number>>
 local warned_at = setmetatable({}, { __mode = "k" })
@@ -37,12 +37,12 @@ end
 local function warn_of_nodes(log, text, counts)
   for node, count in pairs(counts) do
     warn(log, ("%s. Missing from node '%s'"):format(text, node),
-      (": up to %d entries, plus any from starts of that node that this one never saw"):format(count))
+      (": up to %d entries, plus any written during runs of that node that this node never saw"):format(count))
   end
 end
 
 local function overtaken(who, remedy)
-  return ("keep has dropped entries before %s had read them; %s"):format(who, remedy)
+  return ("the retention option keep has dropped entries before %s had read them; %s"):format(who, remedy)
 end
 
 local function report(log, who, gap)
@@ -283,7 +283,7 @@ local function warn_of_truncated(log)
     local node = node_of(log, author)
     counts[node] = (counts[node] or 0) + sequence - 1
   end
-  warn_of_nodes(log, "a linked holder (replica) has dropped entries before this node had them; if it needs them all, also after a restore, "
+  warn_of_nodes(log, "a linked holder (replica) has dropped entries before this node had them; if it needs them all, even after a restore, "
     .. KEEP_LONGER, counts)
 end
 

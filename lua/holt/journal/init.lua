@@ -343,7 +343,7 @@ local function check(node, name, given)
   if problem then
     arguments.refuse("node:journal", "option 'keep': %s", problem)
   elseif given.fetch == false and given.authors then
-    arguments.refuse("node:journal", "with fetch = false a journal takes no entries of others; leave out the option 'authors'")
+    arguments.refuse("node:journal", "with fetch = false a journal receives no entries from other nodes; leave out the option 'authors'")
   end
   problem = authors.problem(node, given.authors)
   if problem then

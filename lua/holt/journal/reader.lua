@@ -122,7 +122,8 @@ local function take_cursor(log, name, who)
   while not is_free(log.cursors_used[name]) do
     local owner = log.cursors_used[name]
     if not own.run or not owner.run or scope.run_of(own.run) == scope.run_of(owner.run) then
-      arguments.refuse(who, "the cursor '%s' is moved by %s already; give each reader its own, such as '%s.2'", name, owner.who, name)
+      arguments.refuse(who, "the cursor '%s' is moved by %s already, and readers cannot share a cursor; give each reader its own, "
+        .. "such as '%s.2'", name, owner.who, name)
     elseif is_over(own.run) then
       return own
     elseif scope.context().role == "top" then

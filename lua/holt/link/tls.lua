@@ -164,7 +164,7 @@ end
 local function warn_of_list(path)
   local content = content_of_list(path)
   if content == "other" then
-    core.log("warn", ("%s is no revocation list in PEM, so it revokes nothing; convert DER with: openssl crl -inform DER -in FILE")
+    core.log("warn", ("%s is no revocation list in PEM format, so it revokes nothing; convert DER with: openssl crl -inform DER -in FILE")
       :format(list_path(path)))
   elseif content == "empty" then
     core.log("warn", ("%s is empty, so it adds no revocations; if a node was ever revoked, copy the authority's list there")

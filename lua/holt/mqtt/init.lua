@@ -91,7 +91,7 @@ end
 function Client:publish(topic, payload, given)
   core.note_send("mqtt:publish")
   check_topic("mqtt:publish", topic, false)
-  refuse_if("mqtt:publish", type(payload) ~= "string" and "the payload must be a string; holt.json.encode makes one")
+  refuse_if("mqtt:publish", type(payload) ~= "string" and "the payload must be a string; encode a table with holt.json.encode")
   local opts, out = options.check("mqtt:publish", given, PUBLISH_RULES), self.link.publisher
   if self.is_closed then
     return counted(self, nil)
@@ -164,7 +164,8 @@ function Client:subscribe(filter, f, given)
   check_topic("mqtt:subscribe", filter, true)
   f = arguments.handler("mqtt:subscribe", f)
   local opts = options.check("mqtt:subscribe", given, SUBSCRIBE_RULES)
-  refuse_if("mqtt:subscribe", opts.qos == 2 and "take qos = 1: with 2 the broker discards a message before its handler has run")
+  refuse_if("mqtt:subscribe", opts.qos == 2 and "subscriptions take qos = 1 at most: with qos = 2 the broker discards a message before its "
+    .. "handler has run")
   local intake = { pattern = filter, record = records.without_backlog(records.of(nil, "subscription", "mqtt " .. filter, f)) }
   function intake.deliver(topic, payload, _, is_retained, qos)
     return run_handler(intake, f, topic, payload, is_retained, qos)

@@ -411,7 +411,8 @@ function Feed:open()
   local owner = self.log.cursors_used[self.cursor]
   local own = scope.current() or scope.process
   if owner and (own.state ~= "preparing" or owner.run and not scope.precedes(owner.run, own)) then
-    arguments.refuse(WHAT, "the cursor '%s' is moved by %s already; give each its own with option 'cursor'", self.cursor, owner.who)
+    arguments.refuse(WHAT, "the cursor '%s' is moved by %s already, and readers cannot share a cursor; choose another with option 'cursor'",
+      self.cursor, owner.who)
   end
   local position, err = self.log:cursor(self.cursor)
   if not position then

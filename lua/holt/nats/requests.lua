@@ -151,7 +151,7 @@ function M.attach(client, bridge, given)
   local imports = bridges.mappings("import_requests", given.import_requests, syntax, mapping.SUBJECTS)
   for _, export in ipairs(bridges.mappings("export_requests", given.export_requests, mapping.SUBJECTS, syntax)) do
     if core.subject_problem(export.from, false) then
-      arguments.refuse("node:bridge", "option 'export_requests' names whole subjects, as node:serve does; %q has a wildcard", export.from)
+      arguments.refuse("node:bridge", "option 'export_requests' needs exact subjects, as node:serve does; %q has a wildcard", export.from)
     end
     local served, err = handlers.serve(node, export.from, exporter(client, bridge, assert(export:translate(export.from))), concurrency)
     if not served then

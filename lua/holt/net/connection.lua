@@ -76,7 +76,7 @@ end
 ---@param least integer
 local function check_count(name, count, least)
   if type(count) ~= "number" or (math.tointeger(count) or -1) < least then
-    arguments.refuse("connection:" .. name, "expected a number of bytes from %d on, got %s", least, tostring(count))
+    arguments.refuse("connection:" .. name, "expected a number of bytes of at least %d, got %s", least, tostring(count))
   end
 end
 

@@ -89,7 +89,7 @@ local function shake_hands(self, connection)
   end
   local context, problem = tls.context(plan)
   if problem then
-    warn(self.port, "keeps its former keys: %s", problem.message)
+    warn(self.port, "keeps its former keys, because the new TLS keys cannot be used: %s", problem.message)
   end
   self.context = context or self.context
   local ok, err = Connection.secure(connection, plan, self.settings.timeout or defaults.tcp.timeout, self.context)
@@ -307,7 +307,8 @@ SERVER = scope.kind({
 function Server:accept(opts)
   local timeout = arguments.unwrap_timeout("server:accept", opts)
   if self.handler then
-    error("server:accept: this server has a handler, which gets its connections", options.script_level())
+    error("server:accept: this server has a handler, which receives every connection; to use accept, listen without a handler",
+      options.script_level())
   end
   core.before_take()
   scope.await_active()

@@ -342,7 +342,7 @@ function Socket:receive(opts)
   if timeout ~= nil and options.problem("timeout", timeout, CONNECT_RULES.timeout) then
     arguments.refuse("socket:receive", "the timeout must be a number of seconds that is not negative")
   elseif self.handler then
-    arguments.refuse("socket:receive", "the datagrams of this socket go to its handler")
+    arguments.refuse("socket:receive", "the datagrams of this socket go to its handler; to use receive, open it without a handler")
   elseif not self.peer then
     scope.await_active()
   end

@@ -107,7 +107,8 @@ local function warn_of_early_gaps(node)
   local gaps = early_gaps[node] or {}
   early_gaps[node] = nil
   for _, origin in ipairs(lists.keys(gaps)) do
-    core.log("warn", ("%s: closed during its start, with a gap of %d in the events of '%s'"):format(node.name, gaps[origin], origin))
+    core.log("warn", ("%s: closed during its start, with a gap of %d in the events of '%s' (that many events were missed)")
+      :format(node.name, gaps[origin], origin))
   end
 end
 

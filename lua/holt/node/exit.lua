@@ -41,7 +41,7 @@ end
 ---@param what string
 local function warn(node, count, what)
   if count > 0 then
-    core.log("warn", ("%s: the process exits, and %d events %s have not been acknowledged"):format(node.name, count, what))
+    core.log("warn", ("%s: the process is exiting, but %d events %s have not been acknowledged"):format(node.name, count, what))
   end
 end
 

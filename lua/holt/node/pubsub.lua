@@ -38,7 +38,7 @@ local function check_group(what, pattern, opts)
   elseif #pattern > GROUP_PATTERN_MAX then
     arguments.refuse(what, "the pattern has %d bytes, at most %d are allowed with a group", #pattern, GROUP_PATTERN_MAX)
   elseif opts.own then
-    arguments.refuse(what, "option 'own' does not go with 'group', since a group shares the events of other nodes; use two handlers")
+    arguments.refuse(what, "option 'own' does not go with 'group', because a group receives only events from other nodes; use two handlers")
   end
 end
 

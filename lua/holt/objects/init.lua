@@ -111,7 +111,7 @@ local function warn_of_choice(handle)
   end
   has_warned_of_choice[handle] = true
   local choice = next(handle.given) and "the newest one" or "the one without options"
-  local text = "%s '%s' has handles with different options, and the name alone gives %s; pass the options, or {} for none"
+  local text = "%s '%s' has handles with different options, so opening it by name alone returns %s; pass the options, or {} for none"
   options.warn(text:format(handle.kind, handle.name, choice))
 end
 

@@ -442,7 +442,7 @@ function M.new(node, name, given, level)
   if given.offline then
     require("holt.objects.offline").adopt(self, given.prefix)
   elseif given.prefix then
-    error("node:map: option 'prefix' needs offline = true; loops and watches take a prefix of their own", options.script_level())
+    error("node:map: option 'prefix' needs offline = true; to filter a loop or a watch, pass 'prefix' to that call", options.script_level())
   end
   initial.entries(self, entries(self, OP.initial, given.initial or {}), level)
   return self

@@ -288,7 +288,8 @@ function Exporter:flush()
   warn_of_losses(self)
   if self.settled < last and self.reported_to < last then
     self.reported_to = last
-    core.log("warn", ("tracing: the collector has not taken %s, which are lost if the process exits"):format(spans(last - self.settled)))
+    core.log("warn", ("tracing: the collector has not taken %s, which will be lost if the process exits")
+      :format(spans(last - self.settled)))
   end
 end
 

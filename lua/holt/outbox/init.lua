@@ -139,7 +139,7 @@ end
 ---The relay has finished a turn.
 function Outbox:note_progress()
   if self.logged_code then
-    core.log("info", ("%s: outbox '%s' relays again"):format(self.node.name, self.name))
+    core.log("info", ("%s: outbox '%s' is relaying rows again"):format(self.node.name, self.name))
   end
   self.problem, self.logged_code = nil, nil
   self.pauses:reset()
@@ -307,7 +307,7 @@ local OUTBOX = scope.kind({
 ---@return holt.Outbox
 function M.new(node, db, opts)
   if not postgres.is_client(db) then
-    arguments.refuse("node:outbox", "expected what holt.postgres returns, got %s", type(db))
+    arguments.refuse("node:outbox", "expected a client created by holt.postgres, got %s", type(db))
   end
   opts = options.check("node:outbox", opts, RULES)
   local name, batch = opts.name or "main", math.tointeger(opts.batch) or defaults.outbox.batch

@@ -55,7 +55,8 @@ end
 local function warn_of_undone(sql, has_lock)
   local undone = has_lock and "the advisory lock" or sql_text.meant_to_last(sql)
   if undone then
-    options.warn(("%s: %s ends with this call; put the statements that need it into one db:transaction or db:session"):format(WHAT, undone))
+    options.warn(("%s: %s ends with this call, because the connection returns to the pool; "
+      .. "put the statements that need it into one db:transaction or db:session"):format(WHAT, undone))
   end
 end
 

@@ -34,7 +34,7 @@ local function connection_of(self)
   if not connection then
     error("this session has ended: use it only within the function of db:session", options.script_level())
   elseif core.current() ~= self.task then
-    error("a session belongs to the task that began it", options.script_level())
+    error("a session belongs to the task that began it; other tasks cannot use it", options.script_level())
   end
   transaction.check_outside(pool, "session")
   if pool.is_closed then

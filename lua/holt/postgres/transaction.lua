@@ -53,7 +53,8 @@ function M.check_outside(pool, allowed)
   local pools = open[core.current() or M]
   local inside = pools and pools[pool]
   if inside and inside ~= allowed then
-    error(allowed and "within session:transaction use its argument, as in tx:query(…)" or INSIDE[inside], options.script_level())
+    error(allowed and "within session:transaction use its argument, as in tx:query(…), instead of the session" or INSIDE[inside],
+      options.script_level())
   end
 end
 
@@ -95,7 +96,7 @@ local function send(self, call, is_commit)
   if not connection then
     error("this transaction has ended: use tx only within the function of db:transaction", options.script_level())
   elseif core.current() ~= self.task then
-    error("a transaction belongs to the task that began it", options.script_level())
+    error("a transaction belongs to the task that began it; other tasks cannot use it", options.script_level())
   elseif pool.is_closed then
     return pool:fail("closed", "this client is closed; the transaction is rolled back")
   elseif self.failure and sql_text.verb(call.sql) ~= "rollback" then -- as the server does, which has not seen every failure

@@ -129,9 +129,10 @@ end
 ---@param session holt.RedisSession
 function Sessions:warn_of_leaving(session)
   if session.state == "queuing" then
-    core.log("warn", self.pool.label .. ": a task has left its MULTI without EXEC; only the task that starts a transaction can finish it")
+    core.log("warn", self.pool.label .. ": a task has left its MULTI open, without EXEC; "
+      .. "only the task that starts a transaction can finish it")
   elseif session.state == "watching" then
-    self:warn_once("a task has left its WATCH without EXEC or UNWATCH; it does not guard the transaction of another task")
+    self:warn_once("a task has left its WATCH open, without EXEC or UNWATCH; that WATCH does not guard the transaction of another task")
   end
 end
 

@@ -279,7 +279,8 @@ local function clear_store(node, name, deadline)
     problem = select(2, map:sync(math.min(left, map.timeout) / 2))
   end
   if problem then
-    core.log("warn", ("%s: destroy leaves the entries of remote_map '%s' in its store: %s"):format(node.name, name, problem.message))
+    core.log("warn", ("%s: destroy could not remove the entries of remote_map '%s' from its store: %s")
+      :format(node.name, name, problem.message))
     return nil
   end
   local _, err = map:clear({ timeout = math.max(0, deadline - core.now()) })

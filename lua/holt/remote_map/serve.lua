@@ -122,7 +122,7 @@ end
 
 local function lost(self, executor, is_foreign)
   local text = "%s: remote_map '%s' is stopped: its store has lost writes (wiped, an old copy, or another database); "
-    .. "resume continues with what the store has, clear empties it"
+    .. "call map:resume() to continue with what the store has, or map:clear() to empty it"
   if is_foreign then
     text = "%s: remote_map '%s' is stopped: another cluster has taken its store over; "
       .. "give each cluster its own prefix or database before you resume, since clear and destroy would remove the entries of both"

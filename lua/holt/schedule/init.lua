@@ -331,7 +331,7 @@ local function warn_of_slow_claims(self, last, due)
   local sickness = health.describe(core.cluster_status(self.node) or {})
   if sickness then
     self.quiet_until = core.now() + LATE
-    local text = "%s: schedule '%s' skips due times, and %s; missed = 'all' would run each"
+    local text = "%s: schedule '%s' skips due times, and %s; missed = 'all' would catch up on every skipped run"
     core.log("warn", text:format(self.node.name, self.id, sickness))
   end
 end
@@ -497,7 +497,7 @@ local function due_of(text, given, level)
     error("node:every: " .. format:format(...), level + 2)
   end
   if (text == nil) == (given.interval == nil) then
-    refuse('give a text such as "0 3 * * *", or the option interval, a number of seconds')
+    refuse('give a cron expression such as "0 3 * * *", or the option interval, a number of seconds')
   elseif given.missed and not MISSED[given.missed] then
     refuse("option 'missed' is \"skip\", \"once\" or \"all\", not '%s'", given.missed)
   elseif type(given.retry) == "number" and given.retry < 1 then
@@ -525,7 +525,8 @@ local function zone_of(name, level)
   return offset_of or error("node:every: option 'zone': " .. problem, level + 1)
 end
 
-local ZONE_OF_INTERVAL = "option 'zone' has no effect on an interval, which counts from 1970 in UTC; give a text such as \"0 0 * * *\""
+local ZONE_OF_INTERVAL = "option 'zone' has no effect on an interval, which counts from 1970 in UTC; "
+  .. "give a cron expression such as \"0 0 * * *\""
 
 -- Warn about what is valid but probably not meant.
 local function warn_of_slips(self, given, is_twice, level)
@@ -543,7 +544,8 @@ local function warn_of_slips(self, given, is_twice, level)
     warn("another schedule of this node has the same id, and only one of them runs at a due time; give each its own id")
   end
   if self.missed ~= "skip" and not self.map then
-    warn("outside a cluster, option 'missed' does not cover the time that the node is stopped; use a cluster of 1 with a data directory")
+    warn("outside a cluster, option 'missed' does not cover the time that the node is stopped; to catch up after a restart, "
+      .. "use a one-member cluster with a data directory")
   end
   if given.interval and self.offset_of then
     warn(ZONE_OF_INTERVAL)

@@ -149,7 +149,7 @@ local function warn_at_exit()
   local rounds, values, places = count_unfinished()
   if rounds + values > 0 then
     local text = "%s: shutdown has ended the loops over a channel; iterations that were cut off: %d; values that were left: %d; %s"
-    local advice = has_stop_waited and "raise --drain-timeout" or 'with defaults = "0.6" a stop waits for them'
+    local advice = has_stop_waited and "raise --drain-timeout" or 'with defaults = "0.6" shutdown waits for them'
     core.log("warn", text:format(places, rounds, values, advice))
   end
 end

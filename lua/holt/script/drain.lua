@@ -528,7 +528,7 @@ function M.retire(run, timeout)
   return core.go(function()
     cancel_background(self) -- The work of a task may have ended since.
     if not await_work(self, self.deadline, cancel_background) and not cancel_overdue(self) then
-      local text = "%g s after the reload the former script is still at work, and keeps its locks and programs until that ends: %s"
+      local text = "%g s after the reload the former script is still at work, and keeps its locks and child processes until it ends: %s"
       core.log("warn", text:format(self.timeout, name_work(self)))
       await_work(self, math.huge, cancel_background)
     end

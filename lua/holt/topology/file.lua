@@ -76,7 +76,7 @@ local function note_modules(path, before)
     if beside and not name:find("^holt%f[.\0]") then
       modules[name] = package.searchpath(name, package.path) or beside
       if core.real_path(modules[name]) ~= core.real_path(beside) then
-        options.warn(("require \"%s\" has found %s, and not %s; rename one of the two"):format(name, modules[name], beside), path)
+        options.warn(("require \"%s\" resolves to %s instead of %s; rename one of the two"):format(name, modules[name], beside), path)
       end
     end
   end

@@ -127,7 +127,7 @@ end
 return setmetatable(M, {
   __index = function(_, name)
     local near = options.nearest(tostring(name), lists.keys(shapes))
-    error(("holt.topology has no shape '%s'%s there are: chain, ring, star, mesh, tree"):format(tostring(name),
+    error(("holt.topology has no shape '%s'%s the shapes are: chain, ring, star, mesh, tree"):format(tostring(name),
       near and (", did you mean '" .. near .. "'?") or ";"), 2)
   end,
 })

@@ -16,7 +16,7 @@ local function names_of(what, names)
   for i, item in ipairs(names) do
     local node = type(item) == "table" and item or { name = item }
     if type(node.name) ~= "string" then
-      error(("%s: item %d must be a name, or a table with one"):format(what, i), 3)
+      error(("%s: item %d must be a name, or a table with a 'name' field"):format(what, i), 3)
     end
     local problem = node.count ~= nil and options.problem("count", node.count, rows.COUNT)
     if problem then

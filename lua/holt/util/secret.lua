@@ -51,7 +51,7 @@ local KINDS = {
     end,
   },
   token = {
-    effect = "requests may leave out a mark of UTF-8, and spaces and line ends around the token",
+    effect = "requests may leave out a UTF-8 byte-order mark, and spaces and line breaks around the token",
     trim = function(text)
       return text
     end,

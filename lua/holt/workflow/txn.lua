@@ -14,7 +14,7 @@ local Txn = {}
 local function internals_of(t, method, workflow)
   objects.check_open(t, method)
   if type(workflow) ~= "table" or workflow.kind ~= "workflow" then
-    objects.misuse(method, "expected what node:workflow returns, got %s", type(workflow))
+    objects.misuse(method, "expected a workflow created by node:workflow, got %s", type(workflow))
   end
   return workflow.internal
 end

@@ -17,8 +17,8 @@ return {
   has_one_link = true,
   words = {
     joined = { "info", "is a client of the cluster '%s'" },
-    rejoining = { "warn", "the cluster '%s' has no session of this client, which opens a new one; a session ends with a restore, "
-      .. "or after cluster.client_timeout without a link" },
+    rejoining = { "warn", "the cluster '%s' has no session of this client, so the client opens a new one; "
+      .. "a session ends when the cluster is restored, or after cluster.client_timeout without a link" },
     waiting = { "warn", "is not served by the cluster '%s' yet: %s" },
   },
 

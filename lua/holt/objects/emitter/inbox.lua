@@ -179,7 +179,7 @@ local function tally(self, count, heard, failures, first_late)
     refused = refused or {}
     for number = first_late, count do
       refused[number] = err
-      self:warn("late", "an event of notify was dropped at its timeout: " .. err.message)
+      self:warn("late", "an event sent with notify timed out and was dropped: " .. err.message)
     end
   end
   return heard, refused

@@ -243,7 +243,7 @@ local function subscribe(subscriber, opts)
   end
   add(subscriber)
   if has_other_meta(subscriber, opts) then
-    options.warn("emitter:subscribe: option 'meta' is ignored, since this node has subscribed to the event; call update_meta")
+    options.warn("emitter:subscribe: option 'meta' is ignored, since this node is already subscribed to the event; call update_meta")
   end
   return true
 end
@@ -269,7 +269,7 @@ local SUBSCRIBER = scope.kind({
     core.go(function()
       local ok, err = subscribe(subscriber, opts)
       if not ok then
-        self.inbox:warn("missing " .. event, ("the listener of '%s' is missing: %s"):format(event, tostring(err)))
+        self.inbox:warn("missing " .. event, ("the listener of '%s' could not be subscribed: %s"):format(event, tostring(err)))
       end
     end)
   end,
@@ -479,7 +479,7 @@ function M.serve(node)
   for _, name in ipairs(lists.keys(node.inboxes)) do
     local inbox = inboxes.of(node, name)
     if next(inbox.entries) then
-      inbox:warn("renewed", "the cluster had ended this node's subscriptions, so it has missed any events since; it subscribes again")
+      inbox:warn("renewed", "the cluster had ended this node's subscriptions, so it has missed any events since then; resubscribing")
     end
     for event in pairs(inbox.subscribers) do
       core.go_quiet(renew, inbox, event)

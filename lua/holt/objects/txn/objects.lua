@@ -68,7 +68,7 @@ end
 ---@param method string
 function M.check_open(t, method)
   if t.draft == false then
-    M.misuse(method, "this transaction is over; use its t only inside the body")
+    M.misuse(method, "this transaction is over; use `t` only inside the transaction's function")
   end
 end
 

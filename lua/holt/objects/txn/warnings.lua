@@ -87,7 +87,7 @@ function M.watch_sends(run_body)
       if not frame then
         return
       elseif frame.func == run_body then
-        options.warn(call .. ": this is not part of the transaction, so it is sent each time the body runs, also if nothing is committed; "
+        options.warn(call .. ": this is not part of the transaction, so it is sent each time the body runs, even if nothing is committed; "
           .. "send it after node:txn has returned, or use t:put", place)
         return
       elseif not place and frame.what ~= "C" and not options.is_own(frame.func) then

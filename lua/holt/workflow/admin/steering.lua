@@ -350,7 +350,7 @@ M.methods = Workflow
 ---@return table
 local function check_selection(call, selection, opts, rules)
   if selection and opts ~= nil then
-    arguments.refuse(call, "give the selection and the options in one table")
+    arguments.refuse(call, "give the selection and the options in one table, not as two arguments")
   end
   return listing.check(call, selection or opts, rules)
 end

@@ -282,7 +282,8 @@ function Adoption:run()
       return
     elseif not has_warned and not errors.is_transient(err, "closed", "wrong_version") then
       has_warned = true
-      core.log("warn", ("%s: workflow '%s': cannot look for stuck runs that it can replay: %s"):format(node.name, self.workflow.name, err))
+      core.log("warn", ("%s: workflow '%s': cannot look for stuck runs that this code can resume: %s")
+        :format(node.name, self.workflow.name, err))
     end
     self.cursor, self.raised = nil, {}
     self.closing:wait(retries:next_delay())

@@ -221,7 +221,7 @@ local function make_passes(self)
       return
     elseif not is_done and not has_warned and not errors.is_transient(pass, "closed") then
       has_warned = true
-      local text = "%s: workflow '%s': cannot check which signals the waiting runs listen for, and tries again: %s"
+      local text = "%s: workflow '%s': cannot check which signals the waiting runs listen for (will retry): %s"
       core.log("warn", text:format(node.name, self.workflow.name, errors.text(pass)))
     end
     if not is_done then

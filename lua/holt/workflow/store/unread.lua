@@ -6,7 +6,8 @@ local figures = require("holt.workflow.figures")
 local M = {}
 
 local QUIET = 60 -- seconds between two warnings about one workflow
-local WARNING = "%s: workflow '%s': run '%s' has ended with %d %s that no wait took, the oldest is '%s'; holt workflow get shows its inbox"
+local WARNING = "%s: workflow '%s': run '%s' has ended with %d %s that no wait took (no w:wait call received them); the oldest is '%s'; "
+  .. "holt workflow get shows its inbox"
 
 ---This node has ended the run.
 ---@param run holt.workflow.Run

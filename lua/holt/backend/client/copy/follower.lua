@@ -143,7 +143,7 @@ local function step_to_draft(copy, state, began, verdict)
   local list = old and is_same_history and net_changes(old, tree, state.revision)
   copy:store(state, tree, old and entries.difference(old, tree) or no_pages)
   if old and not is_same_history then
-    copy:log("warn", "the cluster was restored or replaced, and the copy has taken its entries instead of its own")
+    copy:log("warn", "the cluster was restored or replaced, so the copy has taken its entries from that cluster and discarded the old ones")
     copy.history.era = copy.history.era + 1
   end
   copy.draft = nil
