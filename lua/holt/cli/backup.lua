@@ -28,7 +28,7 @@ end
 local function fetch_objects(carrier, copy, pin, write)
   local done = fetch(carrier, copy, pin, write)
   if done ~= copy.size then
-    transfer.fail("the node gave %d bytes of %d; nothing was kept, try again", done, copy.size)
+    transfer.fail("the node sent %d of %d bytes; nothing was kept, try again", done, copy.size)
   end
 end
 
@@ -41,7 +41,7 @@ local function run(carrier, path)
   if copy.has_journals then
     contents = "the shared objects but not the node's journals (--journals includes them)"
   end
-  term.say("backup: %s has %s, %d bytes; holt restore %s tells what is in it", path, contents, copy.size, path)
+  term.say("backup: %s has %s, %d bytes; holt restore %s lists its contents", path, contents, copy.size, path)
   return 0
 end
 
@@ -85,7 +85,7 @@ local function run_with_journals(carrier, path, accepts_lost)
   end
   writer:finish()
   archive.warn("backup", head)
-  term.say("backup: %s has %s, %d bytes; holt restore %s tells what is in it", path, archive.describe(head), writer.size, path)
+  term.say("backup: %s has %s, %d bytes; holt restore %s lists its contents", path, archive.describe(head), writer.size, path)
   return #head.behind == 0 and 0 or 1
 end
 

@@ -16,7 +16,7 @@ local verb = {
     { "holt completion fish > ~/.config/fish/completions/holt.fish", "install completion for fish" },
   },
   flags = {
-    { "nodes", is_hidden = true, help = "print the names of the nodes that run here: the completion asks for them" },
+    { "nodes", is_hidden = true, help = "print the names of the nodes running on this machine, for the completion script" },
   },
   arguments = { min = 0, max = 1, names = "SHELL", values = SHELLS },
 }

@@ -193,7 +193,7 @@ local function warn_of_keys(node, not_issued)
   end
   for _, address in ipairs(value_of(node, "transport") == "tcp" and not value_of(node, "insecure") and list_of(node, "listen") or {}) do
     if not address:find("^unix:") and not core.address_is_local(address) then
-      term.say("warning: node '%s' listens at %s, outside its machine; it starts only with 'keys', or with insecure = true",
+      term.say("warning: node '%s' listens at %s, which other machines can reach; it starts only with 'keys', or with insecure = true",
         node.name, address)
     end
   end
@@ -214,7 +214,8 @@ local function warn(list, is_whole, planned, file)
     end
   end
   if is_whole and members[2] and #members < #list and not has_links then
-    term.say("warning: the members %s dial no node; write nodes = require('holt.topology').mesh { … }, or give them 'connect'",
+    term.say("warning: the members %s dial no node, so they stay unconnected; "
+      .. "write nodes = require('holt.topology').mesh { … }, or give them 'connect'",
       table.concat(members, ", "))
   end
 end
@@ -248,7 +249,7 @@ local function print_text(list)
       end
     end
   end
-  term.print("Where neither these nor the script set a value:")
+  term.print("Defaults, for options that are set neither above nor in the script:")
   for _, name in ipairs(lists.keys(defaults)) do
     term.print(("  %-18s %-34s default"):format(name, text_of(defaults[name])))
   end
@@ -271,7 +272,7 @@ function verb.run(values, arguments)
   warn(list, not values.only, planned, file)
   local difference = same_plan.difference(file, planned, values.only)
   if difference then
-    term.say("warning: %s gives another plan in a second process: %s. Nodes that load this topology file will disagree; "
+    term.say("warning: %s gives another plan in a second process: %s. It is not deterministic, so nodes that load it will disagree; "
       .. "sort each list that is made with pairs, and use no clock or random number", file, difference)
   end
   if values.json then

@@ -27,9 +27,9 @@ local verb = {
     { "NO_COLOR=1 holt demo | tee demo.txt", "run it without color, and save the output to a file" },
   },
   flags = {
-    { "node", is_hidden = true, value = "NAME", help = "be one of its nodes (the demo does this by itself)" },
-    { "listen", is_hidden = true, value = "ADDRESS", help = "with --node: where it listens" },
-    { "connect", is_hidden = true, value = "ADDRESS", help = "with --node: where it connects", is_repeatable = true },
+    { "node", is_hidden = true, value = "NAME", help = "run as one node of the demo (for internal use)" },
+    { "listen", is_hidden = true, value = "ADDRESS", help = "with --node: the address to listen on" },
+    { "connect", is_hidden = true, value = "ADDRESS", help = "with --node: the address to connect to", is_repeatable = true },
   },
 }
 
@@ -341,7 +341,7 @@ function Show:summary()
     self:line(nil, ("%d events waited for %s and were handled when it was back"):format(self.late, named(VICTIM)))
   end
   if self.again > 0 then
-    self:line(nil, ("%d came twice: handled, but unacknowledged at the kill"):format(self.again))
+    self:line(nil, ("%d came twice: they were handled, but not yet acknowledged when the node was killed"):format(self.again))
   end
   local is_alike = self:map_is_alike()
   self:line(nil, ("map: %d writes acknowledged, %s"):format(self.writes,

@@ -13,7 +13,7 @@ local writing = require("holt.cli.lib.transfer.entries.write")
 local ELSEWHERE = {
   emitter = "its subscriptions belong to nodes, which subscribe again as they start",
   semaphore = "the holders of locks are valid only in their own cluster",
-  remote_map = "its entries are in the store behind it",
+  remote_map = "its entries are in its backing store",
 }
 
 -- A name that is not UTF-8 comes as base64; from an older node only as a text with \xNN for such bytes.
@@ -188,7 +188,7 @@ local function run(carrier, names, path)
     if field.OPTIONS[found.kind] then
       export_one(carrier, found, write, exported, needed)
     else
-      term.say("export: %s '%s' is left out: %s", found.kind, found.name, ELSEWHERE[found.kind] or "this holt does not know its kind")
+      term.say("export: %s '%s' is left out: %s", found.kind, found.name, ELSEWHERE[found.kind] or "its kind is unknown to this release")
     end
   end
   if file then

@@ -30,7 +30,7 @@ local GUARDED_TRIES = 3
 local REACHED_QUEUES = { "reply", "own_dead" } -- A job needs the permission to write the queues in these fields, so each is tried.
 local TOLD_MAX = 20 -- wrong lines, and warnings
 local IN_USE = "queue '%s' has been in use: the import replaces its jobs (%d now), and jobs of the input that have finished here run again"
-local HALF_DONE = "a part was imported, and the workflows of the input may be paused; fix the cause, and import again to finish"
+local HALF_DONE = "only a part was imported, and the workflows of the input may be paused; fix the cause, and import again to finish"
 local OLD_SORTS = { set = true, push = true, put = true, count = true, clear = true } -- an older node writes these, and tries none
 local NEW_SORTS = { settings = true, result = true, ["job with history"] = true } -- version 3 does without what they add
 -- The fields of jobs and of settings that an older node refuses.
@@ -175,7 +175,7 @@ function Import:check(file, path, is_strict)
     local count = self.wrong == 1 and "1 line is" or ("%s%d lines are"):format(self.wrong == TOLD_MAX and "at least " or "", self.wrong)
     transfer.fail("%s wrong; nothing was changed", count)
   elseif self.doubts > 0 and is_strict then
-    transfer.fail("--strict takes no input with warnings; nothing was changed")
+    transfer.fail("--strict rejects input that causes warnings; nothing was changed")
   elseif self.doubts > TOLD_MAX then
     term.say("import: and %d more warnings", self.doubts - TOLD_MAX)
   end

@@ -33,7 +33,7 @@ local function warn_of_quota(cluster)
     term.say("warning: the quota is below the current size of the state: writes that grow the state fail until you remove data")
   end
   if cluster.max_state_bytes > cluster.own_max_state_bytes then
-    term.say("warning: this member allows %s, by its memory or its option max_state_bytes; make sure that all members have the "
+    term.say("warning: this member allows %s, limited by its memory or its option max_state_bytes; make sure that all members have the "
       .. "memory for this quota", sizes.text(cluster.own_max_state_bytes))
   end
 end

@@ -89,14 +89,14 @@ local function print_memory(profile)
     term.print(stacks.printable(("%10s  %s%s"):format(sizes.text(row.bytes), row.path, largest)))
   end
   if profile.is_partial then
-    term.note("some data changed too fast or lies too deep to be counted exactly")
+    term.note("some data changed too fast or is nested too deeply to be counted exactly")
   end
 end
 
 local function check(values)
   local seconds = values.seconds or SECONDS
   if values.memory and (values.seconds or values.output) then
-    term.stop(2, "profile: --seconds and --output are for a profile of time; leave them out with --memory")
+    term.stop(2, "profile: --seconds and --output are for a CPU profile; leave them out with --memory")
   elseif seconds < 0.01 or seconds > SECONDS_MAX then
     term.stop(2, "profile: --seconds must be between 0.01 and %d", SECONDS_MAX)
   end

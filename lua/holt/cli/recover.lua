@@ -10,14 +10,14 @@ local function tell(folder, about)
   term.print("members      " .. state.members(about))
   term.print(("last entry   %d of term %d; known to be committed up to %d"):format(about.last, about.last_term, about.commit))
   if about.rolled_back then
-    term.print("rolled back  the others went on without entries that this member knows to be committed; it still has them")
+    term.print("rolled back  the other members continued without entries that this member knows to be committed; it still has them")
   end
   term.print("objects")
   state.tell_objects(about)
   term.print("")
   term.print(("Anything that the other members acknowledged after entry %d is lost."):format(about.last))
   if about.last > about.commit then
-    term.print(("Whether the entries after %d were acknowledged is unknown; they will count as done."):format(about.commit))
+    term.print(("Whether the entries after %d were acknowledged is unknown; they will be treated as committed."):format(about.commit))
   end
   term.print("Are there several survivors? Take the survivor whose last entry has the highest term, then the highest number.")
 end

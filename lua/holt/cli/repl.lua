@@ -121,7 +121,7 @@ end
 -- Run a chunk and wait for its end.
 function Repl:run(text)
   if not self.session then
-    return self:say("red", ("%s is not there"):format(self.name))
+    return self:say("red", ("%s is not there at the moment, so the code was not run"):format(self.name))
   end
   local form = { width = self.at_prompt:columns(), is_coloured = term.paint(1, "dim", "") ~= "" }
   self.gate:shut()
@@ -243,7 +243,7 @@ local function run_at_terminal(client, cluster_name)
       self:say("dim", "Ctrl-D leaves")
     end,
   })
-  self:say("dim", ("Lua inside %s (process %d). Tab completes, help tells more, Ctrl-D leaves."):format(self.name, status.pid))
+  self:say("dim", ("Lua inside %s (process %d). Tab completes, help shows more, Ctrl-D exits."):format(self.name, status.pid))
   local function leave()
     self.is_over = true
     self.at_prompt:close()

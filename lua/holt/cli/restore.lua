@@ -40,7 +40,7 @@ end
 local function settle(held, folder, values, do_journals_follow)
   local name = values.cluster or held:about().cluster
   if name == "" or #name > 64 then
-    transfer.fail("the name of a cluster has 1 to 64 bytes")
+    transfer.fail("the name of a cluster must have 1 to 64 bytes")
   end
   local unmark = do_journals_follow and mark(folder)
   local ok, err = held:settle(folder, name, values.replace, values.above)

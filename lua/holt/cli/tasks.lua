@@ -72,7 +72,7 @@ local function print_waits(group)
     end
   end
   if count > 1 and group.count > #group.tasks then
-    put("  (these are the waits of the first %d)", #group.tasks)
+    put("  (waits are shown only for the first %d tasks)", #group.tasks)
   end
 end
 

@@ -99,7 +99,7 @@ function verb.chosen(file, only)
     if lists.find(only or known, node.name) then
       local script <close>, why = io.open(node.script)
       if not script then
-        term.stop(2, "%s: the script of node '%s' cannot be read: %s; scripts are looked for beside the file", file, node.name, why)
+        term.stop(2, "%s: the script of node '%s' cannot be read: %s; script paths are relative to the topology file", file, node.name, why)
       end
       local warning = advice.misplaced_data(node, file)
       if warning then

@@ -82,7 +82,7 @@ local function show_if_ended(answer, values, request)
   if values.json then
     print_json(answer)
   elseif not answer.is_open then
-    term.say("%s has already ended; see how: %s", run_of(request), runs.command("workflow result", request.name, request.run))
+    term.say("%s has already ended; see its outcome with: %s", run_of(request), runs.command("workflow result", request.name, request.run))
   end
   return answer.is_open and 0 or 1
 end
@@ -211,7 +211,7 @@ texts.start = {
   },
   flags = {
     { "delay", value = "SECONDS", help = "start the run after this delay", kind = "seconds" },
-    { "at", value = "SECONDS", help = "make the job ready at this Unix time", kind = "seconds" },
+    { "at", value = "SECONDS", help = "start the run at this Unix time", kind = "seconds" },
     { "key", value = "KEY", help = "ordering key: runs with the same key execute one at a time, in order" },
     { "key-seed", value = "TEXT", help = "derive the run's idempotency keys from this text, such as an invoice number" },
     { "priority", value = "N", help = "priority from -100 to 100; higher goes first (default: 0)" },

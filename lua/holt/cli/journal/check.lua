@@ -79,7 +79,7 @@ local function check(log, schema, path, is_accepted)
     past:accept(schema)
   end
   term.print(("%d entries can be read with %s%s%s"):format(count, path, is_accepted and ", which is now the journal's schema" or "",
-    changed > 0 and ("; %d of them are read as something else"):format(changed) or ""))
+    changed > 0 and ("; %d of them are read as something else (their meaning changes)"):format(changed) or ""))
   return 0
 end
 

@@ -47,7 +47,7 @@ end
 local function key_of(key)
   key = type(key) == "string" and key or tostring(key)
   if not utf8.len(key) then
-    fail("a key of a table is not a text: JSON has no form for it")
+    fail("a key of a table is not valid UTF-8, so JSON has no form for it")
   end
   return text_of(key)
 end

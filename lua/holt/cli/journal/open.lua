@@ -158,7 +158,7 @@ local function begin(values, is_old)
   return log
 end
 
-local MISSING = "Missing schema: give the .proto file of its messages%s, or --codec json; --data FOLDER remembers it"
+local MISSING = "Missing schema: give the .proto file of its messages%s, or --codec json; with --data FOLDER it is saved for later runs"
 
 ---Stop the verb with a message and its usage.
 ---@param verb holt.Verb

@@ -193,7 +193,7 @@ function Folder:update_nodes(list)
     if text and not seen[name] then
       transfer.must(self.files:write(name, text:gsub(LIST, ""):gsub("[^\n]$", "%0\n") .. list))
     elseif not text and not why:find("No such file", 1, true) then
-      term.say("warning: %s; it keeps the older list", why)
+      term.say("warning: %s; that file keeps the older revocation list", why)
     end
     seen[name] = true
   end

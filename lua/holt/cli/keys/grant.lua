@@ -39,7 +39,7 @@ function M.rules(values)
   end
   local allows = (values.allow or {})[1] ~= nil
   if values.no_rules and allows then
-    transfer.fail("--no-rules does not go with --allow, which drops the previous rules itself; give one or the other")
+    transfer.fail("--no-rules cannot be combined with --allow, which drops the previous rules itself; give one or the other")
   end
   return { list = list, replaces = allows or values.no_rules == true }
 end

@@ -36,7 +36,7 @@ return function(path, grants)
       local before = index.newest(authority.issued, wanted.name)
       if before and before.revoked then
         local command = folder.command(path, "issue " .. folder.quote(wanted.name))
-        notes[#notes + 1] = ("the keys of %s were revoked; %s lets it in again"):format(wanted.name, command)
+        notes[#notes + 1] = ("the keys of %s were revoked; %s issues new ones"):format(wanted.name, command)
       else
         notes[#notes + 1] = ("issued %s with the rules of the topology"):format((authority:issue(wanted.name, wanted.rules, grant.DAYS)))
       end

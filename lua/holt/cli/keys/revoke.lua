@@ -16,9 +16,9 @@ return {
     folder.find(authority.issued, name, authority.path)
     local list, count = authority:revoke(name)
     term.print(list)
-    term.note("%s. Next, copy the list into the directory of each node's .keys file; running nodes take it within ten seconds:\n"
+    term.note("%s. Next, copy the list into the directory of each node's .keys file; running nodes load it within ten seconds:\n"
       .. "  scp %s HOST:\nIf it is a member of a cluster, remove it there: holt member remove %s",
-      count > 0 and name .. " is revoked" or name .. " has no valid certificate left; the list was written again",
+      count > 0 and name .. " is revoked" or name .. " has no valid certificate left; the revocation list was written again",
       folder.quote(list), folder.quote(name))
     return 0
   end,

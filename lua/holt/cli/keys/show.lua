@@ -59,7 +59,7 @@ local function print_details(entry, now)
   term.print("state      " .. term.paint(1, COLOURS[state], state) .. days)
   term.print("good       " .. index.date(entry.from) .. " to " .. index.date(entry.expires))
   if (entry.chain_expires or entry.expires) < entry.expires then
-    term.print("           but an authority above it ends " .. index.date(entry.chain_expires))
+    term.print("           but a CA certificate in its chain expires on " .. index.date(entry.chain_expires))
   end
   if entry.revoked then
     term.print("revoked    " .. index.date(entry.revoked))

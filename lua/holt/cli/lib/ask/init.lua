@@ -87,7 +87,7 @@ end
 ---@param values table
 function M.check_operator(values)
   if values.keys and not values.via then
-    term.stop(2, "--keys goes with --connect ADDRESS; leave it out to ask a node of this machine")
+    term.stop(2, "--keys requires --connect ADDRESS; leave it out to ask a node of this machine")
   end
 end
 
@@ -333,7 +333,7 @@ local function absence(name, values)
   return ("no node '%s' runs here; %s"):format(name, near and ("did you mean '%s'?"):format(near)
     or #list > 0 and "there are: " .. names_of(list)
     or ("is it started? --node takes the node's name, --control the path of its socket%s"):format(
-      M.where(values) == "here" and "" or "; only nodes " .. M.where(values) .. " count"))
+      M.where(values) == "here" and "" or "; only nodes " .. M.where(values) .. " are considered"))
 end
 
 local function client_by_name(name, values)

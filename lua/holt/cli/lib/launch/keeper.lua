@@ -25,7 +25,7 @@ local SIGNALS = {
   SIGSEGV = "a crash: an invalid memory access",
   SIGBUS = "a crash: memory or a mapped file could not be read",
   SIGABRT = "a crash: it aborted, as after a failed assertion",
-  SIGTERM = "it was asked to end",
+  SIGTERM = "it was asked to terminate",
   SIGINT = "it was interrupted",
   SIGHUP = "its terminal closed, or a reload came before the node was ready",
 }
@@ -167,7 +167,7 @@ local function conclude(self)
   end
   if is_given_up then
     host.tell(self, "bad", ("given up: it ended %d times in a row before it was ready; fix the cause above%s"):format(restarts.TRIES,
-      host.is_watching and ", then it comes back" or ", then start holt up again"))
+      host.is_watching and ", and it restarts when its files change" or ", then start holt up again"))
   end
   self.has_failed = not delay and not is_ok
   return delay

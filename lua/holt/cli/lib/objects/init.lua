@@ -89,7 +89,7 @@ M.get = verbs.new("get", {
 local function prepare_counter(request, values)
   local number = M.value_of(request.key)
   if math.type(number) ~= "integer" or values.text or values.json_key then
-    return "set: give OBJECT KEY VALUE, or a counter and a whole number of 64 bits"
+    return "set: give OBJECT KEY VALUE, or a counter and a 64-bit integer"
   end
   request.method, request.key, request.value = "counter_set", nil, number
 end
@@ -164,7 +164,7 @@ M.pop = verbs.new("pop", {
 })
 
 M.keys = verbs.new("keys", {
-  summary = "Print the keys of a map, the fields of a record or the events of an emitter; without a name all objects.",
+  summary = "Print the keys of a map, the fields of a record or the events of an emitter; without a name, list all objects.",
   examples = {
     { "holt keys stock --node n1", "list the keys of a map, one per line" },
     { "holt keys orders --prefix ada/ --limit 10", "list the first ten keys with this prefix; use --after KEY for the next page" },
@@ -182,7 +182,7 @@ M.keys = verbs.new("keys", {
       local limit = values.limit and values.limit:find("^%d+$") and math.tointeger(tonumber(values.limit))
       request.method, request.prefix, request.after, request.limit = "key_range", values.prefix, values.after, limit
       return read_key(request, "after", values, "") or not request.name and "--prefix, --after and --limit need the name of a map"
-        or values.limit and not limit and ("--limit takes a whole number from 0 on, not '%s'"):format(values.limit) or nil
+        or values.limit and not limit and ("--limit takes a whole number of 0 or more, not '%s'"):format(values.limit) or nil
     end
   end,
   show = function(list, values, request)

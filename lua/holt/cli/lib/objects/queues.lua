@@ -249,7 +249,7 @@ M.jobs = {
     elseif answer.has_more and answer.cursor then
       term.say("there are more jobs; for the next page add: --after %s", answer.cursor)
     elseif answer.has_more then
-      term.say("these are the first %d jobs; holt export writes all", #answer.jobs)
+      term.say("these are the first %d jobs; holt export writes all of them", #answer.jobs)
     end
   end,
 }
@@ -372,7 +372,7 @@ M.retry = {
     print_json(count)
     local letter = not request.id64 and find_delayed_letter(values, request.name)
     if letter then
-      term.note("delayed dead letters stay, such as '%s'; the job of a workflow cannot be retried while its run is open",
+      term.note("delayed dead letters were not moved, such as '%s'; the job of a workflow cannot be retried while its run is open",
         harmless(tostring(letter.id)))
     end
   end,

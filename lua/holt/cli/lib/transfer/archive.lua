@@ -42,13 +42,14 @@ end
 ---@param verb string
 ---@param head holt.ArchiveHead
 function M.warn(verb, head)
-  local ADVICE = "The file can be restored, and its objects reflect those entries. For the entries themselves, try another member"
+  local ADVICE = "The file can be restored, and its objects include those entries' effects. To back up the entries, try another member"
   local LOST = "If every member lacks them, as after a restore without journals, they are lost: run holt backup once with --accept-lost"
   for _, name in ipairs(head.behind or {}) do
-    term.say("%s: warning: the journal '%s' of %s lacks entries that a group has handled. %s. %s", verb, name, head.node, ADVICE, LOST)
+    term.say("%s: warning: the journal '%s' of %s lacks entries that a consumer group has handled. %s. %s",
+      verb, name, head.node, ADVICE, LOST)
   end
   for _, name in ipairs(head.closed or {}) do
-    term.say("%s: warning: the journal '%s' was not open at %s, and may lack entries that a group has handled. %s",
+    term.say("%s: warning: the journal '%s' was not open at %s, so the backup may lack entries that a consumer group has handled. %s",
       verb, name, head.node, ADVICE)
   end
 end
@@ -118,7 +119,7 @@ function M.reader(file, path)
     elseif kind ~= END then
       return kind, content
     elseif file:read(1) then
-      refuse("there are bytes behind the end of the backup")
+      refuse("there are extra bytes after the end of the backup")
     end
   end
   local _, content = next_frame()

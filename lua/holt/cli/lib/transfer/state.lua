@@ -15,7 +15,7 @@ M.ABOVE = { "above", value = "N", kind = "integer", help = "start revisions and 
 ---@param above integer|nil
 function M.check_above(above)
   if above and above > EPOCH_MAX then
-    transfer.fail("--above takes a revision or a fence, at most %d; nothing was changed", EPOCH_MAX)
+    transfer.fail("--above takes a revision or a fencing token, at most %d; nothing was changed", EPOCH_MAX)
   end
 end
 

@@ -46,7 +46,7 @@ function M.run(chunk, path, arguments)
   end
   divert_sockets()
   for _, module in ipairs({ holt, os }) do -- The script's exit code must not pass for that of the verb.
-    rawset(module, "exit", function() error("the script ends the process", 2) end)
+    rawset(module, "exit", function() error("the script ends the process, which is not allowed during a check", 2) end)
   end
   loader.look_beside(path)
   reload.set_arg(path, arguments)

@@ -174,7 +174,7 @@ function M.remedy(workflow, id, why)
   if need == "version" then
     return "start a worker with that version; " .. last_resort
   elseif need == "code" then
-    return ("deploy such code, or skip a record with: %s --skip NAME; %s"):format(M.command("workflow retry", workflow, id),
+    return ("deploy compatible code, or skip a record with: %s --skip NAME; %s"):format(M.command("workflow retry", workflow, id),
       last_resort)
   end
   return ("fix the cause, then: %s; or cancel it: %s"):format(M.command("workflow retry", workflow, id),
@@ -187,13 +187,13 @@ end
 ---@return string
 local function hold_remedy(run, hold)
   if hold.kind == "pause" and hold.tenant then
-    return "; end that with: " .. M.command("workflow resume", run.workflow, "--tenant", hold.tenant)
+    return "; resume it with: " .. M.command("workflow resume", run.workflow, "--tenant", hold.tenant)
   elseif hold.kind == "pause" then
-    return "; end that with: " .. M.command("workflow resume", run.workflow)
+    return "; resume it with: " .. M.command("workflow resume", run.workflow)
   elseif hold.kind == "limit" then
     return "; see: " .. M.command("workflow options", run.workflow)
   elseif hold.kind == "outbox" then
-    return ("; see: %s; or end that with: %s"):format(M.command("outbox list"), M.command("outbox release", hold.target))
+    return ("; see: %s; or lift the hold with: %s"):format(M.command("outbox list"), M.command("outbox release", hold.target))
   elseif hold.kind == "backoff" then
     return "; try all such runs now with: " .. M.command("workflow retry", run.workflow, "--state", "failing")
   elseif hold.id then

@@ -127,7 +127,7 @@ end
 ---@return boolean|nil
 local function switch(line, name)
   if line[name] ~= nil and type(line[name]) ~= "boolean" then
-    wrong('"%s" is true or false', name)
+    wrong('"%s" must be true or false', name)
   end
   return line[name]
 end
@@ -161,9 +161,9 @@ function Reader:head(line)
   self.of, self.told, self.ids = false, {}, {}
   local name, kind = bytes(line, "object", field.RAW), line.kind
   if name == "" or #name > 255 or name:find("\0", 1, true) then
-    wrong("the name of an object has 1 to 255 bytes and no zero byte")
+    wrong("the name of an object must have 1 to 255 bytes and no zero byte")
   elseif not field.OPTIONS[kind] then
-    wrong('"kind" is map, record, queue or counter, not %s', kind == nil and "missing" or json.encode(kind))
+    wrong('"kind" must be map, record, queue or counter, not %s', kind == nil and "missing" or json.encode(kind))
   end
   self:name_unknown(line, kind .. "_head")
   self.told = {}
@@ -171,7 +171,7 @@ function Reader:head(line)
   if line.options ~= nil then
     local decoded = type(line.options) == "string" and core.from_base64(line.options)
     if not decoded or #decoded > KEY_MAX or not pcall(field.codecs, decoded) then
-      wrong('"options" is not what an export says')
+      wrong('"options" is invalid; keep the value that holt export wrote')
     end
     given = decoded --[[@as string]]
   end
@@ -217,7 +217,7 @@ function Reader:entry(line, of)
   self:name_unknown(line, of.kind)
   local key, items = bytes(line, "key", of.codecs.key), {}
   if #key > KEY_MAX then
-    wrong("a key has at most %d bytes", KEY_MAX)
+    wrong("a key may have at most %d bytes", KEY_MAX)
   end
   local is_initial = switch(line, "initial")
   if not (is_initial and switch(line, "removed")) then
@@ -234,7 +234,7 @@ end
 ---@return string[]
 function Reader:remembered(line)
   self:name_unknown(line, "id")
-  local id = option(line, "remembered", "id") or wrong('"remembered" is the id of a job')
+  local id = option(line, "remembered", "id") or wrong('"remembered" must be the id of a job')
   local remember = option(line, "remember") or queue_contents.REMEMBER
   return { remember > 0 and pack("remember", nil, nil, option(line, "number"), contents.ms(remember), nil, id) or nil }
 end
@@ -244,7 +244,7 @@ end
 ---@return string[]
 function Reader:result(line)
   self:name_unknown(line, "result")
-  local number = option(line, "ended", "number") or wrong('"ended" is the number of a job')
+  local number = option(line, "ended", "number") or wrong('"ended" must be the number of a job')
   local kept = { number = number, keep = option(line, "keep"), failed = switch(line, "failed"), id = option(line, "id"),
     error = option(line, "error") }
   return { pack("result", core.msgpack_encode(kept), has(line, "result") and bytes(line, "result", core.constants.codec.msgpack) or "") }
@@ -255,7 +255,7 @@ end
 ---@return string[]
 function Reader:paused_tenant(line)
   self:name_unknown(line, "pause")
-  local tenant = option(line, "paused_tenant", "tenant") or wrong('"paused_tenant" is the name of a tenant')
+  local tenant = option(line, "paused_tenant", "tenant") or wrong('"paused_tenant" must be the name of a tenant')
   return { pack("pause_tenant", nil, nil, contents.ms(option(line, "seconds")), nil, tenant) }
 end
 
@@ -323,7 +323,7 @@ function Reader:parse(text)
     return self:head(line)
   elseif of == nil then
     self.of = false
-    wrong('the first line says which object follows: {"object":"stock","kind":"map"}')
+    wrong('the first line must name the object, as in {"object":"stock","kind":"map"}')
   elseif not of then
     return {}
   elseif of.kind == "counter" then
