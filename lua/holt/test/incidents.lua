@@ -235,7 +235,7 @@ function M.take()
   local others = lists.filter(noted, function(incident) return not incident.is_matcher end)
   noted = {}
   if failures[1] then
-    return "beside the code of this spec:" .. describe(lists.joined(failures, others)), true
+    return "failures outside the spec's own code:" .. describe(lists.joined(failures, others)), true
   elseif others[1] then
     return "errors that the spec does not expect (see test.expect_error):" .. describe(others), M.is_pedantic()
   end

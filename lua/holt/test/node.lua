@@ -305,7 +305,7 @@ function Node:wait_for(condition, opts)
     end
     return (self:eval(condition))
   end, timeout, function()
-    local what = type(condition) == "string" and condition or "a function to give true"
+    local what = type(condition) == "string" and condition or "a function to return true"
     local seen = type(condition) == "string" and left_side(self, condition) or ""
     return ("node %s: waited %s for: %s;%s"):format(self.name, waiting.seconds(timeout), what, seen ~= "" and seen or " in vain")
   end)

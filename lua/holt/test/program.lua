@@ -228,7 +228,7 @@ local function let_go(self)
     end
   end
   local list = lists.keys(names)
-  core.log("warn", ("%s has ended, and %s still holds its output; what that prints is not read"):format(self.name,
+  core.log("warn", ("%s has ended, and %s still holds its output open; further output is not read"):format(self.name,
     #list > 0 and table.concat(list, ", ") or "another process"))
 end
 

@@ -97,11 +97,11 @@ local function agreement_problem(side, is_reachable, members)
     if not found.leader or found.leader == "" then
       return ("%s knows no leader of the cluster"):format(name)
     elseif found.leader ~= first.leader or found.term ~= first.term then
-      return ("%s says that %s leads, %s says %s"):format(side[1], first.leader, name, found.leader)
+      return ("%s says that %s is the leader, but %s says that it is %s"):format(side[1], first.leader, name, found.leader)
     elseif not is_reachable[found.leader] then
-      return ("%s says that %s leads, which it cannot reach"):format(name, found.leader)
+      return ("%s says that %s is the leader, but cannot reach it"):format(name, found.leader)
     elseif found.applied ~= first.last or found.last ~= first.last then
-      return ("%s has applied %d of the %d entries of the cluster"):format(name, found.applied, math.max(first.last, found.last))
+      return ("%s has applied %d of the %d log entries of the cluster"):format(name, found.applied, math.max(first.last, found.last))
     end
   end
 end
@@ -159,7 +159,7 @@ local function clients_problem(places, statuses, has_cut, is_whole)
       return ("no member with a leader serves the client %s%s"):format(place.name, own.problem and ": " .. own.problem or "")
     elseif via and is_whole and own.applied < via.applied then
       place:ask_member()
-      return ("the client %s has seen %d of the %d entries of the cluster"):format(place.name, own.applied, via.applied)
+      return ("the client %s has seen %d of the %d log entries of the cluster"):format(place.name, own.applied, via.applied)
     end
   end
 end

@@ -58,7 +58,7 @@ end
 
 local function describe(raised)
   local message = hints.add(errors.text(raised), require("holt"))
-  return (message:gsub("%(global 'assert'%)", "%0; a node has no busted: return the value, and assert in the spec"))
+  return (message:gsub("%(global 'assert'%)", "%0; busted is not available inside a node: return the value, and assert in the spec"))
 end
 
 local function watch_nodes(plan)

@@ -48,7 +48,7 @@ local function separate_log(level)
   end
   function core.log_level(word)
     local before = level
-    level = LEVELS[word] and word or word and error("not a log level: trace, debug, info, warn, error, silent", 2) or level
+    level = LEVELS[word] and word or word and error("not a log level; expected one of: trace, debug, info, warn, error, silent", 2) or level
     return before
   end
   function core.log_enabled(word)

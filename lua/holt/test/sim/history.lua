@@ -190,7 +190,7 @@ function History:step(call, method, a, b)
 end
 
 local VERDICTS = {
-  undecided = "is too hard to judge; use more keys, or fewer calls at once",
+  undecided = "is too complex to check; use more keys, or fewer calls at once",
   malformed = "cannot be judged; push each value only once",
   not_linearizable = "is not linearizable",
 }

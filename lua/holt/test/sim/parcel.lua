@@ -51,7 +51,7 @@ function to_node(value, name, depth)
   if DATA[kind] or value == core.null then
     return value
   elseif depth > DEPTH_MAX or kind ~= "function" and (kind ~= "table" or (getmetatable(value) or DATA).__index) then
-    error(("'%s' cannot go to a node, which takes copies of plain data and functions; use it outside that function"):format(name), 0)
+    error(("'%s' cannot go to a node: only plain data and functions can be copied there; use it outside that function"):format(name), 0)
   elseif kind == "function" then
     return function_to_node(value, name, depth)
   end

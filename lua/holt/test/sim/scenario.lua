@@ -259,7 +259,7 @@ end
 
 function methods.trace(run)
   if run.has_begun and not run.spans then
-    refuse("the nodes would make no spans; call s:trace before they run")
+    refuse("the nodes would record no spans; call s:trace before they run")
   end
   run.spans = run.spans or {}
   local function wait(check, timeout)
@@ -622,7 +622,7 @@ local function observe_checks(run)
   end
   for place, has_answered in pairs(run.looks) do
     local what = type(place) == "string" and place or "the function in line " .. place
-    run:observe("this always had to wait, which a predicate cannot: " .. what, has_answered)
+    run:observe("this check always had to wait, which a predicate cannot: " .. what, has_answered)
   end
   for _, one in ipairs(run.histories) do
     run:observe(("no call on '%s' was answered, so its history is empty"):format(one.name), one.has_answers or false)

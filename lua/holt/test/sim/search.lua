@@ -14,7 +14,7 @@ local M = {}
 
 local STORY_MAX = 60
 local QUIET, LINE_EVERY = 0.3, 30 -- seconds until a bar appears on a terminal; between two lines elsewhere
-local CAUSES = "Something differs that the seed does not decide: an address (%p, %s of a table), what `allow` lets through,\n"
+local CAUSES = "The runs depend on something that the seed does not control: an address (%p, %s of a table), what `allow` lets through,\n"
   .. "or in the spec a clock or a variable that outlives the run."
 
 ---@class holt.test.sim.Result: holt.test.sim.Run

@@ -90,7 +90,7 @@ function M.insist(run, goal, step)
     answer = M.await(run, goal, step)
   end
   if answer.problem and has_lasting_fault(run) then
-    run:tell("a change is given up: " .. answer.problem)
+    run:tell("a simulated change was abandoned: " .. answer.problem)
   elseif answer.problem then
     run:fail("a change is stuck after the last fault: " .. answer.problem, "stuck change")
   end

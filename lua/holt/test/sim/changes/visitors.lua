@@ -105,7 +105,7 @@ function M.one_off(run, change)
     return run.machines.now >= deadline
   end)
   if not place.problem and place.role ~= "learner" then
-    run:fail("the one-off script has a vote", "one-off script")
+    run:fail("the one-off script has become a voter", "one-off script")
   end
   change:last(run)
   run:tell("the one-off script crashes")

@@ -219,7 +219,7 @@ function M.for_spec(add)
     tables.assign(given, options)
     if value ~= nil then
       local name = assert(lists.find_by(FUNCTIONS[kind], "type", "json")).name
-      given[name] = json.encode(value) or waiting.fail("outbox:%s: the %s has no JSON form", kind, name)
+      given[name] = json.encode(value) or waiting.fail("outbox:%s: the %s cannot be encoded as JSON", kind, name)
     end
     local columns, refusal = columns_of(kind, given)
     if not columns then

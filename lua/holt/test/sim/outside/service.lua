@@ -270,7 +270,7 @@ end
 
 function methods.lose(self, what, pattern)
   if what ~= "request" and what ~= "answer" or type(pattern or "") ~= "string" then
-    refuse('lose takes "request" or "answer", and optionally a pattern of Lua for the request')
+    refuse('lose takes "request" or "answer", and optionally a Lua pattern for the request')
   end
   table.insert(self.losses, { what = what, pattern = pattern or "", spared = 0 })
 end
