@@ -202,7 +202,7 @@ static void on_look(void *arg) {
   if (rc == 0)
     holt_log(HOLT_LOG_INFO, "the control socket was removed and has been recreated: %s", control->path);
   else if (was_open)
-    holt_log(HOLT_LOG_WARN, "the control socket was removed and cannot be made again yet: %s", err.message);
+    holt_log(HOLT_LOG_WARN, "the control socket was removed and cannot be recreated yet: %s", err.message);
 }
 
 int holt_control_open(struct holt_env *env, const char *path, holt_control_line_cb cb, void *arg,

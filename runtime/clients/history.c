@@ -43,8 +43,8 @@ void holt__history_go_back(struct holt_client *c, enum holt_history history) {
   const char *name = holt_links_config(c->dialer.links)->name;
   if (history == HOLT_HISTORY_OTHER)
     holt_log(HOLT_LOG_WARN,
-             "%s: the cluster has gone back, as after a restore of its data directories: it lacks revision "
-             "%llu as this client has seen it; the client goes on with the present state",
+             "%s: the cluster has gone back to an older state, as after a restore of its data directories: "
+             "it lacks revision %llu as this client has seen it; the client goes on with the present state",
              name, (unsigned long long)c->seen);
   else
     holt_log(HOLT_LOG_WARN,

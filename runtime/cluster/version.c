@@ -96,7 +96,8 @@ static void tell_hold(struct holt_cluster *c) {
   c->version->is_hold_told = true;
   if (is_held(c)) {
     c->identity.was_held = true; /* It is saved with the layout of the new version. */
-    holt_log(HOLT_LOG_WARN, "%s: the cluster is held at version %u; `holt member lift-hold` ends the upgrade",
+    holt_log(HOLT_LOG_WARN,
+             "%s: the cluster is held at version %u; `holt member lift-hold` completes the upgrade",
              c->node_name, agreed(c));
   } else if (c->config.holds_version) {
     holt_log(c->identity.was_held ? HOLT_LOG_INFO : HOLT_LOG_WARN,

@@ -279,7 +279,7 @@ void holt__parting_end(struct holt_events *events) {
   if (count == 0) return;
   holt_log(HOLT_LOG_WARN,
            "%s: closed with %llu event%s of other nodes that '%s'%s had not received; "
-           "only listeners at or behind such a node have missed them",
+           "only listeners at or behind such a node (reached through it) have missed them",
            events->overlay->name, (unsigned long long)count, count == 1 ? "" : "s", events->stranded.whom,
            events->stranded.has_others ? " or others" : "");
 }

@@ -316,7 +316,9 @@ static void count_undecided(const struct search *s, uint64_t key, struct holt_ve
   if (verdict->undecided_count++ > 0) return;
   verdict->kind = HOLT_VERDICT_UNDECIDED;
   verdict->key = key;
-  holt__say(verdict, "key %" PRIu64 ": given up after %" PRIu64 " steps, with %zu of %" PRIu32 " in an order",
+  holt__say(verdict,
+            "key %" PRIu64 ": the check gave up after %" PRIu64 " steps, with %zu of %" PRIu32
+            " operations linearized",
             key, s->step_count, s->call_count - s->left_min, s->call_count);
 }
 

@@ -317,7 +317,7 @@ static void call_hook(struct holt_script *script, void (*body)(lua_State *L, voi
   if (script->is_closing || !lua_checkstack(failure->co, 2)) return;
   struct holt_err err = {0};
   if (holt_lua_call(script, body, failure, &err) != 0)
-    holt_log(HOLT_LOG_ERROR, "a handler has failed, and so has the report of that: %s", err.message);
+    holt_log(HOLT_LOG_ERROR, "a handler has failed, and reporting the error failed too: %s", err.message);
 }
 
 static void returned_body(lua_State *L, void *arg) {

@@ -86,7 +86,7 @@ static struct holt_script *script_alloc(struct holt_env *env, bool owns_env) {
 static int l_finalize(lua_State *L) {
   bool is_ours =
       lua_type(L, 1) == LUA_TUSERDATA && lua_getmetatable(L, 1) && lua_rawequal(L, -1, lua_upvalueindex(1));
-  luaL_argcheck(L, is_ours, 1, "not the userdata of this finaliser");
+  luaL_argcheck(L, is_ours, 1, "__gc was called on a value of the wrong type");
   lua_settop(L, 1);
   return lua_tocfunction(L, lua_upvalueindex(2))(L);
 }

@@ -47,8 +47,8 @@ static void warn_of_old_client(const struct holt__connection *conn) {
   if (holt_env_now_ms(s->env) < s->warning_ms) return;
   s->warning_ms = holt_env_now_ms(s->env) + WARNING_MS;
   holt_log(HOLT_LOG_WARN,
-           "%s: the cluster has gone back behind revision %llu, which client '%s' has seen; that client runs "
-           "an older holt, and needs a restart",
+           "%s: the cluster has gone back behind revision %llu, which client '%s' has seen, as after a "
+           "restore; that client runs an older holt, and needs a restart",
            holt_links_config(s->links)->name, (unsigned long long)conn->seen,
            holt_link_name(conn->channel.link));
 }

@@ -145,7 +145,7 @@ int holt__kv_convert(struct holt_kv *kv, const struct holt_kv_options *options, 
   fclose(in);
   waitpid(child, NULL, 0);
   if (rc != 0 || !c.has_lost) return rc;
-  holt_log(HOLT_LOG_WARN, "the store in '%s' is damaged, and rebuilt from what could be read", kv->path);
+  holt_log(HOLT_LOG_WARN, "the store in '%s' is damaged, and is rebuilt from what could be read", kv->path);
   kv->rebuilds = (uint32_t)holt_env_random(kv->env) | 1;
   if (holt__kv_link_aside(kv, OLD) && holt__kv_link_aside(kv, "redo")) return 0;
   return holt_err_set(

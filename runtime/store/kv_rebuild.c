@@ -89,7 +89,7 @@ int holt__kv_rebuild(struct holt_kv *kv, const struct holt_kv_options *options, 
   if (rc == 0) rc = holt__kv_tables(&kv->reader, copy_table, &r);
   if (rc != 0 && rc != HOLT_ECORRUPT) return rc;
   holt_log(HOLT_LOG_WARN,
-           "the store in '%s' is damaged, and rebuilt from %" PRIu64 " records that could be read", kv->path,
-           r.kept);
+           "the store in '%s' is damaged, and was rebuilt from %" PRIu64 " records that could be read",
+           kv->path, r.kept);
   return 0;
 }

@@ -260,7 +260,7 @@ static void add_object(lua_State *L, const struct holt_object *object, lua_Integ
 /* Push the list of the objects that the arguments kind, prefix and most of cluster_objects select. */
 static int push_of_kind(lua_State *L, struct holt_collections *collections) {
   lua_Integer kind = luaL_checkinteger(L, 4);
-  luaL_argcheck(L, kind > 0 && kind < HOLT_KINDS, 4, "not a kind of object");
+  luaL_argcheck(L, kind > 0 && kind < HOLT_KINDS, 4, "unknown object kind");
   const char *prefix = luaL_optstring(L, 5, "");
   lua_Integer most = luaL_optinteger(L, 6, LUA_MAXINTEGER);
   lua_newtable(L);

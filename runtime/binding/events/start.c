@@ -7,7 +7,7 @@ static int l_begin_start(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
   lua_Integer bytes_max = luaL_checkinteger(L, 3);
-  luaL_argcheck(L, bytes_max > 0, 3, "the bound must be positive");
+  luaL_argcheck(L, bytes_max > 0, 3, "the byte limit must be positive");
   if (node->node == NULL) return 0;
   holt_events_begin_start(holt_node_events(node->node), timeout_ms, holt_size((uint64_t)bytes_max));
   if (!lua_toboolean(L, 4)) holt_events_keep_unserved_only(holt_node_events(node->node));

@@ -76,7 +76,7 @@ static const uint8_t (*read_authors(lua_State *L, size_t *count))[32] {
     size_t len;
     const char *text = luaL_checklstring(L, -1, &len);
     luaL_argcheck(L, len == 64 && holt__read_hex(keys[i], text, len), 2,
-                  "an author is a log.id, 64 hexadecimal digits");
+                  "an author must be a log.id, 64 hexadecimal digits");
     lua_pop(L, 1);
   }
   *count = n;
@@ -89,7 +89,8 @@ static const char *read_author_names(lua_State *L) {
   lua_getfield(L, 2, "author_names");
   const char *names = luaL_optlstring(L, -1, "", &len);
   if (len == 0) return NULL;
-  luaL_argcheck(L, names[0] != '\0' && names[len - 1] == '\0', 2, "a zero ends each name of an author");
+  luaL_argcheck(L, names[0] != '\0' && names[len - 1] == '\0', 2,
+                "each author name must end with a zero byte");
   return names;
 }
 
@@ -103,7 +104,7 @@ static void read_confirmers(lua_State *L, struct holt_journal_config *config) {
     lua_rawgeti(L, -2, (lua_Integer)i + 1);
     size_t len;
     const char *name = luaL_checklstring(L, -1, &len);
-    luaL_argcheck(L, len <= HOLT_NAME_MAX, 2, "a confirmer is the name of a node");
+    luaL_argcheck(L, len <= HOLT_NAME_MAX, 2, "a node name in confirmed_by is too long");
     memcpy(names[i], name, len + 1);
     lua_pop(L, 1);
   }

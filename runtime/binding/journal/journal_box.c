@@ -5,7 +5,7 @@
 
 struct lua_journal *holt__check_journal(lua_State *L, int index) {
   struct lua_journal **box = luaL_checkudata(L, index, HOLT__JOURNAL_TYPE);
-  luaL_argcheck(L, *box != NULL, index, "the journal has been collected");
+  luaL_argcheck(L, *box != NULL, index, "the journal has been garbage-collected");
   return *box;
 }
 

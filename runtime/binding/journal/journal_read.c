@@ -330,7 +330,7 @@ static int l_journal_prefetch(lua_State *L) {
   lua_Integer number = luaL_checkinteger(L, 3);
   uint64_t deadline_ms = holt__deadline(L, 4);
   uint8_t key[32];
-  luaL_argcheck(L, len == 64 && holt__read_hex(key, text, len), 2, "an author is 64 hexadecimal digits");
+  luaL_argcheck(L, len == 64 && holt__read_hex(key, text, len), 2, "an author must be 64 hexadecimal digits");
   lua_settop(L, 4);
   lua_settop(L, FETCH - 1);
   struct fetch *fetch = push_fetch(L, journal);
@@ -387,7 +387,7 @@ static int l_journal_find(lua_State *L) {
   size_t len;
   const char *text = luaL_checklstring(L, 2, &len);
   uint8_t hash[32];
-  luaL_argcheck(L, len == 64 && holt__read_hex(hash, text, len), 2, "a hash is 64 hexadecimal digits");
+  luaL_argcheck(L, len == 64 && holt__read_hex(hash, text, len), 2, "a hash must be 64 hexadecimal digits");
   uint64_t position = 0;
   int rc = holt_journal_find(journal->journal, hash, &position);
   return push_place(L, rc, position, "no entry here has this hash");
@@ -402,8 +402,8 @@ static int l_journal_find_number(lua_State *L) {
   lua_Integer number = luaL_checkinteger(L, 3);
   uint8_t key[32];
   luaL_argcheck(L, len >= 8 && len <= 64 && holt__read_hex(key, text, len), 2,
-                "an author is 8 to 64 hexadecimal digits, an even number of them");
-  luaL_argcheck(L, number > 0, 3, "an entry's number is 1 or more");
+                "an author must be 8 to 64 hexadecimal digits, an even number of them");
+  luaL_argcheck(L, number > 0, 3, "an entry's number must be 1 or more");
   uint64_t position = 0;
   int rc = holt_journal_find_number(journal->journal, holt_buf(key, len / 2), (uint64_t)number, &position);
   if (rc == HOLT_ECONTENDED) {

@@ -100,7 +100,7 @@ struct holt_node_config holt__read_config(lua_State *L) {
 static int l_node_codec(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   lua_Integer id = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, id > 1 && id < 256, 2, "a codec id is 2 to 255");
+  luaL_argcheck(L, id > 1 && id < 256, 2, "a codec id must be from 2 to 255");
   luaL_checktype(L, 3, LUA_TFUNCTION);
   luaL_checktype(L, 4, LUA_TFUNCTION);
   lua_settop(L, 4);
@@ -113,7 +113,7 @@ static int l_node_codec(lua_State *L) {
 static int l_node_use_codec(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   lua_Integer id = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, id >= 0 && id < 256, 2, "a codec id is 0 to 255");
+  luaL_argcheck(L, id >= 0 && id < 256, 2, "a codec id must be from 0 to 255");
   if (lua_isnoneornil(L, 3)) {
     holt__codecs_set_default(node->codecs, (uint8_t)id);
     return 0;

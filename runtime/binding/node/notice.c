@@ -222,7 +222,8 @@ void holt__notices_run(struct lua_node *node) {
     struct telling telling = {.node = node, .notice = notice};
     struct holt_err err = {0};
     if (node->self_ref != LUA_NOREF && holt_lua_call(node->script, tell, &telling, &err) != 0)
-      holt_log(HOLT_LOG_ERROR, "reporting '%s' failed: %s", notice->kind, err.message);
+      holt_log(HOLT_LOG_ERROR, "delivering the node event '%s' to the script failed: %s", notice->kind,
+               err.message);
     free(notice);
   }
 }

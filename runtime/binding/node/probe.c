@@ -33,7 +33,7 @@ static void set_histogram(lua_State *L, const char *name, const struct holt_hist
 /* probe_histograms(node) -> { name = { count, …, sum = seconds } }, { bound in seconds, … } */
 static int l_histograms(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
-  luaL_argcheck(L, node->probe != NULL, 1, "it has no probe");
+  luaL_argcheck(L, node->probe != NULL, 1, "the node has no probe");
   lua_createtable(L, 0, 4);
   set_histogram(L, "event", &node->probe->events);
   set_histogram(L, "handler", &node->probe->handlers);
@@ -61,8 +61,8 @@ static int l_objects(lua_State *L) {
   uint8_t kind = (uint8_t)luaL_optinteger(L, 4, 0);
   size_t name_len;
   const char *name = luaL_optlstring(L, 5, "", &name_len);
-  luaL_argcheck(L, most >= 0 && most <= PAGE_OBJECTS_MAX, 2, "not the size of a page");
-  luaL_argcheck(L, name_len <= UINT8_MAX, 5, "too long for a name");
+  luaL_argcheck(L, most >= 0 && most <= PAGE_OBJECTS_MAX, 2, "the page size is out of range");
+  luaL_argcheck(L, name_len <= UINT8_MAX, 5, "the name is too long");
   struct holt_object *page[PAGE_OBJECTS_MAX];
   most =
       collections != NULL ? (lua_Integer)holt_catalog_page(collections, kind, name, page, (size_t)most) : 0;

@@ -20,7 +20,7 @@ static int l_gc(lua_State *L) {
 
 static const struct holt_rules *check_rules(lua_State *L) {
   const struct box *box = luaL_checkudata(L, 1, RULES);
-  luaL_argcheck(L, !box->is_collected, 1, "the rules have been collected");
+  luaL_argcheck(L, !box->is_collected, 1, "the rules have been garbage-collected");
   return box->rules;
 }
 

@@ -20,7 +20,7 @@ static int l_gc(lua_State *L) {
 
 static struct holt_tunnel *check_tunnel(lua_State *L) {
   const struct box *box = luaL_checkudata(L, 1, TUNNEL);
-  luaL_argcheck(L, box->tunnel != NULL, 1, "the tunnel has been collected");
+  luaL_argcheck(L, box->tunnel != NULL, 1, "the tunnel has been garbage-collected");
   return box->tunnel;
 }
 

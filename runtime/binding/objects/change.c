@@ -235,8 +235,8 @@ bool holt__changes_run(struct lua_node *node) {
     struct change *change = HOLT_CONTAINER(at, struct change, node);
     struct holt_err err = {0};
     if (change->object->watch_ref != LUA_NOREF && holt_lua_call(node->script, tell, change, &err) != 0)
-      holt_log(HOLT_LOG_ERROR, "%s '%s': reporting a change failed: %s", holt_kind_name(change->object->kind),
-               change->object->name, err.message);
+      holt_log(HOLT_LOG_ERROR, "%s '%s': delivering a change to the script failed: %s",
+               holt_kind_name(change->object->kind), change->object->name, err.message);
     struct lua_object *object = change->object;
     if (object->queued == 1 && object->missed > 0) { /* this was the last of those that wait */
       queue_change(object, "resync", NULL, NULL, object->missed, 0);

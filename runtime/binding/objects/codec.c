@@ -25,7 +25,8 @@ struct object_codec holt__read_codec(lua_State *L, int index) {
   struct object_codec codec = {.encode_ref = LUA_NOREF, .decode_ref = LUA_NOREF};
   if (lua_isinteger(L, index)) {
     codec.id = (uint8_t)lua_tointeger(L, index);
-    luaL_argcheck(L, codec.id <= HOLT_CODEC_MSGPACK, index, "this codec needs its functions");
+    luaL_argcheck(L, codec.id <= HOLT_CODEC_MSGPACK, index,
+                  "a custom codec needs encode and decode functions");
     return codec;
   }
   luaL_checktype(L, index, LUA_TTABLE);

@@ -47,7 +47,7 @@ static int l_object_new(lua_State *L) {
   const char *name = luaL_checklstring(L, 3, &name_len), *options = luaL_checklstring(L, 4, &options_len);
   luaL_argcheck(L, holt_kind_name((uint8_t)kind) != NULL, 2, "not a kind");
   luaL_argcheck(L, name_len > 0 && name_len < 256 && strlen(name) == name_len, 3,
-                "a name has 1 to 255 bytes");
+                "a name must have 1 to 255 bytes");
   luaL_argcheck(L, options_len <= UINT16_MAX, 4, "too long");
   uint64_t patience_ms = lua_isnoneornil(L, 7) ? 0 : holt_lua_check_seconds(L, 7);
   lua_settop(L, 6);
@@ -90,7 +90,7 @@ static int l_object_close(lua_State *L) {
 static int l_object_watch(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   lua_Integer most = luaL_optinteger(L, 4, CHANGES_MAX);
-  luaL_argcheck(L, most > 0, 4, "a number above 0");
+  luaL_argcheck(L, most > 0, 4, "expected a number above 0");
   static const char *const TOPICS[] = {"items", "results", "leases", NULL};
   int topic = luaL_checkoption(L, 5, TOPICS[TOPIC_ITEMS], TOPICS);
   lua_settop(L, 3);

@@ -510,7 +510,7 @@ static int l_queue_tenant(lua_State *L) {
   if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_tenant", 3);
   struct holt_buf tenant, name = holt_buf_text(luaL_checkstring(L, 2));
   tenant.data = (const uint8_t *)luaL_checklstring(L, 3, &tenant.len);
-  luaL_argcheck(L, tenant.len > 0 && tenant.len <= HOLT_JOB_TENANT_MAX, 3, "not the name of a tenant");
+  luaL_argcheck(L, tenant.len > 0 && tenant.len <= HOLT_JOB_TENANT_MAX, 3, "empty or too long tenant name");
   const struct holt_object *queue;
   uint64_t now_ms = 0;
   struct holt_err err;
@@ -535,7 +535,7 @@ static struct holt_buf check_text_field(lua_State *L, int at, const char *name, 
   struct holt_buf text = {0};
   if (lua_getfield(L, at, name) == LUA_TNIL) return text;
   text.data = (const uint8_t *)lua_tolstring(L, -1, &text.len);
-  luaL_argcheck(L, text.data != NULL && text.len <= len_max, at, "not a filter of jobs");
+  luaL_argcheck(L, text.data != NULL && text.len <= len_max, at, "a job filter is too long or not a string");
   return text;
 }
 
@@ -632,7 +632,7 @@ static int read_page(lua_State *L,
                      enum holt_view_step (*next)(lua_State *, struct holt_queue_view *, size_t *)) {
   struct holt_queue_view **view = luaL_checkudata(L, 1, VIEW);
   lua_Integer most = luaL_checkinteger(L, 2), count = 0;
-  luaL_argcheck(L, most > 0, 2, "a number above 0");
+  luaL_argcheck(L, most > 0, 2, "expected a number above 0");
   lua_newtable(L);
   size_t bytes = 0;
   for (enum holt_view_step step; bytes < (uint64_t)most; bytes += STEP_BYTES) {

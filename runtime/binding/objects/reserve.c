@@ -114,7 +114,7 @@ enum { TERM_NUMBERS = 5, REPEATS_AT = 8 * TERM_NUMBERS, TEXT_AT = REPEATS_AT + 8
 
 static uint64_t check_count(lua_State *L, int place) {
   lua_Integer count = luaL_optinteger(L, place, 1);
-  luaL_argcheck(L, count > 0, place, "a number above 0");
+  luaL_argcheck(L, count > 0, place, "expected a number above 0");
   return count < HOLT_RESERVE_COUNT_MAX ? (uint64_t)count : HOLT_RESERVE_COUNT_MAX;
 }
 
@@ -139,7 +139,8 @@ static int l_reserve_terms(lua_State *L) {
 static uint64_t check_terms(lua_State *L, struct holt_op_args *args) {
   size_t len;
   const uint8_t *terms = (const uint8_t *)luaL_checklstring(L, TERMS, &len);
-  luaL_argcheck(L, len >= TEXT_AT && len <= TEXT_AT + HOLT_KEY_MAX, TERMS, "not the terms of a reserve");
+  luaL_argcheck(L, len >= TEXT_AT && len <= TEXT_AT + HOLT_KEY_MAX, TERMS,
+                "the packed reserve options have the wrong length");
   memcpy(args->numbers, terms, REPEATS_AT);
   args->texts[0] = holt_buf(terms + TEXT_AT, len - TEXT_AT);
   uint64_t repeats;

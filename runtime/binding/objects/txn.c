@@ -65,7 +65,7 @@ struct holt_buf holt__txn_encode(lua_State *L, const struct lua_draft *self, con
     holt_lua_push_err(L, &err);
     lua_error(L);
   }
-  luaL_argcheck(L, self->reset_count == reset_count, 1, "a codec has reset it");
+  luaL_argcheck(L, self->reset_count == reset_count, 1, "a codec reset the transaction while encoding");
   return bytes;
 }
 
@@ -73,7 +73,7 @@ static struct draft_op *add_op(lua_State *L, struct lua_draft *self, uint8_t obj
   struct draft_op *added =
       op > 0 && op < HOLT_OPS ? holt__draft_operate(&self->draft, object, (uint8_t)op) : NULL;
   if (added != NULL) return added;
-  luaL_error(L, "not an operation of this kind");
+  luaL_error(L, "this kind of object does not support the operation");
   __builtin_unreachable();
 }
 
@@ -283,10 +283,10 @@ static int l_set(lua_State *L) {
 static int l_keep_ttl(lua_State *L) {
   struct lua_draft *self = holt__txn_check(L);
   struct draft *draft = &self->draft;
-  luaL_argcheck(L, draft->op_count > 0, 1, "it has no operation");
+  luaL_argcheck(L, draft->op_count > 0, 1, "the transaction has no operation");
   struct draft_op set = draft->ops[draft->op_count - 1];
   bool is_map = draft->objects[set.object].handle->kind == HOLT_KIND_MAP;
-  luaL_argcheck(L, is_map && set.shape->op == HOLT_OP_SET, 1, "it does not end with a set of a map");
+  luaL_argcheck(L, is_map && set.shape->op == HOLT_OP_SET, 1, "the last operation is not a map:set");
   draft->op_count--;
   struct draft_op *op = add_op(L, self, set.object, HOLT_OP_UPDATE_VALUE);
   op->key = set.key;
@@ -386,7 +386,7 @@ static int l_set_context(lua_State *L) {
   struct draft *draft = &holt__txn_check(L)->draft;
   size_t count = draft->op_count;
   while (count > 0 && !is_put(&draft->ops[count - 1])) count--;
-  luaL_argcheck(L, count > 0, 1, "it has no put");
+  luaL_argcheck(L, count > 0, 1, "the transaction has no queue:put");
   draft->ops[count - 1].context = keep_context(L, draft, 2);
   draft->ops[count - 1].is_context_set = true;
   return 0;

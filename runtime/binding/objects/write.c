@@ -39,7 +39,7 @@ static int l_object_write(lua_State *L) {
   const struct holt_op_shape *shape =
       op > 0 && op < HOLT_OPS ? holt_op_shape(HOLT_CLUSTER_MODEL, object->kind, (uint8_t)op) : NULL;
   if (shape == NULL || shape->numbers + shape->texts != 0)
-    return luaL_argerror(L, 2, "not an operation of this kind");
+    return luaL_argerror(L, 2, "unsupported operation for this kind of object");
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
   enum shape results = shape->result == HOLT_RESULT_FOUND ? SHAPE_IF : SHAPE_WRITE;
   if (op == HOLT_OP_POP) results = SHAPE_POP;
@@ -68,7 +68,7 @@ const struct holt_op_shape *holt__check_op(lua_State *L, const struct lua_object
   const struct holt_op_shape *shape =
       op > 0 && op < HOLT_OPS ? holt_op_shape(HOLT_CLUSTER_MODEL, object->kind, (uint8_t)op) : NULL;
   if (shape == NULL || (shape->fields & ~HOLT_HAS_VALUE) != 0)
-    luaL_argerror(L, at, "not an operation of this kind without a key");
+    luaL_argerror(L, at, "expected a keyless operation that this kind of object supports");
   return shape;
 }
 

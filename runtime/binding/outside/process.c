@@ -185,7 +185,7 @@ static int l_exec(lua_State *L) {
 
 /* unsetenv(name) */
 static int l_unsetenv(lua_State *L) {
-  luaL_argcheck(L, unsetenv(luaL_checkstring(L, 1)) == 0, 1, "not the name of a variable");
+  luaL_argcheck(L, unsetenv(luaL_checkstring(L, 1)) == 0, 1, "invalid environment variable name");
   return 0;
 }
 

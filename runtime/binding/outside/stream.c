@@ -123,7 +123,7 @@ void holt__stream_push(lua_State *L, struct holt__lua_stream *s) {
 
 struct holt__lua_stream *holt__stream_check_at(lua_State *L, int index) {
   struct holt__lua_stream **box = luaL_checkudata(L, index, STREAM);
-  luaL_argcheck(L, *box != NULL, index, "stream has been collected");
+  luaL_argcheck(L, *box != NULL, index, "stream has been garbage-collected");
   return *box;
 }
 

@@ -14,7 +14,7 @@ static int l_start_tls(lua_State *L) {
   struct holt__tls_context *context = holt__check_tls_context(L, 2);
   size_t len;
   const char *name = luaL_optlstring(L, 3, NULL, &len);
-  luaL_argcheck(L, context != NULL, 2, "context has been collected");
+  luaL_argcheck(L, context != NULL, 2, "the TLS context has been garbage-collected");
   /* OpenSSL checks no name at all for an empty one, and accepts every subdomain behind a leading dot. */
   luaL_argcheck(L, name == NULL || (len > 0 && len == strlen(name) && name[0] != '.'), 3, "not a host name");
   if (s->end != 0) return holt__stream_fail(L, s, 0);

@@ -40,7 +40,7 @@ static void drop(struct udp_socket *s) {
   if (s->count_max == 0 || (s->warned_ms != 0 && now_ms < s->warned_ms + SILENCE_MS)) return;
   s->warned_ms = now_ms | 1;
   holt_log(HOLT_LOG_WARN,
-           "UDP %s drops datagrams (%llu so far), as its queue is full; take them faster, or raise max_queue "
+           "UDP %s drops datagrams (%llu so far), as its queue is full; read them faster, or raise max_queue "
            "and max_queue_bytes",
            s->address, (unsigned long long)s->dropped);
 }

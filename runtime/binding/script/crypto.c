@@ -60,7 +60,7 @@ static int l_hmac(lua_State *L) {
 
 static EVP_MD_CTX *check_hash(lua_State *L) {
   EVP_MD_CTX **box = luaL_checkudata(L, 1, HASH);
-  luaL_argcheck(L, *box != NULL, 1, "hash has been collected");
+  luaL_argcheck(L, *box != NULL, 1, "hash has been garbage-collected");
   return *box;
 }
 

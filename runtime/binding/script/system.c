@@ -17,7 +17,7 @@
 /* log(level, text[, is_from_script, name, value, ...]) */
 static int l_log(lua_State *L) {
   int level = holt_log_level_from_word(luaL_checkstring(L, 1));
-  luaL_argcheck(L, level >= 0, 1, "not a log level: trace, debug, info, warn, error");
+  luaL_argcheck(L, level >= 0, 1, "not a log level; expected one of: trace, debug, info, warn, error");
   size_t len;
   const char *text = luaL_checklstring(L, 2, &len);
   bool is_from_script = lua_toboolean(L, 3);
@@ -43,7 +43,7 @@ static int l_log_format(lua_State *L) {
   const char *before = holt_log_format_word(holt_log_format());
   if (!lua_isnoneornil(L, 1)) {
     int format = holt_log_format_from_word(luaL_checkstring(L, 1));
-    luaL_argcheck(L, format >= 0, 1, "not a format of log lines: text, json");
+    luaL_argcheck(L, format >= 0, 1, "not a log format; expected text or json");
     holt_log_set_format((enum holt_log_format)format);
   }
   lua_pushstring(L, before);
@@ -60,8 +60,7 @@ static void take_log_format(void) {
   if (format >= 0)
     holt_log_set_format((enum holt_log_format)format);
   else
-    holt_log(HOLT_LOG_WARN, "HOLT_LOG_FORMAT must be one of: text, json; it is '%s', and lines are text",
-             word);
+    holt_log(HOLT_LOG_WARN, "HOLT_LOG_FORMAT must be one of: text, json; it is '%s', so text is used", word);
 }
 
 /* log_level([word]) -> the level in force before */
@@ -70,7 +69,8 @@ static int l_log_level(lua_State *L) {
   if (!lua_isnoneornil(L, 1)) {
     int level = holt_log_level_from_word(luaL_checkstring(L, 1));
     bool is_threshold = level >= 0 && level != HOLT_LOG_AUDIT;
-    luaL_argcheck(L, is_threshold, 1, "not a log level: trace, debug, info, warn, error, silent");
+    luaL_argcheck(L, is_threshold, 1,
+                  "not a log level; expected one of: trace, debug, info, warn, error, silent");
     holt_log_set_level((enum holt_log_level)level);
   }
   lua_pushstring(L, before);
@@ -170,7 +170,7 @@ static int exit_finish(lua_State *L, struct holt_wait *wait) {
 /* The process ends with this code after the present turn; the caller never goes on. */
 static int l_exit(lua_State *L) {
   lua_Integer code = luaL_optinteger(L, 1, 0);
-  luaL_argcheck(L, code >= 0 && code <= 255, 1, "an exit code is 0 to 255");
+  luaL_argcheck(L, code >= 0 && code <= 255, 1, "an exit code must be from 0 to 255");
   struct holt_script *script = holt_script_of(L);
   holt_script_exit(script, (int)code);
   if (!lua_isyieldable(L)) return 0;

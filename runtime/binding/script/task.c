@@ -138,7 +138,7 @@ struct lua_task {
 
 static struct lua_task *check_task(lua_State *L) {
   struct lua_task **box = luaL_checkudata(L, 1, TASK_TYPE);
-  luaL_argcheck(L, *box != NULL, 1, "the task has been collected");
+  luaL_argcheck(L, *box != NULL, 1, "the task has been garbage-collected");
   return *box;
 }
 
@@ -252,7 +252,7 @@ static void check_room(lua_State *L, const char *what, uint64_t count) {
   tasks->reached++;
   holt_lua_raise(
       L, HOLT_ELIMIT,
-      "%s: %llu tasks and timers of this script have not ended, and there may be %llu; wait for some of "
+      "%s: %llu tasks and timers of this script have not ended, and the limit is %llu; wait for some of "
       "them first, or raise the option max_tasks",
       what, (unsigned long long)tasks->used, (unsigned long long)tasks->max);
 }

@@ -46,7 +46,7 @@ static struct holt_guest *find_guest(struct room *room, const struct holt_env *e
 
 static struct holt_guest *check_guest(lua_State *L) {
   struct holt_guest *guest = find_guest(check_room(L), NULL, luaL_checkstring(L, 2));
-  luaL_argcheck(L, guest != NULL, 2, "no such node runs");
+  luaL_argcheck(L, guest != NULL, 2, "no node with this name is running");
   return guest;
 }
 
@@ -64,7 +64,7 @@ static int l_start(lua_State *L) {
   const char *name = luaL_checkstring(L, 2);
   uint64_t seed = holt_hash_bytes(holt_hash_u64((uint64_t)luaL_checkinteger(L, 3)), name, strlen(name));
   luaL_argcheck(L, strlen(name) <= HOLT_SIM_NAME_MAX && find_guest(room, NULL, name) == NULL, 2,
-                "too long, or in use");
+                "the node name is too long, or in use");
   return holt_guest_start(&room->guests, name, seed, &err) == 0 ? 0 : luaL_error(L, "%s", err.message);
 }
 

@@ -112,8 +112,8 @@ void holt__exchanges_warn_of_lists(const struct holt_journal *j) {
     const struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
     if (x->takes_proofs || holt__replica_heard(x->replica) != HOLT__HEARD_TIPS) continue;
     holt_log(HOLT_LOG_WARN,
-             "journal '%s': '%s' runs an older holt, and uses the old option 'authors' or 'fetch' until it "
-             "connects again; restart either node",
+             "journal '%s': '%s' runs an older holt, and uses the previous value of 'authors' or 'fetch' "
+             "until it connects again; restart either node",
              j->name, x->peer->name);
   }
 }

@@ -95,8 +95,8 @@ static int load_key(struct holt_journals *all, struct holt_err *err) {
                       holt_kv_path(all->kv));
   }
   if (rc == 0 && !has_file && write_key_file(all->kv, job.seed, err) != 0)
-    holt_log(HOLT_LOG_WARN, "%s: no second copy of the key was written: %s", holt_kv_path(all->kv),
-             err->message);
+    holt_log(HOLT_LOG_WARN, "%s: cannot write a second copy of the journal signing key: %s",
+             holt_kv_path(all->kv), err->message);
   if (rc == 0) all->directory_key = holt_signer_new(job.seed);
   memset(&job, 0, sizeof job);
   memset(seed, 0, sizeof seed);

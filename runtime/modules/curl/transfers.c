@@ -300,7 +300,7 @@ static int l_transfer_close(lua_State *L) {
 
 static struct multi *check_multi(lua_State *L) {
   struct multi *m = luaL_checkudata(L, 1, MULTI);
-  luaL_argcheck(L, m->pools[0] != NULL, 1, "it has been collected");
+  luaL_argcheck(L, m->pools[0] != NULL, 1, "the HTTP client has been garbage-collected");
   return m;
 }
 
@@ -366,9 +366,9 @@ static int l_start(lua_State *L) {
   lua_pushvalue(L, 1);
   lua_setiuservalue(L, -2, 1);
   t->handle = curl_easy_init();
-  if (t->handle == NULL || !set_callbacks(t)) return luaL_error(L, "libcurl cannot make a transfer");
+  if (t->handle == NULL || !set_callbacks(t)) return luaL_error(L, "libcurl cannot create a transfer");
   for (lua_pushnil(L); lua_next(L, 3) != 0; lua_pop(L, 1)) {
-    luaL_argcheck(L, lua_type(L, -2) == LUA_TSTRING, 3, "the names of options are strings");
+    luaL_argcheck(L, lua_type(L, -2) == LUA_TSTRING, 3, "option names must be strings");
     const char *name = lua_tostring(L, -2);
     CURLcode code = set_option(L, t);
     if (code != CURLE_OK) return luaL_error(L, "libcurl refuses %s: %s", name, curl_easy_strerror(code));

@@ -108,7 +108,8 @@ static int l_frame(lua_State *L) {
                ? wslay_event_queue_close(f->frames.context, (uint16_t)luaL_checkinteger(L, 4), message.msg,
                                          message.msg_length)
                : wslay_event_queue_msg(f->frames.context, &message);
-  if (rc != 0 && rc != WSLAY_ERR_NO_MORE_MSG) return luaL_error(L, "wslay refuses the frame (%d)", rc);
+  if (rc != 0 && rc != WSLAY_ERR_NO_MORE_MSG)
+    return luaL_error(L, "the WebSocket library (wslay) rejected the frame (%d)", rc);
   return push_output(L, f);
 }
 

@@ -239,7 +239,7 @@ static void on_message(struct mosquitto *mosq, void *arg, const struct mosquitto
 
 static struct handle *check_handle(lua_State *L) {
   struct handle *h = luaL_checkudata(L, 1, HANDLE);
-  luaL_argcheck(L, h->epoll >= 0, 1, "it has been collected");
+  luaL_argcheck(L, h->epoll >= 0, 1, "the MQTT handle has been garbage-collected");
   return h;
 }
 
@@ -581,7 +581,7 @@ static int l_open(lua_State *L) {
   lua_settop(L, 2);
   luaL_checkstack(L, VERIFY, NULL);
   for (int i = 0; names[i] != NULL; i++) lua_getfield(L, 2, names[i]);
-  luaL_argcheck(L, lua_isstring(L, HOST) && lua_tointeger(L, PORT) > 0, 2, "it needs a host and a port");
+  luaL_argcheck(L, lua_isstring(L, HOST) && lua_tointeger(L, PORT) > 0, 2, "host and port are required");
   cut(h);
   h->is_v5 = lua_tointeger(L, VERSION) == 5;
   h->limits = (struct limits){.packet_bytes = MQTT_MAX_PAYLOAD,

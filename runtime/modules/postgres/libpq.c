@@ -207,7 +207,7 @@ static struct words push_words(lua_State *L, int index) {
   for (int i = 0; i < words.count; i++) {
     size_t size = 0;
     bool is_text = lua_rawgeti(L, index, i + 1) == LUA_TSTRING;
-    luaL_argcheck(L, is_text || !lua_toboolean(L, -1), index, "every value is a string or false");
+    luaL_argcheck(L, is_text || !lua_toboolean(L, -1), index, "every value must be a string or false");
     words.texts[i] = is_text ? lua_tolstring(L, -1, &size) : NULL;
     luaL_argcheck(L, size <= INT_MAX, index, "a value is too large");
     words.sizes[i] = (int)size;
@@ -222,7 +222,7 @@ static int l_connect(lua_State *L) {
   lua_settop(L, 2);
   struct words keywords = push_words(L, 1);
   struct words values = push_words(L, 2);
-  luaL_argcheck(L, keywords.count == values.count, 2, "each keyword has one value");
+  luaL_argcheck(L, keywords.count == values.count, 2, "each keyword must have one value");
   struct connection *c = lua_newuserdatauv(L, sizeof *c, 0);
   *c = (struct connection){0};
   luaL_setmetatable(L, CONNECTION);
@@ -354,7 +354,7 @@ static int l_describe(lua_State *L) {
   if (!lua_isnil(L, 4)) {
     names = push_words(L, 4);
     texts = push_words(L, 5);
-    luaL_argcheck(L, names.count == texts.count, 5, "each name has one text");
+    luaL_argcheck(L, names.count == texts.count, 5, "each name must have one value");
   }
   c->stage = NO_TRAILER;
   bool is_sent = PQenterPipelineMode(c->conn) && PQsendPrepare(c->conn, name, sql, 0, NULL);

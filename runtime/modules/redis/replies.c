@@ -22,7 +22,7 @@ struct talk {
 
 static struct talk *check_talk(lua_State *L) {
   struct talk *talk = luaL_checkudata(L, 1, TALK);
-  luaL_argcheck(L, talk->reader != NULL, 1, "it has been collected");
+  luaL_argcheck(L, talk->reader != NULL, 1, "the Redis reply parser has been garbage-collected");
   return talk;
 }
 
@@ -56,11 +56,11 @@ static int l_command(lua_State *L) {
   struct talk *talk = check_talk(L);
   luaL_checktype(L, 2, LUA_TTABLE);
   int count = (int)lua_rawlen(L, 2);
-  luaL_argcheck(L, count > 0, 2, "a command has at least one word");
+  luaL_argcheck(L, count > 0, 2, "a command must have at least one word");
   const char **words = lua_newuserdatauv(L, sizeof *words * (size_t)count, 0);
   size_t *lens = lua_newuserdatauv(L, sizeof *lens * (size_t)count, 0);
   for (int i = 0; i < count; i++) {
-    luaL_argcheck(L, lua_rawgeti(L, 2, i + 1) == LUA_TSTRING, 2, "every word is a string");
+    luaL_argcheck(L, lua_rawgeti(L, 2, i + 1) == LUA_TSTRING, 2, "every word of a command must be a string");
     words[i] = lua_tolstring(L, -1, &lens[i]); /* lives as long as the table */
     lua_pop(L, 1);
   }
