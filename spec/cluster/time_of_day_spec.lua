@@ -61,6 +61,7 @@ describe("the cluster's time of day", function()
         s:run(1)
         assert_time(s, 0)
       end
+      assert.not_matches("has jumped", s:output(leader))
     end)
   end
 
@@ -70,6 +71,24 @@ describe("the cluster's time of day", function()
     s:run(0.3)
     assert_time(s, HOUR)
   end)
+
+  for _, members in ipairs { 1, 3 } do
+    sim(("warns once of each jump that all of %d voters make together"):format(members), members, 0, function(s)
+      for _, skew in ipairs { DAY, 0, 2 } do
+        for _, name in ipairs(s.nodes) do
+          s:skew(name, skew)
+        end
+        s:run(15)
+      end
+      for _, name in ipairs(s.nodes) do
+        local jumps = {}
+        for jump in s:output(name):gmatch("has jumped (%a+ by %d+) s") do
+          table.insert(jumps, jump)
+        end
+        assert.same({ "forward by 86400", "back by 86400" }, jumps)
+      end
+    end)
+  end
 
   sim("stays when two of five voters are wrong and two others are away", 5, 0, function(s)
     s:skew(1, YEAR)

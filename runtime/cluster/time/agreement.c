@@ -12,7 +12,10 @@
 
 #include <stdlib.h>
 
+#include "base/log.h"
+
 enum { FIRST_VERSION = 5, PERIOD_MS = 10000 };
+enum { JUMP_MS = 10000 }; /* A smaller change of the time may be an error of measurement on a slow link. */
 
 struct holt__time {
   struct holt_day_clock clock;
@@ -118,8 +121,22 @@ static void send_report(struct holt__neighbour *to, const struct holt_clock_repo
   holt__neighbour_post(to, &body);
 }
 
+/* If all voters' clocks are set together, none differs from the cluster's time, so no other line tells. */
+static void warn_of_jump(const struct holt_cluster *c) {
+  const struct holt_clock_report *before = &c->time->told, *present = &c->time->clock.present;
+  if (before->state == HOLT_TIME_UNKNOWN) return;
+  int64_t jump_ms = present->cluster_origin_ms - before->cluster_origin_ms;
+  if (llabs(jump_ms) <= JUMP_MS) return;
+  holt_log(HOLT_LOG_WARN,
+           "%s: the cluster's time of day has jumped %s by %.0f s, as seen from this member; schedules, jobs "
+           "with 'at' and long waits of workflows may be due %s (docs/run/clocks.md)",
+           c->node_name, jump_ms > 0 ? "forward" : "back", (double)llabs(jump_ms) / 1000,
+           jump_ms > 0 ? "early" : "late");
+}
+
 void holt__time_tick(struct holt_cluster *c) {
   const struct holt_clock_report *present = &holt__time_clock(c)->present;
+  warn_of_jump(c);
   bool is_news = holt_clock_report_renew(&c->time->told, present);
   holt_day_clock_watch(&c->time->clock, c->node_name);
   HOLT__EACH_NEIGHBOUR(c, next) {
