@@ -249,6 +249,27 @@ describe("a loop over a channel in a stop", function()
     assert.matches("values that were left: 1", table.concat(warnings), 1, true)
   end)
 
+  for where, code in pairs({
+    ["in a task"] = "holt.go(function() while true do work(inbox:receive()) end end)",
+    ["in holt.timeout"] = "holt.go(function() while true do work(holt.timeout(60, inbox.receive, inbox)) end end)",
+    ["at the top level"] = "while true do work(inbox:receive()) end",
+  }) do
+    it("has its waiting values counted if it is written with receive " .. where, function()
+      local _, warnings = play(code, stop, SAFE)
+      assert.matches("a.lua:4: shutdown drops 3 values", table.concat(warnings), 1, true)
+    end)
+  end
+
+  it("is counted if it has not begun, and its channel has outlived a reload", function()
+    local _, warnings = play("holt.after(60, consume)", function(s) reload(s) s:run(10) stop(s) end, SAFE)
+    assert.equal(1, #warnings)
+    assert.matches("values that were left: 4", warnings[1], 1, true)
+  end)
+
+  it("needs no warning for a token that a task has returned to its pool", function()
+    assert_quiet(ALL, play("middle:send('token') holt.go(function() middle:send(middle:receive()) end) holt.go(consume)", stop, SAFE))
+  end)
+
   it("needs no warning for a slot that a task holds in another channel", function()
     assert_quiet(ALL, play("holt.go(function() middle:send(true) holt.sleep(600) end) holt.go(consume)", stop, SAFE))
   end)

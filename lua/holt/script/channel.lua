@@ -31,6 +31,9 @@ local WEAK_KEYS = { __mode = "k" }
 ---@field serves_task? boolean A background task has sent or received, and a reload cancels such a task.
 ---@field is_fed? boolean Other code than the top level has sent a value, and not `true`, which is a signal or takes a slot.
 ---@field has_receiver? boolean A task has begun to receive.
+---@field has_loop? boolean A loop over `values` has begun.
+---@field has_consumer? boolean The first receiver was a background task or the top level. A handler is more likely to borrow a token.
+---@field may_be_pool? boolean The top level has sent the first value.
 ---@field is_retired? boolean A reload has closed it.
 ---@field place string Where the script has made it.
 local Channel = { __name = "holt.channel" }
@@ -98,6 +101,7 @@ function Channel:send(value, opts)
   end
   if not self.is_fed and value ~= true then
     self.is_fed = (scope.context() or {}).role ~= "top"
+    self.may_be_pool = self.may_be_pool or not self.is_fed
   end
   self.last = self.last + 1
   self.buffer[self.last] = value
@@ -123,7 +127,10 @@ end
 ---@return holt.Error? err
 local function receive(self, what, timeout, loop)
   note_user(self)
-  self.has_receiver = true
+  if not self.has_receiver then
+    local context = scope.context()
+    self.has_receiver, self.has_consumer = true, context ~= nil and context.role ~= "work"
+  end
   local has_value = not is_finished(self) and acquire(self.stock, timeout)
   if is_finished(self) then
     return fail_closed(self, what)
@@ -160,6 +167,7 @@ function Channel:values(opts)
       loop = loops[coroutine.running()]
     elseif debug.getinfo(1, "n").name == "for iterator" then
       loop = channel_loop.begin(self, iterator, loops)
+      self.has_loop = true
     end
     if loop then
       loop:end_round()
@@ -246,7 +254,21 @@ local function warn_of_unread(group)
   end
 end
 
-local CHANNELS = scope.kind({
+---A stop cancels a hand-written loop of `receive`, however many values wait for it.
+---@param group holt.ResourceGroup
+local function warn_of_backlog(group)
+  for channel in pairs(group.members) do
+    local is_read_by_hand = channel.has_consumer and not channel.has_loop
+    local has_work = channel.is_fed and not channel.may_be_pool
+    if #channel > 0 and is_read_by_hand and has_work then
+      local text = '%s: shutdown drops %d values in this channel; with defaults = "0.6" it waits for a loop over channel:values()'
+      core.log("warn", text:format(channel.place, #channel))
+    end
+  end
+end
+
+local CHANNELS ---@type holt.ResourceKind
+CHANNELS = scope.kind({
   name = "channel",
   drain = function(group, reason)
     is_start_cut_short = reason == "stop" and not startup.has_started()
@@ -262,6 +284,7 @@ local CHANNELS = scope.kind({
   cancel = function(group, _, reason)
     if reason == "exit" then
       warn_of_unread(group)
+      warn_of_backlog(group)
     end
   end,
   overdue = function(group)
@@ -280,6 +303,12 @@ local CHANNELS = scope.kind({
       if #channel > 0 then
         local text = "%s: a reload has dropped %d values that were in this channel; to keep them, put it into holt.stash"
         core.log("warn", text:format(channel.place, #channel))
+      end
+    end
+    local kept = reach.kept()
+    for channel in pairs(group.members) do
+      if kept[channel] then
+        scope.group(scope.process, CHANNELS).members[channel] = true -- A later stop counts its values.
       end
     end
   end,
