@@ -34,6 +34,29 @@ describe("a simulated schedule", function()
     assert.same({ 200, 200 }, gaps(s:eval(1, "return dues")))
   end)
 
+  test.sim("warns once of the runs that it skips after an outage", ALONE, function(s)
+    local plans = [[
+      plan("@hourly", { id = "rare" })
+      plan(nil, { id = "frequent", interval = 30 })
+      plan("@hourly", { id = "late", missed = "once" })
+      plan("@yearly", { id = "idle" })]]
+    s:ready()
+    s:eval(1, plans)
+    s:run(1)
+    s:stop(1)
+    s:run(3600)
+    s:restart(1)
+    s:ready()
+    s:eval(1, plans)
+    s:run(3600)
+    local warned = {}
+    for id, time in s:output(1):gmatch("schedule '(%a+)' skips the runs .- (%S+) UTC") do
+      table.insert(warned, id .. " " .. time)
+    end
+    table.sort(warned)
+    assert.same({ "frequent 12:27:00", "rare 13:00:00" }, warned)
+  end)
+
   test.sim("misses nothing from before it was changed, but what came afterwards", ALONE, function(s)
     s:ready()
     s:eval(1, "plan('@yearly', { id = 'digest', missed = 'all' })")

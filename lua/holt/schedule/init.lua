@@ -66,6 +66,7 @@ local opened = setmetatable({}, { __mode = "k" })
 ---@field private rival? string The other plan of its id that the log has named.
 ---@field private began number When the script made it, by `core.now`.
 ---@field private warned? integer The claim in the future that the log has named.
+---@field private first_skipped? integer The skipped due time that the log has named last.
 ---@field private quiet_until? number No warning of skipped due times is logged before then.
 ---@field private overrun_quiet_until? number The same for the warning of a run that outlasts a due time.
 ---@field private runs table<table, true> The claim and the run under way.
@@ -303,6 +304,18 @@ local function hand_over(self, due)
   return done ~= nil, err
 end
 
+---Warn once for each outage, if the first due time after `last` counts as missed. The caller skips that due time.
+---@param last integer
+---@param now number
+local function warn_of_missed(self, last, now)
+  local first = cron.next(self.due, last, self.offset_of)
+  if now - first > LATE and first ~= self.first_skipped then
+    self.first_skipped = first
+    local text = "%s: schedule '%s' skips the runs that it has missed, of which the first was due at %s; missed = 'all' would run each"
+    core.log("warn", text:format(self.node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", first)))
+  end
+end
+
 -- The due times after `last` that must run.
 local function pending(self, last, now)
   local list, has_more = cron.past(self.due, last, now, self.missed == "all" and self.limit or 1, self.offset_of)
@@ -313,7 +326,10 @@ local function pending(self, last, now)
   local ran = self.ran -- a due time that came during a run of this node is late only from the end of that run
   local waiting_since = ran and newest > ran.from and math.max(newest, ran.to) or newest
   if self.missed == "skip" and now - waiting_since > LATE then
+    warn_of_missed(self, last, now)
     return {}
+  elseif has_more and self.missed == "skip" then
+    warn_of_missed(self, last, now)
   elseif has_more and self.missed == "all" then
     core.log("warn", ("%s: schedule '%s' missed more than %d runs; the oldest are left out (option 'limit')"):format(
       self.node.name, self.id, self.limit))
