@@ -159,16 +159,26 @@ static void close_any(uv_handle_t *handle, void *arg) {
   if (!uv_is_closing(handle)) uv_close(handle, NULL); /* timers and signals of our own: freed with the env */
 }
 
+/* The reader of a script's stream sees an ordinary end, so only the log tells of what was not sent. */
+static void cut_streams(struct holt_uv *uv) {
+  size_t unsent = 0;
+  HOLT_LIST_EACH(&uv->streams, node, next) {
+    struct holt_uv_stream *s = HOLT_CONTAINER(node, struct holt_uv_stream, node);
+    if (s->stream.is_patient && !s->is_handle_closing) unsent += uv_stream_get_write_queue_size(&s->h.stream);
+    holt__uv_stream_cut(s);
+  }
+  if (unsent > 0)
+    holt_log(HOLT_LOG_WARN,
+             "the process exits, and drops %zu unsent bytes of sockets or pipes with slow readers", unsent);
+}
+
 static void uv_env_free(struct holt_env *env) {
   struct holt_uv *uv = (struct holt_uv *)env;
   uv->is_closing = true;
   holt__uv_tick_free(uv);
   holt__uv_close_sockets(uv);
   holt__uv_close_dirs(uv);
-  HOLT_LIST_EACH(&uv->streams, node, next) {
-    struct holt_uv_stream *s = HOLT_CONTAINER(node, struct holt_uv_stream, node);
-    holt__uv_stream_cut(s);
-  }
+  cut_streams(uv);
   uv_walk(&uv->loop, close_any, NULL);
   while (uv_run(&uv->loop, UV_RUN_ONCE) != 0) {
   }

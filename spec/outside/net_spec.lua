@@ -122,6 +122,22 @@ describe("a connection", function()
     assert.equal(0, assert(holt.process.run({ PROGRAM, "run", script, "--", server.address }, CHILD)).code)
   end)
 
+  it("warns if the process exits with unsent bytes", function()
+    local listener = assert(core.listen("127.0.0.1:0"))
+    finally(function() listener:close() end)
+    local script = test.write("unsent.lua", [[
+      local address, size = ...
+      local stream = assert(require("holt.core").connect(address))
+      assert(stream:write(("x"):rep(tonumber(size))))
+      stream:close()
+      require("holt").exit(0)]])
+    local function log_after(size)
+      return assert(holt.process.run({ PROGRAM, "run", script, "--", listener:address(), tostring(size) }, CHILD)).stderr
+    end
+    assert.equal("", log_after(10))
+    assert.matches("drops %d+ unsent bytes", log_after(64 << 20))
+  end)
+
   it("delivers what was written before close, also if the other side goes on talking", function()
     local a, b = pair()
     local size, count = 8 << 20, 0
