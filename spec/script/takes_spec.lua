@@ -111,6 +111,17 @@ for where, subject in pairs({ ["at a member"] = "n2", ["at a client"] = "c1" }) 
       end)
     end
 
+    it("warns once that an item which is pushed again has only its body", function()
+      simulate(function(s, eval)
+        eval("fill(rides, 3)")
+        for _ = 1, 2 do
+          eval("cancel_in_flight(function() return rides:pop() end)")
+          s:run(2)
+          assert.equal(1, select(2, s:output(subject):gsub("back at the tail, without any id", "")))
+        end
+      end)
+    end)
+
     for how, finish in pairs({ stops = "", exits = "holt.exit(0)" }) do
       it("pushes its item again when the node " .. how, function()
         simulate(function(s, eval)
@@ -119,7 +130,7 @@ for where, subject in pairs({ ["at a member"] = "n2", ["at a client"] = "c1" }) 
           s:stop(subject)
           s:run(3)
           assert.same({ 2, 3, 1 }, s:eval("n1", "return numbers(function() return rides:pop() end)"))
-          assert.not_matches("warning", s:output(subject))
+          assert.not_matches("lost", s:output(subject))
         end)
       end)
     end

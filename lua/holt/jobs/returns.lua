@@ -51,6 +51,7 @@ Returns.__index = Returns
 ---@field returns? holt.Returns From its first take on.
 
 local pops = {} ---@type table<any, holt.Queue> The pops in flight, by their tasks.
+local reordered = setmetatable({}, { __mode = "k" }) ---@type table<holt.Queue, true> The handles that have warned of a push.
 local foreseen = {} ---@type table<any, holt.ItemStock> The pops whose tasks have yet to get a forced cancel. They already count as due.
 
 --- The close of a node -------------------------------------------------------------------------------------------------
@@ -271,6 +272,17 @@ local function offer(queue, stock, item, place)
   end
 end
 
+---The answer to a pop has only the item's bytes, so nothing tells whether it was a job with further fields.
+---@param queue holt.Queue
+local function warn_of_push(queue)
+  if not reordered[queue] then
+    reordered[queue] = true
+    local text = "%s: queue '%s': the item of a canceled pop is back at the tail, without any id, key, priority or expiry that it had; "
+      .. "a canceled reserve keeps them"
+    core.log("warn", text:format(queue.node.name, queue.name))
+  end
+end
+
 ---Keep an item until a `pop` takes it, or the cluster has it again.
 ---@param queue holt.Queue
 ---@param stock holt.ItemStock
@@ -287,7 +299,7 @@ local function keep(queue, stock, item)
     local ok, err = push(queue, item.bytes)
     stock.pushing = stock.pushing - 1
     if ok then
-      return
+      return warn_of_push(queue)
     elseif MAYBE_DONE[err.code] then
       return warn(queue, "the item of a canceled pop may be lost, because it could not be returned to the queue", err)
     elseif not has_warned then
