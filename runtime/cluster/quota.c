@@ -113,10 +113,11 @@ bool holt__quota_wants_snapshot(void *arg, uint64_t entries, uint64_t bytes) {
   const struct holt_cluster *c = arg;
   const struct holt_cluster_config *config = &c->config;
   uint64_t log_bytes = bytes + entries * ENTRY_BYTES;
-  if (config->snapshot_entries != 0 && entries >= config->snapshot_entries) return true;
+  uint64_t operations = entries + c->driver.extra_weight;
+  if (config->snapshot_entries != 0 && operations >= config->snapshot_entries) return true;
   if (log_bytes >= least(share_of_memory(c, LOG_SHARE), LOG_BYTES_MAX)) return true;
-  if (c->quota->short_at > c->machine.applied - entries && entries >= SHORT_ENTRIES) return true;
-  bool is_long = (config->snapshot_entries == 0 && entries >= HOLT_CLUSTER_SNAPSHOT_ENTRIES) ||
+  if (c->quota->short_at > c->machine.applied - entries && operations >= SHORT_ENTRIES) return true;
+  bool is_long = (config->snapshot_entries == 0 && operations >= HOLT_CLUSTER_SNAPSHOT_ENTRIES) ||
                  (config->snapshot_bytes != 0 && bytes >= config->snapshot_bytes);
   if (!is_long || !c->dir) return is_long; /* without a folder a snapshot writes nothing */
   /* A state that grows with its log is written each time that it has doubled. */

@@ -173,6 +173,7 @@ static void apply(struct holt_raft_driver *d) {
     d->io.apply(d->arg, entry);
     d->applied++;
     d->bytes_since += entry->len;
+    d->extra_weight += holt_raft_entry_weight(d->raft, entry) - 1;
     uint32_t cost = 1 + entry->len / HOLT__APPLY_BYTES; /* a large one is work for several */
     if (is_bounded) d->apply_left -= cost < d->apply_left ? cost : d->apply_left;
   }
@@ -195,7 +196,7 @@ static void begin_snapshot(struct holt_raft_driver *d) {
   if (holt_raft_snapshot_at(d->raft, d->applied, &d->taking) != 0 ||
       d->io.snapshot_take(d->arg, &d->taking) != 0)
     d->taking.index = 0;
-  d->bytes_since = 0;
+  d->bytes_since = d->extra_weight = 0;
 }
 
 void holt_raft_driver_snapshot(struct holt_raft_driver *driver) {
@@ -224,7 +225,7 @@ static int finish_stored(struct holt_raft_driver *d, uint64_t now_ms) {
   d->stored_due = d->is_storing = false;
   if (rc != 0 || d->stored_code != 0) return rc == HOLT_EINVAL ? 0 : rc;
   d->snapshot_index = d->storing.index;
-  d->bytes_since = 0;
+  d->bytes_since = d->extra_weight = 0;
   d->applied = d->applied_told = d->storing.index;
   if (d->apply_to < d->applied) d->apply_to = d->applied;
   return 0;

@@ -269,6 +269,10 @@ const struct holt_raft_entry *holt_raft_entry_at(const struct holt_raft *r, uint
   return holt__raft_log_at(r, index);
 }
 
+uint32_t holt_raft_entry_weight(const struct holt_raft *r, const struct holt_raft_entry *entry) {
+  return r->options.weigh != NULL ? r->options.weigh(entry) : 1;
+}
+
 void holt__raft_log_advance_stable(struct holt_raft *r) {
   while (r->stable < holt__raft_log_last(r) && slot_at(r, r->stable + 1)->seq <= r->durable_seq) r->stable++;
 }

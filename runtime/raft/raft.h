@@ -181,6 +181,8 @@ struct holt_raft_options {
   bool lease_reads;                           /* answer reads on a lease: trusts everybody's clock rate */
   holt_raft_alloc_cb alloc;                   /* NULL: realloc and free */
   void *alloc_arg;
+  /* How many entries one counts as, if it carries several operations: at least 1. NULL: always 1. */
+  uint32_t (*weigh)(const struct holt_raft_entry *entry);
 };
 
 /* Sensible values for everything but self, cluster and seed. */
@@ -354,6 +356,7 @@ void holt_raft_hold_stamps(struct holt_raft *raft, uint64_t duration_ms);
 void holt_raft_postpone(struct holt_raft *raft, uint64_t skipped_ms);
 /* The entry at `index`, borrowed until the next step; NULL when it is not in memory. */
 const struct holt_raft_entry *holt_raft_entry_at(const struct holt_raft *raft, uint64_t index);
+uint32_t holt_raft_entry_weight(const struct holt_raft *raft, const struct holt_raft_entry *entry);
 const struct holt_raft_conf *holt_raft_conf(const struct holt_raft *raft);
 /* The newest one taken or installed, durable or not; borrowed until the next step. Index 0: none. */
 const struct holt_raft_snapshot *holt_raft_newest_snapshot(const struct holt_raft *raft);

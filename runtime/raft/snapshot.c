@@ -219,9 +219,11 @@ int holt_raft_snapshot_at(const struct holt_raft *r, uint64_t index, struct holt
 
 /* The last entry to remove from the log once there is a snapshot of `index`. */
 static uint64_t keep_behind(const struct holt_raft *r, uint64_t index) {
-  uint64_t to = index, bytes = 0;
-  while (to > r->log.base_index && index - to < r->options.keep_entries) {
-    bytes += holt__raft_log_at(r, to)->len;
+  uint64_t to = index, bytes = 0, weight = 0;
+  while (to > r->log.base_index && weight < r->options.keep_entries) {
+    const struct holt_raft_entry *entry = holt__raft_log_at(r, to);
+    weight += holt_raft_entry_weight(r, entry);
+    bytes += entry->len;
     if (bytes > r->options.keep_bytes) break;
     to--;
   }

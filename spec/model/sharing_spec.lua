@@ -216,6 +216,20 @@ describe("the parts of shared entries", function()
     end
   ]]
 
+  it("count as entries, toward a snapshot and among the 1,024 that stay behind it", function()
+    local script = test.write("bursts.lua", (BURSTS:gsub("snapshot_threshold = 7", "snapshot_threshold = 2000")))
+    test.sim("snapshots", { script = script, seeds = 1 }, function(s)
+      s:ready()
+      for last = 100, 2000, 100 do
+        assert.equal(0, s:eval("n1", "node:status().cluster.snapshot"))
+        s:eval("n1", "burst(...)", last - 99, last)
+        s:run(0.1)
+      end
+      local cluster = s:eval("n1", "node:status().cluster")
+      assert.equal(11, cluster.snapshot - cluster.first + 1) -- Each entry has 100 puts.
+    end)
+  end)
+
   for _, where in ipairs({ "member", "client" }) do
     it("are applied once and in order, while leaders crash and restart, at a " .. where, function()
       test.sim("crashes", { script = test.write("bursts.lua", BURSTS), clients = 1, seeds = COUNT }, function(s)

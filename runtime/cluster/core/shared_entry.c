@@ -84,3 +84,10 @@ bool holt__parts_next(struct holt__parts *parts) {
   parts->part.len = (uint32_t)bytes.len;
   return true;
 }
+
+uint32_t holt__entry_weight(const struct holt_raft_entry *entry) {
+  if (!holt__entry_is_shared(entry)) return 1;
+  uint32_t count = 0;
+  for (struct holt__parts parts = holt__parts_of(entry); holt__parts_next(&parts);) count++;
+  return count > 0 ? count : 1;
+}

@@ -17,6 +17,8 @@ size_t holt__entries_share(struct holt_raft_entry *entries, const uint64_t *keys
                            size_t bytes_max, struct holt_writer *room);
 
 bool holt__entry_is_shared(const struct holt_raft_entry *entry);
+/* The number of its parts, or 1. Snapshots count each part as an entry, so that sharing takes no memory. */
+uint32_t holt__entry_weight(const struct holt_raft_entry *entry);
 
 /* An iterator over the parts of a shared entry. It borrows the entry's bytes. */
 struct holt__parts {

@@ -1,6 +1,7 @@
 /* incarnation.c - one id of this node, with its Raft: begun or resumed, admitted, and discarded. */
 #include "cluster/agreed.h"
 #include "cluster/checkup.h"
+#include "cluster/core/shared_entry.h"
 #include "cluster/hello.h"
 #include "cluster/membership/membership_impl.h"
 #include "cluster/requests/requests.h"
@@ -18,6 +19,7 @@ static struct holt_raft_options raft_options(struct holt_cluster *c, uint64_t cl
   options.stall_ms = holt__checkup_yield_ms(c);
   options.heartbeat_ms = (uint32_t)c->config.heartbeat_ms;
   if (c->config.keep_entries) options.keep_entries = c->config.keep_entries;
+  options.weigh = holt__entry_weight;
   holt__quota_fit_log(c, &options);
   options.append_bytes = APPEND_BYTES; /* what a turn of the loop sends and takes in */
   holt__lane_set_windows(c, &options);
