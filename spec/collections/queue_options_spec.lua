@@ -33,6 +33,14 @@ describe("the options of a queue", function()
     assert.is_true(queue:destroy()) -- it had nothing but options
   end)
 
+  it("of a new handle come before its export and its import", function()
+    virtual(1, function(s, a)
+      assert.same({ concurrency = 9 }, s:eval(a, "node:queue('exported', { concurrency = 9 }):export().settings"))
+      s:eval(a, "assert(node:queue('q', { concurrency = 9 }):import { kind = 'queue', items = {}, settings = { concurrency = 1 } })")
+      assert.same({ concurrency = 1 }, s:eval(a, "node:queue('q'):options()"))
+    end)
+  end)
+
   it("keep the results of the jobs that were running when `keep` was stored", function()
     virtual(1, function(s, name)
       s:eval(name, [[
