@@ -14,6 +14,7 @@ local initial = require("holt.objects.initial")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local permission = require("holt.objects.permission")
 local quota = require("holt.cluster.quota")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
@@ -197,6 +198,17 @@ local function declare(queue, changes)
   return ok, err
 end
 
+---The cluster checks the permission for the default dead-letter queue only at a reserve, so that a producer can store `attempts`.
+---@param queue holt.Queue
+---@param changes holt.QueueValues What this node has stored.
+local function warn_of_denied_letters(queue, changes)
+  local dead = queue.policy.dead
+  if changes.attempts and dead ~= "" and permission.is_in_doubt(queue.node, dead) then
+    local text = "%s: queue '%s': with the option 'attempts', workers need the permission 'write %s', which this node's certificate lacks"
+    core.log("warn", text:format(queue.node.name, queue.name, dead))
+  end
+end
+
 ---Log the stored values that a declaration has replaced, and those that it has left.
 ---@param queue holt.Queue
 ---@param before holt.QueueFigures
@@ -246,6 +258,7 @@ local function store_own(queue)
   end
   if ok and next(changes) then
     tell_overridden(queue, figures)
+    warn_of_denied_letters(queue, changes)
   end
   return ok, err
 end
@@ -375,7 +388,13 @@ function M.extend(Queue)
     if self.closed then
       return object.fail(self, "closed", "this handle is closed")
     end
-    return write(self, values.configuration(values.of(changes)), core.now() + left, opts.fence)
+    local stored = values.of(changes)
+    local ok, err = write(self, values.configuration(stored), core.now() + left, opts.fence)
+    if not ok then
+      return nil, err
+    end
+    warn_of_denied_letters(self, stored)
+    return true
   end
 end
 
