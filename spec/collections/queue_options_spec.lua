@@ -41,6 +41,18 @@ describe("the options of a queue", function()
     end)
   end)
 
+  it("are missed with one warning by a handle that takes jobs after a destroy", function()
+    virtual(1, function(s, a)
+      s:eval(a, [[
+        queue = node:queue("q", { concurrency = 1 })
+        assert(queue:configure { concurrency = false })
+        assert(queue:destroy() and node:queue("q", { concurrency = 1 }):ready())]])
+      assert.not_matches("was destroyed", s:output(a))
+      s:eval(a, "assert(queue:destroy() and queue:push(1, 2) and queue:reserve() and queue:reserve())")
+      assert.equal(1, select(2, s:output(a):gsub("was destroyed, so the option 'concurrency'", "")))
+    end)
+  end)
+
   it("keep the results of the jobs that were running when `keep` was stored", function()
     virtual(1, function(s, name)
       s:eval(name, [[

@@ -14,6 +14,7 @@ local initial = require("holt.objects.initial")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local owners = require("holt.jobs.owners")
 local permission = require("holt.objects.permission")
 local quota = require("holt.cluster.quota")
 local scope = require("holt.script.scope")
@@ -94,11 +95,33 @@ function M.read(queue)
   return core.object_jobs(queue[1], 0, true)
 end
 
+---The name of an option of the handle that has no effect unless it is stored.
+---@param queue holt.Queue
+---@return string|nil
+local function option_needing_store(queue)
+  for _, option in ipairs(fields.with(values.STORED, "needs_store")) do
+    if queue.settings.own[option.stored] then
+      return (option.whole or option).name
+    end
+  end
+end
+
+---@param queue holt.Queue
+local function warn_of_destroy(queue)
+  local name = option_needing_store(queue)
+  if name and not owners.of(queue.name) then -- An owner restores the options.
+    local text = "%s: queue '%s' was destroyed, so the option '%s' of its open handle no longer applies; "
+      .. "call node:queue with the options to store them again"
+    core.log("warn", text:format(queue.node.name, queue.name, name))
+  end
+end
+
 ---Read the stored options, and bring the handle's policy up to date. At a client that asks the member.
 ---@param queue holt.Queue
+---@param will_restore? boolean The caller stores the handle's options again if they are gone.
 ---@return holt.QueueFigures|nil
 ---@return any err
-function M.learn(queue)
+function M.learn(queue, will_restore)
   local figures, err = M.read(queue)
   if not figures then
     return nil, err
@@ -106,6 +129,10 @@ function M.learn(queue)
     local settings, has_remember = queue.settings, (figures.settings or {}).remember ~= nil
     if settings.has_remember and not has_remember then
       settings.are_lost = true
+    end
+    local was_destroyed = figures.stamp == 0 and settings.stamp ~= nil
+    if was_destroyed and not (will_restore or settings.is_storing) then
+      warn_of_destroy(queue)
     end
     settings.stamp, settings.has_remember = figures.stamp, has_remember
     make_policy(queue, figures.settings)
@@ -268,10 +295,7 @@ end
 ---@param release fun()
 local function persist(queue, run, release)
   local _ <close> = quota.use_reserve()
-  local has_warned, needs_store = false, false
-  for _, option in ipairs(fields.with(values.STORED, "needs_store")) do
-    needs_store = needs_store or queue.settings.own[option.stored]
-  end
+  local has_warned, needs_store = false, option_needing_store(queue) ~= nil
   while queue.settings.run == run and not queue.closed and queue.node:is_open() do
     local ok, err = core.cluster_wait(queue.node, "ready", 60)
     if ok then
@@ -317,7 +341,7 @@ function M.store(queue)
     end)
   elseif not settings.run or settings.run ~= run and #scope.runs() <= 1 then -- with two runs, a handler may be the old code
     start(queue, run)
-  elseif not object.must_wait(queue) and (M.learn(queue) or {}).stamp == 0 then -- the queue was destroyed
+  elseif not object.must_wait(queue) and (M.learn(queue, true) or {}).stamp == 0 then -- the queue was destroyed
     start(queue, run)
   end
 end
