@@ -53,6 +53,20 @@ describe("the options of a queue", function()
     end)
   end)
 
+  for _, ending in ipairs { "holt.exit(0)", "node:close()", "late:close() holt.exit(0)" } do
+    it("warn if they are cut off by " .. ending, function()
+      local program = test.holt { "run", test.write("cut_off.lua", [[
+        local holt = require "holt"
+        local node = holt.node { cluster = { members = 1 } }
+        assert(node:queue("early", { concurrency = 2 }):ready(600))
+        local late = node:queue("late", { concurrency = 2 })
+      ]] .. ending) }
+      assert.equal(0, program:wait(), program:output())
+      assert.equal(1, select(2, program:output():gsub("'late': its options may not have been stored", "")))
+      assert.not_matches("'early'", program:output())
+    end)
+  end
+
   it("keep the results of the jobs that were running when `keep` was stored", function()
     virtual(1, function(s, name)
       s:eval(name, [[

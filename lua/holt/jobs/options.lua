@@ -34,6 +34,7 @@ local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while the cluster i
 ---@field fallback holt.QueueValues What holds beside `own` while the queue has no stored options.
 ---@field stamp? integer Of the stored options that the policy was made of; 0: there were none; nil: none were read at version 4.
 ---@field run? holt.Scope The last run of the script for which `own` was stored.
+---@field stored? holt.QueueValues The stored options that were last read.
 ---@field closing holt.Gate It opens when the handle is closed.
 ---@field is_storing? boolean A task still tries that.
 ---@field are_lost? boolean The queue has lost its stored `remember`. Each workflow stores one, so its queue was destroyed.
@@ -135,6 +136,7 @@ function M.learn(queue, will_restore)
       warn_of_destroy(queue)
     end
     settings.stamp, settings.has_remember = figures.stamp, has_remember
+    settings.stored = figures.settings
     make_policy(queue, figures.settings)
   end
   return figures
@@ -180,7 +182,7 @@ end
 
 ---The options of the handle that the queue lacks, or has with another value.
 ---@param queue holt.Queue
----@param figures holt.QueueFigures
+---@param figures { settings?: holt.QueueValues }
 ---@return holt.QueueValues
 local function differences(queue, figures)
   local stored, changes = figures.settings or {}, {}
@@ -290,6 +292,20 @@ local function store_own(queue)
   return ok, err
 end
 
+---The handle, its node or the process ends. Warn if the options of the handle are still on their way.
+---@param queue holt.Queue
+function M.abandon(queue)
+  local settings = queue.settings
+  if not settings.is_storing then
+    return
+  end
+  settings.is_storing = false
+  if not owners.of(queue.name) and next(differences(queue, { settings = settings.stored })) then
+    local text = "%s: queue '%s': its options may not have been stored; call queue:ready() before closing or exiting"
+    core.log("warn", text:format(queue.node.name, queue.name))
+  end
+end
+
 ---@param queue holt.Queue
 ---@param run holt.Scope
 ---@param release fun()
@@ -313,7 +329,9 @@ local function persist(queue, run, release)
     end
     queue.settings.closing:wait(queue.is_beginning and PAUSE or LONG_PAUSE)
   end
-  if queue.settings.run == run then
+  if not queue.node:is_open() then
+    M.abandon(queue)
+  elseif queue.settings.run == run then
     queue.settings.is_storing = false
   end
   release()

@@ -111,6 +111,7 @@ function Queue:close()
   local is_closed = close(self)
   self.pop_waits:wake_all()
   self.job_waits:wake_all()
+  queue_options.abandon(self)
   self.settings.closing:open()
   cluster_status.wake(self.node) -- A reserve may wait for the health of the member.
   scope.changed:wake_all() -- Workers may wait for those of the former run.
@@ -202,6 +203,7 @@ function Queue:destroy(opts)
 end
 
 Queue.internal.asked_for = queue_options.store
+Queue.internal.at_exit = queue_options.abandon
 Queue.internal.lease_holder = jobs -- For transactions: see holt.objects.txn.leases.
 
 ---A handle with the same codec for which only the stored options hold; until there are any, those of this handle.

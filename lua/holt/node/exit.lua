@@ -45,6 +45,18 @@ local function warn(node, count, what)
   end
 end
 
+---Let the handles of shared objects warn of what they have not finished.
+---@param node holt.Node
+local function tell_handles(node)
+  for _, handles in pairs(node.objects_open) do
+    for handle in pairs(handles) do
+      if handle.internal and handle.internal.at_exit then
+        handle.internal.at_exit(handle)
+      end
+    end
+  end
+end
+
 ---@param includes_emit boolean
 local function await_events(includes_emit)
   if not core.exit_code() then
@@ -83,6 +95,7 @@ local function await_events(includes_emit)
       node.returns:report_rest()
     end
     if includes_emit then
+      tell_handles(node)
       local count, whom = core.node_give_up_events(node)
       warn(node, count, "to " .. whom)
     end
