@@ -67,6 +67,15 @@ describe("the options of a queue", function()
     end)
   end
 
+  it("warn once of a put with `remember` and no id", function()
+    virtual(1, function(s, a)
+      s:eval(a, "queue = node:queue('q', { remember = 9 }) assert(queue:put(1) and queue:put(1, { id = 'a', remember = 5 }))")
+      assert.not_matches("is ignored", s:output(a))
+      s:eval(a, "for i = 1, 2 do assert(queue:put(i, { remember = 5 })) end")
+      assert.equal(1, select(2, s:output(a):gsub("'remember' is ignored without 'id'", "")))
+    end)
+  end)
+
   it("keep the results of the jobs that were running when `keep` was stored", function()
     virtual(1, function(s, name)
       s:eval(name, [[

@@ -133,6 +133,8 @@ function M.check(queue, method, opts)
   end
   if opts.id then
     check_text(method, "id", opts.id)
+  elseif opts.remember and opts.remember > 0 then
+    warn_once(queue, method, "option 'remember' is ignored without 'id'; give the job an id to deduplicate it")
   end
   if opts.at then
     doubt_time(queue, method, opts)
