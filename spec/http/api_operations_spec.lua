@@ -338,6 +338,16 @@ for _, place in ipairs { "member", "client" } do
       assert.equal(42, member:counter("hits"):get())
     end)
 
+    it("warns that null does not remove an option", function()
+      assert(node:queue("mail", { concurrency = 1 }):ready())
+      local log = stub(require("holt.core"), "log")
+      finally(function() log:revert() end)
+      for name, changes in pairs { concurrency = '{"concurrency":null}', ["per_tenant.rate"] = '{"per_tenant":{"rate":null}}' } do
+        assert.same({ concurrency = 1 }, ok("PATCH", "/queues/mail/options", ('{"options":%s}'):format(changes)).options)
+        assert.stub(log).was_called_with("warn", match.matches(("null for the option '%s'"):format(name)))
+      end
+    end)
+
     it("follows the stored options, not those of the script, and needs the right to the dead letter queue that they name", function()
       assert(node:queue("mail", { visibility = 5 }):put("a job", { id = "m" }))
       local function patch(changes, token)

@@ -7,6 +7,7 @@ local errors = require("holt.errors")
 local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
 local once = require("holt.api.once")
+local options = require("holt.util.options")
 local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
 
@@ -23,6 +24,7 @@ local M = {}
 ---@field audit "always"|"manual"|"never"|fun(request: table): holt.audit.Entry|nil Whether it writes an audit line: see docs/run/audit.md.
 ---`manual` is for writes of data, which are audited only if a person sends them. A function describes a request, which may be invalid.
 ---@field audit_names? string[] If `audit` is a function: each `operation` that its entries can have. The manual lists them.
+---@field doubt? fun(request: table): string|nil A warning about a request, which is unchecked and still has its nulls. It is logged once.
 ---@field uncertain? table<string, true> The codes after which its change may still happen, beyond those that always mean that.
 ---@field errors string[] Its codes. A row names those beyond the ones that every operation has.
 ---@field statuses? table<string, integer> The HTTP status of a code, where it is not the usual one.
@@ -248,8 +250,12 @@ end
 ---@return any answer
 function M.run(node, operation, request, caller)
   local call <close> = calls.new(node, operation, caller)
+  local doubt = operation.doubt and operation.doubt(request)
   -- This check replaces each field by its `_exact` twin. It comes first, so that the audit line names what the operation acts on.
   local problem = schema.problem(request, operation.request, "", call.caller.is_shell)
+  if doubt and not problem then
+    options.warn(doubt, ("%s: %s"):format(node.name, operation.name))
+  end
   local entry = operation.audit ~= "never" and M.audit_entry(operation, request, call.caller.is_manual)
   if entry then
     return run_audited(call, request, problem, entry)

@@ -2,6 +2,7 @@
 -- @module holt.api.operations.queue_options
 local calls = require("holt.api.call")
 local fields = require("holt.jobs.fields")
+local json = require("holt.json")
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
 local values = require("holt.jobs.option_values")
@@ -57,6 +58,25 @@ local function configure(call, request)
   return read_back(call, request)
 end
 
+---In a JSON merge patch, null removes a field. In this API it stands for an absent one.
+---@param request table
+---@return string|nil
+local function doubt_null(request)
+  if type(request.options) ~= "table" then
+    return nil
+  end
+  for _, option in ipairs(values.STORED) do
+    local name = (option.whole or option).name
+    local value = request.options[name]
+    if option.whole and value ~= json.null and type(value) == "table" then
+      name, value = name .. "." .. option.name, value[option.name]
+    end
+    if value == json.null then
+      return ("null for the option '%s' is ignored; false removes an option"):format(name)
+    end
+  end
+end
+
 ---@type table<string, table>
 return {
   queue_options = {
@@ -72,7 +92,7 @@ return {
     audit = "always",
     summary = "Change stored options of a queue, all in one step. `false` removes an option, and options that are not named stay.",
     request = schema.object({ name = NAME, options = schema_of(fields.OPTIONS, true) }, "name", "options"),
-    answer = STORED, run = configure,
+    answer = STORED, run = configure, doubt = doubt_null,
   },
   queue_pause = {
     route = "POST /v1/queues/{name}/pause", method = "queue_pause_for", rights = { name = "write" }, errors = { "not_found" },

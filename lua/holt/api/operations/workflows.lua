@@ -540,6 +540,7 @@ return {
     audit = "always",
     summary = "Change stored options of a workflow, all in one step. `false` removes an option.",
     request = schema.object({ name = NAME, options = CHANGES }, "name", "options"), answer = STORED, run = configure,
+    doubt = queue_options.queue_configure.doubt,
   },
   workflow_retry_all = {
     route = "POST /v1/workflows/{name}/retry_all", method = "workflow_retry_all", verb = "workflow retry WORKFLOW [RUN]", rights = WRITES,
