@@ -40,9 +40,10 @@ M.OPTIONS = {
   { "seconds|table", name = "backoff", version = 4, is_whole = true,
     help = "Seconds between attempts, doubling from `min` (default 1) to `max` (default 300).", parts = {
       { "seconds", name = "min", stored = "backoff_min", number = 3, version = 4, default = 1,
-        api = "Seconds before the second attempt.", flag = "delay before the first retry; it doubles with each retry" },
+        api = "Seconds before the second attempt.",
+        flag = "delay before the first retry; it doubles with each retry; given alone, it resets --backoff-max" },
       { "seconds", name = "max", stored = "backoff_max", number = 4, version = 4, default = 300,
-        api = "The longest wait, in seconds.", flag = "maximum delay between retries; always set together with --backoff-min" } } },
+        api = "The longest wait, in seconds.", flag = "maximum delay between retries; given alone, it resets --backoff-min" } } },
   { "string", name = "dead", number = 10, version = 4, help = "The queue for dead letters. Default, with `attempts`: NAME.dead.",
     api = "The queue for dead letters.", flag = "name of the dead-letter queue (default: the queue's name plus .dead)" },
   { "number", name = "rate", number = 7, version = 4, min = 0.001,
