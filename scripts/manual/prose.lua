@@ -81,7 +81,8 @@ The field `operation` of an [audit line](../run/audit.md) has one of these names
 
   control = [[
 A running node answers the commands of `holt`, and other programs, at a Unix socket. The socket is in `$XDG_RUNTIME_DIR/holt` or
-`/tmp/holt-UID`, which only the node's user and root can enter. Commands search both. `--control PATH` names another path, where no
+`/tmp/holt-UID`, which only the node's user and root can enter. Commands search both, and then the directories of the user's nodes
+that have another `XDG_RUNTIME_DIR` or `TMPDIR`. `--control PATH` names another path, where no
 other user may be able to replace the socket. A removed socket is created again within two seconds.
 
 Each request and each answer is a JSON object on one line:
