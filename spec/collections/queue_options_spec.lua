@@ -76,6 +76,13 @@ describe("the options of a queue", function()
     end)
   end)
 
+  it("of a new handle do not come back after node:destroy", function()
+    virtual(1, function(s, a)
+      s:eval(a, "queue = node:queue('q', { rate = 1 }) assert(node:destroy('q'))")
+      assert.same({}, s:eval(a, "queue:options()"))
+    end)
+  end)
+
   it("keep the results of the jobs that were running when `keep` was stored", function()
     virtual(1, function(s, name)
       s:eval(name, [[

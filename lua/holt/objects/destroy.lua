@@ -4,6 +4,8 @@ local classes = require("holt.objects.classes")
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local kinds = require("holt.objects.object.kinds")
+local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local registry = require("holt.objects.registry")
 
@@ -13,6 +15,20 @@ local registry = require("holt.objects.registry")
 ---@field deadline number
 
 ---@alias holt.Removal fun(): any, holt.Error? Removes the object from the cluster's state. The first result is nil if that has failed.
+
+---Wait for the options and initial values that new handles are storing, which would create the object again.
+---@param node holt.Node
+---@param name string
+---@param deadline number
+local function await_handles(node, name, deadline)
+  for _, kind in ipairs(lists.keys(kinds.KINDS)) do
+    for _, handle in ipairs(registry.open_objects(node, kind, name)) do
+      if handle.is_beginning then
+        handle.begun:wait(math.max(0, deadline - core.now()))
+      end
+    end
+  end
+end
 
 ---@param node holt.Node
 ---@param request { name: string, is_forced?: boolean, timeout?: number }
@@ -25,6 +41,7 @@ return function(node, request)
   if not ok then
     return nil, err
   end
+  await_handles(node, name, deadline)
   local found, problem = registry.find(node, name, true)
   local kind = found and found.kind
   if problem then
