@@ -94,11 +94,13 @@ void holt__job_end(struct holt__run *run, struct holt_object *queue, struct holt
     if (ending->is_forced) free_id(run, queue, job, true);
   }
   bool is_revoked = ending->is_forced || end.how == HOLT__END_PURGE;
-  if (has_outcome) holt__reply_send(run, queue ? queue->name : end.purged_queue, job, result, is_revoked);
+  bool marks_expiry = queue && end.how == HOLT__END_EXPIRE && run->c->version >= 7;
+  bool is_in_doubt = marks_expiry && (may_have_run(job) || is_from_backup(run->c, queue, job));
+  if (has_outcome)
+    holt__reply_send(run, queue ? queue->name : end.purged_queue, job, result, is_revoked, is_in_doubt);
   if (!queue) return;
   if (end.how == HOLT__END_FAIL && run->c->version >= 6) result.error = worker_error(result.error);
-  bool is_unbegun = end.how == HOLT__END_EXPIRE && !may_have_run(job) && !is_from_backup(run->c, queue, job);
-  if (is_unbegun && run->c->version >= 7) result.value = holt_buf_text(NEVER_BEGUN);
+  if (marks_expiry && !is_in_doubt) result.value = holt_buf_text(NEVER_BEGUN);
   if (has_outcome && run->c->version >= ending->result_version) holt__result_keep(run, queue, job, result);
   if (ending->outcome == HOLT_JOB_DONE) holt__flow_finished(run->c, queue);
   if (!ending->moves_on) {

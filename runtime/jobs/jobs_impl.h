@@ -406,7 +406,7 @@ bool holt__result_is_small(const struct holt__job *job, struct holt_buf value);
 struct holt_job_result holt__result_trim(const struct holt_collections *c, struct holt_job_result result);
 /* For end.c: send them as the reply of a job of the queue with this name, if the job has one. */
 void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
-                      struct holt_job_result result, bool is_revoked);
+                      struct holt_job_result result, bool is_revoked, bool may_have_run);
 /* Whether a job's body begins like a reply. */
 bool holt__is_reply(struct holt_buf body);
 /* The queue `name` for the replies of `queue`, which is created if need be. NULL: the name is not usable. */

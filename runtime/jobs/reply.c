@@ -2,7 +2,8 @@
  *
  * The entry of the log that ends the job pushes the reply: a map in canonical MessagePack with `id`, `queue`
  * and `state`, and with `error` and `result` if there are any. From version 7 on, an owner also gets
- * `attempts`, and `last_error` if an attempt has failed with another text than `error`.
+ * `attempts`, and `last_error` if an attempt has failed with another text than `error`. From that version on,
+ * an expired job that a worker may have started has `may_have_run`.
  *
  * - The state is full: the reply loses a large result, and is pushed all the same. An owner (terms.h) needs
  *   the result in order to end, so it always gets it: the quota has admitted the command (growth.c).
@@ -17,6 +18,7 @@
 
 enum { FIXMAP = 0x80, FIXSTR = 0xa0, FIXSTR_MAX = 31, BIN8 = 0xc4, STR8 = 0xd9 }; /* BIN16, STR16 follow */
 enum { FIXINT_MAX = 127, UINT8 = 0xcc, LAST_ERROR_BYTES_MAX = 200 };              /* UINT16, UINT32 follow */
+enum { PACKED_TRUE = 0xc3 };
 
 /* `text` has at most 65,535 bytes. */
 static void pack_text(struct holt_writer *out, struct holt_buf text) {
@@ -44,12 +46,12 @@ static void pack_count(struct holt_writer *out, uint32_t count) {
 
 /* `owned` is the job if its attempts are reported, or else NULL. */
 static void pack_reply(struct holt_writer *out, const char *queue, const struct holt_job_result *result,
-                       const struct holt__job *owned) {
+                       const struct holt__job *owned, bool may_have_run) {
   struct holt_buf last_error = owned ? owned->error : holt_buf(NULL, 0);
   if (holt_buf_is_equal(last_error, result->error)) last_error.len = 0;
   last_error.len = holt_utf8_cut(last_error.data, last_error.len, LAST_ERROR_BYTES_MAX);
   int optional = (result->error.len > 0) + (result->value.len > 0) + (owned != NULL) + (last_error.len > 0);
-  holt_write_u8(out, (uint8_t)(FIXMAP | (3 + optional)));
+  holt_write_u8(out, (uint8_t)(FIXMAP | (3 + optional + may_have_run)));
   pack_field(out, "id", result->id);
   if (result->error.len > 0) pack_field(out, "error", result->error);
   pack_field(out, "queue", holt_buf_text(queue));
@@ -58,10 +60,15 @@ static void pack_reply(struct holt_writer *out, const char *queue, const struct 
     pack_text(out, holt_buf_text("result"));
     holt_write_bytes(out, result->value.data, result->value.len);
   }
-  if (!owned) return;
-  pack_text(out, holt_buf_text("attempts"));
-  pack_count(out, owned->attempts);
+  if (owned) {
+    pack_text(out, holt_buf_text("attempts"));
+    pack_count(out, owned->attempts);
+  }
   if (last_error.len > 0) pack_field(out, "last_error", last_error);
+  if (may_have_run) {
+    pack_text(out, holt_buf_text("may_have_run"));
+    holt_write_u8(out, PACKED_TRUE);
+  }
 }
 
 bool holt__is_reply(struct holt_buf body) {
@@ -103,7 +110,7 @@ void holt_collections_on_lost_reply(struct holt_collections *c, holt_lost_reply_
 }
 
 void holt__reply_send(struct holt__run *run, const char *queue, const struct holt__job *job,
-                      struct holt_job_result result, bool is_revoked) {
+                      struct holt_job_result result, bool is_revoked, bool may_have_run) {
   if (job->reply.len == 0) return;
   struct holt_object *replies = holt__replies_open(run, queue, job->reply);
   uint8_t digits[HOLT__DIGITS_BYTES];
@@ -117,7 +124,7 @@ void holt__reply_send(struct holt__run *run, const char *queue, const struct hol
   bool is_overdraft = needs_room && job->terms.len > 0 && result.value.len > 0;
   if (needs_room && !is_overdraft) result = holt__result_trim(run->c, result);
   struct holt_writer body = {0};
-  pack_reply(&body, queue, &result, job->terms.len > 0 && run->c->version >= 7 ? job : NULL);
+  pack_reply(&body, queue, &result, job->terms.len > 0 && run->c->version >= 7 ? job : NULL, may_have_run);
   struct holt__job reply = {
       .number = holt__job_number(run, replies), .rank = HOLT__RANK, .body = holt_buf(body.data, body.len)};
   if (is_revoked && holt__terms_await_worker(job)) delay(run, replies, &reply, job);

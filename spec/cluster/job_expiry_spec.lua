@@ -51,6 +51,25 @@ describe("a job that expires", function()
     assert.same(expected, s:eval("n1", RESULTS))
   end)
 
+  sim("says in its reply whether it may have run", function(s)
+    s:eval("n1", "assert(codes:put(1, { id = 'begun', expires = 10, reply = 'replies' }) and codes:reserve { wait = 5 }:give_back())")
+    s:eval("n1", "assert(codes:put(2, { id = 'unbegun', expires = 20, reply = 'replies' }))")
+    local POP = "node:queue('replies'):pop { wait = 30 }"
+    assert.same({ queue = "codes", id = "begun", state = "failed", error = EXPIRED, may_have_run = true }, s:eval("n2", POP))
+    assert.same({ queue = "codes", id = "unbegun", state = "failed", error = EXPIRED }, s:eval("n2", POP))
+  end)
+
+  sim("tells a fan-out whether it may have run", function(s)
+    s:eval("n1", [[
+      seen = {}
+      local function collect(_, outcome) seen[outcome.index] = outcome.may_have_run or false end
+      local flow = node:workflow("flow", function(w) w:each("all", codes, { 1, 2 }, { expires = 10, failures = 2, collect = collect }) end)
+      assert(flow:start("r") and codes:reserve { wait = 5 }:give_back())
+    ]])
+    s:run(30)
+    assert.same({ true, false }, s:eval("n1", "seen"))
+  end)
+
   sim("may have run if it was exported before it expired, since an export has no trace of a snooze", function(s)
     s:eval("n1", "assert(codes:put('snoozed', { id = 'snoozed', expires = 10 }) and codes:reserve { wait = 5 }:snooze(60))")
     s:eval("n1", "assert(codes:import(assert(codes:export())))")

@@ -348,6 +348,7 @@ local Run = {}
 ---@field id string The child's or job's id.
 ---@field result? any
 ---@field error? string Why it has failed.
+---@field may_have_run? true Its job has expired, but may have started.
 ---@field is_taken? boolean It has failed because another run had its id.
 ---@field lost? string Why the result of a job that is done is missing.
 

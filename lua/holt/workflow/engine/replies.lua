@@ -42,7 +42,7 @@ end
 ---@param record holt.workflow.Record|nil
 ---@return holt.workflow.Outcome
 local function outcome_of(reply, record)
-  local outcome = { attempts = reply.attempts, last_error = reply.last_error }
+  local outcome = { attempts = reply.attempts, last_error = reply.last_error, may_have_run = reply.may_have_run }
   local value, err = store.pack(reply.result)
   if record and record.is_late and reply.error == CANCELED then
     outcome.error = timers.words(record)

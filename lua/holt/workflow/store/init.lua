@@ -97,6 +97,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field lost? string
 ---@field attempts? integer Of a job.
 ---@field last_error? string Of a job.
+---@field may_have_run? true Of a job that has expired.
 
 ---@class holt.workflow.Ending
 ---@field state "done"|"failed"|"canceled"|"again"

@@ -114,7 +114,8 @@ local function collect(t, run, call, item)
   if not call.options.collect then
     return
   end
-  local outcome = { index = item.index, id = item.id, error = item.error, lost = item.lost, is_taken = item.is_taken }
+  local outcome = { index = item.index, id = item.id, error = item.error, lost = item.lost, is_taken = item.is_taken,
+    may_have_run = item.may_have_run }
   outcome.item, outcome.result = store.unpack(item.input), store.unpack(item.value)
   keys.note_caller(t, run, call.name, item.id)
   local ok, why = call.options.collect(t, outcome)
