@@ -251,3 +251,17 @@ describe("authors whose entries are all dropped", function()
     end)
   end)
 end)
+
+describe("an entry that was written with another codec", function()
+  local script = "node = require('holt').node { cluster = { members = 2 } }"
+  for _, options in ipairs({ "{ group = 'g' }", "{ cursor = 'c' }", "{}" }) do
+    local setup = { script = test.write("plain.lua", script), nodes = 2, seeds = 1, errors = "ignore" }
+    test.sim("is named in the log when it is skipped by a handler with " .. options, setup, function(s)
+      s:ready()
+      s:eval("n1", ("node:journal('soil', { codec = 'json' }):on('Soil', print, %s) return"):format(options))
+      s:eval("n2", "assert(node:journal('soil', { codec = 'msgpack' }):emit('Soil', { n = 2 }))")
+      s:run(10)
+      assert.matches("skips the entry 'Soil' of node 'n2' at position %d+%. Check that both nodes use the same codec", s:output("n1"))
+    end)
+  end
+end)

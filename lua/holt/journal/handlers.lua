@@ -48,7 +48,7 @@ local function fire_error(log, err)
 end
 
 ---@param log holt.Log
----@param err holt.Error
+---@param err holt.Error|string
 local function log_error(log, err)
   core.log("error", ("%s: journal '%s': %s"):format(log.node.name, log.name, tostring(err)))
 end
@@ -59,6 +59,19 @@ end
 function M.report(log, err)
   if not fire_error(log, err) then
     log_error(log, err)
+  end
+end
+
+---Report an error of a handler's reader. If the reader has skipped an undecodable entry, the log names that entry.
+---@param log holt.Log
+---@param err holt.Error|{ entry?: holt.Entry }
+local function report_unreadable(log, err)
+  local entry = err.entry
+  if not entry then
+    M.report(log, err)
+  elseif not fire_error(log, err) then
+    local text = "%s; a handler skips the entry '%s' of node '%s' at position %d. Check that both nodes use the same codec or schema"
+    log_error(log, text:format(tostring(err), entry.name, entry.node, entry.position))
   end
 end
 
@@ -172,7 +185,7 @@ local function next_entry(log, handler, read)
       return nil
     end
     local err = as_error(entry)
-    M.report(log, err) -- an entry that nobody can read: told, and behind us
+    report_unreadable(log, err)
     if err.code == "io" then
       pause(handler, 1)
     end
@@ -270,7 +283,7 @@ local function run(log, handler)
   handler.current = core.current()
   local _ <close> = log_context.provide(log_fields, handler)
   if handler.group then
-    scope.as_work(groups().serve, handler, handle, M.report)
+    scope.as_work(groups().serve, handler, handle, report_unreadable)
   else
     scope.as_work(handler.batch and handle_batches or handle_all, log, handler)
   end
