@@ -284,6 +284,21 @@ describe("the HTTP API", function()
       refused(404, "has not opened a journal", "a", "GET", "/journals/none/entries")
     end)
 
+    it("reads a journal on both sides of an entry that it cannot decode, and tells its position", function()
+      nodes.a:eval("soil = assert(node:journal('soil', { codec = 'json' }))")
+      nodes.b:eval("soil = assert(node:journal('soil', { codec = 'raw' }))")
+      nodes.b:eval("for _, text in ipairs { '1', 'no JSON', '3' } do assert(soil:emit('Soil', text, { holders = 1 })) end")
+      local PATH = "/journals/soil/entries?"
+      local page = ok("a", "GET", PATH .. "limit=1")
+      assert.same({ 1, true }, { page.entries[1].payload, page.has_more })
+      assert.same(page, ok("a", "GET", PATH .. "limit=9"))
+      local status, failure = ask("a", "GET", PATH .. "after=" .. page.entries[1].position)
+      assert.equal(400, status)
+      local rest = ok("a", "GET", PATH .. "after=" .. failure.position)
+      assert.same({ 3, false }, { rest.entries[1].payload, rest.has_more })
+      assert.same({ entries = {}, has_more = false }, ok("a", "GET", PATH .. "after=" .. rest.entries[1].position))
+    end)
+
     it("emits and subscribes within the rules of a token, until that is taken out of the file", function()
       local bearer = "Bearer " .. SENSOR
       local events <close> = send("b", "GET /v1/events/readings.*", "Authorization: " .. bearer .. "\r\n")

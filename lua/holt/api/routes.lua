@@ -222,7 +222,7 @@ end
 ---@param err holt.Error|table
 ---@return table
 local function error_body(err)
-  return { error = show.utf8(err.message), code = err.code, may_have_run = err.may_have_run }
+  return { error = show.utf8(err.message), code = err.code, may_have_run = err.may_have_run, position = err.unreadable_position }
 end
 
 ---The route's answer for a stream that has passed its checks. An error after that is its last event.

@@ -23,6 +23,29 @@ local function open(call, name)
   return node.journals_open[name] or fail("not_found", "the script of node '%s' has not opened a journal '%s'", node.name, name)
 end
 
+---The next entry for a page, or the error of an entry that is damaged or cannot be decoded. Neither at the end of the journal.
+---@param reader holt.Reader
+---@param after? integer The reader begins at this position, which does not belong to the page.
+---@return holt.Entry|nil
+---@return holt.Error? err
+local function next_entry(reader, after)
+  while true do
+    local ok, found = pcall(reader.next, reader) ---@type boolean, any
+    if ok then
+      if not found then
+        return nil
+      elseif found.position ~= after and found.name ~= "EventPeer" then -- That entry is holt's own.
+        return found
+      end
+    elseif not (errors.is(found) and found.position) then
+      error(found, 0)
+    elseif found.position ~= after then
+      found.unreadable_position = found.position
+      return nil, found
+    end
+  end
+end
+
 ---@type table<string, table>
 return {
   journal_append = {
@@ -46,7 +69,8 @@ return {
   journal_read = {
     route = "GET /v1/journals/{name}/entries", rights = { name = "fetch" }, errors = { "not_found" },
     audit = "never",
-    summary = "Read entries in the order of this replica. Other replicas have other positions.",
+    summary = "Read entries in the order of this replica. Other replicas have other positions. "
+      .. "To skip an unreadable entry, pass its error's `position` as `after`.",
     request = schema.object({ name = NAME, key = KEY, after = schema.integer("Begin after this position. Default 0.", 0),
       limit = schema.integer("At most this many. Default 100.", 1, 1000) }, "name"),
     answer = schema.object({
@@ -60,17 +84,15 @@ return {
     run = function(call, request)
       local answer, bytes = { entries = json.array({}), has_more = false }, 0
       local from = (request.after or 0) > 0 and request.after or "start"
-      for entry in must(open(call, request.name):read({ from = from, key = request.key })) do
-        local is_wanted = entry.position ~= request.after and entry.name ~= "EventPeer" -- that is holt's own
-        answer.has_more = is_wanted and (#answer.entries == (request.limit or 100) or bytes > PAGE_BYTES)
-        if answer.has_more then
-          break
-        elseif is_wanted then
-          local told = { position = entry.position, hash = entry.hash, type = entry.name, payload = entry.payload, key = entry.key,
-            node = entry.node, proven = entry.proven, time = entry.time }
-          answer.entries[#answer.entries + 1], bytes = told, bytes + #must(jsonable.encode(jsonable.value(told)))
-        end
+      local reader <close> = must(open(call, request.name):read({ from = from, key = request.key }))
+      local entry, err = must(next_entry(reader, request.after))
+      while entry and #answer.entries < (request.limit or 100) and bytes <= PAGE_BYTES do
+        local told = { position = entry.position, hash = entry.hash, type = entry.name, payload = entry.payload, key = entry.key,
+          node = entry.node, proven = entry.proven, time = entry.time }
+        answer.entries[#answer.entries + 1], bytes = told, bytes + #must(jsonable.encode(jsonable.value(told)))
+        entry, err = next_entry(reader, request.after)
       end
+      answer.has_more = entry ~= nil or err ~= nil -- A page ends before an unreadable entry, and the next request gets its error.
       return answer
     end,
   },
