@@ -327,6 +327,8 @@ struct holt_journal_status {
 void holt_journal_status(struct holt_journal *journal, struct holt_journal_status *out);
 /* Why retention or an emit waits for a majority of the voters; "" if neither does. */
 void holt_journal_majority_problem(const struct holt_journal *journal, char out[256]);
+/* Why no replica exchanges with this node; NULL if its certificate allows that. The text is static. */
+const char *holt_journal_denial(const struct holt_journal *journal);
 /* Why the journal cannot write; NULL if its last commit succeeded, or the cause has gone. After a full disk
  * this tries whether there is room. Borrowed until the loop turns. */
 const struct holt_err *holt_journal_problem(struct holt_journal *journal);

@@ -431,3 +431,15 @@ describe("an emit with the option majority", function()
     end)
   end
 end)
+
+describe("a client without a permission for the journal", function()
+  test.sim("is told that it lacks 'append'", { topology = "templates/devices/topology.lua", seeds = 1 }, function(s)
+    s:ready()
+    for _, name in ipairs({ "hub1", "hub2", "hub3" }) do
+      s:eval(name, "log = assert(node:journal('sales'))")
+    end
+    s:eval("fridge1", ("log = assert(node:journal('sales', %s)) assert(log:emit('Sale', 'tea'))"):format(SHOP))
+    s:wait_output("fridge1", "it needs the permission 'append' to write entries")
+    assert.matches("lacks the permission 'append'", problem(s, "fridge1"))
+  end)
+end)

@@ -18,3 +18,9 @@ bool holt__is_read_only(const struct holt_journal *j) {
   const struct holt_identity *own = holt__own_identity(j);
   return !holt__has_right(j, own, HOLT_MAY_APPEND) && holt__has_right(j, own, HOLT_MAY_FETCH);
 }
+
+const char *holt_journal_denial(const struct holt_journal *j) {
+  const struct holt_identity *own = holt__own_identity(j);
+  if (holt__has_right(j, own, HOLT_MAY_APPEND) || holt__has_right(j, own, HOLT_MAY_FETCH)) return NULL;
+  return "the certificate of this node lacks the permission 'append' for the journal";
+}

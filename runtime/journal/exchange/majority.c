@@ -257,9 +257,10 @@ static void warn_if_long(struct holt_journal *j) {
   if (now_ms(j) - m->awaited.list[0].since_ms < WARN_MS) return;
   holt__majority_problem(j, true, why);
   m->has_warned = why[0] != '\0';
+  const char *denial = holt_journal_denial(j);
   if (m->has_warned)
     holt_log(HOLT_LOG_WARN, "%s: journal '%s' waits for a majority of the voters: %s", j->all->node_name,
-             j->name, why);
+             j->name, denial ? denial : why);
 }
 
 /* Nothing tells a journal that the voters or the quorum have changed, so a member looks while anyone waits.

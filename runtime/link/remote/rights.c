@@ -121,12 +121,18 @@ int holt_link_denied_err(const struct holt_link *link, enum holt_right right, co
   return say(err, link->name, right, name, len, "");
 }
 
+/* A node is refused 'share' only if it has neither part of that permission, and one part is often enough. */
+static void warn_denied(const struct holt_err *err, enum holt_right right) {
+  const char *advice = "; it needs the permission 'append' to write entries, or 'fetch' to read them";
+  holt_log(HOLT_LOG_WARN, "%s%s", err->message, right == HOLT_MAY_SHARE ? advice : "");
+}
+
 /* Only nodes with a certificate have rules, and these know the message. */
 void holt_link_deny(struct holt_link *link, enum holt_right right, const char *name, size_t len) {
   struct holt_err err;
   if (!is_news(link, holt_hash_bytes(1 + right, name, len))) return;
   say(&err, link->name, right, name, len, "");
-  holt_log(HOLT_LOG_WARN, "%s", err.message);
+  warn_denied(&err, right);
   struct holt_msg *msg = holt_link_is_up(link) ? holt_msg_new(HOLT_WIRE_DENIED, len + 1) : NULL;
   if (msg == NULL) return;
   msg->data[0] = (uint8_t)right;
@@ -142,7 +148,7 @@ void holt_link_on_denied(struct holt_link *link, const char *self, struct holt_b
   if (body.len < 2 || body.data[0] >= HOLT_RIGHT_COUNT) return;
   if (!is_news(link, holt_hash_bytes(1 + HOLT_RIGHT_COUNT, body.data, body.len))) return;
   say(&err, self, (enum holt_right)body.data[0], (const char *)body.data + 1, body.len - 1, link->name);
-  holt_log(HOLT_LOG_WARN, "%s", err.message);
+  warn_denied(&err, (enum holt_right)body.data[0]);
 }
 
 void holt_link_withhold(struct holt_link *link, bool (*is_withheld)(void *arg, const struct holt_msg *msg),
