@@ -48,6 +48,15 @@ describe(PAGE, function()
     s:wait_until("it goes on", function() return s:eval("hub1", "(node:map('latest'):get('fridge1') or {}).celsius") == -18 end)
   end)
 
+  test.sim("takes every reading on a first boot without a network", FLEET, function(s)
+    s:ready()
+    s:cut("fridge1")
+    s:replace("fridge1")
+    s:run(20.5)
+    local COUNT = "local n = 0 for _ in node:journal('readings'):read { filter = 'Reading' } do n = n + 1 end return n"
+    assert.near(20, s:eval("fridge1", COUNT), 1)
+  end)
+
   test.sim("follows its settings and raises its alarm while the journal has filled the disk", FLEET, function(s)
     s:ready()
     s:run(2)
