@@ -56,6 +56,7 @@ describe("the command line", function()
     local _, list = output_of("explain")
     assert.matches("name_in_use +another node of this name is alive", list)
     assert.matches("lock or semaphore.*data directory", select(2, output_of("explain", "locked")))
+    assert.matches("certificate.*job", select(2, output_of("explain", "expired")))
     local _, one = output_of("explain", "name_in_use")
     assert.matches("^name_in_use: another node of this name is alive%.\n", one)
     for code in list:gmatch("([%w_]+) [^\n]+") do

@@ -25,7 +25,8 @@ return {
   end_of_stream = "A reader has received all data. A link reconnects by itself.",
   exists = "Choose another name or directory, or remove the existing one.",
   expired = "Renew the certificate with `holt keys renew NAME`, and copy its file to the node, which takes it without a restart. "
-    .. "Or a clock is wrong: compare `date` on both machines.",
+    .. "Or a clock is wrong: compare `date` on both machines. "
+    .. "For a job that has expired, see docs/use/jobs.md.",
   fenced = "The lock was lost. Stop the work that it protects, and take the lock again.",
   foreign = "The other node or the data directory belongs to another cluster, or the directory to another node. The message names both.",
   full = "Nothing was written. Remove entries or start workers; node:objects() shows the sizes. If the members have the memory, raise the "
