@@ -121,6 +121,23 @@ describe("the stop of holt up", function()
     assert.equal(0, (up:stop()))
   end)
 
+  it("lets an HTTP request in flight end", function()
+    write([[
+      web = node:http { listen = "127.0.0.1:0" }
+      web:get("/", function() note("begun") await("go") return "page" end)
+    ]], "'a', 'b'", "drain_timeout = 60")
+    local up = start()
+    wait_started("a", "b")
+    local request = core.go(require("holt").http.request, eval("a", "web.url") .. "/", { proxy = "" })
+    wait_note("a begun")
+    local down = nodes.holt(command("down", "topology.lua"))
+    wait_draining("a", "b")
+    nodes.write("go", "")
+    assert.equal("page", select(2, request:join()).body)
+    assert.same({ 0, 0 }, { (down:wait()), (up:wait()) })
+    assert.not_matches("error", up:output())
+  end)
+
   it("does not wait for a stream of calls to end", function()
     write([[
       if node.name == "a" then

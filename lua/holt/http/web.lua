@@ -407,7 +407,9 @@ ROUTES = scope.kind({
       self.server:drain(self.server.web ~= nil and self.settings.monitor and is_node_ending(reason))
     end
   end,
-  work = show_requests,
+  work = function(self, visit)
+    return show_requests(self, visit)
+  end,
   cancel = function(self, spared, reason)
     self.spared = {}
     each_busy(self, function(connection)
