@@ -33,6 +33,30 @@ local function printed(node)
 end
 
 describe("a stop", function()
+  it("continues past a resource that raises errors, and logs each once", function()
+    nodes.expect_error("broken")
+    local a = start([[
+      local scope, kind = require("holt.script.scope"), { name = "route", is_kept = true }
+      for _, step in ipairs({ "drain", "work", "cancel" }) do
+        kind[step] = function() error("broken " .. step) end
+      end
+      scope.add(scope.kind(kind), {})
+      holt.on_stop(function() print "hook" end)
+    ]])
+    a.process:kill("TERM")
+    assert.equal(0, (a:wait()))
+    assert.equal("hook", printed(a))
+    assert.equal(3, select(2, a:output("stderr"):gsub("broken", "")))
+  end)
+
+  it("exits with 1 if it fails itself", function()
+    nodes.expect_error("broken")
+    local a = start([[require("holt.script.drain").before_exit = function() error("broken") end]])
+    a.process:kill("TERM")
+    assert.equal(1, (a:wait()))
+    assert.matches("the stop raised an error: .*broken", a:output("stderr"))
+  end)
+
   it("lets work end, then runs the hooks newest first, then gives locks back", function()
     local a = start([[
       lock = assert(node:lock("only"))

@@ -7,6 +7,7 @@ local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local fields = require("holt.node.fields")
 local hints = require("holt.script.hints")
+local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
 local loader = require("holt.script.loader")
 local notify = require("holt.script.notify")
@@ -242,8 +243,13 @@ local function new_context(drain_timeout)
     require("holt.node").is_ending = true
     notify.stopping()
     core.go(function()
-      drain.stop({ table.unpack(context.nodes) }, drain_timeout) -- each leaves the list as it closes
-      core.exit(core.was_interrupted() and 1 or 0)
+      local nodes = { table.unpack(context.nodes) } -- each leaves the list as it closes
+      local ok, problem = xpcall(drain.stop, invoke.catch, nodes, drain_timeout)
+      if not ok then
+        invoke.report(problem --[[@as holt.Raised]], "the stop")
+      end
+      local is_clean = ok and not core.was_interrupted()
+      core.exit(is_clean and 0 or 1)
     end)
   end
   return context

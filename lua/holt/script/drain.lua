@@ -61,15 +61,36 @@ local function new(reason, covers, timeout, label)
   return { reason = reason, covers = covers, timeout = timeout, deadline = core.now() + timeout, label = label }
 end
 
+local logged_steps = setmetatable({}, { __mode = "k" }) ---@type table<holt.ScopeEntry, table<string, true>> Those that have raised.
+
+-- Call a function of the resource's kind, if it has one. An error is logged once, and keeps no other resource from ending.
+---@param entry holt.ScopeEntry
+---@param step "drain"|"work"|"cancel"|"overdue"
+---@param ... any
+---@return any
+local function call_kind(entry, step, ...)
+  if not entry.kind[step] then
+    return nil
+  end
+  local ok, result = xpcall(entry.kind[step], invoke.catch, entry.resource, ...)
+  if ok then
+    return result
+  end
+  local logged = logged_steps[entry] or {}
+  if not logged[step] then
+    logged_steps[entry], logged[step] = logged, true
+    invoke.report(result, ("the end of a resource of the kind '%s'"):format(entry.kind.name))
+  end
+  return nil
+end
+
 ---@param self holt.Drain
 local function stop_intake(self)
   reach.refresh()
   for _, entry in ipairs(scope.select(self.covers, self.node)) do
     if entry.state == "active" or entry.state == "preparing" then
       entry.state = "draining"
-      if entry.kind.drain then
-        entry.kind.drain(entry.resource, self.reason)
-      end
+      call_kind(entry, "drain", self.reason)
     end
   end
 end
@@ -82,7 +103,7 @@ local function visit_work(self, entry, visit)
   local function visit_other(task, ...)
     return not (task and closers[task]) and visit(task, ...)
   end
-  return entry.kind.work and entry.kind.work(entry.resource, visit_other, self.is_serving)
+  return call_kind(entry, "work", visit_other, self.is_serving)
 end
 
 ---@param self holt.Drain
@@ -163,9 +184,7 @@ end
 ---@param spared table<lightuserdata, true>
 local function cancel(self, spared)
   for _, entry in ipairs(scope.select(self.covers, self.node)) do
-    if entry.kind.cancel then
-      entry.kind.cancel(entry.resource, spared, self.reason)
-    end
+    call_kind(entry, "cancel", spared, self.reason)
   end
 end
 
@@ -469,9 +488,7 @@ function M.stop(nodes, timeout)
     scope.as_work(node.close, node) -- as work, so that a close under way is not hurried
   end
   for _, entry in ipairs(last) do
-    if entry.kind.cancel then
-      entry.kind.cancel(entry.resource, closers, "exit")
-    end
+    call_kind(entry, "cancel", closers, "exit")
   end
   core.sleep(0) -- in which they close their variables
   trace.end_open()
@@ -508,7 +525,7 @@ local function cancel_overdue(self)
   local deadline = 0
   for _, entry in ipairs(scope.select(self.covers, self.node)) do
     if entry.kind.overdue then
-      entry.kind.overdue(entry.resource)
+      call_kind(entry, "overdue")
       deadline = core.now() + GRACE
     end
   end

@@ -222,6 +222,7 @@ end
 local function catch(value)
   return { value = value, traceback = debug.traceback(nil, 2) }
 end
+M.catch = catch
 
 ---Call a function in protected mode. With "returned" come its results, with "failed" its error, and with "raised" a holt.Raised.
 ---@param record holt.HandlerRecord
