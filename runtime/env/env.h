@@ -224,8 +224,9 @@ struct holt_stream {
 int holt_stream_write(struct holt_stream *stream, const void *data, size_t len);
 /* Let go. The stream must not be used any more, no callback follows. With `abort` what is still
  * to be sent is thrown away (TCP: reset); without it is sent first, in the background, for at most five
- * seconds. On a socket that `is_patient` they count from its last progress, up to a minute in all, and a loss
- * resets TCP. The input of a child has no limit until holt_process_close. */
+ * seconds. On a socket that `is_patient` they count from its last progress while the system has not taken
+ * all bytes, up to a minute in all, and a loss resets TCP. The input of a child has no limit until
+ * holt_process_close. */
 void holt_stream_close(struct holt_stream *stream, bool abort);
 
 /* While a stream is held it delivers no data, so that the sender has to wait (back-pressure). What TLS has

@@ -54,6 +54,7 @@ struct holt_uv {
   struct holt_env_uv_open open;
   bool is_closing;
   uint64_t turns;
+  uint64_t next_loss_warning_ms;           /* Until then a close drops bytes without a warning. */
   uint64_t loaded_ms;                      /* when a stream last had much to read */
   uint8_t read_buffer[HOLT_UV_READ_BYTES]; /* shared: callbacks borrow what was read */
 };

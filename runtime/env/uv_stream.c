@@ -16,11 +16,13 @@
 #include <sys/ioctl.h>
 
 #include "base/assert.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "env/uv_impl.h"
 
 #define LINGER_MS 5000
 #define CLOSE_MS  60000 /* A reader that trickles keeps a closed socket no longer. */
+#define WARN_MS   60000 /* between two warnings of dropped bytes */
 #define LOOK_MS   20
 #define CHECK_MS  100 /* between two checks of a close that has bytes pending */
 #define PROBES    4   /* of keep-alive, without an answer */
@@ -99,12 +101,17 @@ static int stream_write(struct holt_stream *stream, const void *data, size_t len
   return holt__uv_code(rc);
 }
 
-/* Whether a close has had its time. Progress on a patient socket starts that time again. */
+/* What the system has taken, it delivers by itself. Only the rest needs this process. */
+static bool owes_bytes(const struct holt_uv_stream *s) {
+  return s->stream.is_patient && s->pending != NULL;
+}
+
+/* Whether a close has had its time. Progress on a socket that owes bytes starts that time again. */
 static bool is_overdue(struct holt_uv_stream *s) {
   uv_os_fd_t fd;
   int queued = 0;
   if (uv_now(&s->uv->loop) - s->closed_ms >= CLOSE_MS) return true;
-  if (s->stream.is_patient && uv_fileno(&s->h.handle, &fd) == 0 && ioctl(fd, SIOCOUTQ, &queued) == 0) {
+  if (owes_bytes(s) && uv_fileno(&s->h.handle, &fd) == 0 && ioctl(fd, SIOCOUTQ, &queued) == 0) {
     size_t unsent = (size_t)queued + uv_stream_get_write_queue_size(&s->h.stream);
     if (unsent != s->unsent) s->progress_ms = uv_now(&s->uv->loop);
     s->unsent = unsent;
@@ -112,12 +119,21 @@ static bool is_overdue(struct holt_uv_stream *s) {
   return uv_now(&s->uv->loop) - s->progress_ms >= LINGER_MS;
 }
 
+static void warn_of_loss(struct holt_uv_stream *s) {
+  if (uv_now(&s->uv->loop) < s->uv->next_loss_warning_ms) return;
+  s->uv->next_loss_warning_ms = uv_now(&s->uv->loop) + WARN_MS;
+  holt_log(HOLT_LOG_WARN, "a closed socket or pipe drops %zu unsent bytes, which its reader has not taken",
+           uv_stream_get_write_queue_size(&s->h.stream));
+}
+
 /* The reader must not take a loss for the end. uv_tcp_close_reset refuses a stream that is shutting down. */
 static void give_up(struct holt_uv_stream *s) {
   const struct linger reset = {.l_onoff = 1};
   uv_os_fd_t fd;
-  if (s->stream.is_patient && s->pending != NULL && uv_fileno(&s->h.handle, &fd) == 0)
+  if (owes_bytes(s) && uv_fileno(&s->h.handle, &fd) == 0) {
+    if (is_overdue(s)) warn_of_loss(s); /* Otherwise the reader has left. */
     (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+  }
   close_handles(s);
 }
 

@@ -381,6 +381,7 @@ end)
 
 describe("a socket that is closed with unsent bytes #slow", function()
   local SIZE = 24 << 20
+  local SLOW_CHILD = { timeout = 20 + PATIENCE, env = CHILD.env }
 
   local function reader_of_closed()
     local listener = assert(core.listen("127.0.0.1:0"))
@@ -412,6 +413,39 @@ describe("a socket that is closed with unsent bytes #slow", function()
     end
     assert.same({ SIZE, "end_of_stream" }, { read_rest(slow, count) })
     assert.equal("connection_reset", select(2, read_rest(stalled, 0)))
+  end)
+
+  it("leaves a slow reader to the system once that has them all, so the script can end #tool", function()
+    local writer = test.write("writer.lua", [[
+      local connection = assert(require("holt").net.connect((...)))
+      assert(connection:write(("x"):rep(1500000)))
+      connection:close()]])
+    -- Python can fix the size of its receive buffer, which would otherwise grow and take everything.
+    local reader = test.write("reader.py", [[
+import socket, subprocess, sys, time
+listener = socket.create_server(("127.0.0.1", 0))
+listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
+writer = subprocess.Popen(sys.argv[1:] + ["127.0.0.1:%d" % listener.getsockname()[1] ])
+stream, count = listener.accept()[0].makefile("rb"), 0
+while writer.poll() is None and count < 1000000:
+    count += len(stream.read(5000))
+    time.sleep(0.1)
+print(writer.poll(), count + len(stream.read()))
+]])
+    local result = assert(holt.process.run({ "python3", reader, PROGRAM, "run", writer, "--" }, SLOW_CHILD))
+    assert.equal("0 1500000\n", result.stdout, result.stderr)
+  end)
+
+  it("warns when it drops them", function()
+    local listener = assert(core.listen("127.0.0.1:0"))
+    finally(function() listener:close() end)
+    listener:pace()
+    local writer = test.write("writer.lua", [[
+      local stream = assert(require("holt.core").connect((...)))
+      assert(stream:write(("x"):rep(64 << 20)))
+      stream:close()]])
+    local result = assert(holt.process.run({ PROGRAM, "run", writer, "--", listener:address() }, SLOW_CHILD))
+    assert.matches("closed socket or pipe drops %d+ unsent bytes", result.stderr)
   end)
 
   it("resets a reader that trickles for over a minute", function()
