@@ -79,7 +79,7 @@ describe("three processes", function()
         local ok, err = e:%s("x", 1, ("x"):rep(8 << 20))
         return not ok and err.code, not ok and err.message]]):format(method))
       assert.equal("too_large", code)
-      assert.matches("bytes, at most 8388608 fit into a frame", said)
+      assert.matches("bytes, at most 8388608 fit into a frame; send it in pieces, or send where it can be fetched", said)
     end
     assert.is_true(n3:eval("return node:emitter('e'):subscribe('y', print)"))
     n1:eval("assert(node:barrier(600)) f = node:emitter('e', { request_timeout = 2 }) f:on('dropped', function(event, name, err) "

@@ -104,7 +104,7 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
           w:txn("two", function() return node:map("m"):set(1, 1) end)
         end)]], function(s, at)
         for what, text in pairs({ inside = "2: w:sleep: only the workflow's function",
-          twice = "3: w:step: this run has used the name 'one'",
+          twice = "3: w:step: this run has used the name 'one' already; in a loop, add the number of the round to the name",
           waits = "4: a call that waits is outside a step", yields = "5: the function of a workflow cannot yield",
           join = "6: w:join: expected what w:start", txn = "7: its body calls something that waits" }) do
           s:eval(at, function() return _G.flow:start(what, what) end)

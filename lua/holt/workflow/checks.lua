@@ -25,7 +25,7 @@ function M.name(what, words, text, most)
   most = most or NAME_MAX
   if type(text) ~= "string" or text == "" or #text > most or text:find("\0", 1, true) then
     local given = type(text) ~= "string" and type(text) or ("one of %d bytes"):format(#text)
-    arguments.refuse(what, "%s must be a string of 1 to %d bytes without a zero byte, got %s", words, most, given)
+    arguments.refuse(what, "%s is a string of 1 to %d bytes without a zero byte, got %s", words, most, given)
   end
   return text
 end
@@ -50,7 +50,7 @@ function M.start_options(what, opts, has_timeout)
   opts = options.check(what, opts, has_timeout and START_RULES or TXN_START_RULES)
   puts.check_start_time(what, opts)
   if opts.key_seed == "" then
-    arguments.refuse(what, "option 'key_seed' is empty; give a string that is unique to this run, such as an invoice number")
+    arguments.refuse(what, "option 'key_seed' is empty; give a text that tells this run from all others, such as an invoice number")
   end
   return opts
 end

@@ -252,7 +252,7 @@ static void check_room(lua_State *L, const char *what, uint64_t count) {
   tasks->reached++;
   holt_lua_raise(
       L, HOLT_ELIMIT,
-      "%s: %llu tasks and timers of this script have not ended, and the limit is %llu; wait for some of "
+      "%s: %llu tasks and timers of this script have not ended, and there may be %llu; wait for some of "
       "them first, or raise the option max_tasks",
       what, (unsigned long long)tasks->used, (unsigned long long)tasks->max);
 }

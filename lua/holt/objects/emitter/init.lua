@@ -174,7 +174,7 @@ local function sending(method)
       return unsendable.pass(nil, err)
     elseif #event + #bytes > self.bytes_max then
       local rest = #self.name + outbox.FRAME_REST
-      local text = "%s: '%s' has %d bytes, at most %d fit into a frame; send it in pieces, or store it and send a reference"
+      local text = "%s: '%s' has %d bytes, at most %d fit into a frame; send it in pieces, or send where it can be fetched"
       return unsendable.pass(errors.fail("too_large", text:format(what, event, #event + #bytes + rest, self.bytes_max + rest)))
     end
     return self.sender[method](self, event, bytes)

@@ -75,7 +75,7 @@ end
 function Run:start(name, workflow, input, opts)
   checks.handle("w:start", workflow, "workflow", history.enter(self, "start").run.store.node)
   if type(opts) == "table" and rawget(opts, "timeout") then
-    arguments.refuse("w:start", "this call does not wait; give the option 'timeout' to w:join")
+    arguments.refuse("w:start", "it does not wait; give the option 'timeout' to w:join")
   end
   opts = check_options("w:start", opts, CHILD_RULES)
   return branch(self, "start", { kind = "child", name = name, target = workflow, input = input, options = opts })
@@ -108,7 +108,7 @@ local function calls_of(replay, branches)
     if key == "timeout" and type(each) == "number" then
       arguments.refuse("w:join", "pass the options as the next argument, as in w:join({ a, b }, { timeout = 60 })")
     elseif getmetatable(each) ~= Branch or each.replay ~= replay then
-      arguments.refuse("w:join", "expected what w:start or w:put of this run has returned, or a table of such values; got %s", type(each))
+      arguments.refuse("w:join", "expected what w:start or w:put of this run has returned, or a table of that; got %s", type(each))
     elseif type(key) == "number" then
       numbers[#numbers + 1] = key
     else
@@ -147,7 +147,7 @@ local function await_deadline(replay, calls, seconds)
   elseif seconds == math.huge or not history.still_open(replay, calls)[1] then
     return nil
   elseif record or replay.used[name] then
-    arguments.refuse("w:join", "the name '%s' is reserved for this timeout; give that step another name", name)
+    arguments.refuse("w:join", "its time-out needs the name '%s'; give that step another name", name)
   end
   replay.used[name] = true
   while not (record and record.ended) do

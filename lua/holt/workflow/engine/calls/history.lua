@@ -59,7 +59,7 @@ function M.visit(self, method, call)
     check_name(method, name)
   end
   if self.used[name] then
-    arguments.refuse("w:" .. method, "this run has used the name '%s' already; in a loop, add the iteration number to the name", name)
+    arguments.refuse("w:" .. method, "this run has used the name '%s' already; in a loop, add the number of the round to the name", name)
   end
   local record = self.run.records[name]
   self.used[name], call.label = true, name

@@ -72,7 +72,7 @@ function M.check_repeatable(live, call)
   if again.is_misfit then
     problem = again.error
   elseif again.kind ~= call.kind or again.name ~= call.name or again.state ~= call.state then
-    problem = ("the code reaches %s instead of %s"):format(replays.words(again), replays.words(call))
+    problem = ("the code reaches %s in place of %s"):format(replays.words(again), replays.words(call))
   elseif variable then
     problem = ("%s sees another value in the variable '%s'"):format(replays.words(call), variable)
   elseif not is_alike(call.input, again.input, {}) then
