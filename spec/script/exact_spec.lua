@@ -118,6 +118,16 @@ describe("the exact form of a value", function()
     assert.equal("table", select(2, core.msgpack_decode(parcel.to_spec(all)))[30])
   end)
 
+  it("has every copy of a small shared table that points at the root, like the plain form", function()
+    local shop = { orders = {}, rate = 1.0 }
+    local customer = { name = "ann", address = { city = "Oslo", shop = shop } }
+    for i = 1, 6000 do
+      shop.orders[i] = { customer = customer }
+    end
+    assert.equal("Oslo", jsonable.value(shop).orders[6000].customer.address.city)
+    assert.equal("Oslo", jsonable.exact(shop).orders[6000].customer.address.city)
+  end)
+
   it("has every copy of a shared table, like the plain form, also beside a cycle", function()
     local shared, rows = { list = {} }, {}
     for i = 1, 400 do
