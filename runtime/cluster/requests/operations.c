@@ -271,7 +271,7 @@ static bool has_reached_leader(const struct holt_cluster *c) {
   if (c->leader == 0) return false;
   if (c->leader == c->self) return true; /* It may be handing over. */
   if (c->requests->outbox.has_leader_resigned) return false;
-  if (c->requests->outbox.is_session_put_off) return true;
+  if (holt__cluster_now(c) < c->requests->outbox.busy_until_ms) return true;
   return c->raft == NULL || c->requests->is_session_open;
 }
 

@@ -29,11 +29,17 @@ static void end_denied(struct holt_cluster *c, struct holt__op *op) {
   holt__op_end(c, op, HOLT_EDENIED, holt_buf(NULL, 0));
 }
 
+/* A refusal holds until the next proposal of the session should have had its answer. */
+static void note_session_answer(struct holt_cluster *c, int code) {
+  uint64_t until_ms = holt__cluster_now(c) + 2 * holt__cluster_repeat_ms(c);
+  c->requests->outbox.busy_until_ms = code == HOLT_EBUSY ? until_ms : 0;
+}
+
 void holt__requests_done(struct holt_cluster *c, const struct holt_raft_done *done) {
   if (done->type == HOLT_RAFT_DONE_READ) holt__reads_done(c, done);
   if (done->type != HOLT_RAFT_DONE_PROPOSE) return;
   if (done->tag == HOLT__SESSION_TAG)
-    c->requests->outbox.is_session_put_off = done->code == HOLT_EBUSY;
+    note_session_answer(c, done->code);
   else
     holt__outbox_answered(c, done, end_denied);
 }

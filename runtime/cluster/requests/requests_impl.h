@@ -51,7 +51,7 @@ struct holt__outbox {
   uint64_t ended_bytes[2];     /* of the operations that left the window: in this period, in the last one */
   uint32_t refusals, silences; /* in a row */
   bool has_leader_resigned;    /* The last answer said so, before this node's own timeout. */
-  bool is_session_put_off;     /* The leader was too busy to open the session, as during a hand-over. */
+  uint64_t busy_until_ms;      /* The leader counts as too busy to open the session, as in a hand-over. */
 };
 
 /* claim.c */
