@@ -129,6 +129,39 @@ describe("the events of an emitter keep their order", function()
     end)
   end)
 
+  it("or the sender warns, also if the replies return in order", function()
+    local script = test.write("swapped.lua", [[
+      local core, shifts = require("holt.core"), { 1, -1 } -- The first two requests swap their arrivals.
+      local post = core.node_post
+      function core.node_post(node, subjects, timeout, on_reply, ...)
+        return post(node, subjects, timeout, function(i, heard, err, arrival)
+          return on_reply(i, heard, err, arrival + table.remove(shifts, 1))
+        end, ...)
+      end
+    ]] .. SCRIPT)
+    test.sim("swapped", { script = script, nodes = 3, seeds = 1 }, function(s)
+      s:ready()
+      s:eval("n2", "subscribe()")
+      s:eval("n1", "send(2, 0.1)")
+      s:run(1)
+      assert.matches("have reached n2 out of order", s:output("n1"))
+    end)
+  end)
+
+  it("without a warning when the subscriber restarts", function()
+    simulate(function(s)
+      s:eval("n1", "collectgarbage('stop')") -- It keeps what it knows of n2.
+      for _ = 1, 3 do
+        s:restart("n2")
+        s:ready()
+        s:eval("n2", "subscribe()")
+        s:eval("n1", "send(5, 0.1)")
+        s:run(2)
+        assert_in_order(s, "n2", 5, 0)
+      end
+    end)
+  end)
+
   it("when a shorter route opens", function()
     simulate(function(s)
       s:cut("n1", "n2")

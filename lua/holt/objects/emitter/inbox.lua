@@ -244,7 +244,8 @@ local function publish_in_trace(box, event, bytes)
   return inbox_publish(box, event, bytes)
 end
 
-local arrival_count = 0
+-- The upper bits differ between two starts of a node: see `arrival` in holt.objects.emitter.outbox.
+local arrival_count = math.floor(core.wall() * 1000) << 32
 
 -- The reply to one event of `notify`, or to a batch.
 ---@param self holt.Inbox

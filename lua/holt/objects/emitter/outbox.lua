@@ -9,6 +9,7 @@
 -- | a batch: { emitter, false, false, false, events }    | how many were heard, the refusals by number, arrival |
 --
 -- `arrival` numbers the requests that a node has taken, and so shows that one was overtaken on its way. It may be just `true`.
+-- Its upper 32 bits identify the process, so two numbers compare only if they agree in those.
 --
 -- A node of 0.4 replies with one value, and hears nothing of a batch. So the first call of `notify` is a *probe*: later events wait in
 -- a backlog until its reply shows whether the node takes batches.
@@ -366,9 +367,11 @@ local function post(receivers, subjects, request, timeout)
     local receiver = receivers[i]
     if arrival and arrival ~= true then
       local box = receiver.outbox ---@cast box -nil
-      if number >= box.last_post then
+      local was_sent_later, last = number >= box.last_post, box.last_arrival
+      if was_sent_later then
         box.last_post, box.last_arrival = number, arrival
-      elseif arrival > box.last_arrival then
+      end
+      if was_sent_later ~= (arrival > last) and arrival >> 32 == last >> 32 then
         request.emitter.inbox:warn("order", OVERTAKEN:format(receiver.name))
       end
     end
