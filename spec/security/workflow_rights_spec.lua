@@ -47,6 +47,18 @@ local function start(...)
   return hub, client, link
 end
 
+describe("a client that may not read a workflow's replies", function()
+  it("gets a run that waits for a job, and causes no refusal", function()
+    local hub, client = start("read workflow.post.runs", "read workflow.post.jobs", "read workflow.post.jobs.dead")
+    hub:eval([[post = node:workflow("post", function(w) return w:job("print", node:queue("print"), 1) end) assert(post:start("a"))]])
+    hub:wait_for("post:get('a').state == 'waiting'")
+    assert.equal("waiting", client:eval("assert(node:barrier()) return assert(node:workflow('post'):get('a')).state"))
+    client:stop()
+    hub:stop()
+    assert.not_matches("replies", hub:output() .. client:output())
+  end)
+end)
+
 describe("a worker with only the rights that it needs #slow", function()
   local function outcome(hub, client)
     local run = hub:eval("flow:result('r', { wait = 20 }) return flow:get('r')")

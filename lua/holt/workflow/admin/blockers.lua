@@ -117,7 +117,11 @@ end
 ---@param state "leased"|"ready"
 ---@return holt.StoredJob|nil
 local function find_reply(self, step, state)
-  local view <close> = core.queue_view(self.node, store.names(self.name).replies, state)
+  local name, rules = store.names(self.name).replies, self.node.own_rules
+  if rules and not rules:allow("read", name) then
+    return nil -- The member would log its refusal.
+  end
+  local view <close> = core.queue_view(self.node, name, state)
   for _, reply in ipairs(view and lookup.try(view.jobs, view, REPLY_BYTES) or {}) do
     local is_decoded, body = pcall(store.unpack, reply.bytes)
     if is_decoded and type(body) == "table" and body.id == step.id then
