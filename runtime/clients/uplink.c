@@ -21,6 +21,7 @@
 #include "graph/bug.h"
 #include "link/failover.h"
 #include "link/outage.h"
+#include "wire/direct.h"
 
 enum {
   FLIGHT_MS = 500,    /* that a message may take between a client and a member */
@@ -327,7 +328,10 @@ static void choose(void *arg, const struct holt_attempt *attempt, struct holt_ca
   const struct holt_uplink *uplink = arg;
   struct holt_buf subject = attempt->wire->subject;
   if (!uplink->takes_calls || attempt->tried_count > 0) return;
-  if (!holt_link_may(uplink->edge->link, HOLT_MAY_SERVE, (const char *)subject.data, subject.len)) return;
+  if (!holt_link_may(uplink->edge->link, HOLT_MAY_SERVE, (const char *)subject.data, subject.len)) {
+    way->is_denied = holt_emitter_subject_id(subject) != 0;
+    return;
+  }
   if (attempt->is_probe && holt_calls_serves(uplink->calls, subject)) return;
   *way = (struct holt_call_way){.edge = uplink->edge,
                                 .boot = attempt->is_patient ? HOLT_WIRE_ANY_LATER : HOLT_WIRE_ANY,

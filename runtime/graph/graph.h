@@ -365,6 +365,9 @@ const struct holt_vertex *holt_graph_nearest(struct holt_graph *graph, struct ho
 uint64_t holt_graph_lost_ms(struct holt_graph *graph, uint64_t boot);
 /* When the last annex that serves `subject` went out of reach; 0: none did. */
 uint64_t holt_graph_annex_lost_ms(struct holt_graph *graph, struct holt_buf subject);
+/* Whether a client of a neighbour serves `subject`, and the certificate of that neighbour does not allow it.
+ */
+bool holt_graph_bars_annex(struct holt_graph *graph, struct holt_buf subject);
 bool holt_graph_is_annex(const struct holt_vertex *vertex);
 bool holt_graph_is_own_annex(const struct holt_graph *graph, uint64_t boot);
 /* The subjects that other nodes and this node's clients serve; each is borrowed within the callback. */

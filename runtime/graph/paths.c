@@ -229,6 +229,16 @@ uint64_t holt_graph_annex_lost_ms(struct holt_graph *graph, struct holt_buf subj
   return last_ms;
 }
 
+bool holt_graph_bars_annex(struct holt_graph *graph, struct holt_buf subject) {
+  for (struct holt_trie_item *item = first_service(graph, subject); item != NULL;
+       item = holt_trie_next(item)) {
+    const struct holt_way *way = &server_of(item)->way[HOLT_VIEW_ROUTES];
+    if (way->hops != 2 || !holt_graph_is_annex(server_of(item))) continue;
+    if (!graph->ops->may(graph->arg, way->first, HOLT_OFFER_SERVICE, subject, false)) return true;
+  }
+  return false;
+}
+
 void holt_graph_services(const struct holt_graph *graph, void (*each)(void *arg, const char *subject),
                          void *arg) {
   char room[257] = {0}; /* a pattern ends at room[256] */

@@ -385,6 +385,10 @@ void holt_overlay_set_rules(struct holt_overlay *overlay, const struct holt_rule
   holt_graph_set_limits(overlay->graph, limits);
 }
 
+bool holt_overlay_may_serve(const struct holt_overlay *overlay, struct holt_buf subject) {
+  return holt_rules_allow(overlay->rules, HOLT_MAY_SERVE, (const char *)subject.data, subject.len);
+}
+
 /* --- Life -------------------------------------------------------------------------------------------- */
 
 struct holt_overlay *holt_overlay_new(struct holt_env *env, struct holt_links *links,

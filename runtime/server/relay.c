@@ -12,6 +12,8 @@
  * - A client may not serve the subject of its emitters: the member offers a *denial* in its place. A call
  * that finds no responder but a denial fails at once. A client can claim any id, so a denial has its name,
  * and holds only if the cluster has that name for the id.
+ * - A member may not serve such a subject, its own or a client's: its neighbours see that in its certificate,
+ * and fail the call in the same way.
  * - Relayed calls take too much memory: a further one is refused with `limit`. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,7 +31,7 @@
 #define LOOKS_MAX        (2 * HOLT_CALL_TRIES_MAX) /* clients that one call looks at */
 #define SHARED_MIN       512                       /* bytes of a payload from which sharing it pays */
 #define DENIALS_MAX      16 /* of one client, which has a new subject after each end of its session */
-#define EMITTERS         "_holt.emitter."
+#define WARN_AGAIN_MS    60000
 #define INSPECTION       "_holt.inspect." /* A dashboard serves it unasked; `holt why` names a missing rule. */
 
 struct holt_relay {
@@ -43,6 +45,7 @@ struct holt_relay {
   struct holt_list vacated;  /* the seats of clients that have moved … */
   struct holt_timer vacancy; /* … until their next members offer the subjects */
   bool has_warned;           /* that the annexes are full */
+  uint64_t warn_at_ms;       /* the earliest time for the next line of warn_if_barred */
 };
 
 /* What the relay keeps of an edge. */
@@ -122,9 +125,7 @@ static struct pool *pool_of(struct holt_relay *relay, const char *subject) {
 
 /* The id in the subject of a client's emitters; 0 for any other subject. */
 static uint64_t client_id_in(struct holt_buf subject) {
-  char digits[17] = "";
-  if (subject.len != strlen(EMITTERS) + 16 || memcmp(subject.data, EMITTERS, strlen(EMITTERS)) != 0) return 0;
-  uint64_t id = strtoull(memcpy(digits, subject.data + strlen(EMITTERS), 16), NULL, 16);
+  uint64_t id = holt_emitter_subject_id(subject);
   return holt_cluster_is_client_id(id) ? id : 0;
 }
 
@@ -135,13 +136,44 @@ static const char *denial_of(uint64_t id, const char *name, char room[64]) {
   return room;
 }
 
-static bool has_denial(const struct holt_relay *relay, struct holt_buf subject) {
+static bool has_denial(const struct holt_relay *relay, uint64_t id) {
   char room[64];
-  uint64_t id = client_id_in(subject);
-  if (id == 0 || *relay->cluster == NULL || holt_overlay_is_closed(relay->overlay)) return false;
   struct holt_buf denial = holt_buf_text(denial_of(id, holt_cluster_member_name(*relay->cluster, id), room));
   return find_pool(relay, denial) != NULL ||
          holt_graph_nearest(relay->overlay->graph, denial, NULL, 0, 0) != NULL;
+}
+
+static bool is_member_barred(const struct holt_relay *relay, uint64_t id, struct holt_buf subject) {
+  const char *name = holt_cluster_member_name(*relay->cluster, id);
+  HOLT_LIST_EACH(&relay->overlay->edges, node, next) {
+    const struct holt_edge *edge = HOLT_CONTAINER(node, struct holt_edge, node);
+    if (!edge->is_neighbour || !holt_link_is_up(edge->link)) continue;
+    if (strcmp(holt_link_name(edge->link), name) == 0)
+      return !holt_link_may(edge->link, HOLT_MAY_SERVE, (const char *)subject.data, subject.len);
+  }
+  return false;
+}
+
+/* Whether a certificate is the reason why the event of an emitter has found no responder. */
+static bool is_denied(const struct holt_relay *relay, const struct holt_attempt *attempt) {
+  struct holt_buf subject = attempt->wire->subject;
+  uint64_t id = holt_emitter_subject_id(subject);
+  if (id == 0 || *relay->cluster == NULL || holt_overlay_is_closed(relay->overlay)) return false;
+  if (!holt_cluster_is_client_id(id)) return is_member_barred(relay, id, subject);
+  if (has_denial(relay, id)) return true;
+  return attempt->tried_count == 0 && holt_graph_bars_annex(relay->overlay->graph, subject);
+}
+
+static void warn_if_barred(const struct client *client, const char *subject) {
+  const struct holt_overlay *overlay = client->relay->overlay;
+  uint64_t now_ms = holt_env_now_ms(overlay->env);
+  if (client_id_in(holt_buf_text(subject)) == 0 || now_ms < client->relay->warn_at_ms) return;
+  if (holt_overlay_may_serve(overlay, holt_buf_text(subject))) return;
+  client->relay->warn_at_ms = now_ms + WARN_AGAIN_MS;
+  holt_log(HOLT_LOG_WARN,
+           "%s: its clients, such as '%s', get no emitter events from other nodes, since this member's "
+           "certificate does not allow 'serve _holt.emitter.*'",
+           overlay->name, holt_link_name(client->edge->link));
 }
 
 static void take_seat(void *arg, const char *subject) {
@@ -155,6 +187,7 @@ static void take_seat(void *arg, const char *subject) {
     if (id == 0 || client->denials++ >= DENIALS_MAX) return;
     subject = denial_of(id, holt_link_name(client->edge->link), room);
   }
+  warn_if_barred(client, subject);
   struct pool *pool = pool_of(client->relay, subject);
   if (pool == NULL) return;
   struct seat *seat = holt_alloc(sizeof *seat);
@@ -266,7 +299,7 @@ static void choose(void *relay, const struct holt_attempt *attempt, struct holt_
     return;
   }
   struct pool *pool = find_pool(relay, attempt->wire->subject);
-  if (pool == NULL && way->edge == NULL) way->is_denied = has_denial(relay, attempt->wire->subject);
+  if (pool == NULL && way->edge == NULL) way->is_denied = is_denied(relay, attempt);
   if (pool == NULL || holt_list_is_empty(&pool->seats)) return;
   if (attempt->is_probe) {
     way->edge = NULL;

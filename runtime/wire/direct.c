@@ -1,5 +1,6 @@
 #include "wire/direct.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #define PREFIX     "_holt.admin."
@@ -16,4 +17,11 @@ uint64_t holt_direct_boot(struct holt_buf subject) {
     boot = boot << 4 | (uint64_t)(digit - DIGITS);
   }
   return boot;
+}
+
+uint64_t holt_emitter_subject_id(struct holt_buf subject) {
+  static const char EMITTERS[] = "_holt.emitter.";
+  char digits[17] = "";
+  if (subject.len != strlen(EMITTERS) + 16 || memcmp(subject.data, EMITTERS, strlen(EMITTERS)) != 0) return 0;
+  return strtoull(memcpy(digits, subject.data + strlen(EMITTERS), 16), NULL, 16);
 }

@@ -9,4 +9,7 @@
 /* The boot that a direct subject names; 0 for any other subject. */
 uint64_t holt_direct_boot(struct holt_buf subject);
 
+/* The cluster id in the subject that a node offers for its emitters; 0 for any other subject. */
+uint64_t holt_emitter_subject_id(struct holt_buf subject);
+
 #endif /* HOLT_WIRE_DIRECT_H */

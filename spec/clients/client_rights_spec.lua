@@ -89,6 +89,25 @@ describe("a client with rules", function()
     end
   end)
 
+  it("is denied at once, like its member, if that member may not be called, and both warn", function()
+    keys("init")
+    local narrow = keys("issue", "m1", "join shop", "write >", "call >")
+    local m1 = test.start { name = "m1", script = MEMBER, args = { "2" }, flags = { narrow } }
+    local m2 = test.start { name = "m2", script = MEMBER, args = { "2" }, connect = { m1 }, flags = { keys("issue", "m2") } }
+    local subscribe, mouth = 'assert(node:emitter("alarms"):subscribe("fire", os.time))', keys("issue", "mouth")
+    local ear = start("ear", m1, subscribe, keys("issue", "ear"))
+    m1:eval(subscribe)
+    for _, publisher in ipairs({ m2, start("mouth", m1, "", mouth), start("mouth", m2, "", mouth) }) do
+      assert.same({ "denied", "denied" }, publisher:eval([[
+        assert(node:barrier(600))
+        local _, _, why = node:emitter("alarms", { request_timeout = 600 }):publish("fire")
+        return { why.ear.code, why.m1.code }]]))
+    end
+    assert.same({ "ear", "m1" }, (m1:eval([[node:emitter("alarms"):publish("fire")]])))
+    test.wait_until("the warning", function() return m1:output():find("such as 'ear'.*'serve _holt.emitter") end)
+    test.wait_until("the client's warning", function() return ear:output():find("its member 'm1'.*'serve _holt.emitter") end)
+  end)
+
   it("cannot have calls to another node denied by claiming its id", function()
     keys("init")
     local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }

@@ -6,6 +6,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local snapshots = require("holt.backend.client.snapshot")
 local object = require("holt.objects.object")
+local outbox = require("holt.objects.emitter.outbox")
 local targets = require("holt.backend.client.target")
 
 local M = {}
@@ -54,6 +55,20 @@ local function withdraw_namesakes(self)
   end
 end
 
+---@param self holt.SharedEmitter
+---@param id integer
+local function warn_if_barred(self, id)
+  if not self.node:is_open() then
+    return
+  end
+  for _, peer in ipairs(core.node_peers(self.node)) do
+    if peer.encrypted and not core.node_peer_may_serve(self.node, peer.number, outbox.SUBJECT:format(id)) then
+      local text = "its member '%s' cannot pass on the events of other nodes, since that member's certificate does not allow '%s'"
+      self.inbox:warn("barred", text:format(peer.name, "serve _holt.emitter.*"))
+    end
+  end
+end
+
 ---The handle has subscribed: tidy up after a former process, and tell the handle when the emitter is destroyed. The task for
 ---that is canceled with the handle's last subscriber.
 ---@param self holt.SharedEmitter
@@ -67,6 +82,7 @@ function M.subscribed(self, id, is_done)
     return
   end
   self.tasks.sentry = self.tasks.sentry or core.go_quiet(function()
+    warn_if_barred(self, id)
     withdraw_namesakes(self)
     while self.node:is_open() do
       local has_ended, err = ask.wait(self.node, math.huge, "emitters.await_end", self.name)
