@@ -90,6 +90,49 @@ describe("a subscribed client that is frozen", function()
   end)
 end)
 
+describe("a node whose subscriptions end", function()
+  local function simulate(f)
+    local script = test.write("ending.lua", [[
+      node = require("holt").node { cluster = { members = 1, client_timeout = 3 }, timeout = 3 }
+      news = node:emitter("news")
+      function subscribe() assert(news:subscribe("sport", print) and news:subscribe("art", print)) end
+    ]])
+    test.sim("one member", { script = script, nodes = 1, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      f(s, function(name, text) return (select(2, s:output(name):gsub(text, ""))) end)
+    end)
+  end
+
+  it("warns once of each destroy by another node", function()
+    simulate(function(s, count)
+      local expected = { n1 = 0, c1 = 0 }
+      for _, destroy in ipairs({ "assert(news:destroy())", "assert(node:destroy('news'))" }) do
+        for _, pair in ipairs({ { "n1", "c1" }, { "c1", "n1" } }) do
+          s:eval("n1", "subscribe()")
+          s:eval("c1", "subscribe()")
+          s:eval(pair[1], destroy)
+          s:run(3)
+          expected[pair[2]] = expected[pair[2]] + 1
+          assert.same(expected, { n1 = count("n1", "was destroyed"), c1 = count("c1", "was destroyed") })
+        end
+      end
+    end)
+  end)
+
+  it("warns of missed events after each end of its session", function()
+    simulate(function(s, count)
+      s:eval("c1", "subscribe()")
+      for round = 1, 2 do
+        s:pause("c1")
+        s:run(15)
+        s:resume("c1")
+        s:run(5)
+        assert.equal(round, count("c1", "has missed any events"))
+      end
+    end)
+  end)
+end)
+
 describe("a remote map at a client", function()
   cluster.guard(before_each, after_each)
 

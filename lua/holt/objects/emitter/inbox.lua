@@ -36,7 +36,7 @@ local inbox_publish = core.inbox_publish
 ---@field name string
 ---@field box userdata
 ---@field subscribers table<string, holt.IndexedList> By event. No list is empty.
----@field entries table<string, { id: integer, meta: any }> By event: the subscription that the cluster has.
+---@field entries table<string, { id: integer, meta: any, is_ending?: true }> By event: the subscription that the cluster has.
 ---@field writes table<string, holt.Gate> By event: opens when the write of its subscription has ended.
 ---@field package audiences table<string, userdata> By event: the subscribers that are not muted. The first event after a change makes it.
 ---@field package count integer Of its subscribers.
@@ -74,12 +74,18 @@ function Inbox:mute(subscriber, is_muted)
   subscriber.is_muted, self.audiences[subscriber.event] = is_muted, nil
 end
 
+---Log a warning without a rate limit.
+---@param text string
+function Inbox:warn_always(text)
+  core.log("warn", ("%s: emitter '%s': %s"):format(self.node.name, self.name, text))
+end
+
 ---Log a warning that each event or subscriber could repeat. The log gets one a minute about each subject.
 ---@param subject string
 ---@param text string
 function Inbox:warn(subject, text)
   if self.log_limit:admits(subject) then
-    core.log("warn", ("%s: emitter '%s': %s"):format(self.node.name, self.name, text))
+    self:warn_always(text)
   end
 end
 

@@ -267,14 +267,19 @@ function Emitter.internal.changed(self, ...)
   subscriptions.changed(self.subscriptions, ...)
 end
 
-function Emitter.internal.destroyed(self)
-  for event in pairs(self.inbox.subscribers) do
-    if object.must_wait(self) then
-      core.go_quiet(subscribing.forget_if_gone, self.inbox, event)
-    else
-      subscribing.forget_if_gone(self.inbox, event)
-    end
-  end
+Emitter.internal.destroyed = subscribing.destroyed
+
+local destroy = Emitter.destroy
+
+---Remove the emitter from the cluster, with the subscriptions of all nodes.
+function Emitter:destroy(opts)
+  return subscribing.destroy_quietly(self.inbox, destroy, self, opts)
+end
+
+---The same for `node:destroy`.
+---@type fun(node: holt.Node, request: holt.DestroyRequest, remove: holt.Removal): any, holt.Error?
+function M.destroy(node, request, remove)
+  return subscribing.destroy_quietly(inbox.of(node, request.name), remove)
 end
 
 M.serve = subscribing.serve

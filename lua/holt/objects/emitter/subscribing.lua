@@ -86,16 +86,62 @@ end
 ---Drop the subscribers of an event whose subscription has gone, with the emitter or by a late write. A client waits here.
 ---@param inbox holt.Inbox
 ---@param event string
+---@return boolean are_dropped
 function M.forget_if_gone(inbox, event)
   local id, entry = core.cluster_self(inbox.node), inbox.entries[event]
   if not id or not entry or entry.id ~= id or inbox.writes[event] then
-    return
+    return false
   end
   local revision, err = core.object_item(inbox.subscribers[event]:next().emitter[1], core.subscription_key(id, event))
   local is_gone = not revision and (not err or err.code == "wrong_kind" or err.code == "option_conflict")
   if is_gone and inbox.entries[event] == entry and not inbox.writes[event] and core.cluster_self(inbox.node) == id then
-    remove(inbox.subscribers[event]:items())
+    return remove(inbox.subscribers[event]:items())
   end
+  return false
+end
+
+---The emitter was destroyed: drop its subscribers, with one warning if another node did that.
+---@param self holt.SharedEmitter
+function M.destroyed(self)
+  local inbox, has_warned = self.inbox, false
+  local function forget(event)
+    local entry = inbox.entries[event]
+    if not M.forget_if_gone(inbox, event) or has_warned then
+      return
+    elseif not entry.is_ending then
+      has_warned = true
+      inbox:warn_always("it was destroyed, which ended this node's subscriptions; subscribe again to get further events")
+    end
+  end
+  for event in pairs(inbox.subscribers) do
+    if object.must_wait(self) then
+      core.go_quiet(forget, event)
+    else
+      forget(event)
+    end
+  end
+end
+
+---Destroy the emitter without that warning. The subscriptions are marked, since they may end after the call has returned.
+---@param inbox holt.Inbox
+---@param destroy function It gets the further arguments.
+---@return any ... Its results.
+function M.destroy_quietly(inbox, destroy, ...)
+  local marked = {}
+  for _, entry in pairs(inbox.entries) do
+    entry.is_ending = true
+    table.insert(marked, entry)
+  end
+  local unmark <close> = defer(function()
+    for _, entry in ipairs(marked) do
+      entry.is_ending = nil
+    end
+  end)
+  local results = table.pack(destroy(...))
+  if results[1] then
+    unmark:dismiss()
+  end
+  return table.unpack(results, 1, results.n)
 end
 
 --- Writes --------------------------------------------------------------------------------------------------------------
@@ -479,7 +525,7 @@ function M.serve(node)
   for _, name in ipairs(lists.keys(node.inboxes)) do
     local inbox = inboxes.of(node, name)
     if next(inbox.entries) then
-      inbox:warn("renewed", "the cluster had ended this node's subscriptions, so it has missed any events since then; resubscribing")
+      inbox:warn_always("the cluster had ended this node's subscriptions, so it has missed any events since then; resubscribing")
     end
     for event in pairs(inbox.subscribers) do
       core.go_quiet(renew, inbox, event)
