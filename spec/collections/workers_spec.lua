@@ -25,7 +25,7 @@ describe("a busy worker", function()
     end)
   end)
 
-  it("spends fewer than 450 instructions of Lua on a job", function()
+  it("spends fewer than 200 instructions of Lua on a job", function()
     virtual(1, function(s, name)
       s:eval(name, FILL, 52)
       s:eval(name, [[spent = 0 queue:work(function(n)
@@ -33,7 +33,7 @@ describe("a busy worker", function()
       end)]])
       s:run(2)
       local each = s:eval(name, "spent") / 50
-      assert.is_true(each > 0 and each < 450, each)
+      assert.is_true(each > 0 and each < 200, each)
     end)
   end)
 
@@ -58,6 +58,20 @@ describe("a busy worker", function()
       end)]])
       s:run(2)
       assert.same({ 1, 2, 3 }, s:eval(name, "done"))
+    end)
+  end)
+
+  it("follows a timeout that is set and removed between its jobs, and blames no later job for it", function()
+    virtual(1, function(s, name)
+      s:eval(name, FILL, 5)
+      s:eval(name, [[queue:work(function(n)
+        if n == 1 or n == 3 then return assert(queue:configure { timeout = n == 1 and 0.02, attempts = 1 }) end
+        if n == 5 then return nil, "its own error" end
+        done[#done + 1] = pcall(require("holt").sleep, 0.05)
+      end)]])
+      s:run(2)
+      assert.same({ false, true }, s:eval(name, "done"))
+      assert.equal("its own error", s:eval(name, "node:queue('q.dead'):reserve().error"))
     end)
   end)
 

@@ -31,7 +31,7 @@ local STORED = option_values.RULES
 local RESERVE_RULES = { wait = { "seconds" }, visibility = STORED.visibility, worker = { "string" }, timeout = { "seconds" } }
 local WORK_RULES = { workers = { "integer", min = 1 }, visibility = STORED.visibility, timeout = STORED.timeout }
 
-local is_unfit, now, send, send_once = health.is_unfit, core.now, command.send, command.send_once
+local is_unfit, now, send, only_job = health.is_unfit, core.now, command.send, command.only_job
 
 ---Whether a sick member has ended the reserve, and given its jobs back (runtime/cluster/requests/recall.c).
 ---@param queue holt.Queue
@@ -171,15 +171,7 @@ local function check_options(method, opts)
   return opts
 end
 
--- The one job of a lease, also when it comes from `err:outcome`.
-local function only_job(leased, err)
-  if err then
-    return object.later(err, only_job)
-  end
-  return leased and leased[1]
-end
-
--- The same for a job that the script holds by hand.
+-- The one job of a lease that the script holds by hand, also when it comes from `err:outcome`.
 local function held_job(leased, err)
   if err then
     return object.later(err, held_job)
@@ -271,22 +263,7 @@ function M.hire(self, settings, request, f)
     end
     return lease_next(function() return supplier.is_due or is_over() end)
   end
-  -- Acknowledge `finished` and lease the next job in one entry of the log. It does nothing if the worker would have to wait for that job.
-  local function lease_after(turn, finished, result)
-    if not self.has_dead or self.is_beginning or not turn:try() then
-      return nil
-    elseif request.worker and not self.settings.stamp then
-      queue_options.learn(self)
-    end
-    local answer, successor = send_once(self, request, request.timeout or self.timeout, true, finished, result)
-    if not answer then
-      turn:report("leased", 1)
-      return successor
-    end
-    turn:report(answer.outcome, #answer, answer.retry_after)
-    return only_job(answer[1] and answer, answer.err)
-  end
-  return workers.new(self, settings, f, supplier and lease_supplied or lease_next, lease_after)
+  return workers.new(self, settings, f, supplier and lease_supplied or lease_next, request)
 end
 
 ---Initialise the fields of a new handle that concern reserves.

@@ -54,7 +54,7 @@ local now, Job = core.now, jobs.class
 ---The request for one job by the handle's policy. Its terms are made once for each policy.
 ---@type holt.ReserveRequest
 local PLAIN = {}
-M.PLAIN = PLAIN
+M.PLAIN, M.RECALL_AFTER = PLAIN, RECALL_AFTER
 
 ---@param err holt.Error
 ---@return holt.ReserveAnswer
@@ -170,16 +170,76 @@ local function terms_of(queue, request)
   return terms, request.visibility or policy.visibility
 end
 
----Send one command.
+M.terms_of = terms_of
+
+---A reserve is over, and the close of its node may wait for that.
+---@param queue holt.Queue
+local function wake_close(queue)
+  local node_returns = queue.node.returns --[[@as holt.Returns]]
+  if node_returns.is_closing then
+    node_returns.changed:wake_all()
+  end
+end
+
+---Raise again what core.queue_reserve has raised. The other arguments are those of `unanswered`.
+---@param raised any
+function M.raise(queue, visibility, asked, has_ack, finished, raised)
+  wake_close(queue)
+  if type(raised) == "table" and raised.cause then
+    M.abandon(queue, unanswered(queue, visibility, asked, has_ack, finished, raised.cause).err)
+    raised.cause = nil
+  end
+  error(raised, 0)
+end
+
+---The answer for an error that core.queue_reserve has returned. The other arguments are those of `unanswered`.
+---@param err holt.Error
+---@return holt.ReserveAnswer
+function M.fail(queue, visibility, asked, has_ack, finished, err)
+  wake_close(queue)
+  local answer = unanswered(queue, visibility, asked, has_ack, finished, err)
+  if err.code == "closed" then
+    M.abandon(queue, err)
+  end
+  return answer
+end
+
+---Take an answer of core.reserve_answer that has come in time.
+---@param queue holt.Queue
+---@param answer holt.ReserveAnswer
+---@param visibility number
+---@param taken integer The handle's field when the command was sent.
+---@param recall_after number|false As it was sent.
+---@param finished? holt.Job The command has acknowledged this job first.
+---@return holt.ReserveAnswer
+function M.accept(queue, answer, visibility, taken, recall_after, finished)
+  local is_closing = queue.node.returns.is_closing
+  if is_closing then
+    wake_close(queue)
+  end
+  if finished or answer.has_expiry or answer.undecodable then
+    answer = conclude(queue, answer, finished)
+  end
+  if not answer[1] then
+    if answer.outcome == "recalled" and taken == queue.taken then
+      queue.recall_after = 2 * math.min(recall_after --[[@as number]], visibility / 3) -- So a busy process still gets jobs.
+    end
+    return answer
+  elseif is_closing then
+    returns.give_back_all(answer)
+    return failed(errors.new("closed", "this script is ending, and takes nothing new"))
+  end
+  queue.recall_after, queue.taken = RECALL_AFTER, queue.taken + 1
+  return answer
+end
+
+---Send one command. The loop of a worker sends those that begin with an acknowledgement: see runtime/binding/objects/job_loop.c.
 ---@param queue holt.Queue
 ---@param request holt.ReserveRequest
 ---@param timeout number
 ---@param is_claim boolean
----@param finished? holt.Job The same entry of the log acknowledges this job, with `result`.
----@param result any
----@return holt.ReserveAnswer|nil answer Nil if all went well: `finished` is acknowledged, and there is a successor.
----@return holt.Job? successor
-local function send_once(queue, request, timeout, is_claim, finished, result)
+---@return holt.ReserveAnswer
+local function send_once(queue, request, timeout, is_claim)
   local box, policy = queue[1], queue.policy
   local terms, visibility = policy.plain_terms, policy.visibility
   if request ~= PLAIN or not terms then
@@ -189,64 +249,46 @@ local function send_once(queue, request, timeout, is_claim, finished, result)
   if not queue.has_dead and policy.dead ~= "" then -- The command creates the dead letter queue, with the codec of this one.
     dead_box = object.beside(queue, policy.dead)
   end
-  local ack_op, value, number, fence, problem
-  if finished then
-    ack_op, value, number, fence, problem = jobs.ack_args(finished, result)
-  elseif request.letter then
-    ack_op, number, fence = OP.pick, request.letter.number, request.letter.queue --[[@as any]]
+  local pick, number, from
+  if request.letter then
+    pick, number, from = OP.pick, request.letter.number, request.letter.queue
   end
-  local recall_after = is_claim and queue.recall_after
+  local recall_after, has_pick = is_claim and queue.recall_after, pick ~= nil
 
   local asked, taken, node_returns = now(), queue.taken, queue.node.returns or returns.open(queue.node)
   node_returns.reserves = node_returns.reserves + 1
   local has_returned, bytes, err, is_recalled = pcall(core.queue_reserve, box, terms, timeout, recall_after, dead_box,
-    ack_op, value, number, fence, problem)
+    pick, nil, number, from)
   node_returns.reserves = node_returns.reserves - 1
-  local is_closing, has_ack = node_returns.is_closing, ack_op ~= nil
-  if is_closing then
-    node_returns.changed:wake_all()
-  end
   if not has_returned then
-    local raised = bytes --[[@as any]]
-    if type(raised) == "table" and raised.cause then
-      M.abandon(queue, unanswered(queue, visibility, asked, has_ack, finished, raised.cause).err)
-      raised.cause = nil
-    end
-    error(raised, 0)
-  elseif not bytes then
+    M.raise(queue, visibility, asked, has_pick, nil, bytes)
+  end
+  if not bytes then
     ---@cast err holt.Error
     if dead_box and (err.code == "wrong_kind" or err.code == "option_conflict") then
       err.message = ("queue '%s', or '%s' for its dead letters: %s"):format(queue.name, policy.dead, err.message)
     end
-    local answer = unanswered(queue, visibility, asked, has_ack, finished, err)
-    if err.code == "closed" then
-      M.abandon(queue, err)
-    end
-    return answer
+    return M.fail(queue, visibility, asked, has_pick, nil, err)
   end
 
   if not queue.has_dead and policy.dead == queue.policy.dead then
     queue.has_dead = true
   end
-  local preceding = not is_closing and finished
-  local answer, successor = core.reserve_answer(box, bytes, Job, queue, visibility, asked, preceding or has_ack, is_recalled)
-  if answer then
-    answer = conclude(queue, answer, finished)
-    if not answer[1] then
-      if answer.outcome == "recalled" and taken == queue.taken then
-        queue.recall_after = 2 * math.min(recall_after --[[@as number]], visibility / 3) -- So a busy process still gets jobs.
-      end
-      return answer
-    elseif is_closing then
-      returns.give_back_all(answer)
-      return failed(errors.new("closed", "this script is ending, and takes nothing new"))
-    end
-  end
-  queue.recall_after, queue.taken = RECALL_AFTER, queue.taken + 1
-  return answer, successor
+  local answer = core.reserve_answer(box, bytes, Job, queue, visibility, asked, has_pick, is_recalled)
+  return M.accept(queue, answer --[[@as holt.ReserveAnswer]], visibility, taken, recall_after)
 end
 
-M.send_once = send_once
+---The one job of a lease, also when it comes from `err:outcome`.
+---@param leased holt.ReserveAnswer|nil
+---@param err? holt.Error
+---@return holt.Job|nil
+---@return holt.Error? err
+function M.only_job(leased, err)
+  if err then
+    return object.later(err, M.only_job)
+  end
+  return leased and leased[1]
+end
 
 ---Ask the cluster for jobs.
 ---@param queue holt.Queue
@@ -262,7 +304,7 @@ function M.send(queue, request, is_claim)
     queue_options.learn(queue)
   end
   while true do
-    local answer = send_once(queue, request, timeout, is_claim) --[[@as holt.ReserveAnswer]]
+    local answer = send_once(queue, request, timeout, is_claim)
     if answer[1] then
       return answer
     elseif answer.outcome == "outdated" then

@@ -4,7 +4,7 @@
 -- - It fails because the state is full: the job comes again, and the attempt does not count. Its writes may use the quota's reserve.
 -- - The state has no room for a result that a run needs: the worker keeps the result and the lease until there is room.
 -- - The function waits or computes: the loop renews its lease (runtime/lease/renewal.c).
--- - Further jobs are ready: one entry of the log acknowledges the job and leases the next one.
+-- - Further jobs are ready: one entry of the log acknowledges the job and leases the next one (runtime/binding/objects/job_loop.c).
 -- - A lease is lost (the cluster cannot be reached in time): the function is canceled, because another worker may have the job.
 -- - The job is canceled (holt.jobs.lease_watch): so is the function. When it has ended, the worker lets go of the job's key.
 -- - The function outlasts the option `timeout`: it is canceled, and the attempt has failed.
@@ -14,6 +14,7 @@
 -- @module holt.jobs.worker
 local arguments = require("holt.util.arguments")
 local closing = require("holt.util.closing")
+local command = require("holt.jobs.reserve_command")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local equal_by = require("holt.util.equal_by")
@@ -49,7 +50,6 @@ local CANCEL_AGAIN = 1 -- seconds until a function that goes on after its time-o
 local FULL_DELAY = 1 -- seconds until a job comes again that found the state full
 local LEAVING = 1 -- the most seconds for giving a job back
 local NEVER <const> = math.huge
-local LONG = 0.1 -- seconds; after a job that took longer, other queues of this process may ask first
 local OVERDUE = "it did not end within %g s (option 'timeout')"
 
 local by_task, is_news = txn_leases.by_task, failures.is_news
@@ -128,18 +128,6 @@ local function watch_leases(self)
         changed:wake_all()
       end
     end
-  end
-end
-
--- Renew the lease of this job, in place of the worker's last one.
-local function hold(self, worker, job)
-  self.told, worker.job = false, job
-  if job.visibility ~= self.visibility then
-    self.visibility, self.visibility_ms = job.visibility, jobs.ms(job.visibility)
-  end
-  worker.renewal:start(job, self.visibility_ms, job.number, job.fence)
-  if not self.queue.lease_watch then
-    lease_watch.start(job)
   end
 end
 
@@ -251,21 +239,6 @@ local function warn_of_false(self, why)
   end
 end
 
--- Start the timeout of an attempt. The stored options may have changed it since the last job.
-local function limit_attempt(self, worker, timeout)
-  if timeout ~= self.timeout then
-    self.timeout = timeout
-    self.limit_changed:open()
-  end
-  if timeout then
-    worker.timeout, worker.due = timeout, worker.began + timeout
-    core.limit_run(worker.due)
-    if self.is_limit_resting then
-      self.limit_changed:open()
-    end
-  end
-end
-
 -- Whether the function has caught its own cancellation and returned it, as `return pcall(…)` does.
 local function is_own_cancellation(worker, err)
   return is_cancellation(err) and (worker.is_canceled or core.was_interrupted())
@@ -282,17 +255,10 @@ local function traceback_of(raised)
   return raised.traceback
 end
 
+---The function has ended, with these results of `invoke.try`.
 ---@return holt.JobOutcome
 ---@return any value
-local function attempt(self, worker, job)
-  local timeout, task = self.own_timeout or self.queue.policy.timeout, worker.current
-  worker.is_inside, worker.is_canceled, worker.is_overdue, worker.due = true, false, false, NEVER
-  if timeout or self.timeout then
-    limit_attempt(self, worker, timeout)
-  end
-  by_task[task] = job
-  local outcome, result, why = invoke.try(self.record, self.f, job.body, job)
-  worker.is_inside, by_task[task] = false, nil
+local function judge(self, worker, job, outcome, result, why)
   if worker.due ~= NEVER and core.limit_run() then
     worker.is_canceled, worker.is_overdue = true, true
   end
@@ -320,6 +286,24 @@ local function attempt(self, worker, job)
     txn_warnings.acknowledged(job)
   end
   return "done", result
+end
+
+---An attempt that has a timeout or a span. The loop in C makes the others.
+---@return holt.JobOutcome
+---@return any value
+local function attempt(self, worker, job)
+  local timeout, task = self.timeout, worker.current
+  if timeout then
+    worker.timeout, worker.due = timeout, worker.began + timeout
+    core.limit_run(worker.due)
+    if self.is_limit_resting then
+      self.limit_changed:open()
+    end
+  end
+  worker.is_inside, by_task[task] = true, job
+  local outcome, result, why = invoke.try(self.record, self.f, job.body, job)
+  worker.is_inside, by_task[task] = false, nil
+  return judge(self, worker, job, outcome, result, why)
 end
 
 -- Whether the function has computed until a stop ended it with this error.
@@ -383,51 +367,147 @@ local function fail(self, worker, job, outcome, err, span)
   end
 end
 
--- Returns the next job, if the acknowledgement has brought one.
-local function acknowledge(self, worker, turn, job, result)
-  if job.given_result ~= nil then
-    result = job.given_result
+-- Report a failure, or make the worker ready for its next attempt.
+---@param span? holt.InnerSpan Of the attempt.
+---@return boolean is_done
+---@return any result
+local function conclude(self, worker, job, outcome, value, span)
+  if outcome ~= "done" then
+    fail(self, worker, job, outcome, value, span)
+    return false, value
   end
-  if result ~= nil and not results.is_worth_sending(job, result) then
-    result = nil
-  end
-  local time = now()
-  local may_go_on = time < worker.began + LONG and time >= self.resumes
-  if may_go_on and not (self.is_stopped or self.queue.closed) then
-    local following, err = self.lease_after(turn, job, result)
-    if err then
-      following, err = certain(self, err)
-    end
-    if job.is_over then
-      return following, err
-    end
-  end
-  settle(self, job, "done", result)
+  worker.is_canceled, worker.is_overdue, worker.due = false, false, NEVER
+  return true, value
 end
 
--- The span includes the report of a failure, so that its log lines have the trace id. An acknowledgement also leases the next job.
+-- The span includes the report of a failure, so that its log lines have the trace id.
 local function attempt_in_span(self, worker, job)
   local span <close> = spans.enter_attempt(job)
   local outcome, value = attempt(self, worker, job)
-  if outcome ~= "done" then
-    fail(self, worker, job, outcome, value, span)
-  elseif job.is_over then
+  if outcome == "done" and job.is_over then
     spans.note_report(span, job)
   end
-  return outcome, value
+  return conclude(self, worker, job, outcome, value, span)
 end
 
 local function attempt_for_owner(self, worker, job)
   local outcome, value = attempt(self, worker, job)
-  local failure
-  if outcome ~= "done" then
+  if outcome == "done" then
+    self.tracer.attempted(job, nil)
+    return conclude(self, worker, job, outcome, value)
+  end
+  do
     local _ <close> = trace.within(self.tracer.context_of_job(job))
     fail(self, worker, job, outcome, value)
-    failure = value
   end
-  self.tracer.attempted(job, failure)
-  return outcome, value
+  self.tracer.attempted(job, value)
+  return false, value
 end
+
+--- What the loop in C leaves to Lua -----------------------------------------------------------------------------------
+
+---Each gets the pool, the worker and its job. One that ends the loop returns the next job, or nil and the error of its lease, if any.
+---@type table<string, fun(self: any, worker: table, job: any, ...): any, any>
+local hooks = {}
+
+-- The job's visibility or the queue's policy has changed, or another task must hear of the job.
+function hooks.prepare(self, _, job)
+  local queue, request = self.queue, self.request
+  self.visibility, self.visibility_ms = job.visibility, jobs.ms(job.visibility)
+  if self.policy ~= queue.policy then
+    self.policy, self.timeout = queue.policy, self.own_timeout or queue.policy.timeout or false
+    self.is_plain = not self.timeout and not self.workflow -- Steps have their own timeouts.
+    self.limit_changed:open()
+    if not self.workflow then -- Its request changes, and its runs acknowledge their jobs themselves.
+      self.terms, self.next_visibility = command.terms_of(queue, request)
+    end
+  end
+  if not queue.lease_watch then
+    lease_watch.start(job)
+  end
+  changed:wake_all()
+end
+
+-- The job must not begin.
+function hooks.decline(self, worker, job)
+  release(self, worker)
+  returns.give_back(job, LEAVING)
+end
+
+function hooks.attempt(self, worker, job)
+  if trace.is_on and self.queue.is_traced then
+    return attempt_in_span(self, worker, job)
+  elseif trace.is_on and self.tracer then
+    return attempt_for_owner(self, worker, job)
+  end
+  return conclude(self, worker, job, attempt(self, worker, job))
+end
+
+function hooks.judge(self, worker, job, outcome, result, why)
+  return conclude(self, worker, job, judge(self, worker, job, outcome, result, why))
+end
+
+-- The outcome of the job is reported, or its lease is lost.
+function hooks.leave(self, _, job)
+  if job.must_let_go then
+    jobs.let_go(job, self.is_left and LEAVING or nil)
+  end
+end
+
+-- The result that goes with the acknowledgement.
+function hooks.result(_, _, job, result)
+  if job.given_result ~= nil then
+    result = job.given_result
+  end
+  if results.is_worth_sending(job, result) then
+    return result
+  end
+end
+
+-- No job may follow at once.
+function hooks.acknowledge(self, _, job, result)
+  settle(self, job, "done", result)
+end
+
+-- The command that was to acknowledge `job` has not simply brought the next one.
+---@param answer holt.ReserveAnswer
+local function recover(self, worker, job, result, answer)
+  worker.turn:report(answer.outcome, #answer, answer.retry_after)
+  local following, err = command.only_job(answer, answer.err)
+  if err then
+    following, err = certain(self, err)
+  end
+  if job.is_over then
+    return following, err
+  end
+  settle(self, job, "done", result)
+end
+
+function hooks.answered(self, worker, job, result, visibility, _, taken, recall_after, answer)
+  return recover(self, worker, job, result, command.accept(self.queue, answer, visibility, taken, recall_after, job))
+end
+
+function hooks.unanswered(self, worker, job, result, visibility, asked, _, _, _, err)
+  return recover(self, worker, job, result, command.fail(self.queue, visibility, asked, true, job, err))
+end
+
+function hooks.raised(self, _, job, _, visibility, asked, _, _, raised)
+  command.raise(self.queue, visibility, asked, true, job, raised)
+end
+
+local function new_loop(self, worker)
+  local queue, turn, renewal = self.queue, worker.turn, worker.renewal
+  return core.job_loop({
+    pool = self, worker = worker, task = worker.current, hooks = hooks,
+    queue = queue, box = queue[1], returns = returns.open(queue.node), first_recall = command.RECALL_AFTER,
+    turn = turn, try_turn = turn.try, report_turn = turn.report,
+    renewal = renewal, start_renewal = renewal.start,
+    f = self.f, counters = self.record.counters, record_try = core.record_try, catch = invoke.catch,
+    core = core, jobs = jobs, class = jobs.class, trace = trace, pieces = pieces, by_task = by_task, changed = changed,
+  })
+end
+
+--- One worker ---------------------------------------------------------------------------------------------------------
 
 -- Log an error that affects all jobs only once.
 local function complain(self, err)
@@ -438,45 +518,18 @@ local function complain(self, err)
 end
 
 -- Do this job, and each that an acknowledgement brings. Returns the error of the last lease, if that has failed.
-local function run(self, worker, turn, job)
-  local queue, is_over = self.queue, self.is_over
-  queue.leases[worker] = true -- A new key for each job would rehash the table each time.
-  while true do
-    local began = now()
-    if began >= job.ends or is_over() then
-      release(self, worker)
-      returns.give_back(job, LEAVING)
-      return nil
-    end
-    worker.began = began
-    hold(self, worker, job)
-    local outcome, value, following, err
-    if trace.is_on and queue.is_traced then
-      outcome, value = attempt_in_span(self, worker, job)
-    elseif trace.is_on and self.tracer then
-      outcome, value = attempt_for_owner(self, worker, job)
-    else
-      outcome, value = attempt(self, worker, job)
-      if outcome ~= "done" then
-        fail(self, worker, job, outcome, value)
-      end
-    end
-    if outcome == "done" and not job.is_over then
-      following, err = acknowledge(self, worker, turn, job, value)
-    elseif job.must_let_go then
-      jobs.let_go(job, self.is_left and LEAVING or nil)
-    end
-    if not following then
-      release(self, worker)
-      return err
-    elseif changed.first then
-      changed:wake_all()
-    end
-    job = following
+local function run(self, worker, job)
+  local loop, err = worker.loop or new_loop(self, worker), nil
+  self.told, self.queue.leases[worker] = false, true -- A new key for each job would rehash the table each time.
+  worker.loop, worker.is_canceled, worker.is_overdue, worker.due = loop, false, false, NEVER
+  while job do
+    job, err = loop(job)
   end
+  release(self, worker)
+  return err
 end
 
-local function take_some(self, worker, turn)
+local function take_some(self, worker)
   if self.resumes > now() then
     self.closing:wait(self.resumes - now())
     return
@@ -486,7 +539,7 @@ local function take_some(self, worker, turn)
     job, err = certain(self, err)
   end
   if job then
-    err = run(self, worker, turn, job)
+    err = run(self, worker, job)
   end
   if err and not self.is_over() then
     complain(self, err)
@@ -495,12 +548,12 @@ local function take_some(self, worker, turn)
 end
 
 local function take_all(self, worker)
-  local turn <close> = self.queue.job_waits:new_turn() -- An error ends the turn, too.
+  local _ <close> = worker.turn -- An error ends the turn, too.
   while not self.is_over() and not core.cluster_wait(self.queue.node, "ready", PAUSE) do
     core.sleep(PAUSE)
   end
   while not self.is_over() do
-    take_some(self, worker, turn)
+    take_some(self, worker)
   end
 end
 
@@ -544,7 +597,7 @@ local function work(self, worker)
 end
 
 local function hire(self)
-  local worker = { renewal = core.renewal(self.queue[1], self.lost), lost = self.lost, pool = self }
+  local worker = { renewal = core.renewal(self.queue[1], self.lost), turn = self.queue.job_waits:new_turn(), lost = self.lost, pool = self }
   self.list[#self.list + 1], self.running = worker, self.running + 1
   worker.task = core.name_task(core.go(work, self, worker), "worker", self.f)
 end
@@ -739,11 +792,11 @@ end
 ---@param settings holt.WorkerSettings
 ---@param f fun(body: any, job: holt.Job): ...
 ---@param lease fun(is_over: fun(): boolean): holt.Job|nil, holt.Error|nil Waits for a job, until is_over.
----@param lease_after fun(turn: table, finished: holt.Job, result: any): holt.Job|nil, holt.Error|nil It may acknowledge `finished`.
+---@param request holt.ReserveRequest That of `lease`.
 ---@return holt.Workers
-function M.new(queue, settings, f, lease, lease_after)
+function M.new(queue, settings, f, lease, request)
   local self = setmetatable({ queue = queue, count = settings.count, f = f, lease = lease,
-    lease_after = lease_after, list = {}, running = 0, resumes = 0, is_stopped = false, closing = core.gate(), lost = core.gate(),
+    request = request, list = {}, running = 0, resumes = 0, is_stopped = false, closing = core.gate(), lost = core.gate(),
     limit_changed = core.gate(), report_failure = settings.report_failure, give_back = settings.give_back or jobs.give_back }, Workers)
   self.record = settings.record or records.of_script(queue.node, "job", queue.name, f)
   self.own_timeout, self.timeout = settings.timeout or false, false -- An absent field would cost each job a look at the class.

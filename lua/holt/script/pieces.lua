@@ -9,18 +9,18 @@ local M = {}
 ---@type table<holt.PieceWatcher, true>
 local watchers = setmetatable({}, { __mode = "k" })
 
-local has_watchers = false
+M.has_watchers = false
 
 ---Tell it of each end, until it is collected.
 ---@param watcher holt.PieceWatcher
 function M.watch(watcher)
   watchers[watcher] = true
-  has_watchers = true
+  M.has_watchers = true
 end
 
 ---The running task has ended a piece.
 function M.finish()
-  if not has_watchers then
+  if not M.has_watchers then
     return
   end
   for watcher in next, watchers do
