@@ -49,7 +49,7 @@ local verb = {
     { "role", is_hidden = true, value = "ROLE", help = "run as one process of a benchmark",
       values = { "sink", "relay", "source", "member", "client", "writer", "holder" } },
     { "keys", is_hidden = true, value = "FILE", help = "of this part" },
-    { "connect", is_hidden = true, value = "ADDRESS", help = "address of the sink or of a member" },
+    { "connect", is_hidden = true, value = "ADDRESS", help = "address of the receiving node or of a member" },
     { "member", is_hidden = true, value = "NAME", help = "with --role member" },
     { "workload", is_hidden = true, value = "LIST", help = "with --role member or client: the workloads to run" },
     { "directory", is_hidden = true, value = "DIR", help = "with --role member: its data directory" },
@@ -214,7 +214,7 @@ end
 local function wait_for_sink(node)
   local deadline = core.now() + report.PATIENCE
   while not node:call("raw.ask", "") do
-    assert(core.now() < deadline, "the sink does not answer through the relay")
+    assert(core.now() < deadline, "the receiving node does not answer through the relay")
     core.sleep(RETRY_PAUSE)
   end
 end

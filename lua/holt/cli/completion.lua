@@ -38,7 +38,7 @@ function verb.run(values, arguments, _, entries)
     return 0
   end
   if not lists.find(SHELLS, arguments[1]) then
-    term.stop(2, "completion: for which shell? there are: %s", table.concat(SHELLS, ", "))
+    term.stop(2, "completion: name a supported shell; there are: %s", table.concat(SHELLS, ", "))
   end
   io.stdout:write(require("holt.cli.completion." .. arguments[1])(entries()))
   return 0

@@ -226,7 +226,7 @@ function told.handled(show, child, origin, number, age, _)
   end
   if event.is_shown and not show.caught_up[origin] then
     show.caught_up[origin] = true
-    local text = "%s #%d of %s, %s s old, and those after it"
+    local text = "%s #%d of %s, %s s old, followed by the later events"
     show:line(child.name, text:format(term.paint(1, "green", "catches up:"), event.number, named(origin), age))
   end
   show:show(event)

@@ -66,7 +66,8 @@ local function launchers_of_cluster(values)
     local may_be_foreign = may_have_cluster and not lists.find_by(own, "pid", node.pid)
     if would_end and may_be_foreign then
       local why = node.silent and "does not tell its cluster" or ("is not in the cluster '%s'"):format(values.cluster_name)
-      term.stop(1, "nothing was stopped: %s %s, but would end too; holt down %s ends all nodes of that file", node.name, why, node.topology)
+      term.stop(1, "nothing was stopped: %s %s, but would be stopped too; holt down %s stops all nodes of that file",
+        node.name, why, node.topology)
     end
   end
   return lists.filter(launchers(anywhere, nodes), function(up) return lists.find_by(own, "up", up.pid) ~= nil end)
@@ -77,7 +78,7 @@ function verb.run(values, arguments)
   values.timeout = values.timeout or asking.TIMEOUT
   local list = values.cluster_name and launchers_of_cluster(values) or launchers(values)
   if #list == 0 then
-    term.stop(1, "no running node of holt up was found %s; holt ps lists what runs", asking.where(values))
+    term.stop(1, "no running node of holt up was found %s; holt ps lists running nodes", asking.where(values))
   end
   local code = 0
   for _, up in ipairs(list) do
@@ -90,7 +91,7 @@ function verb.run(values, arguments)
       core.sleep(LOOK)
     end
     if launched.is_running(up.pid) then
-      term.say("holt up of %s (process %d) still runs; kill -KILL %d ends it and its nodes at once", up.topology, up.pid, up.pid)
+      term.say("`holt up %s` (process %d) is still running; to kill it and its nodes, run: kill -KILL %d", up.topology, up.pid, up.pid)
       code = 1
     elseif up.count == 0 then
       term.note("stopped holt up of %s; none of its nodes answered", up.topology)

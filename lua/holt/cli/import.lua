@@ -397,7 +397,7 @@ local function run(values, arguments)
   import:check(file, file == io.stdin and "standard input" or arguments[1], values.strict)
   local told = ("import: %d objects, %d entries"):format(#import.objects, import.entries)
   if values.check then
-    term.say("%s: all lines are good, nothing was changed", told)
+    term.say("%s: all lines are valid; nothing was changed", told)
     return 0
   end
   values.takes_any_member = true

@@ -146,7 +146,7 @@ return {
       term.say("member: there is no action '%s'; there are: remove NAME, transfer [NAME], quota [SIZE], lift-hold, scrub", action)
       return 2
     elseif action == "remove" and not arguments[2] then
-      term.say("member remove: which one? give its name")
+      term.say("member remove: give the name of the member to remove")
       return 2
     elseif action == "remove" then
       return run_remove(values, arguments[2])

@@ -72,7 +72,7 @@ local function processes(values)
       list[#list + 1], by_pid[answer[1]] = found, found
     end
   end
-  return list[1] and list or term.stop(1, "no node with a script was found running %s; holt ps lists what runs", asking.where(values))
+  return list[1] and list or term.stop(1, "no node with a script was found running %s; holt ps lists running nodes", asking.where(values))
 end
 
 -- Why the node is not ready within this time, and the exit code; nothing if it is.

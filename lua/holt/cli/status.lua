@@ -54,7 +54,7 @@ function verb.member_line(member)
     words[#words + 1] = ("%d behind"):format(member.lag)
   end
   if member.older_version then
-    words[#words + 1] = ("older holt, up to version %d"):format(member.older_version)
+    words[#words + 1] = ("older holt, supports up to version %d"):format(member.older_version)
   end
   if member.holds_version then
     words[#words + 1] = "holds the version"
@@ -205,7 +205,7 @@ local function print_workflows(list)
     end
   end
   if #list > QUEUES_MAX then
-    term.print(("         of %d workflows; holt workflow list shows all"):format(#list))
+    term.print(("         %d workflows in total; holt workflow list shows all"):format(#list))
   end
 end
 

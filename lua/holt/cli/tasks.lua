@@ -118,7 +118,7 @@ local function print_answer(answer, with_own)
     parts[#parts + 1] = ("--all lists the %d of holt itself"):format(answer.folded)
   end
   if answer.unlisted > 0 then
-    parts[#parts + 1] = ("%d did not fit into the list"):format(answer.unlisted)
+    parts[#parts + 1] = ("%d omitted because the list is too long"):format(answer.unlisted)
   end
   put("%s", table.concat(parts, "; "))
 end

@@ -122,7 +122,7 @@ local function find_lua(bundled)
       return name
     end
   end
-  return term.stop(2, "lua5.4 is missing, which runs the specs. Install it: apt-get install lua5.4 lua-busted")
+  return term.stop(2, "lua5.4 is missing, and is needed to run the specs. Install it: apt-get install lua5.4 lua-busted")
 end
 
 local function command_of(lua, bundled, values, paths, rest)

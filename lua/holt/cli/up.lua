@@ -39,7 +39,7 @@ local verb = {
     { "accept-plain", help = "let nodes with keys also link without TLS, while you migrate nodes to TLS" },
     { "hold-version", help = "keep a rollback to the previous release possible, until holt member lift-hold" },
     { "defaults", value = "RELEASE", values = config.rules.defaults.values,
-      help = "all nodes use the safe defaults of this release, such as 0.6" },
+      help = "all nodes use the safe defaults of the given release, such as 0.6" },
   },
   arguments = { min = 1, max = 1, names = "FILE" },
 }

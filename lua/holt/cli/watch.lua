@@ -68,7 +68,7 @@ end
 -- Print one item; true when it was an event or a change.
 local function take(item, values)
   if item.type == "missed" then
-    term.say("%d more came too fast to be printed", item.count)
+    term.say("%d more arrived too fast to be printed", item.count)
     return false
   elseif item.type ~= "event" and item.type ~= "change" then
     return false

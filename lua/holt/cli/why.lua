@@ -133,7 +133,8 @@ function verb.run(values, arguments)
   end
   print_missing(answer.missing, answer.steps)
   if not answer.steps[1] then
-    term.say(arguments[1] and "no node that answered has a record of this event; each keeps its latest 32,768 steps" or "no event is known")
+    term.say(arguments[1] and "no node that answered has a record of this event; each keeps its latest 32,768 steps"
+      or "no event has been recorded")
   end
   return answer.steps[1] and 0 or 1
 end

@@ -164,7 +164,7 @@ texts.runs = {
     end
     local is_narrowed = is_search(values) or values.tenant or values.after
     if answer.runs[1] and not answer.cursor and is_narrowed then
-      term.say("this node or its member runs an older holt, which has no --tenant and --after; restart it with this release")
+      term.say("this node or its member runs an older holt, which does not support --tenant or --after; restart it with this release")
       return 1
     elseif not answer.runs[1] and is_narrowed then
       term.say("workflow '%s' has no such run", request.name)
@@ -319,7 +319,8 @@ texts.rerun = {
     if values.json then
       print_json(answer)
     elseif not answer.is_new then
-      term.say("%s is open, so nothing was started; see it: %s", run_of(request), runs.command("workflow get", request.name, request.run))
+      term.say("%s is open, so nothing was started; inspect it with: %s",
+        run_of(request), runs.command("workflow get", request.name, request.run))
     end
     return answer.is_new and 0 or 1
   end,

@@ -26,7 +26,7 @@ local function print_table(stats)
   for _, head in ipairs(stats.heads) do
     local marks = {}
     if head.horizon > 0 then
-      marks[#marks + 1] = ("up to %d gone"):format(head.horizon)
+      marks[#marks + 1] = ("entries up to sequence %d deleted"):format(head.horizon)
     end
     if head.forked then
       marks[#marks + 1] = "forked"

@@ -25,7 +25,7 @@ function verb.run(values)
   progress_bar("verifying", nil)
   local damaged = ok and log:stats().damaged or 0
   if damaged > 0 then -- the file was made anew at the opening, which was told
-    term.print(("%d entries are in order; others were lost with a damaged file"):format(result))
+    term.print(("%d entries are in order; others were lost because the file was damaged"):format(result))
     return open.leave(log, 1)
   elseif ok then
     term.print(("%d entries are in order"):format(result))

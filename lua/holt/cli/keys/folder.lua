@@ -71,7 +71,7 @@ local FILES = { "authority.key", "issued.ndjson", "revoked.crl", "authority.pem"
 local function refuse_old(path)
   local has_key, has_certificate = paths.read(path .. "/authority.key"), paths.read(path .. "/authority.pem")
   if has_certificate then
-    transfer.fail("%s/authority.pem exists already, and is not replaced; %s makes the keys of a node, --dir takes another folder", path,
+    transfer.fail("%s/authority.pem exists already, and is not replaced; %s issues a node's keys, --dir selects another directory", path,
       M.command(path, "issue NAME"))
   elseif has_key and (paths.read(path .. "/issued.ndjson") or "") ~= "" then
     transfer.fail("%s has an authority whose certificate is missing; take authority.pem from a backup, or give another folder with --dir",

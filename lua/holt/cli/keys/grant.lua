@@ -100,7 +100,7 @@ local function tell_rules(entry, before)
   end
   local has_changed = dropped[1] or difference(rules, rules_of(before))[1]
   if has_changed and before and index.is_good(before, core.wall()) then
-    term.note("the previous certificate keeps its rules until %s; to end it now, revoke the name, and then issue it again",
+    term.note("the previous certificate keeps its rules until %s; to invalidate it now, revoke the name, and then issue it again",
       index.date(before.expires):sub(1, 10))
   end
 end

@@ -21,7 +21,8 @@ return {
     local authority <close> = folder.open(values)
     local before = folder.find(authority.issued, name, authority.path)
     if before.revoked then
-      transfer.fail("%s was revoked; if the node is to return: %s", name, folder.command(authority.path, "issue " .. folder.quote(name)))
+      transfer.fail("%s was revoked; to let the node connect again, run: %s",
+        name, folder.command(authority.path, "issue " .. folder.quote(name)))
     end
     grant.issue(authority, name, rules, values.days)
     return 0

@@ -41,7 +41,7 @@ M.REMOTE = {
     is_repeatable = true, default = {} },
   { "keys", value = "FILE", help = "with --connect: use TLS, with the keys in this PEM file (env: HOLT_KEYS)" },
   { "secret-file", value = "FILE", help = "with --connect: file with the shared secret (env: HOLT_SECRET)" },
-  { "channel", value = "NAME", help = "with --connect: the nodes' channel (env: HOLT_CHANNEL)" },
+  { "channel", value = "NAME", help = "with --connect: the network name that the nodes set with --channel (env: HOLT_CHANNEL)" },
   { "transport", value = "NAME", help = "with --connect: tcp, tls or unix (env: HOLT_TRANSPORT)", values = { "tcp", "tls", "unix" } },
   { "proxy", value = "URL", help = "with --connect wss://: HTTP proxy (env: HOLT_PROXY, https_proxy)" },
   { "https-authority", value = "FILE", help = "with --connect wss://: CA certificates to trust (env: HOLT_HTTPS_AUTHORITY)" },
@@ -58,10 +58,10 @@ end
 M.OPERATOR = {
   { "connect", key = "via", value = "ADDRESS", is_repeatable = true,
     help = "reach a remote node through any node at host:port; the target must run with --admin; may be repeated" },
-  { "frame-max", value = "BYTES", kind = "integer", help = "with --connect: frame_max of an intermediate node, if it is below 512 KiB" },
+  { "frame-max", value = "BYTES", kind = "integer", help = "with --connect: message size limit of a relaying node, if below 512 KiB" },
   { "keys", value = "FILE", help = "with --connect: the operator's TLS keys (env: HOLT_KEYS)" },
   { "secret-file", value = "FILE", help = "with --connect: file with the nodes' shared secret (env: HOLT_SECRET)" },
-  { "channel", value = "NAME", help = "with --connect: channel that the nodes use (env: HOLT_CHANNEL)" },
+  { "channel", value = "NAME", help = "with --connect: the network name that the nodes set with --channel (env: HOLT_CHANNEL)" },
   { "proxy", value = "URL", help = "with --connect wss://: HTTP proxy (env: HOLT_PROXY, https_proxy)" },
   { "https-authority", value = "FILE", help = "with --connect wss://: CA certificates to trust (env: HOLT_HTTPS_AUTHORITY)" },
 }

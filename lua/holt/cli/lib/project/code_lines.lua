@@ -119,6 +119,6 @@ end
 return function(chunk)
   local input, lines = { bytes = string.dump(chunk), at = string.packsize(HEADER) + 1 }, {}
   read_function(input, lines)
-  assert(input.at == #input.bytes + 1, "this is not the bytecode of Lua 5.4")
+  assert(input.at == #input.bytes + 1, "internal error: this is not the bytecode of Lua 5.4")
   return lines
 end
