@@ -178,7 +178,7 @@ File.__name = "holt.file"
 
 local function check_mode(self, method, is_reading)
   if (self.mode == "r") ~= is_reading then
-    error(("file:%s: %s was opened with the mode \"%s\""):format(method, self.path, self.mode), 3)
+    error(("file:%s: not allowed, because %s was opened with the mode \"%s\""):format(method, self.path, self.mode), 3)
   end
 end
 

@@ -119,7 +119,8 @@ local function key_of(labels, level)
   local parts = {}
   for name, value in pairs(type(labels) == "table" and labels or { labels }) do
     if type(name) ~= "string" or not name:find(NAME) or name:find("^__") or name == "le" then
-      error(('labels are a table such as { shop = "north" }, with names of letters, digits and _; got %s'):format(name), level + 1)
+      error(('labels are invalid: expected a table such as { shop = "north" }, with names of letters, digits and _; got %s'):format(name),
+        level + 1)
     end
     parts[#parts + 1] = value ~= "" and M.label(name, value) or nil -- to Prometheus an empty label is none
   end

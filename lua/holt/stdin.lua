@@ -52,7 +52,7 @@ function M:read(most, opts)
   local timeout = arguments.unwrap_timeout("holt.stdin:read", opts)
   check_self(self, "read")
   if type(most) == "string" then
-    arguments.refuse("holt.stdin:read", "it takes a number of bytes, not a format; for a line use holt.stdin:read_line()")
+    arguments.refuse("holt.stdin:read", "expected a number of bytes, not a format; for a line use holt.stdin:read_line()")
   end
   return read("read", most, timeout)
 end

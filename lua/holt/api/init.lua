@@ -79,11 +79,11 @@ end
 function M.define(name, row)
   for _, field in ipairs(required_fields(row)) do
     if not row[field] then
-      error(("the operation '%s' lacks the field '%s'"):format(name, field), 2)
+      error(("internal error: the operation '%s' lacks the field '%s'"):format(name, field), 2)
     end
   end
   if not AUDIT_RULES[row.audit] and type(row.audit) ~= "function" then
-    error(("the operation '%s' has the unknown audit rule '%s'"):format(name, row.audit), 2)
+    error(("internal error: the operation '%s' has the unknown audit rule '%s'"):format(name, row.audit), 2)
   end
   row.name, row.errors = name, row.errors or {}
   local object_errors = OBJECT_ERRORS[row.rights.name or row.rights.workflow]
@@ -186,7 +186,7 @@ function M.audit_entry(operation, request, is_manual)
   local rule = operation.audit
   if type(rule) == "function" then
     local entry = rule(request)
-    assert(not entry or lists.find(operation.audit_names, entry.operation), "the audited operation is missing from audit_names")
+    assert(not entry or lists.find(operation.audit_names, entry.operation), "internal error: the operation is missing from audit_names")
     return entry
   elseif rule == "never" then
     return nil

@@ -335,7 +335,7 @@ end
 
 function prepare_check(schema, is_lenient)
   local kinds = schema.type
-  assert(kinds or not schema.enum, "a schema with 'enum' must also have 'type'")
+  assert(kinds or not schema.enum, "internal error: a schema with 'enum' must also have 'type'")
   if type(kinds) ~= "table" then
     return check_as(schema, kinds, is_lenient)
   end

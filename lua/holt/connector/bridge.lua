@@ -134,7 +134,8 @@ function Bridge:drop(code, what, name, why)
     errors.is(why) and why.message or why))
   if core.now() >= (self.told[code] or -math.huge) + SILENCE then
     self.told[code] = core.now()
-    core.log("warn", ("%s: bridge %s: %s (%d so far)"):format(self.node.name, self.name, self.last_error.message, self.counts.dropped))
+    core.log("warn", ("%s: bridge %s: %s (%d dropped so far)")
+      :format(self.node.name, self.name, self.last_error.message, self.counts.dropped))
   end
 end
 

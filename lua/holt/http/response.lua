@@ -112,7 +112,7 @@ function M.encode(status, body, headers)
     body = { read = function() return read() end }
   elseif kind ~= "string" and (kind ~= "table" or type(body.read) ~= "function") then
     local text, err = json.encode(body)
-    body, lines = text or error("the body of the response: " .. err.message, 0), JSON
+    body, lines = text or error("cannot encode the body of the response: " .. err.message, 0), JSON
   end
   if headers then
     lines, length = own_headers(headers, lines, body)

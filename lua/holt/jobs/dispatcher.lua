@@ -281,7 +281,7 @@ end
 function Dispatcher:end_turn(rate, covered, outcome, taken, retry_after)
   local turns, still_covered = self.turns - 1, self.covered - covered
   if turns < 0 or still_covered < 0 then
-    error("the dispatcher's turn was ended twice")
+    error("internal error: the dispatcher's turn was ended twice")
   end
   self.turns, self.covered = turns, still_covered
   if rate ~= self.rate and self.has_own_rates then
@@ -326,7 +326,7 @@ end
 
 ---The caller of `open` is done.
 function Dispatcher:release()
-  assert(self.users > 0, "the wait queue was released twice")
+  assert(self.users > 0, "internal error: the wait queue was released twice")
   self.users = self.users - 1
   if self.users == 0 and self.node:is_open() then
     wake_timer(self)

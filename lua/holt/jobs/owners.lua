@@ -10,7 +10,7 @@ local modules = {} ---@type table<string, string> By prefix.
 ---@param prefix string A word and a dot.
 ---@param module string The name of a holt.QueueOwner, which is loaded by the first removal.
 function M.register(prefix, module)
-  assert(not modules[prefix], "the prefix is registered already")
+  assert(not modules[prefix], "internal error: the prefix is registered already")
   modules[prefix] = module
 end
 

@@ -98,7 +98,8 @@ end
 ---@param text string
 local function check_text(method, name, text)
   if #text > TEXT_MAX or text == "" or text:find("\0", 1, true) then
-    error(("%s: option '%s' has 1 to %d bytes and no zero byte"):format(method, name, TEXT_MAX), options.script_level())
+    error(("%s: option '%s' has 1 to %d bytes and no zero byte when valid; this value is invalid"):format(method, name, TEXT_MAX),
+      options.script_level())
   end
 end
 

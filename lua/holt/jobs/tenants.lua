@@ -17,7 +17,8 @@ M.NAME_MAX = core.constants.limit.tenant
 ---@param tenant string
 function M.check(call, tenant)
   if tenant == "" or #tenant > M.NAME_MAX then
-    error(("%s: option 'tenant' has 1 to %d bytes"):format(call, M.NAME_MAX), options.script_level())
+    error(("%s: option 'tenant' has 1 to %d bytes when valid; this value is empty or too long"):format(call, M.NAME_MAX),
+      options.script_level())
   end
 end
 

@@ -331,7 +331,7 @@ end
 
 local function check(node, name, given)
   if type(name) ~= "string" or name == "" or #name > 255 or name:find("[%c/]") then
-    arguments.refuse("node:journal", "a name is a string of 1 to 100 bytes without slashes and control characters, got %s",
+    arguments.refuse("node:journal", "invalid name: a name is a string of 1 to 100 bytes without slashes and control characters, got %s",
       type(name) == "string" and ("%q"):format(name) or type(name))
   end
   given = options.check("node:journal", given, RULES)

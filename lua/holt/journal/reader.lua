@@ -38,7 +38,7 @@ local RULES = {
 ---@param what string
 function M.check_key(key, what)
   if key and (#key == 0 or #key > KEY_MAX) then
-    arguments.refuse(what, "a key has 1 to %d bytes, not %d", KEY_MAX, #key)
+    arguments.refuse(what, "a key has 1 to %d bytes, not %d; use a key of a valid length", KEY_MAX, #key)
   end
 end
 
@@ -60,7 +60,7 @@ function M.resolve(log, from, what)
     return from == "start" and first or next_one
   elseif math.type(from) == "integer" then
     if from < 0 then
-      arguments.refuse(what, "a position is 1 or more, not %d", from)
+      arguments.refuse(what, "invalid position: a position is 1 or more, not %d", from)
     end
     local first, next_one = core.journal_bounds(box)
     if first and from > next_one then

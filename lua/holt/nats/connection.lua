@@ -653,7 +653,7 @@ end
 function Connection:ask(subject, body, ...)
   self.serial = self.serial + 1
   local key = self.inbox .. self.serial
-  local number = assert(self:put(subject, body, key, ...), "the caller has checked the subject")
+  local number = assert(self:put(subject, body, key, ...), "internal error: a request has an invalid subject")
   self.requests[key] = { subject = subject, number = number, key = key, gate = core.gate() }
   return self.requests[key]
 end

@@ -94,7 +94,7 @@ local is_taken = false
 ---@param values table<string, any>
 function M.set_layer(name, values)
   if name ~= "flags" and name ~= "file" then
-    error("holt.node.config.set_layer: a layer is 'flags' or 'file', not " .. tostring(name), 2)
+    error("holt.node.config.set_layer: the layer must be 'flags' or 'file', not " .. tostring(name), 2)
   end
   layers[name] = options.check("settings from the " .. (name == "flags" and "command line" or "file"), values, M.rules)
   safe_defaults.layers[name] = layers[name].defaults

@@ -17,7 +17,7 @@ local modules = {
 ---@param kind string
 ---@param module string The name of a holt.KindModule.
 function M.register(kind, module)
-  assert(not modules[kind], "the kind is registered already")
+  assert(not modules[kind], "internal error: the kind is registered already")
   modules[kind] = module
 end
 

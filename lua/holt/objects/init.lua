@@ -75,7 +75,8 @@ end
 local function check_object(self, method, name, level)
   check_member(self, method, level + 1)
   if type(name) ~= "string" or name == "" or #name > 255 or name:find("\0", 1, true) then
-    error(("node:%s: a name is a string of 1 to 255 bytes without zero bytes, got %s"):format(method, tostring(name)), level + 1)
+    error(("node:%s: invalid name: a name is a string of 1 to 255 bytes without zero bytes, got %s"):format(method, tostring(name)),
+      level + 1)
   end
 end
 

@@ -63,7 +63,7 @@ end
 function Lanes:remove(number)
   local row = self.by_number[number]
   local lane = self.by_name[row.lane]
-  assert(lane[lane.first] == row, "the row is not the first of its lane")
+  assert(lane[lane.first] == row, "internal error: the row is not the first of its lane")
   lane[lane.first], self.by_number[number] = nil, nil
   lane.first, lane.delay, lane.is_moving = lane.first + 1, DELAY_MIN, true
   self.counts[row.state] = self.counts[row.state] - 1

@@ -62,7 +62,7 @@ function M.new(what, pool, given, ...)
   if type(sql) ~= "string" then
     error(("%s: expected SQL as a string, or as { sql, timeout = … }, got %s"):format(what, type(sql)), options.script_level())
   elseif parameters.n > PARAMETERS_MAX then
-    error(("%s: a statement has at most %d parameters; pass a list as one array"):format(what, PARAMETERS_MAX), options.script_level())
+    error(("%s: a statement may have at most %d parameters; pass a list as one array"):format(what, PARAMETERS_MAX), options.script_level())
   end
   for i = 1, parameters.n do
     if not IS_VALUE[type(parameters[i])] and parameters[i] ~= core.null then

@@ -178,7 +178,7 @@ end
 
 ---@return holt.HandlerRecord
 local function new(node, kind, name, place)
-  assert(M.KINDS[kind], "the kind is not in records.KINDS")
+  assert(M.KINDS[kind], "internal error: the kind is not in records.KINDS")
   last_id = last_id + 1
   local record = { node = node, kind = kind, name = name, place = place, first_place = place, places = {}, errors = 0,
     counters = core.record_new(last_id), backlogs = setmetatable({}, WEAK_KEYS) }

@@ -214,7 +214,7 @@ end
 ---@param scope holt.Scope
 ---@param state holt.ScopeState
 function M.move(scope, state)
-  assert(MOVES[scope.state][state], "a scope cannot go from " .. scope.state .. " to " .. state)
+  assert(MOVES[scope.state][state], "internal error: a scope cannot go from " .. scope.state .. " to " .. state)
   local was_preparing = scope.state == "preparing"
   scope.state = state
   scope.decided:open()
@@ -400,7 +400,7 @@ end
 ---@param kind holt.ResourceKind
 ---@return holt.ResourceKind
 function M.kind(kind)
-  return lists.find(M.KINDS, kind.name) and kind or error(("'%s' is not in scope.KINDS"):format(kind.name), 2)
+  return lists.find(M.KINDS, kind.name) and kind or error(("internal error: '%s' is not in scope.KINDS"):format(kind.name), 2)
 end
 
 ---Register a resource with this scope. It starts at once if the scope is active.

@@ -161,7 +161,7 @@ end
 ---@param node? holt.Node Without one, the oldest open node decides, or else the flag, the variable or the topology file.
 ---@return boolean
 function M.is_on(name, node)
-  local since = assert(SINCE[name], "there is no such safe default")
+  local since = assert(SINCE[name], "internal error: there is no such safe default")
   local own = of_node[node] or of_oldest_open_node()
   local release ---@type string|nil
   if own then

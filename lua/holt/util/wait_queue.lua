@@ -51,7 +51,7 @@ end
 
 ---@param waiter table
 function Queue:remove(waiter)
-  assert(waiter.queue == self, "the waiter is not in this queue")
+  assert(waiter.queue == self, "internal error: the waiter is not in this queue")
   local before, after = waiter.before, waiter.after
   if before then
     before.after = after

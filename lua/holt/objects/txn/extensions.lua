@@ -13,7 +13,7 @@ local acknowledgers = {} ---@type { field: string|integer, module: string }[]
 ---@param names string[]
 function M.register(module, names)
   for _, name in ipairs(names) do
-    assert(not M.class[name], "the method is registered already")
+    assert(not M.class[name], "internal error: the method is registered already")
     M.class[name] = function(...)
       local method = require(module).methods[name]
       M.class[name] = method

@@ -64,7 +64,7 @@ end
 ---@param t holt.TxnRun
 function Txn.fence(t, handle, fence)
   if math.type(fence) ~= "integer" or fence < 1 then
-    objects.misuse("fence", "expected the fence of a lock or a job, got %s", tostring(fence))
+    objects.misuse("fence", "expected the fencing token of a lock or a job, got %s", tostring(fence))
   elseif counters.is_counter(handle) then
     local counter = counters.enter(t, handle, "fence", 0)
     t.draft:fence(counter.place, fence)

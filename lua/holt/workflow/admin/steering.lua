@@ -385,7 +385,7 @@ function Workflow:retry(id, opts)
   local given = is_one and options.check("workflow:retry", opts, RETRY_RULES)
     or check_selection("workflow:retry", id --[[@as table]], opts, RETRY_ALL_RULES)
   if given.skip and given.state == "failing" then
-    arguments.refuse("workflow:retry", "'skip' is only for stuck runs")
+    arguments.refuse("workflow:retry", "option 'skip' is only for stuck runs, not for failing ones")
   elseif given.skip then
     checks.name("workflow:retry", "option 'skip'", given.skip)
   end
