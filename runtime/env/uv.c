@@ -169,7 +169,8 @@ static void cut_streams(struct holt_uv *uv) {
   }
   if (unsent > 0)
     holt_log(HOLT_LOG_WARN,
-             "the process exits, and drops %zu unsent bytes of sockets or pipes with slow readers", unsent);
+             "the process is exiting, and drops %zu unsent bytes of sockets or pipes with slow readers",
+             unsent);
 }
 
 static void uv_env_free(struct holt_env *env) {

@@ -123,7 +123,8 @@ static int l_state_settle(lua_State *L) {
   struct holt_err err = {0};
   struct holt_cluster_state *state = check_state(L);
   const char *path = luaL_checkstring(L, 2), *name = luaL_checkstring(L, 3);
-  luaL_argcheck(L, holt_cluster_state_collections(state) != NULL, 1, "no cluster state has been loaded yet");
+  luaL_argcheck(L, holt_cluster_state_collections(state) != NULL, 1,
+                "internal error: no cluster state has been loaded yet");
   uint64_t above = (uint64_t)luaL_optinteger(L, 5, 0);
   luaL_argcheck(L, above <= HOLT_CLUSTER_EPOCH_MAX, 5, "out of range");
   holt_cluster_state_begin_above(state, above);

@@ -47,7 +47,7 @@ static bool enqueue(lua_State *L, struct holt_inbox *inbox, int index, lua_Integ
                     struct holt_buf context, bool is_publication) {
   int name = lua_gettop(L) - 1;
   size_t len;
-  if (lua_type(L, -1) != LUA_TSTRING) luaL_error(L, "the bytes of an event must be a string");
+  if (lua_type(L, -1) != LUA_TSTRING) luaL_error(L, "internal error: the bytes of an event must be a string");
   const char *bytes = lua_tolstring(L, -1, &len);
   lua_pushvalue(L, name);
   bool is_heard = lua_gettable(L, index) != LUA_TNIL;

@@ -90,7 +90,7 @@ static const char *read_author_names(lua_State *L) {
   const char *names = luaL_optlstring(L, -1, "", &len);
   if (len == 0) return NULL;
   luaL_argcheck(L, names[0] != '\0' && names[len - 1] == '\0', 2,
-                "each author name must end with a zero byte");
+                "internal error: each author name must end with a zero byte");
   return names;
 }
 

@@ -211,7 +211,7 @@ int holt__l_journal_emit(lua_State *L) {
   luaL_checkstring(L, 2);
   luaL_checkstring(L, 3);
   lua_Integer holders = luaL_optinteger(L, 4, 0);
-  luaL_argcheck(L, holders >= 0 && holders < 65536, 4, "a number of replicas was expected");
+  luaL_argcheck(L, holders >= 0 && holders < 65536, 4, "the replica count must be from 0 to 65535");
   uint64_t deadline_ms = holt__deadline(L, 5);
   lua_settop(L, 7);
   lua_pushinteger(L, holders);

@@ -24,7 +24,7 @@ static int l_journal_set_cursor(lua_State *L) {
   struct lua_journal *journal = holt__open_journal(L);
   if (journal == NULL) return 2;
   lua_Integer position = luaL_checkinteger(L, 3);
-  luaL_argcheck(L, position >= 0, 3, "a position is 1 or more");
+  luaL_argcheck(L, position >= 0, 3, "invalid position: a position is 1 or more");
   holt_journal_set_cursor(journal->journal, luaL_checkstring(L, 2), (uint64_t)position);
   lua_pushboolean(L, 1);
   return 1;

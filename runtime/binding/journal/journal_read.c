@@ -128,7 +128,7 @@ enum { FILTER = 4, KEY = 6, TIMEOUT, READER, FETCH, AUTHOR, HOLDER, NODE, LIST }
 /* The query has no names: those stay on the stack. */
 static struct holt_journal_query check_query(lua_State *L, const struct lua_journal *journal) {
   lua_Integer from = luaL_checkinteger(L, 2), max = luaL_checkinteger(L, 3);
-  luaL_argcheck(L, from >= 0, 2, "a position is 1 or more");
+  luaL_argcheck(L, from >= 0, 2, "invalid position: a position is 1 or more");
   if (!lua_isnoneornil(L, FILTER) && lua_type(L, FILTER) != LUA_TSTRING)
     luaL_checktype(L, FILTER, LUA_TTABLE);
   lua_Integer limit = luaL_optinteger(L, 5, INT64_MAX);

@@ -80,10 +80,10 @@ static struct holt_revocation *check_revocations(lua_State *L, int index, size_t
   for (size_t i = 0; i < *count; i++) {
     luaL_argcheck(L, lua_rawgeti(L, index, (lua_Integer)i + 1) == LUA_TTABLE, index,
                   "expected a list of tables");
-    luaL_argcheck(L, lua_getfield(L, -1, "serial") == LUA_TSTRING, index, "serial must be a string");
-    luaL_argcheck(L, lua_getfield(L, -2, "at") == LUA_TNUMBER, index, "at must be a number");
+    luaL_argcheck(L, lua_getfield(L, -1, "serial") == LUA_TSTRING, index, "'serial' must be a string");
+    luaL_argcheck(L, lua_getfield(L, -2, "at") == LUA_TNUMBER, index, "'at' must be a number");
     luaL_argcheck(L, lua_tonumber(L, -1) > -9e18 && lua_tonumber(L, -1) < 9e18, index,
-                  "at must be a Unix time");
+                  "'at' must be a Unix time");
     list[i] = (struct holt_revocation){.serial = lua_tostring(L, -2), .at_s = (int64_t)lua_tonumber(L, -1)};
     lua_pop(L, 3);
   }
@@ -174,7 +174,7 @@ static int l_folder(lua_State *L) {
 
 static struct holt_dir *check_dir(lua_State *L) {
   struct folder *folder = luaL_checkudata(L, 1, FOLDER);
-  luaL_argcheck(L, folder->dir != NULL, 1, "the folder is closed");
+  luaL_argcheck(L, folder->dir != NULL, 1, "internal error: the folder is closed");
   return folder->dir;
 }
 

@@ -33,7 +33,7 @@ static void set_histogram(lua_State *L, const char *name, const struct holt_hist
 /* probe_histograms(node) -> { name = { count, …, sum = seconds } }, { bound in seconds, … } */
 static int l_histograms(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
-  luaL_argcheck(L, node->probe != NULL, 1, "the node has no probe");
+  luaL_argcheck(L, node->probe != NULL, 1, "internal error: the node has no probe");
   lua_createtable(L, 0, 4);
   set_histogram(L, "event", &node->probe->events);
   set_histogram(L, "handler", &node->probe->handlers);

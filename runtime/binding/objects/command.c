@@ -96,7 +96,7 @@ static int l_command(lua_State *L) {
   holt_wait_check(L);
   lua_Integer boxes = (lua_Integer)lua_rawlen(L, 4);
   luaL_argcheck(L, boxes <= HOLT_COMMAND_OBJECTS_MAX, 4, "too many objects in one operation");
-  luaL_argcheck(L, boxes > 0, 4, "an operation needs an object");
+  luaL_argcheck(L, boxes > 0, 4, "internal error: an operation needs an object");
   struct holt_err err;
   for (lua_Integer i = boxes; i > 1; i--) {
     lua_rawgeti(L, 4, i);

@@ -24,7 +24,7 @@ static int l_new(lua_State *L) {
   lua_setiuservalue(L, -2, 1);
   if (holt__open_cluster(object->node, NULL) == NULL) return 1;
   struct holt_client *client = holt_node_client(object->node->node);
-  luaL_argcheck(L, client != NULL, 1, "the object's node is not a client");
+  luaL_argcheck(L, client != NULL, 1, "internal error: the object's node is not a client");
   holt_tracker_start(tracker, client);
   return 1;
 }

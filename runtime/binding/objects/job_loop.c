@@ -328,7 +328,8 @@ static int l_job_loop(lua_State *L) {
   lua_getfield(L, 1, "box");
   holt__check_object(L, -1);
   for (size_t i = 0; tables[i] != NULL; i++)
-    if (lua_getfield(L, 1, tables[i]) != LUA_TTABLE) return luaL_error(L, "'%s' must be a table", tables[i]);
+    if (lua_getfield(L, 1, tables[i]) != LUA_TTABLE)
+      return luaL_error(L, "internal error: '%s' must be a table", tables[i]);
   for (size_t i = 0; values[i] != NULL; i++) lua_getfield(L, 1, values[i]);
   for (size_t i = 0; names[i] != NULL; i++) lua_pushstring(L, names[i]);
   lua_pushcclosure(L, l_loop, UPVALUE_END - 1);

@@ -226,7 +226,7 @@ static int l_object_jobs(lua_State *L) {
   static const struct holt_object nothing = {.kind = HOLT_KIND_QUEUE};
   struct lua_object *object = holt__check_object(L, 1);
   lua_Integer most = luaL_optinteger(L, 2, 0);
-  luaL_argcheck(L, object->kind == HOLT_KIND_QUEUE, 1, "a queue is needed");
+  luaL_argcheck(L, object->kind == HOLT_KIND_QUEUE, 1, "the object must be a queue");
   lua_settop(L, 3);
   struct holt_object *there;
   struct holt_err err;
@@ -429,7 +429,8 @@ static int l_queue_result(lua_State *L) {
 static int l_queue_has_declaration(lua_State *L) {
   struct holt_buf dead = holt__check_buf(L, 3), numbers = holt__check_buf(L, 4);
   struct holt_options_change asked = {.family = HOLT_OP_DECLARE, .node = holt__check_buf(L, 5)};
-  luaL_argcheck(L, numbers.len == HOLT_PAGE_BYTES, 4, "the packed queue options have the wrong length");
+  luaL_argcheck(L, numbers.len == HOLT_PAGE_BYTES, 4,
+                "internal error: the packed queue options have the wrong length");
   holt_options_page_read(&asked.options, 0, numbers.data, dead);
   const struct holt_object *queue;
   uint64_t now_ms;
@@ -510,7 +511,7 @@ static int l_queue_tenant(lua_State *L) {
   if (holt__has_readers(node)) return holt__hand_over(L, node, "queue_tenant", 3);
   struct holt_buf tenant, name = holt_buf_text(luaL_checkstring(L, 2));
   tenant.data = (const uint8_t *)luaL_checklstring(L, 3, &tenant.len);
-  luaL_argcheck(L, tenant.len > 0 && tenant.len <= HOLT_JOB_TENANT_MAX, 3, "empty or too long tenant name");
+  luaL_argcheck(L, tenant.len > 0 && tenant.len <= HOLT_JOB_TENANT_MAX, 3, "the tenant is empty or too long");
   const struct holt_object *queue;
   uint64_t now_ms = 0;
   struct holt_err err;

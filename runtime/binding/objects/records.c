@@ -22,7 +22,7 @@ static struct holt_reader check_reader_at(lua_State *L) {
 
 /* The last act of a reader that has pushed `count` values. */
 static int finish(lua_State *L, const struct holt_reader *in, int count) {
-  return in->failed ? luaL_error(L, "the record is too short") : count;
+  return in->failed ? luaL_error(L, "internal error: the record is too short") : count;
 }
 
 /* The same, with the position of the next record as a further value. */
@@ -72,7 +72,7 @@ static int l_result_of(lua_State *L) {
     for (int i = 0; i < 3; i++) push_big_endian(L, &in);
     return finish(L, &in, 3);
   default:
-    return luaL_argerror(L, 1, "the result of this operation has no numbers");
+    return luaL_argerror(L, 1, "internal error: the result of this operation has no numbers");
   }
 }
 

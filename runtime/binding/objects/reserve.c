@@ -140,7 +140,7 @@ static uint64_t check_terms(lua_State *L, struct holt_op_args *args) {
   size_t len;
   const uint8_t *terms = (const uint8_t *)luaL_checklstring(L, TERMS, &len);
   luaL_argcheck(L, len >= TEXT_AT && len <= TEXT_AT + HOLT_KEY_MAX, TERMS,
-                "the packed reserve options have the wrong length");
+                "internal error: the packed reserve options have the wrong length");
   memcpy(args->numbers, terms, REPEATS_AT);
   args->texts[0] = holt_buf(terms + TEXT_AT, len - TEXT_AT);
   uint64_t repeats;

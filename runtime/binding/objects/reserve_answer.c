@@ -118,7 +118,7 @@ static uint64_t read_details(lua_State *L, struct details *details) {
     holt_read_u64(&details->in); /* the revision */
   }
   uint64_t nonce = holt_read_u64(&details->in), expires_ms = holt_read_u64(&details->in);
-  luaL_argcheck(L, !details->in.failed, BYTES, "the details of a job are truncated");
+  luaL_argcheck(L, !details->in.failed, BYTES, "internal error: the details of a job are truncated");
   if (expires_ms != 0) {
     lua_pushnumber(L, (lua_Number)expires_ms / 1000);
     lua_setfield(L, -2, "expires_at");
@@ -185,7 +185,7 @@ static int push_job(lua_State *L, const struct lua_object *queue, struct holt_bu
     set_owner_keys(L, holt_read_bytes(&in, holt_read_u16(&in)));
   else
     set_keys(L, origin, nonce);
-  luaL_argcheck(L, !in.failed, BYTES, "a job in the reply is truncated");
+  luaL_argcheck(L, !in.failed, BYTES, "internal error: a job in the reply is truncated");
   set_argument(L, OF_QUEUE, QUEUE);
   set_argument(L, OF_VISIBILITY, VISIBILITY);
   push_name(L, ENDS);
@@ -242,7 +242,8 @@ static int l_reserve_answer(lua_State *L) {
   luaL_checktype(L, CLASS, LUA_TTABLE);
   struct holt_answer answer;
   bool is_done = holt_answer_read(&answer, bytes) == 0 && answer.type == HOLT_ANSWER_DONE;
-  luaL_argcheck(L, is_done && answer.count <= bytes.len, BYTES, "malformed reply to a reserve call");
+  luaL_argcheck(L, is_done && answer.count <= bytes.len, BYTES,
+                "internal error: the reply to queue:reserve is malformed");
   lua_settop(L, IS_RECALLED);
   lua_pushnil(L);
   bool is_recalled = lua_toboolean(L, IS_RECALLED);

@@ -283,10 +283,11 @@ static int l_set(lua_State *L) {
 static int l_keep_ttl(lua_State *L) {
   struct lua_draft *self = holt__txn_check(L);
   struct draft *draft = &self->draft;
-  luaL_argcheck(L, draft->op_count > 0, 1, "the transaction has no operation");
+  luaL_argcheck(L, draft->op_count > 0, 1, "internal error: the transaction has no operation");
   struct draft_op set = draft->ops[draft->op_count - 1];
   bool is_map = draft->objects[set.object].handle->kind == HOLT_KIND_MAP;
-  luaL_argcheck(L, is_map && set.shape->op == HOLT_OP_SET, 1, "the last operation is not a map:set");
+  luaL_argcheck(L, is_map && set.shape->op == HOLT_OP_SET, 1,
+                "internal error: the last operation is not a map:set");
   draft->op_count--;
   struct draft_op *op = add_op(L, self, set.object, HOLT_OP_UPDATE_VALUE);
   op->key = set.key;
@@ -386,7 +387,7 @@ static int l_set_context(lua_State *L) {
   struct draft *draft = &holt__txn_check(L)->draft;
   size_t count = draft->op_count;
   while (count > 0 && !is_put(&draft->ops[count - 1])) count--;
-  luaL_argcheck(L, count > 0, 1, "the transaction has no queue:put");
+  luaL_argcheck(L, count > 0, 1, "internal error: the transaction has no queue:put");
   draft->ops[count - 1].context = keep_context(L, draft, 2);
   draft->ops[count - 1].is_context_set = true;
   return 0;

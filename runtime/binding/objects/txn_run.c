@@ -157,7 +157,7 @@ static int l_submit(lua_State *L) {
   struct lua_draft *self = holt__txn_check(L);
   struct draft *draft = &self->draft;
   uint64_t timeout_ms = check_time_left_ms(L, 3);
-  luaL_argcheck(L, draft->object_count > 0, 1, "the transaction has no object");
+  luaL_argcheck(L, draft->object_count > 0, 1, "internal error: the transaction has no object");
   holt_wait_check(L);
   struct lua_object *only = NULL; /* Messages name the object if there is just one. */
   if (draft->object_count == 1) {

@@ -68,7 +68,7 @@ const struct holt_op_shape *holt__check_op(lua_State *L, const struct lua_object
   const struct holt_op_shape *shape =
       op > 0 && op < HOLT_OPS ? holt_op_shape(HOLT_CLUSTER_MODEL, object->kind, (uint8_t)op) : NULL;
   if (shape == NULL || (shape->fields & ~HOLT_HAS_VALUE) != 0)
-    luaL_argerror(L, at, "expected a keyless operation that this kind of object supports");
+    luaL_argerror(L, at, "internal error: expected a keyless operation that this kind of object supports");
   return shape;
 }
 

@@ -177,7 +177,7 @@ static int l_exec(lua_State *L) {
   lua_settop(L, 1);
   const char **args = push_arguments(L, 1);
   luaL_argcheck(L, args[0] != NULL, 1, "the program to start was expected as the first element");
-  luaL_argcheck(L, lua_getfield(L, 1, "env") == LUA_TTABLE, 1, "a table was expected as env");
+  luaL_argcheck(L, lua_getfield(L, 1, "env") == LUA_TTABLE, 1, "'env' must be a table");
   const char **env = push_environment(L, lua_gettop(L));
   execve(args[0], (char *const *)args, (char *const *)env);
   return luaL_fileresult(L, 0, args[0]);

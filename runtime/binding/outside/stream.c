@@ -204,7 +204,7 @@ static int go_read(lua_State *L, void *owner, int status, uint64_t deadline_ms) 
 /* stream:read(most?, timeout?) */
 static int l_stream_read(lua_State *L) {
   struct holt__lua_stream *s = holt__stream_check(L);
-  luaL_argcheck(L, luaL_optinteger(L, 2, 1) > 0, 2, "a number of bytes above 0 was expected");
+  luaL_argcheck(L, luaL_optinteger(L, 2, 1) > 0, 2, "the number of bytes must be above 0");
   holt_wait_check_take(L);
   return go_read(L, s, 0, holt__deadline(L, 3));
 }

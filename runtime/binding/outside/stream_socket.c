@@ -11,7 +11,7 @@ static size_t unread(const struct holt__lua_stream *s) {
 
 static size_t check_size(lua_State *L, int index) {
   lua_Integer size = luaL_checkinteger(L, index);
-  luaL_argcheck(L, size >= 0, index, "a number of bytes was expected");
+  luaL_argcheck(L, size >= 0, index, "the number of bytes must not be negative");
   return holt_size((uint64_t)size);
 }
 
@@ -145,7 +145,7 @@ static int l_shutdown(lua_State *L) {
 static int l_tune(lua_State *L) {
   struct holt__lua_stream *s = holt__stream_check(L);
   lua_Integer seconds = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, seconds >= 0 && seconds <= INT16_MAX, 2, "0 to 32767 seconds were expected");
+  luaL_argcheck(L, seconds >= 0 && seconds <= INT16_MAX, 2, "expected 0 to 32767 seconds");
   if (s->stream != NULL) holt_stream_tune(s->stream, (int)seconds);
   return 0;
 }

@@ -117,7 +117,7 @@ static int l_is_same_secret(lua_State *L) {
 static int l_random_bytes(lua_State *L) {
   holt__note_read(L, "chance");
   lua_Integer count = luaL_checkinteger(L, 1);
-  luaL_argcheck(L, count >= 0 && count <= RANDOM_BYTES_MAX, 1, "0 to 16 MiB were expected");
+  luaL_argcheck(L, count >= 0 && count <= RANDOM_BYTES_MAX, 1, "the size must be from 0 to 16 MiB");
   luaL_Buffer bytes;
   char *out = luaL_buffinitsize(L, &bytes, (size_t)count);
   unsigned char key[randombytes_SEEDBYTES];

@@ -92,13 +92,14 @@ static int l_schema_new(lua_State *L) {
 
 static struct lua_schema *check_open(lua_State *L) {
   struct lua_schema *self = luaL_checkudata(L, 1, SCHEMA);
-  luaL_argcheck(L, self->message_count == 0 && !self->is_failed, 1, "the schema is built already");
+  luaL_argcheck(L, self->message_count == 0 && !self->is_failed, 1,
+                "internal error: the schema is built already");
   return self;
 }
 
 static struct lua_schema *check_built(lua_State *L) {
   struct lua_schema *self = luaL_checkudata(L, 1, SCHEMA);
-  luaL_argcheck(L, self->message_count > 0, 1, "the schema is not built");
+  luaL_argcheck(L, self->message_count > 0, 1, "internal error: the schema is not built");
   return self;
 }
 
@@ -189,7 +190,8 @@ static int l_text(lua_State *L) {
 
 static int check_message(lua_State *L, const struct lua_schema *self) {
   lua_Integer number = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, number >= 0 && number < self->message_count, 2, "no message has this number");
+  luaL_argcheck(L, number >= 0 && number < self->message_count, 2,
+                "internal error: no message has this number");
   return (int)number;
 }
 

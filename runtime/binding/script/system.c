@@ -150,7 +150,8 @@ static int l_wall(lua_State *L) {
 static int l_turn(lua_State *L) {
   struct holt_script *script = holt_script_of(L);
   if (lua_isyieldable(L) || holt_task_current(script) != NULL)
-    return luaL_error(L, "the event loop runs by itself here; this call is for the main thread of plain Lua");
+    return luaL_error(L,
+                      "the event loop is already running; call this only from the main thread of plain Lua");
   holt_wait_check(L);
   bool wait = lua_isnoneornil(L, 1) || lua_toboolean(L, 1);
   lua_pushboolean(L, holt_script_turn(script, wait) && !holt_script_is_exiting(script, NULL));

@@ -66,7 +66,7 @@ static int l_trace_sampled_root(lua_State *L) {
 static int l_trace_child(lua_State *L) {
   size_t len;
   const uint8_t *parent = (const uint8_t *)luaL_checklstring(L, 1, &len);
-  luaL_argcheck(L, len >= FIXED_BYTES, 1, "not a trace context");
+  luaL_argcheck(L, len >= FIXED_BYTES, 1, "internal error: the trace context is too short");
   bool was_sampled = (parent[FLAGS_AT] & SAMPLED) != 0;
   bool is_sampled = lua_isnoneornil(L, 2) ? was_sampled : is_chosen(parent, luaL_checknumber(L, 2));
   if (was_sampled || is_sampled) {

@@ -38,7 +38,8 @@ static void check_wrappers(lua_State *L) {
   static const char *const NAMES[] = {"event", "request", "subscriber"};
   luaL_checktype(L, 1, LUA_TTABLE);
   for (size_t i = 0; i < sizeof NAMES / sizeof *NAMES; i++)
-    luaL_argcheck(L, lua_getfield(L, 1, NAMES[i]) == LUA_TFUNCTION, 1, "a tracing wrapper is missing");
+    luaL_argcheck(L, lua_getfield(L, 1, NAMES[i]) == LUA_TFUNCTION, 1,
+                  "internal error: a tracing wrapper is missing");
 }
 
 /* trace_handlers({ event =, request =, subscriber = } | nil): switch the tracing of the bus on or off */

@@ -89,7 +89,7 @@ static void on_sample(void *arg) {
   if (is_stalled && s->error.code == 0) {
     holt_err_set(&s->error, HOLT_ESTALLED, "the store in '%s' is stalled: %s", all->directory,
                  is_write_stalled ? holt_health_reason(s->meter.state) : "a read does not end");
-    holt_log(HOLT_LOG_WARN, "%s: %s; journals wait for it", all->node_name, s->error.message);
+    holt_log(HOLT_LOG_WARN, "%s: %s; journals wait for it to recover", all->node_name, s->error.message);
   } else if (!is_stalled && s->error.code != 0) {
     s->error.code = 0;
     holt_log(HOLT_LOG_INFO, "%s: the store in '%s' is writable again", all->node_name, all->directory);

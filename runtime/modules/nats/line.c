@@ -228,7 +228,7 @@ static int l_open(lua_State *L) {
   for (int i = 0; i < HOLT_NATS_TEXTS; i++) {
     settings.texts[i] = lua_getfield(L, 2, names[i]) == LUA_TSTRING ? lua_tostring(L, -1) : NULL;
     luaL_argcheck(L, settings.texts[i] != NULL || i > HOLT_NATS_INBOX, 2,
-                  "url, address, port and inbox are needed");
+                  "url, address, port and inbox are required");
   }
   lua_getfield(L, 2, "is_tls");
   lua_getfield(L, 2, "timeout_ms");

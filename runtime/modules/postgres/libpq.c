@@ -222,7 +222,7 @@ static int l_connect(lua_State *L) {
   lua_settop(L, 2);
   struct words keywords = push_words(L, 1);
   struct words values = push_words(L, 2);
-  luaL_argcheck(L, keywords.count == values.count, 2, "each keyword must have one value");
+  luaL_argcheck(L, keywords.count == values.count, 2, "internal error: each keyword must have one value");
   struct connection *c = lua_newuserdatauv(L, sizeof *c, 0);
   *c = (struct connection){0};
   luaL_setmetatable(L, CONNECTION);
@@ -354,7 +354,7 @@ static int l_describe(lua_State *L) {
   if (!lua_isnil(L, 4)) {
     names = push_words(L, 4);
     texts = push_words(L, 5);
-    luaL_argcheck(L, names.count == texts.count, 5, "each name must have one value");
+    luaL_argcheck(L, names.count == texts.count, 5, "internal error: each name must have one value");
   }
   c->stage = NO_TRAILER;
   bool is_sent = PQenterPipelineMode(c->conn) && PQsendPrepare(c->conn, name, sql, 0, NULL);
