@@ -33,12 +33,25 @@ describe("the options of a queue", function()
     assert.is_true(queue:destroy()) -- it had nothing but options
   end)
 
-  it("of a new handle come before its export and its import", function()
+  it("of a new handle warn that they may replace those of an import, unless it is ready", function()
     virtual(1, function(s, a)
-      assert.same({ concurrency = 9 }, s:eval(a, "node:queue('exported', { concurrency = 9 }):export().settings"))
-      s:eval(a, "assert(node:queue('q', { concurrency = 9 }):import { kind = 'queue', items = {}, settings = { concurrency = 1 } })")
-      assert.same({ concurrency = 1 }, s:eval(a, "node:queue('q'):options()"))
+      s:eval(a, "export = { kind = 'queue', items = {}, settings = { concurrency = 1 } }")
+      s:eval(a, "queue = node:queue('q', { concurrency = 9 }) assert(queue:ready() and queue:import(export))")
+      assert.same({ concurrency = 1 }, s:eval(a, "queue:options()"))
+      assert.not_matches("may replace the imported", s:output(a))
+      s:eval(a, "assert(node:queue('new', { concurrency = 9 }):import(export))")
+      assert.matches("'new': the options of this new handle may replace the imported", s:output(a))
     end)
+  end)
+
+  it("of a new handle let no call with a timeout of 0 raise an error", function()
+    local program = test.holt { "run", test.write("hasty.lua", [[
+      local node = require("holt").node { cluster = { members = 1 } }
+      assert(node:ready(600))
+      node:queue("q", { attempts = 3 }):put(1, { timeout = 0 })
+      os.exit(0)
+    ]]) }
+    assert.equal(0, program:wait(), program:output())
   end)
 
   it("are missed with one warning by a handle that takes jobs after a destroy", function()

@@ -429,6 +429,10 @@ function M.check(queue, given)
     error("queue:import: " .. wrong, 3)
   end
   contents.warn_of_unknown(queue, given, KNOWN)
+  if given.settings and queue.settings.is_storing then
+    local text = "%s: queue '%s': the options of this new handle may replace the imported ones; call queue:ready() before the import"
+    core.log("warn", text:format(queue.node.name, queue.name))
+  end
 end
 
 -- The jobs to put back. A script may have edited `items`: then that list says which ready jobs there are, and in which order.

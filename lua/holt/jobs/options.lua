@@ -292,6 +292,8 @@ local function store_own(queue)
   return ok, err
 end
 
+local has_abandoned = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, true> Each node warns once.
+
 ---The handle, its node or the process ends. Warn if the options of the handle are still on their way.
 ---@param queue holt.Queue
 function M.abandon(queue)
@@ -300,7 +302,9 @@ function M.abandon(queue)
     return
   end
   settings.is_storing = false
-  if not owners.of(queue.name) and next(differences(queue, { settings = settings.stored })) then
+  local may_differ = next(differences(queue, { settings = settings.stored })) ~= nil
+  if may_differ and not owners.of(queue.name) and not has_abandoned[queue.node] then
+    has_abandoned[queue.node] = true
     local text = "%s: queue '%s': its options may not have been stored; call queue:ready() before closing or exiting"
     core.log("warn", text:format(queue.node.name, queue.name))
   end
@@ -371,7 +375,7 @@ end
 function M.await(queue, timeout)
   local deadline = core.now() + (timeout or core.cap_timeout(queue.timeout))
   if queue.is_beginning and not queue.closed then
-    queue.begun:wait(deadline - core.now())
+    queue.begun:wait(math.max(0, deadline - core.now()))
   end
   return math.max(0, deadline - core.now())
 end

@@ -141,7 +141,6 @@ function Queue:pairs(opts)
   return loop.over(next_item, view)
 end
 
-Queue.internal.await_begun = queue_options.await
 Queue.internal.export_into = contents.export_jobs
 Queue.internal.check_import = contents.check
 Queue.internal.import_list = contents.import_jobs

@@ -12,7 +12,6 @@ local kinds = require("holt.objects.object.kinds")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 local registry = require("holt.objects.registry")
-local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -195,26 +194,8 @@ local function export(self)
   end))
 end
 
----Wait for what a new handle stores in the background, if its class has `await_begun`.
----@param self holt.Object
----@param opts table Checked options of the call.
----@return table opts With the time that is left.
-local function after_beginning(self, opts)
-  if not (self.is_beginning and self.internal.await_begun and core.can_wait()) then
-    return opts
-  end
-  return tables.merged(opts, { timeout = self.internal.await_begun(self, opts.timeout) })
-end
-
 ---The content as a table of plain values, of one moment.
 function Object:export(opts)
-  if self.is_beginning then
-    opts = options.tolerate(self.kind .. ":export", opts, arguments.READ_RULES)
-    local rest = after_beginning(self, opts)
-    if opts.timeout then -- Without one, the read has its usual time, and still works without a quorum.
-      opts = rest
-    end
-  end
   return arguments.read_tolerantly(self, "export", opts, self.node.backend.with_contents, self, export)
 end
 
@@ -222,7 +203,7 @@ end
 ---queue held. Listeners hear of it with `{ events = true }` only.
 function Object:import(given, opts)
   self.internal.check_import(self, given)
-  opts = after_beginning(self, options.check(self.kind .. ":import", opts, IMPORT_RULES))
+  opts = options.check(self.kind .. ":import", opts, IMPORT_RULES)
   local ok, err
   for version = self.internal.import_version or 6, 2, -1 do
     local list = self.internal.import_list(self, given, version)
