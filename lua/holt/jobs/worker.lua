@@ -415,12 +415,13 @@ function hooks.prepare(self, _, job)
   local queue, request = self.queue, self.request
   self.visibility, self.visibility_ms = job.visibility, jobs.ms(job.visibility)
   if self.policy ~= queue.policy then
-    self.policy, self.timeout = queue.policy, self.own_timeout or queue.policy.timeout or false
-    self.is_plain = not self.timeout and not self.workflow -- Steps have their own timeouts.
-    self.limit_changed:open()
     if not self.workflow then -- Its request changes, and its runs acknowledge their jobs themselves.
       self.terms, self.next_visibility = command.terms_of(queue, request)
     end
+    self.timeout = self.own_timeout or queue.policy.timeout or false
+    self.is_plain = not self.timeout and not self.workflow -- Steps have their own timeouts.
+    self.limit_changed:open()
+    self.policy = queue.policy -- This comes last, so that the next job repeats the rest after an error.
   end
   if not queue.lease_watch then
     lease_watch.start(job)
