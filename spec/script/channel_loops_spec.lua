@@ -270,6 +270,10 @@ describe("a loop over a channel in a stop", function()
     assert_quiet(ALL, play("middle:send('token') holt.go(function() middle:send(middle:receive()) end) holt.go(consume)", stop, SAFE))
   end)
 
+  it("needs no warning for a pool that one task fills and uses", function()
+    assert_quiet(ALL, play("holt.go(function() middle:send('token') middle:send(middle:receive()) end) holt.go(consume)", stop, SAFE))
+  end)
+
   it("needs no warning for a slot that a task holds in another channel", function()
     assert_quiet(ALL, play("holt.go(function() middle:send(true) holt.sleep(600) end) holt.go(consume)", stop, SAFE))
   end)

@@ -309,7 +309,8 @@ end
 ---@param now number
 local function warn_of_missed(self, last, now)
   local first = cron.next(self.due, last, self.offset_of)
-  if now - first > LATE and first ~= self.first_skipped then
+  local is_overrun = self.ran and first <= self.ran.to -- That has its own warning.
+  if now - first > LATE and first ~= self.first_skipped and not is_overrun then
     self.first_skipped = first
     local text = "%s: schedule '%s' skips the runs that it has missed, of which the first was due at %s; missed = 'all' would run each"
     core.log("warn", text:format(self.node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", first)))

@@ -33,7 +33,8 @@ local WEAK_KEYS = { __mode = "k" }
 ---@field has_receiver? boolean A task has begun to receive.
 ---@field has_loop? boolean A loop over `values` has begun.
 ---@field has_consumer? boolean The first receiver was a background task or the top level. A handler is more likely to borrow a token.
----@field may_be_pool? boolean The top level has sent the first value.
+---@field may_be_pool? boolean The top level has sent the first value, or the first receiver has.
+---@field feeder? any The task that has set `is_fed`.
 ---@field is_retired? boolean A reload has closed it.
 ---@field place string Where the script has made it.
 local Channel = { __name = "holt.channel" }
@@ -102,6 +103,7 @@ function Channel:send(value, opts)
   if not self.is_fed and value ~= true then
     self.is_fed = (scope.context() or {}).role ~= "top"
     self.may_be_pool = self.may_be_pool or not self.is_fed
+    self.feeder = core.current()
   end
   self.last = self.last + 1
   self.buffer[self.last] = value
@@ -130,6 +132,7 @@ local function receive(self, what, timeout, loop)
   if not self.has_receiver then
     local context = scope.context()
     self.has_receiver, self.has_consumer = true, context ~= nil and context.role ~= "work"
+    self.may_be_pool = self.may_be_pool or self.feeder == core.current()
   end
   local has_value = not is_finished(self) and acquire(self.stock, timeout)
   if is_finished(self) then
