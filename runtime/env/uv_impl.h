@@ -77,6 +77,7 @@ struct holt_uv_stream {
   uv_timer_t linger;    /* bounds a close that still sends */
   uint64_t closed_ms;   /* when the close began */
   uint64_t progress_ms; /* when the close began, or `unsent` last changed */
+  uint64_t talking_ms;  /* Until then, the peer of a closed stream counts as still sending. */
   size_t unsent;
   struct holt_uv_stream **child_input; /* the field of the running child that reads this stream, or NULL */
   unsigned handles_open;

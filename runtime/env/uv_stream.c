@@ -106,12 +106,14 @@ static bool owes_bytes(const struct holt_uv_stream *s) {
   return s->stream.is_patient && s->pending != NULL;
 }
 
-/* Whether a close has had its time. Progress on a socket that owes bytes starts that time again. */
+/* Whether a close has had its time. Progress on a socket that owes bytes starts that time again. So it
+ * does while the peer sends: the system would answer that with a reset, and drop what it has. */
 static bool is_overdue(struct holt_uv_stream *s) {
   uv_os_fd_t fd;
   int queued = 0;
   if (uv_now(&s->uv->loop) - s->closed_ms >= CLOSE_MS) return true;
-  if (owes_bytes(s) && uv_fileno(&s->h.handle, &fd) == 0 && ioctl(fd, SIOCOUTQ, &queued) == 0) {
+  bool is_needed = owes_bytes(s) || (s->stream.is_patient && uv_now(&s->uv->loop) < s->talking_ms);
+  if (is_needed && uv_fileno(&s->h.handle, &fd) == 0 && ioctl(fd, SIOCOUTQ, &queued) == 0) {
     size_t unsent = (size_t)queued + uv_stream_get_write_queue_size(&s->h.stream);
     if (unsent != s->unsent) s->progress_ms = uv_now(&s->uv->loop);
     s->unsent = unsent;
@@ -227,6 +229,7 @@ static void on_read(uv_stream_t *handle, ssize_t count, const uv_buf_t *buf) {
   if (count == sizeof s->uv->read_buffer) s->full_turn = s->uv->turns;
   if (count >= HOLT_UV_READ_BYTES / 8) s->uv->loaded_ms = s->uv->env.now_ms;
   if (count > 0) {
+    if (s->is_closing) s->talking_ms = uv_now(&s->uv->loop) + LINGER_MS;
     if (s->stream.on_data != NULL)
       s->stream.on_data(s->stream.arg, (const uint8_t *)buf->base, (size_t)count);
   } else if (count < 0) {

@@ -415,22 +415,41 @@ describe("a socket that is closed with unsent bytes #slow", function()
     assert.equal("connection_reset", select(2, read_rest(stalled, 0)))
   end)
 
-  it("leaves a slow reader to the system once that has them all, so the script can end #tool", function()
-    local writer = test.write("writer.lua", [[
-      local connection = assert(require("holt").net.connect((...)))
-      assert(connection:write(("x"):rep(1500000)))
-      connection:close()]])
-    -- Python can fix the size of its receive buffer, which would otherwise grow and take everything.
-    local reader = test.write("reader.py", [[
+  local WRITER = [[
+    local connection = assert(require("holt").net.connect((...)))
+    assert(connection:write(("x"):rep(1500000)))
+    connection:close()]]
+  -- Python can fix the size of its receive buffer, which would otherwise grow and take everything.
+  local READER = [[
 import socket, subprocess, sys, time
 listener = socket.create_server(("127.0.0.1", 0))
 listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
 writer = subprocess.Popen(sys.argv[1:] + ["127.0.0.1:%d" % listener.getsockname()[1] ])
-stream, count = listener.accept()[0].makefile("rb"), 0
+connection = listener.accept()[0]
+stream, count = connection.makefile("rb"), 0
+]]
+
+  it("leaves a slow reader to the system once that has them all, so the script can end #tool", function()
+    local writer = test.write("writer.lua", WRITER)
+    local reader = test.write("reader.py", READER .. [[
 while writer.poll() is None and count < 1000000:
     count += len(stream.read(5000))
     time.sleep(0.1)
 print(writer.poll(), count + len(stream.read()))
+]])
+    local result = assert(holt.process.run({ "python3", reader, PROGRAM, "run", writer, "--" }, SLOW_CHILD))
+    assert.equal("0 1500000\n", result.stdout, result.stderr)
+  end)
+
+  it("stays for a slow reader that answers, which the system alone would reset #tool", function()
+    local writer = test.write("writer.lua", WRITER)
+    local reader = test.write("reader.py", READER .. [[
+while piece := stream.read(15000):
+    count += len(piece)
+    if count < 1200000:
+        connection.send(b"k")
+        time.sleep(0.1)
+print(writer.wait(), count)
 ]])
     local result = assert(holt.process.run({ "python3", reader, PROGRAM, "run", writer, "--" }, SLOW_CHILD))
     assert.equal("0 1500000\n", result.stdout, result.stderr)
