@@ -59,9 +59,9 @@ describe("a simulated schedule", function()
 
   test.sim("does not take a long run for an outage", ALONE, function(s)
     s:ready()
-    s:eval(1, "runs = 0 node:schedule('* * * * *', function() runs = runs + 1 require('holt').sleep(150) end, { id = 'slow' })")
+    s:eval(1, "plan('* * * * *', { id = 'slow' }, 150)")
     s:run(400)
-    assert.equal(3, s:eval(1, "runs"))
+    assert.equal(3, s:eval(1, "#dues"))
     assert.not_matches("skips the runs", s:output(1))
   end)
 

@@ -63,7 +63,7 @@ texts.release = {
     .. "the signals that the relay has not yet delivered.",
   examples = {
     { "holt outbox release --node n1", "lift the hold after a restart of all members, if the database is down and nothing was restored" },
-    { "holt outbox release billing --forget --node n1", "lift the hold for an outbox that you no longer use" },
+    { "holt outbox release billing --forget --node n1", "stop workflows from waiting for an outbox that you no longer use" },
   },
   flags = { { "forget", help = "until the outbox is used again, do not hold its workflows or alert that it has no relay" } },
   show = verbs.silent,

@@ -90,7 +90,7 @@ end
 function verb.stubs(schema)
   local described = schema:describe()
   local names = class_names(described)
-  local out = { "---@meta", ("-- Generated from %s by `holt types`; regenerate it instead of editing it."):format(described.root) }
+  local out = { "---@meta", ("-- From %s by `holt types`; make it again instead of editing it."):format(described.root) }
   for _, item in ipairs(described.enums) do
     local values = {}
     for _, value in ipairs(item.values) do

@@ -163,11 +163,11 @@ void holt__links_overflowed(struct holt_links *links, const char *label) {
   limited->count++;
   limited->untold++;
   if (limited->told_ms != 0 && now < limited->told_ms + TELL_EVERY_MS) return;
-  holt_log(
-      HOLT_LOG_WARN,
-      "%s: peer '%s' is away and its buffer is full: the oldest events are dropped, %llu so far since "
-      "the last such line; more may follow, and the event 'dropped' counts all (buffer_max, buffer_bytes)",
-      links->config.name, label, (unsigned long long)limited->untold);
+  holt_log(HOLT_LOG_WARN,
+           "%s: peer '%s' is away and its buffer is full: the oldest events are dropped, %llu so far since "
+           "the last such line; more may follow. The event 'dropped' reports each loss; to buffer more, "
+           "raise buffer_max or buffer_bytes",
+           links->config.name, label, (unsigned long long)limited->untold);
   limited->untold = 0;
   limited->told_ms = now | 1;
 }
