@@ -134,7 +134,7 @@ function M.tells.quorum_lost(node)
     local names = missing(node)
     local _, certificate_problem = core.node_certificate(node)
     if names and certificate_problem then
-      log(node, "warn", "this node cannot reach a majority of the cluster '%s'; not connected: %s; %s", names, certificate_problem)
+      log(node, "warn", "this node reaches no majority of the cluster '%s'; not connected: %s; %s", names, certificate_problem)
     elseif names then
       log(node, "warn", "the cluster '%s' has lost its majority and takes no writes; not connected: %s; start them, or repair the network",
         names)
