@@ -98,8 +98,16 @@ report() { # KIND PART LABEL STATUS TIMES
   [ -z "$2" ] || echo "$2 $label $clock_ms $processor_ms" >>"$work/durations"
   [ "$planned" -eq 0 ] || printf -v progress '%*d/%d ' ${#planned} "$ended" "$planned"
   printf '  %-5s %s%-52s %5d passed %4d s%s\n' "$verdict" "$progress" "$label" "$ok" $((clock_ms / 1000)) "$more"
-  [ "$bad" -eq 0 ] || grep -avE '^\[ +(RUN|OK) +\]' "$log" | awk 'NR <= 100 { print } { last = $0 } END { if (NR > 100) print "...\n" last }' |
-    sed 's/^/        /'
+  [ "$bad" -eq 0 ] || excerpt "$log" | sed 's/^/        /'
+}
+
+# The first 100 lines of a log, and the last. If they lack busted's report of a failure, its first 60 lines come too.
+excerpt() {
+  grep -avE '^\[ +(RUN|OK) +\]' "$1" | awk '
+    !report && /^(Failure|Error) -> / { report = NR; if (NR > 101) print "..." }
+    NR <= 100 || NR < report + 60 { print; shown = NR }
+    { last = $0 }
+    END { if (NR > shown) print "...\n" last }'
 }
 
 # Sorts lines "PART PATH". The tests without a known duration come first, the largest file first.
