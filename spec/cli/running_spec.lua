@@ -90,8 +90,7 @@ describe("the shell, without the name of a node,", function()
     local code, text, talk = run(status, { node = "a" })
     assert.same(0, code)
     assert.matches("pid " .. a.process:pid(), text)
-    local expected = "2 nodes called a run here: a at %s, a at %s; --control PATH asks one of them\nasking the one at %s"
-    assert.same(expected:format(a.control, twin.control, a.control), talk)
+    assert.same(("2 nodes called a run here: a at %s, a at %s; --control PATH asks one of them"):format(a.control, twin.control), talk)
   end)
 
   it("tells why a link is down", function()

@@ -343,10 +343,7 @@ local function client_by_name(name, values)
   elseif #list == 0 then
     return nil, absence(name, values), 1
   end
-  M.tell_namesakes(list)
-  if list[2] then
-    term.say("asking the one at %s", list[1].path)
-  end
+  M.tell_namesakes(list) -- the first answers
   return choose(list)
 end
 
