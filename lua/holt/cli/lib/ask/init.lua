@@ -41,7 +41,7 @@ M.REMOTE = {
     is_repeatable = true, default = {} },
   { "keys", value = "FILE", help = "with --connect: use TLS, with the keys in this PEM file (env: HOLT_KEYS)" },
   { "secret-file", value = "FILE", help = "with --connect: file with the shared secret (env: HOLT_SECRET)" },
-  { "channel", value = "NAME", help = "with --connect: the network name that the nodes set with --channel (env: HOLT_CHANNEL)" },
+  { "channel", value = "NAME", help = "with --connect: the network name that the members set with --channel (env: HOLT_CHANNEL)" },
   { "transport", value = "NAME", help = "with --connect: tcp, tls or unix (env: HOLT_TRANSPORT)", values = { "tcp", "tls", "unix" } },
   { "proxy", value = "URL", help = "with --connect wss://: HTTP proxy (env: HOLT_PROXY, https_proxy)" },
   { "https-authority", value = "FILE", help = "with --connect wss://: CA certificates to trust (env: HOLT_HTTPS_AUTHORITY)" },
