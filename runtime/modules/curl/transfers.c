@@ -275,7 +275,7 @@ static int l_give(lua_State *L) {
   const char *piece = luaL_optlstring(L, 2, NULL, &len);
   t->is_out_whole = piece == NULL;
   t->out.len = t->out_at = 0;
-  holt_write_bytes(&t->out, piece, len);
+  if (piece != NULL) holt_write_bytes(&t->out, piece, len);
   resume(t, CURLPAUSE_SEND);
   return 0;
 }

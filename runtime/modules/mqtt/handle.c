@@ -229,7 +229,7 @@ static void on_message(struct mosquitto *mosq, void *arg, const struct mosquitto
   do {
     add_news(h, news);
     for (int i = 0; i < 3; i++)
-      if (news.lens[i] > 0) holt_write_bytes(&h->news, texts[i], news.lens[i]);
+      if (texts[i] != NULL) holt_write_bytes(&h->news, texts[i], news.lens[i]);
     at = mosquitto_property_read_varint(at, MQTT_PROP_SUBSCRIPTION_IDENTIFIER, &news.number, true);
   } while (at != NULL && h->news.len < 16 * (size_t)READ_BYTES);
   free(origin);
