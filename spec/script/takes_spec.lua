@@ -130,7 +130,7 @@ for where, subject in pairs({ ["at a member"] = "n2", ["at a client"] = "c1" }) 
           s:stop(subject)
           s:run(3)
           assert.same({ 2, 3, 1 }, s:eval("n1", "return numbers(function() return rides:pop() end)"))
-          assert.not_matches("lost", s:output(subject))
+          assert.not_matches("warning", (s:output(subject):gsub("warning[^\n]*back at the tail", "")))
         end)
       end)
     end

@@ -86,7 +86,8 @@ return {
       local from = (request.after or 0) > 0 and request.after or "start"
       local reader <close> = must(open(call, request.name):read({ from = from, key = request.key }))
       local entry, err = must(next_entry(reader, request.after))
-      while entry and #answer.entries < (request.limit or 100) and bytes <= PAGE_BYTES do
+      local limit = request.limit or 100
+      while entry and #answer.entries < limit and bytes <= PAGE_BYTES do
         local told = { position = entry.position, hash = entry.hash, type = entry.name, payload = entry.payload, key = entry.key,
           node = entry.node, proven = entry.proven, time = entry.time }
         answer.entries[#answer.entries + 1], bytes = told, bytes + #must(jsonable.encode(jsonable.value(told)))
