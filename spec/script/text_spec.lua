@@ -52,6 +52,11 @@ describe("text from an editor or a shell", function()
     assert.equal("-- #!", text.decode_lua("-- #!", "a.lua"))
   end)
 
+  it("names a color code at the start of a Lua file", function()
+    local _, err = load(text.decode_lua("\27[0mprint(1)", "a.lua"), "@a.lua")
+    assert.equal("a.lua:1: unexpected symbol near '<\\27>'", err)
+  end)
+
   it("is left alone when luac has compiled it", function()
     local compiled = string.dump(function() return 7 end) .. "\26"
     assert.equal(compiled, text.decode_lua(compiled, "a.luac"))

@@ -83,6 +83,8 @@ function M.decode_lua(bytes, what)
   local text, err = M.decode(bytes, what)
   if not text then
     return nil, err
+  elseif text:find("^\27") then -- Lua would take a terminal's color code for compiled code. After a space it names the character.
+    return " " .. text
   end
   return (text:gsub("^#[^\r\n]*", "", 1))
 end
