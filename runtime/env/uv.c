@@ -159,23 +159,45 @@ static void close_any(uv_handle_t *handle, void *arg) {
   if (!uv_is_closing(handle)) uv_close(handle, NULL); /* timers and signals of our own: freed with the env */
 }
 
-/* The reader of a script's stream sees an ordinary end, so only the log tells of what was not sent. */
+/* The reader of a stream sees an ordinary end, so only the log tells of what was not sent. */
+static void warn_of_unsent(size_t bytes) {
+  if (bytes > 0)
+    holt_log(HOLT_LOG_WARN,
+             "the process is exiting, and drops %zu unsent bytes of sockets or pipes with slow readers",
+             bytes);
+}
+
+static size_t count_unsent(const struct holt_uv_stream *s) {
+  return s->is_handle_closing ? 0 : uv_stream_get_write_queue_size(&s->h.stream);
+}
+
 static void cut_streams(struct holt_uv *uv) {
   size_t unsent = 0;
   HOLT_LIST_EACH(&uv->streams, node, next) {
     struct holt_uv_stream *s = HOLT_CONTAINER(node, struct holt_uv_stream, node);
-    if (s->stream.is_patient && !s->is_handle_closing) unsent += uv_stream_get_write_queue_size(&s->h.stream);
+    if (s->stream.is_patient) unsent += count_unsent(s);
     holt__uv_stream_cut(s);
   }
-  if (unsent > 0)
-    holt_log(HOLT_LOG_WARN,
-             "the process is exiting, and drops %zu unsent bytes of sockets or pipes with slow readers",
-             unsent);
+  warn_of_unsent(unsent);
+}
+
+static struct holt_list envs = {&envs, &envs};
+
+/* Lua's os.exit frees no env, and closes no stream. */
+static __attribute__((destructor)) void warn_of_open_streams(void) {
+  size_t unsent = 0;
+  HOLT_LIST_EACH(&envs, at, next_env) {
+    HOLT_LIST_EACH(&HOLT_CONTAINER(at, struct holt_uv, node)->streams, node, next) {
+      unsent += count_unsent(HOLT_CONTAINER(node, struct holt_uv_stream, node));
+    }
+  }
+  warn_of_unsent(unsent);
 }
 
 static void uv_env_free(struct holt_env *env) {
   struct holt_uv *uv = (struct holt_uv *)env;
   uv->is_closing = true;
+  holt_list_remove(&uv->node);
   holt__uv_tick_free(uv);
   holt__uv_close_sockets(uv);
   holt__uv_close_dirs(uv);
@@ -306,6 +328,8 @@ struct holt_env *holt_env_uv_new(void) {
     return NULL;
   }
   holt__env_init(&uv->env, &uv_ops);
+  holt_list_init(&uv->node);
+  holt_list_push(&envs, &uv->node);
   holt_list_init(&uv->works);
   holt_list_init(&uv->streams);
   holt_list_init(&uv->listeners);

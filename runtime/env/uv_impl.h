@@ -44,6 +44,7 @@ struct holt_uv {
   uv_timer_t reclaim; /* zeroed until holt_env_plan_reclaim */
   holt_timer_cb reclaim_cb;
   void *reclaim_arg;
+  struct holt_list node;  /* in the list of all that are not freed */
   struct holt_list works; /* Worker jobs whose `done` is still to come. */
   struct holt_list streams, listeners, dials;
   struct holt_uv_names *names; /* NULL until the first name is looked up */

@@ -222,6 +222,10 @@ describe("a process whose WebSocket is not confirmed", function()
 
   for name, finish in pairs({
     ["stops"] = function(client) return client:stop() end,
+    ["calls os.exit"] = function(client)
+      client:eval("holt.after(0, function() os.exit(0) end) return")
+      return client:wait()
+    end,
     ["calls holt.exit"] = function(client)
       client:eval("holt.after(0, function() holt.exit(0) end) return")
       return client:wait()

@@ -45,6 +45,17 @@ after_each(function()
 end)
 
 describe("a NATS client", function()
+  it("counts the messages that an exit drops", function()
+    local source = "local holt = require 'holt' local nats = holt.nats(%q) assert(nats:publish('a', '', { confirm = true })) "
+      .. "assert(nats:publish('a', '1') and nats:publish('a', '2')) %s"
+    local url = nats.start().url
+    for _, exit in ipairs({ "os.exit(0)", "holt.exit(0)", "nats:close() os.exit(0)" }) do
+      local program = test.holt("run", test.write("exit.lua", source:format(url, exit)))
+      assert.equal(0, (program:wait()))
+      assert.equal(not exit:find("close") and "2" or nil, program:output("stderr"):match("(%d+) published messages may be lost"))
+    end
+  end)
+
   it("publishes bytes and headers in order, and receives them", function()
     local server = nats.start()
     local witness, client, got = server:witness():subscribe("out.>"), connect(server.url), {}

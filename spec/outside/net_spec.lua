@@ -138,6 +138,22 @@ describe("a connection", function()
     assert.matches("drops %d+ unsent bytes", log_after(64 << 20))
   end)
 
+  for _, exit in ipairs({ "os.exit(0)", "os.exit(0, true)" }) do
+    it("warns once of the unsent bytes of an open connection at " .. exit, function()
+      local listener = assert(core.listen("127.0.0.1:0"))
+      finally(function() listener:close() end)
+      local source = "local stream = assert(require('holt.core').connect(%q)) assert(stream:write(('x'):rep(%d))) " .. exit
+      local function count_warnings(program)
+        assert.equal(0, (program:wait()))
+        return select(2, program:output("stderr"):gsub("drops %d+ unsent bytes", ""))
+      end
+      for size, count in pairs({ [10] = 0, [32 << 20] = 1 }) do
+        assert.equal(count, count_warnings(test.holt("run", test.write("unsent.lua", source:format(listener:address(), size)))))
+        assert.equal(count, count_warnings(test.lua(source:format(listener:address(), size))))
+      end
+    end)
+  end
+
   it("delivers what was written before close, also if the other side goes on talking", function()
     local a, b = pair()
     local size, count = 8 << 20, 0

@@ -212,3 +212,57 @@ describe("the events of a client's notify", function()
     expect_all(run, "send() error('it fails')", 1)
   end)
 end)
+
+describe("an exit that does not wait", function()
+  local function run(source)
+    return test.holt("run", test.write("cron.lua", source), "--control", "none")
+  end
+
+  local function log_of(start, ending)
+    local address = "127.0.0.1:" .. test.free_port()
+    local peer <close> = holt.node({ name = "peer", listen = address })
+    peer:on("sport", function() end)
+    peer:serve("ping", function() return true end)
+    local program = start(([[
+      local holt = require "holt"
+      local node = holt.node { connect = %q }
+      assert(node:call("ping", { timeout = 30 }))
+      %s
+    ]]):format(address, ending))
+    program:wait()
+    return program:output("stderr")
+  end
+
+  for name, case in pairs({
+    ["os.exit"] = { run, "os.exit(0)" },
+    ["os.exit that closes the state"] = { run, "os.exit(0, true)" },
+    ["an error at the top level"] = { run, "error('planted')" },
+    ["os.exit in plain Lua"] = { test.lua, "os.exit(0)" },
+    ["the end of plain Lua"] = { test.lua, "" },
+  }) do
+    it("warns once of emitted events at " .. name, function()
+      local log = log_of(case[1], "assert(node:emit('sport')) " .. case[2])
+      assert.equal(1, select(2, log:gsub("events of node:emit may be lost", "")), log)
+    end)
+  end
+
+  it("is quiet if no event is in flight", function()
+    assert.equal("", log_of(run, "os.exit(0)"))
+    assert.equal("", log_of(run, "assert(node:emit('sport') and node:flush()) os.exit(0)"))
+    assert.equal("", log_of(test.lua, "assert(node:emit('sport') and node:close())"))
+    assert.equal("", log_of(run, "assert(node:emit('sport')) holt.exit(0)"))
+  end)
+
+  it("keeps its warnings for later if os.exit refuses the code", function()
+    assert.matches("may be lost", log_of(run, "assert(not pcall(os.exit, {})) assert(node:emit('sport')) os.exit(0)"))
+  end)
+
+  it("counts the lines that were left out of the log", function()
+    local program = run([[
+      local limit = require("holt.script.log_limit").new(require("holt").node {}, "shop", "failures")
+      for _ = 1, 3 do limit:admits("same") end
+      os.exit(0)]])
+    assert.equal(0, (program:wait()))
+    assert.matches("2 more failures were left out", program:output("stderr"))
+  end)
+end)

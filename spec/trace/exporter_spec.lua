@@ -280,6 +280,13 @@ describe("a script that ends", function()
     end
   end)
 
+  it("counts the spans that os.exit drops", function()
+    local env = away().env
+    local program = test.holt({ "run", test.write("exit.lua", SPAN:format("a") .. "os.exit(3)"), env = env })
+    assert.equal(3, (program:wait()))
+    assert.matches("drops 1 span;", program:output("stderr"), 1, true)
+  end)
+
   it("is not kept alive by a request that hangs, nor by retries", function()
     local collector = collectors.start({ then_answer = { fault = "hang" } })
     local script = SPAN:format("a") .. "holt.stdin:read()"

@@ -1,11 +1,14 @@
 --- The counters of clients of outside services, and their lines on /metrics.
 -- Clients of one kind and name share a row, so counters last through a reload.
 -- @module holt.connector.stats
+local at_exit = require("holt.util.at_exit")
+local core = require("holt.core")
 local metric = require("holt.metric")
 
 local M = {}
 
 local ROWS_MAX = 1000 -- further names share the row "other"
+local BUFFERED = { mqtt = "MQTT", nats = "NATS" } -- Their `publish` may return before the message is sent.
 
 ---A client adds to these, and takes back what it has added to a gauge when it closes.
 ---@class holt.ConnectorStats
@@ -34,6 +37,17 @@ local rows = {} ---@type table<string, holt.ConnectorStats> By labels.
 local order = {} ---@type string[]
 local updates = {} ---@type fun()[]
 
+---@param row holt.ConnectorStats
+---@param client string
+local function guard(row, client)
+  at_exit.set(row, function()
+    if row.waiting > 0 then
+      local text = "%s: the process is exiting, and %d published messages may be lost; close the client first"
+      core.log("warn", text:format(client, row.waiting))
+    end
+  end)
+end
+
 ---@param kind string "postgres"
 ---@param name string The option `name`, or the server's address. Never a password.
 ---@return holt.ConnectorStats
@@ -45,6 +59,9 @@ function M.of(kind, name)
     end
     rows[labels] = { connections = 0, waiting = 0, connects = 0, failures = 0, sent = 0, received = 0, errors = 0, dropped = 0 }
     order[#order + 1] = labels
+    if BUFFERED[kind] then
+      guard(rows[labels], ("%s client '%s'"):format(BUFFERED[kind], name))
+    end
   end
   return rows[labels]
 end

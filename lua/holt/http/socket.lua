@@ -8,6 +8,7 @@
 -- @module holt.http.socket
 local Connection = require("holt.http.connection")
 local arguments = require("holt.util.arguments")
+local at_exit = require("holt.util.at_exit")
 local closing = require("holt.util.closing")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -75,21 +76,20 @@ local function may_be_behind(self)
 end
 
 ---@type table<holt.OpenWebSocket, true> The sockets that have sent a message, until their connections end.
-local senders = setmetatable({}, {
-  __mode = "k",
-  __gc = function(left) -- The process ends.
-    local count = 0
-    for socket in pairs(left) do
-      if may_be_behind(socket) then
-        count = count + 1
-      end
+local senders = setmetatable({}, { __mode = "k" })
+
+at_exit.set(senders, function()
+  local count = 0
+  for socket in pairs(senders) do
+    if may_be_behind(socket) then
+      count = count + 1
     end
-    if count > 0 then
-      core.log("warn", ("the process is exiting, but the close of %d WebSockets is not confirmed; their last messages may be lost")
-        :format(count))
-    end
-  end,
-})
+  end
+  if count > 0 then
+    core.log("warn", ("the process is exiting, but the close of %d WebSockets is not confirmed; their last messages may be lost")
+      :format(count))
+  end
+end)
 
 local function idle_timeout(self)
   return self.connection.server.settings.idle_timeout

@@ -2,7 +2,9 @@
 --
 -- No code of the script runs during that wait (runtime/script/linger.c). So no listener can hear of a loss, and a warning counts it.
 -- Another node of this process can pass events on, but cannot handle them. So the wait for such a node is short.
+-- At `os.exit` and at the end of a program of plain Lua, a warning tells of the events that nothing has waited for.
 -- @module holt.node.exit
+local at_exit = require("holt.util.at_exit")
 local core = require("holt.core")
 local nodes = require("holt.script.nodes")
 
@@ -127,6 +129,40 @@ end
 ---It waits only for the events of `emitter:notify`, which a client may not have begun to send.
 function M.await_notifications()
   core.linger(function() await_events(false) end)
+end
+
+---@param node holt.Node
+local function warn_of_abandoned(node)
+  if not core.exit_code() then -- Otherwise `await_events` has counted these.
+    local count = count_notifications(node)
+    if count > 0 then
+      local text = "%s: the program ends, and %d events of emitter:notify have not been acknowledged; end it with node:close()"
+      core.log("warn", text:format(node.name, count))
+    end
+    if node.returns then
+      node.returns:report_rest()
+    end
+  end
+  tell_handles(node)
+  local stats = core.node_stats(node)
+  local is_flushed = not stats or stats.emitted <= (node.flushed_emits or 0) -- Acknowledgements may lag behind a flush.
+  if not is_flushed and core.node_has_events(node) then
+    local text = "%s: the program ends, and events of node:emit may be lost, as they have not been acknowledged; end it with node:close()"
+    core.log("warn", text:format(node.name))
+  end
+end
+
+local function warn_of_open_nodes()
+  for _, node in ipairs(nodes.all()) do
+    warn_of_abandoned(node)
+  end
+end
+
+---Call this for each new node, so that the warnings come before Lua finalizes it. The end of a simulated node is no exit.
+function M.guard_nodes()
+  if not core.is_simulated then
+    at_exit.set(M, warn_of_open_nodes)
+  end
 end
 
 local clients = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, true>

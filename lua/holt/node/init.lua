@@ -13,6 +13,7 @@ local emitter = require("holt.script.emitter")
 local equal_by = require("holt.util.equal_by")
 local errors = require("holt.errors")
 local events = require("holt.node.events")
+local exit = require("holt.node.exit")
 local fields = require("holt.node.fields")
 local habits = require("holt.util.habits")
 local handlers = require("holt.script.handlers")
@@ -321,6 +322,7 @@ function M.new(given)
     core.node_use_codec(node, rule[2], rule[1])
   end
   nodes.open[node] = true
+  exit.guard_nodes()
   safe_defaults.node_opened(node, settings.defaults, origins.defaults)
   otlp.node_name = otlp.node_name or node.name
   handlers.attach(node)

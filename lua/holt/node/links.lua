@@ -204,6 +204,23 @@ local function await_change(node, deadline)
   node[peers.CHANGED]:wait(deadline)
 end
 
+---@class holt.Node
+---@field flushed_emits? integer So many of its events had been emitted before a flush that has succeeded.
+
+---@param node holt.Node
+---@param deadline number
+---@return true|nil ok
+---@return holt.Error? err
+local function flush_emitted(node, deadline)
+  local stats = core.node_stats(node)
+  local ok, err = core.node_flush(node, seconds_until(deadline))
+  if not ok then
+    return nil, err
+  end
+  node.flushed_emits = math.max(node.flushed_emits or 0, assert(stats).emitted)
+  return true
+end
+
 ---Wait until this node and all that it is connected with know each other's subscriptions.
 function Node:flush(timeout)
   timeout = arguments.timeout("node:flush", timeout)
@@ -219,10 +236,10 @@ function Node:flush(timeout)
   end
   local room = self.emitter_outboxes and require("holt.objects.emitter.room")
   if not (room and room.held_back(self)[1]) then
-    return core.node_flush(self, seconds_until(deadline))
+    return flush_emitted(self, deadline)
   end
   -- The first round trip decides the result, so it has all the time. The second follows the events that a probe has held back.
-  local ok, err = core.node_flush(self, seconds_until(deadline))
+  local ok, err = flush_emitted(self, deadline)
   room.await_probes(self, seconds_until(deadline) / 10)
   if not ok then
     return nil, err

@@ -6,6 +6,7 @@
 -- - The collector finds a batch too large: the task sends its halves, within the same timeout.
 -- - No wait of the task keeps the process alive. A process that ends calls `flush`, which gives up at the first failure.
 -- @module holt.otlp.exporter
+local at_exit = require("holt.util.at_exit")
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local records = require("holt.otlp.record")
@@ -293,7 +294,16 @@ function Exporter:flush()
   end
 end
 
+---@param self holt.Exporter
+local function warn_at_exit(self)
+  if self.settled < self.added and self.reported_to < self.added then
+    local text = "tracing: the process is exiting, and drops %s; end it with holt.exit or node:close()"
+    core.log("warn", text:format(spans(self.added - self.settled)))
+  end
+end
+
 function Exporter:stop()
+  at_exit.set(self, nil)
   self.remove_sink()
   self.task:cancel()
 end
@@ -321,6 +331,7 @@ function M.start(settings, node_name)
     losses_warned = { queue_full = 0, too_large = 0 }, warned_at = {},
   }, Exporter)
   self.task = core.go(run, self)
+  at_exit.set(self, warn_at_exit)
   self.remove_sink = trace.add_sink(function(span)
     add(self, span)
   end)

@@ -3,6 +3,7 @@
 -- - Within a minute each subject gets one line, and at most ten subjects do.
 -- - One more line counts the others: after that minute, when the node closes, or when the process ends.
 -- @module holt.script.log_limit
+local at_exit = require("holt.util.at_exit")
 local core = require("holt.core")
 local scope = require("holt.script.scope")
 
@@ -19,7 +20,6 @@ local SUBJECTS_MAX = 10
 ---@field count integer Of subjects.
 ---@field left_out integer
 ---@field over holt.Gate
-local Period = {}
 
 ---@param period holt.LogPeriod
 local function finish(period)
@@ -28,9 +28,8 @@ local function finish(period)
   end
   period.left_out, period.ends = 0, 0
   period.over:open()
+  at_exit.set(period, nil)
 end
-
-Period.__gc = finish
 
 local PERIOD_KIND = scope.kind({ name = "worker", close = finish })
 
@@ -63,8 +62,7 @@ end
 function Limit:admits(subject)
   local now, period = core.now(), self.period
   if not period or now >= period.ends then
-    period = setmetatable({ label = self.label, what = self.what, ends = now + PERIOD, subjects = {}, count = 0, left_out = 0,
-      over = core.gate() }, Period)
+    period = { label = self.label, what = self.what, ends = now + PERIOD, subjects = {}, count = 0, left_out = 0, over = core.gate() }
     self.period = period
   end
   if not period.subjects[subject] and period.count < SUBJECTS_MAX then
@@ -74,6 +72,7 @@ function Limit:admits(subject)
   period.left_out = period.left_out + 1
   if period.left_out == 1 then
     scope.add_to(scope.process, PERIOD_KIND, period, self.node)
+    at_exit.set(period, finish)
     core.go_quiet(finish_later, period)
   end
   return false

@@ -193,6 +193,11 @@ function core.node_hold(node, is_held) end
 ---@return boolean
 function core.node_hurry_events(node, ...) end
 
+---Whether a peer, connected or not, has yet to acknowledge an event.
+---@param node table
+---@return boolean
+function core.node_has_events(node) end
+
 ---Drop the events that peers have not acknowledged.
 ---@param node table
 ---@return integer count

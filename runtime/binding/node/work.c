@@ -6,6 +6,7 @@
 #include "binding/node/node_impl.h"
 #include "binding/script/language.h"
 #include "dispatch/inbox.h"
+#include "link/outage.h"
 
 static bool is_meant(const struct holt_handling *work, lua_Integer run, bool are_requests) {
   return work->run == run && work->is_request == are_requests;
@@ -97,6 +98,18 @@ static int l_hurry_events(lua_State *L) {
   return 1;
 }
 
+/* has_events(node) -> whether a peer, connected or not, has yet to acknowledge an event */
+static int l_has_events(lua_State *L) {
+  struct holt_node *node = holt__check_node(L, 1)->node;
+  if (node == NULL) return 0;
+  struct holt_links *links = holt_node_links(node);
+  bool has_events = holt_links_await(links, UINT64_MAX);
+  for (struct holt_link *link = holt_links_first(links); link != NULL; link = holt_links_next(links, link))
+    if (holt_link_is_up(link) && holt_link_has_events(link)) has_events = true;
+  lua_pushboolean(L, has_events);
+  return 1;
+}
+
 /* give_up_events(node) -> count, names: see holt_links_give_up */
 static int l_give_up_events(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
@@ -139,6 +152,7 @@ void holt__binding_work(lua_State *L) {
                                        {"node_hold", l_hold},
                                        {"node_withdraw", l_withdraw},
                                        {"node_hurry_events", l_hurry_events},
+                                       {"node_has_events", l_has_events},
                                        {"node_give_up_events", l_give_up_events},
                                        {"is_handler", l_is_handler},
                                        {"event", l_event},

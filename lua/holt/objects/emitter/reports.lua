@@ -2,8 +2,7 @@
 --
 -- - That wait comes after the hooks of `holt.on_stop`, which may notify too, and ends with `drain_timeout`.
 -- - It also ends when no event has been answered for a second, so that an absent subscriber does not hold up a stop.
--- - holt.node.exit has the wait of `holt.exit`.
--- - Nothing can wait once a program of plain Lua has passed its last line, so a finalizer warns.
+-- - holt.node.exit has the wait of `holt.exit`, and the warning of an exit that does not wait.
 -- @module holt.objects.emitter.reports
 local core = require("holt.core")
 local drain = require("holt.script.drain")
@@ -19,7 +18,6 @@ local WARNING_PERIOD = 1 -- seconds for which dropped events are gathered for on
 ---@field count integer Events in flight, counted for each subscriber.
 ---@field dropped? integer Events that the node's emitters have dropped so far.
 ---@field progress? holt.WaitQueue While the node closes, it is woken at each answer.
----@field finalizer? table It is younger than the node, so Lua finalizes it while the node is still open.
 
 ---@class holt.Node
 ---@field pending_events? holt.PendingEvents
@@ -56,18 +54,6 @@ end
 
 local PENDING = scope.kind({ name = "subscriber", close = flush })
 
-local FINALIZER = {}
-
----@param self { group: holt.PendingEvents }
-function FINALIZER.__gc(self)
-  local node, count = assert(self.group.node), self.group.count
-  local is_abandoned = node:is_open() and not core.exit_code()
-  if is_abandoned and count > 0 then
-    local text = "%s: the program ends, and %d events of emitter:notify have not been acknowledged; end it with node:close()"
-    core.log("warn", text:format(node.name, count))
-  end
-end
-
 ---Count more events for which the end of the node waits.
 ---@param node holt.Node
 ---@param count integer
@@ -75,9 +61,6 @@ end
 function M.begin(node, count)
   -- The node keeps its group: a client's events go on into their outboxes while its close waits for that group.
   local group = node.pending_events or scope.group(scope.process, PENDING, node) --[[@as holt.PendingEvents]]
-  if not group.finalizer and not core.is_simulated then
-    group.finalizer = setmetatable({ group = group }, FINALIZER)
-  end
   node.pending_events = group
   group.count = (group.count or 0) + count
   return group

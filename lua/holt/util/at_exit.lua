@@ -1,0 +1,43 @@
+--- Warnings of what an exit drops. They are given at `os.exit`, and when the Lua state closes, whichever comes first.
+--
+-- Lua runs the youngest finalizer first. So a function still finds the objects intact that were made before it was set.
+-- @module holt.util.at_exit
+local M = {}
+
+local guards = {} ---@type table<any, { key: any, f?: fun(key: any) }>
+
+local Guard = {}
+
+function Guard:__gc()
+  local f = self.f
+  self.f = nil
+  if f then
+    f(self.key)
+  end
+end
+
+---Call `f(key)` once when the process ends, in place of an earlier function of this key.
+---@param key any
+---@param f? fun(key: any) It must not wait.
+function M.set(key, f)
+  if guards[key] then
+    guards[key].f = nil
+  end
+  guards[key] = f and setmetatable({ key = key, f = f }, Guard)
+end
+
+local lua_exit = os.exit
+
+---@param code? boolean|integer
+---@param ... any
+function os.exit(code, ...) -- luacheck: ignore 122
+  local is_valid = code == nil or type(code) == "boolean" or math.tointeger(code)
+  if is_valid then
+    for _, guard in pairs(guards) do
+      pcall(Guard.__gc, guard)
+    end
+  end
+  return lua_exit(code, ...)
+end
+
+return M
