@@ -268,6 +268,18 @@ describe("a process whose WebSocket is not confirmed", function()
     assert_warning(client)
   end)
 
+  it("warns if the other side talks, and its system has taken a backlog that it does not read", function()
+    local server = test.start({ name = "server", script = [[holt = require "holt" web = holt.node {}:http { listen = ":0" }
+      web:websocket("/", function(socket) while socket:send("news") do holt.sleep(0.01) end end)]] })
+    local client = test.start({ name = "client", script = "holt = require 'holt' node = holt.node {}" })
+    client:eval(("socket = holt.http.websocket('ws://%s', { proxy = '', idle_timeout = 3600 })"):format(server:eval("web.address")))
+    client:eval([[for _ = 1, 10 do assert(socket:send(("x"):rep(10000))) end
+      for _ = 1, 60 do socket:receive() end]])
+    client:eval("holt.after(0, function() holt.exit(0) end) return")
+    assert.equal(0, (client:wait()))
+    assert_warning(client)
+  end)
+
   it("does not warn if each message has its answer", function()
     local client = start()
     client:eval("holt.after(0, function() holt.exit(0) end) return")

@@ -29,6 +29,7 @@ local BROKE_A_RULE = { [1002] = true, [1007] = true, [1009] = true }
 local NEVER_SENT = { [1005] = true, [1006] = true, [1015] = true } -- they say that a close had no code
 local READ_BYTES = 16 * 1024
 local INBOX_BYTES, MESSAGE_COST = 256 * 1024, 64
+local BACKLOG_BYTES = 64 * 1024 -- A side that reads takes so much at once.
 local NEGLECT = 5 -- seconds without a `receive`, after which a full inbox counts as the cause of a failure
 local LAST_WORD = 0.1 -- seconds that a side which has broken a rule has to read the reason
 local FAREWELL = 1 -- seconds that the other side has to confirm a close if this side is in a hurry
@@ -44,8 +45,9 @@ local FAREWELL = 1 -- seconds that the other side has to confirm a close if this
 ---@field code? integer The close code.
 ---@field reason? string That of the other side's close.
 ---@field cause? string Why it has closed, for the error.
----@field has_sent? boolean
 ---@field unanswered integer Each sent message adds one, and each message of the other side takes one off, down to 0.
+---@field burst? { bytes: integer, ends: number, has_talk?: boolean } The latest messages that were sent with no pause of `idle_timeout`.
+---With `has_talk`, the other side has meanwhile sent more messages than answers.
 ---@field has_ended_in_order? boolean The other side has sent a close, or has ended the connection without a reset.
 ---@field was_canceled? boolean Its latest write was canceled while the other side took nothing.
 ---@field reader? holt.Task
@@ -64,10 +66,20 @@ Socket.__name = "holt.websocket"
 ---@type table<holt.OpenWebSocket, number> The sockets that wait for the other side's close, each with the time of its own.
 local lingering = setmetatable({}, { __mode = "k" })
 
+---The messages of a side that talks by itself do not show how far it has read.
+---@return boolean
+local function may_have_backlog(self)
+  local burst = self.burst
+  if not (burst and burst.has_talk) then
+    return false
+  end
+  return burst.bytes > BACKLOG_BYTES and core.now() < burst.ends
+end
+
 ---The protocol confirms only a close. A stop closes idle sockets too and does not wait, so such a close needs a further sign of a loss.
 ---@return boolean
 local function may_be_behind(self)
-  if self.unanswered > 0 then
+  if self.unanswered > 0 or may_have_backlog(self) then
     return true
   elseif not lingering[self] then
     return false
@@ -156,7 +168,19 @@ local function note_answers(self, count)
   end
 end
 
+local function note_sent(self, bytes)
+  local now = core.now()
+  if not self.burst or now >= self.burst.ends then
+    self.burst = { bytes = 0, ends = now }
+  end
+  self.burst.bytes, self.burst.ends = self.burst.bytes + bytes, now + idle_timeout(self)
+  self.unanswered, senders[self] = self.unanswered + 1, true
+end
+
 local function keep(self, messages)
+  if self.burst and #messages // 2 > self.unanswered then
+    self.burst.has_talk = true
+  end
   if self.unanswered > 0 then
     note_answers(self, #messages // 2)
   end
@@ -170,7 +194,7 @@ end
 ---Wait so long for the other side's close, and end the connection.
 local function linger(self, seconds)
   local has_ended = self.reader:join(seconds)
-  if lingering[self] and self.has_sent and not self.has_ended_in_order then
+  if lingering[self] and self.burst and not self.has_ended_in_order then
     local problem = ("has got no answer to its close within %g s"):format(seconds)
     if has_ended then
       problem = "has broken off before its close was confirmed"
@@ -298,7 +322,7 @@ function Socket:send(value, is_binary, opts)
     return closed(self)
   end
   local is_text = not is_binary and utf8.len(text)
-  self.has_sent, self.unanswered, senders[self] = true, self.unanswered + 1, true
+  note_sent(self, #text)
   return write(self, frame(self, is_text and "text" or "binary", text), timeout)
 end
 
