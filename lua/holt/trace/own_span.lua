@@ -16,7 +16,7 @@ local function check_attributes(given)
   local attributes = {}
   for key, value in pairs(given) do
     if type(key) ~= "string" or key == "" then
-      arguments.refuse(WHAT, "the attributes need names, as in { order = id }")
+      arguments.refuse(WHAT, "the keys of the attributes must be non-empty strings, as in { order = id }")
     elseif not VALUE_TYPES[type(value)] then
       arguments.refuse(WHAT, "the attribute '%s' must be a string, a number or a boolean, got %s", key, type(value))
     end
