@@ -45,6 +45,7 @@ local FAREWELL = 1 -- seconds that the other side has to confirm a close if this
 ---@field code? integer The close code.
 ---@field reason? string That of the other side's close.
 ---@field cause? string Why it has closed, for the error.
+---@field has_sent? boolean
 ---@field unanswered integer Each sent message adds one, and each message of the other side takes one off, down to 0.
 ---@field burst? { bytes: integer, ends: number, has_talk?: boolean } The latest messages that were sent with no pause of `idle_timeout`.
 ---With `has_talk`, the other side has meanwhile sent more messages than answers.
@@ -174,7 +175,7 @@ local function note_sent(self, bytes)
     self.burst = { bytes = 0, ends = now }
   end
   self.burst.bytes, self.burst.ends = self.burst.bytes + bytes, now + idle_timeout(self)
-  self.unanswered, senders[self] = self.unanswered + 1, true
+  self.has_sent, self.unanswered, senders[self] = true, self.unanswered + 1, true
 end
 
 local function keep(self, messages)
@@ -194,7 +195,7 @@ end
 ---Wait so long for the other side's close, and end the connection.
 local function linger(self, seconds)
   local has_ended = self.reader:join(seconds)
-  if lingering[self] and self.burst and not self.has_ended_in_order then
+  if lingering[self] and self.has_sent and not self.has_ended_in_order then
     local problem = ("has got no answer to its close within %g s"):format(seconds)
     if has_ended then
       problem = "has broken off before its close was confirmed"
