@@ -266,6 +266,32 @@ describe("a loop over a channel in a stop", function()
     assert.matches("values that were left: 4", warnings[1], 1, true)
   end)
 
+  -- `own` is filled in advance with three tables, and `code` reads it by hand.
+  local function warnings_with(code)
+    local prelude = "local own = holt.channel(5) for n = 1, 3 do own:send { n } end holt.go(consume) "
+    return table.concat(select(2, play(prelude .. code, stop, SAFE)))
+  end
+
+  it("counts what is left of a batch that the top level has sent", function()
+    local warnings = warnings_with("holt.go(function() while own:receive()[1] < 2 or holt.sleep(600) do end end)")
+    assert.matches("shutdown drops 1 values", warnings, 1, true)
+  end)
+
+  it("counts the work that follows such a batch", function()
+    local warnings = warnings_with("holt.go(function() while own:receive()[1] < 4 or holt.sleep(600) do end end) "
+      .. "holt.after(1, function() for n = 4, 6 do own:send { n } end end)")
+    assert.matches("shutdown drops 2 values", warnings, 1, true)
+  end)
+
+  it("needs no warning for a pool from which a loop lends to other tasks", function()
+    assert.equal("", warnings_with("holt.go(function() while true do "
+      .. "local each = own:receive() holt.after(0.3, function() own:send(each) end) holt.sleep(0.2) end end)"))
+  end)
+
+  it("needs no warning for a pool of which a task keeps one value", function()
+    assert.equal("", warnings_with("holt.go(function() own:receive() holt.sleep(600) end)"))
+  end)
+
   it("needs no warning for a token that a task has returned to its pool", function()
     assert_quiet(ALL, play("middle:send('token') holt.go(function() middle:send(middle:receive()) end) holt.go(consume)", stop, SAFE))
   end)

@@ -34,6 +34,8 @@ local WEAK_KEYS = { __mode = "k" }
 ---@field has_loop? boolean A loop over `values` has begun.
 ---@field has_consumer? boolean The first receiver was a background task or the top level. A handler is more likely to borrow a token.
 ---@field may_be_pool? boolean The top level has sent the first value, or the first receiver has.
+---@field seeds table<any, true> The values that were sent before the first receive.
+---@field is_pool? boolean One of them has come back.
 ---@field feeder? any The task that has set `is_fed`.
 ---@field is_retired? boolean A reload has closed it.
 ---@field place string Where the script has made it.
@@ -72,6 +74,22 @@ local function note_user(self)
   end
 end
 
+---A channel that was filled in advance is a pool if its values come back, and otherwise holds work.
+---@param self holt.ChannelState
+---@param value any
+local function note_value(self, value)
+  if not self.is_fed and value ~= true then
+    self.is_fed = (scope.context() or {}).role ~= "top"
+    self.may_be_pool = self.may_be_pool or not self.is_fed
+    self.feeder = core.current()
+  end
+  if self.has_receiver then
+    self.is_pool = self.is_pool or self.seeds[value]
+  elseif value ~= true and rawequal(value, value) then -- NaN cannot be a key.
+    self.seeds[value] = true
+  end
+end
+
 ---@param self holt.ChannelState
 ---@param what string
 ---@return nil
@@ -100,11 +118,7 @@ function Channel:send(value, opts)
   elseif not has_room then
     return errors.fail("timeout", ("channel:send: the channel is still full after %g s"):format(timeout))
   end
-  if not self.is_fed and value ~= true then
-    self.is_fed = (scope.context() or {}).role ~= "top"
-    self.may_be_pool = self.may_be_pool or not self.is_fed
-    self.feeder = core.current()
-  end
+  note_value(self, value)
   self.last = self.last + 1
   self.buffer[self.last] = value
   self.stock:release()
@@ -257,13 +271,22 @@ local function warn_of_unread(group)
   end
 end
 
+---@param channel holt.ChannelState
+---@return boolean
+local function holds_work(channel)
+  if not channel.may_be_pool then
+    return channel.is_fed == true
+  end
+  local taken = channel.first - 1
+  return taken > 1 and not channel.is_pool -- A task may keep one connection of a pool for good.
+end
+
 ---A stop cancels a hand-written loop of `receive`, however many values wait for it.
 ---@param group holt.ResourceGroup
 local function warn_of_backlog(group)
   for channel in pairs(group.members) do
     local is_read_by_hand = channel.has_consumer and not channel.has_loop
-    local has_work = channel.is_fed and not channel.may_be_pool
-    if #channel > 0 and is_read_by_hand and has_work then
+    if #channel > 0 and is_read_by_hand and holds_work(channel) then
       local text = '%s: shutdown drops %d values in this channel; with defaults = "0.6" it waits for a loop over channel:values()'
       core.log("warn", text:format(channel.place, #channel))
     end
@@ -332,6 +355,7 @@ function M.new(capacity)
     arguments.refuse("holt.channel", "the capacity must be an integer of at least 1, got %s", tostring(capacity))
   end
   local self = { buffer = {}, first = 1, last = 0, capacity = count, is_closed = false, place = place_in_script() }
+  self.seeds = setmetatable({}, WEAK_KEYS)
   self.room, self.stock = semaphore.new(count --[[@as integer]]), semaphore.new(0)
   local owner = scope.current()
   if owner then
