@@ -470,6 +470,9 @@ uint64_t holt_collections_past_from(const struct holt_collections *c);
  * them: continue from *upto. False: some of them are not retained. */
 bool holt_collections_past(const struct holt_collections *c, const struct holt_object *object, uint64_t since,
                            holt_change_cb cb, void *arg, uint64_t *upto);
+/* Whether an object of this name may have been destroyed after `since`, unless the present object has its
+ * lineage. holt_collections_past does not report the changes of such an object. */
+bool holt_collections_may_hide_destroy(struct holt_collections *c, const char *name, uint64_t since);
 
 /* Free what clearing left behind, a bounded piece at a time. Returns false when nothing is left. */
 bool holt_collections_tidy(struct holt_collections *c);

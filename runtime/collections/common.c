@@ -26,6 +26,7 @@ static void destroy(struct holt__run *run, struct holt_object *object, const str
   bool was_there = run->uses[op->object] & HOLT__USE_FOUND;
   if (was_there || object->tree.count > 0) holt__run_tell(run, object, HOLT_CHANGE_CLEAR, NULL, NULL);
   if (was_there) holt__run_tell(run, object, HOLT_CHANGE_DESTROY, NULL, NULL);
+  if (was_there) holt__past_note_destroy(run->c, object, run->revision);
   holt__finalizer_detach(run, object, 0);
   holt__finalizer_reschedule(run, object, 0);
   if (object->type->destroying) object->type->destroying(run, object);

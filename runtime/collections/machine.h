@@ -26,6 +26,13 @@ struct holt__past {
   struct holt_item *old, *now; /* held */
 };
 
+/* An object that was destroyed: past.c. */
+struct holt__destroyed {
+  uint64_t revision, lineage, name_hash;
+};
+
+enum { DESTROYED_MAX = 256 };
+
 /* A fence that was given, and a hash that names its lock or job. */
 struct holt__grant {
   uint64_t fence, lineage;
@@ -85,6 +92,8 @@ struct holt_collections {
   bool may_compact;        /* False saves the model a search. It may differ between members. */
   struct holt__past *past; /* a ring */
   size_t past_first, past_count, past_cap;
+  struct holt__destroyed destroyed[DESTROYED_MAX]; /* a ring; it has every destroy after destroyed_from */
+  uint64_t destroyed_count, destroyed_from;
   struct holt_map past_dropped; /* lineage -> the revision of its last change that was dropped */
   uint64_t past_dropped_from;   /* … among the changes after this revision */
   uint64_t past_bytes,

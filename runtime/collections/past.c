@@ -1,10 +1,12 @@
-/* past.c - the last changes of maps and records, so that a watch can resume.
+/* past.c - the last changes of maps and records, so that a watch can resume; and the last destroys.
  *
  * A ring of reference-counted items, bounded in number and bytes: the oldest are dropped first. It holds the
  * changes that this member has applied since it started or loaded a snapshot, and is not in the state. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
+#include "base/rand.h"
 #include "collections/kind.h"
 
 enum { PAST_MAX = 1 << 16, PAST_BYTES = 16 << 20, PIECE = 4096 };
@@ -68,6 +70,26 @@ void holt__past_note(struct holt_collections *c, const struct holt_object *objec
   past->now = now ? holt_item_hold(now) : NULL;
   c->past_bytes += size_of(past);
   while (c->past_bytes > PAST_BYTES && c->past_count > 1) drop_first(c);
+}
+
+void holt__past_note_destroy(struct holt_collections *c, const struct holt_object *object,
+                             uint64_t revision) {
+  struct holt__destroyed *slot = &c->destroyed[c->destroyed_count++ % DESTROYED_MAX];
+  if (slot->revision > c->destroyed_from) c->destroyed_from = slot->revision;
+  uint64_t name_hash = holt_hash_bytes(0, object->name, strlen(object->name));
+  *slot = (struct holt__destroyed){.revision = revision, .lineage = object->lineage, .name_hash = name_hash};
+}
+
+bool holt_collections_may_hide_destroy(struct holt_collections *c, const char *name, uint64_t since) {
+  if (since < c->destroyed_from) return true;
+  const struct holt_object *present = holt_collections_find(c, name);
+  uint64_t name_hash = holt_hash_bytes(0, name, strlen(name));
+  for (size_t i = 0; i < DESTROYED_MAX && i < c->destroyed_count; i++) {
+    const struct holt__destroyed *destroyed = &c->destroyed[i];
+    if (destroyed->revision <= since || destroyed->name_hash != name_hash) continue;
+    if (!present || present->lineage != destroyed->lineage) return true;
+  }
+  return false;
 }
 
 static struct holt_item *redacted(struct holt_item *item, struct holt_buf value) {

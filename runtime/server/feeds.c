@@ -140,9 +140,13 @@ static void catch_up(struct feed *feed) {
   struct holt_collections *collections = holt_cluster_collections(feed->conn->server->end.cluster);
   const struct holt_object *object = holt_collections_find(collections, feed->topic->name);
   uint64_t upto;
-  if (object ? object->revision <= feed->told : !feed->had_object) {
+  bool is_unchanged = object && object->revision <= feed->told;
+  bool is_hidden =
+      !is_unchanged && holt_collections_may_hide_destroy(collections, feed->topic->name, feed->told);
+  bool stays_absent = !object && !feed->had_object && !is_hidden;
+  if (is_unchanged || stays_absent) {
     set_state(feed, HOLT__LIVE);
-  } else if (!object || holt_kind_form(object->kind) != HOLT_FORM_ENTRIES ||
+  } else if (!object || is_hidden || holt_kind_form(object->kind) != HOLT_FORM_ENTRIES ||
              !holt_collections_past(collections, object, feed->told, send_change, feed, &upto)) {
     set_state(feed, HOLT__MISSED);
   } else {

@@ -59,6 +59,9 @@ function Door.internal.changed(self, type, key)
       gate:open()
     end
   end
+  if type == "resync" or type == "replaced" then -- A destroy may be among the missed changes.
+    self.internal.destroyed(self)
+  end
 end
 
 -- Each call of this needs a call of leave().

@@ -85,7 +85,7 @@ function M.subscribed(self, id, is_done)
     warn_if_barred(self, id)
     withdraw_namesakes(self)
     while self.node:is_open() do
-      local has_ended, err = ask.wait(self.node, math.huge, "emitters.await_end", self.name)
+      local has_ended, err = ask.wait(self.node, math.huge, "emitters.await_end", self.name, core.cluster_self(self.node))
       if has_ended then
         self.internal.destroyed(self)
       end

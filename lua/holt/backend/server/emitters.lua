@@ -13,6 +13,7 @@ local ROUTE, ANSWER = 1, 5 -- seconds until a route to a new subscriber is known
 ---@type holt.WaitRules
 local RULES = {
   kind = "emitter",
+  dismisses = { destroy = true, replaced = true, resync = true }, -- The emitter may exist again when `room` looks.
   room = function(waits)
     local _, revision = core.object_size(waits.box, true)
     if revision == 0 then
@@ -53,12 +54,20 @@ function M.later.is_gone(asker, name, id)
   return core.cluster_wait(node, "barrier", ANSWER) -- a member that is cut off has no routes
 end
 
----Wait until the emitter does not exist, so that a subscriber need not follow the subscriptions of all others.
+---Wait until the emitter may have been destroyed, so that a subscriber need not follow the subscriptions of all others.
 ---@param asker holt.Asker
 ---@param name string
+---@param id? integer That of the client's subscriptions. A client of 0.5 sends none.
 ---@return true
-function M.later.await_end(asker, name)
-  wait_queues.open(asker, RULES, name, ""):wait(asker, "", 1)
+function M.later.await_end(asker, name, id)
+  local waits = wait_queues.open(asker, RULES, name, "")
+  if math.type(id) == "integer" and core.object_size(waits.box, true) then
+    local own = core.emitter_list(waits.box, nil, id, "node")
+    if own and not own[1] then -- It was destroyed before this request came, and may exist again.
+      return true
+    end
+  end
+  waits:wait(asker, "", 1)
   return true
 end
 

@@ -23,6 +23,7 @@ local POLL = 0.25 -- seconds
 ---@field kind string Of the object.
 ---@field codec? holt.ObjectCodec Of its keys and values; by default raw.
 ---@field extra_max? integer The most turns beyond the room after lapses: see holt.backend.server.grants.
+---@field dismisses? table<string, true> The types of changes that end all waits.
 ---@field room fun(waits: holt.ServerWaits): number, boolean? The most turns; whether that can change while the object does not.
 
 ---@class holt.ServerWaits
@@ -70,6 +71,15 @@ local function is_needed(self)
 end
 
 ---@param self holt.ServerWaits
+---@param type string
+local function on_change(self, type)
+  if self.rules.dismisses and self.rules.dismisses[type] then
+    self:dismiss()
+  end
+  self:recheck()
+end
+
+---@param self holt.ServerWaits
 ---@param key string
 local function run(self, key)
   local _ <close> = defer(function()
@@ -77,7 +87,7 @@ local function run(self, key)
     core.object_close(self.box)
     self:dismiss()
   end)
-  core.object_watch(self.box, self, Waits.recheck)
+  core.object_watch(self.box, self, on_change)
   while self.node:is_open() and is_needed(self) do
     self.gate:shut()
     self.grants:lapse(self.node)

@@ -263,8 +263,11 @@ function Emitter:import(given, opts)
   return true
 end
 
-function Emitter.internal.changed(self, ...)
-  subscriptions.changed(self.subscriptions, ...)
+function Emitter.internal.changed(self, type, ...)
+  subscriptions.changed(self.subscriptions, type, ...)
+  if type == "replaced" or type == "resync" then -- A destroy may be among the missed changes.
+    subscribing.destroyed(self)
+  end
 end
 
 Emitter.internal.destroyed = subscribing.destroyed

@@ -100,7 +100,7 @@ function M.forget_if_gone(inbox, event)
   return false
 end
 
----The emitter was destroyed: drop its subscribers, with one warning if another node did that.
+---The emitter may have been destroyed: drop the subscribers that have no subscription, with one warning if another node did that.
 ---@param self holt.SharedEmitter
 function M.destroyed(self)
   local inbox, has_warned = self.inbox, false
