@@ -41,6 +41,7 @@ local function withdraw(self, id)
 end
 
 -- A process that was killed keeps its session for a while, and publishers would wait for it under the name of its successor.
+-- A restore can also bring back a former session of this process.
 ---@param self holt.SharedEmitter
 local function withdraw_namesakes(self)
   local list, seen = M.subscriptions(self, { node = self.node.name, one_per = "node" }) or {}, {}
@@ -48,7 +49,8 @@ local function withdraw_namesakes(self)
     local id = list[i]
     if not seen[id] and not core.is_member_id(id) and id ~= core.cluster_self(self.node) then
       seen[id] = true
-      if ask.call(self.node, PROBE, "emitters.is_gone", self.name, id) and not self.closed then
+      local is_gone = self.node.former_emitter_ids[id] or ask.call(self.node, PROBE, "emitters.is_gone", self.name, id)
+      if is_gone and not self.closed then
         withdraw(self, id)
       end
     end
@@ -81,6 +83,11 @@ function M.subscribed(self, id, is_done)
   elseif not is_done or self.own_subscribers.count == 0 then
     return
   end
+  if self.tasks.sentry and self.inbox.session_id ~= id then -- It starts over in each session.
+    self.tasks.sentry:cancel()
+    self.tasks.sentry = nil
+  end
+  self.inbox.session_id = id
   self.tasks.sentry = self.tasks.sentry or core.go_quiet(function()
     warn_if_barred(self, id)
     withdraw_namesakes(self)

@@ -29,6 +29,7 @@ local inbox_publish = core.inbox_publish
 
 ---@class holt.Node
 ---@field inboxes? table<string, holt.Inbox> By the name of the emitter; its values are weak.
+---@field former_emitter_ids? table<integer, true> The ids under which it has taken events before its present one.
 ---@field subscribed_inboxes? table<holt.Inbox, true>
 
 ---@class holt.Inbox
@@ -38,6 +39,7 @@ local inbox_publish = core.inbox_publish
 ---@field subscribers table<string, holt.IndexedList> By event. No list is empty.
 ---@field entries table<string, { id: integer, meta: any, is_ending?: true }> By event: the subscription that the cluster has.
 ---@field writes table<string, holt.Gate> By event: opens when the write of its subscription has ended.
+---@field session_id? integer At a client: the id under which it has last subscribed.
 ---@field package audiences table<string, userdata> By event: the subscribers that are not muted. The first event after a change makes it.
 ---@field package count integer Of its subscribers.
 ---@field package log_limit holt.LogLimit
