@@ -4,7 +4,8 @@
  *   in a coroutine of the pool. A call that parks holds up no other.
  * - A message has more than BATCH subscribers: the loop turns between their calls, and later messages wait.
  *   An exit leaves no further turn, so then all are called at once.
- * - CALLS_MAX calls are parked: events of notify stay in the queue. Those of publish go ahead.
+ * - CALLS_MAX calls are parked: events of notify stay in the queue. Those of publish go ahead, and their
+ *   sender learns if it has overtaken events of its own node.
  * - The sender waits until its messages have begun; for publish, until their calls have ended. That bounds
  *   the queue. This node's own notify waits only beyond CALLS_MAX calls or BYTES_MAX bytes.
  * - The sender's time is over, or it is canceled: its events of notify that have not begun are removed. */
@@ -160,10 +161,22 @@ bool holt_inbox_call_is_last(const struct holt_inbox_call *call) {
   return call->message->unfinished <= (call->task == NULL ? 2u : 1u);
 }
 
+static void note_overtaking(const struct holt_inbox *inbox, const struct holt_inbox_message *message) {
+  struct holt_sender *sender = message->sender;
+  if (sender == NULL || sender->origin == 0) return;
+  for (struct holt_list *at = inbox->messages.next; at != &message->node; at = at->next) {
+    const struct holt_sender *earlier = HOLT_CONTAINER(at, struct holt_inbox_message, node)->sender;
+    if (earlier != NULL && earlier->origin == sender->origin) sender->has_overtaken = true;
+  }
+}
+
 /* Begin the next calls of a message. Returns how many. */
 static size_t begin(struct holt_inbox *inbox, struct holt_inbox_message *message) {
   const struct holt_inbox_audience *audience = message->audience;
-  if (message->state == QUEUED) leave_queue(inbox, message, BEGUN);
+  if (message->state == QUEUED) {
+    note_overtaking(inbox, message);
+    leave_queue(inbox, message, BEGUN);
+  }
   size_t count = 0;
   for (; message->begun < audience->count; count++) {
     if (count >= BATCH && !holt_script_is_exiting(inbox->script, NULL)) break;

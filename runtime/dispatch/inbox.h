@@ -50,7 +50,9 @@ struct holt_sender {
   struct holt_timer timer;
   struct holt_list messages;
   struct holt_inbox *inbox;
-  size_t heard; /* its events with a subscriber */
+  size_t heard;       /* its events with a subscriber */
+  uint64_t origin;    /* The caller sets it: a hash that names the sending node, or 0 for this node. */
+  bool has_overtaken; /* Its publication has begun before an earlier event of the same origin. */
 };
 
 struct holt_inbox_call {

@@ -18,10 +18,11 @@ function core.audience_new(subscribers) end
 ---@param events string[] The name and the bytes of each.
 ---@param timeout number
 ---@param contexts? table<integer, string>|false Their trace contexts, by number.
+---@param origin? string The node that has sent them.
 ---@return integer heard So many events had a subscriber, and have begun.
 ---@return table? failures The table that the function of `on_subscriber_failure` has filled.
 ---@return integer? first_late The number of the first event that was removed at the time-out.
-function core.inbox_take(inbox, events, timeout, contexts) end
+function core.inbox_take(inbox, events, timeout, contexts, origin) end
 
 ---The same for one event. It waits only if the inbox has no room.
 ---@param inbox userdata
@@ -37,9 +38,11 @@ function core.inbox_notify(inbox, event, bytes, timeout) end
 ---@param inbox userdata
 ---@param event string
 ---@param bytes string
+---@param origin? string|false The node that has sent it.
 ---@return integer heard
 ---@return table? failures
-function core.inbox_publish(inbox, event, bytes) end
+---@return true? has_overtaken It has begun before an earlier event of that origin.
+function core.inbox_publish(inbox, event, bytes, origin) end
 
 ---@param inbox userdata
 ---@return boolean has_room

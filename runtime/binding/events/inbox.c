@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/rand.h"
 #include "binding/binding.h"
 #include "binding/events/events.h"
 #include "binding/script/trace.h"
@@ -180,7 +181,12 @@ static int sender_finish(lua_State *L, struct holt_wait *wait) {
   lua_Integer first_late = holt_sender_stop(&sender->base);
   lua_pushinteger(L, (lua_Integer)sender->base.heard);
   lua_insert(L, -2);
+  bool has_overtaken = sender->base.has_overtaken;
   sender_free(sender);
+  if (has_overtaken) {
+    lua_pushboolean(L, 1);
+    return 3;
+  }
   if (first_late == 0) return 2;
   lua_pushinteger(L, first_late);
   return 3;
@@ -192,14 +198,24 @@ static void sender_cancel(struct holt_wait *wait) {
   sender_free(sender);
 }
 
+/* The hash of the node's name at `index`; 0 if there is no name. */
+static uint64_t origin_at(lua_State *L, int index) {
+  if (lua_type(L, index) != LUA_TSTRING) return 0;
+  size_t len;
+  const char *name = lua_tolstring(L, index, &len);
+  return holt_hash_bytes(0, name, len) | 1;
+}
+
 /* Wait for the last `count` messages of the queue. `timeout_ms` UINT64_MAX: for ever. */
-static int await(lua_State *L, struct holt_inbox *inbox, lua_Integer count, uint64_t timeout_ms) {
+static int await(lua_State *L, struct holt_inbox *inbox, lua_Integer count, uint64_t timeout_ms,
+                 uint64_t origin) {
   if (count == 0) {
     lua_pushinteger(L, 0);
     return 1;
   }
   struct sender *sender = holt_alloc(sizeof *sender);
   sender->failures_ref = LUA_NOREF;
+  sender->base.origin = origin;
   holt_wait_init(&sender->base.wait, L, sender_finish, sender_cancel);
   holt_sender_start(&sender->base, inbox, (size_t)count, timeout_ms);
   return holt_wait_park(L, &sender->base.wait);
@@ -223,13 +239,14 @@ static struct holt_buf context_in(lua_State *L, int index, lua_Integer number) {
   return context;
 }
 
-/* inbox_take(inbox, { event, bytes, … }, timeout, trace contexts by number | nil) -> how many events have
- * begun with a subscriber, the failures | nil, the number of the first event that was removed at the time-out
- * | nil */
+/* inbox_take(inbox, { event, bytes, … }, timeout, trace contexts by number | nil, origin | nil) -> how many
+ * events have begun with a subscriber, the failures | nil, the number of the first event that was removed at
+ * the time-out | nil */
 static int l_take(lua_State *L) {
   struct holt_inbox *inbox = check_box(L, 1, INBOX_TYPE);
   luaL_checktype(L, 2, LUA_TTABLE);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
+  uint64_t origin = origin_at(L, 5);
   holt_wait_check(L);
   lua_settop(L, 4);
   bool has_contexts = lua_istable(L, 4);
@@ -241,7 +258,7 @@ static int l_take(lua_State *L) {
     lua_rawgeti(L, 2, 2 * number);
     if (enqueue(L, inbox, 5, number, context, false)) count++;
   }
-  return await(L, inbox, count, timeout_ms);
+  return await(L, inbox, count, timeout_ms, origin);
 }
 
 /* inbox_notify(inbox, event, bytes, timeout): the same for one event. It waits only if there is no room. */
@@ -253,16 +270,18 @@ static int l_notify(lua_State *L) {
     return 1;
   }
   holt_wait_check(L);
-  return await(L, inbox, enqueue_one(L, inbox, false), timeout_ms);
+  return await(L, inbox, enqueue_one(L, inbox, false), timeout_ms, 0);
 }
 
-/* inbox_publish(inbox, event, bytes): the same, but it waits until the calls have ended */
+/* inbox_publish(inbox, event, bytes, origin | nil): the same, but it waits until the calls have ended. The
+ * third result is true if the event has overtaken an earlier one of that origin. */
 static int l_publish(lua_State *L) {
   struct holt_inbox *inbox = check_box(L, 1, INBOX_TYPE);
   luaL_checkany(L, 3);
+  uint64_t origin = origin_at(L, 4);
   int count = enqueue_one(L, inbox, true);
   if (count > 0) holt_wait_check(L);
-  return await(L, inbox, count, UINT64_MAX);
+  return await(L, inbox, count, UINT64_MAX, origin);
 }
 
 /* inbox_room(inbox) -> whether inbox_notify would return at once, the calls that are parked */

@@ -12,8 +12,10 @@ local M = {}
 
 local ERROR_BYTES_MAX = 16 * 1024
 local NONE = {}
+local OVERTAKEN = "a publish of '%s' has overtaken its earlier events of notify, which waited because 1,000 calls of subscribers were "
+  .. "running; let the subscribers return sooner, or send all events with publish"
 
-local inbox_publish = core.inbox_publish
+local inbox_publish, inbox_room = core.inbox_publish, core.inbox_room
 
 ---@class holt.Subscriber
 ---@field box userdata
@@ -181,7 +183,7 @@ local function tally(self, count, heard, failures, first_late)
     heard = heard - 1
   end
   if first_late then
-    local _, waiting = core.inbox_room(self.box)
+    local _, waiting = inbox_room(self.box)
     local cause = waiting > 0 and waiting .. " listeners of emitter '%s' run there already" or "emitter '%s' got no turn there in time"
     local err = errors.new("busy", cause:format(self.name))
     refused = refused or {}
@@ -247,9 +249,9 @@ local function contexts_of(request)
 end
 
 -- As `inbox_publish`, in the trace of the request that the running task handles.
-local function publish_in_trace(box, event, bytes)
+local function publish_in_trace(box, event, bytes, origin)
   local _ <close> = trace.within(require("holt.trace.bus").checked(core.request_context()))
-  return inbox_publish(box, event, bytes)
+  return inbox_publish(box, event, bytes, origin)
 end
 
 -- The upper bits differ between two starts of a node: see `arrival` in holt.objects.emitter.outbox.
@@ -260,13 +262,14 @@ local arrival_count = math.floor(core.wall() * 1000) << 32
 ---@param request any[]
 ---@param contexts table<integer, string>|false
 local function take(self, request, contexts)
-  local left, batch, arrival = assert(core.event().left), request[5], arrival_count + 1
+  local call = core.event()
+  local left, origin, batch, arrival = assert(call.left), call.origin, request[5], arrival_count + 1
   arrival_count = arrival
   if not request[2] then
-    local heard, refused = tally(self, #batch // 2, core.inbox_take(self.box, batch, core.cap_timeout(left), contexts))
+    local heard, refused = tally(self, #batch // 2, core.inbox_take(self.box, batch, core.cap_timeout(left), contexts, origin))
     return heard, refused, arrival
   end
-  local heard, refused = tally(self, 1, core.inbox_take(self.box, { request[2], request[3] }, left, contexts))
+  local heard, refused = tally(self, 1, core.inbox_take(self.box, { request[2], request[3] }, left, contexts, origin))
   if refused then
     invoke.logged[refused[1]] = refused[1].code == "busy" or nil
     error(refused[1], 0)
@@ -331,7 +334,11 @@ function M.service(node, id)
       return take(self, request, trace.is_on and contexts_of(request))
     end
     local publish = trace.is_on and publish_in_trace or inbox_publish
-    local heard, failures = publish(self.box, request[2], request[3])
+    local origin = not inbox_room(self.box) and core.event().origin -- With room, no event waits long enough to be overtaken.
+    local heard, failures, has_overtaken = publish(self.box, request[2], request[3], origin)
+    if has_overtaken then
+      self:warn("overtaken", OVERTAKEN:format(origin))
+    end
     if failures then
       return reply_with(failures, request[5])
     end
