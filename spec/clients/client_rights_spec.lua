@@ -108,6 +108,27 @@ describe("a client with rules", function()
     test.wait_until("the client's warning", function() return ear:output():find("its member 'm1'.*'serve _holt.emitter") end)
   end)
 
+  it("times out at a publisher without a link to it, with a hint that names the missing rule", function()
+    test.write("node.lua", 'node = require("holt").node { cluster = { name = "shop", members = 3 } } alarms = node:emitter "alarms"')
+    local topology = test.write("topology.lua", ([[return { script = "node.lua", base_port = 7000, authority = %q,
+      nodes = require("holt.topology").mesh { "m1", "m2", { name = "m3", allow = { "join shop", "write >", "call >" } } } }
+    ]]):format(test.folder() .. "/own"))
+    test.sim("barred", { topology = topology, seeds = 1 }, function(s)
+      s:ready()
+      assert(s:eval("m1", "node:is_leader() or node:transfer('m1')"))
+      assert(s:eval("m3", "alarms:subscribe('fire', os.time)"))
+      s:cut("m2", "m3")
+      s:drop("m2", "m3")
+      s:run(2)
+      local code, hint = s:eval("m2", "local _, _, why = alarms:publish('fire') return why.m3.code, why.m3.hint")
+      assert.equal("timeout", code)
+      assert.matches("'serve _holt.emitter.*'", hint, 1, true)
+      s:eval("m2", "alarms:notify('fire')")
+      s:run(10)
+      assert.matches("was not confirmed.*'serve _holt.emitter", s:output("m2"))
+    end)
+  end)
+
   it("cannot have calls to another node denied by claiming its id", function()
     keys("init")
     local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }

@@ -32,6 +32,8 @@ local STALLED = 1 -- seconds of waiting without an answer
 local SILENT = 0.25 -- seconds without an answer after which a client's writes do not wait for the node
 local ENDS_BACKLOG = { closed = true, denied = true, stalled = true } -- These errors of a probe hold for the events behind it.
 local OVERTAKEN = "events of notify have reached %s out of order, because the route to it changed or broke while they were in flight"
+local BARRED = "if that node is running but gets no events, check that its certificate allows 'serve _holt.emitter.*'; "
+  .. "for a client, check its member's certificate too"
 
 M.SUBJECT = "_holt.emitter.%016x"
 M.EVENT_COST, M.CALL_COST, M.STALLED = EVENT_COST, CALL_COST, STALLED
@@ -334,10 +336,23 @@ local function split(receiver, request, timeout)
   end
 end
 
+-- Only the neighbours of a node see its certificate. For any other sender, a node that may not serve its subject is simply absent.
+---@param self holt.EmitterOutbox
+---@param err any That of a call without a reply.
+local function explain_timeout(self, err)
+  local may_be_barred = err.code == "timeout" and self.answers == 0
+  if may_be_barred and core.node_certificate(self.node) then
+    err.hint = err.hint or BARRED
+  end
+end
+
 -- A call has ended, with the values of its reply or with `nil, err`.
 ---@param receiver holt.Receiver
 ---@param request holt.EmitterRequest
 local function finish(receiver, request, heard, err, takes_batches)
+  if heard == nil then
+    explain_timeout(receiver.outbox, err)
+  end
   if request.count == 0 then
     request.on_reply(receiver.name, heard, err)
     return release(receiver.outbox, request, heard, err, takes_batches)
@@ -488,6 +503,9 @@ function Outbox:publish(fields, size, timeout)
   local call <close> = setmetatable({ self, size, nil, nil }, Call)
   local is_heard, err, takes_batches = node_call_patiently(self.node, self.subject, timeout, fields)
   call[3], call[4] = is_heard, takes_batches
+  if is_heard == nil then
+    explain_timeout(self, err)
+  end
   return is_heard, err
 end
 
