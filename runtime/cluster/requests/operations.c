@@ -267,10 +267,11 @@ const struct holt_raft_entry *holt_cluster_committed(struct holt_cluster *c,
 /* --- Deadlines ----------------------------------------------------------------------------------------- */
 
 /* A member's first write waits for its session, which only a leader with a majority opens. */
-static bool has_reached_leader(const struct holt_cluster *c) {
+static bool has_reached_leader(struct holt_cluster *c) {
   if (c->leader == 0) return false;
   if (c->leader == c->self) return true; /* It may be handing over. */
   if (c->requests->outbox.has_leader_resigned) return false;
+  if (c->raft != NULL && holt__neighbour_by_id(c, c->leader) == NULL) return false;
   if (holt__cluster_now(c) < c->requests->outbox.busy_until_ms) return true;
   return c->raft == NULL || c->requests->is_session_open;
 }
