@@ -4,6 +4,7 @@
  * - Between turns holt__changes_run tells each in order to the function that object_watch was given.
  * - Items that a silent command puts into a queue are one change "arrived", which only wakes waiting tasks.
  * - A snapshot that takes the place of the state: what was queued is told first, then "replaced" to each.
+ *   Its count is 1, or 0 if it brings the first state of this node.
  * - A node that was removed and rejoins applies old entries again: none of these changes are queued, and
  *   listeners get "replaced" once the node has the state again.
  * - At most object->changes_max changes and BYTES_MAX bytes wait for one handle. At the bound none is queued
@@ -150,17 +151,18 @@ void holt__on_replaced(void *arg) {
   struct holt_cluster *cluster = node->node != NULL ? holt_node_cluster(node->node) : NULL;
   if (cluster == NULL) return; /* it is being made */
   struct holt_collections *collections = holt_cluster_collections(cluster);
+  bool had_state = holt_cluster_has_state(cluster);
   HOLT_LIST_EACH(&node->changes->watching, at, next) {
     struct lua_object *watching = HOLT_CONTAINER(at, struct lua_object, watching);
     holt_collections_watch(collections, watching->name, true);
-    if (!holt_cluster_is_returning(cluster)) push_change(watching, "replaced", NULL, NULL, 0, 0);
+    if (!holt_cluster_is_returning(cluster)) push_change(watching, "replaced", NULL, NULL, had_state, 0);
   }
 }
 
 void holt__on_missed(void *arg, const char *name) {
   struct lua_object *watching = holt_map_get(&((struct lua_node *)arg)->changes->by_name, name_hash(name));
   for (; watching != NULL; watching = watching->same_name)
-    if (strcmp(watching->name, name) == 0) push_change(watching, "replaced", NULL, NULL, 0, 0);
+    if (strcmp(watching->name, name) == 0) push_change(watching, "replaced", NULL, NULL, 1, 0);
 }
 
 /* --- Telling ------------------------------------------------------------------------------------------- */

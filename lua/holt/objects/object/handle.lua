@@ -6,6 +6,7 @@ local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local emitter = require("holt.script.emitter")
 local kinds = require("holt.objects.object.kinds")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -96,6 +97,22 @@ local function resync(self, events, missed)
   end
 end
 
+---The single changes of an outage are not known: warn if the handle has listeners of changes, but none of `resync`.
+---@param self holt.Object
+function M.warn_of_outage(self)
+  local events = self.events
+  if not lists.find(self.spec.events, "resync") or events:has("resync") then
+    return
+  end
+  for event, count in pairs(self.listening or {}) do
+    if count > 0 and event ~= "close" then
+      local text = "%s: %s '%s': its listeners may have missed changes while this node was behind or disconnected; "
+        .. "listen to 'resync', and read the object again there"
+      return emitter.log(events, "warn", "outage", text:format(self.node.name, self.kind, self.name))
+    end
+  end
+end
+
 ---Listeners that are slow hold back so many events at most.
 ---@param events holt.Emitter
 function M.bound(self, events)
@@ -120,7 +137,10 @@ local function changed(anchor, type, ...)
   local self = anchor[1]
   if not self then
     return
-  elseif type ~= "destroy" then
+  elseif type == "replaced" and select(4, ...) > 0 then
+    M.warn_of_outage(self)
+  end
+  if type ~= "destroy" then
     return self.internal.changed(self, type, ...)
   elseif self.internal.destroyed then
     self.internal.destroyed(self)

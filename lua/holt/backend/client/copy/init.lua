@@ -15,6 +15,7 @@ local readers = require("holt.backend.client.copy.readers")
 local tables = require("holt.util.tables")
 local targets = require("holt.backend.client.target")
 local wait_queue = require("holt.util.wait_queue")
+local warn_of_outage = require("holt.objects.object.handle").warn_of_outage
 
 local M = {}
 
@@ -257,6 +258,10 @@ end
 ---@param step? holt.CopyStep Nil: the single changes are not known.
 function Copy:publish(state, tree, step)
   assert(not step or state.revision >= self.revision)
+  local has_skipped_changes = self.entries and not step
+  for _, handle in ipairs(has_skipped_changes and self.handles or {}) do
+    warn_of_outage(handle)
+  end
   entries.free(self.entries)
   self:adopt(state, tree)
   self:settle(state.revision)
