@@ -47,10 +47,11 @@ void holt__history_go_back(struct holt_client *c, enum holt_history history) {
              "it lacks revision %llu as this client has seen it; the client goes on with the present state",
              name, (unsigned long long)c->seen);
   else
-    holt_log(HOLT_LOG_WARN,
-             "%s: the cluster has had too many leaders since revision %llu to tell whether it was restored; "
-             "the client goes on with the present state",
-             name, (unsigned long long)c->seen);
+    holt_log(
+        HOLT_LOG_WARN,
+        "%s: this client was away for too many leader elections to tell whether the cluster was restored "
+        "since revision %llu; it assumes so: its locks and job leases end, and its listeners get resync",
+        name, (unsigned long long)c->seen);
   holt__history_begin_era(c);
 }
 

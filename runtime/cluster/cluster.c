@@ -55,7 +55,7 @@ struct holt_cluster_config holt_cluster_defaults(void) {
 static void log_id_clash(void *arg, const char *queue, uint64_t id) {
   const struct holt_cluster *c = arg;
   holt_log(HOLT_LOG_WARN,
-           "%s: queue '%s' has jobs without an id, and ids of digits alone such as \"%llu\": "
+           "%s: queue '%s' has jobs without an id, and other jobs whose id is a number, such as \"%llu\": "
            "two jobs can have the same job.id; give these ids a prefix, such as \"order-\"",
            c->node_name, queue, (unsigned long long)id);
 }

@@ -244,7 +244,7 @@ local function store_of(self, given, level)
     error("node:remote_map: option 'store' " .. problem, level + 1)
   end
   if not given.atomic then
-    local text = "%s: the store of remote_map '%s' has no function atomic: when the leader changes, an operation may happen twice"
+    local text = "%s: the store of remote_map '%s' has no 'atomic' function, so a write may be applied twice when the leader changes"
     core.log("info", text:format(self.node.name, self.name))
   end
   return functions.new(self, given)
