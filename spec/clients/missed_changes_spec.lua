@@ -1,4 +1,5 @@
 -- Listeners that cannot get each change of an outage, in a script without a listener for `resync`.
+-- Tags: sample=2
 local scenarios = require("spec.helper.scenarios")
 
 local SCRIPT = [[

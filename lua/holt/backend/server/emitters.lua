@@ -57,15 +57,13 @@ end
 ---Wait until the emitter may have been destroyed, so that a subscriber need not follow the subscriptions of all others.
 ---@param asker holt.Asker
 ---@param name string
----@param id? integer That of the client's subscriptions. A client of 0.5 sends none.
+---@param key? string That of one subscription of the client. A client of 0.5 sends none.
 ---@return true
-function M.later.await_end(asker, name, id)
+function M.later.await_end(asker, name, key)
   local waits = wait_queues.open(asker, RULES, name, "")
-  if math.type(id) == "integer" and core.object_size(waits.box, true) then
-    local own = core.emitter_list(waits.box, nil, id, "node")
-    if own and not own[1] then -- It was destroyed before this request came, and may exist again.
-      return true
-    end
+  local may_look = type(key) == "string" and core.object_size(waits.box, true)
+  if may_look and not core.object_item(waits.box, key) then -- It was destroyed before this request came, and may exist again.
+    return true
   end
   waits:wait(asker, "", 1)
   return true
