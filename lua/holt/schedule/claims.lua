@@ -26,6 +26,7 @@ M.MAP = "holt.schedules"
 ---@field node? string The node that claimed last.
 ---@field plan? string
 ---@field since? integer When the plan last changed.
+---@field running? holt.RunMark[] The runs in progress: see unfinished.lua.
 
 ---@param span any
 ---@return boolean
@@ -119,7 +120,7 @@ end
 function M.restart(entry, now)
   local spans, start = spans_of(entry, 0), math.floor(now)
   spans[#spans + 1] = { start + 1, start }
-  return tables.merged(entry_of(spans, start), { is_new = true, node = entry.node, plan = entry.plan })
+  return tables.merged(entry_of(spans, start), { is_new = true, node = entry.node, plan = entry.plan, running = entry.running })
 end
 
 ---The entry in which the seconds from `first` to `due` are claimed, too. It names no node and no plan.
@@ -140,7 +141,7 @@ end
 function M.union(later, earlier)
   local spans, more = spans_of(later, ASSUMED), spans_of(earlier, ASSUMED)
   table.move(more, 1, #more, #spans + 1, spans)
-  return tables.merged(later, entry_of(spans, M.last(later)))
+  return tables.merged(later, entry_of(spans, M.last(later)), { running = earlier.running })
 end
 
 return M

@@ -17,6 +17,9 @@ end
 -- Write a claim unless the cluster has one that is as late. A member can claim between the read and the write.
 local function advance(map, id, claim, timeout)
   local deadline = core.now() + timeout
+  if due_of(claim) > -math.huge then
+    claim.running = nil -- Those runs have ended elsewhere.
+  end
   repeat
     local found = must(map:get(id, { linearizable = true, timeout = timeout }))
     local done

@@ -3,9 +3,9 @@
 -- - Due times depend only on the schedule, and come by the cluster's time of day.
 -- - A node claims a due time before it runs it: the shared map `holt.schedules` has the claims under the schedule's id (claims.lua),
 --   and an entry is replaced only if it is as the node has read it.
--- - The node dies during a run: the due time is not run again. With `retry` the due time is a job of the queue
---   `holt.schedule.ID`, which is tried again. The job is put before the claim, with the due time as its id, so it is neither lost
---   between the two steps nor queued twice.
+-- - The node dies during a run: the due time is not run again, and a node warns of it (unfinished.lua). With `retry` the due time is
+--   a job of the queue `holt.schedule.ID`, which is tried again. The job is put before the claim, with the due time as its id, so it is
+--   neither lost between the two steps nor queued twice.
 -- - Missed due times (no member was running, or none claimed it within LATE seconds): skipped, run once, or all run, by `missed`.
 -- - The map also has the plan (text and zone, or interval) and when it last changed: a plan misses nothing from before that.
 --   `is_new` marks an entry whose `due` is the first start, and no claim.
@@ -29,6 +29,7 @@ local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
 local trace = require("holt.trace")
+local unfinished = require("holt.schedule.unfinished")
 local wait_queue = require("holt.util.wait_queue")
 local zone = require("holt.time.zone")
 
@@ -40,6 +41,7 @@ local LATE = 60 -- seconds after which an unclaimed due time counts as missed
 local LOOK = 30 -- seconds between two checks of the clock, which may have been set
 local AGAIN = 0.5 -- seconds after a failure
 local SAME = 0.05 -- seconds within which two clocks count as equal
+local END_WAIT = 1 -- seconds for which the next claim, and a stop, wait for the cluster to store the end of a run
 local ATTEMPTS = 10
 
 local RULES = {
@@ -73,6 +75,7 @@ local opened = setmetatable({}, { __mode = "k" })
 ---@field private run_ended holt.WaitQueue Woken when one of `runs` ends.
 ---@field private owner any The run of the script that made it.
 ---@field private claimed? { entry: holt.Claims } Outside a cluster: its claims.
+---@field private marks? holt.RunMarks In a cluster.
 ---@field private ran? { from: integer, to: number } The due time and the end of the last run at this node.
 local Schedule = {}
 Schedule.__index = Schedule
@@ -213,12 +216,20 @@ local function claim(self, last, due)
     end
     return is_first
   end
+  if self.queue then
+    claimed.running = self.found.running
+  else
+    claimed.running = self.marks:added(self.found, due)
+  end
   local done, err = self.map:update_if(self.id, claimed, self.found)
   if done == nil and err.outcome then
     done, err = err:outcome(LATE)
   end
   if done then
     self.found = claimed
+  elseif done == false and unfinished.differ_in_marks(self.found, err) then
+    self.found = err -- After `false` this is the current entry.
+    return claim(self, last, due)
   elseif done == nil then
     core.log("warn", ("%s: schedule '%s': the run that was due at %s is skipped here, because this node could not claim it: %s"):format(
       self.node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", due), tostring(err)))
@@ -274,24 +285,51 @@ local function call_traced(self, due)
   end)
 end
 
+-- Keep the mark of a run, and open `stored` when it is removed. The removal counts as work for a moment, so that a stop waits for it.
+local function keep_mark(self, due, ended, stored)
+  local claimed, removed, own = self.found, core.gate(), { current = core.current() }
+  self.runs[own] = true
+  core.go_quiet(function()
+    local entry = self.marks:keep(claimed, due, ended)
+    if self.found == claimed and unfinished.differ_in_marks(claimed, entry) then
+      self.found = entry
+    end
+    removed:open()
+  end)
+  core.go_quiet(function()
+    own.current = core.current()
+    local _ <close> = defer(function()
+      end_run(self, own)
+      stored:open()
+    end)
+    ended:wait()
+    removed:wait(END_WAIT)
+  end)
+end
+
 -- Run in a separate task: its errors are reported, and it continues if this node loses leadership.
 local function run(self, due)
-  local gate = core.gate()
+  local ended = core.gate()
+  local stored = self.marks and core.gate() or ended
   core.name_task(core.go(function()
     local own = { current = core.current(), cancel = core.canceler(), overrun = 0 }
     local _ <close> = defer(function()
+      self.ran = { from = due, to = clock.now(self.node) }
       end_run(self, own)
-      gate:open()
+      ended:open()
     end)
     self.runs[own] = true
-    core.go_quiet(watch_run, self, own, due, gate)
+    core.go_quiet(watch_run, self, own, due, ended)
+    if self.marks then
+      keep_mark(self, due, ended, stored)
+    end
     if trace.is_on then
       scope.as_work(call_traced, self, due)
     else
       scope.as_work(invoke.call, self.record, self.f, due)
     end
   end), "schedule", self.f)
-  gate:wait()
+  stored:wait()
 end
 
 -- The due time is the job's id, so the job is accepted once, even if the claim after it fails and is repeated.
@@ -304,14 +342,13 @@ local function hand_over(self, due)
   return done ~= nil, err
 end
 
----Warn once for each outage, if the first due time after `last` counts as missed. The caller skips that due time.
+---Warn once for each outage. The caller skips the first due time after `last`.
 ---@param last integer
----@param now number
-local function warn_of_missed(self, last, now)
+local function warn_of_missed(self, last)
   local first = cron.next(self.due, last, self.offset_of)
   local is_overrun = self.ran and first <= self.ran.to -- That has its own warning.
-  if now - first > LATE and first ~= self.first_skipped and not is_overrun then
-    self.first_skipped = first
+  if first ~= self.first_skipped and not is_overrun then
+    self.first_skipped, self.quiet_until = first, core.now() + LATE
     local text = "%s: schedule '%s' skips the runs that it has missed, of which the first was due at %s; missed = 'all' would run each"
     core.log("warn", text:format(self.node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", first)))
   end
@@ -327,29 +364,33 @@ local function pending(self, last, now)
   local ran = self.ran -- a due time that came during a run of this node is late only from the end of that run
   local waiting_since = ran and newest > ran.from and math.max(newest, ran.to) or newest
   if self.missed == "skip" and now - waiting_since > LATE then
-    warn_of_missed(self, last, now)
+    warn_of_missed(self, last)
     return {}
-  elseif has_more and self.missed == "skip" then
-    warn_of_missed(self, last, now)
   elseif has_more and self.missed == "all" then
-    core.log("warn", ("%s: schedule '%s' missed more than %d runs; the oldest are left out (option 'limit')"):format(
-      self.node.name, self.id, self.limit))
+    local text = "%s: schedule '%s' missed more than %d runs; the oldest are skipped (raise the option 'limit' to run more)"
+    core.log("warn", text:format(self.node.name, self.id, self.limit))
   end
   return list
 end
 
--- A claim is a write, so a slow cluster cannot keep up with a short interval.
-local function warn_of_slow_claims(self, last, due)
-  if not self.map or self.missed == "all" then
-    return
-  elseif cron.next(self.due, last, self.offset_of) == due or core.now() < (self.quiet_until or 0) then
+-- Warn if due times lie between `last` and `due`. A claim is a write, so a slow cluster cannot keep up with a short interval.
+local function warn_of_gap(self, last, due)
+  local first = cron.next(self.due, last, self.offset_of)
+  if self.missed == "all" or first == due then
     return
   end
-  local sickness = health.describe(core.cluster_status(self.node) or {})
-  if sickness then
+  local is_recent = clock.now(self.node) - first <= LATE
+  if is_recent and core.now() < (self.quiet_until or 0) then
+    return
+  end
+  local sickness = self.map and health.describe(core.cluster_status(self.node) or {})
+  local is_first_start = is_recent and self.found.is_new
+  if sickness and core.now() >= (self.quiet_until or 0) then
     self.quiet_until = core.now() + LATE
     local text = "%s: schedule '%s' skips due times, and %s; missed = 'all' would catch up on every skipped run"
     core.log("warn", text:format(self.node.name, self.id, sickness))
+  elseif self.missed == "skip" and not is_first_start then
+    warn_of_missed(self, last)
   end
 end
 
@@ -367,13 +408,12 @@ local function catch_up(self, last, now)
     local own = { current = core.current() } -- a due time that is claimed must run
     local _ <close> = defer(function() end_run(self, own) end)
     self.runs[own] = true
-    warn_of_slow_claims(self, last, due)
+    warn_of_gap(self, last, due)
     local is_ours = claim(self, last, due)
     if not is_ours then
       return is_ours == false and (last_of(self) or last) >= due -- the entry also changes when a member announces a plan
     elseif not self.queue then
       run(self, due)
-      self.ran = { from = due, to = clock.now(self.node) }
     end
     last = due
   end
@@ -394,10 +434,11 @@ local function serve(self)
   end)
   while not self.is_closed and self.node:is_open() do
     local pause, last, now = AGAIN, last_of(self)
+    local review_at = self.marks and self.marks:review(last and self.found) or math.huge
     if last and catch_up(self, last, now) then -- the due time after `now` may have passed meanwhile
       pause = math.max(0.01, (cron.next(self.due, now, self.offset_of) or math.huge) - clock.now(self.node))
     end
-    core.doze(LOOK, pause, self.gate)
+    core.doze(LOOK, math.min(pause, math.max(0.01, review_at - core.now())), self.gate)
   end
 end
 
@@ -680,6 +721,7 @@ function M.new(node, text, given, f, level)
   }, Schedule)
   if has_cluster then
     self.map = node:map(MAP)
+    self.marks = unfinished.new(self.map, id)
     self.queue = given.retry and node:queue(QUEUE .. id, { attempts = ATTEMPTS, visibility = tonumber(given.retry) }) or nil
   end
   if self.queue then
