@@ -33,6 +33,27 @@ describe("the options of a queue", function()
     assert.is_true(queue:destroy()) -- it had nothing but options
   end)
 
+  it("of a new handle are in its export, which does not wait", function()
+    virtual(1, function(s, a)
+      s:eval(a, "old = node:queue('old', { rate = 2, attempts = 3 }) assert(old:ready()) old:close()")
+      assert.same({ { concurrency = 9 }, { rate = 2, attempts = 4 }, false }, s:eval(a, [[
+        local has_waited = false
+        require("holt").go(function() has_waited = true end)
+        local new, changed = node:queue("new", { concurrency = 9 }), node:queue("old", { attempts = 4 })
+        return { new:export().settings, changed:export().settings, has_waited }
+      ]]))
+      assert.not_matches("may lack", s:output(a))
+    end)
+  end)
+
+  it("of a new handle do not replace those of an operator in its export, which warns", function()
+    virtual(1, function(s, a)
+      s:eval(a, "queue = node:queue('q', { rate = 2 }) assert(queue:configure { rate = 1 }) queue:close()")
+      assert.same({ rate = 1 }, s:eval(a, "node:queue('q', { rate = 2 }):export().settings"))
+      assert.matches("'q': the export may lack the options", s:output(a))
+    end)
+  end)
+
   it("of a new handle warn that they may replace those of an import, unless it is ready", function()
     virtual(1, function(s, a)
       s:eval(a, "export = { kind = 'queue', items = {}, settings = { concurrency = 1 } }")

@@ -38,6 +38,7 @@ local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while the cluster i
 ---@field closing holt.Gate It opens when the handle is closed.
 ---@field is_storing? boolean A task still tries that.
 ---@field are_lost? boolean The queue has lost its stored `remember`. Each workflow stores one, so its queue was destroyed.
+---@field has_doubted_export? boolean A warning has said that an export may lack `own`.
 ---@field has_remember? boolean The options that were last read have it.
 
 --- The policy ---------------------------------------------------------------------------------------------------------
@@ -378,6 +379,23 @@ function M.await(queue, timeout)
     queue.begun:wait(math.max(0, deadline - core.now()))
   end
   return math.max(0, deadline - core.now())
+end
+
+---Add the options that the handle is about to store to an export. After an operator's change only the cluster knows which will apply.
+---@param queue holt.Queue
+---@param export { settings?: holt.StoredQueueOptions, declared?: string }
+function M.add_own(queue, export)
+  local stored = values.of(export.settings or {})
+  local changes = differences(queue, { settings = stored })
+  if not next(changes) then
+    return
+  elseif not export.declared then
+    export.settings = values.options(tables.merged(stored, changes))
+  elseif not queue.settings.has_doubted_export then
+    queue.settings.has_doubted_export = true
+    local text = "%s: queue '%s': the export may lack the options of this new handle; call queue:ready() before the export"
+    core.log("warn", text:format(queue.node.name, queue.name))
+  end
 end
 
 ---Store the handle's options again, in a queue that was destroyed and has come back.

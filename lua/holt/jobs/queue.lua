@@ -141,6 +141,21 @@ function Queue:pairs(opts)
   return loop.over(next_item, view)
 end
 
+local export = Queue.export
+
+---It does not wait for the options of a new handle, and so adds them itself.
+function Queue:export(opts)
+  if not (self and self.is_beginning and self.settings.is_storing) then
+    return export(self, opts)
+  end
+  local result, err = export(self, opts)
+  if not result then
+    return nil, err
+  end
+  queue_options.add_own(self, result)
+  return result
+end
+
 Queue.internal.export_into = contents.export_jobs
 Queue.internal.check_import = contents.check
 Queue.internal.import_list = contents.import_jobs
