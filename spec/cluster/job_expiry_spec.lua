@@ -59,6 +59,23 @@ describe("a job that expires", function()
     assert.same({ queue = "codes", id = "unbegun", state = "failed", error = EXPIRED }, s:eval("n2", POP))
   end)
 
+  sim("gets a warning where only the text of its error is returned, if it may have run", function(s)
+    s:eval("n1", [[
+      flow = node:workflow("flow", function(w) return w:job("send", codes, 1, { expires = 10 }) end)
+      assert(flow:start("begun") and codes:reserve { wait = 5 }:snooze(60))
+      assert(codes:put(1, { id = "begun", expires = 10 }) and codes:reserve { wait = 5 }:snooze(60))
+      assert(flow:start("unbegun") and codes:put(2, { id = "unbegun", expires = 5 }))
+    ]])
+    s:run(30)
+    for _, id in ipairs({ "unbegun", "begun", "begun" }) do
+      assert.same({ false, EXPIRED, "expired" }, { s:eval("n1", "codes:result(...)", id) })
+      assert.same({ false, EXPIRED }, { s:eval("n1", "flow:result(...)", id) })
+    end
+    assert.same({ "flow/begun/send", "begun" }, lists.matches(s:output("n1"), "job '(%S+)' has expired, but an earlier attempt may"))
+    assert.matches("may have started", s:eval("n1", "flow:get('begun').steps[1].last_error"))
+    assert.is_nil(s:eval("n1", "flow:get('unbegun').steps[1].last_error"))
+  end)
+
   sim("tells a fan-out whether it may have run", function(s)
     s:eval("n1", [[
       seen = {}
@@ -68,6 +85,7 @@ describe("a job that expires", function()
     ]])
     s:run(30)
     assert.same({ true, false }, s:eval("n1", "seen"))
+    assert.not_matches("an earlier attempt may have run", s:output("n1"))
   end)
 
   sim("may have run if it was exported before it expired, since an export has no trace of a snooze", function(s)

@@ -179,6 +179,23 @@ function M.dismiss(queue)
   open_all(gates_of[queue])
 end
 
+--- Expired jobs -------------------------------------------------------------------------------------------------------
+
+local WARNING_INTERVAL = 60 -- seconds
+local quiet_until = setmetatable({}, { __mode = "k" }) ---@type table<table, number>
+
+---A caller gets only the text of the error, which says that the job has not begun. Warn that it may have, at most once a minute.
+---@param handle { node: holt.Node } The queue or workflow that reports the job.
+---@param job { queue: string, id: any }
+---@param advice string
+function M.warn_may_have_run(handle, job, advice)
+  if core.now() >= (quiet_until[handle] or 0) then
+    quiet_until[handle] = core.now() + WARNING_INTERVAL
+    local text = "%s: queue '%s': job '%s' has expired, but an earlier attempt may have run, although its error says \"%s\"; %s"
+    core.log("warn", text:format(handle.node.name, job.queue, job.id, EXPIRED, advice))
+  end
+end
+
 --- Methods ------------------------------------------------------------------------------------------------------------
 
 ---The results as they are stored, for arguments that are checked.
@@ -280,6 +297,9 @@ function M.extend(Queue)
       local stored = self:options({ timeout = opts.timeout })
       return object.fail(self, "not_found", "there is no job '%s'%s", id, M.why_unknown(stored and (stored.keep or 0)))
     elseif found.reason then
+      if found.may_have_run then
+        M.warn_may_have_run(self, { queue = self.name, id = id }, "call queue:results, which gives may_have_run for each such job")
+      end
       return false, found.error, found.reason
     elseif found.state == "failed" then
       return false, found.error or "no reason was given"

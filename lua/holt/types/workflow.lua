@@ -168,7 +168,7 @@ function Node:workflows(options) end
 ---@field id? string The child's or job's id.
 ---@field is_stuck? boolean The child is stuck.
 ---@field attempts? integer Of a job that has ended, with the one that succeeded.
----@field last_error? string Up to 200 bytes of the error of that job's last failed attempt, unless `error` has that text.
+---@field last_error? string Up to 200 bytes of the error of that job's last failed attempt, or a note that the expired job may have run.
 ---@field counts? { begun: integer, done: integer, failed: integer, total?: integer } The items of `w:each`.
 
 ---What `node:workflow` returns.

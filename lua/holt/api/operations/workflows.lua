@@ -72,7 +72,7 @@ local STEP = schema.object({
   signals = schema.list("What the wait is for.", schema.text("")), signal = schema.bytes("What the wait has got."),
   target = schema.bytes("The workflow of the child, or the queue of the job."), id = schema.bytes("Of the child or job."),
   is_stuck = schema.boolean("The child is stuck."), attempts = schema.integer("Of a job that has ended, with the one that succeeded."),
-  last_error = schema.bytes("The start of the error of that job's last failed attempt, unless `error` has that text."),
+  last_error = schema.bytes("The start of the error of that job's last failed attempt, or a note that the expired job may have run."),
   counts = { type = "object", description = "The items of `w:each`: `begun`, `done`, `failed`, and for a list `total`." },
 }, "name", "kind", "began")
 

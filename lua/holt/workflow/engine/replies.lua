@@ -8,6 +8,7 @@ local links = require("holt.workflow.store.links")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local orphans = require("holt.workflow.store.orphans")
+local results = require("holt.jobs.results")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local timers = require("holt.workflow.store.timers")
@@ -16,6 +17,7 @@ local writes = require("holt.workflow.engine.writes")
 local M = {}
 
 local CANCELED = "it was canceled" -- This is the error in the reply of a canceled job.
+local MAY_HAVE_RUN = "a worker may have started it before it expired"
 
 -- The record of a job, unless its run has ended or begun anew.
 ---@param t holt.Txn
@@ -43,6 +45,9 @@ end
 ---@return holt.workflow.Outcome
 local function outcome_of(reply, record)
   local outcome = { attempts = reply.attempts, last_error = reply.last_error, may_have_run = reply.may_have_run }
+  if reply.may_have_run and not reply.last_error then
+    outcome.last_error = MAY_HAVE_RUN
+  end
   local value, err = store.pack(reply.result)
   if record and record.is_late and reply.error == CANCELED then
     outcome.error = timers.words(record)
@@ -65,6 +70,10 @@ local function deliver(self, reply, job)
   local id, name = store.parent_of(branch.id)
   if not (id and name) then
     return
+  end
+  local is_item = name:find("\0", 1, true) ~= nil -- The `collect` of `w:each` gets `may_have_run`.
+  if reply.may_have_run and not is_item then
+    results.warn_may_have_run(self, reply, "register its undo before w:job or w:put; holt workflow get shows the attempts of each job")
   end
   local key = store.head_key(id) .. name
   local known = awaited_jobs.take(self, key)

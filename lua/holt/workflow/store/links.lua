@@ -16,7 +16,7 @@ local M = {}
 ---@field is_taken? boolean Another run had the child's id, so no child was started.
 ---@field timeout? number Of the job, or of the child of a fan-out.
 ---@field attempts? integer Of a job that has ended.
----@field last_error? string Of its last failed attempt, unless `error` has that text.
+---@field last_error? string Of its last failed attempt, unless `error` has that text; or a note for `may_have_run`.
 ---@field may_have_run? true The job has expired, but a worker may have started it before.
 ---@field is_late? boolean The branch is canceled because its time-out is over.
 
