@@ -56,6 +56,19 @@ for _, place in ipairs { "member", "client" } do
       end)
     end)
 
+    it("cancels no page by force if it may not write the parent of a run on a later page", function()
+      scenario(function(eval)
+        eval([[(function()
+          assert(node:txn(function(t) for i = 1, 260 do t:start(flow, "early-" .. i, nil, { delay = 3600 }) end end))
+          assert(node:workflow("boss", function(w) w:join(w:start("child", flow)) end):start("b"))
+          repeat holt.sleep(1) until flow:counts().waiting == 261
+        end)()]])
+        assert.equal("denied", eval([[select(2, require("holt.workflow.admin.steering").cancel_selected(flow, "me", { force = true }, {
+          check_workflow = function() error(require("holt.errors").new("denied", "no permission"), 0) end })).code]]))
+        assert.equal(261, eval("flow:counts().waiting"))
+      end)
+    end)
+
     it("sees the one thing that holds each run", function()
       scenario(function(eval, s)
         eval([[

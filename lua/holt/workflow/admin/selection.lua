@@ -6,6 +6,7 @@
 -- A cursor is the list, the number of jobs that are left to take, and the position, joined by dots.
 -- @module holt.workflow.admin.selection
 local concurrent = require("holt.script.concurrent")
+local core = require("holt.core")
 local errors = require("holt.errors")
 local job_listing = require("holt.jobs.listing")
 local listing = require("holt.workflow.admin.listing")
@@ -19,6 +20,7 @@ M.STATES = { "open", "running", "waiting", "stuck", "failing" }
 
 local FIRST_LIST = { open = "dead", stuck = "dead", running = "live", waiting = "live", failing = "failing" }
 local PAGE_JOBS, AT_ONCE = 256, 32
+local CHECK_SECONDS = 2
 
 ---@class holt.workflow.Selection
 ---@field state string
@@ -26,7 +28,7 @@ local PAGE_JOBS, AT_ONCE = 256, 32
 ---@field timeout? number For each run.
 ---@field frees_keys? boolean `act` ends runs.
 ---@field check? fun(id: string) It may raise to refuse a run. It sees all runs of a call before any of them is changed. The first call of a
----pass by pages also shows it the first page of each later list.
+---pass by pages also shows it later pages: see `check_ahead`.
 ---@field act fun(id: string): boolean|nil, holt.Error? Returns whether it has changed the run.
 
 ---@class holt.workflow.Progress
@@ -143,28 +145,24 @@ local function page_at(self, selection, cursor)
   return read(self, selection, cursor)
 end
 
--- Call `check` for all pages, or else for the first page of each list but the first. Raises error tables.
+-- Call `check` for all pages. A pass by pages must answer in time, so after a while it checks only the first page of each later list.
+-- Raises error tables.
 ---@param self holt.workflow.Store
 ---@param selection holt.workflow.Selection
 ---@param progress holt.workflow.Progress
 ---@param is_whole? boolean
 local function check_ahead(self, selection, progress, is_whole)
-  local function check_page(cursor)
-    local jobs, following = page_at(self, selection, cursor)
+  local names, cursor = lists_of(selection), nil
+  local deadline = core.now() + math.min(CHECK_SECONDS, (selection.timeout or math.huge) / 4)
+  repeat
+    local jobs
+    jobs, cursor = page_at(self, selection, cursor)
     for_each(selection.state, jobs, selection.check, progress)
-    return following
-  end
-  if is_whole then
-    local cursor = nil
-    repeat
-      cursor = check_page(cursor)
-    until not cursor
-    return
-  end
-  local names = lists_of(selection)
-  for i = 2, #names do
-    check_page(names[i])
-  end
+    local unfinished_list = cursor and cursor:match("^(%l+)%.")
+    if unfinished_list and not is_whole and core.now() >= deadline then
+      cursor = names[lists.find(names, unfinished_list) + 1]
+    end
+  until not cursor
 end
 
 -- Do one page, and note it in `progress`. Raises error tables.
@@ -177,7 +175,7 @@ local function advance(self, selection, progress, is_whole)
     check_ahead(self, selection, progress, is_whole)
   end
   local jobs, following = page_at(self, selection, progress.cursor)
-  if selection.check and not is_whole then
+  if selection.check and progress.cursor and not is_whole then
     for_each(selection.state, jobs, selection.check, progress)
   end
   for_each(selection.state, jobs, selection.act, progress)
