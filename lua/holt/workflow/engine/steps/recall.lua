@@ -39,6 +39,7 @@ local GUESS_WARNING = "%s: run '%s' of workflow '%s' lost its lease at a worker 
   .. "If that worker had started another step, the run does not know of it and will not compensate it: check that step's effect"
 local UNKNOWN = "its worker has died under other code, and no guard shows which step it had begun; this code would go on with %s. "
   .. "Deploy %s; or check the effect of that worker's step, and retry the run with --skip " .. attempted.UNKNOWN
+local GAP_REMEDY = "the dead worker's code again (two other releases have started since, and a withdrawn canary counts as one)"
 local IS_WAIT, IS_HALT = { sleep = true, wait = true, each = true }, { stuck = true, raised = true }
 
 ---@class holt.workflow.Head
@@ -317,7 +318,7 @@ function M.replay(run)
     is_unknown = not is_known(replay, call, lease, is_lax)
   end
   if is_unknown and not (run.head.lost.is_skipped or IS_HALT[call.kind]) then
-    local remedy = has_gap and "the code that two deploys have replaced" or "the former code, a guard, or strict = false to insert a step"
+    local remedy = has_gap and GAP_REMEDY or "the former code, a guard, or strict = false to insert a step"
     call = { kind = "stuck", is_misfit = true, error = UNKNOWN:format(replays.words(call), remedy) }
     replay.ending = call
   end
