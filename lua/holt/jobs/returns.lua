@@ -86,13 +86,13 @@ function Returns:report_rest()
   end
   for _, name in ipairs(lists.keys(counts)) do
     if counts[name] > 0 then
-      local text = "%s: queue '%s': %d popped item%s may be lost: no task took delivery, and the return to the queue timed out"
+      local text = "%s: queue '%s': %d popped item%s may be lost: a pop was interrupted, and the push back to the queue timed out"
       core.log("warn", text:format(self.node.name, name, counts[name], counts[name] == 1 and "" or "s"))
     end
   end
   for _, name in ipairs(lists.keys(self.leases)) do
-    local text = "%s: queue '%s': %d job%s may stay leased until the visibility timeout: no task took delivery, and the return to the "
-      .. "queue timed out"
+    local text = "%s: queue '%s': %d job%s may stay leased until the visibility timeout: a reserve was interrupted, and "
+      .. "returning its jobs to the queue timed out"
     core.log("warn", text:format(self.node.name, name, self.leases[name], self.leases[name] == 1 and "" or "s"))
   end
   self.has_reported = true

@@ -327,7 +327,7 @@ end
 -- A stop has cut the function short.
 local function give_back(self, job, err)
   if not self.is_left then -- The drain has not named this job.
-    local text = "%s: job %s of queue '%s' is given back: %s"
+    local text = "%s: job %s of queue '%s' was interrupted, and returns to the queue for another worker: %s"
     core.log("warn", text:format(self.queue.node.name, job.id, self.queue.name, core.error_text(err)))
   end
   self.give_back(job, LEAVING)

@@ -43,7 +43,7 @@ local GATHER = 0.025 -- seconds after a batch of several rows, in which a notifi
 local WITNESS_TIME = 1 -- seconds in which a member that has stayed up renews the marks
 local NAMED_RUNS_MAX = 10
 local NO_READ = { at = 0, number = 0 }
-local DELAYED = "%d signal(s) were relayed up to %.0f s after they were written. A wait that did not wait for the relay may have timed "
+local DELAYED = "%d signal(s) were relayed up to %.0f s after they were written. A w:wait for one of them may have timed "
   .. "out in between. Check the runs of rows %d to %d, such as %s"
 local OLD_ROWS = "this cluster has relayed no row yet, and is about to relay the %d old row(s) of the table. If another cluster has "
   .. "relayed them, their jobs, runs and signals are repeated"
