@@ -7,7 +7,8 @@
  *   events of such a summary as lost. For all other nodes the summary holds.
  * - A summary of a far origin is slow, and may be flagged by no link: for a while those count as old, too.
  * - A neighbour that was forgotten meanwhile is told by its name which events were dropped for it. Bounded:
- * the last MISSED_RANGES ranges of the MISSED_MAX neighbours that were forgotten last. */
+ *   MISSED_MAX neighbours, each with MISSED_RANGES ranges, or with more while all have fewer than
+ *   SHARED_RANGES. A warning counts the lost events beyond that. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -16,7 +17,7 @@
 #include "link/outage.h"
 #include "link/role.h"
 
-enum { BATCH = 32, MISSED_MAX = 1000, MISSED_RANGES = 16 };
+enum { BATCH = 32, MISSED_MAX = 1000, MISSED_RANGES = 16, SHARED_RANGES = 32768 };
 
 /* --- Sending -------------------------------------------------------------------------------------- */
 
@@ -71,16 +72,41 @@ static void resend(struct holt_events_link *el, struct holt_msg **msgs, size_t c
   holt_map_free(&next);
 }
 
+/* The summaries that were not kept for an idle neighbour (unsent.c). They go behind its backlog, so the
+ * numbers that it has had by then do not count. */
+static void tell_skipped(struct holt_events_link *el) {
+  if (el->backlog.skipped_for == NULL) return;
+  HOLT_LIST_EACH(&el->events->origins.used, node, next) {
+    const struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
+    if (origin->skipped_from == 0 || origin->first_ms <= el->backlog.down_ms) continue;
+    struct holt_summary summary = {.audience = el->backlog.skipped_for};
+    summary.range = holt_range_of(origin->boot, holt_buf_text(origin->name), origin->skipped_from);
+    summary.range.to = origin->highest;
+    if (origin->boot != holt_link_boot(el->link)) put(el, &summary);
+  }
+  holt__unsent_tell(el);
+  holt_audience_release(el->backlog.skipped_for);
+  el->backlog.skipped_for = NULL;
+}
+
+static void note_evicted(struct holt_events_link *el) {
+  holt__unreported_note(el->events, holt_link_name(el->link), el->drops.evicted + el->passed.evicted);
+  el->drops.evicted = el->passed.evicted = 0;
+}
+
 /* --- Forgotten neighbours ---------------------------------------------------------------------------- */
 
 struct missed {
   struct holt_list node; /* in events->missed, the one forgotten last at the end */
   char name[HOLT_NAME_MAX + 1];
   struct holt_summaries summaries;
+  size_t range_count;
+  uint64_t lost;
 };
 
 static void let_go(struct holt_events *events, struct missed *missed) {
   events->missed_count--;
+  events->missed_ranges -= missed->range_count;
   holt_list_remove(&missed->node);
   holt_summaries_free(&missed->summaries);
   free(missed);
@@ -94,6 +120,28 @@ static struct missed *find(const struct holt_events *events, const char *name) {
   return NULL;
 }
 
+/* Move what is remembered under the name of this link into its drops. False: there is nothing. */
+static bool recall_missed(struct holt_events_link *el) {
+  struct missed *missed = find(el->events, holt_link_name(el->link));
+  if (missed == NULL) return false;
+  holt_summaries_move(&el->drops, &missed->summaries);
+  let_go(el->events, missed);
+  return true;
+}
+
+/* The oldest neighbour that has lost no event goes, or else the oldest. */
+static void evict_missed(struct holt_events *events) {
+  HOLT_LIST_EACH(&events->missed, node, next) {
+    struct missed *missed = HOLT_CONTAINER(node, struct missed, node);
+    if (missed->lost > 0) continue;
+    let_go(events, missed);
+    return;
+  }
+  struct missed *oldest = HOLT_CONTAINER(events->missed.next, struct missed, node);
+  holt__unreported_note(events, oldest->name, oldest->lost);
+  let_go(events, oldest);
+}
+
 static void keep_missed(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   const char *name = holt_link_name(el->link);
@@ -101,23 +149,18 @@ static void keep_missed(struct holt_events_link *el) {
   if (el->drops.count == 0 || *name == '\0' || holt_overlay_is_closed(events->overlay) ||
       holt_link_is_left(el->link))
     return;
-  struct missed *old = find(events, name);
-  if (old != NULL) let_go(events, old);
+  recall_missed(el);
+  size_t ranges_max = events->missed_ranges < SHARED_RANGES ? HOLT_SUMMARIES_MAX : MISSED_RANGES;
+  holt_summaries_shrink(&el->drops, ranges_max, MISSED_RANGES);
+  note_evicted(el);
   struct missed *missed = holt_alloc(sizeof *missed);
   snprintf(missed->name, sizeof missed->name, "%s", name);
-  holt_summaries_shrink(&el->drops, MISSED_RANGES);
   holt_summaries_move(&missed->summaries, &el->drops);
+  missed->range_count = missed->summaries.count;
+  missed->lost = holt_summaries_lost(&missed->summaries);
   holt_list_push(&events->missed, &missed->node);
-  if (++events->missed_count > MISSED_MAX) /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): not `old` */
-    let_go(events, HOLT_CONTAINER(events->missed.next, struct missed, node));
-}
-
-static void tell_missed(struct holt_events_link *el) {
-  struct missed *missed = find(el->events, holt_link_name(el->link));
-  if (missed == NULL) return;
-  holt_summaries_move(&el->drops, &missed->summaries);
-  let_go(el->events, missed);
-  holt_link_notice(el->link);
+  events->missed_ranges += missed->range_count;
+  if (++events->missed_count > MISSED_MAX) evict_missed(events);
 }
 
 void holt__backlog_free(struct holt_events *events) {
@@ -139,7 +182,8 @@ void holt__backlog_link_down(struct holt_events_link *el) {
 void holt__backlog_link_up(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   size_t count;
-  tell_missed(el);
+  if (recall_missed(el)) holt_link_notice(el->link);
+  note_evicted(el);
   holt_set_free(&el->backlog.widened);
   holt_overlay_hurry_interest(events->overlay);
   if (el->backlog.was_down)
@@ -149,6 +193,7 @@ void holt__backlog_link_up(struct holt_events_link *el) {
   struct holt_msg **msgs = holt_link_take_backlog(el->link, &count);
   if (msgs != NULL) resend(el, msgs, count);
   free(msgs);
+  tell_skipped(el);
   holt_link_each_notice(el->link, holt_summaries_flag_backlog);
   el->backlog.has_drops = el->drops.count > 0;
   holt_summaries_sort(&el->drops); /* a stalled link drops its newest events, an absent one its oldest */
@@ -157,6 +202,7 @@ void holt__backlog_link_up(struct holt_events_link *el) {
 
 void holt__backlog_link_gone(struct holt_events_link *el) {
   keep_missed(el);
+  holt_audience_release(el->backlog.skipped_for);
   holt_link_end_outage(el->link);
   holt_set_free(&el->backlog.widened);
 }

@@ -222,6 +222,7 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
   holt__flush_init(events);
   holt__tree_init(events);
   holt_timer_init(&events->tick, events->env, holt__tick, events);
+  holt_timer_init(&events->unreported.timer, events->env, holt__unreported_warn, events);
   holt_overlay_attach(overlay, HOLT_LAYER_EVENTS, &layer, events);
   return events;
 }
@@ -249,6 +250,7 @@ void holt_events_part(struct holt_events *events) {
   holt__parting_end(events);
   holt__start_part(events);
   holt__deliveries_part(events);
+  holt__unreported_warn(events);
   holt_events_tell_gap(events);
 }
 
@@ -267,6 +269,7 @@ void holt_events_free(struct holt_events *events) {
   holt__subs_free(&events->subs);
   holt__origins_free(&events->origins);
   holt_timer_stop(&events->tick);
+  holt_timer_stop(&events->unreported.timer);
   holt_timer_stop(&events->echoes.stall);
   holt_timer_stop(&events->trees.confirm);
   holt_post_cancel(&events->gates.wake);

@@ -371,10 +371,11 @@ struct holt_origin {
   uint64_t first_ms, last_ms;
   uint64_t taken_over_from; /* the first event that this client has brought from another member; 0: none */
   uint64_t given_back_from; /* the first event that this client has to keep (parting.c); 0: none */
-  bool may_repeat;   /* an event that this client sends again may be handled twice (server/takeover.c) */
-  bool is_saved;     /* the checkpoint in the data directory has named it */
-  bool knows_us;     /* a summary of its events had this node in its audience */
-  uint64_t carriers; /* links (by slot) over which something of this origin came */
+  uint64_t skipped_from; /* the first number that an idle neighbour has no summary of (unsent.c); 0: none */
+  bool may_repeat;       /* an event that this client sends again may be handled twice (server/takeover.c) */
+  bool is_saved;         /* the checkpoint in the data directory has named it */
+  bool knows_us;         /* a summary of its events had this node in its audience */
+  uint64_t carriers;     /* links (by slot) over which something of this origin came */
   struct holt_hole *holes; /* ascending */
   size_t hole_count, hole_cap;
   struct holt_span *taken; /* ascending: numbers of which a tree has brought all events for this node */

@@ -102,9 +102,10 @@ struct holt_origins {
 /* The last outage of one link. */
 struct holt_backlog {
   bool was_down;
-  bool has_drops;                /* some from before the link came up are not told yet */
-  uint64_t down_ms, down_change; /* when it began, and the changes of interest then */
-  struct holt_set widened;       /* ids of the nodes that subscribed during it */
+  bool has_drops;                    /* some from before the link came up are not told yet */
+  uint64_t down_ms, down_change;     /* when it began, and the changes of interest then */
+  struct holt_set widened;           /* ids of the nodes that subscribed during it */
+  struct holt_audience *skipped_for; /* of the summaries that were not kept (unsent.c); NULL: all were */
 };
 
 /* Consecutive events of one origin that went through this node. */
@@ -155,6 +156,14 @@ struct holt_stranded {
   uint64_t count;
   char whom[HOLT_NAME_MAX + 1]; /* the first neighbour that lacks one of these events */
   bool has_others;
+};
+
+/* Lost events of which their neighbour cannot be told (report.c). */
+struct holt_unreported {
+  uint64_t count;               /* since the last warning */
+  char whom[HOLT_NAME_MAX + 1]; /* the last of these neighbours */
+  uint64_t quiet_until_ms;
+  struct holt_timer timer;
 };
 
 /* See census.c. */
@@ -244,7 +253,8 @@ struct holt_events {
     bool has_left; /* a subscription with a group has ended */
   } groups;
   struct holt_list missed; /* see backlog.c */
-  size_t missed_count;
+  size_t missed_count, missed_ranges;
+  struct holt_unreported unreported;
   struct holt_writer scratch;
   struct holt_wire_range gap; /* the origin of lost events that are not reported yet … */
   uint64_t gap_count;         /* … and how many */
@@ -326,6 +336,9 @@ void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms);
 /* Something of this origin has come over the link. */
 struct holt_origin *holt__origin_over(struct holt_events_link *el, uint64_t boot, struct holt_buf name);
 void holt__on_gap(void *events, const struct holt_origin *origin, struct holt_span span, uint64_t count);
+/* So many events are lost for this neighbour, and no record of them is left. */
+void holt__unreported_note(struct holt_events *events, const char *name, uint64_t count);
+void holt__unreported_warn(void *events);
 /* An event has found no room for this receiver, which has not dealt with one of `lag_ms` ago. */
 void holt__slow_note(struct holt_events *events, const char *name, uint64_t lag_ms, bool is_stalled);
 void holt__trace(struct holt_events *events, enum holt_step_kind kind, const struct holt_wire_event *event);

@@ -1,6 +1,7 @@
 /* report.c - what this node notes and reports about events: their origins, gaps, slow receivers, and steps.
  *
  * - The gaps of one origin are joined within a message or a tick.
+ * - A warning counts the losses that exceed the bounds of summaries, at most once a minute.
  * - A receiver is slow when an event finds no room for it, and it is stalled or has not dealt with an event
  * of LAG_MS ago. The log says so once a minute. Bounded: the SLOW_MAX that were slow last. */
 #include <stdio.h>
@@ -8,6 +9,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "events/events_impl.h"
+
+enum { LOG_MS = 60000 };
 
 /* --- Origins and gaps -------------------------------------------------------------------------------- */
 
@@ -62,9 +65,36 @@ void holt__on_gap(void *arg, const struct holt_origin *origin, struct holt_span 
     holt_events_note_gap(events, origin->boot, holt_buf_text(origin->name), count);
 }
 
+void holt__unreported_warn(void *arg) {
+  struct holt_events *events = arg;
+  struct holt_unreported *unreported = &events->unreported;
+  holt_timer_stop(&unreported->timer);
+  if (unreported->count == 0) return;
+  holt_log(
+      HOLT_LOG_WARN,
+      "%s: %llu dropped event%s cannot be reported, because too many peers or publishers have come and "
+      "gone; '%s' and other absent peers may get no 'gap' for them, so refresh their state if they return",
+      events->overlay->name, (unsigned long long)unreported->count, unreported->count == 1 ? "" : "s",
+      unreported->whom);
+  unreported->count = 0;
+  unreported->quiet_until_ms = holt_env_now_ms(events->env) + LOG_MS;
+}
+
+void holt__unreported_note(struct holt_events *events, const char *name, uint64_t count) {
+  struct holt_unreported *unreported = &events->unreported;
+  uint64_t now_ms = holt_env_now_ms(events->env);
+  if (count == 0) return;
+  unreported->count += count;
+  snprintf(unreported->whom, sizeof unreported->whom, "%s", name);
+  if (now_ms >= unreported->quiet_until_ms)
+    holt__unreported_warn(events);
+  else
+    holt_timer_start(&unreported->timer, unreported->quiet_until_ms - now_ms);
+}
+
 /* --- Slow receivers ---------------------------------------------------------------------------------- */
 
-enum { SLOW_MAX = 64, LAG_MS = 2000, RECENT_MS = 5000, LOG_MS = 60000 };
+enum { SLOW_MAX = 64, LAG_MS = 2000, RECENT_MS = 5000 };
 
 struct holt_slow {
   char name[HOLT_NAME_MAX + 1];

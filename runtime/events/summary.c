@@ -19,6 +19,20 @@ static size_t wanted_count(const struct holt_summary *s) {
   return s->has_drops && s->audience != NULL ? s->audience->ids.count : 0;
 }
 
+static uint64_t lost_of(const struct holt_summary *s) {
+  if (s->has_drops && s->audience == NULL) return s->range.to - s->range.from + 1;
+  uint64_t most = 0;
+  for (size_t i = 0; i < wanted_count(s); i++)
+    if (s->wanted[i] > most) most = s->wanted[i];
+  return most;
+}
+
+uint64_t holt_summaries_lost(const struct holt_summaries *list) {
+  uint64_t count = 0;
+  for (size_t i = 0; i < list->count; i++) count += lost_of(&list->items[i]);
+  return count;
+}
+
 static void remove_first(struct holt_summaries *list, size_t count) {
   for (size_t i = 0; i < count; i++) {
     /* The analyser does not count references. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
@@ -69,7 +83,10 @@ void holt_summaries_append(struct holt_summaries *list, const struct holt_summar
 static void add(struct holt_summaries *list, const struct holt_summary *s, bool joins_any) {
   struct holt_summary *into = find_before(list, s);
   if (into == NULL || !(joins_any || are_alike(into, s))) {
-    if (list->count == HOLT_SUMMARIES_MAX) remove_first(list, 1);
+    if (list->count == HOLT_SUMMARIES_MAX) {
+      list->evicted += lost_of(&list->items[0]);
+      remove_first(list, 1);
+    }
     holt_summaries_append(list, s);
     return;
   }
@@ -87,15 +104,27 @@ void holt_summaries_add(struct holt_summaries *list, const struct holt_summary *
 
 void holt_summaries_move(struct holt_summaries *to, struct holt_summaries *from) {
   for (size_t i = 0; i < from->count; i++) holt_summaries_add(to, &from->items[i]);
+  to->evicted += from->evicted;
   holt_summaries_free(from);
 }
 
-void holt_summaries_shrink(struct holt_summaries *list, size_t count_max) {
-  struct holt_summaries joined = {0};
+void holt_summaries_shrink(struct holt_summaries *list, size_t lossy_max, size_t others_max) {
+  struct holt_summaries joined = {0}, kept = {.evicted = list->evicted};
+  holt_summaries_sort(list);
   for (size_t i = 0; i < list->count; i++) add(&joined, &list->items[i], true);
-  if (joined.count > count_max) remove_first(&joined, joined.count - count_max);
+  for (size_t i = 0; i < joined.count; i++) {
+    uint64_t lost = lost_of(&joined.items[i]);
+    size_t *room = lost > 0 ? &lossy_max : &others_max;
+    if (*room == 0) {
+      kept.evicted += lost;
+      continue;
+    }
+    --*room;
+    holt_summaries_append(&kept, &joined.items[i]);
+  }
+  holt_summaries_free(&joined);
   holt_summaries_free(list);
-  holt_summaries_move(list, &joined);
+  *list = kept;
 }
 
 static int compare(const void *a, const void *b) {

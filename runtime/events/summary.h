@@ -26,7 +26,10 @@ struct holt_summary {
 struct holt_summaries {
   struct holt_summary *items;
   size_t count, cap;
+  uint64_t evicted; /* The lost events of the summaries that a bound has removed. */
 };
+/* How many dropped events of the list a node has wanted. */
+uint64_t holt_summaries_lost(const struct holt_summaries *list);
 void holt_summaries_free(struct holt_summaries *list);
 /* Copied, and joined with the range before it if the same nodes wanted every event of both. In a long list it
  * is joined in any case: that keeps how many events each node wanted, but not which. */
@@ -35,8 +38,8 @@ void holt_summaries_add(struct holt_summaries *list, const struct holt_summary *
 void holt_summaries_append(struct holt_summaries *list, const struct holt_summary *summary);
 void holt_summaries_sort(struct holt_summaries *list); /* by origin and first number */
 void holt_summaries_move(struct holt_summaries *to, struct holt_summaries *from);
-/* Join all that can be joined, and keep the newest. */
-void holt_summaries_shrink(struct holt_summaries *list, size_t count_max);
+/* Join all that can be joined. Keep so many summaries with lost events, and so many without. */
+void holt_summaries_shrink(struct holt_summaries *list, size_t lossy_max, size_t others_max);
 
 /* Take from the front what fits into a DROPPED message of `len_max` bytes; one at least. `out` is empty. */
 void holt_summaries_write(struct holt_summaries *list, size_t len_max, struct holt_writer *out);

@@ -34,17 +34,22 @@ void holt__unsent_tell(struct holt_events_link *el) {
   holt__unsent_write(el, &el->passed, HOLT_WIRE_DROPPED);
 }
 
-/* An idle absent neighbour cannot miss the numbers of an origin that it has never heard of. A few summaries
- * are enough for a gap, should it return with a subscription. */
-static bool is_needless(const struct holt_events_link *el, uint64_t boot) {
-  if (el->passed.count < IDLE_MAX || !holt_graph_is_idle(el->events->graph, &el->edge->neighbour))
-    return false;
-  const struct holt_origin *origin = holt_map_get(&el->events->origins.by_boot, boot);
-  return origin != NULL && origin->first_ms > el->backlog.down_ms;
+/* Many idle absent neighbours would each keep a summary of every origin that is new to them. Beyond a few,
+ * the origin notes the numbers for all of them, and backlog.c makes the summaries when a neighbour returns.
+ */
+static bool skip_for_idle(struct holt_events_link *el, const struct holt_wire_range *range) {
+  const struct holt_neighbour *neighbour = &el->edge->neighbour;
+  if (el->passed.count < IDLE_MAX || !holt_graph_is_idle(el->events->graph, neighbour)) return false;
+  struct holt_origin *origin = holt_map_get(&el->events->origins.by_boot, range->boot);
+  if (origin == NULL || origin->first_ms <= el->backlog.down_ms) return false;
+  if (neighbour->audience == NULL) return false;
+  if (origin->skipped_from == 0 || range->from < origin->skipped_from) origin->skipped_from = range->from;
+  if (el->backlog.skipped_for == NULL) el->backlog.skipped_for = holt_audience_retain(neighbour->audience);
+  return true;
 }
 
 static void enqueue(struct holt_events_link *el, const struct holt_summary *summary) {
-  if (summary->range.boot == holt_link_boot(el->link) || is_needless(el, summary->range.boot)) return;
+  if (summary->range.boot == holt_link_boot(el->link) || skip_for_idle(el, &summary->range)) return;
   holt_summaries_add(&el->passed, summary);
   if ((summary->has_drops || el->passed.count >= BATCH) && holt_link_is_up(el->link) &&
       !holt_link_is_choked(el->link, HOLT_LANE_BUS))

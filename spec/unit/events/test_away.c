@@ -1,4 +1,5 @@
 /* Nodes that are not here: how long a closing node waits for them, and what is kept and told of them. */
+#include "base/log.h"
 #include "link/stations.h"
 
 /* A node as short programs make one: it dials, and neither listens nor subscribes. */
@@ -343,6 +344,135 @@ static void so_they_are_to_a_new_boot_of_its_name(void **state) {
 
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+/* --- Many origins, and many forgotten peers --------------------------------------------------------- */
+
+enum { CROWD = 40 };
+static struct station crowd[CROWD];
+
+static void start_crowd(const char *prefix) {
+  for (int i = 0; i < CROWD; i++) {
+    char name[32];
+    snprintf(name, sizeof name, "%s%d", prefix, i);
+    start_client(&crowd[i], name);
+  }
+  holt_sim_run(room, 1000);
+}
+
+static void kill_crowd(void) {
+  for (int i = 0; i < CROWD; i++) kill_station(&crowd[i]);
+}
+
+static void crowd_emits(uint64_t count) {
+  for (int i = 0; i < CROWD; i++) emit(&crowd[i], 1, count);
+  holt_sim_run(room, 3000);
+}
+
+/* n1 has no subscription when its link breaks, and then each node of the crowd emits three events. */
+static void miss_new_origins(bool subscribes) {
+  struct holt_node_config config = settings("n0");
+  config.link.buffer_max = 5;
+  start(&n0, "n0", &config);
+  start_client(&n1, "n1");
+  start_crowd("origin");
+  part("n0", "n1", true);
+  holt_sim_run(room, 6000);
+  if (subscribes) holt_events_subscribe(holt_node_events(n1.node), ">", 1, on_event, &n1);
+  crowd_emits(3);
+  part("n0", "n1", false);
+  holt_sim_run(room, 40000);
+  kill_crowd();
+}
+
+static void a_peer_that_subscribes_while_away_learns_of_all_new_origins(void **state) {
+  (void)state;
+  miss_new_origins(true);
+  assert_int_equal(n1.heard_count + n1.lost, CROWD * 3);
+}
+
+static void a_peer_that_returns_without_a_subscription_misses_nothing(void **state) {
+  (void)state;
+  miss_new_origins(false);
+  assert_int_equal(n1.lost, 0);
+}
+
+static void a_forgotten_peer_learns_of_the_losses_of_all_origins(void **state) {
+  (void)state;
+  struct holt_node_config config = settings("n0");
+  config.link.buffer_timeout_ms = 20000;
+  start(&n0, "n0", &config);
+  start_named(&n1, "n1");
+  dial(&n1, "n0:7000");
+  start_crowd("origin");
+  kill_station(&n1);
+  holt_sim_run(room, 6000);
+  crowd_emits(3);
+  holt_sim_run(room, 30000);
+  assert_int_equal(n0.notices[HOLT_PEER_CLOSE], 1);
+  start_named(&n1, "n1");
+  dial(&n1, "n0:7000");
+  holt_sim_run(room, 10000);
+  kill_crowd();
+  assert_int_equal(n1.lost, CROWD * 3);
+}
+
+static unsigned warnings, warned_events;
+
+static void count_warning(void *arg, enum holt_log_level level, const char *text) {
+  (void)arg, (void)level;
+  if (strstr(text, "may get no 'gap'") == NULL) return;
+  warnings++;
+  warned_events += (unsigned)strtoul(text + strlen("n0: "), NULL, 10);
+}
+
+/* Each peer dies, misses one event of n0 that it may have subscribed to, and is forgotten. */
+static void forget_peers(const char *prefix, int count, bool subscribes) {
+  for (int i = 0; i < count; i++) {
+    char name[32];
+    snprintf(name, sizeof name, "%s%d", prefix, i);
+    start_client(&n1, name);
+    if (subscribes) holt_events_subscribe(holt_node_events(n1.node), ">", 1, on_event, &n1);
+    holt_sim_run(room, 300);
+    kill_station(&n1);
+    holt_sim_run(room, 50);
+    emit(&n0, 1, 1);
+    holt_sim_run(room, 2000);
+  }
+}
+
+static void start_forgetful(void) {
+  struct holt_node_config config = settings("n0");
+  config.link.buffer_timeout_ms = 1000;
+  start(&n0, "n0", &config);
+  warnings = warned_events = 0;
+  holt_log_set_sink(count_warning, NULL);
+}
+
+static void a_warning_counts_the_losses_beyond_a_thousand_forgotten_peers(void **state) {
+  (void)state;
+  start_forgetful();
+  forget_peers("listener", 1000, true);
+  assert_int_equal(warnings, 0);
+  forget_peers("further", 5, true);
+  assert_int_equal(warnings, 1);
+  holt_sim_run(room, 61000);
+  holt_log_set_sink(NULL, NULL);
+  assert_int_equal(warnings, 2);
+  assert_int_equal(warned_events, 5);
+}
+
+static void forgotten_peers_that_lost_nothing_displace_none_that_did(void **state) {
+  (void)state;
+  start_forgetful();
+  forget_peers("listener", 1, true);
+  forget_peers("idle", 1005, false);
+  start_named(&n1, "listener0");
+  dial(&n1, "n0:7000");
+  holt_sim_run(room, 10000);
+  holt_log_set_sink(NULL, NULL);
+  assert_int_equal(warnings, 0);
+  assert_true(n1.lost >= 1);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       T(a_closing_node_delivers_to_one_that_it_still_dials),
@@ -363,6 +493,11 @@ int main(void) {
       T(events_that_grow_old_for_one_that_dialled_us_are_told_on_both_sides),
       T(so_they_are_to_a_new_boot_of_its_name),
       T(a_forgotten_peer_that_sends_again_is_not_heard_twice),
+      T(a_peer_that_subscribes_while_away_learns_of_all_new_origins),
+      T(a_peer_that_returns_without_a_subscription_misses_nothing),
+      T(a_forgotten_peer_learns_of_the_losses_of_all_origins),
+      T(a_warning_counts_the_losses_beyond_a_thousand_forgotten_peers),
+      T(forgotten_peers_that_lost_nothing_displace_none_that_did),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
