@@ -126,8 +126,9 @@ bool holt_dag_link_holds(const struct holt_dag_link *link, uint32_t chain, uint6
 bool holt_dag_link_is_in_step(struct holt_dag_link *link);
 /* Is all here that it told us of? False before it is ready. */
 bool holt_dag_link_is_caught_up(const struct holt_dag_link *link);
-/* Has it told of entries of this author that are not here? */
-bool holt_dag_link_has_more_of(const struct holt_dag_link *link, const uint8_t key[HOLT_DAG_KEY]);
+/* Has it told of entries of this author that are not here? After more tips than are remembered, that is
+ * true of every author, until it tells all its tips again. */
+bool holt_dag_link_may_have_more_of(const struct holt_dag_link *link, const uint8_t key[HOLT_DAG_KEY]);
 /* A run of `chain` up to `number` was sent. */
 void holt_dag_link_sent(struct holt_dag_link *link, uint32_t chain, uint64_t number);
 /* Tell every link of every admitted run, whoever brought it. Errors of hash_at. */

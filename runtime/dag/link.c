@@ -41,6 +41,7 @@ struct holt_dag_link {
   bool owes_reveal;
   struct holt_map told; /* hash of the author's key: struct told */
   uint32_t told_count;
+  bool has_lost_told;   /* A tip has found no room in `told`. */
   struct holt_map full; /* numbers + 1 of authors of whom it takes no further branch */
   uint8_t *takes;       /* directories, sorted; NULL: all */
   size_t take_count;
@@ -69,6 +70,7 @@ static void forget_told(struct holt_dag_link *link) {
   holt_map_free(&link->told);
   holt_map_free(&link->full);
   link->told_count = 0;
+  link->has_lost_told = false;
 }
 
 void holt_dag_link_free(struct holt_dag_link *link) {
@@ -242,15 +244,19 @@ static bool is_of(const struct told *t, const uint8_t *author) {
   return memcmp(t->ref.author, author, HOLT_DAG_KEY) == 0;
 }
 
-bool holt_dag_link_has_more_of(const struct holt_dag_link *link, const uint8_t key[HOLT_DAG_KEY]) {
+static bool has_told_of(const struct holt_dag_link *link, const uint8_t key[HOLT_DAG_KEY]) {
   if (link->told_count == 0) return false;
   for (struct told *t = told_of(link, key); t; t = t->next)
     if (is_of(t, key)) return true;
   return false;
 }
 
+bool holt_dag_link_may_have_more_of(const struct holt_dag_link *link, const uint8_t key[HOLT_DAG_KEY]) {
+  return link->has_lost_told || has_told_of(link, key);
+}
+
 static bool is_unsettled(const struct holt_dag_link *link, uint32_t author) {
-  return holt_dag_link_has_more_of(link, link->dag->authors[author].key);
+  return has_told_of(link, link->dag->authors[author].key);
 }
 
 /* Notes it; one that did not fork has one tip, which the newer one replaces. */
@@ -267,7 +273,10 @@ static struct told *note(struct holt_dag_link *link, const struct holt_dag_ref *
     t->is_forked |= is_forked;
     return t;
   }
-  if (link->told_count >= TOLD_MAX) return NULL;
+  if (link->told_count >= TOLD_MAX) {
+    link->has_lost_told = true;
+    return NULL;
+  }
   t = holt_alloc(sizeof *t);
   *t = (struct told){.next = first, .ref = *ref, .is_forked = is_forked};
   holt_map_set(&link->told, hash_of(ref->author), t);

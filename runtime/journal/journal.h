@@ -301,8 +301,8 @@ struct holt_journal_tip {
 };
 /* False: the author is unknown. */
 bool holt_journal_tip(struct holt_journal *journal, const uint8_t key[32], struct holt_journal_tip *out);
-/* Whether the node of that name has entries of this author which are not here. False: it is no linked holder,
- * or has not told what it has. A one-way journal does not keep track of that. */
+/* Whether the node of that name may have entries of this author which are not here. False: it is no linked
+ * holder, or has not told what it has. A one-way journal does not keep track of that. */
 bool holt_journal_holder_has_more(const struct holt_journal *journal, const char *node, const uint8_t key[32],
                                   bool *has_more);
 /* Fill `out` with the authors whose revision is above `since`, the lowest first. Returns how many. */

@@ -161,7 +161,7 @@ bool holt_journal_holder_has_more(const struct holt_journal *j, const char *node
   HOLT_LIST_EACH(&j->replicas->list, at, next) {
     const struct holt__replica *r = replica_at(at);
     if (strcmp(r->peer->name, node) != 0 || !holt_dag_link_is_ready(r->link)) continue;
-    *has_more = holt_dag_link_has_more_of(r->link, key);
+    *has_more = holt_dag_link_may_have_more_of(r->link, key);
     return true;
   }
   return false;

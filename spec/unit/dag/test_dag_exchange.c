@@ -283,6 +283,33 @@ static void thousands_of_authors_are_told_in_pieces(void **state) {
 }
 
 /* Two holders that kept other branches of an author who has too many: neither asks nor sends for ever. */
+static void hear_of_author(struct holt_dag_link *link, uint32_t number, uint8_t flags) {
+  uint8_t tip[HOLT_DAG_REF + 1] = {[HOLT_DAG_KEY] = 1, [HOLT_DAG_REF] = HOLT_DAG_TIP_ONLY};
+  struct holt_dag_message m = {.type = HOLT_DAG_HAVE, .flags = flags, .count = 1, .tips = tip};
+  bool is_begun;
+  holt_put_u32(tip, number);
+  assert_int_equal(holt_dag_link_have(link, &m, &is_begun), 0);
+}
+
+static void an_author_beyond_the_remembered_tips_is_not_ruled_out(void **state) {
+  (void)state;
+  enum { REMEMBERED = 65536 };
+  struct shelf x;
+  uint8_t last[HOLT_DAG_KEY] = {0};
+  holt_put_u32(last, REMEMBERED + 1);
+  shelf_open(&x);
+  struct holt_dag_link *link = holt_dag_link_new(dag_of(&x), 5);
+  hear_of_author(link, 1, HOLT_DAG_HAVE_BEGIN | HOLT_DAG_HAVE_END);
+  for (uint32_t i = 2; i <= REMEMBERED; i++) hear_of_author(link, i, 0);
+  assert_false(holt_dag_link_may_have_more_of(link, last));
+  hear_of_author(link, REMEMBERED + 1, 0);
+  assert_true(holt_dag_link_may_have_more_of(link, last));
+  hear_of_author(link, 1, HOLT_DAG_HAVE_BEGIN | HOLT_DAG_HAVE_END);
+  assert_false(holt_dag_link_may_have_more_of(link, last));
+  holt_dag_link_free(link);
+  shelf_close(&x);
+}
+
 static void branches_that_are_too_many_are_not_asked_for(void **state) {
   (void)state;
   struct shelf x, y;
@@ -410,6 +437,7 @@ int main(void) {
       TEST(what_is_asked_for_is_bounded),
       TEST(below_the_horizon_only_the_opening_is_sent),
       TEST(thousands_of_authors_are_told_in_pieces),
+      TEST(an_author_beyond_the_remembered_tips_is_not_ruled_out),
       TEST(branches_that_are_too_many_are_not_asked_for),
       TEST(what_the_other_does_not_take_is_not_sent),
       TEST(a_message_is_exact),
