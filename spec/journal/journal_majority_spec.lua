@@ -441,5 +441,13 @@ describe("a client without a permission for the journal", function()
     s:eval("fridge1", ("log = assert(node:journal('sales', %s)) assert(log:emit('Sale', 'tea'))"):format(SHOP))
     s:wait_output("fridge1", "it needs the permission 'append' to write entries")
     assert.matches("lacks the permission 'append'", problem(s, "fridge1"))
+    local code, message = s:eval("fridge1", [[
+      local _, err = log:emit('Sale', 'milk', { majority = true, timeout = 1 })
+      return err.code, err.message]])
+    assert.equal("timeout", code)
+    assert.matches("lacks the permission 'append'", message)
+    assert.matches("lacks the permission 'append'", s:eval("fridge1", [[
+      local _, err = log:emit('Sale', 'rice', { holders = 1, timeout = 1 })
+      return err.hint]]))
   end)
 end)

@@ -131,8 +131,13 @@ static int emit_finish(lua_State *L, struct holt_wait *wait) {
   bool is_explained = code == HOLT_ETIMEOUT && told.needs_majority;
   if (is_explained && emit->journal->journal != NULL)
     holt_journal_majority_problem(emit->journal->journal, why);
+  const char *denial = emit->journal->journal != NULL ? holt_journal_denial(emit->journal->journal) : NULL;
   emit_free(emit);
-  if (code == HOLT_ETIMEOUT) return fail_late(L, &told, is_durable, why);
+  if (code == HOLT_ETIMEOUT) {
+    int count = fail_late(L, &told, is_durable, why);
+    if (is_durable && denial != NULL) holt__set_text(L, "hint", denial);
+    return count;
+  }
   if (is_shut) return fail_shut(L, &told, is_durable);
   struct holt_err err;
   if (told.is_in_doubt) {

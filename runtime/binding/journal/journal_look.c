@@ -95,8 +95,7 @@ static int l_journal_status(lua_State *L) {
   holt__set_bool(L, "disk_full", status.is_full);
   char why[256];
   holt_journal_majority_problem(journal->journal, why);
-  const char *denial = holt_journal_denial(journal->journal);
-  if (why[0] != '\0') holt__set_text(L, "majority_problem", denial ? denial : why);
+  if (why[0] != '\0') holt__set_text(L, "majority_problem", why);
   const struct holt_err *problem = holt_journal_problem(journal->journal);
   holt__set_bool(L, "writable", problem == NULL);
   if (problem == NULL) return 1;

@@ -247,6 +247,8 @@ void holt__majority_problem(const struct holt_journal *j, bool is_needed, char o
     explain_neighbours(j, awaited->count > 0, out);
   else if (awaited->count > 0)
     holt__voters_explain(j, &voters, awaited->list[0].author, awaited->list[0].number, out);
+  const char *denial = holt_journal_denial(j);
+  if (out[0] != '\0' && denial != NULL) snprintf(out, 256, "%s", denial);
 }
 
 /* Without a neighbour the wait is no surprise. */
@@ -257,10 +259,9 @@ static void warn_if_long(struct holt_journal *j) {
   if (now_ms(j) - m->awaited.list[0].since_ms < WARN_MS) return;
   holt__majority_problem(j, true, why);
   m->has_warned = why[0] != '\0';
-  const char *denial = holt_journal_denial(j);
   if (m->has_warned)
     holt_log(HOLT_LOG_WARN, "%s: journal '%s' waits for a majority of the voters: %s", j->all->node_name,
-             j->name, denial ? denial : why);
+             j->name, why);
 }
 
 /* Nothing tells a journal that the voters or the quorum have changed, so a member looks while anyone waits.
