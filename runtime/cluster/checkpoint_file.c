@@ -19,11 +19,13 @@ bool holt_cluster_load_checkpoint(struct holt_cluster *c, struct holt_writer *in
   return true;
 }
 
-void holt_cluster_remove_checkpoint(struct holt_cluster *c) {
+bool holt_cluster_remove_checkpoint(struct holt_cluster *c) {
   struct holt_err err;
-  const struct holt_file_op op = {.type = HOLT_FILE_UNLINK, .name = NAME};
-  if (c->dir == NULL || holt__checkup_own(c).cause == HOLT_CAUSE_DISK) return;
-  (void)holt_dir_run(c->dir, &op, 1, &err);
+  const struct holt_file_op ops[] = {{.type = HOLT_FILE_UNLINK, .name = NAME}, {.type = HOLT_FILE_SYNC_DIR}};
+  if (c->dir == NULL) return true;
+  if (holt__checkup_own(c).cause == HOLT_CAUSE_DISK) return false;
+  (void)holt_dir_run(c->dir, ops, sizeof ops / sizeof ops[0], &err);
+  return true;
 }
 
 void holt_cluster_save_checkpoint(struct holt_cluster *c, struct holt_buf checkpoint) {

@@ -328,8 +328,8 @@ void holt_cluster_each_named(struct holt_cluster *c, const char *name, void *arg
 
 /* Fill the empty writer with the checkpoint of the last close, if there is one. False: there is no folder. */
 bool holt_cluster_load_checkpoint(struct holt_cluster *cluster, struct holt_writer *into);
-/* It blocks the loop for one unlink. */
-void holt_cluster_remove_checkpoint(struct holt_cluster *cluster);
+/* It blocks the loop for one synced unlink. False: the disk is slow, so try again later. */
+bool holt_cluster_remove_checkpoint(struct holt_cluster *cluster);
 /* Call it before holt_cluster_close. It blocks the loop for one synced write. */
 void holt_cluster_save_checkpoint(struct holt_cluster *cluster, struct holt_buf checkpoint);
 

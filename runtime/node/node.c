@@ -21,8 +21,9 @@
 #include "link/outage.h"
 #include "node/place.h"
 
-#define DRAIN_LOOK_MS 20
-#define SEAL_LOOKS    25 /* nodes that close together acknowledge each other's last events meanwhile */
+#define DRAIN_LOOK_MS       20
+#define CHECKPOINT_RETRY_MS 1000
+#define SEAL_LOOKS          25 /* nodes that close together acknowledge each other's last events meanwhile */
 
 struct holt_node {
   struct holt_env *env;
@@ -57,6 +58,7 @@ struct holt_node {
   uint64_t undelivered;
   char undelivered_to[HOLT_WHOM_MAX];
   struct holt_timer drain;
+  struct holt_timer checkpoint_retry;
   struct holt_post closed;
 };
 
@@ -413,6 +415,7 @@ static void close_now(struct holt_node *node) {
   if (node->is_closed) return;
   node->is_closed = true;
   holt_timer_stop(&node->drain);
+  holt_timer_stop(&node->checkpoint_retry);
   if (node->cluster != NULL) holt_cluster_close(node->cluster);
   node->undelivered = holt_links_give_up(node->links, node->undelivered_to);
   holt_links_close(node->links, node->needs_nothing);
@@ -427,8 +430,9 @@ static void save_checkpoint(struct holt_node *node) {
 }
 
 static void remove_checkpoint(void *arg) {
-  const struct holt_node *node = arg;
-  holt_cluster_remove_checkpoint(node->cluster);
+  struct holt_node *node = arg;
+  if (!holt_cluster_remove_checkpoint(node->cluster))
+    holt_timer_start(&node->checkpoint_retry, CHECKPOINT_RETRY_MS);
 }
 
 static void load_checkpoint(struct holt_node *node) {
@@ -562,6 +566,7 @@ int holt_node_new(struct holt_env *env, const struct holt_node_config *config,
   make_layers(node, &link);
   if (config->floods) holt_events_without_tree(node->events);
   holt_timer_init(&node->drain, env, look_drained, node);
+  holt_timer_init(&node->checkpoint_retry, env, remove_checkpoint, node);
   holt_post_init(&node->closed, tell_closed, node);
   rc = join_cluster(node, config, err);
   if (rc != 0) {

@@ -255,6 +255,39 @@ describe("members that stop at once #slow", function()
     end)
   end)
 
+  local TROUBLES = {
+    ["a power cut soon after the start"] = function(s) s:run(9) end,
+    ["a disk that was slow when the start ended"] = function(s)
+      s:run(1)
+      s:slow_disk("m1", 3)
+      s:go("m1", "for n = 1, 4 do node:map('busy'):set('n', n, { timeout = 30 }) end")
+      s:run(14)
+      s:heal_disk("m1")
+      s:run(40)
+    end,
+  }
+  for what, trouble in pairs(TROUBLES) do
+    it("report no gap for the events that they have handled, after " .. what, function()
+      local script = SCRIPT:gsub("OPTIONS", "{ cluster = { members = 1 }, data = 'data' }") .. "holt.sleep(8)"
+      local nodes = topology.mesh({ { name = "source", client = true }, "m1" })
+      test.sim("a stale checkpoint", { seeds = 4, script = test.write("node.lua", script), nodes = nodes }, function(s)
+        s:ready()
+        s:run(10)
+        s:eval("source", "emit('a', 1, 3, 0.1)")
+        s:stop("m1")
+        s:restart("m1")
+        trouble(s)
+        s:eval("source", "emit('a', 4, 9, 0.1) assert(node:flush()) holt.sleep(3)")
+        s:crash("m1")
+        s:restart("m1")
+        s:run(12)
+        s:eval("source", "emit('a', 10, 10)")
+        s:run(10)
+        assert.same({ {}, 0 }, { missing(s, "m1", 10), sum(s, "m1", "gap") })
+      end)
+    end)
+  end
+
   it("report the events of a client that have passed before the last of them was back", function()
     with_cluster(function(s)
       s:eval("source", "emit('a', 1, 3, 0.1)")
