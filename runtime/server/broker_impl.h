@@ -47,6 +47,9 @@ struct holt_topic {
   struct holt_heir heirs[HOLT_HEIRS]; /* the one lost last is first */
   struct holt_evicted *evicted;
   size_t evicted_count;
+  struct {
+    uint64_t boot, number, born_ms;
+  } displaced; /* the last event of the origin that `evicted` has given up last */
 };
 
 /* One subscription of a client, or one topic of another member. */
@@ -124,8 +127,9 @@ struct holt_broker {
   struct holt_events_flush survey; /* the first round trip that includes another member … */
   bool knows_groups;               /* … has ended */
   struct holt_timer sweep;
-  uint64_t roll; /* number of the last roll call … */
-  size_t silent; /* … and the clients that owe their answer to it */
+  uint64_t quiet_until_ms; /* of the warning in recent.c */
+  uint64_t roll;           /* number of the last roll call … */
+  size_t silent;           /* … and the clients that owe their answer to it */
   struct holt_timer roll_timer;
 };
 

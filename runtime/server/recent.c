@@ -3,9 +3,10 @@
  * - A client that connects names the last number that it has of each origin. It gets the later events of its
  *   topics that were emitted after it subscribed, in the order in which they reached this member.
  * - An event goes after HOLT_RECENT_MS, or when there are too many. Its topic remembers the numbers of
- *   EVICTED_MAX origins; a client that lacks them reports a gap. */
+ *   EVICTED_MAX origins; a client that lacks them reports a gap. If it lacks more, the member warns. */
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "base/mem.h"
 #include "base/set.h"
 #include "server/broker_impl.h"
@@ -15,6 +16,7 @@ enum {
   MEMBER_BYTES = 16 * 1024 * 1024,
   SWEEP_MS = 1000,
   EVICTED_MAX = 16,
+  WARN_MS = 60000,
   LOSSES_BYTES = 16 * 1024, /* of one message */
 };
 
@@ -51,6 +53,10 @@ static struct holt_evicted *evicted_of(struct holt_topic *topic, const struct ho
   if (topic->evicted_count < EVICTED_MAX) {
     at = topic->evicted_count++;
     topic->evicted = holt_realloc(topic->evicted, topic->evicted_count * sizeof *topic->evicted);
+  } else {
+    topic->displaced.boot = topic->evicted[at].range.boot;
+    topic->displaced.number = topic->evicted[at].range.to;
+    topic->displaced.born_ms = topic->evicted[at].born_ms;
   }
   topic->evicted[at] =
       (struct holt_evicted){.range = holt_range_of(event.boot, event.origin, event.sequence)};
@@ -102,6 +108,7 @@ void holt__recent_clear(struct holt_broker *broker, struct holt_list *list) {
 /* --- A client returns ----------------------------------------------------------------------------- */
 
 struct replay {
+  struct holt_broker *broker;
   struct holt_party *party;
   struct holt_map positions; /* boot -> where its last number lies in the RESUME */
   struct holt_set matches;   /* an event is kept once for each of its topics, with one match */
@@ -114,17 +121,33 @@ static bool lacks(const struct replay *replay, uint64_t boot, uint64_t number) {
   return boot != holt_link_boot(replay->party->link) && (position == NULL || holt_get_u64(position) < number);
 }
 
+static void warn_of_displaced(const struct replay *replay, struct holt_buf pattern) {
+  struct holt_broker *broker = replay->broker;
+  uint64_t now_ms = holt_env_now_ms(broker->env);
+  if (now_ms < broker->quiet_until_ms) return;
+  broker->quiet_until_ms = now_ms + WARN_MS;
+  holt_log(HOLT_LOG_WARN,
+           "%s: client '%s' has missed events on '%.*s' from more than %d publishers, and may get a 'gap' "
+           "for only "
+           "%d of them; after any 'gap', it should fetch again all state that it derives from these events",
+           broker->overlay->name, holt_link_name(replay->party->link), (int)pattern.len,
+           (const char *)pattern.data, EVICTED_MAX, EVICTED_MAX);
+}
+
 static void gather(struct replay *replay, const struct holt_want *want) {
   const struct holt_topic *topic = want->topic;
   struct holt_link *link = replay->party->link;
   char room[HOLT_SUBJECT_MAX + 1];
   struct holt_buf pattern = holt_trie_pattern(&topic->item, room);
-  for (size_t i = 0; i < topic->evicted_count; i++) {
+  bool may_hear = holt_link_may(link, HOLT_MAY_HEAR, (const char *)pattern.data, pattern.len);
+  for (size_t i = 0; may_hear && i < topic->evicted_count; i++) {
     const struct holt_evicted *evicted = &topic->evicted[i];
-    if (evicted->born_ms > want->since_ms && lacks(replay, evicted->range.boot, evicted->range.to) &&
-        holt_link_may(link, HOLT_MAY_HEAR, (const char *)pattern.data, pattern.len))
+    if (evicted->born_ms > want->since_ms && lacks(replay, evicted->range.boot, evicted->range.to))
       holt__add_loss(&replay->losses, &evicted->range, evicted->count);
   }
+  bool was_wanted = may_hear && topic->displaced.born_ms > want->since_ms;
+  if (was_wanted && lacks(replay, topic->displaced.boot, topic->displaced.number))
+    warn_of_displaced(replay, pattern);
   for (struct holt_list *at = topic->recent.prev; at != &topic->recent; at = at->prev) {
     const struct holt_recent *recent = HOLT_CONTAINER(at, struct holt_recent, of_owner);
     struct holt_msg *msg = recent->msg;
@@ -172,7 +195,7 @@ static void tell_losses(const struct holt_party *client, struct holt_summaries *
 }
 
 void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, struct holt_reader in) {
-  struct replay replay = {.party = party};
+  struct replay replay = {.broker = broker, .party = party};
   while (holt_reader_left(&in) >= 16) {
     uint64_t boot = holt_read_u64(&in);
     holt_map_set(&replay.positions, boot, (void *)holt_read_bytes(&in, 8).data);

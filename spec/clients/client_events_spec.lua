@@ -221,6 +221,23 @@ describe("events at clients", function()
     assert.same({ { 1, 2, 3, 4, 5, 26 }, 20 }, { s:eval("w1", "heard, missed") })
   end, 1)
 
+  for origins, is_warned in pairs({ [16] = false, [17] = true }) do
+    fleet(("of %d origins that a client has missed cause %s warning #slow"):format(origins, is_warned and "a" or "no"), 18, function(s)
+      s:eval("w1", "hear 'order.*' assert(node:flush())")
+      s:run(1)
+      s:cut("w1")
+      for i = 2, origins + 1 do
+        s:eval("w" .. i, "assert(node:emit('order.new', 1))")
+      end
+      s:run(40)
+      s:heal()
+      s:run(30)
+      local said = s:output(s:eval("w1", "via()"))
+      assert.equal(is_warned, said:find("client 'w1' has missed events on 'order.*' from more than 16", 1, true) ~= nil)
+      assert.equal(16, s:eval("w1", "missed"))
+    end, 1)
+  end
+
   fleet("that passed before its next member started are a gap", 1, function(s)
     s:eval("w1", "hear 'order.*' assert(node:flush())")
     s:eval("m3", "send(5)")
