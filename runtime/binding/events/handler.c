@@ -103,8 +103,10 @@ static int subscribe(lua_State *L, bool is_once) {
   struct holt_err err;
   if (holt_subject_check((const char *)config.pattern.data, len, true, &err) != 0)
     return luaL_argerror(L, 2, err.message);
-  luaL_argcheck(L, !is_member || len <= HOLT_GROUP_PATTERN_MAX, 2, "the pattern is too long for a group");
-  luaL_argcheck(L, strlen(config.group) <= HOLT_NAME_MAX, 6, "the name of the group is too long");
+  luaL_argcheck(L, !is_member || len <= HOLT_GROUP_PATTERN_MAX, 2,
+                "the pattern is too long for a group; the limit is 237 bytes");
+  luaL_argcheck(L, strlen(config.group) <= HOLT_NAME_MAX, 6,
+                "the name of the group is too long; the limit is 64 bytes");
   luaL_argcheck(L, !is_member || !config.hears_own, 9,
                 "a handler with a group cannot receive its node's own events");
   if (node->node == NULL || holt_node_is_closing(node->node)) return holt_lua_fail_code(L, HOLT_ECLOSED);

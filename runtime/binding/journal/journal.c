@@ -139,7 +139,8 @@ static struct holt_journal_config read_config(lua_State *L) {
 /* journal_configure(box, the options of journal_open) -> true | nil, err */
 static int l_journal_configure(lua_State *L) {
   struct holt_journal_config config = read_config(L);
-  luaL_argcheck(L, config.entry_bytes_max <= HOLT_JOURNAL_ENTRY_MAX, 2, "entry_bytes_max is too large");
+  luaL_argcheck(L, config.entry_bytes_max <= HOLT_JOURNAL_ENTRY_MAX, 2,
+                "max_entry_bytes must be at most 4 MiB");
   struct lua_journal *journal = holt__open_journal(L);
   if (journal == NULL) return 2;
   holt_journal_configure(journal->journal, &config);
