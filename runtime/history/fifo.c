@@ -81,8 +81,8 @@ static bool take_push(struct fifo *fifo, struct holt_map *by_value, const struct
   *item = (struct item){.push = push};
   const struct item *old = holt_map_set(by_value, push->value, item);
   if (old != NULL)
-    return wrong(verdict, HOLT_VERDICT_MALFORMED, "a value was pushed twice, this check is for unique ones",
-                 old->push, push);
+    return wrong(verdict, HOLT_VERDICT_MALFORMED,
+                 "a value was pushed twice, but this check needs unique ones", old->push, push);
   fifo->by_call[fifo->count] = fifo->by_return[fifo->count] = item;
   fifo->count++;
   return true;
@@ -91,10 +91,12 @@ static bool take_push(struct fifo *fifo, struct holt_map *by_value, const struct
 static bool take_pop(const struct holt_map *by_value, const struct holt_history_op *pop,
                      struct holt_verdict *verdict) {
   struct item *item = holt_map_get(by_value, pop->result);
-  if (item == NULL) return wrong(verdict, HOLT_VERDICT_FROM_NOWHERE, "popped and never pushed", pop, NULL);
+  if (item == NULL)
+    return wrong(verdict, HOLT_VERDICT_FROM_NOWHERE, "a value was popped and never pushed", pop, NULL);
   if (item->pop != NULL) return wrong(verdict, HOLT_VERDICT_POPPED_TWICE, "popped twice", item->pop, pop);
   if (pop->returned < item->push->called)
-    return wrong(verdict, HOLT_VERDICT_FROM_NOWHERE, "popped before it was pushed", pop, item->push);
+    return wrong(verdict, HOLT_VERDICT_FROM_NOWHERE, "a value was popped before it was pushed", pop,
+                 item->push);
   item->pop = pop;
   return true;
 }
@@ -172,8 +174,8 @@ static void join_covers(struct fifo *fifo) {
 /* Tell which values were there one after the other. */
 static void explain_empty(const struct fifo *fifo, const struct holt_history_op *empty,
                           struct holt_verdict *verdict) {
-  wrong(verdict, HOLT_VERDICT_WRONG_EMPTY, "\"empty\", though there was a value all the time", empty, NULL);
-  holt__say(verdict, "\none of these at every moment:");
+  wrong(verdict, HOLT_VERDICT_WRONG_EMPTY, "\"empty\", though the queue always had a value", empty, NULL);
+  holt__say(verdict, "\nat every moment it had one of these:");
   int told = 0;
   for (uint64_t at = empty->called; at <= empty->returned;) {
     if (told++ == TOLD_VALUES) {

@@ -299,7 +299,7 @@ static void explain(const struct search *s, struct holt_verdict *verdict) {
     holt__say_op(verdict, s->frames[i].entry->op);
   const struct entry *at = s->known.next;
   struct holt__value_text text = holt__value_text(s->state);
-  holt__say(verdict, "\nThe state is then %s, and none of these fits or leads on:", text.text);
+  holt__say(verdict, "\nThe state is then %s, and none of these operations can come next:", text.text);
   for (size_t told = 0; !at->is_return && told < TOLD_COUNT; at = at->next, told++)
     holt__say_op(verdict, at->op);
   while (!at->is_return) at = at->next;

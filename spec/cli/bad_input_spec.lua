@@ -61,7 +61,7 @@ describe("bad input", function()
       assert.same({ 2, "holt: run: --timeout takes a number of seconds, not 'soon'" }, { code, said })
       local program = nodes.holt("rum")
       assert.same(2, (program:wait()))
-      assert.same("holt: there is no verb 'rum', did you mean: holt run", program:output("stderr"))
+      assert.same("holt: there is no command 'rum', did you mean: holt run", program:output("stderr"))
     end)
 
     it("a port in use is told", function()

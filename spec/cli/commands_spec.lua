@@ -39,9 +39,9 @@ describe("the command line", function()
 
   it("names what was mistyped, and the nearest that there is", function()
     for said, arguments in pairs {
-      ["there is no verb 'demoo', did you mean: holt demo"] = { "demoo" },
-      ["there is no verb 'frobnicate'; see: holt --help"] = { "frobnicate" },
-      ["there is no verb '--vresion', did you mean: holt --version"] = { "--vresion" },
+      ["there is no command 'demoo', did you mean: holt demo"] = { "demoo" },
+      ["there is no command 'frobnicate'; see: holt --help"] = { "frobnicate" },
+      ["there is no command '--vresion', did you mean: holt --version"] = { "--vresion" },
       ["man: unknown option --hlep, did you mean --help? There are: --help"] = { "man", "--hlep" },
       ["run: '--timeout' must be at least 0.001, but it is 0"] = { "run", "--timeout=0", "a.lua" },
       ["bench: --failovers must be at least 1, not 0"] = { "bench", "cluster", "--failovers", "0" },

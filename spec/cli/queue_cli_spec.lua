@@ -296,8 +296,8 @@ describe("holt queue", function()
   it("says which verbs there are", function()
     local verbs = "list, put, peek, retry, purge, pause, resume, counts, jobs, get, result, cancel, promote, options"
     local code, _, told = queue("lst")
-    assert.same({ 2, "holt: queue: there is no verb 'lst', did you mean: holt queue list" }, { code, told })
-    assert.same({ 2, "", "holt: queue: which verb? there are: " .. verbs }, { queue() })
+    assert.same({ 2, "holt: queue: there is no command 'lst', did you mean: holt queue list" }, { code, told })
+    assert.same({ 2, "", "holt: queue: which command? there are: " .. verbs }, { queue() })
     for verb in verbs:gmatch("%a+") do
       local ok, out = queue(verb, "--help")
       assert.equal(0, ok)

@@ -42,7 +42,7 @@ describe("every verb", function()
   it("with inner verbs names them when a flag comes first", function()
     local program = test.holt("queue", "--node", "n1", "list")
     assert.equal(2, (program:wait()))
-    assert.matches("further options follow a verb: list, put", program:output("stderr"), 1, true)
+    assert.matches("further options belong to a subcommand: list, put", program:output("stderr"), 1, true)
   end)
 
   for _, thing in ipairs(THINGS) do

@@ -86,7 +86,7 @@ describe("a client of Redis", function()
     assert.equal("v", client:call("GET", "k"))
     assert.has_error(function()
       client:call("SET", "k", {})
-    end, "redis:call: word 3 must be a string or a number, got table")
+    end, "redis:call: argument 3 must be a string or a number, got table")
   end)
 
   it("reads replies that are cut anywhere", function()

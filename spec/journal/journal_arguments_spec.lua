@@ -41,7 +41,7 @@ describe("holt journal, used roughly,", function()
   it("says what there is when a word is neither a file nor a verb", function()
     local text, code = shell("</dev/null", "get", "--db", "db")
     assert.same(2, code)
-    assert.matches("^holt: there is no file and no verb 'get'; verbs are: tail, export, import, ", text)
+    assert.matches("^holt: there is no file and no command 'get'; the commands are: tail, export, import, ", text)
   end)
 
   it("refuses an --advertise that is no address", function()

@@ -218,7 +218,7 @@ describe("a scenario", function()
     fails("9.000 s  'heard' has not come true within 9 s: none", PLAIN, {}, function(s)
       s:eventually("heard", function() return s:eval("n1", "heard[1]"), "none" end, 9)
     end)
-    fails("always had to wait, which a predicate cannot: holt.sleep", PLAIN, {}, function(s)
+    fails("never finished, because it calls something that waits: holt.sleep", PLAIN, {}, function(s)
       s:always("sleepy", function() return s:count("holt.sleep(1)") == 0 end)
       s:run(1)
     end)
@@ -281,7 +281,7 @@ describe("a scenario", function()
     local script = PLAIN .. "if math.random(4) == 1 then holt.mark('rare') end"
     local mark = passes(script, { seeds = 30, marks = { "rare" } }).marks.rare
     assert.is_true(mark.seeds < 30 and mark.count > mark.seeds)
-    fails("none of 2 seeds has met the mark 'never'", script, { marks = { "never" } })
+    fails("none of 2 seeds has reached the mark 'never'", script, { marks = { "never" } })
   end)
 
   it("ends a script that never waits, and lets time pass for one that only yields #slow", function()

@@ -128,7 +128,7 @@ describe("a newcomer is told what to do about", function()
     local told = "holt: warning: NODE: an event went nowhere: no other node is linked, and no absent peer has a buffer; "
       .. "a node's own handlers do not hear its events"
     assert.same({ 0, told }, run(script:format('listen = ":0"')))
-    told = "holt: warning: NODE neither listens nor dials, so its handlers hear nothing: its own events do not reach them; "
+    told = "holt: warning: NODE neither listens nor connects, so its handlers get no events (a node does not receive its own); "
       .. "start it with --listen :7001, or --connect ADDRESS"
     assert.same({ 0, told }, run('local node = holt.node {} node:on("x", print) node:emit("x")'))
     assert.same({ 0, "" }, run('local node = holt.node {} node:emit("x")'))
@@ -175,7 +175,7 @@ describe("a newcomer is told what to do about", function()
   end)
 
   it("a script in the place of a verb", function()
-    assert.same({ 2, "holt: there is no verb 'chat.lua'; a script is started with: holt run chat.lua" }, holt("chat.lua"))
+    assert.same({ 2, "holt: there is no command 'chat.lua'; a script is started with: holt run chat.lua" }, holt("chat.lua"))
   end)
 
   it("a script without its .lua", function()

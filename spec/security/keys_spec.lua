@@ -223,7 +223,8 @@ describe("holt keys", function()
     write("authority.key", read("authority.key"):sub(1, 100))
     assert.matches("authority%.key: part 1 of the PEM text is cut or garbled .*take the file from a backup", select(3, keys("issue", "n1")))
     dir = dir .. "/none"
-    assert.matches("there is no authority in the folder %S+; holt keys init %-%-dir %S+ makes one", select(3, keys("issue", "n1")))
+    assert.matches("there is no certificate authority in the directory %S+; holt keys init %-%-dir %S+ makes one",
+      select(3, keys("issue", "n1")))
     assert.is_nil(io.open(dir))
   end)
 

@@ -156,21 +156,21 @@ local function exchange(self, request)
   if not request.session then
     local tunnel = core.node_tunnel(self.node, true)
     if not tunnel then
-      return refuse(self, "a remote verb", "it has no keys; start it with --keys FILE and --admin NAME")
+      return refuse(self, "a remote command", "it has no keys; start it with --keys FILE and --admin NAME")
     end
     session = { id = crypto.random(16), tunnel = tunnel, input = "", output = "", used = core.now(), is_admin = false }
   elseif not session or session.is_busy then
-    return refuse(self, "a remote verb", "its session has ended or is in use; try again")
+    return refuse(self, "a remote command", "its session has ended or is in use; try again")
   end
   if type(request.bytes) ~= "string" then
-    return refuse(self, "a remote verb", "it came without a certificate; give --keys FILE")
+    return refuse(self, "a remote command", "it came without a certificate; give --keys FILE")
   end
   lists.remove(self.sessions, session)
   table.insert(self.sessions, session)
   local problem = receive(self, session, request.bytes)
   if problem then
     lists.remove(self.sessions, session)
-    return refuse(self, "a remote verb", problem)
+    return refuse(self, "a remote command", problem)
   end
   local bytes = session.output:sub(1, request.piece)
   if bytes ~= "" then -- A node that holds a request back cannot keep its session alive with empty ones.
@@ -201,9 +201,9 @@ local function forward(self, request)
   if not boot then
     return { code = "unreachable", message = ("the client has left its member %s"):format(self.node.name) }
   elseif type(timeout) ~= "number" or timeout ~= math.abs(timeout) then
-    return { code = "invalid", message = "a request for a client needs a time-out" }
+    return { code = "invalid", message = "a request for a client needs a timeout" }
   elseif self.forwards >= FORWARDS_MAX then
-    return { code = "busy", message = ("%s passes on too many remote verbs; try again"):format(self.node.name) }
+    return { code = "busy", message = ("%s passes on too many remote commands; try again"):format(self.node.name) }
   end
   self.forwards = self.forwards + 1
   local _ <close> = defer(function() self.forwards = self.forwards - 1 end)
@@ -220,7 +220,7 @@ end
 ---@return holt.admin.Reply
 function Server:answer(request)
   if type(request) ~= "table" then
-    return refuse(self, "a remote verb", "the request is malformed")
+    return refuse(self, "a remote command", "the request is malformed")
   elseif request.find then
     return { boot = find_client(self.node, "name", request.find) }
   end

@@ -11,7 +11,7 @@ local FIRST_PIECE = 4096
 local QUICK = 1 -- Pieces grow while one takes less than so many seconds, so that a slow link does not run into the time-out.
 local ANSWER_MAX = 64 * 1024 * 1024
 local HINTS = {
-  unsupported = "%s takes no remote verbs: it runs an older holt, or is stopping; restart it with this release and --admin NAME",
+  unsupported = "%s takes no remote commands: it runs an older holt, or is stopping; restart it with this release and --admin NAME",
   unreachable = "no link leads to %s now; a node in between with rules needs 'call _holt.admin.*' and 'serve _holt.admin.*'",
   timeout = "%s has not answered in time; if it is busy, holt tasks on its machine shows what it runs",
 }
@@ -125,7 +125,7 @@ function M.open(node, target, timeout)
   local tunnel = core.node_tunnel(node, false)
   if not tunnel then
     local _, refusal = M.call(node, target, {}, timeout) -- The target logs the attempt.
-    return nil, refusal or errors.new("denied", "remote verbs need a certificate; give --keys FILE")
+    return nil, refusal or errors.new("denied", "remote commands need a certificate; give --keys FILE")
   end
   local self = setmetatable({ node = node, target = target, tunnel = tunnel, unsent = tunnel:step("", ""), piece = FIRST_PIECE }, Session)
   local ok, err = exchange(self, timeout)

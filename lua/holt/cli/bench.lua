@@ -48,7 +48,7 @@ local verb = {
     { "freeze", help = "for cluster_failover: freeze the leader instead of killing it, to simulate a machine failure" },
     { "role", is_hidden = true, value = "ROLE", help = "run as one process of a benchmark",
       values = { "sink", "relay", "source", "member", "client", "writer", "holder" } },
-    { "keys", is_hidden = true, value = "FILE", help = "of this part" },
+    { "keys", is_hidden = true, value = "FILE", help = "TLS keys of this process" },
     { "connect", is_hidden = true, value = "ADDRESS", help = "address of the receiving node or of a member" },
     { "member", is_hidden = true, value = "NAME", help = "with --role member" },
     { "workload", is_hidden = true, value = "LIST", help = "with --role member or client: the workloads to run" },
@@ -323,7 +323,7 @@ function verb.run(values, arguments)
   elseif run and values.freeze and what ~= "cluster" then
     term.stop(2, "--freeze is for holt bench cluster; leave it out")
   elseif not run then
-    term.stop(2, "there is nothing to measure called '%s'; there are: holt bench bus, cluster, queue, journal", what)
+    term.stop(2, "there is no benchmark suite '%s'; there are: holt bench bus, cluster, queue, journal", what)
   end
   return run(values, function(result) show(values, result) end, what == "queue" and bench_queue.WORKLOADS or nil)
 end

@@ -272,7 +272,7 @@ function verb.run(values, arguments)
   warn(list, not values.only, planned, file)
   local difference = same_plan.difference(file, planned, values.only)
   if difference then
-    term.say("warning: %s gives another plan in a second process: %s. It is not deterministic, so nodes that load it will disagree; "
+    term.say("warning: %s is not deterministic: it gives another plan in a second process: %s. Nodes that load it will disagree; "
       .. "sort each list that is made with pairs, and use no clock or random number", file, difference)
   end
   if values.json then

@@ -12,7 +12,7 @@ local writing = require("holt.cli.lib.transfer.entries.write")
 
 local ELSEWHERE = {
   emitter = "its subscriptions belong to nodes, which subscribe again as they start",
-  semaphore = "the holders of locks are valid only in their own cluster",
+  semaphore = "a lock can be held only in its own cluster",
   remote_map = "its entries are in its backing store",
 }
 
@@ -138,7 +138,7 @@ local function export_jobs(carrier, about, write, exported)
     write(writing.results(piece.results or {}))
   until answer.bytes == ""
   if leased > 0 then
-    term.say("export: queue '%s' has %d leased jobs. A lease stays in its cluster: after an import they are ready, and run again",
+    term.say("export: queue '%s' has %d leased jobs. Leases are not exported: after an import these jobs are ready, and run again",
       about.name, leased)
   end
 end

@@ -100,10 +100,10 @@ local function dispatch(argv)
   elseif name == "help" then
     return dispatch({ argv[2], "--help" })
   elseif name:find("%.lua$") then
-    term.stop(2, "there is no verb '%s'; a script is started with: holt run %s", name, name)
+    term.stop(2, "there is no command '%s'; a script is started with: holt run %s", name, name)
   elseif not lists.find(VERBS, name) then
     local near = options.nearest(name, name:sub(1, 1) == "-" and { "--version", "--help" } or VERBS)
-    term.stop(2, "there is no verb '%s'%s", name, near and (", did you mean: holt " .. near) or "; see: holt --help")
+    term.stop(2, "there is no command '%s'%s", name, near and (", did you mean: holt " .. near) or "; see: holt --help")
   end
   local verb = require("holt.cli." .. name)
   local inner = verb.find and verb.find(argv) or lists.find(verb.verbs or {}, argv[2]) and inner_verb(name, argv[2])

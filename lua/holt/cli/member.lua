@@ -119,7 +119,7 @@ return {
     { "holt member --node n1", "list the members" },
     { "holt member remove n3 --node n1", "remove n3; stop it first, because a running node rejoins immediately with a new id" },
     { "holt member transfer n2 --node n1", "make n2 the leader" },
-    { "holt member quota 2GiB --node n1", 'let shared objects use 2 GiB of memory; "auto" restores the quota that the voters allow' },
+    { "holt member quota 2GiB --node n1", 'let shared objects use 2 GiB of memory; "auto" derives it from the memory of the voters again' },
     { "holt member lift-hold --node n1", "enable the new features after --hold-version; you can no longer roll back" },
     { "holt member scrub --node n1", "make all members rewrite their snapshot and drop their older log; waits up to 60 seconds" },
     { "holt member n1 remove n3 --connect office:7001 --keys ops.keys",

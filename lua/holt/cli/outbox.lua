@@ -65,7 +65,7 @@ texts.release = {
     { "holt outbox release --node n1", "lift the hold after a restart of all members, if the database is down and nothing was restored" },
     { "holt outbox release billing --forget --node n1", "stop workflows from waiting for an outbox that you no longer use" },
   },
-  flags = { { "forget", help = "until the outbox is used again, do not hold its workflows or alert that it has no relay" } },
+  flags = { { "forget", help = "until the outbox is used again, do not make its workflows wait for it, or alert that it has no relay" } },
   show = verbs.silent,
 }
 

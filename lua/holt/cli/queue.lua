@@ -39,7 +39,7 @@ function verb.run(_, arguments)
   if word ~= "push" and word ~= "add" then
     return verbs.refuse("queue", word, verb.verbs)
   end
-  term.say("queue: there is no verb '%s'; enqueue a job with: holt queue put QUEUE BODY", word)
+  term.say("queue: there is no command '%s'; enqueue a job with: holt queue put QUEUE BODY", word)
   return 2
 end
 

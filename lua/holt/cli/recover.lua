@@ -19,7 +19,7 @@ local function tell(folder, about)
   if about.last > about.commit then
     term.print(("Whether the entries after %d were acknowledged is unknown; they will be treated as committed."):format(about.commit))
   end
-  term.print("Are there several survivors? Take the survivor whose last entry has the highest term, then the highest number.")
+  term.print("If several members have survived, recover the one whose last entry has the highest term, then the highest number.")
 end
 
 local function run(values, arguments)
@@ -34,7 +34,7 @@ local function run(values, arguments)
   if not ok and err.code == "locked" then
     transfer.fail("%s is in use: stop its node first; nothing was changed", folder)
   elseif not ok then
-    transfer.fail("%s; nothing was changed. Take another survivor, or a backup (holt restore)", err)
+    transfer.fail("%s; nothing was changed. Use another surviving member, or a backup (holt restore)", err)
   end
   local about = held:about()
   if not values.yes then

@@ -33,7 +33,7 @@ Lua runs inside the node. It sees `node`, `holt`, globals of the script and what
   node:status()             its links, limits and counters
   node:objects()            its shared objects
   node:emit("greet", "hi")  an event for the other nodes
-Tab completes, Up brings earlier lines back, Ctrl-C ends a call that waits, Ctrl-D or exit leaves; the node goes on.]]
+Tab completes, Up recalls earlier lines, Ctrl-C cancels a waiting call, Ctrl-D or exit leaves; the node keeps running.]]
 
 --- Without a terminal --------------------------------------------------------------------------------------------------
 

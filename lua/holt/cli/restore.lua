@@ -19,7 +19,7 @@ end
 
 local function tell_objects(path, about)
   local time = os.date("!%Y-%m-%d %H:%M:%S UTC", about.time)
-  term.print(("%s: the cluster '%s' on %s, whole and undamaged"):format(path, about.cluster, time))
+  term.print(("%s: the cluster '%s' on %s, complete and undamaged"):format(path, about.cluster, time))
   state.tell_objects(about)
 end
 
@@ -86,7 +86,7 @@ end
 local function begin_journals(folder, values)
   local journals, err = core.journals_restore(folder .. "/journal", values.replace, values.new_key)
   if not journals and err.code == "exists" then
-    transfer.fail("%s; give another folder, or --replace", err.message)
+    transfer.fail("%s; give another directory, or --replace", err.message)
   end
   return transfer.must(journals, err)
 end
@@ -141,7 +141,7 @@ local function restore_archive(file, path, folder, values)
       tell_objects(path, held:about())
     end
     local time = os.date("!%Y-%m-%d %H:%M:%S UTC", head.time)
-    term.print(("%s: %s on %s, whole and undamaged"):format(path, archive.describe(head), time))
+    term.print(("%s: %s on %s, complete and undamaged"):format(path, archive.describe(head), time))
     return
   end
   if journals then

@@ -130,7 +130,7 @@ local function warn_alone(nodes)
     local is_alone = status.open and #status.listen + #status.peers == 0 and not node.cluster_settings.has_cluster
       and not next(node[fields.LINK_PORTS])
     if is_alone and not node.has_bridge and not node.hears_own and status.limits.subscriptions.used > 0 then
-      core.log("warn", ("%s neither listens nor dials, so its handlers hear nothing: its own events do not reach them; "
+      core.log("warn", ("%s neither listens nor connects, so its handlers get no events (a node does not receive its own); "
         .. "start it with --listen :7001, or --connect ADDRESS"):format(node.name))
     end
   end

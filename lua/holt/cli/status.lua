@@ -323,7 +323,7 @@ local function run_for_all(values)
       term.print(node_line(status))
     end
   elseif asked == 0 then
-    term.say("none of your nodes was found running %s; --control PATH asks one that has its control socket elsewhere", asking.where(values))
+    term.say("none of your nodes was found running %s; if a node's control socket is elsewhere, give --control PATH", asking.where(values))
   end
   return #list > 0 and 0 or 1
 end

@@ -107,7 +107,7 @@ end
 ---@param with_own? boolean
 local function print_answer(answer, with_own)
   if answer.held then
-    put("The running task has held the loop for %s: no other runs until it waits or returns.", age_text(answer.held))
+    put("The running task has held the loop for %s: no other task runs until it waits or returns.", age_text(answer.held))
     put("")
   end
   for _, group in ipairs(answer.groups) do
@@ -115,7 +115,7 @@ local function print_answer(answer, with_own)
   end
   local parts = { tasks_text(answer.count) .. " in all" }
   if answer.folded > 0 then
-    parts[#parts + 1] = ("--all lists the %d of holt itself"):format(answer.folded)
+    parts[#parts + 1] = ("--all also lists holt's %d internal tasks"):format(answer.folded)
   end
   if answer.unlisted > 0 then
     parts[#parts + 1] = ("%d omitted because the list is too long"):format(answer.unlisted)

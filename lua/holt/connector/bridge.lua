@@ -413,7 +413,7 @@ function M.mappings(option, given, source, target)
   local pairs_given, list = {}, {}
   for key, value in pairs(type(given) == "table" and given or { given }) do
     if type(value) ~= "string" or (type(key) ~= "string" and math.type(key) ~= "integer") then
-      arguments.refuse(WHAT, "option '%s' must be a pattern, or a table of patterns and of pairs [from] = to", option)
+      arguments.refuse(WHAT, "option '%s' must be a pattern, or a table of patterns and [from] = to mappings", option)
     end
     pairs_given[#pairs_given + 1] = type(key) == "string" and { key, value } or { value }
   end

@@ -20,7 +20,7 @@ M.SUBJECTS = {
   any = "*",
   rest = ">",
   problem = function(name, is_pattern)
-    return core.subject_problem(name, is_pattern) or name:find("^_holt%.") and "subjects that begin with _holt are holt's own" or nil
+    return core.subject_problem(name, is_pattern) or name:find("^_holt%.") and "subjects that begin with _holt are reserved for holt" or nil
   end,
 }
 
@@ -37,7 +37,7 @@ M.MQTT = {
     elseif not utf8.len(name) or name:find("[%z\1-\31\127]") or name:find("\194[\128-\159]") then
       return "a topic is UTF-8 without control characters"
     elseif plain:find("[+#]") then
-      return is_pattern and "in a filter + is a whole level, and # is the whole last level" or "only a filter has the wildcards + and #"
+      return is_pattern and "+ must be a whole level, and # the whole last level" or "only a filter has the wildcards + and #"
     end
   end,
 }

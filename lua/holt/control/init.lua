@@ -322,7 +322,7 @@ function M.open(name, path, context)
     return nil, err
   elseif not control then
     if not has_told then
-      log.warn("%s runs without a control socket, so `holt status` and other verbs cannot ask it: %s", name, err.message)
+      log.warn("%s runs without a control socket, so `holt status` and other commands cannot reach it: %s", name, err.message)
     end
     has_told = true
     return nil

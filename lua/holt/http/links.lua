@@ -122,13 +122,13 @@ end
 function M.problem(settings, node, node_settings)
   for _, network in ipairs(settings.trusted_proxies or {}) do
     if type(network) ~= "string" or not ip.parse_network(network) then
-      return ("option 'trusted_proxies' lists IP addresses or networks such as 10.0.0.0/8, got %q"):format(tostring(network))
+      return ("option 'trusted_proxies' must list IP addresses or networks such as 10.0.0.0/8, got %q"):format(tostring(network))
     end
   end
   if not tostring(settings.links):find("^/[%w_.~/-]*$") then
-    return ("option 'links' is true, or a path such as \"/holt\", got %q"):format(settings.links)
+    return ("option 'links' must be true, or a path such as \"/holt\", got %q"):format(settings.links)
   elseif node.backend.has_one_link then
-    return "a client takes no links: leave out 'links' (--http-links), or make the node a member"
+    return "a client cannot accept links from other nodes: leave out 'links' (--http-links), or make the node a member"
   elseif not link_urls.has_keys(node_settings) then
     return link_urls.NO_KEYS
   end

@@ -196,9 +196,9 @@ end
 local function linger(self, seconds)
   local has_ended = self.reader:join(seconds)
   if lingering[self] and self.has_sent and not self.has_ended_in_order then
-    local problem = ("has got no answer to its close within %g s"):format(seconds)
+    local problem = ("got no answer to its close frame within %g s"):format(seconds)
     if has_ended then
-      problem = "has broken off before its close was confirmed"
+      problem = "was disconnected before its close was confirmed"
     end
     self.warn(problem .. "; its last messages may be lost")
   end

@@ -160,7 +160,7 @@ function M.alert(add, list, seen, now)
         record.last_error.message)
     end
     if M.is_hung(record) then
-      add("warning", "hung_handler", "%s has not returned for %.0f s; calls under way: %d", title, record.oldest, record.running)
+      add("warning", "hung_handler", "%s has not returned for %.0f s; calls in progress: %d", title, record.oldest, record.running)
     end
     if (record.backlog or 0) >= BACKLOG_MIN then
       local key = M.key(record)

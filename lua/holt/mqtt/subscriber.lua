@@ -170,7 +170,7 @@ end
 function Subscriber:drop(topic)
   if self.patience > 0 then
     self.patience = 0
-    core.log("warn", ("%s: messages of the session without a handler are dropped, such as %q; subscribe to that topic to receive them")
+    core.log("warn", ("%s: stored messages that no handler matches are dropped, such as %q; subscribe to that topic to receive them")
       :format(self.settings.place, topic))
   end
   self.stats.dropped = self.stats.dropped + 1

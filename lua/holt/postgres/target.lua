@@ -39,7 +39,7 @@ local function parse(text)
   if text:find("\0", 1, true) then
     return nil, "the URL has a zero byte"
   elseif text:find("^%s*%a+://") and not (text:find("^%s*postgres://") or text:find("^%s*postgresql://")) then
-    return nil, ("a URL begins with postgres:// or postgresql://, not with %s"):format(text:match("%a+://"))
+    return nil, ("the URL must begin with postgres:// or postgresql://, not with %s"):format(text:match("%a+://"))
   elseif text:find("://[^/@]*[/@][^?]*@") then -- libpq would take a part of the password for a host
     return nil, ESCAPES
   end
@@ -62,7 +62,7 @@ local function hosts_of(keywords, defaults)
   for i = 1, math.max(#names, #addresses) do
     local port = (ports[#ports > 1 and i or 1] or ""):match(".+") or "5432"
     if not port:find("^%d+$") or tonumber(port) < 1 or tonumber(port) > 65535 then
-      return nil, "a port is a number from 1 to 65535"
+      return nil, "the port must be a number from 1 to 65535"
     end
     local address = (addresses[i] or ""):match(".+")
     local host = (names[i] or ""):match(".+") or address or ""
@@ -100,7 +100,7 @@ local function defaults_of(service)
   end
   local defaults, problem = library.libpq().service(service)
   if not defaults then
-    return nil, problem:match("[^\n]*") .. "; services stand in ~/.pg_service.conf, or in the file that PGSERVICEFILE names"
+    return nil, problem:match("[^\n]*") .. "; services are defined in ~/.pg_service.conf, or in the file that PGSERVICEFILE names"
   end
   return defaults
 end

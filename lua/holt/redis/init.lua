@@ -42,7 +42,7 @@ local function word(value, place)
   if kind then
     return kind == "integer" and tostring(value) or ("%.17g"):format(value)
   end
-  error(("redis:call: word %d must be a string or a number, got %s"):format(place, type(value)), 3)
+  error(("redis:call: argument %d must be a string or a number, got %s"):format(place, type(value)), 3)
 end
 
 ---Send commands together, in this order, on a shared connection. Returns a request for each, whose gate opens when the reply arrives.
@@ -142,7 +142,7 @@ local function take_url(given)
   if next(url.query) then
     return "the query of a URL may have only 'db'; give the rest as options"
   elseif not database:find("^%d%d?%d?%d?%d?%d?$") then
-    return "the path of a URL is the number of a database, such as redis://example.org/2"
+    return "the path of the URL must be the number of a database, such as redis://example.org/2"
   end
   for _, name in ipairs({ "host", "port", "user", "password" }) do
     given[name] = given[name] or url[name] ~= "" and url[name] or nil

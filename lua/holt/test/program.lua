@@ -182,7 +182,7 @@ end
 function Program:write(text, opts)
   local timeout = arguments.timeout_option("program:write", opts)
   if not self.process.stdin then
-    waiting.fail(("%s reads nothing from the spec; start it with input = true"):format(self.name))
+    waiting.fail(("%s has no standard input to write to; start it with input = true"):format(self.name))
   end
   local ok, err = self.process.stdin:write(text, timeout)
   if ok and timeout then

@@ -112,7 +112,7 @@ function Traces:wait(filter, opts)
   end
   if not (self.source.wait or waiting.until_or_deadline)(has_enough, opts.timeout) then
     local name = wanted.name and (" named '%s'"):format(wanted.name) or ""
-    waiting.fail("waited in vain for %d matching spans%s, and found %d. These spans have ended:\n%s", count, name, found,
+    waiting.fail("timed out waiting for %d matching spans%s, and found %d. These spans have ended:\n%s", count, name, found,
       self:tree():sub(1, SHOWN_BYTES_MAX))
   end
   local spans = self:spans(wanted)

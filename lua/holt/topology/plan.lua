@@ -138,7 +138,7 @@ local function expanded(items)
   local nodes = {}
   for i, item in ipairs(items) do
     local node = type(item) == "string" and { name = item } or item
-    local problem = type(node) ~= "table" and "a node is a name or a table" or problems(node, NODE_RULES)
+    local problem = type(node) ~= "table" and "a node must be a name or a table" or problems(node, NODE_RULES)
     if problem or not node.name then
       return nil, ("node %d: %s"):format(i, problem or ('it has no name; add name = "n%d"'):format(i))
     elseif node.name == "" or node.name:find("[%s%c]") then
@@ -181,7 +181,7 @@ local function listen_of(file, row, number, is_client, port_count)
   elseif row.listen then
     return rows.listed(row.listen)
   elseif not file.base_port then
-    return nil, "base_port is missing; say for example: base_port = 7001"
+    return nil, "base_port is missing; add for example: base_port = 7001"
   elseif file.base_port + port_count > 65535 then
     return nil, ("base_port = %d leaves no port for node %d, '%s': ports end at 65535"):format(file.base_port, number, row.name)
   end
@@ -233,7 +233,7 @@ local function address_of(plan, node, wanted)
   if other and other.is_client then
     return nil, "which is a client and does not listen; name a member"
   elseif other and not other.listen[1] then
-    return nil, "which does not listen; one of the two must listen, and the other dial"
+    return nil, "which does not listen; one of the two must listen, and the other connect"
   elseif other then
     return other.listen[1]
   elseif type(wanted) == "string" and wanted:find(sign_of_address) then
@@ -249,7 +249,7 @@ local function add_link(plan, node, wanted)
   local kind = node.options.transport or "tcp"
   if address == wanted and (kind == "tcp" or kind == "tls") then
     local problem = urls.problem(wanted)
-    why = problem and ("which is no address: " .. problem)
+    why = problem and ("which is not an address: " .. problem)
   end
   if why then
     local shown = tostring(wanted)
@@ -295,7 +295,7 @@ end
 local function drop_replaced_options(plan, node)
   for _, name in ipairs({ "name", "listen" }) do
     if node.options[name] ~= nil then
-      local warning = "node '%s' leaves out the option '%s'; write %s = … in the node's row, outside `options`"
+      local warning = "node '%s' leaves out the option '%s'; write %s = … in the node's entry, outside `options`"
       table.insert(plan.warnings, warning:format(node.name, name, name))
     end
   end
@@ -340,7 +340,7 @@ local function fill(plan, file)
     drop_replaced_options(plan, node)
     local has_port = items[i].listen == nil and node.listen[1]
     if has_port and node.options.transport == "unix" then
-      local warning = "node '%s' has transport = \"unix\", so its address %s names a file; write listen = \"PATH\" in its row"
+      local warning = "node '%s' has transport = \"unix\", so its address %s names a file; write listen = \"PATH\" in its entry"
       table.insert(plan.warnings, warning:format(node.name, node.listen[1]))
     end
   end

@@ -107,7 +107,7 @@ static int l_delay_disk(lua_State *L) {
 static int l_wipe(lua_State *L) {
   struct room *room = check_room(L);
   const char *name = luaL_checkstring(L, 2);
-  luaL_argcheck(L, find_guest(room, NULL, name) == NULL, 2, "this node runs");
+  luaL_argcheck(L, find_guest(room, NULL, name) == NULL, 2, "this node is still running");
   holt_sim_disk_wipe(room->guests.sim, name);
   return 0;
 }
@@ -122,8 +122,8 @@ static const char *check_machine(lua_State *L, int index) {
 static int l_copy_disk(lua_State *L) {
   struct room *room = check_room(L);
   const char *from = check_machine(L, 2), *to = check_machine(L, 3);
-  luaL_argcheck(L, strcmp(from, to) != 0, 3, "the same machine");
-  luaL_argcheck(L, find_guest(room, NULL, to) == NULL, 3, "this node runs");
+  luaL_argcheck(L, strcmp(from, to) != 0, 3, "the two machines must differ");
+  luaL_argcheck(L, find_guest(room, NULL, to) == NULL, 3, "this node is still running");
   holt_sim_disk_transfer(room->guests.sim, from, to);
   return 0;
 }

@@ -276,16 +276,16 @@ static void a_report_tells_the_order_found_and_what_could_not_be_next(void **sta
                                    "The order ends:\n"
                                    "  client 0: set 5, found nothing, from 1 to 2\n"
                                    "  client 1: update 6 if 5, found 5, from 3 to 9\n"
-                                   "The state is then 6, and none of these fits or leads on:\n"
+                                   "The state is then 6, and none of these operations can come next:\n"
                                    "  client 3: get, found 5, from 10 to 11\n"
                                    "the first of these calls to return was:\n"
                                    "  client 3: get, found 5, from 10 to 11");
   holt_history_free(&history);
   record(&history, 3, "1-2 push 1; 6-9 pop = 1; 4-5 push 2; 3-7 pop = nil");
   holt_history_check_fifo(&history, &verdict);
-  assert_string_equal(verdict.why, "queue 3: \"empty\", though there was a value all the time:\n"
+  assert_string_equal(verdict.why, "queue 3: \"empty\", though the queue always had a value:\n"
                                    "  client 3: pop, found nothing, from 3 to 7\n"
-                                   "one of these at every moment:\n"
+                                   "at every moment it had one of these:\n"
                                    "  client 0: push 1, from 1 to 2\n"
                                    "  client 1: pop, found 1, from 6 to 9\n"
                                    "  client 2: push 2, from 4 to 5");

@@ -15,7 +15,7 @@ return {
   run = function(values)
     local path, certificate = folder.create(values)
     term.print(certificate)
-    term.note("the authority is ready. Keep %s/authority.key secret, and keep a copy of the directory. Next, issue each node's keys:\n"
+    term.note("the certificate authority is ready. Keep %s/authority.key secret, and back up the directory. Next, issue each node's keys:\n"
       .. "  %s\n  %s", path, folder.command(path, "issue n1"), folder.command(path, "issue n2"))
     return 0
   end,

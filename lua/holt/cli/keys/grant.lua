@@ -115,7 +115,7 @@ function M.issue(authority, name, given, days)
   local path, entry = authority:issue(name, rules_after(given, before), days or M.DAYS)
   term.print(path)
   tell_rules(entry, before)
-  term.note("%s holds all that node %s needs, until %s. Copy it to the node's machine, and start the node with it:\n"
+  term.note("%s has the keys that node %s needs, valid until %s. Copy it to the node's machine, and start the node with it:\n"
     .. "  scp %s HOST:\n  holt run node.lua --name %s --keys %s", path, entry.name, index.date(entry.expires):sub(1, 10),
     folder.quote(path), folder.quote(entry.name), folder.quote(path:match("[^/]*$")))
 end

@@ -28,7 +28,7 @@ return function(path, grants)
   local has_keys = lists.filter(grants, function(wanted) return present_rules(path, wanted) end)[1]
   if not has_keys and not paths.read(path .. "/authority.pem") then -- Keys that were copied here would not trust a new authority.
     folder.create({ dir = path })
-    notes[1] = ("made an authority in %s; keep its authority.key secret"):format(path)
+    notes[1] = ("made a certificate authority in %s; keep its authority.key secret"):format(path)
   end
   for _, wanted in ipairs(grants) do
     if present_rules(path, wanted) ~= wanted.rules then

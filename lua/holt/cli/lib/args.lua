@@ -67,7 +67,7 @@ local function unknown(verb, shown, name)
   table.sort(names)
   local all = "--" .. table.concat(names, ", --")
   if verb.verbs then
-    all = ("%s; further options follow a verb: %s (see the --help of each subcommand)"):format(all, table.concat(verb.verbs, ", "))
+    all = ("%s; further options belong to a subcommand: %s (see the --help of each)"):format(all, table.concat(verb.verbs, ", "))
   end
   if near and options.distance(name:lower(), near) <= #name // 2 then -- Two edits turn a short word into any other.
     return ("unknown option %s, did you mean --%s? There are: %s"):format(shown, near, all)

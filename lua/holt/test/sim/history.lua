@@ -191,7 +191,7 @@ end
 
 local VERDICTS = {
   undecided = "is too complex to check; use more keys, or fewer calls at once",
-  malformed = "cannot be judged; push each value only once",
+  malformed = "cannot be checked; push each value only once",
   not_linearizable = "is not linearizable",
 }
 

@@ -312,7 +312,7 @@ function reports:parted(node, number, event)
 end
 
 function reports:unrecordable(node, name, what)
-  self:fail(("the history of '%s' cannot be judged: %s uses %s, which the checkers do not know"):format(name, node.name, what))
+  self:fail(("the history of '%s' cannot be checked: %s uses %s, which the checkers do not know"):format(name, node.name, what))
 end
 
 function reports:refused(node, message)
@@ -417,7 +417,7 @@ local function check(self)
       one.value, i = holds, i - 1
       table.remove(self.checks, i + 1)
     elseif not holds and self.machines.now >= (one.due or 0) then
-      why = why or one.due and one.has_waited and "its code in the nodes had to wait, which a predicate cannot"
+      why = why or one.due and one.has_waited and "its code in the nodes had to wait, which a predicate cannot do"
       local what = one.due and ("has not come true within %g s"):format(one.within) or "does not hold"
       self:fail(("'%s' %s%s"):format(one.name, what, why and ": " .. errors.text(why) or ""), one.name)
     else

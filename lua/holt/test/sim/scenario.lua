@@ -123,7 +123,7 @@ local function peeked(run, node, code, ok, ...)
   run.looks[place] = run.looks[place] or not has_waited
   if has_waited then
     run.checking.has_waited = true
-    return unreachable(node, "would have to wait, which a predicate cannot")
+    return unreachable(node, "would have to wait, which a predicate cannot do")
   end
   return returned(node, ok, ...)
 end
@@ -622,7 +622,7 @@ local function observe_checks(run)
   end
   for place, has_answered in pairs(run.looks) do
     local what = type(place) == "string" and place or "the function in line " .. place
-    run:observe("this check always had to wait, which a predicate cannot: " .. what, has_answered)
+    run:observe("this check never finished, because it calls something that waits: " .. what, has_answered)
   end
   for _, one in ipairs(run.histories) do
     run:observe(("no call on '%s' was answered, so its history is empty"):format(one.name), one.has_answers or false)

@@ -108,7 +108,7 @@ end
 local function missed_mark(settings, report)
   for _, name in ipairs(settings.marks or {}) do
     if not report.marks[name] then
-      local text = ("none of %d seeds has met the mark '%s'; try more seeds, more time or other faults"):format(report.seeds, name)
+      local text = ("none of %d seeds has reached the mark '%s'; try more seeds, more time or other faults"):format(report.seeds, name)
       return { message = text, text = text }
     end
   end

@@ -207,7 +207,7 @@ function M.run(values)
   elseif values.cluster_name then
     term.say("no node of the cluster '%s' was found", values.cluster_name)
   else
-    term.say("no node was found; --connect ADDRESS asks those of other machines")
+    term.say("no node was found; for nodes on other machines, give --connect ADDRESS")
   end
   return exit
 end

@@ -293,7 +293,7 @@ function M.tell_namesakes(list)
   end
   for name, same in pairs(by_name) do
     if #same > 1 then
-      term.say("%d nodes called %s run here: %s; --control PATH asks one of them", #same, name, names_of(same))
+      term.say("%d nodes called %s run here: %s; choose one with --control PATH", #same, name, names_of(same))
     end
   end
 end
@@ -502,7 +502,7 @@ local function explain_wait(path)
   if answer and answer.held then
     local frame = answer.groups[1].stack[1]
     local place = frame and " at " .. frame.place or ""
-    term.say("waiting for %s: its Lua has computed for %.1f s%s (holt tasks shows the stack)", path, answer.held, place)
+    term.say("waiting for %s, which is busy: its Lua has computed for %.1f s%s (holt tasks shows the stack)", path, answer.held, place)
   end
 end
 

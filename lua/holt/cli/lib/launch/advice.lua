@@ -25,7 +25,7 @@ end
 ---@return string|nil
 function M.missing_keys(node, file)
   if node.grant and not paths.exists(node.options.keys) then
-    return ("%s does not exist yet; `holt up %s --only %s` issues it with the rules of the file, on the machine that has the authority")
+    return ("%s does not exist yet; `holt up %s --only %s` issues it with the topology's rules, on the machine that has the CA")
       :format(node.options.keys, file, node.name)
   end
 end

@@ -88,7 +88,7 @@ local function renew(self, keeper, node, why, mark)
   elseif not self.host.is_over() then
     self.refused[mark] = true
     suspect(self, keeper, before)
-    self.host.say("%s failed to restart; the other nodes keep their old files until these change again", keeper.name)
+    self.host.say("%s failed to restart; the other nodes keep running the old code until the files change again", keeper.name)
   end
 end
 

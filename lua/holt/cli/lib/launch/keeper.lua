@@ -166,7 +166,7 @@ local function conclude(self)
     host.last_lines(self, self.lines)
   end
   if is_given_up then
-    host.tell(self, "bad", ("given up: it ended %d times in a row before it was ready; fix the cause above%s"):format(restarts.TRIES,
+    host.tell(self, "bad", ("giving up: it exited %d times in a row before it was ready; fix the cause above%s"):format(restarts.TRIES,
       host.is_watching and ", and it restarts when its files change" or ", then start holt up again"))
   end
   self.has_failed = not delay and not is_ok

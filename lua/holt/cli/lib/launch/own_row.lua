@@ -105,7 +105,7 @@ local function warn_of(node, path, script)
   end
   local planned = core.real_path(node.script)
   if planned and planned ~= core.real_path(script) then
-    core.log("warn", ("the topology gives node '%s' the script %s; it runs %s, from the command line"):format(node.name,
+    core.log("warn", ("the topology gives node '%s' the script %s; it runs %s instead, as the command line says"):format(node.name,
       node.script, script))
   end
 end

@@ -141,7 +141,7 @@ end
 ---@return integer exit
 function M.refuse(name, word, known)
   local near = word and options.nearest(word, known)
-  term.say("%s: %s%s", name, word and ("there is no verb '%s'"):format(word) or "which verb?",
+  term.say("%s: %s%s", name, word and ("there is no command '%s'"):format(word) or "which command?",
     near and (", did you mean: holt %s %s"):format(name, near) or (word and ";" or "") .. " there are: " .. table.concat(known, ", "))
   return 2
 end

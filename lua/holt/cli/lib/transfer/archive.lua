@@ -101,7 +101,7 @@ function M.reader(file, path)
     if why then
       refuse(why)
     elseif count > 0 and #(bytes or "") < count then
-      refuse("the backup is cut short")
+      refuse("the backup is truncated")
     end
     return bytes or ""
   end

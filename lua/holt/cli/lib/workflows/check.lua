@@ -106,7 +106,7 @@ local function print_report(report)
   for i = 1, math.min(#(report.warnings or {}), SHOWN_MAX) do
     term.print("warning: " .. report.warnings[i].warning)
   end
-  local more = count > SHOWN_MAX and "; --json prints all that do not fit the script" or ""
+  local more = count > SHOWN_MAX and "; --json prints all runs with a replay mismatch" or ""
   if report.warnings then
     more = ("%s; in %d runs the code skips an attempted step, which --strict refuses"):format(more, #report.warnings)
   end
@@ -140,7 +140,7 @@ function verb.run(values, arguments, rest)
   if not ok then
     term.stop(1, "the script has failed on an empty cluster, which the check uses to load it: %s", assert(err).message)
   elseif not workflows[1] then
-    term.stop(1, "the top level of %s gives no function to node:workflow, so nothing was checked", path)
+    term.stop(1, "the top level of %s declares no workflow function with node:workflow, so nothing was checked", path)
   end
   local exit = 0
   for _, workflow in ipairs(workflows) do

@@ -96,7 +96,7 @@ end
 ---@param nodes holt.test.sim.Node[]
 ---@param last function
 function M.away(run, nodes, last)
-  run:tell("the workers go away: " .. table.concat(lists.pluck(nodes, "name"), ", "))
+  run:tell("the workers are stopped for a while: " .. table.concat(lists.pluck(nodes, "name"), ", "))
   operator.restart(run, nodes, last)
 end
 

@@ -56,7 +56,7 @@ function M.stranger(run, change)
   if not (node and access) or not lists.find(running_members(run), node) then
     return false
   end
-  run:tell(node.name .. " is stopped, and a stranger gets its address")
+  run:tell(node.name .. " is stopped, and an unrelated node (the stranger) gets its address")
   operator.restart(run, { node }, function()
     if node.state ~= "down" then
       return
