@@ -429,6 +429,42 @@ describe("a session of PostgreSQL", function()
     end
   end)
 
+  it("warns of a call that reads the sequence value of an earlier call, which may be another task's", function()
+    local db <close> = client()
+    local log = stub(require("holt.core"), "log")
+    finally(function()
+      log:revert()
+      server:psql("drop table numbered")
+    end)
+    server:psql("create table numbered (id serial, parent int8)")
+    for _, sql in ipairs { "insert into numbered default values; select lastval()", "select 'lastval()' as currval",
+      "insert into numbered default values returning currval('numbered_id_seq')", "select nextval('numbered_id_seq'), lastval()" } do
+      assert(db:execute(sql))
+    end
+    assert(db:transaction(function(tx)
+      assert(tx:execute("insert into numbered default values"))
+      return tx:query("select lastval()")
+    end))
+    assert.stub(log).called(0)
+    assert(db:query("select currval('numbered_id_seq')"))
+    assert(db:execute("insert into numbered values (0, LASTVAL ())"))
+    assert.stub(log).called(2)
+    assert.matches("postgres_session_spec.lua:%d+: .*currval and lastval.*RETURNING", log.calls[2].vals[2])
+  end)
+
+  it("warns of a whole number in JSON that is rounded", function()
+    local db <close> = client()
+    local log = stub(require("holt.core"), "log")
+    finally(function() log:revert() end)
+    local exact = db:query([[select '[9223372036854775807, 1e23, "12345678901234567890"]'::jsonb j]])
+    assert.same({ { j = { math.maxinteger, 1e23, "12345678901234567890" } } }, exact)
+    assert.stub(log).called(0)
+    local rounded = db:query([[select '{"id": 12345678901234567890}'::jsonb j from generate_series(1, 2)]])
+    assert.equal(12345678901234567890.0, rounded[2].j.id)
+    assert.stub(log).called(1)
+    assert.matches("postgres_session_spec.lua:%d+: .*is rounded.*::text", log.calls[1].vals[2])
+  end)
+
   it("gives empty lists that stay lists in a job, as a workflow's step does", function()
     local db <close> = client()
     local node <close> = holt.node { transport = "memory", cluster = { members = 1 } }

@@ -32,6 +32,8 @@ local RULES = settings.rules({
 local LOCK_DROPPED = "the advisory lock would end with this call, so nothing was sent; take it within db:session, or use "
   .. "pg_advisory_xact_lock within db:transaction"
 local LOCK_RELEASED = "the call has run, but the advisory lock that it took has ended with it; call the function within db:session"
+local EARLIER_SEQUENCE = WHAT .. ": currval and lastval may return the value of another task, because calls share the pool's "
+  .. "connections; use INSERT … RETURNING, or put both statements into one db:transaction"
 
 ---@class holt.PostgresClient: holt.Postgres
 ---@field package pool holt.PostgresPool
@@ -70,6 +72,9 @@ local function run(pool, call)
   if ends_with_lock and not sql_text.ends_with_write(call.sql) then -- A write may need the lock only for itself.
     core.sleep(0) -- A loop that tries the lock must not hold the process.
     return pool:fail("invalid", LOCK_DROPPED)
+  end
+  if sql_text.reads_earlier_sequence(call.sql) then
+    options.warn(EARLIER_SEQUENCE)
   end
   local lease <close> = pool:lease()
   while true do

@@ -308,6 +308,18 @@ function M.meant_to_last(text)
   return sets_config and "the setting" or nil
 end
 
+---Whether the text begins by reading a sequence's last value, which only an earlier call can have set. This is a guess, for a warning.
+---@param text string
+---@return boolean
+function M.reads_earlier_sequence(text)
+  if not mentions(text, "currval", "lastval") then
+    return false
+  end
+  local first = (outline(text)[1] or ""):gsub(" returning .*", "")
+  local may_set = first:find("^create ") or first:find("^alter ") or mentions(first, "nextval", "setval")
+  return not may_set and mentions(first, " currval (", " lastval (")
+end
+
 ---@param value string
 ---@return string
 function M.literal(value)
