@@ -85,6 +85,16 @@ local function rules_after(given, before)
   return table.concat(lists.joined(inherited, difference(given.list, inherited)), ";")
 end
 
+---The note for a certificate that was replaced by one with other rules; nil if it is not valid.
+---@param before? holt.Issued
+---@return string|nil
+function M.still_valid(before)
+  if before and index.is_good(before, core.wall()) then
+    return ("the previous certificate keeps its rules until %s; to invalidate it now, revoke the name, and then issue it again"):format(
+      index.date(before.expires):sub(1, 10))
+  end
+end
+
 ---@param entry holt.Issued
 ---@param before? holt.Issued
 local function tell_rules(entry, before)
@@ -99,9 +109,9 @@ local function tell_rules(entry, before)
     term.note("these rules of its previous certificate are dropped: %s", table.concat(dropped, "; "))
   end
   local has_changed = dropped[1] or difference(rules, rules_of(before))[1]
-  if has_changed and before and index.is_good(before, core.wall()) then
-    term.note("the previous certificate keeps its rules until %s; to invalidate it now, revoke the name, and then issue it again",
-      index.date(before.expires):sub(1, 10))
+  local note = has_changed and M.still_valid(before)
+  if note then
+    term.note("%s", note)
   end
 end
 

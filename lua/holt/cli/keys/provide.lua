@@ -39,6 +39,9 @@ return function(path, grants)
         notes[#notes + 1] = ("the keys of %s were revoked; %s issues new ones"):format(wanted.name, command)
       else
         notes[#notes + 1] = ("issued %s with the rules of the topology"):format((authority:issue(wanted.name, wanted.rules, grant.DAYS)))
+        if before and (before.rules or "") ~= wanted.rules then
+          notes[#notes + 1] = grant.still_valid(before)
+        end
       end
     end
   end
