@@ -22,6 +22,7 @@ describe("holt import", function()
     for _, case in ipairs({
       { '{"key":"b"}', "[1]", '{"key":"c","value":3}', 'line 5: it has no "value"\n.*line 6: it is not a JSON object.*2 lines are wrong' },
       { '{"key":"d","value":"' .. ("x"):rep(5000) .. '"}', '{"key":"e","value":1}', "line 5: .*too large" },
+      { '{"key":"b","value":2}\r{"key":"c","value":3}\r', "line 5: the lines end in CR alone" },
       { '{"object":"c","kind":"map"}', "line 5: .*wrong_kind" },
       { '{"object":"raw","kind":"map"}', "line 5: .*option_conflict" },
       { '{"object":"m","kind":"queue"}', "line 5: an earlier line has given 'm' another kind" },

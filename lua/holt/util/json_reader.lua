@@ -45,4 +45,11 @@ function M.decode(text, keeps_lists)
   return value
 end
 
+---The reason why a line is not JSON, if it is several objects with a carriage return between them.
+---@param line string
+---@return string|nil
+function M.ending_problem(line)
+  return line:find("}[ \t]*\r%s*{") and "the lines end in CR alone; save the file with LF or CR LF line endings"
+end
+
 return M

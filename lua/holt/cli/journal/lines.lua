@@ -7,6 +7,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local must = require("holt.util.must")
 local term = require("holt.cli.lib.term")
 local wide = require("holt.util.wide")
@@ -238,7 +239,7 @@ local function parse(line, has_schema, place)
   end
   local value, err = json.decode(line)
   if value == nil then
-    fail("not a line of JSON: " .. err.message:gsub("^json: ", ""))
+    fail(json_reader.ending_problem(line) or "not a line of JSON: " .. err.message:gsub("^json: ", ""))
   elseif type(value) ~= "table" then
     fail('expected {"name": "...", "payload": ...}')
   end
@@ -272,7 +273,8 @@ end
 ---@return string|nil key
 function M.parse(line, has_schema, place)
   if not line then
-    return nil, errors.new("too_large", ("longer than %d MiB, more than any entry can be"):format(M.LONGEST // (1024 * 1024)))
+    local text = "longer than %d MiB, more than any entry can be; a line must end in LF or CR LF"
+    return nil, errors.new("too_large", text:format(M.LONGEST // (1024 * 1024)))
   end
   if line:sub(1, 3) == "\xEF\xBB\xBF" then -- also in the middle, where a second file was appended
     line = line:sub(4)

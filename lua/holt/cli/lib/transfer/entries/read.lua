@@ -5,6 +5,7 @@ local core = require("holt.core")
 local field = require("holt.cli.lib.transfer.entries.field")
 local fields = require("holt.jobs.fields")
 local json = require("holt.json")
+local json_reader = require("holt.util.json_reader")
 local options = require("holt.util.options")
 local queue_contents = require("holt.jobs.contents")
 local texts = require("holt.util.text")
@@ -303,7 +304,7 @@ end
 ---@return string[]
 function Reader:parse(text)
   if not text then
-    wrong("it is longer than any entry can be")
+    wrong("it is longer than any entry can be; a line must end in LF or CR LF")
   elseif not utf8.len(text) then
     self.warn("it is not UTF-8 text; save the file as UTF-8, and give other bytes as base64")
   end
@@ -314,7 +315,7 @@ function Reader:parse(text)
   local line, err = json.decode(text:byte(-1) == 0x1A and text:sub(1, -2) or text)
   err = err or wide.problem(text)
   if err then
-    wrong("%s", err.message)
+    wrong("%s", json_reader.ending_problem(text) or err.message)
   elseif type(line) ~= "table" or not text:find("^%s*{") then
     wrong("it is not a JSON object")
   end
