@@ -80,7 +80,7 @@ describe("the shell, without the name of a node,", function()
     assert.same({ 0, "7", "" }, { run(objects.get, nil, { "m", "k" }) })
     assert.is_nil(io.open(b.control))
     a:stop()
-    assert.same({ 2, "", "which node? none of yours was found running here; give --node NAME, or --control PATH" },
+    assert.same({ 2, "", "which node? none of your nodes was found running here; give --node NAME, or --control PATH" },
       { run(objects.get, nil, { "m", "k" }) })
   end)
 

@@ -112,7 +112,7 @@ describe("the shell", function()
       one:revert()
     end
     assert.same(2, code)
-    assert.matches("none of yours was found running here.*`holt run` starts one$", said)
+    assert.matches("none of your nodes was found running here.*`holt run` starts one$", said)
   end)
 
   it("calls, and tells by its exit code why there is no answer", function()

@@ -366,7 +366,7 @@ describe("a simulated script", function()
       ["os.execute('true')"] = '"shell"', ["require('lfs')"] = '"lfs"', ["holt.http.request('http://127.0.0.1:1')"] = "`setup`",
       ["holt.process.run { 'true' }"] = "`setup`", ["io.read()"] = "`setup`",
     } do
-      fails("would leave the simulation.*" .. hint, PLAIN .. code, {})
+      fails("would reach outside the simulation.*" .. hint, PLAIN .. code, {})
       if hint ~= "`setup`" then
         passes(PLAIN .. code, { allow = { hint:sub(2, -2) } })
       end

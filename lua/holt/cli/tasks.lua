@@ -115,7 +115,7 @@ local function print_answer(answer, with_own)
   end
   local parts = { tasks_text(answer.count) .. " in all" }
   if answer.folded > 0 then
-    parts[#parts + 1] = ("--all also lists holt's %d internal tasks"):format(answer.folded)
+    parts[#parts + 1] = ("--all lists holt's %d internal tasks"):format(answer.folded)
   end
   if answer.unlisted > 0 then
     parts[#parts + 1] = ("%d omitted because the list is too long"):format(answer.unlisted)

@@ -35,4 +35,7 @@ return {
   { spec = "checks after every step, and tells what was planned", failure = "this check never finished", reason = WORDS },
   { spec = "counts marks over seeds", failure = "has reached the mark 'never'", reason = WORDS },
   { spec = "says what to do when something is missing, there", failure = "there is no certificate authority in", reason = WORDS },
+  { spec = "asks the only one that runs, and removes", failure = "none of your nodes was found", reason = WORDS },
+  { spec = "without a running node says that one is needed", failure = "none of your nodes was found", reason = WORDS },
+  { spec = "is kept from the real machine, unless", failure = "would reach outside the simulation", reason = WORDS },
 }

@@ -7,7 +7,7 @@ local lines = require("holt.test.sim.inside.lines")
 
 local function refuse(what, word, level)
   local allow = word and (', or let it through with allow = { "%s" } (--allow %s)'):format(word, word) or ""
-  error(("%s would leave the simulation; replace it in `setup` (--setup FILE)%s"):format(what, allow), level + 1)
+  error(("%s would reach outside the simulation; replace it in `setup` (--setup FILE)%s"):format(what, allow), level + 1)
 end
 
 -- holt itself reads modules and schemas.

@@ -416,7 +416,7 @@ function M.client(values, is_for_subjects)
   elseif #list == 0 and addresses then
     return client_by_address(values, addresses, is_for_subjects)
   elseif #list == 0 then
-    return nil, ("which node? none of yours was found running %s; give --node NAME, or --control PATH%s"):format(M.where(values),
+    return nil, ("which node? none of your nodes was found running %s; give --node NAME, or --control PATH%s"):format(M.where(values),
       values.connect and ", or --connect HOST:PORT" or ""), 2
   end
   return client_among(values, list, not (unreachable or has_doubt))

@@ -77,7 +77,7 @@ end
 ---@param url string
 ---@return string
 function M.advice(what, url)
-  return ('%s would leave the simulation; fake the server with s:stand_in("%s", …), or replace it in `setup` (--setup FILE)')
+  return ('%s would reach outside the simulation; fake the server with s:stand_in("%s", …), or replace it in `setup` (--setup FILE)')
     :format(what, url)
 end
 
