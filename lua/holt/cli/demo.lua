@@ -226,7 +226,7 @@ function told.handled(show, child, origin, number, age, _)
   end
   if event.is_shown and not show.caught_up[origin] then
     show.caught_up[origin] = true
-    local text = "%s #%d of %s, %s s old, and the later events"
+    local text = "%s #%d of %s, %s s old, and those after it"
     show:line(child.name, text:format(term.paint(1, "green", "catches up:"), event.number, named(origin), age))
   end
   show:show(event)
@@ -341,7 +341,7 @@ function Show:summary()
     self:line(nil, ("%d events waited for %s and were handled when it was back"):format(self.late, named(VICTIM)))
   end
   if self.again > 0 then
-    self:line(nil, ("%d came twice: these events were handled, but not yet acknowledged when the node was killed"):format(self.again))
+    self:line(nil, ("%d came twice: handled, but unacknowledged at the kill"):format(self.again))
   end
   local is_alike = self:map_is_alike()
   self:line(nil, ("map: %d writes acknowledged, %s"):format(self.writes,
