@@ -184,6 +184,48 @@ describe("a run of a schedule", function()
     assert.not_matches(UNFINISHED, s:output(1))
   end)
 
+  test.sim("is not reported if another task exits when it ends", ALONE, function(s)
+    s:ready()
+    s:eval(1, [[
+      local holt = require("holt")
+      local done = holt.channel(1)
+      node:every("@hourly", { id = "last" }, function() done:send(true) end)
+      holt.go(function() done:receive() holt.exit(0) end)]])
+    s:run(3600)
+    s:restart(1)
+    s:ready()
+    s:eval(1, "plan('@hourly', { id = 'last' })")
+    s:run(1)
+    assert.not_matches(UNFINISHED, s:output(1))
+  end)
+
+  for what, case in pairs({
+    ["a commit takes most of the interval"] = { nodes = { "n1" }, commit = 0.6, work = 0 },
+    ["its work and a commit fill the interval"] = { nodes = { "n1" }, commit = 0.2, work = 0.7 },
+    ["three nodes race for it on a slow disk"] = { nodes = { "n1", "c1", "c2" }, commit = 0.3, work = 0 },
+  }) do
+    test.sim("comes at each due time and is not reported if " .. what, TRIO, function(s)
+      s:ready()
+      for _, name in ipairs(case.nodes) do
+        s:eval(name, "poll = plan(nil, { id = 'poll', interval = 1 }, ...)", case.work)
+      end
+      s:run(3)
+      s:slow_disk("n1", case.commit)
+      s:run(30)
+      local dues = {}
+      for _, name in ipairs(case.nodes) do
+        dues = lists.joined(dues, s:eval(name, "poll:close() return dues"))
+      end
+      table.sort(dues)
+      assert.is_true(#dues >= 30)
+      assert.same({ [1] = true }, lists.set(gaps(dues)))
+      s:eval("n1", "plan(nil, { id = 'poll', interval = 1 })")
+      s:heal_disk("n1")
+      s:run(100)
+      assert.same({}, warnings(s))
+    end)
+  end
+
   test.sim("is reported although later runs have overlapped it", TRIO, function(s)
     s:ready()
     s:eval("c1", "plan(nil, { id = 'poll', interval = 10 }, 600)")

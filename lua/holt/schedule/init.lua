@@ -41,7 +41,9 @@ local LATE = 60 -- seconds after which an unclaimed due time counts as missed
 local LOOK = 30 -- seconds between two checks of the clock, which may have been set
 local AGAIN = 0.5 -- seconds after a failure
 local SAME = 0.05 -- seconds within which two clocks count as equal
-local END_WAIT = 1 -- seconds for which the next claim, and a stop, wait for the cluster to store the end of a run
+local END_WAIT = 1 -- seconds for which a stop waits for the cluster to store the end of a run
+local POSTPONE = 20 -- seconds for which the removal of a mark is left to this node's next claim
+local NEAR_CLAIMS = 4 -- A due time is near if it comes within the duration of so many claims.
 local ATTEMPTS = 10
 
 local RULES = {
@@ -71,8 +73,8 @@ local opened = setmetatable({}, { __mode = "k" })
 ---@field private first_skipped? integer The skipped due time that the log has named last.
 ---@field private quiet_until? number No warning of skipped due times is logged before then.
 ---@field private overrun_quiet_until? number The same for the warning of a run that outlasts a due time.
----@field private runs table<table, true> The claim and the run under way.
----@field private run_ended holt.WaitQueue Woken when one of `runs` ends.
+---@field private runs table<table, true> The claim and the run under way, and the removals of marks.
+---@field private run_ended holt.WaitQueue Woken when one of `runs` ends, and when the schedule is closed.
 ---@field private owner any The run of the script that made it.
 ---@field private claimed? { entry: holt.Claims } Outside a cluster: its claims.
 ---@field private marks? holt.RunMarks In a cluster.
@@ -285,32 +287,37 @@ local function call_traced(self, due)
   end)
 end
 
--- Keep the mark of a run, and open `stored` when it is removed. The removal counts as work for a moment, so that a stop waits for it.
-local function keep_mark(self, due, ended, stored)
-  local claimed, removed, own = self.found, core.gate(), { current = core.current() }
-  self.runs[own] = true
+-- Keep the mark of a run until the result is closed. Its removal counts as work for a moment, so that a stop waits for it.
+-- A write shortly before a due time would delay its claim. So the removal is then left to this node's next claim, where it costs nothing.
+local function keep_mark(self, due, claim_seconds)
+  local may_remove, removed = core.gate(), core.gate()
   core.go_quiet(function()
-    local entry = self.marks:keep(claimed, due, ended)
-    if self.found == claimed and unfinished.differ_in_marks(claimed, entry) then
-      self.found = entry
-    end
+    self.marks:keep(function() return self.found end, due, may_remove)
     removed:open()
   end)
-  core.go_quiet(function()
+  local function await_removal(own)
     own.current = core.current()
-    local _ <close> = defer(function()
-      end_run(self, own)
-      stored:open()
-    end)
-    ended:wait()
+    local _ <close> = defer(function() end_run(self, own) end)
+    self.run_ended:wait_until(function() return self.is_closed or not unfinished.find(self.found, due) end, own.postponed_until)
+    may_remove:open()
     removed:wait(END_WAIT)
+  end
+  return defer(function()
+    local left = (cron.next(self.due, due, self.offset_of) or math.huge) - clock.now(self.node)
+    local own = { current = core.current(), is_removal = true, postponed_until = core.now() }
+    if left < NEAR_CLAIMS * claim_seconds then
+      own.postponed_until = core.now() + POSTPONE
+    else
+      may_remove:open() -- The write then precedes an exit that the end of the run has caused.
+    end
+    self.runs[own] = true
+    core.go_quiet(await_removal, own)
   end)
 end
 
 -- Run in a separate task: its errors are reported, and it continues if this node loses leadership.
-local function run(self, due)
+local function run(self, due, claim_seconds)
   local ended = core.gate()
-  local stored = self.marks and core.gate() or ended
   core.name_task(core.go(function()
     local own = { current = core.current(), cancel = core.canceler(), overrun = 0 }
     local _ <close> = defer(function()
@@ -320,16 +327,14 @@ local function run(self, due)
     end)
     self.runs[own] = true
     core.go_quiet(watch_run, self, own, due, ended)
-    if self.marks then
-      keep_mark(self, due, ended, stored)
-    end
+    local _ <close> = self.marks and keep_mark(self, due, claim_seconds)
     if trace.is_on then
       scope.as_work(call_traced, self, due)
     else
       scope.as_work(invoke.call, self.record, self.f, due)
     end
   end), "schedule", self.f)
-  stored:wait()
+  ended:wait()
 end
 
 -- The due time is the job's id, so the job is accepted once, even if the claim after it fails and is repeated.
@@ -409,22 +414,32 @@ local function catch_up(self, last, now)
     local _ <close> = defer(function() end_run(self, own) end)
     self.runs[own] = true
     warn_of_gap(self, last, due)
+    local began = core.now()
     local is_ours = claim(self, last, due)
     if not is_ours then
       return is_ours == false and (last_of(self) or last) >= due -- the entry also changes when a member announces a plan
     elseif not self.queue then
-      run(self, due)
+      run(self, due, core.now() - began)
     end
     last = due
   end
   return true
 end
 
+local function has_run(self)
+  for own in pairs(self.runs) do
+    if not own.is_removal then
+      return true
+    end
+  end
+  return false
+end
+
 local function serve(self)
   local _ <close> = quota.use_reserve()
   scope.await_formers(self.formers or {}, 0)
   self.formers = nil
-  self.run_ended:wait_until(function() return not next(self.runs) end) -- They are of this node's last term as leader.
+  self.run_ended:wait_until(function() return not has_run(self) end) -- It is of this node's last term as leader.
   local context = { role = "work", scope = self.owner }
   local workers = self.queue and not self.is_closed and scope.within(context, self.queue.work, self.queue, self.f)
   local _ <close> = defer(function()
@@ -497,6 +512,7 @@ local function stop_claiming(self)
   if not self.is_closed then
     self.is_closed = true
     self.gate:open()
+    self.run_ended:wake_all()
     unregister(self)
   end
 end

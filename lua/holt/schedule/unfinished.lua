@@ -1,12 +1,14 @@
 --- Runs of a schedule without `retry` whose node has died. Such a run is not repeated, but a node of the schedule warns of it.
 --
--- - The claim of a due time also adds a mark to the list `running` of the schedule's entry. The end of the run removes the mark.
+-- - The claim of a due time also adds a mark to the list `running` of the schedule's entry. The end of the run removes the mark,
+--   or else that node's next claim does.
 -- - A long run renews its mark, at doubling intervals.
 -- - A mark is lost if its renewal is overdue, or if it is of an earlier boot of this node. The node that removes it logs the warning.
 -- - No time of day is compared: each node measures for how long it has seen a mark unchanged, while it could read the map.
 -- - A claim of release 0.5 drops all marks.
 -- @module holt.schedule.unfinished
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local quota = require("holt.cluster.quota")
@@ -32,6 +34,7 @@ local WARNING = "%s: schedule '%s': the run that was due at %s may not have fini
 ---@field map holt.Map
 ---@field id string
 ---@field deadlines table<string, number> When each mark counts as lost, by its due time and renewals.
+---@field kept table<integer, true> The due times of the marks that this schedule has yet to remove.
 local Marks = {}
 Marks.__index = Marks
 
@@ -42,6 +45,13 @@ local function marks_of(entry)
   return lists.filter(type(entry.running) == "table" and entry.running or {}, function(mark)
     return type(mark) == "table" and math.type(mark.due) == "integer" and math.type(mark.renewals) == "integer"
   end)
+end
+
+---@param entry any
+---@param due integer
+---@return holt.RunMark|nil
+function M.find(entry, due)
+  return type(entry) == "table" and lists.find_by(marks_of(entry), "due", due) or nil
 end
 
 ---@param mark holt.RunMark
@@ -76,12 +86,13 @@ function Marks:new_mark(due)
   return { due = due, node = self.map.node.name, boot = self.map.node.boot, renewals = 0 }
 end
 
----The marks of the entry that follows `found`, with which this node claims a run.
+---The marks of the entry that follows `found`, with which this node claims a run. Its earlier runs have ended by then.
 ---@param found holt.Claims
 ---@param due integer
 ---@return holt.RunMark[]
 function Marks:added(found, due)
-  return lists.joined(marks_of(found), { self:new_mark(due) })
+  local others = lists.filter(marks_of(found), function(mark) return not self.kept[mark.due] end)
+  return lists.joined(others, { self:new_mark(due) })
 end
 
 ---Replace or remove the mark of a run of this node.
@@ -89,27 +100,27 @@ end
 ---@param due integer
 ---@param renewed? holt.RunMark
 ---@return boolean|nil is_changed False: there is no such mark.
----@return any entry_or_error The entry afterwards.
+---@return holt.Error? err
 function Marks:replace(found, due, renewed)
-  local old = type(found) == "table" and lists.find_by(marks_of(found), "due", due)
+  local old = M.find(found, due)
   if not old then
-    return false, found
+    return false
   end
   local others = lists.filter(marks_of(found), function(mark) return mark ~= old end)
-  local entry = with_marks(found, lists.joined(others, { renewed }))
-  local done, current = self.map:update_if(self.id, entry, found)
+  local done, current = self.map:update_if(self.id, with_marks(found, lists.joined(others, { renewed })), found)
   if done == false then
     return self:replace(current, due, renewed)
   end
-  return done, done and entry or current
+  return done, not done and current or nil
 end
 
 ---Renew the mark of a run until `ended` opens, and then remove it.
----@param claimed holt.Claims The entry that has claimed the run.
+---@param known fun(): holt.Claims Gives the entry as the schedule has last seen it.
 ---@param due integer
 ---@param ended holt.Gate
----@return any entry The entry afterwards, if it is known.
-function Marks:keep(claimed, due, ended)
+function Marks:keep(known, due, ended)
+  self.kept[due] = true
+  local _ <close> = defer(function() self.kept[due] = nil end)
   local _ <close> = quota.use_reserve()
   local mark = self:new_mark(due)
   local pause = interval_of(mark)
@@ -118,16 +129,14 @@ function Marks:keep(claimed, due, ended)
     if not ended:wait(pause) then
       renewed = tables.merged(mark, { renewals = mark.renewals + 1 })
     end
-    local is_changed, result = self:replace(claimed, due, renewed)
+    local is_changed, err = self:replace(known(), due, renewed)
     if is_changed and renewed then
-      claimed, mark, pause = result, renewed, interval_of(renewed)
-    elseif is_changed ~= nil then
-      return result
-    elseif errors.is_transient(result, "full") then
+      mark, pause = renewed, interval_of(renewed)
+    elseif errors.is_transient(err, "full") then
       core.sleep(AGAIN)
       pause = 0
     else
-      return nil
+      return
     end
   end
 end
@@ -163,7 +172,7 @@ end
 ---@param id string
 ---@return holt.RunMarks
 function M.new(map, id)
-  return setmetatable({ map = map, id = id, deadlines = {} }, Marks)
+  return setmetatable({ map = map, id = id, deadlines = {}, kept = {} }, Marks)
 end
 
 return M
