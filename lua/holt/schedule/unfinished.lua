@@ -33,7 +33,7 @@ local WARNING = "%s: schedule '%s': the run that was due at %s may not have fini
 ---@class holt.RunMarks
 ---@field map holt.Map
 ---@field id string
----@field deadlines table<string, number> When each mark counts as lost, by its due time and renewals.
+---@field waits table<string, { ends_at: number, is_grace?: true }> For the renewal of each mark, by its due time and renewals.
 ---@field kept table<integer, true> The due times of the marks that this schedule has yet to remove.
 local Marks = {}
 Marks.__index = Marks
@@ -146,18 +146,21 @@ end
 ---@return number again_at When to read the entry again at the latest, by `core.now`.
 function Marks:review(found)
   local node, now, marks = self.map.node, core.now(), marks_of(found or {})
-  local deadlines, again_at, alive, lost = {}, math.huge, {}, {}
+  local waits, again_at, alive, lost = {}, math.huge, {}, {}
   for i, mark in ipairs(marks) do
     local key = ("%d:%d"):format(mark.due, mark.renewals)
-    local deadline = self.deadlines[key] or now + interval_of(mark) + GRACE
+    local wait = self.waits[key] or { ends_at = now + interval_of(mark) }
+    if wait.ends_at <= now and not wait.is_grace then -- The grace begins only now, since both nodes may have been suspended.
+      wait = { ends_at = now + GRACE, is_grace = true }
+    end
     local is_of_former_boot = mark.node == node.name and mark.boot ~= node.boot
     if is_of_former_boot or #marks - i >= MARKS_MAX then
-      deadline = now
+      wait = { ends_at = now, is_grace = true }
     end
-    deadlines[key], again_at = deadline, math.min(again_at, deadline)
-    table.insert(deadline > now and alive or lost, mark)
+    waits[key], again_at = wait, math.min(again_at, wait.ends_at)
+    table.insert(wait.ends_at > now and alive or lost, mark)
   end
-  self.deadlines = deadlines
+  self.waits = waits
   if found and lost[1] then
     local done, err = self.map:update_if(self.id, with_marks(found, alive), found)
     local may_be_done = done or done == nil and err.code == "unknown"
@@ -172,7 +175,7 @@ end
 ---@param id string
 ---@return holt.RunMarks
 function M.new(map, id)
-  return setmetatable({ map = map, id = id, deadlines = {}, kept = {} }, Marks)
+  return setmetatable({ map = map, id = id, waits = {}, kept = {} }, Marks)
 end
 
 return M
