@@ -20,7 +20,7 @@ M.SUBJECTS = {
   any = "*",
   rest = ">",
   problem = function(name, is_pattern)
-    return core.subject_problem(name, is_pattern) or name:find("^_holt%.") and "subjects that begin with _holt are reserved for holt" or nil
+    return core.subject_problem(name, is_pattern) or name:find("^_holt%.") and "subjects that begin with _holt are holt's own" or nil
   end,
 }
 

@@ -55,15 +55,15 @@ function M.subject_problem(subject, is_pattern)
   if type(subject) ~= "string" then
     return ("the subject must be a string, got %s"):format(type(subject))
   elseif #subject > 1024 then
-    return ("a subject may have at most 1024 bytes, not %d"):format(#subject)
+    return ("a subject has at most 1024 bytes, not %d"):format(#subject)
   end
   local dotted = "." .. subject .. "."
   if subject:find("[\0- \127]") or dotted:find("..", 1, true) then
-    return ("a subject must be words with dots between them, without spaces; got %q"):format(subject)
+    return ("a subject is words with dots between them, without spaces; got %q"):format(subject)
   elseif not is_pattern and dotted:find("%.[*>]%.") then
-    return ("the wildcards * and > are allowed only in subscriptions; this subject is %q"):format(subject)
+    return ("the wildcards * and > are for subscriptions; this subject is %q"):format(subject)
   elseif dotted:find("%.>%..") then
-    return ("the wildcard > must be the last word of a subject; got %q"):format(subject)
+    return ("the wildcard > is the last word of a subject; got %q"):format(subject)
   end
 end
 
