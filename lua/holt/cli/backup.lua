@@ -37,7 +37,7 @@ local function run(carrier, path)
   local copy = carrier:ask("copy", {})
   fetch_objects(carrier, copy, nil, function(bytes) transfer.must(file:write(bytes)) end)
   transfer.must(file:finish())
-  local contents = "the whole state"
+  local contents = "the whole state (all shared objects)"
   if copy.has_journals then
     contents = "the shared objects but not the node's journals (--journals includes them)"
   end

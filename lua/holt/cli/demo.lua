@@ -341,7 +341,7 @@ function Show:summary()
     self:line(nil, ("%d events waited for %s and were handled when it was back"):format(self.late, named(VICTIM)))
   end
   if self.again > 0 then
-    self:line(nil, ("%d came twice: handled, but unacknowledged at the kill"):format(self.again))
+    self:line(nil, ("%d events came twice: the kill lost their acknowledgment"):format(self.again))
   end
   local is_alike = self:map_is_alike()
   self:line(nil, ("map: %d writes acknowledged, %s"):format(self.writes,

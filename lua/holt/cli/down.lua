@@ -94,7 +94,7 @@ function verb.run(values, arguments)
       term.say("`holt up %s` (process %d) is still running; to kill it and its nodes, run: kill -KILL %d", up.topology, up.pid, up.pid)
       code = 1
     elseif up.count == 0 then
-      term.note("stopped holt up of %s; none of its nodes answered", up.topology)
+      term.note("stopped `holt up %s`; none of its nodes answered", up.topology)
     else
       term.note("stopped %d node%s of %s", up.count, up.count == 1 and "" or "s", up.topology)
     end

@@ -87,7 +87,8 @@ end
 local function busted_settings(folder)
   for _, file in ipairs(templates.busted) do
     if exists(folder .. "/" .. file.path) then
-      term.note("%s/%s already exists, and was not changed; for pedantic mode, call test.pedantic() in your specs", folder, file.path)
+      term.note("%s/%s already exists, and was not changed; to make specs fail on unhandled errors in nodes, call test.pedantic() in them",
+        folder, file.path)
       return {}
     end
   end
@@ -99,7 +100,7 @@ local function write_editor_settings(folder)
   if exists(path) or exists(path .. "c") then
     term.note("the editor's settings already exist, and were not changed; %s says what to add", manual.locate("docs/reference/README.md"))
   elseif not text then
-    term.note("%s was left out: the types are not installed beside this program; install the whole package of holt", path)
+    term.note("%s was left out: holt's type definitions are not installed beside this program; install the whole package of holt", path)
   else
     local ok, problem = write(path, text)
     if not ok then

@@ -32,7 +32,8 @@ local function print_table(list)
       term.say("outbox '%s' relays nothing: %s", one.name, one.problem:gsub("%c", " "))
     end
     if one.held[1] then
-      term.say("workflows held until the relay has caught up, or until holt outbox release %s: %s", one.name, table.concat(one.held, ", "))
+      term.say("these workflows are paused: they are held until the relay has caught up, or until you run holt outbox release %s: %s",
+        one.name, table.concat(one.held, ", "))
     end
   end
 end

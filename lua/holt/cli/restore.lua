@@ -93,7 +93,8 @@ end
 
 local function say_journals(folder, head, values)
   if values.new_key then
-    term.say("restore: %s has the journals of %s with a new key, so any other node may use it", folder, head.node)
+    term.say("restore: %s has the journals of %s with a new key (log.id), so you can use this directory for a different node",
+      folder, head.node)
   else
     term.say("restore: %s has the journals of %s with their key (log.id) and cursors. Start only %s with it; a copy for another node "
       .. "needs --journals-only --new-key", folder, head.node, head.node)

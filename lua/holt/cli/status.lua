@@ -57,7 +57,7 @@ function verb.member_line(member)
     words[#words + 1] = ("older holt, supports up to version %d"):format(member.older_version)
   end
   if member.holds_version then
-    words[#words + 1] = "holds the version"
+    words[#words + 1] = "holds the version back (--hold-version)"
   end
   if member.clock_wrong then
     words[#words + 1] = "clock " .. clock.problem(member)

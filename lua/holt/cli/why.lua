@@ -12,10 +12,10 @@ local WORDS = {
   received = "received %s",
   duplicate = "received again from %s, ignored",
   forwarded = "forwarded to %s",
-  kept = "kept for %s, which is away",
+  kept = "buffered for %s, which is disconnected",
   dropped = "dropped for %s",
   withheld = "not sent to %s: its certificate does not let it receive this",
-  unwanted = "not sent to %s: no node there or behind it listens to this",
+  unwanted = "not sent to %s: no subscriber is there or reachable through it",
   unheard = "no handler matches",
   waiting = "handler at %s has not ended",
   handled = "handled by %s in %s",
@@ -23,7 +23,7 @@ local WORDS = {
 }
 local FOLDED_WORDS = {
   withheld = "not sent to %s: their certificates do not let them receive this",
-  unwanted = "not sent to %s: no node there or behind them listens to this",
+  unwanted = "not sent to %s: no subscriber is there or reachable through them",
 }
 
 local verb = {

@@ -74,7 +74,7 @@ local function refuse_old(path)
     transfer.fail("%s/authority.pem exists already, and is not replaced; %s issues a node's keys, --dir selects another directory", path,
       M.command(path, "issue NAME"))
   elseif has_key and (paths.read(path .. "/issued.ndjson") or "") ~= "" then
-    transfer.fail("%s has an authority whose certificate is missing; take authority.pem from a backup, or choose another --dir",
+    transfer.fail("%s has a certificate authority whose certificate is missing; take authority.pem from a backup, or choose another --dir",
       path)
   elseif has_key then
     transfer.fail("%s/authority.key is left over from an unfinished authority, and has signed nothing; delete it and try again", path)

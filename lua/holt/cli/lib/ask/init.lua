@@ -502,7 +502,8 @@ local function explain_wait(path)
   if answer and answer.held then
     local frame = answer.groups[1].stack[1]
     local place = frame and " at " .. frame.place or ""
-    term.say("waiting for %s, which is busy: its Lua has computed for %.1f s%s (holt tasks shows the stack)", path, answer.held, place)
+    term.say("waiting for %s, which is busy: its Lua has computed for %.1f s%s without yielding (holt tasks shows the stack)",
+      path, answer.held, place)
   end
 end
 

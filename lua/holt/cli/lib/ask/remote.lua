@@ -291,7 +291,7 @@ local function client_of(node)
     return rules and not rules:allow_some("hear", pattern) and denied("hear", pattern) or nil
   end
   node.events:on("gap", function(origin, count)
-    term.say("%d events of %s were missed", count, origin)
+    term.say("%d events from node %s were missed", count, origin)
   end)
   return client
 end

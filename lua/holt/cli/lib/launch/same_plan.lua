@@ -54,7 +54,7 @@ function M.difference(path, nodes, only)
   for _ = 1, has_pairs and TRIES_WITH_PAIRS or TRIES do
     local exit = process.run(command, { env = { [M.ASKED] = "1" }, timeout = TIMEOUT })
     if not exit or not exit.ok then
-      return "loading it fails"
+      return "the file fails to load there"
     end
     local other = lists.matches(exit.stdout, MARK .. "[^\n]*")
     local line = first_missing(own, other) or first_missing(other, own)

@@ -42,7 +42,7 @@ end
 ---@param verb string
 ---@param head holt.ArchiveHead
 function M.warn(verb, head)
-  local ADVICE = "The file can be restored, and its objects include those entries' effects. To back up the entries, try another member"
+  local ADVICE = "The backup is usable: its shared objects include the effects of those entries. To back up the entries, try another member"
   local LOST = "If every member lacks them, as after a restore without journals, they are lost: run holt backup once with --accept-lost"
   for _, name in ipairs(head.behind or {}) do
     term.say("%s: warning: the journal '%s' of %s lacks entries that a consumer group has handled. %s. %s",

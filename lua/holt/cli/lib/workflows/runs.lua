@@ -174,7 +174,7 @@ function M.remedy(workflow, id, why)
   if need == "version" then
     return "start a worker with that version; " .. last_resort
   elseif need == "code" then
-    return ("deploy compatible code, or skip a record with: %s --skip NAME; %s"):format(M.command("workflow retry", workflow, id),
+    return ("deploy compatible code, or skip a recorded step with: %s --skip NAME; %s"):format(M.command("workflow retry", workflow, id),
       last_resort)
   end
   return ("fix the cause, then: %s; or cancel it: %s"):format(M.command("workflow retry", workflow, id),

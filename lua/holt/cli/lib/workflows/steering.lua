@@ -32,7 +32,7 @@ function M.show_count(answer, values, request)
   end
   verbs.print_json(values.json and { count = count } or count)
   if count == 0 and request.skip then
-    term.say("no stuck run%s has a record '%s' to skip; holt workflow get shows the steps of a run",
+    term.say("no stuck run%s has a record '%s' (a step or a wait) to skip; holt workflow get shows the steps of a run",
       request.tenant and " of this tenant" or "", jobs.text(request.skip))
   end
   return 0
