@@ -112,7 +112,7 @@ local function custom(name, codec)
   if type(codec) ~= "table" then
     refuse("codec '%s' must be a table { encode, decode }, but it is a %s", name, type(codec))
   elseif schemas.is_message(codec) then
-    refuse("codec '%s' is a message; give the node its schema and use the codec 'protobuf'", name)
+    refuse("codec '%s' is a message type of a protobuf schema, not a codec; give the node its schema and use the codec 'protobuf'", name)
   end
   local given = { encode = codec.encode or codec[1], decode = codec.decode or codec[2], id = codec.id }
   if not given.encode or not given.decode then
@@ -156,7 +156,7 @@ function M.plan(settings)
   end
   for name, codec in pairs(settings.codecs or {}) do
     if type(name) ~= "string" or M.ids[name] or name == "protobuf" then
-      refuse("'%s' cannot be the name of a codec of your own", tostring(name))
+      refuse("'%s' cannot be the name of a codec of your own; use a string that no built-in codec has as its name", tostring(name))
     end
     register(name, codec)
   end

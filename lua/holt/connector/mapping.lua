@@ -105,9 +105,9 @@ function M.new(from, to, source, target)
   end
   problem = problem or target.problem(table.concat(to_words, target.separator), true)
   if problem then
-    return nil, problem .. (to and "" or ("; name the other side: { [%q] = … }"):format(from))
+    return nil, problem .. (to and "" or ("; map it to a valid name explicitly: { [%q] = … }"):format(from))
   elseif wildcards(from_words, source) ~= wildcards(to_words, target) then
-    return nil, ("%q must have the same wildcards, in the same order"):format(to)
+    return nil, ("%q must have the same wildcards, in the same order, as the pattern that is mapped to it"):format(to)
   end
   return (setmetatable({ from = from, source = source, target = target, from_words = from_words, to_words = to_words }, Mapping))
 end

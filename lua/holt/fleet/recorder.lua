@@ -350,7 +350,8 @@ local function try_round(self)
   elseif not errors.is(err) or err.code == "canceled" then
     error(err, 0)
   elseif not errors.is_transient(err, "closed", "contended", "full", "disk_full") then
-    warn_once(self, err.code, "the fleet is not recorded, so `holt fleet` may be out of date: " .. tostring(err))
+    warn_once(self, err.code, "the fleet is not recorded: the list of clients could not be written, so `holt fleet` may be out of date: "
+      .. tostring(err))
   end
   return false
 end

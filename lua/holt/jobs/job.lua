@@ -302,8 +302,8 @@ local function ack_when_room(job, result, timeout)
   end
   job.lacks_room = true
   if failures.is_news(job.queue, "unrecorded") then
-    local text = "%s: queue '%s': the cluster's quota is exceeded, so job %s waits with its result; free space or raise the quota before "
-      .. "you stop this node"
+    local text = "%s: queue '%s': the cluster's quota is exceeded, so job %s waits with its result, which cannot be stored; "
+      .. "free space or raise the quota before you stop this node"
     core.log("warn", text:format(job.queue.node.name, job.queue.name, job.id))
   end
   local pauses, deadline = backoff.new(HOLD_MIN, HOLD_MAX), timeout and core.now() + timeout

@@ -67,8 +67,8 @@ function Forks:is_new(entry)
   if entry.hash and handled[self.prefix .. entry.hash] then
     return false
   end
-  self:warn_once(("handles all branches of the forked author %s; entries that it handled before the fork was known come once more, "
-    .. "as duplicates"):format(entry.author:sub(1, 16)))
+  self:warn_once(("handles all branches of the forked author %s (it wrote two entries with the same sequence number); "
+    .. "entries that were handled before the fork was known come once more, as duplicates"):format(entry.author:sub(1, 16)))
   return true
 end
 

@@ -127,7 +127,7 @@ local function is_foreign(self)
   if type(present) ~= "number" or present >= self.next then
     return false
   elseif not self.is_resyncing then
-    local text = "map '%s': a watch waits for revision %d, and the cluster is at %d; if that revision is another cluster's, "
+    local text = "map '%s': a watch waits for revision %d, and the cluster is at %d; if that revision comes from another cluster, "
       .. "watch with resync = true"
     core.log("warn", text:format(self.map.name, self.next, present))
   end

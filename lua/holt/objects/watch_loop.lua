@@ -291,7 +291,8 @@ end
 ---@param self holt.WatchLoop
 local function give_up(self)
   local watch = self.watch
-  local title = ("drain_timeout is over, and the former script's watch of map '%s' at %s is canceled"):format(watch.map.name, watch.place)
+  local title = ("drain_timeout is over after a reload, and the former script's watch of map '%s' at %s is canceled")
+    :format(watch.map.name, watch.place)
   watch.is_accounted_for = true
   if not self.is_stashed then
     local text = "%s; changes that it has not handled: %s; raise --drain-timeout, or keep the watch in holt.stash"

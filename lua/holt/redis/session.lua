@@ -197,7 +197,8 @@ function Sessions:follow(session, name, words, reply, err)
       self:choose(session.queued_database)
     end
     if name == "EXEC" and reply and #reply == 0 then
-      self:warn_once("EXEC of an empty transaction; the commands of other tasks are not part of it, and run at once")
+      self:warn_once("EXEC of an empty transaction: this task sent no command after its MULTI; "
+      .. "the commands of other tasks are not part of it, and run at once")
     end
     session.executed_on = name == "EXEC" and session.line or nil
     self:finish(session, not err)

@@ -116,7 +116,7 @@ end
 
 local function warn_of_takeover(self)
   local text = "%s: remote_map '%s' takes over the entries of another cluster, or of a destroyed map; "
-    .. "if that cluster still runs, it gets store_lost: give each cluster its own prefix or database"
+    .. "if that cluster still runs, its calls fail with store_lost: give each cluster its own prefix or database"
   core.log("warn", text:format(self.node.name, self.name))
 end
 

@@ -7,7 +7,8 @@ local scope = require("holt.script.scope")
 
 local M = {}
 
-local WARNING = "%s: the former script still serves %d of its connections; keep them in holt.stash if the new script must reach them"
+local WARNING = "%s: after the reload, the former script still serves %d of its connections; "
+  .. "keep them in holt.stash if the new script must reach them"
 
 local OPEN = scope.kind({
   name = "connection",

@@ -29,7 +29,8 @@ local function send(text)
     return false
   elseif not ok and not has_failed then
     has_failed = true
-    log.warn("the service manager does not hear that this process is alive: %s (NOTIFY_SOCKET)", err.message)
+    log.warn("the service manager does not hear that this process is alive: %s (NOTIFY_SOCKET); systemd's watchdog may restart it",
+      err.message)
   end
   return true
 end

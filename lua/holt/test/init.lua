@@ -88,7 +88,7 @@ end
 
 local function wait_unnamed(check, timeout, describe)
   return waiting.until_true(check, timeout, describe or function()
-    return ("waited %s in vain"):format(waiting.seconds(timeout))
+    return ("waited %s in vain for the condition to become true"):format(waiting.seconds(timeout))
   end)
 end
 

@@ -36,7 +36,7 @@ local function log_failure(what, task)
   end
   local is_closed = errors.is(failure) and failure.code == "closed"
   if failure and not is_closed then
-    core.log("warn", ("%s has failed after its timeout: %s"):format(what, tostring(failure)))
+    core.log("warn", ("%s has failed after its timeout, while it kept running in the background: %s"):format(what, tostring(failure)))
   end
 end
 

@@ -241,7 +241,8 @@ function Object:__newindex(key, value)
   local is_own = value == nil or type(value) == "function" or ADDED[key] or (type(key) == "string" and key:find("^_"))
   if is_handed_out and not is_own and self[key] == nil then
     local place = debug.getinfo(2, "Sl") or {}
-    local text = "%s:%d: %s '%s': the field '%s' of the handle is not shared; to share a value write %s"
+    local text = "%s:%d: %s '%s': the field '%s' of the handle is not shared: the assignment stays in this process; "
+      .. "to share a value write %s"
     core.log("warn", text:format(place.short_src, place.currentline or 0, self.kind, self.name, tostring(key), WRITES[self.kind]))
   end
   rawset(self, key, value)

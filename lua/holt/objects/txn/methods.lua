@@ -78,7 +78,7 @@ end
 function Txn.abort(t, err)
   objects.check_open(t, "abort")
   if not err then
-    objects.misuse("abort", "expected the error that node:txn should return, such as 'sold out'")
+    objects.misuse("abort", "expected an argument: the error that node:txn should return, such as 'sold out'")
   end
   t.abortion = t.abortion or err
   error(err, 0)

@@ -12,7 +12,7 @@ local options = require("holt.util.options")
 local M = {}
 
 local DEPTH_MAX = 20 -- Of functions and tables on the way to one that reads a field.
-local ADVICE = "to call it without that, pass function() return f() end"
+local ADVICE = "to call it without that argument, pass function() return f() end"
 local OTHER_FIELD = "a step's function reads the field '%s' of its argument, which is { key, attempt }; " .. ADVICE
 local UNREAD = "the function of %s '%s' declares a parameter, which gets { key, attempt }, and reads neither; "
   .. "remove the parameter, or " .. ADVICE

@@ -9,7 +9,7 @@ local replays = require("holt.workflow.engine.replay")
 local M = {}
 
 local PAUSE_MIN, PAUSE_MAX = 0.05, 2 -- seconds between two writes
-local WARNING = "%s: workflow '%s': the cluster's quota is exceeded, so run '%s' waits with the result of %s; "
+local WARNING = "%s: workflow '%s': the cluster's quota is exceeded, so run '%s' waits with the result of %s, which cannot be stored; "
   .. "free space or raise the quota before you stop this node"
 
 ---Call `write` until the quota does not refuse it, or the lease is over.
