@@ -33,7 +33,7 @@ void holt__quota_add_status(lua_State *L, const struct holt_cluster *cluster) {
 static int l_set_quota(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   uint64_t bytes = (uint64_t)luaL_checkinteger(L, 2);
-  luaL_argcheck(L, bytes <= HOLT_CLUSTER_QUOTA_MAX, 2, "out of range");
+  luaL_argcheck(L, bytes <= HOLT_CLUSTER_QUOTA_MAX, 2, "internal error: the quota is too large");
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL || holt_cluster_set_quota(cluster, bytes, &err) != 0) return holt_lua_fail(L, &err);

@@ -35,7 +35,7 @@ static int l_copy_close(lua_State *L) {
 static int l_copy_read(lua_State *L) {
   struct copy *copy = luaL_checkudata(L, 1, COPY);
   lua_Integer most = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, most > 0 && most <= PIECE_MAX, 2, "out of range");
+  luaL_argcheck(L, most > 0 && most <= PIECE_MAX, 2, "internal error: invalid piece size");
   if (copy->node == NULL) return holt_lua_fail_code(L, HOLT_ECLOSED);
   uint8_t *bytes = lua_newuserdatauv(L, (size_t)most, 0);
   holt__push_base64(L, holt_buf(bytes, holt_cluster_copy_read(copy->copy, bytes, (size_t)most)));
@@ -72,7 +72,7 @@ struct state {
 
 static struct holt_cluster_state *check_state(lua_State *L) {
   struct state *state = luaL_checkudata(L, 1, STATE);
-  luaL_argcheck(L, state->state != NULL, 1, "it is closed");
+  luaL_argcheck(L, state->state != NULL, 1, "internal error: the cluster state is closed");
   return state->state;
 }
 
@@ -126,7 +126,7 @@ static int l_state_settle(lua_State *L) {
   luaL_argcheck(L, holt_cluster_state_collections(state) != NULL, 1,
                 "internal error: no cluster state has been loaded yet");
   uint64_t above = (uint64_t)luaL_optinteger(L, 5, 0);
-  luaL_argcheck(L, above <= HOLT_CLUSTER_EPOCH_MAX, 5, "out of range");
+  luaL_argcheck(L, above <= HOLT_CLUSTER_EPOCH_MAX, 5, "internal error: the revision is too large");
   holt_cluster_state_begin_above(state, above);
   return answer(L, holt_cluster_state_settle(state, path, name, lua_toboolean(L, 4), &err), &err);
 }

@@ -69,7 +69,7 @@ static int l_client_ask(lua_State *L) {
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL) return holt__call_refuse(L, node, &err);
-  luaL_argcheck(L, holt_node_client(node->node) != NULL, 1, "not a client");
+  luaL_argcheck(L, holt_node_client(node->node) != NULL, 1, "internal error: this node is not a client");
   if (question.len > HOLT_QUESTION_MAX) return holt_lua_fail_code(L, HOLT_ETOOLARGE);
   holt_wait_check(L);
   struct cluster_call *call = holt__call_new(node, handle, "a read", SHAPE_REPLY);

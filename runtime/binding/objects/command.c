@@ -120,7 +120,7 @@ static int l_command(lua_State *L) {
   uint8_t version = 1;
   for (lua_Integer i = 1, n = (lua_Integer)lua_rawlen(L, 5); i <= n; i += 5) {
     lua_Integer type = list_integer(L, 5, i + 1);
-    luaL_argcheck(L, type > 0 && type < HOLT_CONDITIONS, 5, "no such condition");
+    luaL_argcheck(L, type > 0 && type < HOLT_CONDITIONS, 5, "internal error: unknown condition");
     holt_command_condition(&command, (uint8_t)(list_integer(L, 5, i) - 1), (uint8_t)type,
                            list_bytes(L, 5, i + 2), list_bytes(L, 5, i + 3),
                            (uint64_t)list_integer(L, 5, i + 4));

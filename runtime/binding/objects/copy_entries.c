@@ -154,7 +154,7 @@ static int l_scan(lua_State *L) {
   struct holt_buf after = opt_bytes(L, 2), upto = opt_bytes(L, 3);
   lua_Integer limit = luaL_optinteger(L, 4, STEP), count = 0;
   uint64_t since = (uint64_t)luaL_optinteger(L, 5, LUA_MAXINTEGER), hash = 0, bytes = 0;
-  luaL_argcheck(L, limit > 0 && limit <= STEP, 4, "out of range");
+  luaL_argcheck(L, limit > 0 && limit <= STEP, 4, "internal error: the limit is out of range");
   const struct holt_item *end = upto.data != NULL ? first_after(self, upto) : NULL, *item, *last = NULL;
   struct holt_key_range *range = range_after(self, after);
   while ((item = holt_key_range_next(range)) != NULL && item != end) {

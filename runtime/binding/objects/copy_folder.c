@@ -63,8 +63,10 @@ static int finish(lua_State *L, struct holt_wait *wait) {
 
 static const char *check_name(lua_State *L, int index) {
   const char *name = luaL_checkstring(L, index);
-  luaL_argcheck(L, name[0] != '\0' && strlen(name) <= HOLT_FILE_NAME_MAX, index, "not a name");
-  luaL_argcheck(L, name[0] != '.' && strchr(name, '/') == NULL, index, "not a name");
+  luaL_argcheck(L, name[0] != '\0' && strlen(name) <= HOLT_FILE_NAME_MAX, index,
+                "internal error: the file name is empty or too long");
+  luaL_argcheck(L, name[0] != '.' && strchr(name, '/') == NULL, index,
+                "internal error: the file name is hidden or a path");
   return name;
 }
 

@@ -45,7 +45,7 @@ static int l_object_new(lua_State *L) {
   lua_Integer kind = luaL_checkinteger(L, 2);
   size_t name_len, options_len;
   const char *name = luaL_checklstring(L, 3, &name_len), *options = luaL_checklstring(L, 4, &options_len);
-  luaL_argcheck(L, holt_kind_name((uint8_t)kind) != NULL, 2, "not a kind");
+  luaL_argcheck(L, holt_kind_name((uint8_t)kind) != NULL, 2, "internal error: unknown object kind");
   luaL_argcheck(L, name_len > 0 && name_len < 256 && strlen(name) == name_len, 3,
                 "a name must have 1 to 255 bytes");
   luaL_argcheck(L, options_len <= UINT16_MAX, 4, "too long");

@@ -85,7 +85,7 @@ static int push_change(lua_State *L, const struct holt_options_change *change) {
 
 static int check_index(lua_State *L, int count) {
   lua_Integer index = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, index >= 0 && index < count, 2, "out of range");
+  luaL_argcheck(L, index >= 0 && index < count, 2, "internal error: the index is out of range");
   return (int)index;
 }
 

@@ -66,7 +66,7 @@ static int l_object_item(lua_State *L) {
 /* lock_has_waiter(box, key) -> whether that ticket waits; false at a node without the state */
 static int l_lock_has_waiter(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
-  luaL_argcheck(L, object->kind == HOLT_KIND_SEMAPHORE, 1, "not a semaphore");
+  luaL_argcheck(L, object->kind == HOLT_KIND_SEMAPHORE, 1, "internal error: expected a semaphore");
   size_t len;
   const char *key = luaL_checklstring(L, 2, &len);
   struct holt_object *there;
@@ -105,7 +105,7 @@ static int l_map_turn(lua_State *L) {
 static int l_cluster_knows(lua_State *L) {
   struct lua_node *node = holt__node_of(L, 1);
   lua_Integer version = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, version > 0 && version <= HOLT_COLLECTIONS_VERSION, 2, "out of range");
+  luaL_argcheck(L, version > 0 && version <= HOLT_COLLECTIONS_VERSION, 2, "internal error: unknown version");
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL || holt_cluster_knows(cluster, (uint8_t)version, &err) != 0)
@@ -175,7 +175,7 @@ static int l_object_size(lua_State *L) {
 static int l_object_number(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   lua_Integer place = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, place > 0 && place <= HOLT_NUMBERS, 2, "out of range");
+  luaL_argcheck(L, place > 0 && place <= HOLT_NUMBERS, 2, "internal error: the index is out of range");
   struct holt_object *there;
   struct holt_err err;
   if (holt__object_find(object, &there, &err) != 0)
@@ -422,7 +422,7 @@ static int l_emitter_list(lua_State *L) {
   static const char *const GROUPS[] = {"", "event", "node", NULL};
   lua_settop(L, 6); /* The last place holds a prefix. */
   struct lua_object *object = holt__check_object(L, 1);
-  luaL_argcheck(L, object->kind == HOLT_KIND_EMITTER, 1, "not an emitter");
+  luaL_argcheck(L, object->kind == HOLT_KIND_EMITTER, 1, "internal error: expected an emitter");
   const char *event = luaL_optstring(L, 2, NULL);
   int one_per = luaL_checkoption(L, 4, "", GROUPS);
   struct holt_object *there;
@@ -512,7 +512,7 @@ static int l_view_next(lua_State *L) {
 static int l_object_page(lua_State *L) {
   struct view *view = luaL_checkudata(L, 1, LOOP);
   lua_Integer most = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, most > 0 && most <= PAGE_MAX, 2, "out of range");
+  luaL_argcheck(L, most > 0 && most <= PAGE_MAX, 2, "internal error: invalid page size");
   if (view->object == NULL) {
     lua_pushliteral(L, "");
     lua_pushboolean(L, 1);

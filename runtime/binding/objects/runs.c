@@ -24,8 +24,8 @@ struct finds {
 static struct holt_collections *begin(lua_State *L, int last, struct finds *finds, struct holt_err *err) {
   struct lua_node *node = holt__node_of(L, 1);
   *finds = (struct finds){.out = &node->scratch.parts[0], .left = luaL_checkinteger(L, last)};
-  luaL_argcheck(L, finds->left > 0, last, "out of range");
-  luaL_argcheck(L, !holt__has_readers(node), 1, "not a member");
+  luaL_argcheck(L, finds->left > 0, last, "internal error: the limit must be above 0");
+  luaL_argcheck(L, !holt__has_readers(node), 1, "internal error: this node is not a member");
   struct holt_cluster *cluster = holt__open_cluster(node, err);
   if (cluster == NULL) return NULL;
   finds->out->len = 0;

@@ -24,7 +24,8 @@ struct lua_draft *holt__txn_check(lua_State *L) {
 /* The object whose place is argument 2. */
 static uint8_t check_place(lua_State *L, const struct lua_draft *self) {
   lua_Integer place = lua_tointeger(L, 2);
-  luaL_argcheck(L, place > 0 && (size_t)place <= self->draft.object_count, 2, "not a place");
+  luaL_argcheck(L, place > 0 && (size_t)place <= self->draft.object_count, 2,
+                "internal error: invalid object index");
   return (uint8_t)(place - 1);
 }
 
@@ -137,7 +138,7 @@ static int l_depend_on(lua_State *L) {
   struct lua_draft *self = holt__txn_check(L);
   uint8_t object = check_place(L, self);
   lua_Integer type = luaL_checkinteger(L, 3);
-  luaL_argcheck(L, type > 0 && type < HOLT_CONDITIONS, 3, "no such condition");
+  luaL_argcheck(L, type > 0 && type < HOLT_CONDITIONS, 3, "internal error: unknown condition");
   struct holt_buf bytes = type == HOLT_IF_RANGE ? to_bytes(L, 4) : check_key(L, 4);
   holt__draft_require(&self->draft, object, (uint8_t)type, bytes, (uint64_t)lua_tointeger(L, 5));
   if (!lua_isnoneornil(L, 6)) holt__txn_note_condition(L, self, 6);
@@ -339,7 +340,7 @@ static int l_op_count(lua_State *L) {
 static int l_amend(lua_State *L) {
   struct draft *draft = &holt__txn_check(L)->draft;
   lua_Integer id = luaL_checkinteger(L, 2), number = luaL_checkinteger(L, 3);
-  luaL_argcheck(L, id > 0 && (size_t)id <= draft->op_count, 2, "no such operation");
+  luaL_argcheck(L, id > 0 && (size_t)id <= draft->op_count, 2, "internal error: invalid operation index");
   draft->ops[id - 1].numbers[0] = (uint64_t)number;
   return 0;
 }

@@ -210,7 +210,7 @@ static int l_settle(lua_State *L) {
   struct holt_answer answer;
   struct holt_result result;
   struct holt_buf bytes = holt__check_buf(L, 2);
-  luaL_argcheck(L, holt_answer_read(&answer, bytes) == 0, 2, "not an answer");
+  luaL_argcheck(L, holt_answer_read(&answer, bytes) == 0, 2, "internal error: the reply is malformed");
   lua_settop(L, 2);
   lua_getiuservalue(L, 1, OP_NOTES);
   for (size_t i = 0; i < draft->op_count && holt_answer_next(&answer, &result) == 0; i++) {

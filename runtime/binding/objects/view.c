@@ -53,7 +53,7 @@ static void begin_tree(struct view *view) {
 static int l_view_read(lua_State *L) {
   struct view *view = luaL_checkudata(L, 1, VIEW);
   lua_Integer most = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, most > 0 && most <= PIECE_MAX, 2, "out of range");
+  luaL_argcheck(L, most > 0 && most <= PIECE_MAX, 2, "internal error: invalid piece size");
   struct holt_writer *out = &view->piece;
   out->len = 0;
   int tree = view->at;

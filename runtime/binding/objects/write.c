@@ -126,7 +126,7 @@ int holt__may_claim(struct lua_object *object, bool *out, struct holt_err *err) 
 /* object_claim(box, op, timeout): a pop as by object_write, which the leader may decline */
 static int l_object_claim(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
-  luaL_argcheck(L, luaL_checkinteger(L, 2) == HOLT_OP_POP, 2, "not a pop");
+  luaL_argcheck(L, luaL_checkinteger(L, 2) == HOLT_OP_POP, 2, "internal error: expected a pop operation");
   struct holt_err err;
   bool is_claim;
   if (holt__may_claim(object, &is_claim, &err) != 0) return holt__call_refuse(L, object->node, &err);

@@ -161,7 +161,7 @@ static int l_feed(lua_State *L) {
   struct parser *p = luaL_checkudata(L, 1, PARSER);
   size_t len, at = (size_t)luaL_checkinteger(L, 3) - 1;
   const char *bytes = luaL_checklstring(L, 2, &len);
-  luaL_argcheck(L, at <= len, 3, "outside the text");
+  luaL_argcheck(L, at <= len, 3, "internal error: the position is outside the text");
   enum part before = p->part;
   if (p->part == HEAD && p->refusal == 0) at += parse(p, bytes + at, len - at);
   if (p->part != HEAD && p->texts % 2 == 0) refuse(p, 400, "a header is incomplete");

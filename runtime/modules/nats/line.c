@@ -29,7 +29,7 @@ static struct line *check_line(lua_State *L) {
   luaL_argexpected(L, line != NULL && lua_getmetatable(L, 1) && lua_rawequal(L, -1, lua_upvalueindex(1)), 1,
                    LINE);
   lua_pop(L, 1);
-  luaL_argcheck(L, line->news >= 0, 1, "it was collected");
+  luaL_argcheck(L, line->news >= 0, 1, "the NATS connection has been garbage-collected");
   return line;
 }
 
