@@ -138,8 +138,8 @@ static void refuse_full(struct holt_calls *calls, const struct holt_wire_call *w
   if (calls->refused_told_ms == 0 || now >= calls->refused_told_ms + REFUSED_TELL_MS) {
     calls->refused_told_ms = now;
     holt_log(HOLT_LOG_WARN,
-             "%s: refuses requests: its handlers work on %llu of them, which is the limit; let another node "
-             "serve '%.*s' too, or raise the option max_requests",
+             "%s: refuses requests: its handlers work on %llu of them at once, which is the limit; "
+             "let another node serve '%.*s' too, or raise the option max_requests",
              calls->overlay->name, used, (int)wire->subject.len, (const char *)wire->subject.data);
   }
   char why[200];

@@ -145,7 +145,8 @@ static void leave_hung_disk(struct holt_env *env) {
   enum { DISK_TIMEOUT_MS = 5000 };
   const char *path = holt_env_uv_await_disks(env, DISK_TIMEOUT_MS);
   if (path == NULL) return;
-  fprintf(stderr, "holt: the disk of %s does not finish a write; the process ends without it\n", path);
+  fprintf(stderr, "holt: the disk of %s does not finish a write (it hangs); the process ends without it\n",
+          path);
   fflush(NULL);
   _Exit(1);
 }

@@ -217,8 +217,8 @@ static void warn(struct holt_cluster *c) {
   if (percent < WARN_PERCENT || c->quota->is_told) return;
   c->quota->is_told = true;
   holt_log(HOLT_LOG_WARN,
-           "%s: the cluster's state has %s of %s; at its quota, writes that grow it are refused "
-           "(holt explain full)",
+           "%s: the cluster's state has %s of %s, which is its memory quota; at the quota, "
+           "writes that add data are refused (holt explain full)",
            c->node_name, size_text(quota.state_bytes).text, size_text(quota.max_bytes).text);
 }
 

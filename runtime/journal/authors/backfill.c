@@ -48,7 +48,7 @@ void holt__authors_backfill_view(struct holt_journal *j) {
   int rc = holt__creation_is_writing(j->all) ? 0 : holt__view_define(j->all, &err);
   if (rc == 0 && u.list.len > 0) rc = holt_kv_run(j->all->kv, write_names, &u, &err);
   if (rc != 0)
-    holt_log(HOLT_LOG_WARN, "journal '%s': the view 'events' is incomplete until the next start: %s", j->name,
-             err.message);
+    holt_log(HOLT_LOG_WARN, "journal '%s': the SQL view 'events' is incomplete until the next start: %s",
+             j->name, err.message);
   holt_writer_free(&u.list);
 }
