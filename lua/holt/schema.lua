@@ -290,7 +290,7 @@ function M.new(source, opts)
   end
   for name, text in pairs(opts.files or {}) do
     if type(name) ~= "string" or type(text) ~= "string" then
-      error("holt.schema: option 'files' holds texts by their names", 2)
+      error("holt.schema: option 'files' must map names to .proto texts", 2)
     end
   end
   local name, text, folders = opts.name or "schema.proto", source, {}

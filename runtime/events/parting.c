@@ -158,7 +158,8 @@ void holt__parting_hear(struct holt_events_link *from, struct holt_reader in) {
     tell_origin(events, &range, count, hops_left - 1);
   } else if (count > 0 && count <= events->sequence) {
     struct holt_err why;
-    holt_err_set(&why, HOLT_ECLOSED, "a node on their way has closed while it kept them for another node");
+    holt_err_set(&why, HOLT_ECLOSED,
+                 "a node that forwards these events has closed before one of its peers got them");
     holt_link_report_loss(from->link, count, &why);
   }
 }
@@ -279,7 +280,7 @@ void holt__parting_end(struct holt_events *events) {
   if (count == 0) return;
   holt_log(HOLT_LOG_WARN,
            "%s: closed with %llu event%s of other nodes that '%s'%s had not received; "
-           "only listeners at or behind such a node (reached through it) have missed them",
+           "any subscriber at such a node, or reachable only through it, has missed them",
            events->overlay->name, (unsigned long long)count, count == 1 ? "" : "s", events->stranded.whom,
            events->stranded.has_others ? " or others" : "");
 }

@@ -20,7 +20,7 @@ describe("options", function()
       { zzz = 1 },
       "unknown option 'zzz'; there are: handler, insecure, listen, name, overflow, retries, timeout",
     },
-    { { "x" }, "options are named; 1 is not a name" },
+    { { "x" }, "options must be written as name = value, but the table has the key 1" },
     { { name = 5 }, "option 'name' must be a string, but it is 5" },
     { { timeout = "5" }, "option 'timeout' must be a number of seconds that is not negative, but it is the string \"5\"" },
     { { timeout = -1 }, "option 'timeout' must be a number of seconds that is not negative, but it is -1" },

@@ -162,7 +162,7 @@ describe("a schema", function()
       ["message.check: expected bytes, a string, got table"] = function() order.check({}) end,
       ["holt.schema.load: expected bytes, a string, got nil"] = function() holt.schema.load() end,
       ["holt.schema: a .proto text or the name of a file was expected, got nil"] = function() holt.schema() end,
-      ["holt.schema: option 'files' holds texts by their names"] = function() holt.schema("message A {}", { files = { a = 1 } }) end,
+      ["holt.schema: option 'files' must map names to .proto texts"] = function() holt.schema("message A {}", { files = { a = 1 } }) end,
     }) do
       local _, problem = pcall(misuse)
       assert.equal("spec/script/schema_spec.lua", problem:match("^[^:]+"))

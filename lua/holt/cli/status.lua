@@ -51,7 +51,7 @@ function verb.member_line(member)
     words[#words + 1] = ("%s: %s"):format(member.health:upper(), member.health_reason)
   end
   if member.lag and member.lag > 0 then
-    words[#words + 1] = ("%d behind"):format(member.lag)
+    words[#words + 1] = ("%d behind (log entries)"):format(member.lag)
   end
   if member.older_version then
     words[#words + 1] = ("older holt, supports up to version %d"):format(member.older_version)

@@ -221,7 +221,7 @@ function M.problems(options, rules)
     local rule = rules[name]
     if not rule then
       if type(name) ~= "string" then
-        return ("options are named; %s is not a name"):format(describe(name))
+        return ("options must be written as name = value, but the table has the key %s"):format(describe(name))
       end
       return unknown_option(name, lists.keys(rules))
     end

@@ -37,5 +37,8 @@ return {
   { spec = "says what to do when something is missing, there", failure = "there is no certificate authority in", reason = WORDS },
   { spec = "asks the only one that runs, and removes", failure = "none of your nodes was found", reason = WORDS },
   { spec = "without a running node says that one is needed", failure = "none of your nodes was found", reason = WORDS },
+  { spec = "say: options are named; 1 is not a name", failure = "options must be written as name = value", reason = WORDS },
+  { spec = "tells misuse at the caller's line, by the name", failure = "must map names to .proto texts", reason = WORDS },
+  { spec = "refuses to import what export did not give", failure = "is the export of an emitter", reason = WORDS },
   { spec = "is kept from the real machine, unless", failure = "would reach outside the simulation", reason = WORDS },
 }

@@ -79,7 +79,7 @@ function M.check_export(self, given, field, problem, level)
   elseif given.kind == nil then
     refuse("the table has no kind; it takes what %s:export() gave: { kind = '%s', %s = … }", self.kind, self.kind, field)
   elseif given.kind ~= self.kind then
-    refuse("this is what %s exported", kinds.a(tostring(given.kind)))
+    refuse("the table is the export of %s, which is another kind of object", kinds.a(tostring(given.kind)))
   elseif type(given[field]) ~= "table" then
     refuse("'%s' must be a list, got %s", field, type(given[field]))
   end
