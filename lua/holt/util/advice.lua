@@ -22,7 +22,7 @@ return {
   disk_full = "The write was not done. Make room on the disk or in the user's quota, or raise ulimit -f: the message says which. A member "
     .. "then recovers by itself; repeat other writes.",
   duplicate = "The second link was closed, and the first stays. Nothing is lost.",
-  end_of_stream = "A reader has received all data. A link reconnects by itself.",
+  end_of_stream = "After a read, this is the normal end: all data has arrived. If a link to a node has ended, holt reconnects by itself.",
   exists = "Choose another name or directory, or remove the existing one.",
   expired = "Renew the certificate with `holt keys renew NAME`, and copy its file to the node, which takes it without a restart. "
     .. "Or a clock is wrong: compare `date` on both machines. "

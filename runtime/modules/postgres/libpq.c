@@ -207,7 +207,7 @@ static struct words push_words(lua_State *L, int index) {
   for (int i = 0; i < words.count; i++) {
     size_t size = 0;
     bool is_text = lua_rawgeti(L, index, i + 1) == LUA_TSTRING;
-    luaL_argcheck(L, is_text || !lua_toboolean(L, -1), index, "every value must be a string or false");
+    luaL_argcheck(L, is_text || !lua_toboolean(L, -1), index, "internal error: a parameter is not encoded");
     words.texts[i] = is_text ? lua_tolstring(L, -1, &size) : NULL;
     luaL_argcheck(L, size <= INT_MAX, index, "a value is too large");
     words.sizes[i] = (int)size;
