@@ -257,6 +257,12 @@ describe("an exit that does not wait", function()
     assert.matches("may be lost", log_of(run, "assert(not pcall(os.exit, {})) assert(node:emit('sport')) os.exit(0)"))
   end)
 
+  it("names os.exit and the script's line if it refuses the code", function()
+    local program = run('require("holt").node {}\nos.exit("one")')
+    assert.equal(1, (program:wait()))
+    assert.matches("cron.lua:2: bad argument #1 to '[os.]*exit'", program:output("stderr"))
+  end)
+
   it("counts the lines that were left out of the log", function()
     local program = run([[
       local limit = require("holt.script.log_limit").new(require("holt").node {}, "shop", "failures")

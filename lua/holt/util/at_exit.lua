@@ -32,10 +32,12 @@ local lua_exit = os.exit
 ---@param ... any
 function os.exit(code, ...) -- luacheck: ignore 122
   local is_valid = code == nil or type(code) == "boolean" or math.tointeger(code)
-  if is_valid then
-    for _, guard in pairs(guards) do
-      pcall(Guard.__gc, guard)
-    end
+  if not is_valid then
+    local _, problem = pcall(lua_exit, code)
+    error((problem:gsub("'%?'", "'exit'")), 2) -- Lua has no name for the function that this one has replaced.
+  end
+  for _, guard in pairs(guards) do
+    pcall(Guard.__gc, guard)
   end
   return lua_exit(code, ...)
 end
