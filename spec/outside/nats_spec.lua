@@ -56,6 +56,16 @@ describe("a NATS client", function()
     end
   end)
 
+  it("does not count answered requests at an exit", function()
+    local url = nats.start().url
+    local responder = connect(url)
+    assert(responder:subscribe("ask", function(_, message) message:respond("yes") end) and responder:flush())
+    local source = "local nats = require('holt').nats(%q) for _ = 1, 20 do assert(nats:request('ask', '')) end os.exit(0)"
+    local program = test.holt("run", test.write("exit.lua", source:format(url)))
+    assert.equal(0, (program:wait()))
+    assert.equal("", program:output("stderr"))
+  end)
+
   it("publishes bytes and headers in order, and receives them", function()
     local server = nats.start()
     local witness, client, got = server:witness():subscribe("out.>"), connect(server.url), {}

@@ -54,6 +54,7 @@ local MAY_BE_SUBSCRIPTION = { limit = true, too_large = true, invalid = true } -
 ---@field queued integer
 ---@field given integer
 ---@field confirmed integer
+---@field answered integer The messages after `confirmed` that a reply has shown to have arrived.
 ---@field bytes integer In the buffer.
 ---@field pings integer
 ---@field ping_covers? integer While a ping is under way: `given` at its start.
@@ -86,7 +87,7 @@ function M.new(settings)
   return setmetatable({
     config = settings, stats = row, dialer = dialer.new(row), line = line, poller = assert(core.poller(descriptor)),
     state = "down", server = 1, due = 0, has_suspects = false, inlets_max = math.huge, given_before = 0, max_bytes = 64 * 1024 * 1024,
-    queued = 0, given = 0, confirmed = 0, bytes = 0, pings = 0, pinged_at = 0, silence = 0, looked_at = 0,
+    queued = 0, given = 0, confirmed = 0, answered = 0, bytes = 0, pings = 0, pinged_at = 0, silence = 0, looked_at = 0,
     has_changes = false, inlets = {}, inlet_count = 0, requests = {}, serial = 0, pulls = pulls.new(),
     inbox = ("%s.%016x%016x."):format(settings.inbox, core.random(), core.random()),
     for_login = wait_queue.new(), for_room = wait_queue.new(), for_pong = wait_queue.new(),
@@ -128,7 +129,14 @@ end
 
 ---@param self holt.NatsConnection
 ---@param count integer
+local function set_answered(self, count)
+  self.stats.answered, self.answered = self.stats.answered + count - self.answered, count
+end
+
+---@param self holt.NatsConnection
+---@param count integer
 local function confirm(self, count)
+  set_answered(self, math.max(0, self.confirmed + self.answered - count))
   self.stats.waiting, self.confirmed = self.stats.waiting - (count - self.confirmed), count
 end
 
@@ -274,6 +282,7 @@ local function take_reply(self, subject, reply, body, headers)
     return
   end
   self.requests[pending.key] = nil
+  set_answered(self, math.max(self.answered, pending.number - self.confirmed))
   if status == "503" then
     pending.err = self:error("no_responder", "no subscriber serves '%s'", pending.subject)
   else
