@@ -280,6 +280,23 @@ describe("a process whose WebSocket is not confirmed", function()
     assert_warning(client)
   end)
 
+  it("does not warn of what it has sent little by little to a side that talks", function()
+    local server = test.start({ name = "server", script = [[web = require("holt").node {}:http { listen = ":0" }
+      web:websocket("/", function(socket) for _ in socket:messages() do socket:send("ok") socket:send("news") end end)]] })
+    local client = test.start({ name = "client", script = "holt = require 'holt' node = holt.node {}" })
+    client:eval(("socket = holt.http.websocket('ws://%s', { proxy = '', idle_timeout = 3600 })"):format(server:eval("web.address")))
+    client:eval([[local core = require "holt.core"
+      local now, ahead = core.now, 0
+      function core.now() return now() + ahead end
+      for _ = 1, 100 do
+        ahead = ahead + 600
+        assert(socket:send(("x"):rep(1000)) and socket:receive() and socket:receive())
+      end]])
+    client:eval("holt.after(0, function() holt.exit(0) end) return")
+    assert.equal(0, (client:wait()))
+    assert.not_matches("WebSocket", client:output())
+  end)
+
   it("does not warn if each message has its answer", function()
     local client = start()
     client:eval("holt.after(0, function() holt.exit(0) end) return")

@@ -47,7 +47,7 @@ local FAREWELL = 1 -- seconds that the other side has to confirm a close if this
 ---@field cause? string Why it has closed, for the error.
 ---@field has_sent? boolean
 ---@field unanswered integer Each sent message adds one, and each message of the other side takes one off, down to 0.
----@field burst? { bytes: integer, ends: number, has_talk?: boolean } The latest messages that were sent with no pause of `idle_timeout`.
+---@field burst? { bytes: number, sent_at: number, has_talk?: boolean } The messages that were sent lately: see `recent_bytes`.
 ---With `has_talk`, the other side has meanwhile sent more messages than answers.
 ---@field has_ended_in_order? boolean The other side has sent a close, or has ended the connection without a reset.
 ---@field was_canceled? boolean Its latest write was canceled while the other side took nothing.
@@ -67,14 +67,24 @@ Socket.__name = "holt.websocket"
 ---@type table<holt.OpenWebSocket, number> The sockets that wait for the other side's close, each with the time of its own.
 local lingering = setmetatable({}, { __mode = "k" })
 
----The messages of a side that talks by itself do not show how far it has read.
----@return boolean
-local function may_have_backlog(self)
-  local burst = self.burst
-  if not (burst and burst.has_talk) then
-    return false
+local function idle_timeout(self)
+  return self.connection.server.settings.idle_timeout
+end
+
+---Sent bytes count less as time passes, and nothing after a pause of `idle_timeout`.
+---@return number
+local function recent_bytes(self)
+  if not self.burst then
+    return 0
   end
-  return burst.bytes > BACKLOG_BYTES and core.now() < burst.ends
+  local pause = core.now() - self.burst.sent_at
+  return self.burst.bytes * math.max(0, 1 - pause / idle_timeout(self))
+end
+
+---The messages of a side that talks by itself do not show how far it has read.
+---@return boolean|nil
+local function may_have_backlog(self)
+  return recent_bytes(self) > BACKLOG_BYTES and self.burst.has_talk
 end
 
 ---The protocol confirms only a close. A stop closes idle sockets too and does not wait, so such a close needs a further sign of a loss.
@@ -103,10 +113,6 @@ at_exit.set(senders, function()
       :format(count))
   end
 end)
-
-local function idle_timeout(self)
-  return self.connection.server.settings.idle_timeout
-end
 
 local function over(self, code)
   self.code = self.code or code
@@ -170,11 +176,11 @@ local function note_answers(self, count)
 end
 
 local function note_sent(self, bytes)
-  local now = core.now()
-  if not self.burst or now >= self.burst.ends then
-    self.burst = { bytes = 0, ends = now }
+  local earlier = recent_bytes(self)
+  if earlier == 0 then
+    self.burst = { bytes = 0, sent_at = 0 }
   end
-  self.burst.bytes, self.burst.ends = self.burst.bytes + bytes, now + idle_timeout(self)
+  self.burst.bytes, self.burst.sent_at = earlier + bytes, core.now()
   self.has_sent, self.unanswered, senders[self] = true, self.unanswered + 1, true
 end
 
