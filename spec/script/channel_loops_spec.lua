@@ -292,6 +292,10 @@ describe("a loop over a channel in a stop", function()
     assert.equal("", warnings_with("holt.go(function() own:receive() holt.sleep(600) end)"))
   end)
 
+  it("needs no warning for a pool of which several tasks keep one value each", function()
+    assert.equal("", warnings_with("for _ = 1, 2 do holt.go(function() own:receive() holt.sleep(600) end) end"))
+  end)
+
   it("needs no warning for a token that a task has returned to its pool", function()
     assert_quiet(ALL, play("middle:send('token') holt.go(function() middle:send(middle:receive()) end) holt.go(consume)", stop, SAFE))
   end)

@@ -386,3 +386,21 @@ describe("a channel in a reload", function()
     end)
   end)
 end)
+
+describe("a channel that was filled before its first receive", function()
+  it("does not keep its strings once they are received", function()
+    local count, size = 1000, 10000
+    local channel = holt.channel(count)
+    collectgarbage()
+    local before = collectgarbage("count")
+    for n = 1, count do
+      assert(channel:send(("x"):rep(size) .. n))
+    end
+    for _ = 1, count do
+      assert(channel:receive())
+    end
+    collectgarbage()
+    assert.is_true((collectgarbage("count") - before) * 1024 < count * size / 4)
+    assert.equal(0, #channel)
+  end)
+end)

@@ -19,6 +19,7 @@ local startup = require("holt.script.startup")
 local M = {}
 
 local WEAK_KEYS = { __mode = "k" }
+local SEEDS_MAX = 64 -- A weak table keeps its strings.
 
 ---@class holt.ChannelState
 ---@field buffer table<integer, any>
@@ -34,8 +35,10 @@ local WEAK_KEYS = { __mode = "k" }
 ---@field has_loop? boolean A loop over `values` has begun.
 ---@field has_consumer? boolean The first receiver was a background task or the top level. A handler is more likely to borrow a token.
 ---@field may_be_pool? boolean The top level has sent the first value, or the first receiver has.
----@field seeds table<any, true> The values that were sent before the first receive.
+---@field seeds table<any, true> The first values that were sent before the first receive.
 ---@field is_pool? boolean One of them has come back.
+---@field takers? table<any, true> The tasks that have received a value from what may be a pool.
+---@field has_second_take? boolean One of them has received another value. A task may keep one connection of a pool for good.
 ---@field feeder? any The task that has set `is_fed`.
 ---@field is_retired? boolean A reload has closed it.
 ---@field place string Where the script has made it.
@@ -85,9 +88,19 @@ local function note_value(self, value)
   end
   if self.has_receiver then
     self.is_pool = self.is_pool or self.seeds[value]
-  elseif value ~= true and rawequal(value, value) then -- NaN cannot be a key.
-    self.seeds[value] = true
+  elseif self.last < SEEDS_MAX and rawequal(value, value) then -- NaN cannot be a key.
+    self.seeds[value] = value ~= true or nil
   end
+end
+
+---@param self holt.ChannelState
+local function note_take(self)
+  if self.is_pool or self.has_second_take then
+    return
+  end
+  local task = core.current() or self
+  self.takers = self.takers or setmetatable({}, WEAK_KEYS)
+  self.has_second_take, self.takers[task] = self.takers[task], true
 end
 
 ---@param self holt.ChannelState
@@ -155,6 +168,9 @@ local function receive(self, what, timeout, loop)
     await_cancel(self, has_value)
   elseif not has_value then
     return errors.fail("timeout", ("%s: the channel is still empty after %g s"):format(what, timeout))
+  end
+  if self.may_be_pool then
+    note_take(self)
   end
   local value = self.buffer[self.first]
   self.buffer[self.first] = nil
@@ -272,13 +288,12 @@ local function warn_of_unread(group)
 end
 
 ---@param channel holt.ChannelState
----@return boolean
+---@return boolean|nil
 local function holds_work(channel)
   if not channel.may_be_pool then
-    return channel.is_fed == true
+    return channel.is_fed
   end
-  local taken = channel.first - 1
-  return taken > 1 and not channel.is_pool -- A task may keep one connection of a pool for good.
+  return channel.has_second_take and not channel.is_pool
 end
 
 ---A stop cancels a hand-written loop of `receive`, however many values wait for it.
