@@ -54,6 +54,7 @@ struct holt_object {
   const void *policy;            /* From the model, or NULL: model.h. */
   uint64_t number;               /* in order of creation, from 0; never given twice */
   uint64_t revision;             /* of the last change */
+  uint64_t made_at;              /* The revision that has made it, or 0 if it comes from a snapshot. */
   struct holt_buf options;       /* what all members must agree on: codecs and the like; opaque */
   /* Map, record: key to value. Queue: its ready jobs, see jobs/record.c. Emitter: the event's name,
    * a zero byte, the member's id (eight bytes, big-endian) to its metadata. */
@@ -471,7 +472,7 @@ uint64_t holt_collections_past_from(const struct holt_collections *c);
 bool holt_collections_past(const struct holt_collections *c, const struct holt_object *object, uint64_t since,
                            holt_change_cb cb, void *arg, uint64_t *upto);
 /* Whether an object of this name may have been destroyed after `since`, unless the present object has its
- * lineage. holt_collections_past does not report the changes of such an object. */
+ * lineage or comes from a snapshot. holt_collections_past does not report the changes of such an object. */
 bool holt_collections_may_hide_destroy(struct holt_collections *c, const char *name, uint64_t since);
 
 /* Free what clearing left behind, a bounded piece at a time. Returns false when nothing is left. */

@@ -133,6 +133,7 @@ struct holt_object *holt__object_new(struct holt_collections *c, uint8_t kind, c
   HOLT_ASSERT(object->type);
   if (c->model->policy_of) object->policy = c->model->policy_of(kind, name);
   object->number = c->made++;
+  object->made_at = c->revision;
   uint8_t *copy = holt_alloc(options.len + 1);
   if (options.len > 0) memcpy(copy, options.data, options.len);
   object->options = holt_buf(copy, options.len);

@@ -81,8 +81,9 @@ void holt__past_note_destroy(struct holt_collections *c, const struct holt_objec
 }
 
 bool holt_collections_may_hide_destroy(struct holt_collections *c, const char *name, uint64_t since) {
-  if (since < c->destroyed_from) return true;
   const struct holt_object *present = holt_collections_find(c, name);
+  if (present && present->made_at <= since) return false;
+  if (since < c->destroyed_from) return true;
   uint64_t name_hash = holt_hash_bytes(0, name, strlen(name));
   for (size_t i = 0; i < DESTROYED_MAX && i < c->destroyed_count; i++) {
     const struct holt__destroyed *destroyed = &c->destroyed[i];

@@ -67,6 +67,13 @@ static void list_present(struct holt_server *s, struct holt_writer *present) {
   }
 }
 
+/* A client that first found its subscriptions gone would conclude that their emitter was destroyed. */
+void holt__expiry_on_snapshot(struct holt_server *s) {
+  struct holt_writer present = {0};
+  list_present(s, &present);
+  holt_writer_free(&present);
+}
+
 void holt__expiry_tick(struct holt_server *s) {
   struct holt_cluster *cluster = s->end.cluster;
   struct holt_writer present = {0};

@@ -170,6 +170,7 @@ void holt__feeds_catch_up(struct holt_server *s) {
 
 void holt__feeds_on_snapshot(void *arg, uint64_t applied_before) {
   struct holt_server *s = arg;
+  holt__expiry_on_snapshot(s);
   uint64_t hash;
   void *first;
   for (size_t cursor = 0; holt_map_next(&s->topics, &cursor, &hash, &first);) {

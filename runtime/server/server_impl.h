@@ -104,6 +104,7 @@ void holt__welcome_review(struct holt__connection *conn);
 void holt__welcome_cancel(struct holt__connection *conn);
 
 void holt__expiry_tick(struct holt_server *s);
+void holt__expiry_on_snapshot(struct holt_server *s);
 void holt__expiry_on_present(void *server, struct holt_buf sessions);
 uint64_t holt__expiry_idle_ms(void *server, uint64_t calm_ms); /* see holt_upkeep */
 

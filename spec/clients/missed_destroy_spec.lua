@@ -11,6 +11,9 @@ local SCRIPT = [[
       object:on(event, function() table.insert(heard, event) end)
     end
   end
+  function destroy_others() -- More than a member remembers.
+    for i = 1, 300 do assert(node:counter("c" .. i):add() and node:counter("c" .. i):destroy()) end
+  end
   function pad() -- More than the log keeps behind a snapshot.
     for i = 1, 1200 do assert(node:map("other"):set("n", i)) end
   end
@@ -81,9 +84,18 @@ describe("the listener of a client that was away", function()
     expect_heard({ "clear", "destroy" }, offline, "assert(node:map('stock'):destroy())")
   end)
 
+  it("gets the events of a map, however many other objects were destroyed", function()
+    expect_heard({ "insert" }, FILLED, "assert(node:map('stock'):set('fig', 2)) destroy_others()")
+  end)
+
+  it("gets resync for a map with another codec, however many other objects were destroyed", function()
+    local remake = "assert(node:map('stock'):destroy() and node:map('stock', { codec = 'raw' }):set('fig', 'x'))"
+    expect_heard({ "resync" }, FILLED, remake .. " destroy_others()")
+  end)
+
   it("gets resync for a destroy that many others have followed", function()
-    expect_heard({ "resync" }, "listen(node:counter 'c0')", [[
-      for i = 0, 300 do assert(node:counter("c" .. i):add() and node:counter("c" .. i):destroy()) end]])
+    local destroy = "assert(node:counter('c0'):add() and node:counter('c0'):destroy())"
+    expect_heard({ "resync" }, "listen(node:counter 'c0')", destroy .. " destroy_others()")
   end)
 end)
 
@@ -134,6 +146,29 @@ for name, kind in pairs({ c1 = "client", n3 = "member" }) do
 end
 
 describe("a client that is connected", function()
+  it("subscribes again if its member learns from a snapshot that its session has ended", function()
+    scenarios.passes(SCRIPT:format(3), { nodes = 3, seeds = 1 }, function(s)
+      s:ready()
+      s:add({ name = "c1", client = true, connect = { "n3" } })
+      s:eval("n1", "assert(node:emitter('alarms'):subscribe('flood', os.time))")
+      s:eval("c1", "assert(node:ready(30) and node:emitter('alarms'):subscribe('fire', os.time))")
+      s:run(1)
+      for _, far in ipairs { "n1", "n2" } do
+        s:cut("c1", far)
+        s:cut("n3", far)
+        s:drop("n3", far)
+      end
+      s:run(60)
+      s:eval("n1", "pad()")
+      s:heal("n3", "n1")
+      s:heal("n3", "n2")
+      s:run(30)
+      assert.not_matches(ENDED, s:output("c1"))
+      assert.matches("resubscribing", s:output("c1"))
+      assert.same({ "c1" }, (s:eval("n1", "return node:emitter('alarms'):publish('fire')")))
+    end)
+  end)
+
   it("warns that its emitter was destroyed and at once made again", function()
     scenarios.passes(SCRIPT:format(1), { nodes = 1, clients = 1, seeds = 1 }, function(s)
       s:ready()
