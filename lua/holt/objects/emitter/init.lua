@@ -265,7 +265,8 @@ end
 
 function Emitter.internal.changed(self, type, ...)
   subscriptions.changed(self.subscriptions, type, ...)
-  if type == "replaced" or type == "resync" then -- A destroy may be among the missed changes.
+  local may_hide_destroy = type == "replaced" or type == "resync"
+  if may_hide_destroy and not self.tasks.sentry then -- A client's sentry learns of that from its member.
     subscribing.destroyed(self)
   end
 end
