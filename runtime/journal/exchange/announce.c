@@ -28,6 +28,14 @@ bool holt__exchange_may_see(struct holt_journal *j, const struct holt__exchange 
   return x->may_fetch || holt__author_claims(j, key, x->peer->identity);
 }
 
+/* A neighbour may bring chains under other names: those of its folder before a rename, and those that it
+ * passes on. A full HAVE tells it their tips, too. */
+bool holt__exchange_may_confirm(struct holt_journal *j, const struct holt__exchange *x, const uint8_t *key) {
+  uint32_t author;
+  if (holt__exchange_may_see(j, x, key)) return true;
+  return holt_dag_author_find(j->dag, key, &author) == 0 && holt_dag_link_shows(link_of(x), author);
+}
+
 /* --- Horizons ------------------------------------------------------------------------------------------- */
 
 /* False: nothing was written. */
@@ -78,7 +86,7 @@ void holt__exchange_tell_tips(struct holt_journal *j, const struct holt__exchang
   holt_write_u16(&j->exchanges->out, 0);
   for (size_t i = 0; i < count; i++) {
     if (!holt_dag_link_wants_news(link_of(x), &refs[i])) continue;
-    if (!holt__exchange_may_see(j, x, refs[i].author)) continue;
+    if (!holt__exchange_may_confirm(j, x, refs[i].author)) continue;
     holt_dag_ref_write(holt_writer_grow(&j->exchanges->out, HOLT_DAG_REF), &refs[i]);
     holt_write_u8(&j->exchanges->out, HOLT_DAG_TIP_ONLY);
     told++;

@@ -85,8 +85,10 @@ static inline struct holt_dag_link *link_of(const struct holt__exchange *x) {
 /* Begin a message in `out`, and send it. */
 void holt__exchange_begin(struct holt_journal *j, uint8_t flags);
 void holt__exchange_post(struct holt_journal *j, const struct holt__exchange *x);
-/* Whether the neighbour may get entries and tips of the chain with this key. */
+/* Whether the neighbour may get entries of the chain with this key. */
 bool holt__exchange_may_see(struct holt_journal *j, const struct holt__exchange *x, const uint8_t *key);
+/* Whether it may learn how far that chain is stored. */
+bool holt__exchange_may_confirm(struct holt_journal *j, const struct holt__exchange *x, const uint8_t *key);
 /* Append the author's horizon to `refs`, unless the neighbour has it. */
 void holt__exchange_note_horizon(struct holt__exchange *x, uint32_t author, struct holt_writer *refs);
 /* Frees `refs`. */

@@ -72,7 +72,7 @@ static const uint8_t *write_marks(struct holt_journal *j, const struct holt__vot
   const uint8_t *open = NULL;
   for (size_t at = 0; at < x->question.len; at += MARK_BYTES) {
     const uint8_t *author = x->question.data + at;
-    uint64_t reach = holt__exchange_may_see(j, x, author) ? holt__voters_reach(j, voters, author) : 0;
+    uint64_t reach = holt__exchange_may_confirm(j, x, author) ? holt__voters_reach(j, voters, author) : 0;
     holt_write_bytes(out, author, HOLT_DAG_KEY);
     holt_write_u64(out, reach);
     if (open == NULL && reach < holt_get_u64(author + HOLT_DAG_KEY)) open = author;
