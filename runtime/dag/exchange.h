@@ -124,8 +124,10 @@ bool holt_dag_link_is_ahead(const struct holt_dag_link *link, uint32_t chain);
 bool holt_dag_link_holds(const struct holt_dag_link *link, uint32_t chain, uint64_t number);
 /* Does it hold all that is here, by its own word? */
 bool holt_dag_link_is_in_step(struct holt_dag_link *link);
-/* Is all here that it told us of? False before it is ready. */
+/* Is all here that it told us of? False before it is ready, and while tips are not remembered. */
 bool holt_dag_link_is_caught_up(const struct holt_dag_link *link);
+/* True once when all remembered tips are here, and others were not remembered: ask it for a full HAVE. */
+bool holt_dag_link_next_question(struct holt_dag_link *link);
 /* Has it told of entries of this author that are not here? After more tips than are remembered, that is
  * true of every author, until it tells all its tips again. */
 bool holt_dag_link_may_have_more_of(const struct holt_dag_link *link, const uint8_t key[HOLT_DAG_KEY]);

@@ -42,6 +42,7 @@ struct holt_dag_link {
   struct holt_map told; /* hash of the author's key: struct told */
   uint32_t told_count;
   bool has_lost_told;   /* A tip has found no room in `told`. */
+  bool has_asked_again; /* For all tips, after such a loss. */
   struct holt_map full; /* numbers + 1 of authors of whom it takes no further branch */
   uint8_t *takes;       /* directories, sorted; NULL: all */
   size_t take_count;
@@ -70,7 +71,7 @@ static void forget_told(struct holt_dag_link *link) {
   holt_map_free(&link->told);
   holt_map_free(&link->full);
   link->told_count = 0;
-  link->has_lost_told = false;
+  link->has_lost_told = link->has_asked_again = false;
 }
 
 void holt_dag_link_free(struct holt_dag_link *link) {
@@ -487,7 +488,13 @@ bool holt_dag_link_is_in_step(struct holt_dag_link *link) {
 }
 
 bool holt_dag_link_is_caught_up(const struct holt_dag_link *link) {
-  return link->is_ready && link->told_count == 0;
+  return link->is_ready && link->told_count == 0 && !link->has_lost_told;
+}
+
+bool holt_dag_link_next_question(struct holt_dag_link *link) {
+  if (!link->has_lost_told || link->told_count > 0 || link->has_asked_again) return false;
+  link->has_asked_again = true;
+  return true;
 }
 
 void holt_dag_link_sent(struct holt_dag_link *link, uint32_t chain, uint64_t number) {

@@ -282,6 +282,8 @@ void holt__exchanges_turn(struct holt_journal *j, bool is_settled) {
       x->owes_greeting = false;
       continue;
     }
+    if (holt_dag_link_next_question(link_of(x)))
+      holt__replica_owe(x->replica, HOLT__OWE_HAVE | HOLT__OWE_QUESTION);
     if (holt__replica_owes(x->replica, HOLT__OWE_HORIZONS))
       holt__exchange_tell_horizons(j, x); /* before what rests on them */
     if (holt__replica_owes(x->replica, HOLT__OWE_HAVE) && is_settled) {

@@ -282,7 +282,6 @@ static void thousands_of_authors_are_told_in_pieces(void **state) {
   shelf_close(&s);
 }
 
-/* Two holders that kept other branches of an author who has too many: neither asks nor sends for ever. */
 static void hear_of_author(struct holt_dag_link *link, uint32_t number, uint8_t flags) {
   uint8_t tip[HOLT_DAG_REF + 1] = {[HOLT_DAG_KEY] = 1, [HOLT_DAG_REF] = HOLT_DAG_TIP_ONLY};
   struct holt_dag_message m = {.type = HOLT_DAG_HAVE, .flags = flags, .count = 1, .tips = tip};
@@ -310,6 +309,38 @@ static void an_author_beyond_the_remembered_tips_is_not_ruled_out(void **state) 
   shelf_close(&x);
 }
 
+static void tips_beyond_the_remembered_ones_are_asked_for_again(void **state) {
+  (void)state;
+  enum { REMEMBERED = 65536 };
+  struct shelf x, y;
+  struct holt_dag_run run = {0};
+  shelf_open(&x);
+  shelf_open(&y);
+  for (uint64_t i = 0; i <= REMEMBERED; i++) {
+    struct lab_writer a = lab_writer(i);
+    lab_open(&a, &run, NULL, 0);
+    holt_dag_offer(dag_of(&y), &run, 1, &y.last);
+  }
+  struct holt_dag_link *link = holt_dag_link_new(dag_of(&x), 5);
+  tell_all(&y, link);
+  for (uint64_t i = 0; i <= REMEMBERED; i++) {
+    struct lab_writer a = lab_writer(i);
+    assert_false(holt_dag_link_is_caught_up(link));
+    assert_int_equal(holt_dag_link_next_question(link), i == REMEMBERED);
+    lab_open(&a, &run, NULL, 0);
+    holt_dag_offer(x.dag, &run, 5, &x.last);
+    assert_int_equal(holt_dag_link_admitted(link, &x.last.admitted[0]), 0);
+  }
+  assert_false(holt_dag_link_next_question(link));
+  tell_all(&y, link);
+  assert_true(holt_dag_link_is_caught_up(link));
+  holt_dag_link_free(link);
+  holt_dag_run_free(&run);
+  shelf_close(&x);
+  shelf_close(&y);
+}
+
+/* Two holders that kept other branches of an author who has too many: neither asks nor sends for ever. */
 static void branches_that_are_too_many_are_not_asked_for(void **state) {
   (void)state;
   struct shelf x, y;
@@ -438,6 +469,7 @@ int main(void) {
       TEST(below_the_horizon_only_the_opening_is_sent),
       TEST(thousands_of_authors_are_told_in_pieces),
       TEST(an_author_beyond_the_remembered_tips_is_not_ruled_out),
+      TEST(tips_beyond_the_remembered_ones_are_asked_for_again),
       TEST(branches_that_are_too_many_are_not_asked_for),
       TEST(what_the_other_does_not_take_is_not_sent),
       TEST(a_message_is_exact),
