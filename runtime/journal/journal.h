@@ -327,6 +327,9 @@ struct holt_journal_status {
 void holt_journal_status(struct holt_journal *journal, struct holt_journal_status *out);
 /* Why retention or an emit waits for a majority of the voters; "" if neither does. */
 void holt_journal_majority_problem(const struct holt_journal *journal, char out[256]);
+#define HOLT_JOURNAL_HINT_BYTES 512
+/* What retention waits for before it frees space on a full disk, and what to do; "" without retention. */
+void holt_journal_room_hint(struct holt_journal *journal, char out[HOLT_JOURNAL_HINT_BYTES]);
 /* Why no replica exchanges with this node; NULL if its certificate allows that. The text is static. */
 const char *holt_journal_denial(const struct holt_journal *journal);
 /* Why the journal cannot write; NULL if its last commit succeeded, or the cause has gone. After a full disk

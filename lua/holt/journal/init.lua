@@ -469,6 +469,9 @@ function tells.journal_synced(log, told)
 end
 
 function tells.journal_disk_error(log, told)
+  if told.err.code == "disk_full" then
+    told.err.hint = core.journal_room_hint(log[1])
+  end
   say(log, "disk_error", told.err, told.err)
 end
 

@@ -180,6 +180,11 @@ function core.journal_holder_has_more(box, author, node) end
 ---@return holt.Error? err
 function core.journal_is_writable(box) end
 
+---What retention waits for before it frees space on a full disk, and what to do.
+---@param box userdata
+---@return string|nil hint Nil without retention.
+function core.journal_room_hint(box) end
+
 ---@param box userdata
 ---@return integer|nil count The linked holders.
 ---@return holt.Error? err

@@ -119,6 +119,20 @@ static int fail_shut(lua_State *L, const struct holt_journal_emit *told, bool is
   return fail_taken(L, &err, told, is_durable);
 }
 
+/* The journal's hint for the error `code`, or "". */
+static void find_hint(const struct lua_journal *journal, int code, char out[HOLT_JOURNAL_HINT_BYTES]) {
+  out[0] = '\0';
+  if (code == HOLT_ENOSPC && journal->journal != NULL) holt_journal_room_hint(journal->journal, out);
+}
+
+static int fail_unwritten(lua_State *L, int code, const char *hint) {
+  struct holt_err err;
+  holt_err_set(&err, code, "emit: nothing was written: %s", holt_err_text(code));
+  int count = holt_lua_fail(L, &err);
+  if (hint[0] != '\0') holt__set_text(L, "hint", hint);
+  return count;
+}
+
 static int emit_finish(lua_State *L, struct holt_wait *wait) {
   struct journal_emit *emit = HOLT_CONTAINER(wait, struct journal_emit, wait);
   struct holt_journal_emit told = emit->emit;
@@ -132,6 +146,8 @@ static int emit_finish(lua_State *L, struct holt_wait *wait) {
   if (is_explained && emit->journal->journal != NULL)
     holt_journal_majority_problem(emit->journal->journal, why);
   const char *denial = emit->journal->journal != NULL ? holt_journal_denial(emit->journal->journal) : NULL;
+  char hint[HOLT_JOURNAL_HINT_BYTES];
+  find_hint(emit->journal, code, hint);
   emit_free(emit);
   if (code == HOLT_ETIMEOUT) {
     int count = fail_late(L, &told, is_durable, why);
@@ -144,10 +160,7 @@ static int emit_finish(lua_State *L, struct holt_wait *wait) {
     holt_err_set(&err, code, "emit: the disk has failed, and the entry may be there after a restart");
     return fail_taken(L, &err, &told, false);
   }
-  if (code != 0) {
-    holt_err_set(&err, code, "emit: nothing was written: %s", holt_err_text(code));
-    return holt_lua_fail(L, &err);
-  }
+  if (code != 0) return fail_unwritten(L, code, hint);
   lua_pushlstring(L, hash, 64);
   return 1;
 }
@@ -164,8 +177,10 @@ static void start_timer(lua_State *L, struct journal_emit *emit, uint64_t deadli
   holt_timer_start(&emit->timer, deadline_ms > now_ms ? deadline_ms - now_ms : 0);
 }
 
-static int fail_at_once(lua_State *L, int code, size_t len) {
+static int fail_at_once(lua_State *L, const struct lua_journal *journal, int code, size_t len) {
   struct holt_err err;
+  char hint[HOLT_JOURNAL_HINT_BYTES];
+  find_hint(journal, code, hint);
   if (code == HOLT_ETOOLARGE)
     holt_err_set(&err, code,
                  "emit: %zu bytes are more than an entry may have; the option max_entry_bytes is 1 MiB when "
@@ -177,14 +192,14 @@ static int fail_at_once(lua_State *L, int code, size_t len) {
   else if (code == HOLT_EINVAL)
     holt_err_set(&err, code, "emit: a name and a key have 1 to 255 bytes");
   else
-    holt_err_set(&err, code, "emit: nothing was written: %s", holt_err_text(code));
+    return fail_unwritten(L, code, hint);
   return holt_lua_fail(L, &err);
 }
 
 static int go_emit(lua_State *L, void *owner, int status, uint64_t deadline_ms) {
   struct lua_journal *journal = owner;
-  if (journal->journal == NULL) return fail_at_once(L, HOLT_ECLOSED, 0);
-  if (status != 0) return fail_at_once(L, status, 0);
+  if (journal->journal == NULL) return fail_at_once(L, journal, HOLT_ECLOSED, 0);
+  if (status != 0) return fail_at_once(L, journal, status, 0);
   struct holt_buf name = holt__check_buf(L, 2), payload = holt__check_buf(L, 3);
   struct holt_buf key = lua_isnil(L, 6) ? holt_buf(NULL, 0) : holt__check_buf(L, 6);
   struct journal_emit *emit = holt_alloc(sizeof *emit);
@@ -197,7 +212,7 @@ static int go_emit(lua_State *L, void *owner, int status, uint64_t deadline_ms) 
   if (rc != 0) {
     free(emit);
     if (rc == HOLT_EBUSY) return holt__pend(L, &journal->rooms, deadline_ms, go_emit, journal);
-    return fail_at_once(L, rc, payload.len);
+    return fail_at_once(L, journal, rc, payload.len);
   }
   emit->is_open = true;
   emit->journal = journal;

@@ -211,6 +211,15 @@ static int l_journal_is_writable(lua_State *L) {
   return 1;
 }
 
+/* journal_room_hint(box) -> text | nil */
+static int l_journal_room_hint(lua_State *L) {
+  struct lua_journal *journal = holt__check_journal(L, 1);
+  char hint[HOLT_JOURNAL_HINT_BYTES] = "";
+  if (journal->journal != NULL) holt_journal_room_hint(journal->journal, hint);
+  lua_pushstring(L, hint[0] != '\0' ? hint : NULL);
+  return 1;
+}
+
 /* journal_holders(box) -> count | nil, err */
 static int l_journal_holders(lua_State *L) {
   struct lua_journal *journal = holt__open_journal(L);
@@ -311,5 +320,6 @@ const luaL_Reg holt__journal_looking[] = {{"journal_cursor", l_journal_cursor},
                                           {"journal_tips", l_journal_tips},
                                           {"journal_node_of", l_journal_node_of},
                                           {"journal_is_writable", l_journal_is_writable},
+                                          {"journal_room_hint", l_journal_room_hint},
                                           {"journal_holders", l_journal_holders},
                                           {NULL, NULL}};

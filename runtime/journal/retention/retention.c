@@ -13,6 +13,8 @@
  *
  * On a full disk a cut must fit into the store's reserve. What it needs depends on the keys and authors of
  * its entries, so the step shrinks after a failure, and grows slowly after a success. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -277,6 +279,45 @@ static uint64_t behind_old(struct holt_journal *j) {
                              j->retention->age.now_ms, &up_to);
   holt_kv_end(txn);
   return rc == 0 ? up_to : 0;
+}
+
+/* The minutes until `behind_old` moves on, by bisection; 0 if all entries are old. */
+static uint64_t minutes_until_older(struct holt_journal *j) {
+  enum { MINUTE_MS = 60000 };
+  struct holt_kv_txn *txn;
+  uint64_t old_to = behind_old(j), keep_ms = j->retention->keep_ms + j->retention->age.doubt_ms;
+  uint64_t early = 0, late = (keep_ms + holt__retention_mark_ms(j)) / MINUTE_MS + 1;
+  if (old_to >= holt_logstore_next(j->log) || holt_kv_begin(j->all->kv, &txn) != 0) return 0;
+  while (late - early > 1) {
+    uint64_t middle = early + (late - early) / 2, up_to = 0;
+    int rc = holt_logstore_cut(j->log, txn, keep_ms, j->retention->age.now_ms + middle * MINUTE_MS, &up_to);
+    if (rc == 0 && up_to > old_to)
+      late = middle;
+    else
+      early = middle;
+  }
+  holt_kv_end(txn);
+  return late;
+}
+
+void holt_journal_room_hint(struct holt_journal *j, char out[HOLT_JOURNAL_HINT_BYTES]) {
+  char age[200] = "";
+  out[0] = '\0';
+  if (!may_drop(j)) return;
+  if (!has_limit(j)) {
+    snprintf(out, HOLT_JOURNAL_HINT_BYTES,
+             "the journal frees space once the nodes in keep.confirmed_by have its entries; to write sooner, "
+             "free disk space");
+    return;
+  }
+  uint64_t minutes = j->retention->keep_ms > 0 ? minutes_until_older(j) : 0;
+  if (minutes > 0)
+    snprintf(age, sizeof age, "; the next entries are older than keep.time in %" PRIu64 " h %d min",
+             minutes / 60, (int)(minutes % 60));
+  snprintf(out, HOLT_JOURNAL_HINT_BYTES,
+           "even on a full disk, the journal deletes only entries that exceed a limit of keep%s%s; to write "
+           "sooner, free disk space, or set keep.bytes below the size of its entries and reload the script",
+           holt__needs_confirmation(j) ? " and are confirmed" : "", age);
 }
 
 static void fit_step(struct holt_journal *j) {
