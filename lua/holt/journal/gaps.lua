@@ -14,6 +14,8 @@ local M = {}
 local WARN_EVERY = 60 -- seconds between two warnings about the same subject
 local GATHER = 0.25 -- seconds in which the losses at linked holders add up to one warning
 local KEEP_LONGER = "set or raise keep.time at their author (the node that wrote them), and raise any other limits of keep"
+-- A holder tells of entries that it has refused just as of those that it has dropped. No later entry follows a refused one.
+local MAY_BE_REFUSED = "either a linked holder has refused entries (then its log says why, and they come once it accepts them), or "
 
 ---@type table<holt.Log, table<string, number>>
 local warned_at = setmetatable({}, { __mode = "k" })
@@ -99,7 +101,7 @@ local function node_of(log, author)
   return core.journal_node_of(log[1], author) or "?"
 end
 
-local function fire_gaps(log, place, list)
+local function fire_gaps(log, place, list, other_cause)
   local counts = {}
   for _, gap in ipairs(list) do
     gap.node = node_of(log, gap.author)
@@ -107,7 +109,7 @@ local function fire_gaps(log, place, list)
       counts[gap.node] = (counts[gap.node] or 0) + gap.count
     end
   end
-  warn_of_nodes(log, overtaken(("group '%s'"):format(place.group), KEEP_LONGER), counts)
+  warn_of_nodes(log, (other_cause or "") .. overtaken(("group '%s'"):format(place.group), KEEP_LONGER), counts)
 end
 
 local function report_to_group(log, place, list)
@@ -225,7 +227,7 @@ function M.check_absent(log, place)
     end
   end
   if place.is_marked then
-    fire_gaps(log, place, list)
+    fire_gaps(log, place, list, MAY_BE_REFUSED)
   end
   checked[place] = changes
   local _ <close> = quota.use_reserve()
@@ -277,17 +279,20 @@ end
 
 local function warn_of_truncated(log)
   pcall(core.sleep, GATHER)
-  local sequences, counts = gathered[log], {}
+  local sequences, dropped, absent = gathered[log], {}, {}
   gathered[log] = nil
   for author, sequence in pairs(sequences) do
     local node = node_of(log, author)
+    local counts = noted(log, "absent/" .. author) >= sequence and absent or dropped
     counts[node] = (counts[node] or 0) + sequence - 1
   end
-  warn_of_nodes(log, "a linked holder (replica) has dropped entries before this node had them; if it needs them all, even after a restore, "
-    .. KEEP_LONGER, counts)
+  local text = "a linked holder (replica) has dropped entries before this node had them; if it needs them all, even after a restore, "
+    .. KEEP_LONGER
+  warn_of_nodes(log, text, dropped)
+  warn_of_nodes(log, MAY_BE_REFUSED .. text, absent)
 end
 
----A linked holder has dropped entries that never came here.
+---A linked holder has dropped or refused entries that never came here.
 ---@param log holt.Log
 ---@param author string
 ---@param sequence integer

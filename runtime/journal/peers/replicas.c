@@ -49,6 +49,10 @@ struct holt_dag_link *holt__replica_link(const struct holt__replica *r) {
   return r->link;
 }
 
+const char *holt__replica_name(const struct holt__replica *r) {
+  return r->peer->name;
+}
+
 enum holt__heard holt__replica_heard(const struct holt__replica *r) {
   return r->heard;
 }

@@ -34,6 +34,7 @@ struct holt__replica *holt__replica_new(struct holt_journal *j, const struct hol
 void holt__replica_free(struct holt_journal *j, struct holt__replica *r);
 /* What the index knows of it. Valid until holt__replicas_unlink. */
 struct holt_dag_link *holt__replica_link(const struct holt__replica *r);
+const char *holt__replica_name(const struct holt__replica *r);
 enum holt__heard holt__replica_heard(const struct holt__replica *r);
 /* Assert that the move is allowed, make it, and check the invariant. */
 void holt__replica_move(struct holt__replica *r, enum holt__heard to);

@@ -449,6 +449,7 @@ void holt__retention_close(struct holt_journal *j) {
 
 void holt__retention_stop(struct holt_journal *j) {
   holt_timer_stop(&j->retention->unconfirmed.timer);
+  holt_timer_stop(&j->retention->unconfirmed.refusal_timer);
   holt_timer_stop(&j->retention->confirmations.timer);
   holt_timer_stop(&j->retention->timer);
   holt_journal_page_free(j->retention->confirmations.ahead);

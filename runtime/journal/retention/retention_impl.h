@@ -30,8 +30,9 @@ struct holt__unconfirmed {
   uint64_t earlier_to;        /* our earlier chains lie below this position */
   uint64_t from_before_drop;
   bool is_confirming; /* a confirmation has yet to be counted */
-  bool has_met_holder, has_warned;
-  struct holt_timer timer;
+  bool has_met_holder, has_warned, has_warned_of_refusal;
+  char refuser[HOLT_NAME_MAX + 1]; /* It has confirmed the chain of this start, and not an earlier one. */
+  struct holt_timer timer, refusal_timer;
 };
 
 enum { HOLT__CONFIRMATION_MARKS = 20 };

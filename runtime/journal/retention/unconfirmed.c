@@ -3,14 +3,16 @@
  * An entry names what was here before it, so holders confirm ours in the order of the log. The state is a
  * range of positions and the count of our entries in it. Commits extend the range; confirmations and
  * retention move its start. A note saves it now and then, and an opening counts what lies behind the note.
- * An entry that all holders refuse keeps the later ones in the count. */
+ * An entry that all holders refuse keeps the later ones in the count, and is logged once. */
+#include <stdio.h>
+
 #include "base/log.h"
 #include "journal/retention/retention_impl.h"
 #include "journal/storage/pages.h"
 #include "journal/storage/storage.h"
 
 #define NOTE "unshared"
-enum { NOTE_FIELDS = 5, SAVE_ENTRIES = 4096, SLICE = 8192, LOOK_MS = 1000 };
+enum { NOTE_FIELDS = 5, SAVE_ENTRIES = 4096, SLICE = 8192, LOOK_MS = 1000, REFUSAL_MS = 30000 };
 
 static void save(struct holt_journal *j) {
   struct holt__unconfirmed *u = &j->retention->unconfirmed;
@@ -103,6 +105,17 @@ static void on_timer(void *arg) {
   if (holt__read_ahead(j, &u->ahead, from, SLICE, on_timer)) holt__unconfirmed_look(j);
 }
 
+static void warn_if_refused(void *arg) {
+  struct holt_journal *j = arg;
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
+  if (u->count == 0 || u->from >= u->earlier_to) return;
+  u->has_warned_of_refusal = true;
+  holt_log(HOLT_LOG_WARN,
+           "%s: journal '%s': '%s' has confirmed newer entries of this node, but not those of an earlier "
+           "start, so it seems to refuse them; its log says why and what to do",
+           j->all->node_name, j->name, u->refuser);
+}
+
 void holt__unconfirmed_load(struct holt_journal *j, bool is_rebuilt) {
   struct holt__unconfirmed *u = &j->retention->unconfirmed;
   uint64_t fields[NOTE_FIELDS] = {0};
@@ -117,6 +130,7 @@ void holt__unconfirmed_load(struct holt_journal *j, bool is_rebuilt) {
   if (is_rebuilt || u->from < first || u->to > holt_logstore_next(j->log)) count_anew(u, first);
   if (is_rebuilt) save(j);
   holt_timer_init(&u->timer, j->all->env, on_timer, j);
+  holt_timer_init(&u->refusal_timer, j->all->env, warn_if_refused, j);
   holt__unconfirmed_look(j);
 }
 
@@ -151,11 +165,22 @@ static void look_soon(struct holt_journal *j) {
   (void)holt__read_ahead(j, &u->ahead, u->from, SLICE, on_timer);
 }
 
+/* No message tells of a refusal. The earlier entries may also be on their way, so the warning waits. */
+static void suspect_refusal(struct holt_journal *j, const struct holt__replica *replica) {
+  struct holt__unconfirmed *u = &j->retention->unconfirmed;
+  if (u->has_warned_of_refusal || holt_timer_is_active(&u->refusal_timer)) return;
+  if (!holt_dag_link_is_caught_up(holt__replica_link(replica))) return; /* It may have more of them. */
+  snprintf(u->refuser, sizeof u->refuser, "%s", holt__replica_name(replica));
+  holt_timer_start(&u->refusal_timer, REFUSAL_MS);
+}
+
 void holt__unconfirmed_confirm(struct holt_journal *j, const struct holt__replica *replica) {
   struct holt__unconfirmed *u = &j->retention->unconfirmed;
   u->has_met_holder = true;
   if (u->from == holt_logstore_next(j->log)) return;
-  if (!holds_our_newest(j, replica) || !holds_our_earlier(j, replica)) {
+  bool holds_newest = holds_our_newest(j, replica);
+  if (!holds_newest || !holds_our_earlier(j, replica)) {
+    if (holds_newest) suspect_refusal(j, replica);
     look_soon(j);
     return;
   }
