@@ -235,6 +235,13 @@ describe("a reload #slow", function()
     assert.matches("Sale.cashier has had number 2", select(2, reload(proto("int32 till = 2;"))))
   end)
 
+  it("advises no restart for a codec in the place of the schema", function()
+    nodes.write("a.lua", (version(V1):gsub('"shop", { schema = path', '"shop", { codec = "json"')))
+    local program = nodes.holt("reload", "--control", a.control)
+    assert.not_equal(0, program:wait())
+    assert.matches("a restart would fail too, because this journal has a schema.*another name", program:output())
+  end)
+
   it("that is refused leaves the schema in use, and stores nothing", function()
     assert.is_false((reload(V2, KEEP, "error('no')")))
     assert.is_false((reload("message {")))

@@ -23,9 +23,12 @@ local function find_schema(box, given)
   end
 end
 
--- A codec in the place of another, or of a schema: what is there could not be read any more, and what is written would be of two
--- kinds. Functions of the script's own are not compared: they may well read what a built-in codec wrote.
-local function codec_conflict(box, given)
+---A codec in the place of another, or of a schema: what is there could not be read any more, and what is written would be of two
+---kinds. Functions of the script's own are not compared: they may well read what a built-in codec wrote.
+---@param box userdata
+---@param given { schema?: string|holt.Schema, codec?: string|table }
+---@return holt.Error|nil
+function M.codec_conflict(box, given)
   local first, after = core.journal_bounds(box)
   local kept, schema = core.journal_note(box, "codec"), core.journal_note(box, "schema")
   if first == after or not (schema or kept) then
@@ -84,7 +87,7 @@ end
 
 -- The options of the codecs that `given` asks for, or nil and an error.
 local function plan(box, name, given, may_yield)
-  local err = codec_conflict(box, given)
+  local err = M.codec_conflict(box, given)
   local wanted = { default = given.codec or core.journal_note(box, "codec") }
   if not err and (given.schema or not given.codec) then -- a codec in the schema's place makes us forget it
     wanted.schema, err = find_schema(box, given.schema)

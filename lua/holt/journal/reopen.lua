@@ -37,6 +37,18 @@ local function fixed_option(log, name)
   return log.given[name]
 end
 
+-- What to do about an option that no reload changes.
+---@param log table
+---@param given table
+---@return string
+local function remedy(log, given)
+  local conflict = payloads.codec_conflict(log[1], given)
+  if conflict then
+    return ("a restart would fail too, because %s; use a journal of another name, %s"):format(conflict.message, conflict.hint)
+  end
+  return "a reload cannot change it, so restart the node"
+end
+
 -- Raises if an option contradicts what holds for this run.
 ---@param log table
 ---@param given table
@@ -48,7 +60,7 @@ local function check(log, given, run)
     local held = asked[name]
     if not is_new_schema and not settings.NAMES[name] then
       if not reload.is_alike(fixed_option(log, name), value) then
-        arguments.refuse("node:journal", OTHER .. "; a reload cannot change it, so restart the node", log.name, name)
+        arguments.refuse("node:journal", OTHER .. "; %s", log.name, name, remedy(log, given))
       end
     elseif held == nil then
       local is_free = is_new_schema or decides(log, run)
