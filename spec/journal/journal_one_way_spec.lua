@@ -262,6 +262,7 @@ describe("an entry that was written with another codec", function()
       s:eval("n2", "assert(node:journal('soil', { codec = 'msgpack' }):emit('Soil', { n = 2 }))")
       s:run(10)
       assert.matches("skips the entry 'Soil' of node 'n2' at position %d+%. Check that both nodes use the same codec", s:output("n1"))
+      assert.equal(1, s:eval("n1", "node.error_count")) -- The metric holt_handler_errors_total has this number.
     end)
   end
 end)

@@ -62,14 +62,19 @@ function M.report(log, err)
   end
 end
 
----Report an error of a handler's reader. If the reader has skipped an undecodable entry, the log names that entry.
+---Report an error of a handler's reader. If the reader has skipped an undecodable entry, the log names that entry, and it counts
+---as an error of the handler.
 ---@param log holt.Log
+---@param record holt.HandlerRecord
 ---@param err holt.Error|{ entry?: holt.Entry }
-local function report_unreadable(log, err)
+local function report_unreadable(log, record, err)
   local entry = err.entry
   if not entry then
     M.report(log, err)
-  elseif not fire_error(log, err) then
+    return
+  end
+  records.count_error(record, err)
+  if not fire_error(log, err) then
     local text = "%s; a handler skips the entry '%s' of node '%s' at position %d. Check that both nodes use the same codec or schema"
     log_error(log, text:format(tostring(err), entry.name, entry.node, entry.position))
   end
@@ -185,7 +190,7 @@ local function next_entry(log, handler, read)
       return nil
     end
     local err = as_error(entry)
-    report_unreadable(log, err)
+    report_unreadable(log, handler.record, err)
     if err.code == "io" then
       pause(handler, 1)
     end
@@ -283,7 +288,7 @@ local function run(log, handler)
   handler.current = core.current()
   local _ <close> = log_context.provide(log_fields, handler)
   if handler.group then
-    scope.as_work(groups().serve, handler, handle, report_unreadable)
+    scope.as_work(groups().serve, handler, handle, function(_, err) report_unreadable(log, handler.record, err) end)
   else
     scope.as_work(handler.batch and handle_batches or handle_all, log, handler)
   end
