@@ -277,19 +277,33 @@ function M.check_reader(reader)
   end
 end
 
+-- Warn of the authors of which no later entry has come, and take them out of `sequences`.
+---@param log holt.Log
+---@param sequences table<string, integer>
+local function warn_of_absent(log, sequences)
+  local counts = {}
+  for author, sequence in pairs(sequences) do
+    if noted(log, "absent/" .. author) >= sequence then
+      local node = node_of(log, author)
+      counts[node] = (counts[node] or 0) + sequence - 1
+      sequences[author] = nil
+    end
+  end
+  warn_of_nodes(log, MAY_BE_REFUSED .. "it has dropped entries before this node had them. The latter is normal on a new node or disk, "
+    .. "and needs no action unless this node must read them. To keep entries longer, " .. KEEP_LONGER, counts)
+end
+
 local function warn_of_truncated(log)
   pcall(core.sleep, GATHER)
-  local sequences, dropped, absent = gathered[log], {}, {}
+  local sequences, counts = gathered[log], {}
   gathered[log] = nil
+  warn_of_absent(log, sequences)
   for author, sequence in pairs(sequences) do
     local node = node_of(log, author)
-    local counts = noted(log, "absent/" .. author) >= sequence and absent or dropped
     counts[node] = (counts[node] or 0) + sequence - 1
   end
-  local text = "a linked holder (replica) has dropped entries before this node had them; if it needs them all, even after a restore, "
-    .. KEEP_LONGER
-  warn_of_nodes(log, text, dropped)
-  warn_of_nodes(log, MAY_BE_REFUSED .. text, absent)
+  warn_of_nodes(log, "a linked holder (replica) has dropped entries before this node had them; if it needs them all, even after a restore, "
+    .. KEEP_LONGER, counts)
 end
 
 ---A linked holder has dropped or refused entries that never came here.
