@@ -8,7 +8,7 @@ local M = {}
 ---The rules of the node's own user, and of a visitor without a token at a port that has tokens.
 M.ALL, M.NOTHING = assert(core.rules_read("")), assert(core.rules_read("deny read >"))
 
-local HIDDEN = "(this error is shown only to a token with more permissions)"
+local HIDDEN = "(this error is shown only to a token with more rights)"
 local PRIVATE_NAMES = { step = true, route = true, connection = true }
 
 ---The error of a queue needs the right to read that queue, any other error the right to read every object.

@@ -151,7 +151,7 @@ static int emit_finish(lua_State *L, struct holt_wait *wait) {
   emit_free(emit);
   if (code == HOLT_ETIMEOUT) {
     int count = fail_late(L, &told, is_durable, why);
-    if (is_durable && denial != NULL) holt__set_text(L, "hint", denial);
+    if (is_durable && denial != NULL && why[0] == '\0') holt__set_text(L, "hint", denial);
     return count;
   }
   if (is_shut) return fail_shut(L, &told, is_durable);

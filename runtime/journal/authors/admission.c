@@ -54,8 +54,7 @@ static const char *objection(struct holt_journal *j, struct holt__author *author
   bool is_sender_trusted = is_direct || !holt__is_limited(j, sender);
   if (is_sender_trusted && j->authors->names == NULL) return NULL;
   if (judgment.verdict == HOLT__REVOKED)
-    return "its certificate was revoked; run that node with new keys and the same data folder, under that "
-           "name";
+    return "its certificate was revoked; run that node with new keys and the same data folder";
   if (j->authors->names != NULL)
     return "no certificate proves that name; to take them, list its log.id in 'authors'";
   return "no certificate proves that name, and the sender lacks the right 'share'";

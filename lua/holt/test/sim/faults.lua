@@ -27,7 +27,7 @@ local IS_DEPLOY = { stop = true, reload = true, bad_reload = true }
 local UNITS = { { name = "years", seconds = 365 * 86400 }, { name = "days", seconds = 86400 }, { name = "hours", seconds = 3600 } }
 local PATIENCE = 120000000 -- for a stop or a reload
 
-local PLANTED = "the simulation has injected an error at the end of the script"
+local PLANTED = "the simulation has planted an error at the end of the script"
 local BAD_SCRIPT = "(function(...) %s\nend)(...) error(%q, 0)" -- the lines keep their numbers
 local NOT_NOW = { unsupported = true, limit = true } -- a top level still runs, or the script has ended
 
