@@ -13,6 +13,7 @@ local M = {}
 
 local WARN_EVERY = 60 -- seconds between two warnings about the same subject
 local GATHER = 0.25 -- seconds in which the losses at linked holders add up to one warning
+local UNKNOWN_NODE = "?" -- The name of an author is known only from its entries.
 local KEEP_LONGER = "set or raise keep.time at their author (the node that wrote them), and raise any other limits of keep"
 -- A holder tells of entries that it has refused just as of those that it has dropped. No later entry follows a refused one.
 local MAY_BE_REFUSED = "either a linked holder has refused entries (then its log says why, and they come once it accepts them), or "
@@ -38,8 +39,9 @@ end
 -- Warn once for each node. The numbers are upper bounds, because sequences count the entries of all messages, and holt's own.
 local function warn_of_nodes(log, text, counts)
   for node, count in pairs(counts) do
-    warn(log, ("%s. Missing from node '%s'"):format(text, node),
-      (": up to %d entries, plus any written during runs of that node that this node never saw"):format(count))
+    local writer = node == UNKNOWN_NODE and "nodes whose names were dropped with their entries" or ("node '%s'"):format(node)
+    warn(log, ("%s. Missing here, from %s"):format(text, writer),
+      (": up to %d entries, and perhaps others that were dropped without a trace"):format(count))
   end
 end
 
@@ -98,7 +100,7 @@ function M.is_unchecked(log, place, tip)
 end
 
 local function node_of(log, author)
-  return core.journal_node_of(log[1], author) or "?"
+  return core.journal_node_of(log[1], author) or UNKNOWN_NODE
 end
 
 local function fire_gaps(log, place, list, other_cause)
@@ -302,8 +304,9 @@ local function warn_of_truncated(log)
     local node = node_of(log, author)
     counts[node] = (counts[node] or 0) + sequence - 1
   end
-  warn_of_nodes(log, "a linked holder (replica) has dropped entries before this node had them; if it needs them all, even after a restore, "
-    .. KEEP_LONGER, counts)
+  warn_of_nodes(log, "a linked holder (replica) has dropped entries before this node had them, as the retention option keep allows. "
+    .. "That is normal on a new node or disk, and needs no action unless this node must read them; a consumer group that has missed any "
+    .. "reports that separately. To keep entries longer, " .. KEEP_LONGER, counts)
 end
 
 ---A linked holder has dropped or refused entries that never came here.
