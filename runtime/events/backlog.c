@@ -8,7 +8,7 @@
  * - A summary of a far origin is slow, and may be flagged by no link: for a while those count as old, too.
  * - A neighbour that was forgotten meanwhile is told by its name which events were dropped for it. Bounded:
  *   MISSED_MAX neighbours, each with MISSED_RANGES ranges, or with more while all have fewer than
- *   SHARED_RANGES. A warning counts the lost events beyond that. */
+ *   SHARED_RANGES. Ranges without a loss give way first. A warning counts the lost events beyond that. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -72,9 +72,14 @@ static void resend(struct holt_events_link *el, struct holt_msg **msgs, size_t c
   holt_map_free(&next);
 }
 
-/* The summaries that were not kept for an idle neighbour (unsent.c). They go behind its backlog, so the
+static void put_while_room(struct holt_events_link *el, const struct holt_summary *summary) {
+  if (el->drops.count < HOLT_SUMMARIES_MAX) holt_summaries_append(&el->drops, summary);
+}
+
+/* Make the summaries that were not kept for an idle neighbour (unsent.c). They go behind its backlog, so the
  * numbers that it has had by then do not count. */
-static void tell_skipped(struct holt_events_link *el) {
+static void make_skipped(struct holt_events_link *el,
+                         void (*each)(struct holt_events_link *el, const struct holt_summary *summary)) {
   if (el->backlog.skipped_for == NULL) return;
   HOLT_LIST_EACH(&el->events->origins.used, node, next) {
     const struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
@@ -82,9 +87,9 @@ static void tell_skipped(struct holt_events_link *el) {
     struct holt_summary summary = {.audience = el->backlog.skipped_for};
     summary.range = holt_range_of(origin->boot, holt_buf_text(origin->name), origin->skipped_from);
     summary.range.to = origin->highest;
-    if (origin->boot != holt_link_boot(el->link)) put(el, &summary);
+    if (origin->boot != holt_link_boot(el->link) && summary.range.from <= summary.range.to)
+      each(el, &summary);
   }
-  holt__unsent_tell(el);
   holt_audience_release(el->backlog.skipped_for);
   el->backlog.skipped_for = NULL;
 }
@@ -102,6 +107,7 @@ struct missed {
   struct holt_summaries summaries;
   size_t range_count;
   uint64_t lost;
+  bool is_trimmed; /* It has at most MISSED_RANGES ranges without a loss. */
 };
 
 static void let_go(struct holt_events *events, struct missed *missed) {
@@ -142,6 +148,19 @@ static void evict_missed(struct holt_events *events) {
   let_go(events, oldest);
 }
 
+/* Ranges without a loss matter only to a neighbour that returns with a new subscription. The oldest go. */
+static void make_room(struct holt_events *events) {
+  HOLT_LIST_EACH(&events->missed, node, next) {
+    struct missed *missed = HOLT_CONTAINER(node, struct missed, node);
+    if (events->missed_ranges < SHARED_RANGES) return;
+    if (missed->is_trimmed) continue;
+    holt_summaries_shrink(&missed->summaries, HOLT_SUMMARIES_MAX, MISSED_RANGES);
+    events->missed_ranges -= missed->range_count - missed->summaries.count;
+    missed->range_count = missed->summaries.count;
+    missed->is_trimmed = true;
+  }
+}
+
 static void keep_missed(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   const char *name = holt_link_name(el->link);
@@ -150,8 +169,10 @@ static void keep_missed(struct holt_events_link *el) {
       holt_link_is_left(el->link))
     return;
   recall_missed(el);
+  make_skipped(el, put_while_room);
+  make_room(events);
   size_t ranges_max = events->missed_ranges < SHARED_RANGES ? HOLT_SUMMARIES_MAX : MISSED_RANGES;
-  holt_summaries_shrink(&el->drops, ranges_max, MISSED_RANGES);
+  holt_summaries_shrink(&el->drops, ranges_max, ranges_max);
   note_evicted(el);
   struct missed *missed = holt_alloc(sizeof *missed);
   snprintf(missed->name, sizeof missed->name, "%s", name);
@@ -193,7 +214,8 @@ void holt__backlog_link_up(struct holt_events_link *el) {
   struct holt_msg **msgs = holt_link_take_backlog(el->link, &count);
   if (msgs != NULL) resend(el, msgs, count);
   free(msgs);
-  tell_skipped(el);
+  make_skipped(el, put);
+  holt__unsent_tell(el);
   holt_link_each_notice(el->link, holt_summaries_flag_backlog);
   el->backlog.has_drops = el->drops.count > 0;
   holt_summaries_sort(&el->drops); /* a stalled link drops its newest events, an absent one its oldest */

@@ -415,6 +415,25 @@ static void a_forgotten_peer_learns_of_the_losses_of_all_origins(void **state) {
   assert_int_equal(n1.lost, CROWD * 3);
 }
 
+static void a_forgotten_peer_that_subscribes_while_away_learns_of_all_new_origins(void **state) {
+  (void)state;
+  struct holt_node_config config = settings("n0");
+  config.link.buffer_timeout_ms = 20000;
+  start(&n0, "n0", &config);
+  start_client(&n1, "n1");
+  start_crowd("origin");
+  part("n0", "n1", true);
+  holt_sim_run(room, 6000);
+  holt_events_subscribe(holt_node_events(n1.node), ">", 1, on_event, &n1);
+  crowd_emits(3);
+  holt_sim_run(room, 30000);
+  assert_int_equal(n0.notices[HOLT_PEER_CLOSE], 1);
+  part("n0", "n1", false);
+  holt_sim_run(room, 40000);
+  kill_crowd();
+  assert_int_equal(n1.heard_count + n1.lost, CROWD * 3);
+}
+
 static unsigned warnings, warned_events;
 
 static void count_warning(void *arg, enum holt_log_level level, const char *text) {
@@ -496,6 +515,7 @@ int main(void) {
       T(a_peer_that_subscribes_while_away_learns_of_all_new_origins),
       T(a_peer_that_returns_without_a_subscription_misses_nothing),
       T(a_forgotten_peer_learns_of_the_losses_of_all_origins),
+      T(a_forgotten_peer_that_subscribes_while_away_learns_of_all_new_origins),
       T(a_warning_counts_the_losses_beyond_a_thousand_forgotten_peers),
       T(forgotten_peers_that_lost_nothing_displace_none_that_did),
   };
