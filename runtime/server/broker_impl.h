@@ -45,11 +45,12 @@ struct holt_topic {
   struct holt_offer *pool;            /* NULL: it is in no group */
   struct holt_list recent;            /* oldest first */
   struct holt_heir heirs[HOLT_HEIRS]; /* the one lost last is first */
-  struct holt_evicted *evicted;
-  size_t evicted_count;
+  struct holt_list evicted; /* what it has let go of each origin (recent.c), the latest at the end */
+  struct holt_map evicted_by_boot;
   struct {
-    uint64_t boot, number, born_ms;
-  } displaced; /* the last event of the origin that `evicted` has given up last */
+    uint64_t boot, number, born_ms; /* the last event of the origin that `evicted` has given up last */
+    uint64_t count;                 /* the events of all such origins */
+  } displaced;
 };
 
 /* One subscription of a client, or one topic of another member. */
@@ -120,7 +121,7 @@ struct holt_broker {
   bool is_inherited;       /* an earlier start of this member has served the pools */
   struct holt_list recent; /* of all topics; oldest first */
   struct holt_list parked; /* those of them that were handed over */
-  size_t recent_count, recent_bytes;
+  size_t recent_count, recent_bytes, evicted_count;
   uint64_t closed_ms;              /* of a member that closes: when it began, … */
   unsigned rounds;                 /* … the round trips begun since its last handover, … */
   struct holt_events_flush round;  /* … and the one under way */
@@ -160,6 +161,8 @@ void holt__recent_trim(struct holt_broker *broker);
 void holt__recent_expire(struct holt_broker *broker);
 /* Forget the events of topic->recent or broker->parked. */
 void holt__recent_clear(struct holt_broker *broker, struct holt_list *list);
+/* The topic ends: forget its events, and those that it has let go. */
+void holt__recent_end(struct holt_broker *broker, struct holt_topic *topic);
 /* Send a client what it lacks. `in` has the positions of its RESUME. */
 void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, struct holt_reader in);
 

@@ -3,7 +3,8 @@
  * - A client that connects names the last number that it has of each origin. It gets the later events of its
  *   topics that were emitted after it subscribed, in the order in which they reached this member.
  * - An event goes after HOLT_RECENT_MS, or when there are too many. Its topic remembers the numbers of
- *   EVICTED_MAX origins; a client that lacks them reports a gap. If it lacks more, the member warns. */
+ *   EVICTED_MAX origins, or of EVICTED_MIN once all topics have MEMBER_EVICTED. A client that lacks them
+ * reports a gap. If it lacks more, the member warns. */
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -15,15 +16,19 @@ enum {
   COUNT_MAX = 32768,
   MEMBER_BYTES = 16 * 1024 * 1024,
   SWEEP_MS = 1000,
-  EVICTED_MAX = 16,
+  EVICTED_MIN = 16,
+  EVICTED_MAX = HOLT_POSITIONS_MAX,
+  MEMBER_EVICTED = 16384,
   WARN_MS = 60000,
   LOSSES_BYTES = 16 * 1024, /* of one message */
 };
 
 /* Events of one origin that a topic has let go. */
 struct holt_evicted {
+  struct holt_list node; /* in topic->evicted */
   struct holt_wire_range range;
-  uint64_t count, born_ms; /* of the last */
+  uint64_t count;
+  uint64_t born_ms, kept_ms; /* of the last */
 };
 
 /* --- Keeping -------------------------------------------------------------------------------------- */
@@ -42,34 +47,44 @@ static void let_go(struct holt_broker *broker, struct holt_recent *recent) {
   free(recent);
 }
 
-static struct holt_evicted *evicted_of(struct holt_topic *topic, const struct holt_msg *msg) {
+static void displace_oldest(struct holt_broker *broker, struct holt_topic *topic) {
+  struct holt_evicted *oldest = HOLT_CONTAINER(holt_list_shift(&topic->evicted), struct holt_evicted, node);
+  topic->displaced.boot = oldest->range.boot;
+  topic->displaced.number = oldest->range.to;
+  topic->displaced.born_ms = oldest->born_ms;
+  topic->displaced.count += oldest->count;
+  holt_map_remove(&topic->evicted_by_boot, oldest->range.boot);
+  broker->evicted_count--;
+  free(oldest);
+}
+
+static struct holt_evicted *evicted_of(struct holt_broker *broker, struct holt_topic *topic,
+                                       const struct holt_msg *msg) {
   struct holt_wire_event event;
-  size_t at = 0;
-  for (size_t i = 0; i < topic->evicted_count; i++) {
-    if (topic->evicted[i].range.boot == msg->tag[0]) return &topic->evicted[i];
-    if (topic->evicted[i].born_ms < topic->evicted[at].born_ms) at = i;
-  }
+  struct holt_evicted *evicted = holt_map_get(&topic->evicted_by_boot, msg->tag[0]);
+  if (evicted != NULL) return evicted;
   if (holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0) return NULL;
-  if (topic->evicted_count < EVICTED_MAX) {
-    at = topic->evicted_count++;
-    topic->evicted = holt_realloc(topic->evicted, topic->evicted_count * sizeof *topic->evicted);
-  } else {
-    topic->displaced.boot = topic->evicted[at].range.boot;
-    topic->displaced.number = topic->evicted[at].range.to;
-    topic->displaced.born_ms = topic->evicted[at].born_ms;
-  }
-  topic->evicted[at] =
-      (struct holt_evicted){.range = holt_range_of(event.boot, event.origin, event.sequence)};
-  return &topic->evicted[at];
+  size_t count_max = broker->evicted_count < MEMBER_EVICTED ? EVICTED_MAX : EVICTED_MIN;
+  if (topic->evicted_by_boot.count >= count_max) displace_oldest(broker, topic);
+  evicted = holt_alloc(sizeof *evicted);
+  evicted->range = holt_range_of(event.boot, event.origin, event.sequence);
+  holt_list_push(&topic->evicted, &evicted->node);
+  holt_map_set(&topic->evicted_by_boot, event.boot, evicted);
+  broker->evicted_count++;
+  return evicted;
 }
 
 static void evict(struct holt_broker *broker, struct holt_recent *recent) {
   if (recent->is_owed) holt__lose(broker, recent->msg);
-  struct holt_evicted *evicted = recent->topic != NULL ? evicted_of(recent->topic, recent->msg) : NULL;
+  struct holt_evicted *evicted =
+      recent->topic != NULL ? evicted_of(broker, recent->topic, recent->msg) : NULL;
   if (evicted != NULL && recent->msg->tag[1] >= evicted->range.to) {
     evicted->range.to = recent->msg->tag[1];
     evicted->born_ms = recent->msg->born_ms;
+    evicted->kept_ms = recent->kept_ms;
     evicted->count++;
+    holt_list_remove(&evicted->node);
+    holt_list_push(&recent->topic->evicted, &evicted->node);
   }
   let_go(broker, recent);
 }
@@ -105,6 +120,12 @@ void holt__recent_clear(struct holt_broker *broker, struct holt_list *list) {
   HOLT_LIST_EACH(list, node, next) let_go(broker, HOLT_CONTAINER(node, struct holt_recent, of_owner));
 }
 
+void holt__recent_end(struct holt_broker *broker, struct holt_topic *topic) {
+  holt__recent_clear(broker, &topic->recent);
+  while (topic->evicted_by_boot.count > 0) displace_oldest(broker, topic);
+  holt_map_free(&topic->evicted_by_boot);
+}
+
 /* --- A client returns ----------------------------------------------------------------------------- */
 
 struct replay {
@@ -121,17 +142,33 @@ static bool lacks(const struct replay *replay, uint64_t boot, uint64_t number) {
   return boot != holt_link_boot(replay->party->link) && (position == NULL || holt_get_u64(position) < number);
 }
 
-static void warn_of_displaced(const struct replay *replay, struct holt_buf pattern) {
+/* They are flagged: the client may have had these events from another member. */
+static void tell_losses(const struct holt_party *client, struct holt_summaries *losses) {
+  while (losses->count > 0) {
+    struct holt_writer body = {0};
+    holt_summaries_write(
+        losses, client->edge->frame_max < LOSSES_BYTES ? client->edge->frame_max : LOSSES_BYTES, &body);
+    holt_summaries_flag_backlog(body.data, body.len);
+    if (body.len > 0)
+      holt_edge_send(client->edge, HOLT_LANE_BUS, HOLT_WIRE_DROPPED, holt_buf(body.data, body.len));
+    holt_writer_free(&body);
+  }
+  holt_summaries_free(losses);
+}
+
+static void warn_of_displaced(const struct replay *replay, const struct holt_topic *topic,
+                              struct holt_buf pattern) {
   struct holt_broker *broker = replay->broker;
   uint64_t now_ms = holt_env_now_ms(broker->env);
   if (now_ms < broker->quiet_until_ms) return;
   broker->quiet_until_ms = now_ms + WARN_MS;
   holt_log(HOLT_LOG_WARN,
-           "%s: client '%s' has missed events on '%.*s' from more than %d publishers, and may get a 'gap' "
-           "for only "
-           "%d of them; after any 'gap', it should fetch again all state that it derives from these events",
-           broker->overlay->name, holt_link_name(replay->party->link), (int)pattern.len,
-           (const char *)pattern.data, EVICTED_MAX, EVICTED_MAX);
+           "%s: client '%s' gets no 'gap' for up to %llu events on '%.*s' that it has missed, because this "
+           "member remembers only their last %zu publishers; after any 'gap', the client should fetch again "
+           "all state that it derives from these events",
+           broker->overlay->name, holt_link_name(replay->party->link),
+           (unsigned long long)topic->displaced.count, (int)pattern.len, (const char *)pattern.data,
+           topic->evicted_by_boot.count);
 }
 
 static void gather(struct replay *replay, const struct holt_want *want) {
@@ -140,14 +177,16 @@ static void gather(struct replay *replay, const struct holt_want *want) {
   char room[HOLT_SUBJECT_MAX + 1];
   struct holt_buf pattern = holt_trie_pattern(&topic->item, room);
   bool may_hear = holt_link_may(link, HOLT_MAY_HEAR, (const char *)pattern.data, pattern.len);
-  for (size_t i = 0; may_hear && i < topic->evicted_count; i++) {
-    const struct holt_evicted *evicted = &topic->evicted[i];
+  for (struct holt_list *at = topic->evicted.prev; may_hear && at != &topic->evicted; at = at->prev) {
+    const struct holt_evicted *evicted = HOLT_CONTAINER(at, struct holt_evicted, node);
+    if (evicted->kept_ms <= want->since_ms) break;
+    if (replay->losses.count == HOLT_SUMMARIES_MAX) tell_losses(replay->party, &replay->losses);
     if (evicted->born_ms > want->since_ms && lacks(replay, evicted->range.boot, evicted->range.to))
       holt__add_loss(&replay->losses, &evicted->range, evicted->count);
   }
   bool was_wanted = may_hear && topic->displaced.born_ms > want->since_ms;
   if (was_wanted && lacks(replay, topic->displaced.boot, topic->displaced.number))
-    warn_of_displaced(replay, pattern);
+    warn_of_displaced(replay, topic, pattern);
   for (struct holt_list *at = topic->recent.prev; at != &topic->recent; at = at->prev) {
     const struct holt_recent *recent = HOLT_CONTAINER(at, struct holt_recent, of_owner);
     struct holt_msg *msg = recent->msg;
@@ -178,20 +217,6 @@ static void send_parked(struct holt_broker *broker, struct holt_party *party) {
     if (holt__may_hear(party, recent->msg)) holt_events_send(party->edge, recent->msg);
     let_go(broker, recent);
   }
-}
-
-/* They are flagged: the client may have had these events from another member. */
-static void tell_losses(const struct holt_party *client, struct holt_summaries *losses) {
-  while (losses->count > 0) {
-    struct holt_writer body = {0};
-    holt_summaries_write(
-        losses, client->edge->frame_max < LOSSES_BYTES ? client->edge->frame_max : LOSSES_BYTES, &body);
-    holt_summaries_flag_backlog(body.data, body.len);
-    if (body.len > 0)
-      holt_edge_send(client->edge, HOLT_LANE_BUS, HOLT_WIRE_DROPPED, holt_buf(body.data, body.len));
-    holt_writer_free(&body);
-  }
-  holt_summaries_free(losses);
 }
 
 void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, struct holt_reader in) {

@@ -61,6 +61,7 @@ static struct holt_topic *topic_for(struct holt_broker *broker, const struct hol
   holt_list_init(&topic->idle);
   holt_list_init(&topic->wants);
   holt_list_init(&topic->recent);
+  holt_list_init(&topic->evicted);
   holt_list_push(&broker->topics, &topic->node);
   holt_trie_add(&broker->index, pattern, order->pattern.len, &topic->item);
   holt_events_tap(broker->events, &topic->subscription, &topic->item);
@@ -83,11 +84,10 @@ static void set_idle(struct holt_broker *broker, struct holt_topic *topic, bool 
 static void end_topic(struct holt_broker *broker, struct holt_topic *topic) {
   set_idle(broker, topic, false);
   if (topic->pool != NULL) holt_graph_revoke(broker->overlay->graph, topic->pool);
-  holt__recent_clear(broker, &topic->recent);
+  holt__recent_end(broker, topic);
   holt_events_untap(broker->events, &topic->subscription);
   holt_trie_remove(&broker->index, &topic->item);
   holt_list_remove(&topic->node);
-  free(topic->evicted);
   free(topic);
 }
 

@@ -1,4 +1,5 @@
 /* Clients as leaves of the bus: what they leave behind, and arbitrary messages about them. */
+#include "base/log.h"
 #include "base/rand.h"
 #include "env/sim.h"
 #include "events/events_impl.h"
@@ -117,6 +118,57 @@ static void a_thousand_clients_of_a_group_get_equal_shares(void **state) {
   end();
 }
 
+static unsigned unreported;
+
+static void note_unreported(void *arg, enum holt_log_level level, const char *text) {
+  (void)arg, (void)level;
+  const char *words = "client 'c0' gets no 'gap' for up to ", *found = strstr(text, words);
+  if (found != NULL) unreported += (unsigned)strtoul(found + strlen(words), NULL, 10);
+}
+
+/* The client c0 is cut off while each of `count` others emits one event. c1 keeps the topic alive. */
+static void miss_origins(unsigned count) {
+  unsigned unused = 0;
+  begin(4);
+  struct holt_node *away = start_client(0), *present = start_client(1);
+  holt_events_subscribe(holt_node_events(away), "done", 4, on_event, &heard);
+  holt_events_subscribe(holt_node_events(present), "done", 4, on_event, &unused);
+  holt_sim_run(room, 2000);
+  holt_sim_cut(room, "c0", "near", true);
+  holt_sim_cut(room, "near", "c0", true);
+  holt_sim_run(room, 70000);
+  for (unsigned i = 0; i < count; i++) {
+    struct holt_node *client = start_client(2 + i);
+    emit(client, "done");
+    holt_sim_run(room, 30);
+    holt_node_free(client);
+  }
+  holt_sim_run(room, 40000);
+  unreported = 0;
+  holt_log_set_sink(note_unreported, NULL);
+  holt_sim_cut(room, "c0", "near", false);
+  holt_sim_cut(room, "near", "c0", false);
+  holt_sim_run(room, 40000);
+  holt_log_set_sink(NULL, NULL);
+  holt_node_free(away);
+  holt_node_free(present);
+  end();
+}
+
+static void a_returning_client_gets_a_gap_for_each_origin(void **state) {
+  (void)state;
+  miss_origins(40);
+  assert_int_equal(gaps, 40);
+  assert_int_equal(unreported, 0);
+}
+
+static void a_warning_counts_its_losses_beyond_1024_origins(void **state) {
+  (void)state;
+  miss_origins(1030);
+  assert_int_equal(gaps, 1024);
+  assert_int_equal(unreported, 6);
+}
+
 /* Small numbers and good patterns, so that messages meet; then cut short, or with a byte changed. */
 static void draw_message(struct holt_rand *rand, uint64_t client, struct holt_writer *out) {
   static const char *const patterns[] = {"a", "a.*", ">", "a.>", "", "a..b"};
@@ -178,6 +230,8 @@ int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(short_lived_clients_cause_no_gossip_and_leave_nothing),
       cmocka_unit_test(a_thousand_clients_of_a_group_get_equal_shares),
+      cmocka_unit_test(a_returning_client_gets_a_gap_for_each_origin),
+      cmocka_unit_test(a_warning_counts_its_losses_beyond_1024_origins),
       cmocka_unit_test(arbitrary_messages_harm_no_node),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
