@@ -275,8 +275,11 @@ bool holt_link_is_up(const struct holt_link *link);
 /* Whether the remote is a client. That does not change while the link lives. */
 bool holt_link_is_client(const struct holt_link *link);
 /* Whether the address leads to a node of this bus, as far as is known: not to this node itself, nor to one of
- * another channel or version, and it was not only learned from other nodes. */
+ * another channel or version, and it was not only learned from other nodes, nor dismissed. */
 bool holt_link_is_for_us(const struct holt_link *link);
+/* The absent node is not expected back. Until it does return, its buffer holds up no emit and no close, and
+ * this node reports no drops of it. The node still gets the kept events, and a gap for the others. */
+void holt_link_dismiss(struct holt_link *link);
 /* Its node has said goodbye, and that no events need to be kept for it. */
 bool holt_link_is_left(const struct holt_link *link);
 /* Its node has said goodbye, with or without that. */

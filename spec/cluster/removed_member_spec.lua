@@ -2,6 +2,7 @@
 local holt = require("holt")
 local lists = require("holt.util.lists")
 local test = require("holt.test")
+local topology = require("holt.topology")
 
 local SCRIPT = "node = require('holt').node { cluster = { members = 3 } }"
 
@@ -49,6 +50,58 @@ describe("a removed member", function()
     s:run(3)
     assert.is_nil(peer_at(s, address))
     assert.not_matches("start that node", log_of_next_minutes(s))
+  end)
+
+  -- The member n4 listens and stops. Then a client and n1 emit events.
+  local function miss_events(title, is_removed, f)
+    local script = [[
+      node = require("holt").node { cluster = { members = 3 } }
+      dropped, heard = 0, 0
+      node.events:on("dropped", function(_, count) dropped = dropped + count end)
+      node:on("news", function() heard = heard + 1 end)
+    ]]
+    it(title, function()
+      local nodes = topology.mesh { { name = "n", count = 3 }, { name = "w", client = true, count = 1 } }
+      local options = { data = "data/{name}" }
+      test.sim(title, { script = test.write("node.lua", script), nodes = nodes, options = options, seeds = 1 }, function(s)
+        s:ready()
+        s:add { name = "n4" }
+        s:run(5)
+        s:stop("n4")
+        if is_removed then
+          s:eval("n1", "assert(node:remove_member('n4'))")
+        end
+        s:run(1)
+        s:eval("w1", "for _ = 1, 10 do node:emit('news') end")
+        s:eval("n1", "for _ = 1, 10 do node:emit('news') end")
+        s:run(1)
+        f(s)
+      end)
+    end)
+  end
+
+  for what, is_removed in pairs({ ["no report of lost events"] = true, ["such a report if it was only stopped"] = false }) do
+    miss_events(("causes %s when the others restart"):format(what), is_removed, function(s)
+      local said = ""
+      for _, name in ipairs({ "n1", "n2", "n3" }) do
+        s:restart(name)
+        s:run(5)
+        said = said .. s:output(name)
+      end
+      assert.equal(is_removed and 0 or 10, s:eval("w1", "dropped"))
+      assert.equal(is_removed, not said:find("closed with"))
+    end)
+  end
+
+  miss_events("causes no `dropped` when the events for it expire", true, function(s)
+    s:run(1000)
+    assert.equal(0, s:eval("n1", "dropped"))
+  end)
+
+  miss_events("still gets the kept events if it returns", true, function(s)
+    s:restart("n4")
+    s:run(30)
+    assert.equal(20, s:eval("n4", "heard"))
   end)
 
   it("is not down in the status, nor in the metrics #slow", function()

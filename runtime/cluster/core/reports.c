@@ -66,12 +66,26 @@ static void tell_joined(struct holt_cluster *c, const struct holt_raft_conf *now
   }
 }
 
+/* A removed member is not expected back, unless a new member has its name. But one without a data directory
+ * leaves the cluster at each stop, so after a goodbye its events may well be wanted. */
+static void dismiss(struct holt_cluster *c, const struct holt_raft_conf *now, const char *name) {
+  for (uint32_t i = 0; i < now->count; i++)
+    if (strcmp(holt_cluster_member_name(c, now->members[i].id), name) == 0) return;
+  for (struct holt_link *link = holt_links_first(c->links); link != NULL;
+       link = holt_links_next(c->links, link)) {
+    if (holt_link_is_up(link) || strcmp(holt_link_name(link), name) != 0) continue;
+    if (c->dir != NULL || !holt_link_has_parted(link)) holt_link_dismiss(link);
+  }
+}
+
 static void tell_left(struct holt_cluster *c, const struct holt_raft_conf *now) {
   struct holt__reports *r = c->reports;
-  for (uint32_t i = 0; i < r->conf_told.count; i++)
-    if (holt__conf_place(now, r->conf_told.members[i].id) < 0)
-      holt_cluster_tell(c, HOLT_CLUSTER_MEMBER_LEFT, r->names_told[i], r->addresses_told[i],
-                        r->conf_told.members[i].id);
+  for (uint32_t i = 0; i < r->conf_told.count; i++) {
+    if (holt__conf_place(now, r->conf_told.members[i].id) >= 0) continue;
+    if (r->names_told[i][0] != '\0') dismiss(c, now, r->names_told[i]);
+    holt_cluster_tell(c, HOLT_CLUSTER_MEMBER_LEFT, r->names_told[i], r->addresses_told[i],
+                      r->conf_told.members[i].id);
+  }
 }
 
 static void remember(struct holt_cluster *c, const struct holt_raft_conf *now) {

@@ -242,7 +242,7 @@ bool holt_link_is_misdialled(const struct holt_link *link) {
 }
 
 bool holt_link_is_for_us(const struct holt_link *link) {
-  if (holt_link_name(link)[0] != '\0') return true;
+  if (holt_link_name(link)[0] != '\0') return !holt__link_is_dismissed(link);
   switch (holt__link_refusal(link)) {
   case HOLT_ESELF:
   case HOLT_ECHANNEL:

@@ -17,7 +17,7 @@ HOLT_COLD void holt__link_on_drop(void *arg, enum holt_lane lane, struct holt_ms
   if (msg->type == HOLT_WIRE_EVENT && holt__link_is_vacant(link)) return;
   if (lane == HOLT_LANE_BUS && !msg->is_quiet) holt__resend_notice(link->resend, why == HOLT_ESTALLED);
   if (links->ops->on_dropped != NULL) links->ops->on_dropped(links->arg, link, msg, was_sent);
-  if (msg->is_quiet) return;
+  if (msg->is_quiet || link->is_dismissed) return;
   if (msg->type == HOLT_WIRE_DROPPED) return; /* Notices are sent again, so nothing is lost with them. */
   count_drops(link, 1, why);
   if (why == HOLT_EFULL && !link->is_client) holt__links_overflowed(links, holt_link_label(link));

@@ -105,7 +105,7 @@ static HOLT_COLD int refuse_present(struct holt_link *link, enum holt_lane lane,
 static HOLT_COLD int room_if_absent(struct holt_link *link, enum holt_lane lane, size_t len) {
   struct holt_links *links = link->links;
   if (links->config.overflow == HOLT_OVERFLOW_DROP_OLDEST || link->is_client) return 0;
-  if (holt__link_is_vacant(link)) return 0;
+  if (holt__link_is_vacant(link) || link->is_dismissed) return 0;
   bool is_full = holt__resend_is_full(link->resend, lane, len);
   bool has_memory = !holt__budget_is_short(links, false, len);
   if (!is_full && has_memory) return 0;
@@ -240,4 +240,9 @@ static void on_ack_timer(void *arg) {
 void holt__flow_init(struct holt_link *link) {
   holt_timer_init(&link->ack_timer, link->links->env, on_ack_timer, link);
   holt_timer_init(&link->stall_timer, link->links->env, on_stalled, link);
+}
+
+void holt_link_dismiss(struct holt_link *link) {
+  link->is_dismissed = true;
+  holt__link_room_changed(link);
 }

@@ -38,6 +38,10 @@ bool holt_link_has_parted(const struct holt_link *link) {
   return link->state == HOLT_LINK_PARTED || link->state == HOLT_LINK_LEFT;
 }
 
+bool holt__link_is_dismissed(const struct holt_link *link) {
+  return link->is_dismissed;
+}
+
 bool holt__link_is_ending(const struct holt_link *link) {
   return link->state == HOLT_LINK_LEFT || link->state == HOLT_LINK_DOOMED;
 }

@@ -27,6 +27,7 @@ struct holt_conn *holt__link_conn(const struct holt_link *link);
 bool holt__link_is_ending(const struct holt_link *link);
 /* Whether it is down, is not ending, and its node has not said goodbye. */
 bool holt__link_is_away(const struct holt_link *link);
+bool holt__link_is_dismissed(const struct holt_link *link);
 bool holt__link_was_up(const struct holt_link *link);
 uint64_t holt__link_absent_since_ms(const struct holt_link *link);
 /* The number of the last connection that was up. */

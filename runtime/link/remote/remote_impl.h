@@ -34,7 +34,8 @@ struct holt_link {
   void *data;
 
   struct holt_conn *conn;
-  bool is_resumed; /* The present connection has resumed the session of the last one. */
+  bool is_dismissed; /* holt_link_dismiss */
+  bool is_resumed;   /* The present connection has resumed the session of the last one. */
   int refusal;
   uint64_t last_connection, connects;
   uint64_t redial_ms, silence_ms; /* holt_link_pace */

@@ -87,6 +87,7 @@ void holt__link_up(struct holt_link *link, uint64_t number, const struct holt_re
   link->last_connection = number;
   link->connects++;
   link->refusal = 0;
+  link->is_dismissed = false;
   links->remotes->has_moved = false;
   note_joined(link);
   if (link->state != HOLT_LINK_DOOMED) holt__link_move(link, HOLT_LINK_UP);
