@@ -8,6 +8,8 @@
  *   If that could repeat them, RESUME says so: such a member then skips them, and reports them as dropped.
  * - The client gets only events that it wants, so a missing number means nothing. It reports as a gap what
  * its member says was lost, or doubtful (server/takeover.c).
+ * - It asks for nothing from before its *horizon*, which is buffer_timeout before the start of its absence:
+ *   it may have forgotten the origins of older events. The absence itself may have any length.
  * - An origin may have restarted since the client last heard it. Its new boot then takes over the doubt.
  * - An event of a group may come twice after a move, or behind a copy for a plain listener. So the client
  * remembers separately what it was chosen for. */
@@ -54,6 +56,7 @@ struct holt_uplink {
   uint64_t paused_ms, woken_ms; /* the last long time without an event */
   struct holt_map chosen[2];    /* the latest events of its groups; the newer generation first */
   uint64_t lost_ms, former;     /* when it lost the last one, and that member's boot */
+  uint64_t horizon_ms;
 };
 
 struct recent {
@@ -75,6 +78,11 @@ static struct position *position_of(struct holt_origin *origin) {
   return holt_origin_data(origin, sizeof(struct position));
 }
 
+/* The time since `since_ms`, or since the horizon if that is later. */
+static uint64_t age_of(const struct holt_uplink *uplink, uint64_t since_ms) {
+  return holt_env_now_ms(uplink->env) - (since_ms > uplink->horizon_ms ? since_ms : uplink->horizon_ms);
+}
+
 /* --- Subscriptions ----------------------------------------------------------------------------------- */
 
 void holt_want_send(struct holt_edge *edge, const struct holt_want_order *order) {
@@ -94,10 +102,8 @@ static void tell(void *arg, const struct holt_sub *sub) {
   char room[HOLT_SUBJECT_MAX + 1];
   uint64_t since_ms = sub->made_ms > uplink->first_ms ? sub->made_ms : uplink->first_ms;
   struct holt_want_order order = {.number = sub->number,
-                                  .age_ms = holt_env_now_ms(uplink->env) - since_ms,
+                                  .age_ms = age_of(uplink, since_ms),
                                   .pattern = holt_trie_pattern(&sub->item, room)};
-  if (order.age_ms > uplink->overlay->buffer_timeout_ms)
-    order.age_ms = uplink->overlay->buffer_timeout_ms; /* origins expire */
   if (sub->membership != NULL) {
     order.group = sub->membership->group;
     bool is_leaving = sub->membership->is_leaving || uplink->overlay->phase != HOLT_PHASE_OPEN;
@@ -392,13 +398,11 @@ bool holt_uplink_awaits_work(struct holt_uplink *uplink) {
 static void resume(struct holt_uplink *uplink) {
   struct holt_writer body = {0};
   size_t count = 0;
-  uint64_t away_ms = holt_env_now_ms(uplink->env) - uplink->lost_ms;
   holt_write_u8(&body, HOLT_GOSSIP_RESUME);
   holt_write_u64(&body, uplink->connections);
   holt_write_u64(&body, uplink->acknowledged);
   holt_write_u64(&body, uplink->offered > uplink->acknowledged ? uplink->offered : uplink->acknowledged);
-  holt_write_u64(&body,
-                 away_ms < uplink->overlay->buffer_timeout_ms ? away_ms : uplink->overlay->buffer_timeout_ms);
+  holt_write_u64(&body, age_of(uplink, uplink->lost_ms));
   holt_write_u64(&body, uplink->former);
   for (struct holt_origin *origin = NULL;
        (origin = holt_events_next_origin(uplink->events, origin)) != NULL;) {
@@ -426,6 +430,7 @@ static void greet(struct holt_uplink *uplink, struct holt_edge *edge) {
   uplink->edge = edge;
   uplink->up_ms = holt_env_now_ms(uplink->env);
   uplink->told = 0;
+  holt_events_keep_origins(uplink->events, uplink->up_ms + HOLT_RECENT_MS);
   holt_edge_say(uplink->edge, HOLT_GOSSIP_RESET, HOLT_RESET_RELEASES);
   tell_new(uplink);
   resume(uplink);
@@ -433,19 +438,31 @@ static void greet(struct holt_uplink *uplink, struct holt_edge *edge) {
 }
 
 /* Since when the client may have missed events. A link can be dead for long before it falls, and a client
- * that was paused reads old events before it learns that. */
+ * that was paused reads old events before it learns that. After a long pause it may leave a dead link in
+ * order. */
 static uint64_t find_lost_ms(const struct holt_uplink *uplink, uint64_t now, bool is_orderly) {
   uint64_t lost_ms = now < uplink->woken_ms + FLIGHT_MS ? uplink->paused_ms : uplink->heard_ms;
-  if (is_orderly && lost_ms + FLIGHT_MS < now) lost_ms = now - FLIGHT_MS;
+  bool was_paused = holt_link_watched_ms(uplink->edge->link) + HOLT_RECENT_MS < now;
+  if (is_orderly && !was_paused && lost_ms + FLIGHT_MS < now) lost_ms = now - FLIGHT_MS;
   uint64_t settled_ms = uplink->told_ms + 2 * (uint64_t)FLIGHT_MS; /* all members have its topics by then */
   if (lost_ms < settled_ms) lost_ms = settled_ms;
   return lost_ms < now ? lost_ms : now;
 }
 
+/* A short connection may have ended before its member told of the last absence, so the horizon stays. */
+static void advance_horizon(struct holt_uplink *uplink) {
+  uint64_t watched_ms = holt_link_watched_ms(uplink->edge->link);
+  uint64_t timeout_ms = uplink->overlay->buffer_timeout_ms;
+  if (watched_ms > uplink->up_ms + HOLT_RECENT_MS && watched_ms > timeout_ms)
+    uplink->horizon_ms = watched_ms - timeout_ms;
+}
+
 static void on_down(struct holt_uplink *uplink, bool is_closing) {
   bool has_moved = holt_links_has_moved(uplink->overlay->links);
-  uplink->edge = NULL;
+  advance_horizon(uplink);
+  holt_events_keep_origins(uplink->events, UINT64_MAX);
   uplink->lost_ms = find_lost_ms(uplink, holt_env_now_ms(uplink->env), has_moved || is_closing);
+  uplink->edge = NULL;
   uplink->sent = holt_events_sequence(uplink->events);
   if (is_closing) uplink->former = 0;
   if (is_closing || uplink->given_back_from != 0) note_offered(uplink, has_moved);

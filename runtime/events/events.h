@@ -388,6 +388,8 @@ struct holt_origin *holt_events_origin(struct holt_events *events, uint64_t boot
 /* Walk all, the one used last first. Begin with NULL; NULL ends. */
 struct holt_origin *holt_events_next_origin(const struct holt_events *events,
                                             const struct holt_origin *origin);
+/* Until then no origin is forgotten for its silence. */
+void holt_events_keep_origins(struct holt_events *events, uint64_t until_ms);
 /* `number` was the last one: what is missing up to it may still come, for some seconds. */
 void holt_events_hear_last(struct holt_events *events, struct holt_origin *origin, uint64_t number);
 uint64_t holt_origin_latest(const struct holt_origin *origin); /* that flooding or a tree has brought */

@@ -92,7 +92,7 @@ struct holt_origins {
   uint64_t changes;           /* so far, of all */
   struct holt_list holed;     /* those with holes */
   struct holt_origin *latest; /* the one asked for last */
-  uint64_t forget_ms;
+  uint64_t forget_ms, kept_until_ms;
   bool is_sparse;    /* see struct holt_events_gateway */
   bool is_forgotten; /* this member has restarted, and no neighbour knows of its former start */
   holt_gap_cb on_gap;

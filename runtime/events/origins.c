@@ -42,24 +42,25 @@ void holt__origins_free(struct holt_origins *origins) {
   holt_map_free(&origins->by_boot);
 }
 
-/* Forget the longest silent: down to `least` those silent for `forget_ms`, and any until below `limit`. */
-static void forget_old(struct holt_origins *origins, size_t least, size_t limit, uint64_t now_ms) {
+/* Forget the longest silent: down to HOLT_ORIGINS_KEPT those silent for `forget_ms`, and any until below
+ * `limit`. */
+static void forget_old(struct holt_origins *origins, size_t limit, uint64_t now_ms) {
   HOLT_LIST_EACH(&origins->used, node, next) {
     struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
-    bool is_recent = now_ms - origin->last_ms < origins->forget_ms;
-    if (origins->by_boot.count <= least || (origins->by_boot.count < limit && is_recent)) return;
+    bool is_recent = now_ms - origin->last_ms < origins->forget_ms || now_ms < origins->kept_until_ms;
+    if (origins->by_boot.count <= HOLT_ORIGINS_KEPT || (origins->by_boot.count < limit && is_recent)) return;
     free_origin(origins, origin);
   }
 }
 
 bool holt__origins_prune(struct holt_origins *origins, uint64_t now_ms) {
-  forget_old(origins, HOLT_ORIGINS_KEPT, SIZE_MAX, now_ms);
+  forget_old(origins, SIZE_MAX, now_ms);
   return origins->by_boot.count > HOLT_ORIGINS_KEPT;
 }
 
 static HOLT_COLD struct holt_origin *add_origin(struct holt_origins *origins, uint64_t boot,
                                                 uint64_t now_ms) {
-  forget_old(origins, 0, HOLT_ORIGINS_MAX, now_ms);
+  forget_old(origins, HOLT_ORIGINS_MAX, now_ms);
   struct holt_origin *origin = holt_alloc(sizeof *origin);
   origin->boot = boot;
   origin->first_ms = now_ms;

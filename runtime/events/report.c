@@ -34,6 +34,10 @@ struct holt_origin *holt_events_next_origin(const struct holt_events *events,
   return node == &events->origins.used ? NULL : HOLT_CONTAINER(node, struct holt_origin, node);
 }
 
+void holt_events_keep_origins(struct holt_events *events, uint64_t until_ms) {
+  events->origins.kept_until_ms = until_ms;
+}
+
 struct holt_origin *holt__origin_over(struct holt_events_link *el, uint64_t boot, struct holt_buf name) {
   struct holt_origin *origin = holt_events_origin(el->events, boot, name);
   origin->carriers |= el->slot;

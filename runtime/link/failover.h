@@ -46,6 +46,9 @@ enum { HOLT_IDLE_PING_MS = 12000, HOLT_IDLE_SILENCE_MS = 18000 };
 void holt_link_set_heartbeat(struct holt_link *link, enum holt_heartbeat heartbeat);
 /* How long the path alone may delay an answer, by what the connection has measured; 0 while it is down. */
 uint64_t holt_link_answer_ms(const struct holt_link *link);
+/* Until when this node has watched its present or last connection. A process that was paused notices the loss
+ * of a connection late; this is then the start of the pause. */
+uint64_t holt_link_watched_ms(const struct holt_link *link);
 /* A number that changes with each event and call in either direction, and with holt_link_count_entries. */
 uint64_t holt_link_traffic(const struct holt_link *link);
 /* The same for the messages of journals; whether one of this node's has no acknowledgement yet. */

@@ -221,22 +221,80 @@ describe("events at clients", function()
     assert.same({ { 1, 2, 3, 4, 5, 26 }, 20 }, { s:eval("w1", "heard, missed") })
   end, 1)
 
-  for origins, is_warned in pairs({ [16] = false, [17] = true }) do
-    fleet(("of %d origins that a client has missed cause %s warning #slow"):format(origins, is_warned and "a" or "no"), 18, function(s)
-      s:eval("w1", "hear 'order.*' assert(node:flush())")
-      s:run(1)
-      s:cut("w1")
-      for i = 2, origins + 1 do
-        s:eval("w" .. i, "assert(node:emit('order.new', 1))")
-      end
-      s:run(40)
-      s:heal()
-      s:run(30)
-      local said = s:output(s:eval("w1", "via()"))
-      assert.equal(is_warned, said:find("client 'w1' has missed events on 'order.*' from more than 16", 1, true) ~= nil)
-      assert.equal(16, s:eval("w1", "missed"))
-    end, 1)
+  local function restart_in_turn(s)
+    for _, name in ipairs({ "m1", "m2", "m3" }) do
+      s:restart(name)
+      s:run(3)
+    end
   end
+
+  -- The client w1 is away, w2 emits, and w3 may keep the pattern alive at the members.
+  local OUTAGES = {
+    ["is cut off"] = function(s) s:run(2000) end,
+    ["is paused"] = function(s) s:run(2000) end,
+    ["is paused, and its member restarts at once"] = function(s)
+      restart_in_turn(s)
+      s:run(2000)
+    end,
+    ["is cut off, and returns at another member"] = function(s)
+      s:run(2000)
+      s:stop("m1")
+    end,
+    ["is cut off while the members restart"] = function(s)
+      restart_in_turn(s)
+      s:run(2000)
+    end,
+    ["is cut off, and a new origin appears"] = function(s)
+      s:run(2000)
+      s:eval("m2", "node:emit('noise')")
+      s:run(1)
+    end,
+  }
+  for what, outage in pairs(OUTAGES) do
+    for _, company in ipairs({ "alone", "beside another listener" }) do
+      fleet(("are a gap half an hour later if a client %s, %s #slow"):format(what, company), 3, function(s)
+        s:eval("w1", "hear 'order.*' assert(node:flush())")
+        if company ~= "alone" then
+          s:eval("w3", "hear 'order.*' assert(node:flush())")
+        end
+        s:eval("w2", "node:emit('order.new', 1)")
+        s:run(60)
+        if what:find("paused") then
+          s:pause("w1", 2100)
+        else
+          s:cut("w1")
+        end
+        if what:find("its member restarts") then
+          s:restart("m1")
+        end
+        s:run(100)
+        s:eval("w2", "for n = 2, 6 do node:emit('order.new', n) end")
+        outage(s)
+        s:heal()
+        s:run(60)
+        assert.equal(5, s:eval("w1", "missed"))
+        s:eval("w2", "node:emit('order.new', 7)")
+        s:run(10)
+        assert.same({ { 1, 7 }, 5 }, { s:eval("w1", "heard, missed") })
+      end, 1)
+    end
+  end
+
+  fleet("cause no gap after a short cut of a client that has heard none for half an hour #slow", 2, function(s)
+    s:eval("w1", "hear 'order.*' assert(node:flush())")
+    s:eval("w2", "send(1)")
+    s:run(60)
+    restart_in_turn(s)
+    s:eval("w2", "node:emit('noise')")
+    s:run(2000)
+    s:cut("w1")
+    s:run(25)
+    s:heal()
+    s:run(30)
+    s:eval("w2", "send(1)")
+    s:run(10)
+    assert_whole(s, 2, "w1")
+  end, 1)
 
   fleet("that passed before its next member started are a gap", 1, function(s)
     s:eval("w1", "hear 'order.*' assert(node:flush())")

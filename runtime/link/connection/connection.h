@@ -148,6 +148,9 @@ struct holt_conn_activity {
   bool has_answered_tls; /* It has begun its part of the TLS handshake. */
 };
 struct holt_conn_activity holt__conn_activity(const struct holt_conn *conn);
+/* Until when this process has watched the connection: now, or the start of a long pause that has just ended.
+ */
+uint64_t holt__conn_watched_ms(const struct holt_conn *conn);
 /* The silence after which the connection is given up. */
 uint64_t holt__conn_limit_ms(const struct holt_conn *conn);
 /* As holt_link_answer_ms. */

@@ -106,6 +106,8 @@ struct holt_conn {
   struct holt_timer timer;
   uint64_t watch_ms; /* when the timer is due */
   uint64_t began_ms, heard_ms, said_ms;
+  uint64_t paused_ms;            /* Since then this process has stood still for longer than `timeout`, … */
+  uint64_t suspect_until_ms;     /* … so a loss of the connection until then may be that old. */
   uint64_t pinged_ms;            /* by the timer */
   uint64_t reported_ms;          /* When it last reported progress: see input.c. */
   uint64_t timed_ms;             /* When a ping last had a mark behind it. */

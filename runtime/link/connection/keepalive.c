@@ -83,8 +83,18 @@ static uint64_t handshake_deadline_ms(const struct holt_conn *conn) {
   return conn->state == HOLT_CONN_UP ? UINT64_MAX : conn->began_ms + handshake_limit_ms(conn);
 }
 
-void holt__conn_watch(struct holt_conn *conn) {
+uint64_t holt__conn_watched_ms(const struct holt_conn *conn) {
   uint64_t now = holt_env_now_ms(conn->links->env);
+  if (now < conn->suspect_until_ms) return conn->paused_ms;
+  return conn->watch_ms < now ? conn->watch_ms : now;
+}
+
+void holt__conn_watch(struct holt_conn *conn) {
+  uint64_t now = holt_env_now_ms(conn->links->env), timeout_ms = conn->links->config.timeout_ms;
+  if (conn->watch_ms != 0 && now > conn->watch_ms + timeout_ms) {
+    conn->paused_ms = holt__conn_watched_ms(conn);
+    conn->suspect_until_ms = now + 2 * timeout_ms;
+  }
   uint64_t due = silent_since_ms(conn) + holt__conn_limit_ms(conn) + conn->grace_ms;
   if (handshake_deadline_ms(conn) < due) due = handshake_deadline_ms(conn);
   if (conn->state == HOLT_CONN_UP && ping_due_ms(conn) < due) due = ping_due_ms(conn);
@@ -185,6 +195,7 @@ void holt__conn_set_heartbeat(struct holt_conn *conn, enum holt_heartbeat heartb
 
 void holt__conn_skip(struct holt_conn *conn, uint64_t skipped_ms) {
   conn->heard_ms += skipped_ms;
+  conn->watch_ms += skipped_ms;
   holt__flight_forgive(&conn->bulk.flight);
   holt__conn_watch(conn);
 }

@@ -21,9 +21,14 @@ void holt__link_move(struct holt_link *link, enum holt_link_state to) {
 }
 
 void holt__link_lose_connection(struct holt_link *link) {
+  link->watched_ms = holt_link_watched_ms(link);
   link->conn = NULL;
   link->links->remotes->client_count -= link->is_client;
   if (link->state == HOLT_LINK_UP) holt__link_move(link, HOLT_LINK_AWAY);
+}
+
+uint64_t holt_link_watched_ms(const struct holt_link *link) {
+  return link->conn != NULL ? holt__conn_watched_ms(link->conn) : link->watched_ms;
 }
 
 bool holt_link_is_up(const struct holt_link *link) {

@@ -41,6 +41,7 @@ struct holt_link {
   uint64_t redial_ms, silence_ms; /* holt_link_pace */
   uint64_t entry_messages;        /* holt_link_count_entries */
   uint64_t absent_since_ms;
+  uint64_t watched_ms;         /* holt_link_watched_ms, of the last connection */
   struct holt_timer age_timer; /* while absent */
 
   /* See flow.c. */
