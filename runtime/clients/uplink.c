@@ -68,7 +68,8 @@ struct recent {
 struct position {
   uint64_t resumed; /* its highest number when the connection began */
   /* The numbers that may have passed during the absence: */
-  uint64_t from, to; /* above the first, up to the second; 0: the origin is newer than the connection */
+  uint64_t to;       /* the last of them; 0: the origin is newer than the connection */
+  uint64_t from;     /* `to` minus the count of those that have neither come nor been reported */
   bool is_bounded;   /* an event from after the return has come */
   bool is_doubted;   /* the member has said DOUBT, so they are a gap */
   bool is_successor; /* it is newer than the connection, but an earlier boot of its name is not */
@@ -263,6 +264,14 @@ static void extend_doubt(struct holt_uplink *uplink, struct holt_origin *origin,
   position->from = position->to;
 }
 
+/* The event right above the doubtful numbers has come, so it is no gap. A group may still have missed it. */
+static void clear_next(struct holt_uplink *uplink, struct position *position, uint64_t number) {
+  bool is_tracked = position->to != 0 || position->is_successor;
+  if (!is_tracked || number != position->to + 1 || holt_events_memberships(uplink->events) > 0) return;
+  position->from++;
+  position->to++;
+}
+
 /* If no boot of this name has been heard since the absence, the first numbers of the new one may lie in it.
  */
 static void succeed_namesakes(struct holt_uplink *uplink, struct holt_origin *origin) {
@@ -287,6 +296,7 @@ static void on_arrival(void *arg, struct holt_origin *origin, uint64_t number, u
   if (position_of(origin)->is_bounded) return;
   if (origin->highest == 0 && uplink->connections > 1) succeed_namesakes(uplink, origin);
   extend_doubt(uplink, origin, number - 1);
+  clear_next(uplink, position_of(origin), number);
   position_of(origin)->is_bounded = age_ms < now - uplink->up_ms;
 }
 

@@ -280,6 +280,22 @@ describe("events at clients", function()
     end
   end
 
+  fleet("that a client gets after its members have restarted are not counted as a gap", 3, function(s)
+    s:eval("w1", "hear 'order.*' assert(node:flush())")
+    s:eval("w3", "hear 'order.*' assert(node:flush())")
+    s:eval("w2", "node:emit('order.new', 1)")
+    s:run(2)
+    s:cut("w1")
+    restart_in_turn(s)
+    s:eval("w2", "for n = 2, 6 do node:emit('order.new', n) end")
+    s:run(1)
+    s:heal()
+    s:run(15)
+    s:eval("w2", "node:emit('order.new', 7)")
+    s:run(1)
+    assert_whole(s, 7, "w1")
+  end, 1)
+
   fleet("cause no gap after a short cut of a client that has heard none for half an hour #slow", 2, function(s)
     s:eval("w1", "hear 'order.*' assert(node:flush())")
     s:eval("w2", "send(1)")
