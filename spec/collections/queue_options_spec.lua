@@ -33,10 +33,11 @@ describe("the options of a queue", function()
     assert.is_true(queue:destroy()) -- it had nothing but options
   end)
 
-  it("of a new handle are in its export, which does not wait", function()
+  it("of a new handle are in its export, which waits only where each read does", function()
     virtual(1, function(s, a)
       s:eval(a, "old = node:queue('old', { rate = 2, attempts = 3 }) assert(old:ready()) old:close()")
-      assert.same({ { concurrency = 9 }, { rate = 2, attempts = 4 }, false }, s:eval(a, [[
+      local is_client = s:eval(a, "not node.backend.reads_locally")
+      assert.same({ { concurrency = 9 }, { rate = 2, attempts = 4 }, is_client }, s:eval(a, [[
         local has_waited = false
         require("holt").go(function() has_waited = true end)
         local new, changed = node:queue("new", { concurrency = 9 }), node:queue("old", { attempts = 4 })
