@@ -249,6 +249,109 @@ describe("a wait that an outbox feeds", function()
   end)
 end)
 
+describe("a jump of the database's clock", function()
+  local outboxes = require("holt.test.sim.outside.postgres_outbox")
+  local new, offset = outboxes.new, 0
+
+  before_each(function()
+    offset = 0
+    function outboxes.new(service)
+      local outbox = new(service)
+      local now = outbox.now
+      outbox.now = function() return now(outbox) + offset end
+      return outbox
+    end
+  end)
+
+  after_each(function() outboxes.new = new end)
+
+  for _, jump in ipairs { -3600, 3600 } do
+    scenario(("by %d s changes no outcome, and is logged once"):format(jump), SAFE, function()
+      for _, id in ipairs { "early", "late", "after" } do
+        start(id, { timeout = 10 })
+      end
+      start("open", { timeout = 60 })
+      s:stop("c1")
+      signal("early")
+      s:run(20)
+      signal("late")
+      offset = jump
+      signal("after")
+      signal("open")
+      relay_again()
+      assert.same({ "quit", "charged", "charged", "quit" }, outcomes("early", "late", "after", "open"))
+      assert.matches(("clock has jumped by %+d s"):format(jump), s:output("c1"), 1, true)
+      s:stop("c1")
+      relay_again()
+      assert.equal(1, (select(2, s:output("c1"):gsub("clock has jumped", ""))))
+    end)
+  end
+
+  scenario("that was undone before the relay saw it is logged for a signal from the future", SAFE, function()
+    start("r", { timeout = 60 })
+    s:stop("c1")
+    offset = 3600
+    signal("r")
+    offset = 0
+    relay_again()
+    assert.matches("dated in the future[^\n]*run 'r'", s:output("c1"))
+  end)
+
+  scenario("is not inferred from a statement that was delayed", SAFE, function()
+    start("r", { timeout = 60 })
+    s:cut("c1", db)
+    s:run(20)
+    signal("r")
+    s:heal("c1", db)
+    s:run(20)
+    assert.same({ "quit" }, outcomes("r"))
+    assert.not_matches("clock", s:output("c1"))
+  end)
+end)
+
+describe("the log of the relay", function()
+  scenario("reports a delayed signal under the defaults of 0.6 only if waits have done without the relay", SAFE, function()
+    start("awaited", { timeout = 2 })
+    s:stop("c1")
+    signal("awaited")
+    s:run(10)
+    relay_again()
+    assert.not_matches("were relayed up to", s:output("c1"))
+    start("released", { timeout = 2 })
+    s:stop("c1")
+    signal("released")
+    s:run(10)
+    release(false)
+    relay_again()
+    assert.matches("were relayed up to[^\n]*trial/released", s:output("c1"))
+  end)
+
+  scenario("names a signal to an ended run", {}, function()
+    start("r", { timeout = 0 })
+    s:run(2)
+    signal("r")
+    s:run(2)
+    assert.matches("signal 'quit' has no effect, because run 'r' of workflow 'trial' has ended", s:output("c1"))
+    assert.is_nil(db:outbox()[2].error)
+  end)
+
+  scenario("names a start whose id is taken by a run with another input, and no repeated start", {}, function()
+    local inputs = { open = { timeout = 60, lead = 1 }, ended = { timeout = 0 }, split = { timeout = 60, text = ("x"):rep(5000) },
+      again = { next = { timeout = 60 } } }
+    for _ = 1, 2 do
+      for id, input in pairs(inputs) do
+        start(id, input)
+      end
+      s:run(2)
+    end
+    assert.not_matches("another input", s:output("c1"))
+    for _, id in ipairs { "open", "ended" } do
+      start(id, { timeout = 7 })
+      assert.matches(("run '%s' of workflow 'trial' exists with another input"):format(id), s:output("c1"))
+    end
+  end)
+end)
+
 describe("after a restore, a repeated signal", function()
   -- The backup lacks the waits. They time out before their signals are written.
   local function repeat_late_signals(...)

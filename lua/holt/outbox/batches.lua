@@ -28,6 +28,8 @@ local BLOCKED = "blocked: an earlier row of its run or key is not relayed"
 local EXPIRED = "row %d: signal '%s' has expired before run '%s' of workflow '%s' could take it"
 local TOO_LATE = "row %d: signal '%s' has no effect, because run '%s' of workflow '%s' has ended. If a restore has undone a rerun, "
   .. "send the signal again after you repeat that rerun"
+local ENDED = "row %d: signal '%s' has no effect, because run '%s' of workflow '%s' has ended"
+local TAKEN = "row %d: holt.start has no effect, because run '%s' of workflow '%s' exists with another input. Give a new run its own id"
 local REPEATED = "row %d: run '%s' of workflow '%s' may get signal '%s' a second time. The row is older than the last resume, "
   .. "and the run remembers only its latest signals"
 local OF_ROW = lists.set({ "codec", "denied", "invalid", "limit", "option_conflict", "too_large", "wrong_kind", "wrong_version" })
@@ -41,6 +43,7 @@ local OF_SIZE = lists.set({ "contended", "full" }) -- Fewer rows may pass, but t
 ---@field removed integer[] The numbers of rows that had been set aside.
 ---@field started holt.outbox.Row[]
 ---@field warnings string[] For the log, about signals that have reached no run, or may have reached it twice.
+---@field ineffective string[] For the log, about rows that came too late for their run or its id.
 ---@field overtaken string[] The ids of the rows whose receipts are removed.
 ---@field passed table<string, integer> By lane: how many of its rows have left it.
 ---@field is_blocked table<string, true> By lane.
@@ -98,6 +101,10 @@ local function apply(relay, t, draft, row)
     table.insert(draft.warnings, EXPIRED:format(row.number, row.signal, row.run, row.target))
   elseif effect == "too_late" and not relay.has_caught_up then
     table.insert(draft.warnings, TOO_LATE:format(row.number, row.signal, row.run, row.target))
+  elseif effect == "too_late" then
+    table.insert(draft.ineffective, ENDED:format(row.number, row.signal, row.run, row.target))
+  elseif effect == "taken" then
+    table.insert(draft.ineffective, TAKEN:format(row.number, row.run, row.target))
   elseif row.may_repeat and row.written < (relay.state.resumed_at or 0) then
     table.insert(draft.warnings, REPEATED:format(row.number, row.run, row.target, row.signal))
   end
@@ -172,10 +179,10 @@ local function transact(relay, fill)
       return t:abort(M.OVERTAKEN)
     end
     draft = { state = tables.merged(relay.state), relayed = 0, set = {}, removed = {}, started = {}, overtaken = {}, passed = {},
-      is_blocked = {}, warnings = {} }
+      is_blocked = {}, warnings = {}, ineffective = {} }
     if fill(t, draft) then
       draft.state.started = lists.joined(relay.started, lists.pluck(draft.started, "number"))
-      draft.state.read = relay.outbox.read
+      draft.state.read, draft.state.db_clock = relay.outbox.read, relay.outbox.db_clock
       states.write(t, relay.map, relay.name, draft.state)
     end
   end, txn.OPTIMISTIC)
@@ -242,6 +249,9 @@ local function note(relay, draft)
   relay.outbox.relayed = relay.outbox.relayed + draft.relayed
   for _, text in ipairs(draft.warnings) do
     relay:warn("dropped signals", "%s", text)
+  end
+  for _, text in ipairs(draft.ineffective) do
+    relay:warn("rows without effect", "%s", text)
   end
   for _, id in ipairs(draft.overtaken) do
     relay.receipts[id] = nil

@@ -150,9 +150,20 @@ local function time_of(row)
   return row.at
 end
 
+---False if the head lacks the input with which its run was started.
+---@param head holt.workflow.Head
+---@param input any
+---@return boolean
+local function has_other_input(head, input)
+  if head.split or head.round or head.trimmed then
+    return false
+  end
+  return head.input ~= nil and not tables.is_same(store.unpack(head.input), store.unpack((assert(store.pack(input)))))
+end
+
 ---A row may be relayed without an effect, as is a start whose run exists. A signal is "too_late" if its run has ended, and "expired" if
----its run has started after the signal's `expires`.
----@alias holt.outbox.Effect "started"|"relayed"|"waiting"|"too_late"|"expired"
+---its run has started after the signal's `expires`. A start is "taken" if its run exists with another input.
+---@alias holt.outbox.Effect "started"|"taken"|"relayed"|"waiting"|"too_late"|"expired"
 
 ---`parent` is the trace context of the application.
 ---@type table<string, fun(t: any, row: holt.outbox.Row, targets: holt.outbox.Targets, parent?: string): holt.outbox.Effect, string?>
@@ -174,15 +185,18 @@ end
 function EFFECTS.start(t, row, targets, parent)
   local workflow = targets.workflows[row.target]
   local opts = { key_seed = row.key_seed or row.id, key = row.key, tenant = row.tenant, priority = row.priority, at = time_of(row) }
-  if workflow.internal.start(workflow, t, row.run, body_of(row), opts, parent) then
+  local input = body_of(row)
+  if workflow.internal.start(workflow, t, row.run, input, opts, parent) then
     local runs, key = workflow.store.runs, store.head_key(row.run)
     t:set(runs, key, tables.merged(t:get(runs, key), { started = row.dated, is_relayed = true }))
     return "started"
   end
   -- When this row was first relayed, an earlier run with its id had expired or was deleted. A restore has brought that run back.
-  local existing = row.has_started and store.read_head(t, workflow.store, row.run)
-  if existing and existing.started < row.dated then
+  local existing = store.read_head(t, workflow.store, row.run)
+  if existing and row.has_started and existing.started < row.dated then
     return "waiting", "an earlier run has this id; the row starts its run when that one has expired, or is deleted"
+  elseif existing and has_other_input(existing, input) then
+    return "taken"
   end
   return "relayed"
 end

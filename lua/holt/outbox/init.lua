@@ -6,6 +6,7 @@
 --   state.lua         what the cluster stores, and what operators do
 --   server.lua        what a member tells a worker about the relay
 --   lanes.lua         the rows that are set aside
+--   db_clock.lua      the changes of the database's clock
 --   signal_times.lua  the time from which a signal counts for deadlines
 --   reading.lua       the rows, as the primary of the database has them
 --   effects.lua       what one row does
@@ -67,6 +68,7 @@ local OF_SIZE = lists.set({ "timeout", "too_large", "unknown" }) -- A smaller ba
 ---@field news holt.WaitQueue Woken by each notification, and by each ask of a wait.
 ---@field woken_at number The `core.now()` of the last of those.
 ---@field read? holt.outbox.Read
+---@field db_clock? holt.outbox.DbClock
 ---@field db_error? holt.Error The last error of a statement of the relay.
 ---@field has_counted? boolean It has looked for the rows of an earlier cluster.
 ---@field marks_changed holt.WaitQueue Woken when the hold of the workflows may have changed.

@@ -27,6 +27,8 @@ local must = require("holt.util.must")
 local overtaking = require("holt.outbox.overtaking")
 local quota = require("holt.cluster.quota")
 local reading = require("holt.outbox.reading")
+local safe_defaults = require("holt.util.safe_defaults")
+local signal_times = require("holt.outbox.signal_times")
 local sql = require("holt.outbox.sql")
 local states = require("holt.outbox.state")
 local store = require("holt.workflow.store")
@@ -80,7 +82,7 @@ function Relay:log(level, format, ...)
 end
 
 ---Warn of rows, within a rate limit. Each kind has its own, so that a backlog of one kind hides no other.
----@param kind "delayed signals"|"dropped signals"|"failed rows"|"deleted rows"
+---@param kind "delayed signals"|"dropped signals"|"rows without effect"|"failed rows"|"deleted rows"|"the database's clock"
 ---@param format string
 ---@param ... any
 function Relay:warn(kind, format, ...)
@@ -104,7 +106,7 @@ function Relay:update(fields, also)
     if stored.stamp ~= self.state.stamp then
       return t:abort(batches.OVERTAKEN)
     end
-    changed = tables.merged(self.state)
+    changed = tables.merged(self.state, { db_clock = self.outbox.db_clock })
     for field, value in pairs(fields) do
       changed[field] = value or nil
     end
@@ -296,10 +298,17 @@ end
 ---Warn of the signals that may have missed a deadline, because the runs went on while their rows were not relayed.
 ---@param rows holt.outbox.Row[]
 function Relay:report_delays(rows)
-  local delayed, names, longest = {}, {}, 0
+  local delayed, names, longest, awaited_since = {}, {}, 0, {}
+  local function was_awaited(row)
+    if not safe_defaults.is_on("timeouts_await_relay", self.node) then
+      return false
+    end
+    awaited_since[row.target] = awaited_since[row.target] or signal_times.awaited_since(self, row.target)
+    return awaited_since[row.target] < row.written
+  end
   for _, row in ipairs(rows) do
     local is_exposed = row.kind == "signal" and not (row.was_held or row.failure)
-    if is_exposed and row.dated - row.written > self.outbox.poll + DELAY_MAX then
+    if is_exposed and row.dated - row.written > self.outbox.poll + DELAY_MAX and not was_awaited(row) then
       table.insert(delayed, row)
       longest = math.max(longest, row.dated - row.written)
     end
@@ -365,6 +374,12 @@ function Relay:relay_signals()
   self:write_marks()
 end
 
+---@param db_clock? holt.outbox.DbClock
+---@return number|nil
+local function changed_at(db_clock)
+  return db_clock and db_clock.change and db_clock.change.before
+end
+
 ---@return boolean is_idle
 function Relay:turn()
   local is_fresh = self.has_caught_up and not self.ahead -- Otherwise the batch may end before the last committed row.
@@ -391,7 +406,7 @@ function Relay:turn()
   self:lift_hold(self.state.position)
   self:write_marks()
   self:trim()
-  if self.state.problem then
+  if self.state.problem or changed_at(self.state.db_clock) ~= changed_at(outbox.db_clock) then
     self:update({ problem = false, is_stopped = false })
   end
   if batch.has_more or not is_fresh then
@@ -466,6 +481,10 @@ function M.run(outbox, lock)
       self.ahead:cancel()
     end
   end)
+  local stored_clock = self.state.db_clock
+  if stored_clock and stored_clock.at > (outbox.db_clock or NO_READ).at then
+    outbox.db_clock = stored_clock
+  end
   if self.state.fence ~= lock.fence and lock:is_held() then
     self:take_over(lock.fence)
   end

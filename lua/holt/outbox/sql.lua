@@ -260,9 +260,9 @@ local ON_PRIMARY = "with on_primary as (update holt.outbox_numbers set last = la
 
 ---$1: the last number that was read; $2: the most rows; $3: the cluster's time; $4: the number of the last relayed row;
 ---$5: the value for `was_held`.
----One row, with `last`, `trimmed`, and `last_id`: the id of row $4.
-M.NUMBER = ON_PRIMARY .. [[select last, trimmed, (select id from holt.outbox where number = $4 limit 1) as last_id
-  from holt.outbox_number($1, $2, $3, $5)]]
+---One row, with `last`, `trimmed`, `last_id`: the id of row $4, and `db_time`: the database's time.
+M.NUMBER = ON_PRIMARY .. [[select last, trimmed, (select id from holt.outbox where number = $4 limit 1) as last_id,
+  date_part('epoch', now()) as db_time from holt.outbox_number($1, $2, $3, $5)]]
 
 -- The subquery `filled` stops at its first row, so the server does not unpack the bodies behind it.
 local SELECT = ON_PRIMARY .. [[, asked as (select * from holt.outbox where $condition), filled as (
@@ -301,8 +301,8 @@ M.READ_ID = ON_PRIMARY .. "select number, id, date_part('epoch', dated) as dated
 M.AGE = ON_PRIMARY .. [[select date_part('epoch', clock_timestamp() - created) as age
   from holt.outbox where number > $1 order by number limit 1]]
 
----The `number` and `age` of the rows with the numbers $1.
-M.AGES = ON_PRIMARY .. [[select number, date_part('epoch', clock_timestamp() - created) as age
+---The `number`, `age` and `created` of the rows with the numbers $1.
+M.AGES = ON_PRIMARY .. [[select number, date_part('epoch', clock_timestamp() - created) as age, date_part('epoch', created) as created
   from holt.outbox where number = any($1::int8[])]]
 
 ---One row, with the `at` and `number` of the last answer. Both are null in the schema of release 0.5.

@@ -39,6 +39,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field may_resume? boolean
 ---@field resumed_at? number The rows that were written before this time may have been relayed under lost numbers.
 ---@field read? holt.outbox.Read
+---@field db_clock? holt.outbox.DbClock
 ---@field restore? holt.outbox.Restore The last one.
 ---@field checked_era? string The last era in which a relay has looked for a restore while the workflows were held.
 ---@field is_released? boolean An operator has renewed the marks, so they do not prove that nothing was restored.

@@ -104,12 +104,12 @@ STATEMENTS[sql.NUMBER] = function(self, last_read, most, cluster_time, last_rela
     for place = 1, count do
       local row = fresh[place]
       row.number, row.dated, row.kept_since = last_read + place, cluster_time, self:now()
-      row.written, row.was_held = cluster_time - (self:now() - row.created), is_held
+      row.written, row.was_held = cluster_time - math.max(self:now() - row.created, 0), is_held
       self.numbered[row.number] = row
     end
     self.last, self.fresh = last_read + count, table.move(fresh, count + 1, #fresh, 1, {})
   end
-  return { { last = self.last, trimmed = self.trimmed, last_id = relayed and relayed.id } }
+  return { { last = self.last, trimmed = self.trimmed, last_id = relayed and relayed.id, db_time = self:now() } }
 end
 
 STATEMENTS[sql.READ] = function(self, after, last, most)
@@ -133,7 +133,7 @@ STATEMENTS[sql.AGES] = function(self, numbers)
   local ages = {}
   for _, number in ipairs(numbers) do
     local row = self.numbered[number]
-    ages[#ages + 1] = row and { number = number, age = self:now() - row.created }
+    ages[#ages + 1] = row and { number = number, age = self:now() - row.created, created = row.created }
   end
   return ages
 end
