@@ -96,7 +96,7 @@ local function lose(worker, job)
   if is_refused then
     jobs.revoke(job)
   end
-  local text = "%s: queue '%s': the lease of job %s was not renewed in time; another worker may have it"
+  local text = "%s: queue '%s': the lease of job %s was not renewed in time; another worker may have it, or it was canceled"
   if job.is_void then
     text = "%s: queue '%s': the lease of job %s has ended, because the cluster was restored or replaced"
   elseif job.is_revoked and jobs.may_have_ended(job) then

@@ -261,7 +261,7 @@ class Keeper {
       const holds = await this.#submit(lease, outcome);
       this.#inTransit.delete(lease.text);
       const step = outcome === GIVE_BACK ? "job was given back" : outcome.verb;
-      if (!holds) this.#tell({ warning: `job ${lease.id} may run again: its lease had ended before the ${step}` });
+      if (!holds) this.#tell({ warning: `job ${lease.id} was canceled, or may run again: its lease had ended before the ${step}` });
     } catch (error) {
       if (!(error instanceof HoltError)) throw error;
       this.#inTransit.delete(lease.text);

@@ -351,8 +351,10 @@ class Worker:
             elif isinstance(error, HoltError) and error.status in (400, 413) and outcome.result != "null":
                 refused = failure("fail", f"its result was refused: {error}")
                 self._report(lease, refused if lease.has_result else Step("ack", result="null"))
-            elif error or not (answer.result() or lease.job.signal.is_set()):
-                self._warn(f"job {lease.job.id} may run again: {error or 'its lease had ended before the ' + outcome.verb}")
+            elif error:
+                self._warn(f"job {lease.job.id} may run again: {error}")
+            elif not (answer.result() or lease.job.signal.is_set()):
+                self._warn(f"job {lease.job.id} was canceled, or may run again: its lease had ended before the {outcome.verb}")
             self._changed.notify_all()
 
     def _submit(self, lease: _Claim, step: Step) -> Future[Any]:
