@@ -179,6 +179,26 @@ describe("the result of a job", function()
 end)
 
 describe("waiting for results", function()
+  it("warns once that a result may have been dropped, only above the quota and with the option keep", function()
+    virtual(1, function(s, only)
+      s:eval(only, [[
+        kept, plain = node:queue("kept", { keep = 600 }), node:queue("plain")
+        assert(kept:put("grow") and kept:put("x", { id = "x" }) and plain:put("x", { id = "x" }))
+        kept:result("never")
+        for i = 1, 40 do assert(node:map("ballast"):set(i, ("x"):rep(200000))) end
+        assert(node:set_quota(256 << 10))
+        local grow = kept:reserve()
+        assert(node:txn(function(t) t:set(node:map("ballast"), 0, ("x"):rep(25000)) t:ack(grow) end))
+        assert(kept:reserve():ack({ result = "paid" }) and plain:reserve():ack())
+      ]])
+      for _, queue in ipairs { "plain", "kept", "kept" } do
+        assert.equal("not_found", s:eval(only, ("return select(2, %s:result('x')).code"):format(queue)))
+      end
+      assert.matches("queue 'kept' has no result of job 'x', but that job may have ended", s:output(only))
+      assert.equal(1, (select(2, s:output(only):gsub("has no result", ""))))
+    end)
+  end)
+
   it("adds nothing to the log, and ends with the job, a clear, the handle or the time", function()
     virtual(3, function(s, first, second)
       s:eval(first, [[queue = node:queue("q", { keep = 60 }) for i = 0, 3 do assert(queue:put(i)) end]])

@@ -7,9 +7,12 @@ local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local defer = require("holt.util.defer")
+local lists = require("holt.util.lists")
+local log_limit = require("holt.script.log_limit")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
+local option_values = require("holt.jobs.option_values")
 local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
 
@@ -20,6 +23,8 @@ local ALIAS = "^holt%.job%." -- Such an id can change while its job waits.
 local EXPIRED = "it expired before it could begin" -- runtime/jobs/end.c stores this error only for a job that has expired.
 local IDS_MAX = 1000
 local RULES = { wait = { "seconds" }, linearizable = { "boolean" }, timeout = { "seconds" } }
+local MAY_BE_LOST = "%s: queue '%s' has no result of job '%s', but that job may have ended: far above the cluster's quota no result is "
+  .. "stored. Free space or raise the quota, and check whether the job has run before you enqueue it again"
 local UNKNOWN, PENDING = { state = "unknown" }, { state = "pending" }
 
 ---@class holt.ResultBoard
@@ -92,6 +97,40 @@ local function enlist(node, name, numbers, gate)
   end)
 end
 
+---Whether the queue keeps results, but the quota may leave no room for them.
+---@param node holt.Node
+---@param name string
+---@return boolean
+local function may_drop_results(node, name)
+  if not (core.queue_summary(node, name) or {}).is_over_quota then
+    return false
+  end
+  local _ <close>, about = core.object_view(node, name)
+  local box = core.object_new(node, object.number("queue"), name, about and about.options or "", codecs.raw.core, codecs.raw.core)
+  local settings = (core.object_jobs(box, 0, true) or {}).settings
+  core.object_close(box)
+  return (option_values.options(settings or {}).keep or 0) > 0
+end
+
+---@class holt.Node
+---@field lost_results_limit? holt.LogLimit
+
+---A caller hears only that there is no such job. Warn if its result may have been dropped: see runtime/jobs/result.c.
+---@param node holt.Node
+---@param name string
+---@param ids (string|integer)[]
+---@param list holt.StoredResult[]
+local function warn_of_unknown(node, name, ids, list)
+  local place = lists.find(list, UNKNOWN)
+  if not (place and may_drop_results(node, name)) then
+    return
+  end
+  node.lost_results_limit = node.lost_results_limit or log_limit.new(node, node.name, "warnings about missing results")
+  if node.lost_results_limit:admits(name) then
+    core.log("warn", MAY_BE_LOST:format(node.name, name, ids[place]))
+  end
+end
+
 ---@param node holt.Node
 ---@param name string
 ---@param ids (string|integer)[]
@@ -150,6 +189,7 @@ function M.await(node, name, ids, wait, timeout, queue)
     list, pending = look(node, name, ids)
   end
   if #ids == 0 or pending < #ids or core.now() >= deadline then
+    warn_of_unknown(node, name, ids, list)
     return list
   end
   local numbers, given_ids, gate = core.new_table(#ids, 0), core.new_table(#ids, 0), core.gate()
@@ -170,6 +210,7 @@ function M.await(node, name, ids, wait, timeout, queue)
     gate:shut()
     list, pending = look(node, name, numbers, given_ids)
   end
+  warn_of_unknown(node, name, ids, list)
   return list
 end
 
