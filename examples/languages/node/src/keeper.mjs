@@ -185,7 +185,7 @@ class Keeper {
       const why = `did not end within ${lease.timeout} s (option 'timeout')`;
       this.#cancel(lease, failure("nack", `it ${why}`), why);
     } else if (time >= lease.renewed + lease.visibility) {
-      this.#cancel(lease, GIVE_BACK, "has a lease that was not renewed in time; another worker may have the job");
+      this.#cancel(lease, GIVE_BACK, "has a lease that was not renewed in time; another worker may have the job, or it was canceled");
     } else if (needsRenewal(lease, time)) {
       this.#renew(lease, time);
     } else if (time >= Math.max(this.#watchAt, lease.began + WATCH_PAUSE)) {

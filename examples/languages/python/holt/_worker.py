@@ -264,7 +264,7 @@ class Worker:
             why = f"did not end within {lease.timeout:g} s (option 'timeout')"
             self._cancel(lease, failure("nack", "it " + why), why)
         elif at >= lease.renewed + lease.visibility:
-            self._cancel(lease, GIVE_BACK, "has a lease that was not renewed in time; another worker may have the job")
+            self._cancel(lease, GIVE_BACK, "has a lease that was not renewed in time; another worker may have the job, or it was canceled")
         elif at >= lease.renew_at and not lease.is_renewing:
             self._renew(lease)
         elif at >= max(self._watch_at, lease.began + _WATCH_PAUSE):
