@@ -134,7 +134,7 @@ function verb.run(values, arguments)
   print_missing(answer.missing, answer.steps)
   if not answer.steps[1] then
     term.say(arguments[1] and "no node that answered has a record of this event; each keeps its latest 32,768 steps"
-      or "no event has been recorded")
+      or "this node has not sent or received an event since it began to record them; emit one, and ask again")
   end
   return answer.steps[1] and 0 or 1
 end

@@ -284,7 +284,7 @@ end
 function M.new(node, name, given, level, fallback)
   given = options.check("node:queue", given, RULES)
   local is_no_list = given.initial and tables.count(given.initial) ~= #given.initial
-  local problem = is_no_list and "option 'initial' is a list of items, without nil" or values.problem(name, given)
+  local problem = is_no_list and "option 'initial' must be a list of items, without nil" or values.problem(name, given)
   if problem then
     error("node:queue: " .. problem, level)
   end

@@ -7,7 +7,7 @@ local transfer = require("holt.cli.lib.transfer")
 
 local M = {}
 
-local REFUSAL = "queue '%s' has jobs of workflow runs that the input lacks (%d, such as '%s'), and those runs would fail; "
+local REFUSAL = "queue '%s' has jobs that the input lacks (%d, such as '%s'), and the workflow runs that wait for them would fail; "
   .. "let these jobs finish, or export without this queue; %s"
 
 ---@class holt.ImportedObject
