@@ -266,20 +266,16 @@ describe("a jump of the database's clock", function()
   after_each(function() outboxes.new = new end)
 
   for _, jump in ipairs { -3600, 3600 } do
-    scenario(("by %d s changes no outcome, and is logged once"):format(jump), SAFE, function()
-      for _, id in ipairs { "early", "late", "after" } do
-        start(id, { timeout = 10 })
-      end
+    scenario(("by %d s is logged once, and does not affect later signals"):format(jump), SAFE, function()
+      start("after", { timeout = 10 })
       start("open", { timeout = 60 })
       s:stop("c1")
-      signal("early")
       s:run(20)
-      signal("late")
       offset = jump
       signal("after")
       signal("open")
       relay_again()
-      assert.same({ "quit", "charged", "charged", "quit" }, outcomes("early", "late", "after", "open"))
+      assert.same({ "charged", "quit" }, outcomes("after", "open"))
       assert.matches(("clock has jumped by %+d s"):format(jump), s:output("c1"), 1, true)
       s:stop("c1")
       relay_again()
@@ -295,6 +291,51 @@ describe("a jump of the database's clock", function()
     offset = 0
     relay_again()
     assert.matches("dated in the future[^\n]*run 'r'", s:output("c1"))
+  end)
+
+  scenario("looks like a correction of the cluster's time, after which a timely signal still wins", SAFE, function()
+    s:skew("n1", 60)
+    s:run(15)
+    start("other", { timeout = 0 })
+    local deadline = s:eval("n1", "node:time()") + 15
+    s:stop("c1")
+    s:skew("n1", 0)
+    s:run(15)
+    s:eval("n1", "assert(trial:start('r', { at = ... }))", deadline)
+    s:run(15)
+    signal("r")
+    s:run(100)
+    relay_again()
+    assert.same({ "quit" }, outcomes("r"))
+  end)
+
+  scenario("after a slow drift does not let a late signal win", SAFE, function()
+    start("r", { timeout = 40 })
+    for _ = 1, 15 do
+      offset = offset - 2
+      s:run(2)
+    end
+    assert.not_matches("clock", s:output("c1"))
+    s:stop("c1")
+    s:run(20)
+    signal("r")
+    offset = -3600
+    relay_again()
+    assert.same({ "charged" }, outcomes("r"))
+  end)
+
+  scenario("is logged even if a delayed statement hides it", SAFE, function()
+    s:eval("c1", [[
+      local query = outbox.db.query
+      function outbox.db.query(...)
+        outbox.db.query = query
+        holt.sleep(20)
+        return query(...)
+      end]])
+    s:run(5)
+    offset = -10
+    s:run(30)
+    assert.matches("the database's clock has jumped by %-10 s", s:output("c1"))
   end)
 
   scenario("is not inferred from a statement that was delayed", SAFE, function()

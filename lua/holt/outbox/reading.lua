@@ -22,9 +22,6 @@ local LACKS_ROW = "the database lacks row %d, which this cluster has read. Eithe
   .. "the row was deleted. Bring back the right database, or accept this one with: holt outbox resume %s"
 local TRIMMED = "this cluster has read the rows up to %d, but the database has deleted those up to %d after `keep`. Restore a newer "
   .. "backup of the cluster, or go on without those rows with: holt outbox resume %s"
-local CLOCK_MOVED = "the database's clock has jumped by %+.0f s against the cluster's time. Signals of the last %.0f s may count as "
-  .. "early or late by that much, where the relay cannot tell that they are from before the jump. Run NTP at the database and the members, "
-  .. "and check the runs whose w:wait had a deadline in that time"
 
 ---@class holt.outbox.Batch
 ---@field rows holt.outbox.Row[]
@@ -118,17 +115,6 @@ local function read_range(db, after, last, most)
   return read_each(db, numbers)
 end
 
----@param relay holt.outbox.Relay
----@param reading holt.outbox.DbClock
-local function note_clock(relay, reading)
-  local former = relay.outbox.db_clock
-  local moved = db_clock.follow(reading, former)
-  relay.outbox.db_clock = reading
-  if former and moved then
-    relay:warn("the database's clock", CLOCK_MOVED, moved, math.max(1, reading.at - former.at))
-  end
-end
-
 ---Have the database number its next committed rows, if `after` is its highest number.
 ---@param relay holt.outbox.Relay
 ---@param after integer
@@ -150,7 +136,7 @@ function M.number(relay, after, most, is_held)
   if problem then
     error(errors.new("compacted", "it has stopped, because " .. problem), 0)
   end
-  note_clock(relay, { at = now, offset = found.db_time - now, duration = core.now() - began })
+  db_clock.note(relay, { at = now, offset = found.db_time - now, duration = core.now() - began })
   return found.last, now
 end
 

@@ -16,6 +16,7 @@ local asks = require("holt.workflow.store.outbox_asks")
 local batches = require("holt.outbox.batches")
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
+local db_clock = require("holt.outbox.db_clock")
 local defer = require("holt.util.defer")
 local effects = require("holt.outbox.effects")
 local hold = require("holt.workflow.store.outbox_hold")
@@ -374,12 +375,6 @@ function Relay:relay_signals()
   self:write_marks()
 end
 
----@param db_clock? holt.outbox.DbClock
----@return number|nil
-local function changed_at(db_clock)
-  return db_clock and db_clock.change and db_clock.change.before
-end
-
 ---@return boolean is_idle
 function Relay:turn()
   local is_fresh = self.has_caught_up and not self.ahead -- Otherwise the batch may end before the last committed row.
@@ -406,7 +401,7 @@ function Relay:turn()
   self:lift_hold(self.state.position)
   self:write_marks()
   self:trim()
-  if self.state.problem or changed_at(self.state.db_clock) ~= changed_at(outbox.db_clock) then
+  if self.state.problem or db_clock.has_moved(self.state.db_clock, outbox.db_clock) then -- The next relay must not report that jump again.
     self:update({ problem = false, is_stopped = false })
   end
   if batch.has_more or not is_fresh then

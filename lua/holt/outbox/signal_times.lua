@@ -12,8 +12,6 @@ local store = require("holt.workflow.store")
 local M = {}
 
 local PRECISION = 0.01 -- seconds
-local IN_FUTURE = "row %d: signal '%s' is dated in the future of the database's clock, so it counts from now, and may be too late for a "
-  .. "w:wait. Run NTP on the database's machine, and check run '%s' of workflow '%s'"
 
 ---What the relay has seen of its database.
 ---@class holt.outbox.Read
@@ -68,39 +66,6 @@ function M.awaited_since(relay, workflow)
   return math.max(note.since or 0, note.passed_at or 0)
 end
 
----The database gives the age 0 to a row that is dated in its future.
----@param row holt.outbox.Row
----@return boolean
-local function has_no_age(row)
-  return row.written == row.dated
-end
-
----Correct `written` in the rows from before a change of the database's clock. A time that an earlier read has postponed stays.
----@param relay holt.outbox.Relay
----@param rows holt.outbox.Row[]
----@return table<integer, true> is_corrected By number.
-local function correct(relay, rows)
-  local reading, is_corrected = assert(relay.outbox.db_clock), {}
-  local changed_before = reading.change and reading.change.before or 0
-  local doubted = {} ---@type table<integer, holt.outbox.Row> By number.
-  for _, row in ipairs(rows) do
-    if row.written and (has_no_age(row) or row.written <= changed_before) then
-      doubted[row.number] = row
-    end
-  end
-  for _, found in ipairs(next(doubted) and must(relay.db:query(sql.AGES, lists.keys(doubted))) or {}) do
-    local row, now = doubted[found.number], clock.now(relay.node)
-    local time = db_clock.time_before_change(reading, found.created, now)
-    if time then
-      row.written = has_no_age(row) and time or math.max(time, row.written)
-      is_corrected[row.number] = true
-    elseif row.kind == "signal" and db_clock.is_in_future(reading, found.created, now) then
-      relay:warn("the database's clock", IN_FUTURE, row.number, row.signal, row.run, row.target)
-    end
-  end
-  return is_corrected
-end
-
 ---The database computes `written` from the time at which the relay has sent its statement. If that was long on its way, the result is too
 ---early. So ask for the ages of such rows again. A repeated row keeps its time, unless its relay may have died before it could do this.
 ---@param relay holt.outbox.Relay
@@ -139,8 +104,8 @@ end
 function M.settle(relay, rows, read)
   local signals = lists.filter(rows, M.counts_from_call)
   local new = lists.filter(signals, function(row) return not (is_repeated(relay, row) or relay.receipts[row.id]) end)
-  local is_corrected, passed = correct(relay, rows), {}
-  local earliest = measure(relay, lists.filter(signals, function(row) return not is_corrected[row.number] end))
+  db_clock.warn_of_future(relay, signals)
+  local earliest, passed = measure(relay, signals), {}
   for _, row in ipairs(new) do
     passed[row.target] = passed[row.target] or note_of(relay, row.target).passed_at or 0
     earliest[row.number] = math.max(earliest[row.number] or 0, passed[row.target])
@@ -152,7 +117,7 @@ function M.settle(relay, rows, read)
       time = math.max(time, read.at)
     end
     row.counts_from = math.max(row.written, math.min(time, now))
-    if row.counts_from > row.written or is_corrected[row.number] then
+    if row.counts_from > row.written then
       table.insert(numbers, row.number)
       table.insert(times, row.counts_from)
     end

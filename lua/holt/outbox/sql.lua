@@ -301,8 +301,8 @@ M.READ_ID = ON_PRIMARY .. "select number, id, date_part('epoch', dated) as dated
 M.AGE = ON_PRIMARY .. [[select date_part('epoch', clock_timestamp() - created) as age
   from holt.outbox where number > $1 order by number limit 1]]
 
----The `number`, `age` and `created` of the rows with the numbers $1.
-M.AGES = ON_PRIMARY .. [[select number, date_part('epoch', clock_timestamp() - created) as age, date_part('epoch', created) as created
+---The `number` and `age` of the rows with the numbers $1.
+M.AGES = ON_PRIMARY .. [[select number, date_part('epoch', clock_timestamp() - created) as age
   from holt.outbox where number = any($1::int8[])]]
 
 ---One row, with the `at` and `number` of the last answer. Both are null in the schema of release 0.5.

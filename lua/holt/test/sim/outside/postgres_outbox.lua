@@ -133,7 +133,7 @@ STATEMENTS[sql.AGES] = function(self, numbers)
   local ages = {}
   for _, number in ipairs(numbers) do
     local row = self.numbered[number]
-    ages[#ages + 1] = row and { number = number, age = self:now() - row.created, created = row.created }
+    ages[#ages + 1] = row and { number = number, age = self:now() - row.created }
   end
   return ages
 end
