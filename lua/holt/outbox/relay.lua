@@ -28,8 +28,6 @@ local must = require("holt.util.must")
 local overtaking = require("holt.outbox.overtaking")
 local quota = require("holt.cluster.quota")
 local reading = require("holt.outbox.reading")
-local safe_defaults = require("holt.util.safe_defaults")
-local signal_times = require("holt.outbox.signal_times")
 local sql = require("holt.outbox.sql")
 local states = require("holt.outbox.state")
 local store = require("holt.workflow.store")
@@ -46,8 +44,9 @@ local GATHER = 0.025 -- seconds after a batch of several rows, in which a notifi
 local WITNESS_TIME = 1 -- seconds in which a member that has stayed up renews the marks
 local NAMED_RUNS_MAX = 10
 local NO_READ = { at = 0, number = 0 }
-local DELAYED = "%d signal(s) were relayed up to %.0f s after they were written. A w:wait for one of them may have timed "
-  .. "out in between. Check the runs of rows %d to %d, such as %s"
+local DELAYED = "%d signal(s) were relayed up to %.0f s after they were written. That is harmless if all workers have "
+  .. 'defaults = "0.6" and you have not run holt outbox release. Otherwise a w:wait may have timed out in between, so check the runs '
+  .. "of rows %d to %d, such as %s"
 local OLD_ROWS = "this cluster has relayed no row yet, and is about to relay the %d old row(s) of the table. If another cluster has "
   .. "relayed them, their jobs, runs and signals are repeated"
 
@@ -299,17 +298,10 @@ end
 ---Warn of the signals that may have missed a deadline, because the runs went on while their rows were not relayed.
 ---@param rows holt.outbox.Row[]
 function Relay:report_delays(rows)
-  local delayed, names, longest, awaited_since = {}, {}, 0, {}
-  local function was_awaited(row)
-    if not safe_defaults.is_on("timeouts_await_relay", self.node) then
-      return false
-    end
-    awaited_since[row.target] = awaited_since[row.target] or signal_times.awaited_since(self, row.target)
-    return awaited_since[row.target] < row.written
-  end
+  local delayed, names, longest = {}, {}, 0
   for _, row in ipairs(rows) do
     local is_exposed = row.kind == "signal" and not (row.was_held or row.failure)
-    if is_exposed and row.dated - row.written > self.outbox.poll + DELAY_MAX and not was_awaited(row) then
+    if is_exposed and row.dated - row.written > self.outbox.poll + DELAY_MAX then
       table.insert(delayed, row)
       longest = math.max(longest, row.dated - row.written)
     end

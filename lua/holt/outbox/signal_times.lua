@@ -45,25 +45,16 @@ function M.note_restore(relay, row)
   end
 end
 
----What the waits of a workflow know of the relay. Empty if the outbox does not feed that workflow.
----@param relay holt.outbox.Relay
----@param workflow string
----@return { since?: number, passed_at?: number }
-local function note_of(relay, workflow)
-  if not lists.find(relay.state.feeds, workflow) then
-    return {}
-  end
-  local notes = must(store.open(relay.node, workflow).runs:get(asks.NOTES)) or {}
-  return notes[relay.name] or {}
-end
-
----The time since which each wait of a workflow has waited for the relay before it timed out.
+---The time up to which the waits of a workflow have done without the relay.
 ---@param relay holt.outbox.Relay
 ---@param workflow string
 ---@return number
-function M.awaited_since(relay, workflow)
-  local note = note_of(relay, workflow)
-  return math.max(note.since or 0, note.passed_at or 0)
+local function passed_at(relay, workflow)
+  if not lists.find(relay.state.feeds, workflow) then
+    return 0
+  end
+  local notes = must(store.open(relay.node, workflow).runs:get(asks.NOTES)) or {}
+  return (notes[relay.name] or {}).passed_at or 0
 end
 
 ---The database computes `written` from the time at which the relay has sent its statement. If that was long on its way, the result is too
@@ -107,7 +98,7 @@ function M.settle(relay, rows, read)
   db_clock.warn_of_future(relay, signals)
   local earliest, passed = measure(relay, signals), {}
   for _, row in ipairs(new) do
-    passed[row.target] = passed[row.target] or note_of(relay, row.target).passed_at or 0
+    passed[row.target] = passed[row.target] or passed_at(relay, row.target)
     earliest[row.number] = math.max(earliest[row.number] or 0, passed[row.target])
   end
   local now, numbers, times = clock.now(relay.node), {}, {}
