@@ -93,8 +93,9 @@ struct holt_origins {
   struct holt_list holed;     /* those with holes */
   struct holt_origin *latest; /* the one asked for last */
   uint64_t forget_ms, kept_until_ms;
-  bool is_sparse;    /* see struct holt_events_gateway */
-  bool is_forgotten; /* this member has restarted, and no neighbour knows of its former start */
+  uint64_t looked_ms; /* when it last looked for origins to forget */
+  bool is_sparse;     /* see struct holt_events_gateway */
+  bool is_forgotten;  /* this member has restarted, and no neighbour knows of its former start */
   holt_gap_cb on_gap;
   void *arg;
 };

@@ -42,9 +42,18 @@ void holt__origins_free(struct holt_origins *origins) {
   holt_map_free(&origins->by_boot);
 }
 
+/* A client that was paused has yet to notice that its member is gone. It needs its origins to resume. */
+static void keep_after_pause(struct holt_origins *origins, uint64_t now_ms) {
+  enum { LATE_MS = 1000, NOTICE_MS = 30000 };
+  bool was_paused = now_ms > origins->looked_ms + origins->forget_ms / 4 + LATE_MS;
+  origins->looked_ms = now_ms;
+  if (was_paused && origins->kept_until_ms < now_ms + NOTICE_MS) origins->kept_until_ms = now_ms + NOTICE_MS;
+}
+
 /* Forget the longest silent: down to HOLT_ORIGINS_KEPT those silent for `forget_ms`, and any until below
  * `limit`. */
 static void forget_old(struct holt_origins *origins, size_t limit, uint64_t now_ms) {
+  if (origins->is_sparse) keep_after_pause(origins, now_ms);
   HOLT_LIST_EACH(&origins->used, node, next) {
     struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
     bool is_recent = now_ms - origin->last_ms < origins->forget_ms || now_ms < origins->kept_until_ms;
