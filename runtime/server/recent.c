@@ -4,7 +4,7 @@
  *   topics that were emitted after it subscribed, in the order in which they reached this member.
  * - An event goes after HOLT_RECENT_MS, or when there are too many. Its topic remembers the numbers of
  *   EVICTED_MAX origins, or of EVICTED_MIN once all topics have MEMBER_EVICTED. A client that lacks them
- * reports a gap. If it lacks more, the member warns. */
+ *   reports a gap. If it lacks more, the member warns. */
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -156,6 +156,18 @@ static void tell_losses(const struct holt_party *client, struct holt_summaries *
   holt_summaries_free(losses);
 }
 
+/* A client names only its latest origins. If it has later events, it has had the displaced ones. */
+static bool lacks_displaced(const struct replay *replay, const struct holt_topic *topic) {
+  if (!lacks(replay, topic->displaced.boot, topic->displaced.number)) return false;
+  if (replay->positions.count < HOLT_POSITIONS_MAX) return true;
+  HOLT_LIST_EACH(&topic->evicted, node, next) {
+    const struct holt_wire_range *range = &HOLT_CONTAINER(node, struct holt_evicted, node)->range;
+    bool is_named = holt_map_get(&replay->positions, range->boot) != NULL;
+    if (is_named && !lacks(replay, range->boot, range->to)) return false;
+  }
+  return true;
+}
+
 static void warn_of_displaced(const struct replay *replay, const struct holt_topic *topic,
                               struct holt_buf pattern) {
   struct holt_broker *broker = replay->broker;
@@ -185,8 +197,7 @@ static void gather(struct replay *replay, const struct holt_want *want) {
       holt__add_loss(&replay->losses, &evicted->range, evicted->count);
   }
   bool was_wanted = may_hear && topic->displaced.born_ms > want->since_ms;
-  if (was_wanted && lacks(replay, topic->displaced.boot, topic->displaced.number))
-    warn_of_displaced(replay, topic, pattern);
+  if (was_wanted && lacks_displaced(replay, topic)) warn_of_displaced(replay, topic, pattern);
   for (struct holt_list *at = topic->recent.prev; at != &topic->recent; at = at->prev) {
     const struct holt_recent *recent = HOLT_CONTAINER(at, struct holt_recent, of_owner);
     struct holt_msg *msg = recent->msg;

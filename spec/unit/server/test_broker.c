@@ -126,33 +126,52 @@ static void note_unreported(void *arg, enum holt_log_level level, const char *te
   if (found != NULL) unreported += (unsigned)strtoul(found + strlen(words), NULL, 10);
 }
 
-/* The client c0 is cut off while each of `count` others emits one event. c1 keeps the topic alive. */
-static void miss_origins(unsigned count) {
-  unsigned unused = 0;
+static struct holt_node *away, *present; /* c0 and c1 */
+
+/* Both clients listen, so c1 keeps the topic alive while c0 is away. */
+static void begin_listening(void) {
+  static unsigned unused;
   begin(4);
-  struct holt_node *away = start_client(0), *present = start_client(1);
+  away = start_client(0);
+  present = start_client(1);
   holt_events_subscribe(holt_node_events(away), "done", 4, on_event, &heard);
   holt_events_subscribe(holt_node_events(present), "done", 4, on_event, &unused);
   holt_sim_run(room, 2000);
-  holt_sim_cut(room, "c0", "near", true);
-  holt_sim_cut(room, "near", "c0", true);
-  holt_sim_run(room, 70000);
+}
+
+static void emit_from_origins(unsigned count) {
   for (unsigned i = 0; i < count; i++) {
     struct holt_node *client = start_client(2 + i);
     emit(client, "done");
-    holt_sim_run(room, 30);
+    holt_sim_run(room, 10);
     holt_node_free(client);
   }
-  holt_sim_run(room, 40000);
+}
+
+static void cut_off(bool is_cut) {
+  holt_sim_cut(room, "c0", "near", is_cut);
+  holt_sim_cut(room, "near", "c0", is_cut);
+}
+
+static void return_and_end(void) {
   unreported = 0;
   holt_log_set_sink(note_unreported, NULL);
-  holt_sim_cut(room, "c0", "near", false);
-  holt_sim_cut(room, "near", "c0", false);
+  cut_off(false);
   holt_sim_run(room, 40000);
   holt_log_set_sink(NULL, NULL);
   holt_node_free(away);
   holt_node_free(present);
   end();
+}
+
+/* The client c0 is cut off while each of `count` others emits one event. */
+static void miss_origins(unsigned count) {
+  begin_listening();
+  cut_off(true);
+  holt_sim_run(room, 70000);
+  emit_from_origins(count);
+  holt_sim_run(room, 40000);
+  return_and_end();
 }
 
 static void a_returning_client_gets_a_gap_for_each_origin(void **state) {
@@ -167,6 +186,33 @@ static void a_warning_counts_its_losses_beyond_1024_origins(void **state) {
   miss_origins(1030);
   assert_int_equal(gaps, 1024);
   assert_int_equal(unreported, 6);
+}
+
+static void a_client_that_has_heard_all_origins_causes_no_warning(void **state) {
+  (void)state;
+  begin_listening();
+  emit_from_origins(1030);
+  cut_off(true);
+  holt_sim_run(room, 70000);
+  return_and_end();
+  assert_int_equal(heard, 1030);
+  assert_int_equal(gaps, 0);
+  assert_int_equal(unreported, 0);
+}
+
+static void a_paused_client_gets_no_gap_for_the_origins_that_it_has_heard(void **state) {
+  (void)state;
+  enum { COUNT = HOLT_ORIGINS_KEPT + 10 };
+  begin_listening();
+  holt_sim_run(room, 40000);
+  emit_from_origins(COUNT);
+  holt_sim_pause(room, "c0", true);
+  cut_off(true);
+  holt_sim_run(room, 200000);
+  holt_sim_pause(room, "c0", false);
+  return_and_end();
+  assert_int_equal(heard, COUNT);
+  assert_int_equal(gaps, 0);
 }
 
 /* Small numbers and good patterns, so that messages meet; then cut short, or with a byte changed. */
@@ -232,6 +278,8 @@ int main(void) {
       cmocka_unit_test(a_thousand_clients_of_a_group_get_equal_shares),
       cmocka_unit_test(a_returning_client_gets_a_gap_for_each_origin),
       cmocka_unit_test(a_warning_counts_its_losses_beyond_1024_origins),
+      cmocka_unit_test(a_client_that_has_heard_all_origins_causes_no_warning),
+      cmocka_unit_test(a_paused_client_gets_no_gap_for_the_origins_that_it_has_heard),
       cmocka_unit_test(arbitrary_messages_harm_no_node),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
