@@ -45,7 +45,7 @@ function M.parse(text, ports)
   if text:find("://[^/?#]*[/?#].*@") and not (authority or ""):find("@", 1, true) or text:find("#", 1, true) then
     return nil, "in a URL, write the characters / ? # @ of a user, a password or a value as %2F %3F %23 %40"
   elseif not ports[scheme] then
-    return nil, ("the URL must begin with %s://, but got %q"):format(table.concat(lists.keys(ports), ":// or "), secret.hide_url(text))
+    return nil, ("a URL begins with %s://, but got %q"):format(table.concat(lists.keys(ports), ":// or "), secret.hide_url(text))
   end
   local login, place = authority:match("^(.*)@(.*)$")
   place = place or authority
@@ -55,7 +55,7 @@ function M.parse(text, ports)
   end
   local number = port == "" and ports[scheme] or math.tointeger(tonumber(port or ""))
   if not number or number < 1 or number > 65535 then
-    return nil, ("the URL must have one host and a port from 1 to 65535, such as %s://example.org:%d or %s://[::1]; got %q")
+    return nil, ("a URL names one host and a port from 1 to 65535, such as %s://example.org:%d or %s://[::1]; got %q")
       :format(scheme, ports[scheme], scheme, secret.hide_url(text))
   end
   local url = { scheme = scheme, host = host ~= "" and unescape(host) or "127.0.0.1", port = number, query = {} }

@@ -80,7 +80,7 @@ end
 local function replies_of(queue, method, given)
   local node, name = queue.node, type(given) == "table" and given.kind == "queue" and given.name or given
   local problem = (type(name) ~= "string" or name == "" or #name > NAME_MAX or name:find("\0", 1, true))
-      and ("must be a queue, or a name of 1 to %d bytes without a zero byte"):format(NAME_MAX)
+      and ("is a queue, or a name of 1 to %d bytes without a zero byte"):format(NAME_MAX)
     or name == queue.name and "names the queue itself; replies need another queue"
     or name ~= given and given.node ~= node and "is a handle of another node; give the name of the queue"
     or name ~= given and given.agreement ~= REPLY_CODECS and "needs a queue with the codec 'msgpack', which is the default"

@@ -181,7 +181,7 @@ function Codecs:try_register(first, second, third)
     local name, given = item[1], item[2]
     problem = problem or self:name_problem(name, replaces)
     if not problem and fresh[name] then
-      problem = ("the message '%s' is listed twice"):format(name)
+      problem = ("the message '%s' is there twice"):format(name)
     end
     if problem then
       return problem
