@@ -30,16 +30,18 @@ local lua_exit = os.exit
 
 ---@param code? boolean|integer
 ---@param ... any
-function os.exit(code, ...) -- luacheck: ignore 122
+local function exit(code, ...)
   local is_valid = code == nil or type(code) == "boolean" or math.tointeger(code)
   if not is_valid then
     local _, problem = pcall(lua_exit, code)
-    error((problem:gsub("'%?'", "'exit'")), 2) -- Lua has no name for the function that this one has replaced.
+    error((tostring(problem):gsub("'%?'", "'exit'")), 2) -- Lua has no name for the function that this one has replaced.
   end
   for _, guard in pairs(guards) do
     pcall(Guard.__gc, guard)
   end
   return lua_exit(code, ...)
 end
+
+os.exit = exit -- luacheck: ignore 122
 
 return M

@@ -92,8 +92,8 @@ function M.subscribed(self, id, is_done)
     warn_if_barred(self, id)
     withdraw_namesakes(self)
     while self.node:is_open() do
-      local event, entry = next(self.inbox.entries)
-      local key = event and core.subscription_key(entry.id, event)
+      local event = next(self.inbox.entries)
+      local key = event and core.subscription_key(self.inbox.entries[event].id, event)
       local has_ended, err = ask.wait(self.node, math.huge, "emitters.await_end", self.name, key)
       if has_ended then
         self.internal.destroyed(self)

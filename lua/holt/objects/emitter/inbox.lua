@@ -262,7 +262,7 @@ local arrival_count = math.floor(core.wall() * 1000) << 32
 ---@param request any[]
 ---@param contexts table<integer, string>|false
 local function take(self, request, contexts)
-  local call = core.event()
+  local call = assert(core.event())
   local left, origin, batch, arrival = assert(call.left), call.origin, request[5], arrival_count + 1
   arrival_count = arrival
   if not request[2] then

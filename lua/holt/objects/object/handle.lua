@@ -98,7 +98,7 @@ local function resync(self, events, missed)
 end
 
 ---The single changes of an outage are not known: warn if the handle has listeners of changes, but none of `resync`.
----@param self holt.Object
+---@param self holt.Object|{ events: holt.Emitter, spec: { events: string[] }, listening?: table<string, integer> }
 function M.warn_of_outage(self)
   local events = self.events
   if not lists.find(self.spec.events, "resync") or events:has("resync") then
