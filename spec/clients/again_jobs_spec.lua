@@ -13,7 +13,10 @@ again(_ENV, "job_steering", { ["in a simulated cluster"] = "it starts members of
 again(_ENV, "job_slips", { ["the shell"] = "it starts a member of its own" })
 again(_ENV, "workers")
 again(_ENV, "job_cancel")
-again(_ENV, "job_outcomes", { ["is kept beyond the reserve"] = "only a member can set the quota" })
+again(_ENV, "job_outcomes", {
+  ["is kept beyond the reserve"] = "only a member can set the quota",
+  ["a result may have been dropped"] = "only a member can set the quota",
+})
 again(_ENV, "job_pages")
 again(_ENV, "job_replies", { ["has become a map"] = "it reads the leader's log" })
 again(_ENV, "job_life")
