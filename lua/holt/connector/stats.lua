@@ -14,7 +14,7 @@ local BUFFERED = { mqtt = "MQTT", nats = "NATS" } -- Their `publish` may return 
 ---@class holt.ConnectorStats
 ---@field connections integer Gauge: connections that are open and logged in.
 ---@field waiting integer Gauge: commands and messages that wait in the client, to be sent or answered.
----@field answered integer Gauge: those of them that a reply has shown to have arrived. It is no metric.
+---@field answered? integer Gauge of NATS: those of them that a reply has shown to have arrived. It is no metric.
 ---@field connects integer Logins.
 ---@field failures integer Attempts to connect that failed, and connections that broke.
 ---@field sent integer Commands and messages that were sent.
@@ -42,9 +42,10 @@ local updates = {} ---@type fun()[]
 ---@param client string
 local function guard(row, client)
   at_exit.set(row, function()
-    if row.waiting > row.answered then
+    local count = row.waiting - (row.answered or 0)
+    if count > 0 then
       local text = "%s: the process is exiting, and %d published messages may be lost; close the client first"
-      core.log("warn", text:format(client, row.waiting - row.answered))
+      core.log("warn", text:format(client, count))
     end
   end)
 end
@@ -58,8 +59,7 @@ function M.of(kind, name)
     if #order >= ROWS_MAX and name ~= "other" then
       return M.of(kind, "other")
     end
-    rows[labels] = { connections = 0, waiting = 0, answered = 0, connects = 0, failures = 0,
-      sent = 0, received = 0, errors = 0, dropped = 0 }
+    rows[labels] = { connections = 0, waiting = 0, connects = 0, failures = 0, sent = 0, received = 0, errors = 0, dropped = 0 }
     order[#order + 1] = labels
     if BUFFERED[kind] then
       guard(rows[labels], ("%s client '%s'"):format(BUFFERED[kind], name))

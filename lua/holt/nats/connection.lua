@@ -130,7 +130,7 @@ end
 ---@param self holt.NatsConnection
 ---@param count integer
 local function set_answered(self, count)
-  self.stats.answered, self.answered = self.stats.answered + count - self.answered, count
+  self.stats.answered, self.answered = (self.stats.answered or 0) + count - self.answered, count
 end
 
 ---@param self holt.NatsConnection
