@@ -332,7 +332,6 @@ describe("the HTTP API", function()
         refused(400, words, "a", "POST", "/queues/fresh/jobs", body)
       end
       refused(400, "'limit' must be at most 1000", "a", "GET", "/maps/fresh/entries?limit=5000")
-      refused(400, "there are: holders, key, majority, payload, type", "a", "POST", "/journals/taps/entries", { zzz = 1 })
       refused(400, "raw", "a", "PUT", "/maps/bytes/entries/k", { value = { 1 } })
       refused(400, "not UTF-8", "a", "PUT", "/maps/fresh/entries/%FF", { value = 1 })
       refused(409, "is a map, not a queue", "a", "POST", "/queues/bytes/jobs", { jobs = { { body = 1 } } }) -- opened, and still empty

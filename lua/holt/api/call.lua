@@ -23,7 +23,6 @@ local HEALTH_CHECK = 1 -- seconds between two checks during a wait
 ---@field key? string Names the request in the whole cluster, if it may be repeated.
 ---@field key_ttl? integer Seconds for which `key` is remembered.
 ---@field fingerprint? string A digest of the request; it goes with `key`.
----@field places? table<string, string> Where HTTP has the fields of the request.
 ---@field run_max? number Seconds after which the request is canceled.
 ---@field wait_max? number
 ---@field is_gone? fun(): boolean Of a caller whose leaving has no notice.

@@ -252,7 +252,7 @@ function M.run(node, operation, request, caller)
   local call <close> = calls.new(node, operation, caller)
   local doubt = operation.doubt and operation.doubt(request)
   -- This check replaces each field by its `_exact` twin. It comes first, so that the audit line names what the operation acts on.
-  local problem = schema.problem(request, operation.request, "", call.caller.is_shell, call.caller.places)
+  local problem = schema.problem(request, operation.request, "", call.caller.is_shell)
   if doubt and not problem then
     options.warn(doubt, ("%s: %s"):format(node.name, operation.name))
   end

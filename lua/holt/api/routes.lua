@@ -271,7 +271,6 @@ local function answer(door, route, request, connection)
   if refusal then
     refuse(503, "limit", refusal)
   end
-  caller.places = route.places
   local result = api.run(door.node, operation, given, caller)
   if operation.feed then
     return stream_of(door, operation, given, caller)(request)

@@ -115,7 +115,7 @@ end
 ---@field detail? string
 ---@field place string Within the checked value, such as ".jobs[0].id".
 
----@alias holt.api.Check fun(value: any, places?: table<string, string>): holt.api.Fault|nil
+---@alias holt.api.Check fun(value: any): holt.api.Fault|nil
 
 local WORDS = { string = "a text", integer = "a whole number", number = "a number", boolean = "true or false", array = "a list",
   object = "an object" }
@@ -162,17 +162,11 @@ end
 
 ---@param name string
 ---@param properties table<string, holt.api.Schema>
----@param places table<string, string> Where HTTP has the fields. Those in the path are not given by name.
 ---@return string
-local function suggestion(name, properties, places)
+local function suggestion(name, properties)
   local known = {}
   for other, field in pairs(properties) do
-    if field ~= M.EXACT and places[other] ~= "path" then
-      known[#known + 1] = other
-    end
-  end
-  if not known[1] then
-    return "there are none"
+    known[#known + 1] = field ~= M.EXACT and other or nil
   end
   table.sort(known)
   local near = options.nearest(name, known)
@@ -283,7 +277,7 @@ local function object_check(schema, is_lenient)
     checks[name] = prepare_check(field, is_lenient)
     keeps_null[name] = is_lenient and not field.type
   end
-  return function(value, places)
+  return function(value)
     if type(value) ~= "table" or value[1] ~= nil then
       return type_fault("object")
     end
@@ -291,8 +285,7 @@ local function object_check(schema, is_lenient)
     for name, item in next, value do
       local field = properties[name]
       if not field and not is_lenient then
-        local known = suggestion(name:sub(1, 64), properties, places or NONE)
-        return within("." .. show.cut(name, 64), new_fault("there is no field '%s'; %s", known))
+        return within("." .. show.cut(name, 64), new_fault("there is no field '%s'; %s", suggestion(name:sub(1, 64), properties)))
       elseif item == null and not keeps_null[name] then
         value[name] = nil
       elseif field and field.type then
@@ -363,11 +356,10 @@ local strict_checks, lenient_checks = cache(prepare_check), cache(prepare_check,
 ---@param schema holt.api.Schema
 ---@param place? string
 ---@param is_lenient? boolean Check only types: unknown fields are ignored, null is a value, and there are no limits.
----@param places? table<string, string> Where HTTP has the fields of `value`.
 ---@return string|nil
-function M.problem(value, schema, place, is_lenient, places)
+function M.problem(value, schema, place, is_lenient)
   local checks = is_lenient and lenient_checks or strict_checks
-  local fault = checks[schema](value, places)
+  local fault = checks[schema](value)
   if fault then
     local path = (place or "") .. fault.place
     return fault.format:format(path:gsub("^%.", ""), fault.detail)
