@@ -72,7 +72,7 @@ end
 ---@param counts { begun: integer, done: integer, failed: integer }
 ---@return string
 local function counts_text(counts)
-  return ("%d started, %d done, %d failed"):format(counts.begun, counts.done, counts.failed)
+  return ("%d begun, %d done, %d failed"):format(counts.begun, counts.done, counts.failed)
 end
 
 ---What a step that has not ended waits for, and the command that helps.
