@@ -254,8 +254,8 @@ describe("a jump of the database's clock", function()
   local new, offset = outboxes.new, 0
 
   before_each(function()
-    offset = 0
     function outboxes.new(service)
+      offset = 0 -- A seed may run twice.
       local outbox = new(service)
       local now = outbox.now
       outbox.now = function() return now(outbox) + offset end
