@@ -449,7 +449,10 @@ local function serve(self)
   end)
   while not self.is_closed and self.node:is_open() do
     local pause, last, now = AGAIN, last_of(self)
-    local review_at = self.marks and self.marks:review(last and self.found) or math.huge
+    local review_at = math.huge
+    if self.marks then
+      review_at = self.marks:review(last and self.found)
+    end
     if last and catch_up(self, last, now) then -- the due time after `now` may have passed meanwhile
       pause = math.max(0.01, (cron.next(self.due, now, self.offset_of) or math.huge) - clock.now(self.node))
     end
