@@ -110,7 +110,7 @@ static struct pool *pool_of(struct holt_relay *relay, const char *subject) {
   if (service == NULL) {
     if (!relay->has_warned)
       holt_log(HOLT_LOG_WARN,
-               "%s: its clients serve as many subjects as a member allows, so '%s' and later subjects get no "
+               "%s: its clients have reached the limit of served subjects, so '%s' and later subjects get no "
                "requests; let clients share subjects, or add members",
                relay->overlay->name, subject);
     relay->has_warned = true;

@@ -78,7 +78,7 @@ function verb.run(values, arguments)
   values.timeout = values.timeout or asking.TIMEOUT
   local list = values.cluster_name and launchers_of_cluster(values) or launchers(values)
   if #list == 0 then
-    term.stop(1, "no running node of holt up was found %s; holt ps lists running nodes", asking.where(values))
+    term.stop(1, "no running node started by `holt up` was found %s; holt ps lists running nodes", asking.where(values))
   end
   local code = 0
   for _, up in ipairs(list) do

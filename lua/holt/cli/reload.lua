@@ -65,7 +65,7 @@ local function processes(values)
     if not answer then
       term.stop(1, "%s does not answer: %s; no node was reloaded", found.name, tostring(err))
     elseif not answer[2] then
-      term.note("%s is left out: it runs no script", found.name)
+      term.note("%s is not reloaded, because it runs no script", found.name)
     elseif by_pid[answer[1]] then
       by_pid[answer[1]].name = by_pid[answer[1]].name .. "+" .. found.name
     else

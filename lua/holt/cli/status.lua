@@ -352,7 +352,7 @@ function verb.run(values, arguments)
   values.explains_wait = true
   local is_for_one = values.node or values.control or values.clients
   if values.digests and is_for_one then
-    term.stop(2, "status: --digests lists all nodes, so it takes no --node, --control or --clients; the status of one node has its digest")
+    term.stop(2, "status: --digests lists all nodes, so it takes no --node, --control or --clients; a node's own status shows its digest")
   elseif values.digests then
     return require("holt.cli.lib.ask.digests").run(values)
   end

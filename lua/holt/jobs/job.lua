@@ -323,7 +323,7 @@ local function ack_by_options(job, given)
   local opts = options.check("job:ack", given or nil, ACK_RULES)
   local has_result = opts.result ~= nil
   if has_result and opts.fence then
-    error("job:ack: give 'result' or 'fence'; to use both, pass 'fence' to node:txn and 'result' to t:ack", options.script_level())
+    error("job:ack: 'result' cannot be combined with 'fence'; pass 'fence' to node:txn and 'result' to t:ack", options.script_level())
   elseif has_result and not job.is_over then
     if by_task[core.current()] == job then
       return ack_at_work(job, opts)

@@ -339,7 +339,7 @@ function M.extend(Queue)
       return object.fail(self, "not_found", "there is no job '%s'%s", id, M.why_unknown(stored and (stored.keep or 0)))
     elseif found.reason then
       if found.may_have_run then
-        M.warn_may_have_run(self, { queue = self.name, id = id }, "call queue:results, which gives may_have_run for each such job")
+        M.warn_may_have_run(self, { queue = self.name, id = id }, "to detect this, read the field may_have_run from queue:results")
       end
       return false, found.error, found.reason
     elseif found.state == "failed" then

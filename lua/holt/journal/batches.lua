@@ -36,7 +36,7 @@ end
 function M.warn_of_size(handler, err)
   if not handler.has_warned_of_size then
     handler.has_warned_of_size = true
-    core.log("warn", ("%s: journal '%s': the handler of '%s' gets a batch of %d entries again, split in two because it was too large (%s); "
+    core.log("warn", ("%s: journal '%s': the handler of '%s' gets a batch of %d entries again in two halves, as it was too large (%s); "
       .. "lower option 'batch'"):format(handler.log.node.name, handler.log.name, handler.name, #handler.entries, err.message))
   end
 end

@@ -41,7 +41,7 @@ local function warn_of_nodes(log, text, counts)
   for node, count in pairs(counts) do
     local writer = node == UNKNOWN_NODE and "nodes whose names were dropped with their entries" or ("node '%s'"):format(node)
     warn(log, ("%s. Missing here, from %s"):format(text, writer),
-      (": up to %d entries, and perhaps others that were dropped without a trace"):format(count))
+      (": up to %d entries, and perhaps more, which cannot be counted"):format(count))
   end
 end
 

@@ -357,7 +357,7 @@ local HANDLER = scope.kind({
   end,
   overdue = function(handler)
     if handler.entry then
-      local text = "%s: journal '%s': the former handler of '%s' is canceled, because drain_timeout is over; its entry stays unhandled"
+      local text = "%s: journal '%s': the old handler of '%s' is canceled, as it ran past drain_timeout; its entry stays unhandled"
       core.log("warn", text:format(handler.log.node.name, handler.log.name, handler.name))
       handler.task:cancel()
     end

@@ -127,7 +127,7 @@ local function tell_of_dates(node, told)
     return
   elseif problem then
     told.at = core.now()
-    core.log("warn", ("%s: no new link is possible: %s"):format(node.name, problem))
+    core.log("warn", ("%s: this node cannot make or accept new links: %s"):format(node.name, problem))
   elseif warning then
     told.at = core.now()
     core.log("warn", ("%s: %s"):format(node.name, warning))
@@ -167,7 +167,7 @@ local function warn_of_list(path)
     core.log("warn", ("%s is no revocation list in PEM format, so it revokes nothing; convert DER with: openssl crl -inform DER -in FILE")
       :format(list_path(path)))
   elseif content == "empty" then
-    core.log("warn", ("%s is empty, so it adds no revocations; if a node was ever revoked, copy the authority's list there")
+    core.log("warn", ("%s is empty, so it adds no revocations; if a node was ever revoked, copy the certificate authority's list there")
       :format(list_path(path)))
   end
 end

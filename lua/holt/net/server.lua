@@ -148,7 +148,7 @@ local function accept_all(self)
       session.task = core.name_task(core.go(serve, session), "connection handler", server.handler)
     else
       stream:close(true)
-      warn(port, "has %d connections, which is the limit, and resets new ones (max_connections)", port.count)
+      warn(port, "has reached its limit of %d connections, and resets new ones (max_connections)", port.count)
     end
   end
 end

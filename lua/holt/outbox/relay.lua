@@ -147,7 +147,7 @@ function Relay:resume()
     is_stopped = false, read = false, restore = false, resumed_at = clock.now(self.node),
     started = lists.filter(self.state.started or {}, function(number) return number <= position end) })
   self.outbox.scan, self.outbox.read = nil, nil
-  self:log("warn", "an operator has resumed it after row %d", position)
+  self:log("warn", "an operator has resumed the outbox; relaying continues after row %d", position)
 end
 
 function Relay:write_marks()

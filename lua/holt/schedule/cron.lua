@@ -98,7 +98,7 @@ local function read_part(field, part, set, warnings)
     end
   end
   if step > room then
-    local text = "the step in the %s '%s' is longer than its range, so it means just %d; for a longer period use the option interval"
+    local text = "the step in the %s '%s' exceeds its range, so only the value %d matches; for a longer period use the option interval"
     warnings[#warnings + 1] = text:format(field.name, part, first)
   end
   for value = first, last, step do

@@ -582,7 +582,7 @@ local function due_of(text, given, level)
   elseif given.interval then
     return { interval = given.interval }
   elseif type(text) ~= "string" then
-    refuse('expected a text such as "0 3 * * *", got %s; for a period in seconds: { interval = 60 }', type(text))
+    refuse('expected a cron expression such as "0 3 * * *", got %s; for a period in seconds, pass { interval = 60 }', type(text))
   end
   local due, problem = cron.parse(text)
   if not due then

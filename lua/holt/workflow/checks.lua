@@ -36,7 +36,7 @@ end
 ---@param node holt.Node
 function M.handle(what, handle, kind, node)
   if type(handle) ~= "table" or handle.kind ~= kind then
-    arguments.refuse(what, "expected what node:%s returns, got %s", kind, type(handle) == "table" and handle.kind or type(handle))
+    arguments.refuse(what, "expected an object created by node:%s, got %s", kind, type(handle) == "table" and handle.kind or type(handle))
   elseif handle.node ~= node then
     arguments.refuse(what, "%s '%s' is a handle of node '%s', not of '%s'", kind, handle.name, handle.node.name, node.name)
   end

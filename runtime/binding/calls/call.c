@@ -188,7 +188,7 @@ void holt__answers_drop(struct lua_node *node) {
 
 static struct holt_msg **check_payload(lua_State *L, int at) {
   struct holt_msg **box = luaL_checkudata(L, at, PAYLOAD);
-  luaL_argcheck(L, *box != NULL, at, "the shared payload is closed");
+  luaL_argcheck(L, *box != NULL, at, "internal error: the shared payload is closed");
   HOLT_ASSERT(*box != NULL);
   return box;
 }

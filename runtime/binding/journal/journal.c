@@ -76,7 +76,7 @@ static const uint8_t (*read_authors(lua_State *L, size_t *count))[32] {
     size_t len;
     const char *text = luaL_checklstring(L, -1, &len);
     luaL_argcheck(L, len == 64 && holt__read_hex(keys[i], text, len), 2,
-                  "an author must be a log.id, 64 hexadecimal digits");
+                  "an author must be a replica id (log.id) of 64 hexadecimal digits");
     lua_pop(L, 1);
   }
   *count = n;

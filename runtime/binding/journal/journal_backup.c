@@ -86,7 +86,7 @@ struct restore {
 
 static struct restore *check_restore(lua_State *L, unsigned step) {
   struct restore *r = luaL_checkudata(L, 1, RESTORE);
-  luaL_argcheck(L, r->restore != NULL, 1, "the restore is closed");
+  luaL_argcheck(L, r->restore != NULL, 1, "this restore of a backup has already been closed");
   luaL_argcheck(L, r->step == step, 1, "internal error: call feed, finish and install in that order");
   return r;
 }

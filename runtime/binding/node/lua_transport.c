@@ -101,7 +101,7 @@ static void **push_box(lua_State *L, const char *type) {
 
 static void *check_box(lua_State *L, int index, const char *type) {
   void **box = luaL_checkudata(L, index, type);
-  if (*box == NULL) luaL_argerror(L, index, "this stream, dial or listener has been garbage-collected");
+  if (*box == NULL) luaL_argerror(L, index, "this connection or listener has been garbage-collected");
   return *box;
 }
 
@@ -125,7 +125,7 @@ static int l_closed(lua_State *L) {
   void **box = luaL_testudata(L, 1, LISTENER);
   if (box == NULL) box = luaL_testudata(L, 1, DIAL);
   if (box == NULL) box = luaL_checkudata(L, 1, STREAM);
-  if (*box == NULL) return luaL_argerror(L, 1, "this stream, dial or listener has been garbage-collected");
+  if (*box == NULL) return luaL_argerror(L, 1, "this connection or listener has been garbage-collected");
   return go_closed(L, *box, 0, HOLT__NO_DEADLINE);
 }
 

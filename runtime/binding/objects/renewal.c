@@ -60,7 +60,7 @@ static struct lua_renewal *check_renewal(lua_State *L) {
   if (box == NULL || !lua_getmetatable(L, 1) || !lua_rawequal(L, -1, lua_upvalueindex(1)))
     luaL_typeerror(L, 1, RENEWAL_TYPE);
   lua_pop(L, 1);
-  luaL_argcheck(L, box != NULL && box->object != NULL, 1, "the renewal has been garbage-collected");
+  luaL_argcheck(L, box != NULL && box->object != NULL, 1, "the lease renewal has been garbage-collected");
   return box;
 }
 

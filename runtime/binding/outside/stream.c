@@ -474,7 +474,7 @@ static int l_stdio(lua_State *L) {
   struct holt_err err = {0};
   struct holt_stream *stream = NULL;
   lua_Integer number = luaL_checkinteger(L, 1);
-  luaL_argcheck(L, number >= 0 && number <= 2, 1, "0 (input), 1 (output) or 2 (error) was expected");
+  luaL_argcheck(L, number >= 0 && number <= 2, 1, "expected 0 (stdin), 1 (stdout) or 2 (stderr)");
   int rc = holt_env_stdio(holt_script_env(holt_script_of(L)), (int)number, &stream, &err);
   if (rc != 0) return holt_lua_fail(L, &err);
   struct holt__lua_stream *s = holt__stream_adopt(stream);

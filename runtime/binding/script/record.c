@@ -91,7 +91,7 @@ static int l_try(lua_State *L) {
 /* record_read(counters) -> calls, running, seconds, bytes, oldest, backlog, is_held */
 static int l_read(lua_State *L) {
   struct holt_record *record = *check_box(L);
-  if (record == NULL) return luaL_argerror(L, 1, "the counters have been garbage-collected");
+  if (record == NULL) return luaL_argerror(L, 1, "the handler's statistics have been garbage-collected");
   lua_pushinteger(L, (lua_Integer)record->calls);
   lua_pushinteger(L, record->running);
   lua_pushnumber(L, (lua_Number)record->busy_ns / 1e9);

@@ -122,7 +122,7 @@ static const char *check_machine(lua_State *L, int index) {
 static int l_copy_disk(lua_State *L) {
   struct room *room = check_room(L);
   const char *from = check_machine(L, 2), *to = check_machine(L, 3);
-  luaL_argcheck(L, strcmp(from, to) != 0, 3, "the two machines must differ");
+  luaL_argcheck(L, strcmp(from, to) != 0, 3, "a disk cannot be copied to the machine that it is on");
   luaL_argcheck(L, find_guest(room, NULL, to) == NULL, 3, "this node is still running");
   holt_sim_disk_transfer(room->guests.sim, from, to);
   return 0;

@@ -217,7 +217,7 @@ static int code_of(int result) {
 
 static struct transfer *check_transfer(lua_State *L) {
   struct transfer *t = luaL_checkudata(L, 1, TRANSFER);
-  luaL_argcheck(L, t->handle != NULL, 1, "it is closed");
+  luaL_argcheck(L, t->handle != NULL, 1, "the HTTP transfer is closed");
   return t;
 }
 

@@ -165,7 +165,7 @@ struct connection {
 
 static struct connection *check_connection(lua_State *L) {
   struct connection *c = luaL_checkudata(L, 1, CONNECTION);
-  luaL_argcheck(L, c->conn != NULL, 1, "it is closed");
+  luaL_argcheck(L, c->conn != NULL, 1, "the PostgreSQL connection is closed");
   return c;
 }
 

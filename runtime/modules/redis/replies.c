@@ -56,7 +56,7 @@ static int l_command(lua_State *L) {
   struct talk *talk = check_talk(L);
   luaL_checktype(L, 2, LUA_TTABLE);
   int count = (int)lua_rawlen(L, 2);
-  luaL_argcheck(L, count > 0, 2, "a command must have at least one word");
+  luaL_argcheck(L, count > 0, 2, "a Redis command must not be empty");
   const char **words = lua_newuserdatauv(L, sizeof *words * (size_t)count, 0);
   size_t *lens = lua_newuserdatauv(L, sizeof *lens * (size_t)count, 0);
   for (int i = 0; i < count; i++) {

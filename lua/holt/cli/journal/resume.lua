@@ -288,7 +288,7 @@ function Resume:open(input, wishes)
   if note and is_continued(note) then
     self.behind = entries_in(self.log, { table.unpack(note.spans) }, note.position)
     if note.position < core.journal_bounds(self.log[1]) and note.position < note.spans[#note.spans] then
-      term.say("warning: entries of the earlier import were compacted away; their lines after line %d are written again", self.done)
+      term.say("warning: compaction has removed entries of the earlier import, so the lines after line %d are imported again", self.done)
     end
   else
     if note and not wishes.again then

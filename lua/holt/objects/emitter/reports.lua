@@ -97,7 +97,7 @@ function M.drop(emitter, event, name, err)
   core.go_quiet(function()
     core.sleep(WARNING_PERIOD)
     local events = emitter.untold == 1 and "1 event" or ("%d events"):format(emitter.untold)
-    local text = "%s: emitter '%s': the delivery of %s was not confirmed; the last, %s"
+    local text = "%s: emitter '%s': the delivery of %s was not confirmed; the latest was %s"
     core.log("warn", text:format(emitter.node.name, emitter.name, events, emitter.last_untold))
     emitter.untold = 0
   end)

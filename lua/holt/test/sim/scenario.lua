@@ -249,7 +249,7 @@ function methods.history(run, name, given)
     refuse("s:history takes the name of a map, record or queue, got %s", type(name))
   elseif not run.histories[name] then
     if run.has_begun then
-      refuse("the history of '%s' would miss its beginning; call s:history before the nodes run", name)
+      refuse("it is too late to record the whole history of '%s'; call s:history before the nodes run", name)
     end
     run.histories[name] = history.new(name, given.reads or "linearizable", run.ledger)
     table.insert(run.histories, run.histories[name])
@@ -337,7 +337,7 @@ function methods.throttle(run, rate, a, b, ...)
   rate = links.rate(rate)
   local from, to = sides(run, a, b)
   if ... ~= nil then
-    refuse("s:throttle takes a rate and two sides; give several nodes as a list")
+    refuse("s:throttle takes a rate and the two ends of a link; give several nodes at one end as a list")
   elseif run.stand_ins[from[1]] or run.stand_ins[to[1]] then
     refuse("s:throttle: a link to a fake cannot be throttled; s:delay makes it slow")
   elseif b and #from == 1 and #to == 1 and from[1] == to[1] then
@@ -568,7 +568,7 @@ function methods.away(run, seconds, names)
   local duration = microseconds(seconds)
   local nodes = nodes_of(run, names or lists.filter(run.nodes, function(node) return node.is_client end))
   if not nodes[1] then
-    refuse('s:away stops the clients, and there are none; name the workers: s:away(60, { "n2", "n3" })')
+    refuse('s:away stops the clients by default, but there are none; name the nodes to stop: s:away(60, { "n2", "n3" })')
   end
   changes.away(run, nodes, function() run:wait(run.machines.now + duration) end)
 end

@@ -176,7 +176,7 @@ local function profile_of(option, given)
     if key == "every" and type(value) == "number" and value >= 0.001 and value <= 1e9 then
       profile.every = value
     elseif math.type(key) ~= "integer" then
-      refuse("option '%s' must list kinds, and a mean interval in seconds: { %s, every = 5 }; '%s' is wrong", option.name, option.example,
+      refuse("option '%s' takes names and a mean interval in seconds, as in { %s, every = 5 }; '%s' is wrong", option.name, option.example,
         key)
     end
   end
@@ -225,7 +225,7 @@ local function check_changes(self, words)
   elseif self.listen == false and has_any(drawn, "members") then
     refuse("with `listen = false` the simulation cannot link new members; list changes other than add, remove and replace")
   elseif self.listen == false and (drawn.stranger or drawn.one_off) then
-    refuse("with `listen = false` the simulation cannot link strangers and one-off scripts; leave these changes out")
+    refuse("with `listen = false` the simulation cannot connect extra nodes; leave out the changes 'stranger' and 'one_off'")
   end
 end
 

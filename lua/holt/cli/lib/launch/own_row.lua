@@ -45,7 +45,7 @@ local function add_unsent(handed, path)
       handed.settings[option] = settings[option]
     end
   elseif handed.unsent[1] then
-    term.stop(2, "%s; the node needs the file for its option '%s'", tostring(err), handed.unsent[1])
+    term.stop(2, "%s; the node needs the topology file to read its option '%s'", tostring(err), handed.unsent[1])
   else
     core.log("warn", ("%s; the node keeps the settings that it was launched with"):format(tostring(err)))
   end

@@ -138,7 +138,7 @@ function verb.run(values, arguments, rest)
   end
   local ok, err = dry_run.run(chunk, path, rest)
   if not ok then
-    term.stop(1, "the script has failed on an empty cluster, which the check uses to load it: %s", assert(err).message)
+    term.stop(1, "the check runs the script on an empty test cluster, and the script has failed there: %s", assert(err).message)
   elseif not workflows[1] then
     term.stop(1, "the top level of %s declares no workflow function with node:workflow, so nothing was checked", path)
   end

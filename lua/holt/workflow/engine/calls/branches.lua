@@ -75,7 +75,7 @@ end
 function Run:start(name, workflow, input, opts)
   checks.handle("w:start", workflow, "workflow", history.enter(self, "start").run.store.node)
   if type(opts) == "table" and rawget(opts, "timeout") then
-    arguments.refuse("w:start", "it does not wait; give the option 'timeout' to w:join")
+    arguments.refuse("w:start", "this call does not wait for the child run; give the option 'timeout' to w:join")
   end
   opts = check_options("w:start", opts, CHILD_RULES)
   return branch(self, "start", { kind = "child", name = name, target = workflow, input = input, options = opts })
@@ -147,7 +147,7 @@ local function await_deadline(replay, calls, seconds)
   elseif seconds == math.huge or not history.still_open(replay, calls)[1] then
     return nil
   elseif record or replay.used[name] then
-    arguments.refuse("w:join", "its time-out needs the name '%s'; give that step another name", name)
+    arguments.refuse("w:join", "its timeout is recorded under the name '%s', which a step already uses; rename that step", name)
   end
   replay.used[name] = true
   while not (record and record.ended) do
@@ -252,7 +252,7 @@ function Run:each(name, target, source, opts)
   local replay = history.enter(self, "each")
   local kind = type(target) == "table" and target.kind or type(target)
   if not EACH_RULES[kind] then
-    arguments.refuse("w:each", "expected what node:workflow or node:queue returns, got %s", kind)
+    arguments.refuse("w:each", "expected an object created by node:workflow or node:queue, got %s", kind)
   end
   checks.handle("w:each", target, kind --[[@as any]], replay.run.store.node)
   local is_checked = type(source) == "table" and replay.run.records[name] -- A long list is not checked at each replay.
