@@ -84,6 +84,14 @@ describe("the shell, without the name of a node,", function()
       { run(objects.get, nil, { "m", "k" }) })
   end)
 
+  it("removes no socket when it names a node, which may be restarting", function()
+    local a = start("a")
+    a:kill()
+    assert.equal(1, (run(status, { node = "a" })))
+    local reason = select(2, io.open(a.control)) -- A socket cannot be opened as a file.
+    assert.matches("No such device or address", reason)
+  end)
+
   it("says when two have one name, and asks the first", function()
     local a = start("a")
     local twin = start("a", { control = "twin" })

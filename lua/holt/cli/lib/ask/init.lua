@@ -238,7 +238,7 @@ end
 ---@field is_silent? boolean It has not told its topology file in time.
 
 ---The nodes that run here and answer, of this name or all, in the order in which places are looked at. Sockets of killed nodes are
----removed.
+---removed, unless the command names a node: it may be polling for a restart, and could remove the new socket in place of the old one.
 ---@param name string|nil
 ---@param values? table Flags: sockets, topology, timeout. With `keeps_silent`, a node that does not tell its topology file is kept.
 ---@return holt.Running[]
@@ -248,13 +248,16 @@ function M.running(name, values)
   values = values or {}
   local folder, file = M.limits(values)
   local list, problem = {}, nil
+  local names_node = name or select(2, M.wanted(values))
   for _, found in ipairs(core.control_find(name, folder)) do
     local client, err = control.connect(found.path, CALL)
     if client then
       found.client = client
       list[#list + 1] = found
     elseif err.code == "connection_refused" then
-      os.remove(found.path) -- if the node is alive after all, it creates the socket again
+      if not names_node then
+        os.remove(found.path) -- if the node is alive after all, it creates the socket again
+      end
     elseif err.code ~= "not_found" then
       problem = ("%s: %s"):format(found.path, tostring(err))
     end
