@@ -219,6 +219,17 @@ function Reader:interrupt()
   self.programs = {}
 end
 
+---Whether the node's control socket takes connections. A node may print before it does.
+---@param name string
+---@return boolean
+function Reader:can_reach(name)
+  local stream = core.connect(("unix:%s/holt/%s.sock"):format(self.env.XDG_RUNTIME_DIR, name), 5)
+  if stream then
+    stream:close()
+  end
+  return stream ~= nil
+end
+
 function Reader:launch(line)
   local one = program.start { "bash", "-c", "exec " .. line, directory = self.folder, env = self.env }
   self.programs[#self.programs + 1] = one
@@ -228,6 +239,9 @@ function Reader:launch(line)
     local name = assert(line:match("%-%-name (%S+)"), "a node of a page has a name: " .. line)
     nodes.wait_until(function()
       assert(one:is_running(), one:output())
+      if not self:can_reach(name) then
+        return false
+      end
       return one:output() ~= "" or self:try("timeout 1 holt status --node " .. name) == 0
     end)
   end

@@ -47,7 +47,7 @@ describe("docs/start/guide.md", function()
     local reader = pages.reader(nodes.folder())
     tutorials.follow(reader, "docs/start/guide.md", function(block)
       if block.text:find("^holt get .* %-%-local") then -- a reader takes a moment before this step
-        assert.equal(0, (reader:try("holt eval 'node:barrier(600)' --node n2")))
+        reader:type("holt eval 'node:barrier(600)' --node n2")
       elseif block.text:find("^holt call recall") then
         tutorials.await(reader, [[holt eval '#node:emitter("notices").subscriptions:nodes("recall")' --node n1]], "^3")
       elseif block.text:find("^holt keys init") then -- "Press Ctrl-C in the first terminal"
