@@ -169,6 +169,23 @@ describe("a client that is connected", function()
     end)
   end)
 
+  it("keeps its subscribers if a member of 0.5 reports a snapshot before the end of its session", function()
+    scenarios.passes(SCRIPT:format(1), { nodes = 1, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      s:eval("n1", "assert(node:emitter('alarms'):subscribe('flood', os.time))")
+      s:eval("c1", "alarms = node:emitter 'alarms' assert(alarms:subscribe('fire', os.time))")
+      s:run(1)
+      s:eval("c1", [[
+        local core, ops = require "holt.core", require("holt.objects.object").ops("emitter")
+        local key = core.subscription_key(core.cluster_self(node), "fire")
+        assert(core.command(node, 5, false, { alarms[1] }, {}, { 1, ops.remove, key, false, false })) -- The snapshot lacks it.
+        alarms.internal.changed(alarms, "resync")]])
+      s:run(5)
+      assert.not_matches(ENDED, s:output("c1"))
+      assert.equal(1, s:eval("c1", "return alarms:stats().subscriptions"))
+    end)
+  end)
+
   it("warns that its emitter was destroyed and at once made again", function()
     scenarios.passes(SCRIPT:format(1), { nodes = 1, clients = 1, seeds = 1 }, function(s)
       s:ready()
