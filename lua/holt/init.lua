@@ -128,6 +128,10 @@ function M.exit(code)
   if has_nodes then
     require("holt.node.exit").await_all()
   end
+  local channels = package.loaded["holt.script.channel"]
+  if channels then
+    channels.warn_at_exit()
+  end
   if core.current() == nil then
     if has_nodes then
       pcall(exit_main_thread, code)

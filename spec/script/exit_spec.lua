@@ -272,3 +272,42 @@ describe("an exit that does not wait", function()
     assert.matches("2 more failures were left out", program:output("stderr"))
   end)
 end)
+
+describe("the values that holt.exit leaves in a channel", function()
+  local FILL = "holt.go(function() for n = 1, 4 do inbox:send(n) end end) holt.sleep(0) "
+
+  local function log_of(code, start)
+    local source = "local holt = require 'holt' local inbox = holt.channel(10) " .. code .. " holt.exit(0)"
+    local program = start and start(source) or test.holt("run", test.write("cron.lua", source))
+    assert.equal(0, (program:wait()), program:output())
+    return program:output("stderr")
+  end
+
+  for name, case in pairs({
+    ["a loop reads them"] = { "holt.go(function() for _ in inbox:values() do holt.sleep(600) end end)", 3 },
+    ["a task receives them"] = { "holt.go(function() while inbox:receive() do holt.sleep(600) end end)", 3 },
+    ["no task has begun to receive"] = { "", 4 },
+  }) do
+    it("are counted once if " .. name, function()
+      local log = log_of(FILL .. case[1] .. " holt.sleep(0)")
+      assert.matches(("^[^\n]*cron.lua:1: holt.exit drops %d values in this channel[^\n]*$"):format(case[2]), log)
+    end)
+  end
+
+  it("are counted in plain Lua, unless they are an unused pool", function()
+    assert.matches("holt.exit drops 4 values", log_of(FILL, test.lua), 1, true)
+    assert.equal("", log_of("inbox:send('token')", test.lua))
+  end)
+
+  for name, code in pairs({
+    ["a loop has taken them"] = FILL .. "holt.go(function() for _ in inbox:values() do end end) holt.sleep(0)",
+    ["their loop was left"] = FILL .. "for _ in inbox:values() do break end",
+    ["the exiting task has received all that it wants"] = FILL .. "holt.timeout(600, inbox.receive, inbox)",
+    ["they are the tokens of a pool"] = "inbox:send('a') inbox:send('b') holt.go(function() inbox:send(inbox:receive()) end) holt.sleep(0)",
+    ["they are slots"] = "holt.go(function() inbox:send(true) end) holt.sleep(0)",
+  }) do
+    it("need no warning if " .. name, function()
+      assert.equal("", log_of(code))
+    end)
+  end
+end)

@@ -6,6 +6,8 @@
 -- A reload closes the channels of the former script that the new one cannot reach, so that no old handler waits in them for ever.
 -- @module holt.script.channel
 local arguments = require("holt.util.arguments")
+local at_exit = require("holt.util.at_exit")
+local branches = require("holt.script.branches")
 local channel_loop = require("holt.script.channel_loop")
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -32,6 +34,7 @@ local SEEDS_MAX = 64 -- A weak table keeps its strings.
 ---@field serves_task? boolean A background task has sent or received, and a reload cancels such a task.
 ---@field is_fed? boolean Other code than the top level has sent a value, and not `true`, which is a signal or takes a slot.
 ---@field has_receiver? boolean A task has begun to receive.
+---@field first_receiver? lightuserdata That task, or the one whose `holt.all` or `holt.race` it belongs to.
 ---@field has_loop? boolean A loop over `values` has begun.
 ---@field has_consumer? boolean The first receiver was a background task or the top level. A handler is more likely to borrow a token.
 ---@field may_be_pool? boolean The top level has sent the first value, or the first receiver has.
@@ -44,6 +47,14 @@ local SEEDS_MAX = 64 -- A weak table keeps its strings.
 ---@field place string Where the script has made it.
 local Channel = { __name = "holt.channel" }
 Channel.__index = Channel
+
+local unreported = setmetatable({}, WEAK_KEYS) ---@type table<holt.ChannelState, true> All but those that a reload has warned of.
+
+---@return lightuserdata|nil
+local function root_task()
+  local tasks = branches.lineage()
+  return tasks[#tasks]
+end
 
 ---@param permits holt.LocalSemaphore The `room` or the `stock` of a channel.
 ---@param timeout? number
@@ -159,6 +170,7 @@ local function receive(self, what, timeout, loop)
   if not self.has_receiver then
     local context = scope.context()
     self.has_receiver, self.has_consumer = true, context ~= nil and context.role ~= "work"
+    self.first_receiver = root_task()
     self.may_be_pool = self.may_be_pool or self.feeder == core.current()
   end
   local has_value = not is_finished(self) and acquire(self.stock, timeout)
@@ -344,6 +356,7 @@ CHANNELS = scope.kind({
       if #channel > 0 then
         local text = "%s: a reload has dropped %d values that were in this channel; to keep them, put it into holt.stash"
         core.log("warn", text:format(channel.place, #channel))
+        unreported[channel] = nil
       end
     end
     local kept = reach.kept()
@@ -355,6 +368,36 @@ CHANNELS = scope.kind({
   end,
   is_weak = true,
 })
+
+---Whether the values of a channel without a running loop are work for another task than the one that exits.
+---@param channel holt.ChannelState
+---@return boolean|nil
+local function is_awaited(channel)
+  if not channel.has_receiver then
+    return channel.is_fed and channel.feeder ~= nil -- The main thread of plain Lua may have filled a pool.
+  elseif channel.has_loop or channel.first_receiver == root_task() then
+    return false
+  end
+  return channel.has_consumer and holds_work(channel)
+end
+
+---@param channel holt.ChannelState
+local function warn_of_dropped(channel)
+  if #channel > 0 then
+    local text = "%s: holt.exit drops %d values in this channel; wait for its receivers first"
+    core.log("warn", text:format(channel.place, #channel))
+  end
+end
+
+---`holt.exit` runs no shutdown. Other tasks may still take values in this turn, so those that are left are counted at the very end.
+function M.warn_at_exit()
+  local looped = channel_loop.channels()
+  for channel in pairs(unreported) do
+    if looped[channel] or is_awaited(channel) then
+      at_exit.set(channel, warn_of_dropped)
+    end
+  end
+end
 
 ---@return string
 local function place_in_script()
@@ -372,6 +415,7 @@ function M.new(capacity)
   local self = { buffer = {}, first = 1, last = 0, capacity = count, is_closed = false, place = place_in_script() }
   self.seeds = setmetatable({}, WEAK_KEYS)
   self.room, self.stock = semaphore.new(count --[[@as integer]]), semaphore.new(0)
+  unreported[self] = true
   local owner = scope.current()
   if owner then
     scope.group(owner, CHANNELS).members[self] = true

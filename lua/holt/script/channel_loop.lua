@@ -188,6 +188,18 @@ local LOOPS = scope.kind({
   end,
 })
 
+---The channels that a loop is reading.
+---@return table<holt.ChannelState, true>
+function M.channels()
+  local channels = {}
+  for each in pairs(all) do
+    if is_running(each) then
+      channels[each.channel] = true
+    end
+  end
+  return channels
+end
+
 --- Rounds --------------------------------------------------------------------------------------------------------------
 
 ---The background task that the running code belongs to, and the run that owns it.
