@@ -287,6 +287,20 @@ describe("a script that ends", function()
     assert.matches("drops 1 span;", program:output("stderr"), 1, true)
   end)
 
+  it("counts the spans that are open at os.exit", function()
+    local script = SPAN:format("a") .. "holt.span('b', holt.span, 'c', os.exit, 3)"
+    local program = test.holt({ "run", test.write("exit.lua", script), env = away().env })
+    assert.equal(3, (program:wait()))
+    assert.matches("drops 2 spans that had not ended;", program:output("stderr"), 1, true)
+  end)
+
+  it("does not warn of open spans that holt.exit exports, nor of those that begin meanwhile", function()
+    local script = SPAN:format("a") .. "holt.go(function() holt.sleep(0) holt.span('c', holt.sleep, 600) end) holt.span('b', holt.exit, 0)"
+    local program = test.holt({ "run", test.write("exit.lua", script), env = tables.merged(collectors.start().env, PATIENT) })
+    assert.equal(0, (program:wait()))
+    assert.equal("", program:output("stderr"))
+  end)
+
   it("is not kept alive by a request that hangs, nor by retries", function()
     local collector = collectors.start({ then_answer = { fault = "hang" } })
     local script = SPAN:format("a") .. "holt.stdin:read()"

@@ -11,6 +11,7 @@ local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local records = require("holt.otlp.record")
 local request = require("holt.otlp.request")
+local sampled = require("holt.trace.span")
 local secret = require("holt.util.secret")
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")
@@ -299,6 +300,10 @@ local function warn_at_exit(self)
   if self.settled < self.added and self.reported_to < self.added then
     local text = "tracing: the process is exiting, and drops %s; end it with holt.exit or node:close()"
     core.log("warn", text:format(spans(self.added - self.settled)))
+  end
+  local abandoned = sampled.count_abandoned()
+  if abandoned > 0 then
+    core.log("warn", ("tracing: the process is exiting, and drops %s that had not ended; end it with holt.exit"):format(spans(abandoned)))
   end
 end
 

@@ -20,6 +20,7 @@ local DATABASE_LABELS = {
 local contexts = core.trace_contexts
 local open = setmetatable({}, { __mode = "k" }) ---@type table<holt.SampledSpan, integer> Those that an exit ends, with their order.
 local open_count = 0
+local has_ended_open = false
 
 ---@alias holt.SpanKind "server"|"client"|"producer"|"consumer"|"internal"
 
@@ -211,6 +212,7 @@ end
 ---End the spans that `end_at_exit` has noted, the newest first.
 ---@param done_task? lightuserdata|true Its spans have succeeded. All others are canceled.
 function M.end_open(done_task)
+  has_ended_open = true
   local spans = {}
   for span in pairs(open) do
     table.insert(spans, span)
@@ -222,6 +224,21 @@ function M.end_open(done_task)
     end
     span:finish()
   end
+end
+
+---The number of spans that an exit without `end_open` drops.
+---@return integer
+function M.count_abandoned()
+  if has_ended_open then
+    return 0
+  end
+  local count = 0
+  for span in pairs(open) do
+    if not span.is_over then
+      count = count + 1
+    end
+  end
+  return count
 end
 
 ---@param sinks fun(span: holt.SpanRecord)[]
