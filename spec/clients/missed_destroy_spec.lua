@@ -84,6 +84,20 @@ describe("the listener of a client that was away", function()
     expect_heard({ "clear", "destroy" }, offline, "assert(node:map('stock'):destroy())")
   end)
 
+  it("gets the events of an offline map that was destroyed and made again, and its watch gets no destroy", function()
+    local offline = FILLED:gsub("node:map 'stock'", "node:map('stock', { offline = true })")
+    local watch = " seen = {} holt.go(function() for change in stock:watch() do table.insert(seen, change.type) end end)"
+    away("c1", offline .. watch, "assert(node:map('stock'):destroy() and node:map('stock'):set('fig', 2))", function(s)
+      assert.same({ "clear", "destroy", "insert" }, s:eval("c1", "return heard"))
+      assert.same({ "clear", "insert" }, s:eval("c1", "return seen"))
+    end)
+  end)
+
+  it("gets no destroy for an offline map that was cleared and filled again", function()
+    local offline = FILLED:gsub("node:map 'stock'", "node:map('stock', { offline = true })")
+    expect_heard({ "clear", "insert" }, offline, "assert(node:map('stock'):clear() and node:map('stock'):set('fig', 2))")
+  end)
+
   it("gets the events of a map, however many other objects were destroyed", function()
     expect_heard({ "insert" }, FILLED, "assert(node:map('stock'):set('fig', 2)) destroy_others()")
   end)

@@ -619,9 +619,10 @@ function core.object_old_keys(box) end
 ---@param box holt.Box
 ---@param since? integer Without it: no changes, and the present revision.
 ---@param prefix? string Leave out other keys, if their codec is msgpack or raw.
+---@param wants_destroys? boolean At a member, list each `destroy` after its `clear`.
 ---@return any[]|false|nil list false: some of them are not retained.
 ---@return integer|holt.Error upto The revision to continue from; or the oldest revision to start from.
-function core.object_past(box, since, prefix) end
+function core.object_past(box, since, prefix, wants_destroys) end
 
 ---@class holt.StoredResult
 ---@field state "pending"|"done"|"failed"|"unknown"

@@ -214,14 +214,15 @@ struct telling {
   lua_State *L;
   lua_Integer count;
   struct holt_key_filter filter;
+  bool wants_destroys;
 };
 
 /* Append type, key, old, new, revision to the list on top; bytes or false */
 static void tell_past(void *arg, struct holt_object *object, enum holt_change_type type,
                       struct holt_item *old, struct holt_item *now, uint64_t revision) {
   (void)object;
-  if (type == HOLT_CHANGE_DESTROY) return; /* a watch has got its "clear" */
   struct telling *telling = arg;
+  if (type == HOLT_CHANGE_DESTROY && !telling->wants_destroys) return; /* a watch has got its "clear" */
   lua_State *L = telling->L;
   const struct holt_item *item = now != NULL ? now : old;
   if (item != NULL && !holt_key_filter_passes(&telling->filter, holt_item_key(item))) return;
@@ -250,16 +251,18 @@ static struct holt_key_filter check_filter(lua_State *L, const struct lua_object
   return filter;
 }
 
-/* object_past(box, since, prefix) -> { type, key, old, new, revision, … }, revision to continue from | false,
- * the oldest revision to start from | nil, err. Without `since`: an empty list and the present revision. */
+/* object_past(box, since, prefix, wants_destroys) -> { type, key, old, new, revision, … }, revision to
+ * continue from | false, the oldest revision to start from | nil, err. Without `since`: an empty list and the
+ * present revision. */
 static int l_object_past(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
-  lua_settop(L, 3);
+  lua_settop(L, 4);
   struct telling telling = {.L = L, .filter = check_filter(L, object, 3)};
+  telling.wants_destroys = lua_toboolean(L, 4);
   struct holt_object *there;
   struct holt_err err;
   if (holt__object_find(object, &there, &err) != 0)
-    return fail_or_wait(L, object, &err, l_object_past, "object_past", 3);
+    return fail_or_wait(L, object, &err, l_object_past, "object_past", 4);
   const struct holt_collections *c = holt_cluster_collections(holt__open_cluster(object->node, NULL));
   uint64_t upto, since = lua_isnil(L, 2) ? holt_collections_revision(c) : (uint64_t)luaL_checkinteger(L, 2);
   lua_newtable(L);

@@ -18,13 +18,14 @@ local PROGRESS_BYTES, CHANGE_BYTES = 2 << 20, 256
 ---@param target holt.ServedTarget
 ---@param since? integer
 ---@param prefix? string
+---@param wants_destroys? boolean
 ---@return any[]|false list
 ---@return integer upto
-function M.past(target, since, prefix)
-  local list, upto = must(core.object_past(target.ordered, since, prefix))
+function M.past(target, since, prefix, wants_destroys)
+  local list, upto = must(core.object_past(target.ordered, since, prefix, wants_destroys))
   local bytes, present = 0, core.cluster_revision(target.node)
   while list and #list == 0 and upto < present do
-    list, upto = must(core.object_past(target.ordered, upto, prefix))
+    list, upto = must(core.object_past(target.ordered, upto, prefix, wants_destroys))
   end
   for at = 1, list and #list or 0, FIELDS do
     if bytes >= REPLY_BYTES and list[at + 4] > list[at - 1] then
@@ -101,10 +102,11 @@ end
 ---@param target holt.ServedTarget
 ---@param since integer
 ---@param prefix? string
+---@param wants_destroys? boolean
 ---@return any[]|false list
 ---@return integer upto
-local function read_on(target, since, prefix)
-  local list, upto = M.past(target, since, prefix)
+local function read_on(target, since, prefix, wants_destroys)
+  local list, upto = M.past(target, since, prefix, wants_destroys)
   if not list and targets.revision(target) > 0 and targets.revision(target) <= since then
     return M.past(target, nil, prefix)
   end
@@ -117,18 +119,19 @@ end
 ---@param since integer
 ---@param prefix? string
 ---@param seconds number
+---@param wants_destroys? boolean An offline copy asks for them, unless it is of release 0.5.
 ---@return any[]|false list
 ---@return integer upto
-function M.later.poll(asker, text, since, prefix, seconds)
+function M.later.poll(asker, text, since, prefix, seconds, wants_destroys)
   assert(math.type(since) == "integer" and (prefix == nil or type(prefix) == "string"), "not a revision and a prefix")
   local target, present = targets.of(asker, text), must(core.cluster_revision(asker.node))
   assert(target.kind == "map", "not a map")
-  local list, upto = read_on(target, since, prefix)
+  local list, upto = read_on(target, since, prefix, wants_destroys)
   if list and #list == 0 and seconds > 0 then
     local quiet = await(target, present, prefix, math.min(seconds, WAIT_MAX))
     asker:await_room()
     must(asker:may_read(target.name))
-    return read_on(target, math.max(since, present, quiet), prefix)
+    return read_on(target, math.max(since, present, quiet), prefix, wants_destroys)
   end
   return list, upto
 end

@@ -94,7 +94,7 @@ local function state_of(copy, cluster, revision, confirmed)
     is_durable = copy.is_member_durable, stamp = copy.age:stamp(confirmed) }
 end
 
----A watch gets only the clear of a map that is destroyed.
+---A member of release 0.5 lists only the clear of a map that is destroyed.
 ---@param copy holt.Copy
 ---@return boolean
 local function is_destroyed(copy)
@@ -107,8 +107,9 @@ end
 ---@param upto integer
 ---@param confirmed? number When these were all changes that there are.
 local function step_by_changes(copy, list, upto, confirmed)
-  local page, is_cleared = replay.page_of(list, copy.revision)
-  local has_ended = is_cleared and is_destroyed(copy)
+  local page, is_cleared, has_destroy = replay.page_of(list, copy.revision)
+  local may_hide_destroy = is_cleared and not has_destroy
+  local has_ended = may_hide_destroy and is_destroyed(copy)
   local tree = is_cleared and copy:empty() or copy.entries:share()
   local unused <close> = defer(entries.free, tree)
   must(tree:apply(page))
@@ -183,7 +184,7 @@ local function poll(copy)
   local is_idle = not copy:is_behind() and copy.age.is_following
   local seen, began = copy.tracker:seen(), core.now()
   local seconds = is_idle and copy.poll_seconds or 0
-  local list, upto = question(copy, is_idle, "watches.poll", copy.target.text, copy.revision, copy.prefix, seconds)
+  local list, upto = question(copy, is_idle, "watches.poll", copy.target.text, copy.revision, copy.prefix, seconds, true)
   copy.age:freeze()
   if list == nil then
     return

@@ -75,7 +75,7 @@ function History:after(since)
       return false, step.upto
     end
     for at = 1, #step.list, FIELDS do
-      if step.list[at + 4] > since then
+      if step.list[at + 4] > since and step.list[at] ~= "destroy" then -- A watch gets only its clear.
         table.move(step.list, at, at + 4, #list + 1, list)
       end
     end

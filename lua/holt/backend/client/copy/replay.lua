@@ -13,17 +13,20 @@ local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, n
 ---@param since integer All changes of the list are later.
 ---@return string page The changes after the last clear.
 ---@return boolean is_cleared
+---@return boolean has_destroy
 function M.page_of(list, since)
-  local parts, is_cleared = {}, false
+  local parts, is_cleared, has_destroy = {}, false, false
   for at = 1, #list, FIELDS do
     if list[at] == "clear" then
       parts, is_cleared = {}, true
+    elseif list[at] == "destroy" then
+      has_destroy = true
     else
       assert(list[at + 4] > since)
       parts[#parts + 1] = entries.pack(list[at + 1], list[at + 3], list[at + 4])
     end
   end
-  return table.concat(parts), is_cleared
+  return table.concat(parts), is_cleared, has_destroy
 end
 
 ---The member's changes after the copy's revision, up to `revision`.
@@ -34,7 +37,7 @@ end
 function M.fetch(copy, revision, question)
   local steps, since = {}, copy.revision
   while since < revision do
-    local list, upto = question("watches.poll", copy.target.text, since, copy.prefix, 0)
+    local list, upto = question("watches.poll", copy.target.text, since, copy.prefix, 0, true)
     if not list or upto <= since then
       return nil
     end
