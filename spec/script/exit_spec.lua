@@ -273,7 +273,7 @@ describe("an exit that does not wait", function()
   end)
 end)
 
-describe("the values that holt.exit leaves in a channel", function()
+describe("the values that an exit leaves in a channel", function()
   local FILL = "holt.go(function() for n = 1, 4 do inbox:send(n) end end) holt.sleep(0) "
 
   local function log_of(code, start)
@@ -290,12 +290,17 @@ describe("the values that holt.exit leaves in a channel", function()
   }) do
     it("are counted once if " .. name, function()
       local log = log_of(FILL .. case[1] .. " holt.sleep(0)")
-      assert.matches(("^[^\n]*cron.lua:1: holt.exit drops %d values in this channel[^\n]*$"):format(case[2]), log)
+      assert.matches(("^[^\n]*cron.lua:1: the exit drops %d values in this channel[^\n]*$"):format(case[2]), log)
     end)
   end
 
+  it("are counted once at os.exit too", function()
+    assert.matches("^[^\n]*cron.lua:1: the exit drops 4 values in this channel[^\n]*$", log_of(FILL .. "os.exit(0, true)"))
+    assert.matches("the exit drops 4 values", log_of(FILL .. "os.exit(0)"), 1, true)
+  end)
+
   it("are counted in plain Lua, unless they are an unused pool", function()
-    assert.matches("holt.exit drops 4 values", log_of(FILL, test.lua), 1, true)
+    assert.matches("the exit drops 4 values", log_of(FILL, test.lua), 1, true)
     assert.equal("", log_of("inbox:send('token')", test.lua))
   end)
 

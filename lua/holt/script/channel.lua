@@ -381,23 +381,43 @@ local function is_awaited(channel)
   return channel.has_consumer and holds_work(channel)
 end
 
+---@return holt.ChannelState[]
+local function channels_with_work()
+  local looped, list = channel_loop.channels(), {}
+  for channel in pairs(unreported) do
+    if looped[channel] or is_awaited(channel) then
+      table.insert(list, channel)
+    end
+  end
+  return list
+end
+
 ---@param channel holt.ChannelState
 local function warn_of_dropped(channel)
   if #channel > 0 then
-    local text = "%s: holt.exit drops %d values in this channel; wait for its receivers first"
+    local text = "%s: the exit drops %d values in this channel; wait for its receivers first"
     core.log("warn", text:format(channel.place, #channel))
   end
 end
 
 ---`holt.exit` runs no shutdown. Other tasks may still take values in this turn, so those that are left are counted at the very end.
 function M.warn_at_exit()
-  local looped = channel_loop.channels()
-  for channel in pairs(unreported) do
-    if looped[channel] or is_awaited(channel) then
-      at_exit.set(channel, warn_of_dropped)
-    end
+  for _, channel in ipairs(channels_with_work()) do
+    at_exit.set(channel, warn_of_dropped)
   end
 end
+
+---Only a task's `os.exit` counts. The main thread of plain Lua may be a test runner, whose specs have left channels behind.
+local function warn_at_os_exit()
+  if core.current() == nil or core.exit_code() then
+    return
+  end
+  for _, channel in ipairs(channels_with_work()) do
+    warn_of_dropped(channel)
+  end
+end
+
+at_exit.set(M, warn_at_os_exit)
 
 ---@return string
 local function place_in_script()
