@@ -131,6 +131,8 @@ bool holt_dag_link_next_question(struct holt_dag_link *link);
 /* Has it told of entries of this author that are not here? After more tips than are remembered, that is
  * true of every author, until it tells all its tips again. */
 bool holt_dag_link_may_have_more_of(const struct holt_dag_link *link, const uint8_t key[HOLT_DAG_KEY]);
+/* Does it keep entries of this author up to this number, and has it told of some that are not here? */
+bool holt_dag_link_may_supply(const struct holt_dag_link *link, const struct holt_dag_ref *last);
 /* A run of `chain` up to `number` was sent. */
 void holt_dag_link_sent(struct holt_dag_link *link, uint32_t chain, uint64_t number);
 /* Tell every link of every admitted run, whoever brought it. Errors of hash_at. */

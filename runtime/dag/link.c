@@ -256,6 +256,15 @@ bool holt_dag_link_may_have_more_of(const struct holt_dag_link *link, const uint
   return link->has_lost_told || has_told_of(link, key);
 }
 
+bool holt_dag_link_may_supply(const struct holt_dag_link *link, const struct holt_dag_ref *last) {
+  const struct holt_dag_ref *horizon = holt__dag_told_by(link->dag, link->source, last->author);
+  uint64_t dropped = horizon == NULL ? 0 : horizon->number;
+  if (dropped >= last->number) return false;
+  for (const struct told *t = told_of(link, last->author); t; t = t->next)
+    if (is_of(t, last->author) && t->ref.number > dropped) return true;
+  return link->has_lost_told;
+}
+
 static bool is_unsettled(const struct holt_dag_link *link, uint32_t author) {
   return has_told_of(link, link->dag->authors[author].key);
 }

@@ -43,10 +43,15 @@ static bool lack(struct verdict *v, const struct holt_dag_ref *ref) {
   return false;
 }
 
-static bool lack_prev(struct verdict *v, const struct holt_dag_run *run) {
+static struct holt_dag_ref prev_of(const struct holt_dag_run *run) {
   struct holt_dag_ref ref = {.number = run->first - 1};
   memcpy(ref.author, run->author, HOLT_DAG_KEY);
   memcpy(ref.hash, run->prev, HOLT_DAG_HASH);
+  return ref;
+}
+
+static bool lack_prev(struct verdict *v, const struct holt_dag_run *run) {
+  struct holt_dag_ref ref = prev_of(run);
   return lack(v, &ref);
 }
 
@@ -172,6 +177,22 @@ static bool is_cut_by(const struct holt_dag_ref *told, const struct holt_dag_run
   if (told == NULL || told->number < run->first - 1 || told->number >= last_of(run)) return false;
   const uint8_t *named = told->number < run->first ? run->prev : run->items[told->number - run->first].hash;
   return memcmp(told->hash, named, HOLT_DAG_HASH) == 0;
+}
+
+bool holt_dag_is_behind(const struct holt_dag *dag, const struct holt_dag_ref *ref) {
+  uint32_t author = holt__dag_author_of(dag, ref->author);
+  if (author == HOLT__DAG_NONE) return false;
+  const struct holt__dag_author *a = &dag->authors[author];
+  if (!a->has_opening || ref->number <= a->horizon) return false;
+  for (uint32_t id = a->chain; id != HOLT__DAG_NONE; id = dag->chains[id].next)
+    if (dag->chains[id].tip >= ref->number) return false;
+  return holt__dag_is_allowed(dag, a->directory) && !is_stopped_by_gate(dag, author);
+}
+
+bool holt_dag_would_cut(const struct holt_dag *dag, const struct holt_dag_run *run, uint64_t source,
+                        struct holt_dag_ref *last) {
+  *last = prev_of(run);
+  return is_cut_by(holt__dag_told_by(dag, source, run->author), run) && holt_dag_is_behind(dag, last);
 }
 
 /* Nothing of the run is here: what comes before it? */

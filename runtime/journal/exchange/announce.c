@@ -99,6 +99,7 @@ void holt__exchange_tell_all(struct holt_journal *j, struct holt__exchange *x) {
   uint32_t chain = 0;
   uint8_t flags = holt__replica_owes(x->replica, HOLT__OWE_QUESTION) ? ASKS : 0;
   x->owes_end = holt__replica_heard(x->replica) != HOLT__HEARD_TIPS && holt_dag_link_withholds(link_of(x));
+  x->active_ms = holt_env_now_ms(j->all->env);
   holt_dag_link_reset_horizons(link_of(x));
   if (!x->owes_end) holt__exchange_tell_horizons(j, x);
   holt__exchange_begin(j, 0);

@@ -12,10 +12,12 @@ void holt__exchanges_init(struct holt_journal *j) {
   j->exchanges = holt_alloc(sizeof *j->exchanges);
   holt_list_init(&j->exchanges->list);
   holt__majority_init(j);
+  holt__deferral_init(j);
 }
 
 void holt__exchanges_stop(struct holt_journal *j) {
   holt_timer_stop(&j->exchanges->majority.timer);
+  holt_timer_stop(&j->exchanges->deferral_timer);
   HOLT_LIST_EACH(&j->exchanges->list, at, next) {
     struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
     holt__exchange_drop_page(x);
@@ -70,6 +72,7 @@ void holt__exchange_open(struct holt_journal *j, struct holt__journal_peer *peer
     x->replica = holt__replica_new(j, peer);
     x->range_chain = HOLT_DAG_NO_CHAIN;
     x->owes_greeting = true;
+    x->active_ms = holt_env_now_ms(j->all->env);
     x->may_fetch = holt__has_right(j, peer->identity, HOLT_MAY_FETCH);
     if (!x->may_fetch) x->interest = HOLT_DAG_NAMED;
     holt_dag_link_set_interest(link_of(x), x->interest);
@@ -282,6 +285,7 @@ void holt__exchanges_turn(struct holt_journal *j, bool is_settled) {
       x->owes_greeting = false;
       continue;
     }
+    holt__deferral_review(j, x);
     if (holt_dag_link_next_question(link_of(x)))
       holt__replica_owe(x->replica, HOLT__OWE_HAVE | HOLT__OWE_QUESTION);
     if (holt__replica_owes(x->replica, HOLT__OWE_HORIZONS))

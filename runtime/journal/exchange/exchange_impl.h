@@ -42,6 +42,14 @@ struct holt__exchanges {
   struct holt_list list;
   struct holt_writer out; /* The message that is being made. */
   struct holt__majority majority;
+  struct holt_timer deferral_timer;
+};
+
+/* The runs of a neighbour are dropped while others may send what it no longer has. */
+struct holt__deferral {
+  bool is_active, has_begun;
+  uint64_t begun_ms;        /* When the first one of this connection began. */
+  struct holt_dag_ref last; /* The last entry that its run would give up. */
 };
 
 /* A pass over all chains, for the proofs that were reissued. */
@@ -74,6 +82,8 @@ struct holt__exchange {
   struct holt_writer question, answer; /* The marks that it waits for, and what it was told of them. */
   struct holt__marks vouched;          /* What it has answered. */
   char *reason;                        /* Why it cannot vouch for more; or NULL. */
+  uint64_t active_ms;                  /* When it was last asked for entries, or brought a run. */
+  struct holt__deferral deferral;
 };
 
 static inline struct holt_dag_link *link_of(const struct holt__exchange *x) {
@@ -107,6 +117,12 @@ void holt__exchange_tell_reissued(struct holt_journal *j, struct holt__exchange 
 void holt__exchange_end_proof_pass(struct holt__exchange *x);
 void holt__exchange_ask(struct holt_journal *j, const struct holt__exchange *x,
                         const struct holt_dag_ref *ref);
+
+/* --- defer.c -------------------------------------------------------------------------------------------- */
+
+void holt__deferral_init(struct holt_journal *j);
+/* Each turn. If the neighbour's deferral is over, ask it to send its runs again. */
+void holt__deferral_review(struct holt_journal *j, struct holt__exchange *x);
 
 /* --- vouch.c -------------------------------------------------------------------------------------------- */
 

@@ -93,8 +93,14 @@ static void offer(struct holt_journal *j, struct holt__inbound *inbound) {
     holt__inbound_done(inbound);
     return;
   }
-  if (inbound->reason == HOLT_DAG_NONE) holt_dag_offer(j->dag, &inbound->run, source, &result);
   struct holt__exchange *exchange = holt__exchange_of(j, peer);
+  if (inbound->reason == HOLT_DAG_NONE) {
+    if (exchange != NULL && holt__exchange_defers(j, exchange, &inbound->run)) {
+      holt__inbound_done(inbound);
+      return;
+    }
+    holt_dag_offer(j->dag, &inbound->run, source, &result);
+  }
   /* The sender may not have heard yet of an author that was withheld from it. */
   bool is_late =
       result.reason == HOLT_DAG_BELOW_HORIZON && exchange != NULL && holt__exchange_is_selective(exchange);
