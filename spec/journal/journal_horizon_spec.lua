@@ -51,12 +51,12 @@ local function count(s, name)
   return s:eval(name, "return count()")
 end
 
----Open the journal at "new", so that "short" answers two seconds before "long".
+---Open the journal at "new", so that "short" answers one second before "long".
 ---@param s table
 local function open_while_long_is_slow(s)
   s:pause("long")
   s:eval("new", "open {}")
-  s:run(2)
+  s:run(1)
   s:resume("long")
   s:run(10)
 end
@@ -75,7 +75,7 @@ describe("a new replica", function()
 
   it("waits as long as the slower neighbour sends older entries #slow", function()
     simulate("{}", function(s)
-      s:eval("long", "for _ = 1, 100 do assert(log:emit('Scan', ('x'):rep(100000))) end", { timeout = 60 })
+      s:eval("long", "for _ = 1, 30 do assert(log:emit('Scan', ('x'):rep(100000))) end", { timeout = 60 })
       s:run(10)
       s:restart("short")
       s:run(10)
@@ -96,6 +96,37 @@ describe("a new replica", function()
       open_while_long_is_slow(s)
       assert.is_true(count(s, "long") < 200)
       assert.equal(count(s, "long"), count(s, "new"))
+    end)
+  end)
+
+  it("does not wait long for a neighbour whose entries depend on those of the deferred one", function()
+    local nodes = {
+      { name = "short" },
+      { name = "till", connect = { "short" } },
+      { name = "long", connect = { "till" } },
+      { name = "new", connect = { "short", "long" } },
+    }
+    test.sim("filter", { script = test.write("holder.lua", SCRIPT), nodes = nodes, seeds = 1 }, function(s)
+      s:run(5)
+      s:eval("till", "open {}")
+      s:eval("short", "open { keep = { entries = 10 } }")
+      s:eval("long", ("open { authors = { %q } }"):format(s:eval("till", "return log.id")))
+      s:run(5)
+      s:eval("short", "assert(log:emit('Other', 'tea'))")
+      s:run(2)
+      s:go("till", "for _ = 1, 200 do assert(log:emit('Sale', 'tea')) holt.sleep(0.5) end")
+      s:run(60)
+      s:delay(0.05, "new", "long")
+      s:eval("new", "open {}")
+      s:run(10)
+      assert.is_true(count(s, "new") >= 10)
+    end)
+  end)
+
+  it("confirms entries within the usual timeout, although a neighbour never opens the journal", function()
+    simulate(nil, function(s)
+      s:eval("new", "open {}")
+      assert.is_true(s:eval("short", "return log:emit('Sale', 'tea', { holders = 1, timeout = 5 }) ~= nil"))
     end)
   end)
 

@@ -4,19 +4,27 @@
  *   could overflow it, and to hold back their credit would stop the other journals of the link.
  * - When the wait is over, a full HAVE makes the neighbour send what is still lacked.
  * - A neighbour that has not opened the journal says nothing, so silence ends the wait.
- * - Nobody waits for a neighbour that is deferred itself, so two cannot wait for each other. */
+ * - A deferred neighbour is waited for only if its horizon is lower, so two cannot wait for each other. */
+#include <string.h>
+
 #include "journal/exchange/exchange_impl.h"
 
 enum {
-  TICK_MS = 1000,
-  SILENT_MS = 5000, /* A neighbour has this long for its tips, and for each further run. */
-  WAIT_MS = 600000  /* This long after its first deferral, a connection is not deferred any more. */
+  TICK_MS = 250,
+  TIPS_MS = 3000,   /* A neighbour has this long for its tips. */
+  SILENT_MS = 5000, /* It has this long for each run that does not have to wait in the pen. */
+  WAIT_MS = 60000   /* This long after its first deferral, a connection is not deferred any more. */
 };
 
+static bool is_below(const struct holt_dag_ref *a, const struct holt_dag_ref *b) {
+  return memcmp(a->author, b->author, HOLT_DAG_KEY) == 0 && a->number < b->number;
+}
+
 static bool may_supply(const struct holt__exchange *other, const struct holt__deferral *d, uint64_t now_ms) {
-  if (other->deferral.is_active || now_ms - other->active_ms >= SILENT_MS) return false;
-  if (!holt_dag_link_is_ready(link_of(other))) return now_ms - d->begun_ms < SILENT_MS;
-  return holt_dag_link_may_supply(link_of(other), &d->last);
+  if (other->deferral.is_active) return is_below(&other->deferral.last, &d->last);
+  uint64_t silent_ms = now_ms - other->active_ms;
+  if (!holt_dag_link_is_ready(link_of(other))) return silent_ms < TIPS_MS && now_ms - d->begun_ms < SILENT_MS;
+  return silent_ms < SILENT_MS && holt_dag_link_may_supply(link_of(other), &d->last);
 }
 
 static bool must_wait(const struct holt_journal *j, const struct holt__exchange *x,
@@ -32,12 +40,15 @@ static bool must_wait(const struct holt_journal *j, const struct holt__exchange 
 
 bool holt__exchange_defers(struct holt_journal *j, struct holt__exchange *x, const struct holt_dag_run *run) {
   if (x->deferral.is_active) return true;
-  x->active_ms = holt_env_now_ms(j->all->env);
   struct holt__deferral d = {.is_active = true, .has_begun = true};
-  d.begun_ms = x->deferral.has_begun ? x->deferral.begun_ms : x->active_ms;
+  d.begun_ms = x->deferral.has_begun ? x->deferral.begun_ms : holt_env_now_ms(j->all->env);
   if (!holt_dag_would_cut(j->dag, run, x->peer->source, &d.last) || !must_wait(j, x, &d)) return false;
   x->deferral = d;
   return true;
+}
+
+void holt__exchange_has_supplied(struct holt_journal *j, struct holt__exchange *x) {
+  x->active_ms = holt_env_now_ms(j->all->env);
 }
 
 void holt__deferral_review(struct holt_journal *j, struct holt__exchange *x) {

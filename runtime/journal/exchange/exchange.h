@@ -67,6 +67,8 @@ bool holt__exchange_is_selective(const struct holt__exchange *x);
 /* Call this for each checked run. True: drop the run, because it or an earlier one would give up entries that
  * another neighbour may send. It comes again if it is still lacked after the wait. */
 bool holt__exchange_defers(struct holt_journal *j, struct holt__exchange *x, const struct holt_dag_run *run);
+/* A run of this neighbour was admitted, or was here already. */
+void holt__exchange_has_supplied(struct holt_journal *j, struct holt__exchange *x);
 /* `out` counts after an error too. */
 int holt__exchange_receive(struct holt_journal *j, struct holt__exchange *x, uint8_t flags,
                            struct holt_buf body, struct holt__received *out);

@@ -100,6 +100,8 @@ static void offer(struct holt_journal *j, struct holt__inbound *inbound) {
       return;
     }
     holt_dag_offer(j->dag, &inbound->run, source, &result);
+    bool is_supplied = result.outcome == HOLT_DAG_ADMITTED || result.outcome == HOLT_DAG_DUPLICATE;
+    if (exchange != NULL && is_supplied) holt__exchange_has_supplied(j, exchange);
   }
   /* The sender may not have heard yet of an author that was withheld from it. */
   bool is_late =
