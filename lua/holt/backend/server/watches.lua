@@ -122,6 +122,7 @@ end
 ---@param wants_destroys? boolean An offline copy asks for them, unless it is of release 0.5.
 ---@return any[]|false list
 ---@return integer upto
+---@return boolean? has_destroys
 function M.later.poll(asker, text, since, prefix, seconds, wants_destroys)
   assert(math.type(since) == "integer" and (prefix == nil or type(prefix) == "string"), "not a revision and a prefix")
   local target, present = targets.of(asker, text), must(core.cluster_revision(asker.node))
@@ -131,7 +132,10 @@ function M.later.poll(asker, text, since, prefix, seconds, wants_destroys)
     local quiet = await(target, present, prefix, math.min(seconds, WAIT_MAX))
     asker:await_room()
     must(asker:may_read(target.name))
-    return read_on(target, math.max(since, present, quiet), prefix, wants_destroys)
+    list, upto = read_on(target, math.max(since, present, quiet), prefix, wants_destroys)
+  end
+  if wants_destroys then
+    return list, upto, true
   end
   return list, upto
 end

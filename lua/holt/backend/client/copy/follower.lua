@@ -103,21 +103,20 @@ local function is_destroyed(copy)
 end
 
 ---@param copy holt.Copy
----@param list any[]
----@param upto integer
+---@param step holt.CopyStep
 ---@param confirmed? number When these were all changes that there are.
-local function step_by_changes(copy, list, upto, confirmed)
-  local page, is_cleared, has_destroy = replay.page_of(list, copy.revision)
-  local may_hide_destroy = is_cleared and not has_destroy
+local function step_by_changes(copy, step, confirmed)
+  local page, is_cleared = replay.page_of(step.list, copy.revision)
+  local may_hide_destroy = is_cleared and not step.has_destroys
   local has_ended = may_hide_destroy and is_destroyed(copy)
   local tree = is_cleared and copy:empty() or copy.entries:share()
   local unused <close> = defer(entries.free, tree)
   must(tree:apply(page))
-  local state = state_of(copy, copy.cluster, upto, confirmed)
+  local state = state_of(copy, copy.cluster, step.upto, confirmed)
   local pages = { page }
   copy:store(state, tree, is_cleared and entries.difference(copy.entries, tree) or function() return table.remove(pages) end)
   unused:dismiss()
-  copy:publish(state, tree, { from = copy.revision, upto = upto, list = list })
+  copy:publish(state, tree, { from = copy.revision, upto = step.upto, list = step.list })
   if has_ended then
     copy:tell("destroy")
   end
@@ -174,7 +173,7 @@ local function step_by_verifying(copy)
   entries.free(copy.draft.entries)
   copy.draft = nil
   for _, step in ipairs(steps) do
-    step_by_changes(copy, step.list, step.upto)
+    step_by_changes(copy, step)
   end
 end
 
@@ -184,7 +183,7 @@ local function poll(copy)
   local is_idle = not copy:is_behind() and copy.age.is_following
   local seen, began = copy.tracker:seen(), core.now()
   local seconds = is_idle and copy.poll_seconds or 0
-  local list, upto = question(copy, is_idle, "watches.poll", copy.target.text, copy.revision, copy.prefix, seconds, true)
+  local list, upto, has_destroys = question(copy, is_idle, "watches.poll", copy.target.text, copy.revision, copy.prefix, seconds, true)
   copy.age:freeze()
   if list == nil then
     return
@@ -193,7 +192,8 @@ local function poll(copy)
   end
   local is_complete = #list == 0 or upto >= seen
   local confirmed = is_idle and core.now() - copy.age:get() or began
-  step_by_changes(copy, list, upto, is_complete and confirmed or nil)
+  local step = { from = copy.revision, upto = upto, list = list, has_destroys = has_destroys }
+  step_by_changes(copy, step, is_complete and confirmed or nil)
   if is_complete then
     copy.age:confirm(confirmed)
     copy:caught_up(seen)

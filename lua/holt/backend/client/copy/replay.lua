@@ -13,20 +13,17 @@ local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, n
 ---@param since integer All changes of the list are later.
 ---@return string page The changes after the last clear.
 ---@return boolean is_cleared
----@return boolean has_destroy
 function M.page_of(list, since)
-  local parts, is_cleared, has_destroy = {}, false, false
+  local parts, is_cleared = {}, false
   for at = 1, #list, FIELDS do
     if list[at] == "clear" then
       parts, is_cleared = {}, true
-    elseif list[at] == "destroy" then
-      has_destroy = true
-    else
+    elseif list[at] ~= "destroy" then
       assert(list[at + 4] > since)
       parts[#parts + 1] = entries.pack(list[at + 1], list[at + 3], list[at + 4])
     end
   end
-  return table.concat(parts), is_cleared, has_destroy
+  return table.concat(parts), is_cleared
 end
 
 ---The member's changes after the copy's revision, up to `revision`.
@@ -37,7 +34,7 @@ end
 function M.fetch(copy, revision, question)
   local steps, since = {}, copy.revision
   while since < revision do
-    local list, upto = question("watches.poll", copy.target.text, since, copy.prefix, 0, true)
+    local list, upto, has_destroys = question("watches.poll", copy.target.text, since, copy.prefix, 0, true)
     if not list or upto <= since then
       return nil
     end
@@ -45,7 +42,8 @@ function M.fetch(copy, revision, question)
     while length > 0 and list[length] > revision do
       length = length - FIELDS
     end
-    steps[#steps + 1] = { from = since, upto = math.min(upto, revision), list = table.move(list, 1, length, 1, {}) }
+    list = table.move(list, 1, length, 1, {})
+    steps[#steps + 1] = { from = since, upto = math.min(upto, revision), list = list, has_destroys = has_destroys }
     since = upto
   end
   return steps
