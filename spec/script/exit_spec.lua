@@ -308,6 +308,7 @@ describe("the values that an exit leaves in a channel", function()
     ["a loop has taken them"] = FILL .. "holt.go(function() for _ in inbox:values() do end end) holt.sleep(0)",
     ["their loop was left"] = FILL .. "for _ in inbox:values() do break end",
     ["the exiting task has received all that it wants"] = FILL .. "holt.timeout(600, inbox.receive, inbox)",
+    ["their receiver has ended"] = FILL .. "holt.go(inbox.receive, inbox):join()",
     ["they are the tokens of a pool"] = "inbox:send('a') inbox:send('b') holt.go(function() inbox:send(inbox:receive()) end) holt.sleep(0)",
     ["they are slots"] = "holt.go(function() inbox:send(true) end) holt.sleep(0)",
   }) do

@@ -35,6 +35,7 @@ local SEEDS_MAX = 64 -- A weak table keeps its strings.
 ---@field is_fed? boolean Other code than the top level has sent a value, and not `true`, which is a signal or takes a slot.
 ---@field has_receiver? boolean A task has begun to receive.
 ---@field first_receiver? lightuserdata That task, or the one whose `holt.all` or `holt.race` it belongs to.
+---@field receiver? holt.TaskOwner The last task that began to call `receive` while no earlier one was alive.
 ---@field has_loop? boolean A loop over `values` has begun.
 ---@field has_consumer? boolean The first receiver was a background task or the top level. A handler is more likely to borrow a token.
 ---@field may_be_pool? boolean The top level has sent the first value, or the first receiver has.
@@ -54,6 +55,16 @@ local unreported = setmetatable({}, WEAK_KEYS) ---@type table<holt.ChannelState,
 local function root_task()
   local tasks = branches.lineage()
   return tasks[#tasks]
+end
+
+---@param self holt.ChannelState
+---@return boolean
+local function has_live_receiver(self)
+  if not self.receiver then
+    return false
+  end
+  local is_live = branches.present_owner(self.receiver).is_live
+  return is_live == nil or is_live() -- The main thread does not end.
 end
 
 ---@param permits holt.LocalSemaphore The `room` or the `stock` of a channel.
@@ -172,6 +183,9 @@ local function receive(self, what, timeout, loop)
     self.has_receiver, self.has_consumer = true, context ~= nil and context.role ~= "work"
     self.first_receiver = root_task()
     self.may_be_pool = self.may_be_pool or self.feeder == core.current()
+  end
+  if not loop and not has_live_receiver(self) then
+    self.receiver = branches.owner()
   end
   local has_value = not is_finished(self) and acquire(self.stock, timeout)
   if is_finished(self) then
@@ -378,7 +392,7 @@ local function is_awaited(channel)
   elseif channel.has_loop or channel.first_receiver == root_task() then
     return false
   end
-  return channel.has_consumer and holds_work(channel)
+  return channel.has_consumer and has_live_receiver(channel) and holds_work(channel)
 end
 
 ---@return holt.ChannelState[]
