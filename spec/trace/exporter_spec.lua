@@ -294,6 +294,15 @@ describe("a script that ends", function()
     assert.matches("drops 2 spans that had not ended;", program:output("stderr"), 1, true)
   end)
 
+  it("exports the span of a task that would wait for ever", function()
+    local collector = collectors.start()
+    local script = SPAN:format("a") .. "local inbox = holt.channel(1) holt.go(holt.span, 'worker', inbox.receive, inbox)"
+    local program = test.holt({ "run", test.write("idle.lua", script), env = tables.merged(collector.env, PATIENT) })
+    assert.equal(0, (program:wait()))
+    assert.equal("", program:output("stderr"))
+    assert.equal("worker", collector:wait("worker").name)
+  end)
+
   it("does not warn of open spans that holt.exit exports, nor of those that begin meanwhile", function()
     local script = SPAN:format("a") .. "holt.go(function() holt.sleep(0) holt.span('c', holt.sleep, 600) end) holt.span('b', holt.exit, 0)"
     local program = test.holt({ "run", test.write("exit.lua", script), env = tables.merged(collectors.start().env, PATIENT) })

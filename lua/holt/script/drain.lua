@@ -290,6 +290,7 @@ M.before_exit = function() end
 ---Nothing is left that could happen, so the process ends: run the hooks.
 function M.idle()
   run_hooks(any, "stop", core.now() + TIMEOUT)
+  trace.end_open()
   M.before_exit()
 end
 
