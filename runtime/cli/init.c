@@ -62,7 +62,7 @@ void holt_cli_fork_init(void) {
   pid_t program = fork();
   if (program > 0) serve(program, &all);
   if (program < 0)
-    fprintf(stderr, "holt: cannot fork (%s), so zombie processes are not reaped; raise `ulimit -u`\n",
+    fprintf(stderr, "holt: cannot fork (%s), so zombies are not reaped; raise the limit of processes\n",
             strerror(errno));
   inherit_watchdog();
   sigprocmask(SIG_SETMASK, &before, NULL);

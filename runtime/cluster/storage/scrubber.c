@@ -117,7 +117,7 @@ static void on_swept(struct holt_cluster *c, int status) {
   } else {
     s->done = s->goal;
     move(c, IDLE);
-    holt_log(HOLT_LOG_INFO, "%s: scrub done: this member has erased deleted data from disk", c->node_name);
+    holt_log(HOLT_LOG_INFO, "%s: scrub done: its data directory has no deleted data any more", c->node_name);
     holt_cluster_tell(c, HOLT_CLUSTER_STATUS, "", "", 0);
   }
 }
