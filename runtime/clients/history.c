@@ -44,7 +44,8 @@ void holt__history_go_back(struct holt_client *c, enum holt_history history) {
   if (history == HOLT_HISTORY_OTHER)
     holt_log(HOLT_LOG_WARN,
              "%s: the cluster has gone back to an older state, as after a restore of its data directories: "
-             "it lacks revision %llu as this client has seen it; the client goes on with the present state",
+             "it lacks writes that this client saw up to revision %llu; the client goes on with the present "
+             "state: its locks and job leases end, and its listeners get resync",
              name, (unsigned long long)c->seen);
   else
     holt_log(

@@ -16,7 +16,8 @@ void holt__log_dead_letter(void *arg, const char *queue, const char *dead, const
   struct holt_buf workflow = holt_workflow_of_queue(queue);
   if (workflow.len > 0)
     holt_log(HOLT_LOG_WARN,
-             "%s: run %.*s of workflow '%.*s' is stuck (holt workflow get shows its steps): %.*s",
+             "%s: run %.*s of workflow '%.*s' is stuck until you retry or cancel it "
+             "(holt workflow get shows its steps): %.*s",
              c->node_name, (int)id.len, (const char *)id.data, (int)workflow.len, (const char *)workflow.data,
              (int)why.len, (const char *)why.data);
   else

@@ -61,8 +61,8 @@ static int l_objects(lua_State *L) {
   uint8_t kind = (uint8_t)luaL_optinteger(L, 4, 0);
   size_t name_len;
   const char *name = luaL_optlstring(L, 5, "", &name_len);
-  luaL_argcheck(L, most >= 0 && most <= PAGE_OBJECTS_MAX, 2, "the page size is out of range");
-  luaL_argcheck(L, name_len <= UINT8_MAX, 5, "the name is too long");
+  luaL_argcheck(L, most >= 0 && most <= PAGE_OBJECTS_MAX, 2, "internal error: the page size is out of range");
+  luaL_argcheck(L, name_len <= UINT8_MAX, 5, "internal error: the name is too long");
   struct holt_object *page[PAGE_OBJECTS_MAX];
   most =
       collections != NULL ? (lua_Integer)holt_catalog_page(collections, kind, name, page, (size_t)most) : 0;

@@ -90,7 +90,7 @@ static int l_object_close(lua_State *L) {
 static int l_object_watch(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   lua_Integer most = luaL_optinteger(L, 4, CHANGES_MAX);
-  luaL_argcheck(L, most > 0, 4, "expected a number above 0");
+  luaL_argcheck(L, most > 0, 4, "the limit of buffered changes must be above 0");
   static const char *const TOPICS[] = {"items", "results", "leases", NULL};
   int topic = luaL_checkoption(L, 5, TOPICS[TOPIC_ITEMS], TOPICS);
   lua_settop(L, 3);

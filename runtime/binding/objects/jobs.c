@@ -633,7 +633,7 @@ static int read_page(lua_State *L,
                      enum holt_view_step (*next)(lua_State *, struct holt_queue_view *, size_t *)) {
   struct holt_queue_view **view = luaL_checkudata(L, 1, VIEW);
   lua_Integer most = luaL_checkinteger(L, 2), count = 0;
-  luaL_argcheck(L, most > 0, 2, "expected a number above 0");
+  luaL_argcheck(L, most > 0, 2, "internal error: the page size must be above 0");
   lua_newtable(L);
   size_t bytes = 0;
   for (enum holt_view_step step; bytes < (uint64_t)most; bytes += STEP_BYTES) {

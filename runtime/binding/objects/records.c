@@ -15,7 +15,7 @@ static struct holt_reader check_reader(lua_State *L, int index) {
 static struct holt_reader check_reader_at(lua_State *L) {
   struct holt_reader in = check_reader(L, 1);
   lua_Integer at = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, at > 0, 2, "expected a position above 0");
+  luaL_argcheck(L, at > 0, 2, "internal error: expected a position above 0");
   holt_read_bytes(&in, holt_size((uint64_t)at - 1));
   return in;
 }

@@ -130,7 +130,8 @@ static int l_renewal(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   struct lua_gate *gate = holt__check_gate(L, 2);
   bool is_queue = object->kind == HOLT_KIND_QUEUE;
-  luaL_argcheck(L, is_queue || object->kind == HOLT_KIND_SEMAPHORE, 1, "expected a queue or a semaphore");
+  luaL_argcheck(L, is_queue || object->kind == HOLT_KIND_SEMAPHORE, 1,
+                "internal error: expected a queue or a semaphore");
   uint8_t lock_op = lua_toboolean(L, 3) ? HOLT_OP_KEEP_WAITING : HOLT_OP_RENEW;
   struct lua_renewal *box = lua_newuserdatauv(L, sizeof *box, USER_VALUES);
   *box = (struct lua_renewal){.gate = gate};

@@ -145,7 +145,7 @@ static int l_shutdown(lua_State *L) {
 static int l_tune(lua_State *L) {
   struct holt__lua_stream *s = holt__stream_check(L);
   lua_Integer seconds = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, seconds >= 0 && seconds <= INT16_MAX, 2, "expected 0 to 32767 seconds");
+  luaL_argcheck(L, seconds >= 0 && seconds <= INT16_MAX, 2, "keepalive must be 0 to 32767 seconds");
   if (s->stream != NULL) holt_stream_tune(s->stream, (int)seconds);
   return 0;
 }

@@ -41,7 +41,7 @@ static int l_json_encode(lua_State *L) {
   struct holt_writer *out = lua_touserdata(L, lua_upvalueindex(1));
   lua_Integer argument = luaL_optinteger(L, 2, 1), depth_max = luaL_optinteger(L, 3, HOLT_CODEC_DEPTH_MAX);
   luaL_argcheck(L, depth_max >= HOLT_CODEC_DEPTH_MAX && depth_max <= 1000, 3,
-                "expected a depth of 100 to 1000");
+                "internal error: expected a depth of 100 to 1000");
   struct holt_err err;
   lua_settop(L, 1);
   out->len = 0;

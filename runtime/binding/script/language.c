@@ -7,7 +7,7 @@ enum { ROOM_MAX = 1 << 16 }; /* A larger table grows as usual. */
 
 static int check_room(lua_State *L, int index) {
   lua_Integer count = luaL_checkinteger(L, index);
-  luaL_argcheck(L, count >= 0, index, "expected a count of 0 or more");
+  luaL_argcheck(L, count >= 0, index, "internal error: expected a count of 0 or more");
   return count < ROOM_MAX ? (int)count : ROOM_MAX;
 }
 

@@ -83,7 +83,7 @@ static int finish_try(lua_State *L, int status, lua_KContext entered) {
 static int l_try(lua_State *L) {
   struct holt_record *record = lua_toboolean(L, COUNTERS) ? *check_box(L) : NULL;
   int count = lua_gettop(L) - 3;
-  luaL_argcheck(L, count >= 0 && lua_isfunction(L, CATCH), CATCH, "expected two functions");
+  luaL_argcheck(L, count >= 0 && lua_isfunction(L, CATCH), CATCH, "internal error: expected two functions");
   lua_KContext entered = holt_record_enter(holt_script_of(L), record) ? (lua_KContext)record : 0;
   return finish_try(L, lua_pcallk(L, count, LUA_MULTRET, CATCH, entered, finish_try), entered);
 }

@@ -260,8 +260,10 @@ static void warn_if_long(struct holt_journal *j) {
   holt__majority_problem(j, true, why);
   m->has_warned = why[0] != '\0';
   if (m->has_warned)
-    holt_log(HOLT_LOG_WARN, "%s: journal '%s' waits for a majority of the voters: %s", j->all->node_name,
-             j->name, why);
+    holt_log(HOLT_LOG_WARN,
+             "%s: journal '%s' waits for a majority of the voters to confirm entries "
+             "(only entries that need confirmation wait): %s",
+             j->all->node_name, j->name, why);
 }
 
 /* Nothing tells a journal that the voters or the quorum have changed, so a member looks while anyone waits.

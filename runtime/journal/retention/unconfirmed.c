@@ -205,8 +205,8 @@ static void settle_drop(struct holt_journal *j, int status) {
   if (status == 0 && u->has_met_holder && !u->has_warned) {
     u->has_warned = true;
     holt_log(HOLT_LOG_WARN,
-             "%s: journal '%s': the option keep drops entries that no other holder has; raise its limits, "
-             "or set keep.confirmed_by",
+             "%s: journal '%s': the option keep drops entries that no other holder has, so no replica "
+             "keeps them; raise the limits in keep, or set keep.confirmed_by",
              j->all->node_name, j->name);
   }
   u->dropping = 0;

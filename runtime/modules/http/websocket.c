@@ -54,7 +54,7 @@ static void on_message(wslay_event_context_ptr context, const struct wslay_event
 
 static struct framer *check_framer(lua_State *L) {
   struct framer *f = luaL_checkudata(L, 1, FRAMER);
-  luaL_argcheck(L, f->frames.context != NULL, 1, "it is closed");
+  luaL_argcheck(L, f->frames.context != NULL, 1, "the WebSocket is closed");
   return f;
 }
 

@@ -200,7 +200,7 @@ struct words {
 static struct words push_words(lua_State *L, int index) {
   luaL_checktype(L, index, LUA_TTABLE);
   size_t count = lua_rawlen(L, index);
-  luaL_argcheck(L, count <= WORD_COUNT_MAX, index, "too many values");
+  luaL_argcheck(L, count <= WORD_COUNT_MAX, index, "a statement can have at most 65535 parameters");
   struct words words = {.count = (int)count};
   words.texts = (const char **)lua_newuserdatauv(L, sizeof *words.texts * (count + 1), 0);
   words.sizes = lua_newuserdatauv(L, sizeof *words.sizes * count, 0);
