@@ -66,7 +66,7 @@ local function launchers_of_cluster(values)
     local may_be_foreign = may_have_cluster and not lists.find_by(own, "pid", node.pid)
     if would_end and may_be_foreign then
       local why = node.silent and "does not tell its cluster's name" or ("is not in the cluster '%s'"):format(values.cluster_name)
-      term.stop(1, "nothing was stopped: %s %s, but would be stopped too; holt down %s stops all nodes of that file",
+      term.stop(1, "nothing was stopped: %s %s, but would be stopped too; to stop all nodes of its topology, run: holt down %s",
         node.name, why, node.topology)
     end
   end

@@ -60,7 +60,8 @@ function verb.run(values, arguments)
   if word and not word:find("[./]") and not paths.exists(word) then -- it may be a verb mistyped
     local near = options.nearest(word, verb.verbs)
     term.stop(2, "%s", near and ("there is no command '%s', did you mean: holt journal %s"):format(word, near)
-      or ("there is no file and no command '%s'; the commands are: %s"):format(word, table.concat(verb.verbs, ", ")))
+      or ("there is no file and no command '%s'; the commands are: %s; any other argument must be a schema file (.proto)")
+        :format(word, table.concat(verb.verbs, ", ")))
   elseif word and values.schema and word ~= values.schema then
     open.misuse(verb, "journal: two schemas, %s and --schema %s; give one", word, values.schema)
   end

@@ -152,7 +152,7 @@ local function handler_of(self, name, given, rules, method)
   if callable.is(given) then
     return given
   elseif given == nil then
-    error(('web:%s: expected a function, or subjects such as { hear = "sensors.>" }'):format(name), 3)
+    error(('web:%s: expected a function, or subjects such as { hear = "sensors.>" }, after the path'):format(name), 3)
   end
   local subjects = options.check("web:" .. name, type(given) == "string" and { hear = given } or given, rules)
   local bridge, problem = require("holt.http.bridge")(self.node, subjects)

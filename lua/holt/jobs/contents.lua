@@ -422,7 +422,7 @@ function M.check(queue, given)
   end
   local wrong = given.next ~= nil and M.RULES.next(given.next)
   if wrong then
-    error(("queue:import: 'next' %s"):format(wrong), 3)
+    error(("queue:import: the export's field 'next' (the number of the next job) is invalid; a valid one %s"):format(wrong), 3)
   end
   wrong = M.settings_problem(queue.name, given)
   if wrong then

@@ -118,7 +118,7 @@ end
 ---@param last any
 function M.doubt_push(method, previous, last)
   if looks_like_options(last) and not looks_like_options(previous) then
-    options.warn(("%s: it takes no options, so the last table is pushed as an item; for options use put"):format(method))
+    options.warn(("%s: the last table looks like options, but is pushed as an item; to give options, use the method put"):format(method))
   end
 end
 

@@ -26,7 +26,7 @@ function M.carry_over(log, cursor, wanted)
     for _, name in ipairs(lists.keys(names)) do
       if position and not former[name] then
         core.log("warn", ("%s: journal '%s': cursor '%s' has passed any entries '%s' before position %d without delivering them, "
-          .. "because its filter did not include them; use a new cursor to read them")
+          .. "because its earlier filter did not include that message name; use a new cursor to read the skipped entries")
           :format(log.node.name, log.name, cursor, name, position))
       end
     end

@@ -152,7 +152,7 @@ end
 ---@field private at integer|nil The position of the entry that was handed out last.
 local Reader = {}
 Reader.__index = Reader
-habits.no_table(Reader, "write: for entry in reader do")
+habits.no_table(Reader, "iterate over it with: for entry in reader do")
 
 -- All before `position` is dealt with. A cursor that another reader has stays where it is.
 local function move_cursor(self, position)
@@ -197,7 +197,7 @@ local function new_entries(self)
       options.surplus_options("entry:ack", surplus)
     end
     if not self.cursor then
-      error("entry:ack: this entry was read without a cursor", 2)
+      error("entry:ack: this entry was read without a cursor, so no position can be saved; give log:read the option 'cursor'", 2)
     end
     if self.log.cursors_used[self.cursor] ~= self.owner then
       loop.sweep() -- the loop that took the cursor may have ended

@@ -320,7 +320,7 @@ local function conclude(snapshot, outer, thread, is_resumed, mark, has_returned,
   if not is_resumed then
     error(mark, 0)
   elseif mark ~= ENDED then
-    error("attempt to yield from the body of a txn", 0)
+    error("attempt to yield from the body of a txn; call coroutine.yield before or after node:txn, not in its function", 0)
   elseif not has_returned and (not snapshot.failure or is_cancellation(raised)) then
     error(raised, 0)
   elseif snapshot.failure then

@@ -18,7 +18,7 @@ local modules = {
 ---@param name string A whole part, such as "queues", or one question of a part, such as "producers.start".
 ---@param module string
 function M.register(name, module)
-  assert(not modules[name], "a module is already registered for this request name")
+  assert(not modules[name], "internal error: a module is already registered for this request name")
   modules[name] = module
 end
 

@@ -44,7 +44,7 @@ function verb.run(values, arguments)
   values.schema = arguments[1] or values.schema
   values.is_live = values.follow
   if (values.connect or values.listen) and not values.follow and not values.db then
-    term.stop(2, "the entries of other replicas need --follow; without it, give --data FOLDER")
+    term.stop(2, "--connect and --listen need --follow; add it, or read a local journal with --data FOLDER")
   end
   local log = open.open(values, not values.follow, HINTS)
   local function close()
