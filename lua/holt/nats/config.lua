@@ -108,7 +108,7 @@ function M.read(first, second)
     elseif given.user and not (given.password or server.password) then
       arguments.refuse(WHAT, "option 'user' needs a password")
     elseif (user and 1 or 0) + (given.token and 1 or 0) + (given.credentials and 1 or 0) > 1 then
-      arguments.refuse(WHAT, "give one of these: a user with a password, a token, or credentials")
+      arguments.refuse(WHAT, "give only one way to log in: a user with a password, a token, or credentials")
     end
   end
   settings.check_file(WHAT, "credentials", given.credentials)

@@ -94,7 +94,7 @@ end
 ---@param given table
 local function report_ignored(kind, given)
   if given.codec and given.value_codec then
-    options.ignored(("node:%s: option 'codec' is ignored beside 'value_codec'; give one of them"):format(kind))
+    options.ignored(("node:%s: option 'codec' is ignored beside 'value_codec'; give only one of them"):format(kind))
   end
   if kind == "queue" and type(given.backoff) == "table" then
     options.tolerate("node:queue: backoff", given.backoff, BACKOFF_RULES)

@@ -26,7 +26,7 @@ function M.new(handle, what, opts)
     local text = "%s: option 'prefix' needs the key codec msgpack or raw; with another codec, compare the keys in the loop"
     error(text:format(what), options.script_level())
   elseif after ~= after then
-    error(("%s: option 'after' is not a number (NaN); give the last key of the page before"):format(what), options.script_level())
+    error(("%s: option 'after' is not a number (NaN); give the last key of the previous page"):format(what), options.script_level())
   end
   return { prefix = opts.prefix, after = after ~= nil and must(core.object_encode(handle[1], after, true)) or nil, limit = opts.limit }
 end

@@ -298,12 +298,13 @@ end
 ---@param self holt.Exporter
 local function warn_at_exit(self)
   if self.settled < self.added and self.reported_to < self.added then
-    local text = "tracing: the process is exiting, and drops %s; end it with holt.exit or node:close()"
+    local text = "tracing: the process is exiting, and drops %s; end the process with holt.exit or node:close()"
     core.log("warn", text:format(spans(self.added - self.settled)))
   end
   local abandoned = sampled.count_abandoned()
   if abandoned > 0 then
-    core.log("warn", ("tracing: the process is exiting, and drops %s that had not ended; end it with holt.exit"):format(spans(abandoned)))
+    local text = "tracing: the process is exiting, and drops %s that had not ended; end the process with holt.exit"
+    core.log("warn", text:format(spans(abandoned)))
   end
 end
 

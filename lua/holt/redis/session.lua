@@ -106,7 +106,7 @@ function Sessions:choose(database)
   end
   self:open().database = database
   if database ~= self.database then
-    self:warn_once("SELECT applies only to the task that sends it; the option 'database' applies to all")
+    self:warn_once("SELECT applies only to the task that sends it; to choose the database for all tasks, use the option 'database'")
   end
 end
 

@@ -576,7 +576,7 @@ local function due_of(text, given, level)
   if (text == nil) == (given.interval == nil) then
     refuse('give a cron expression such as "0 3 * * *", or the option interval, a number of seconds')
   elseif given.missed and not MISSED[given.missed] then
-    refuse("option 'missed' is \"skip\", \"once\" or \"all\", not '%s'", given.missed)
+    refuse("option 'missed' is '%s', but it must be \"skip\", \"once\" or \"all\"", given.missed)
   elseif type(given.retry) == "number" and given.retry < 1 then
     refuse("option 'retry' must be true, or at least 1 second, not %s", given.retry)
   elseif given.interval then

@@ -360,7 +360,7 @@ end
 ---@param is_over? fun(): any Cheap, and without effects.
 function Run:wait(due, is_over)
   if self.checking then
-    error("a predicate cannot wait, nor can it let time pass; it may only look at the nodes", 0)
+    error("a predicate cannot wait or let time pass: the function of a check such as s:always may only look at the nodes", 0)
   end
   coroutine.yield(due, is_over)
 end

@@ -152,7 +152,8 @@ local function eval_within(run, seconds, name, code, ...)
   if result then
     return returned(node, table.unpack(result, 1, result.n))
   elseif node.state ~= "down" and node.starts == starts then
-    refuse("%s, which is %s, has not returned from s:eval within %g s; s:go does not wait", node.name, node.state, seconds)
+    refuse("%s, which is %s, has not returned from s:eval within %g s; to start code without waiting for it, use s:go",
+      node.name, node.state, seconds)
   end
   return unreachable(node, "has ended before it answered")
 end

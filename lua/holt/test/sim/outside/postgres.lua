@@ -31,7 +31,7 @@ local function common_type(name, one, other)
   if one == other or math.min(one, other) == BIGINT and math.max(one, other) == DOUBLE then
     return math.max(one, other)
   end
-  error(("the fake for PostgreSQL returns values of different types in the column '%s'"):format(name), 0)
+  error(("the fake for PostgreSQL returns values of different types in the column '%s'; use one type in all rows"):format(name), 0)
 end
 
 local function add_rows(parts, rows)
@@ -160,7 +160,7 @@ local function ask_spec(line, sql, values, effects)
       on_commit(function() commit_rows(line.service, { row }) end)
     end)
   elseif not line.service.f then
-    error(("the fake for %s needs a function, to answer: %s"):format(line.service.name, sql), 0)
+    error(("s:stand_in was given no function, but the fake for %s needs a function, to answer: %s"):format(line.service.name, sql), 0)
   end
   local words = sql:upper()
   local cursor, query_at = words:match("^%s*DECLARE%s+(%S+).-%sFOR%s+()")
