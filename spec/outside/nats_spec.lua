@@ -482,15 +482,21 @@ end)
 
 describe("a TLS handshake of a NATS client", function()
   -- Returns the client, and the server's end of a connection on which the server is silent after its INFO.
-  local function stall(scheme, options)
+  local function greet(scheme, options)
     local listener <close> = holt.net.listen("127.0.0.1:0")
     local client = connect(scheme .. "://127.0.0.1:" .. listener.address:match("%d+$"), options)
     local subscription <close> = client:subscribe("a", print) -- luacheck: ignore 211
     local peer = assert(listener:accept(PATIENCE))
     assert(peer:write('INFO {"proto":1,"headers":true,"max_payload":65536,"tls_required":true}\r\n'))
+    opened[#opened + 1] = peer
+    return client, peer
+  end
+
+  -- The same, once the client's first TLS record has arrived. That record is the third result.
+  local function stall(scheme, options)
+    local client, peer = greet(scheme, options)
     local length = (">xxxI2"):unpack(assert(peer:read_exactly(5, { timeout = PATIENCE })))
     local hello = assert(peer:read_exactly(length, { timeout = PATIENCE }))
-    opened[#opened + 1] = peer
     return client, peer, hello
   end
 
@@ -508,7 +514,7 @@ describe("a TLS handshake of a NATS client", function()
   end
 
   it("ends after the time-out, though no task waits for it", function()
-    local _, peer = stall("tls", { timeout = 3 })
+    local _, peer = greet("tls", { timeout = 3 }) -- On a slow machine the time can be up before the first record.
     assert(peer:read_all({ timeout = PATIENCE }))
   end)
 end)
