@@ -305,6 +305,36 @@ describe("the audit log", function()
     assert.matches("canceled by +" .. user(), (select(2, run("workflow", "get", "bill", "a", "--node", "m"))))
   end)
 
+  describe("with the safe defaults", function()
+    before_each(function() start { flags = { "--defaults", "0.6" } } end)
+
+    it("names a change whose node is killed before it answers", function()
+      node:eval([[require("holt.api").by_name.workflow_pause.run = function() io.stderr:write("pausing\n") holt.sleep(600) end]])
+      local command = test.holt("workflow", "pause", "bill", "--node", "m", "--timeout", "600")
+      node:wait_output("pausing")
+      node:kill()
+      assert.not_equal(0, (command:wait()))
+      local line = json.decode(assert(node:output("stderr"):match('{[^\n]*"workflow_pause"[^\n]*')))
+      assert.same({ "started", "bill", user() }, { line.outcome, line.object, line.actor })
+    end)
+
+    it("has a line before each change, by every way in, and none before a refusal", function()
+      assert.equal(200, (send("ops", "/workflows/bill/pause", {})))
+      assert.equal(403, (send("viewer", "/workflows/bill/pause", {})))
+      assert.equal(0, (run("workflow", "cancel", "bill", "a", "--connect", node:address(), "--timeout", "30")))
+      node:wait_output("workflow_cancel done")
+      assert(node.process:kill("HUP"))
+      node:wait_output("node_reload done")
+      assert.equal(0, (run("reload", "m")))
+      local told = {}
+      for i, line in ipairs(lines()) do
+        told[i] = line.via .. " " .. line.outcome
+      end
+      assert.same({ "http started", "http done", "http refused", "client started", "client done", "signal started", "signal done",
+        "socket started", "socket done" }, told)
+    end)
+  end)
+
   it("has a reload by a signal #slow", function()
     start()
     assert(node.process:kill("HUP"))

@@ -149,14 +149,18 @@ end
 ---@param call holt.api.Call
 ---@param request table
 ---@param problem? string What the schema has found wrong with the request.
+---@param entry? holt.audit.Entry
 ---@return any answer
-local function check_and_run(call, request, problem)
+local function check_and_run(call, request, problem, entry)
   local operation = call.operation
   if problem then
     calls.fail("invalid", "%s", problem)
   end
   call:admit(request)
   call:check_health(request)
+  if entry then
+    audit.start(call.node, call.caller, entry)
+  end
   local ok, result = pcall(call.caller.key and once.run or answer, call, request, answer)
   if ok then
     return result
@@ -222,7 +226,7 @@ end
 ---@param entry holt.audit.Entry
 ---@return any answer
 local function run_audited(call, request, problem, entry)
-  local ok, result = pcall(check_and_run, call, request, problem)
+  local ok, result = pcall(check_and_run, call, request, problem, entry)
   if call.is_repeat then
     entry.outcome = "repeated"
   elseif ok and not call.failure then

@@ -5,7 +5,9 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local paths = require("holt.util.paths")
+local safe_defaults = require("holt.util.safe_defaults")
 local show = require("holt.util.show")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -29,6 +31,7 @@ local REFUSALS = { denied = true, permission = true }
 ---@field actor? string What the sender has proved to be, never what it claims.
 ---@field via? "http"|"socket"|"remote"|"client"|"signal"
 ---@field report? fun(entry: holt.audit.Entry) It takes the entry in place of this process's log.
+---@field report_start? fun(entry: holt.audit.Entry) The same for `M.start`.
 
 ---An invalid request gets a line too, so the values may have any type.
 ---@class holt.audit.Entry
@@ -139,6 +142,19 @@ function M.write(node, origin, entry)
     add(name, entry[name])
   end
   log(entry.operation .. " " .. entry.outcome, fields)
+end
+
+---An operation is about to run. With the safe default it gets a line now, because a node that is killed writes no outcome.
+---@param node holt.Node|nil
+---@param origin holt.audit.Origin
+---@param entry holt.audit.Entry
+function M.start(node, origin, entry)
+  local started = tables.merged(entry, { outcome = "started" })
+  if origin.report_start then
+    origin.report_start(started)
+  elseif safe_defaults.is_on("audit_starts", node) then
+    M.write(node, origin, started)
+  end
 end
 
 --- Floods -------------------------------------------------------------------------------------------------------------

@@ -4,6 +4,7 @@
 local ask = require("holt.backend.client.ask")
 local audit = require("holt.audit")
 local core = require("holt.core")
+local safe_defaults = require("holt.util.safe_defaults")
 
 local M = { now = {} }
 
@@ -15,19 +16,25 @@ local OUTAGES = { no_quorum = true, timeout = true, unknown = true }
 
 --- At the command -----------------------------------------------------------------------------------------------------
 
+---@param entry holt.audit.Entry
+---@return table<string, string>
+local function texts_of(entry)
+  local texts = { operation = entry.operation, outcome = entry.outcome }
+  for _, name in ipairs(audit.FIELDS) do
+    texts[name] = audit.text_of(entry[name])
+  end
+  return texts
+end
+
 -- The command waits for the line, so that it is written before the link ends; but not for a member that has just failed to answer.
 -- The outcome of the command stands in any case, and a member of release 0.4 refuses the report.
 ---@param node holt.Node
 ---@param entry holt.audit.Entry
 local function report(node, entry)
-  local texts = { operation = entry.operation, outcome = entry.outcome }
-  for _, name in ipairs(audit.FIELDS) do
-    texts[name] = audit.text_of(entry[name])
-  end
   if OUTAGES[entry.code] then
-    ask.notify(node, "audit.report", texts)
+    ask.notify(node, "audit.report", texts_of(entry))
   else
-    ask.call(node, REPORT_TIMEOUT, "audit.report", texts)
+    ask.call(node, REPORT_TIMEOUT, "audit.report", texts_of(entry))
   end
 end
 
@@ -35,17 +42,23 @@ end
 ---@return holt.audit.Origin
 function M.origin(node)
   local origin = { actor = audit.certificate((select(4, core.node_certificate(node)))), via = "client" }
+  local function has_member()
+    return node.cluster_settings.has_cluster and node:is_open()
+  end
   function origin.report(entry)
-    if node.cluster_settings.has_cluster and node:is_open() then
+    if has_member() then
       report(node, entry)
+    end
+  end
+  function origin.report_start(entry) -- It precedes the write on the link. A member of release 0.5 ignores it.
+    if has_member() then
+      ask.notify(node, "audit.start", texts_of(entry))
     end
   end
   return origin
 end
 
 --- At the member ------------------------------------------------------------------------------------------------------
-
-local limits = setmetatable({}, { __mode = "k" }) ---@type table<holt.Asker, fun(): boolean>
 
 ---@param entry any
 ---@return boolean
@@ -58,17 +71,32 @@ local function is_valid(entry)
   return OUTCOMES[entry.outcome] == true
 end
 
+---Each kind of report has its own limit, so that starts cannot crowd out outcomes.
+---@param what string
+---@return fun(asker: holt.Asker, entry: any): true
+local function new_writer(what)
+  local limits = setmetatable({}, { __mode = "k" }) ---@type table<holt.Asker, fun(): boolean>
+  return function(asker, entry)
+    assert(is_valid(entry), "the report is malformed")
+    limits[asker] = limits[asker] or audit.limit(REPORTS_MAX, what)
+    if limits[asker]() then
+      local _, _, certificate = core.client_identity(asker.node, asker.connection)
+      audit.write(asker.node, { actor = audit.certificate(certificate), via = "client" }, entry)
+    end
+    return true
+  end
+end
+
+M.now.report = new_writer("reports of one client")
+
+local write_start = new_writer("started operations of one client")
+
 ---@param asker holt.Asker
 ---@param entry any
----@return true
-function M.now.report(asker, entry)
-  assert(is_valid(entry), "the report is malformed")
-  limits[asker] = limits[asker] or audit.limit(REPORTS_MAX, "reports of one client")
-  if limits[asker]() then
-    local _, _, certificate = core.client_identity(asker.node, asker.connection)
-    audit.write(asker.node, { actor = audit.certificate(certificate), via = "client" }, entry)
+function M.now.start(asker, entry)
+  if safe_defaults.is_on("audit_starts", asker.node) then
+    write_start(asker, entry)
   end
-  return true
 end
 
 return M

@@ -206,11 +206,13 @@ end
 
 local function reload_by_signal(context)
   local audit = require("holt.audit")
-  local entry, err = { operation = "node_reload", outcome = "done" }, reload.log()
+  local origin, entry = { via = "signal" }, { operation = "node_reload", outcome = "done" }
+  audit.start(context.nodes[#context.nodes], origin, entry)
+  local err = reload.log()
   if err then
     audit.set_error(entry, err)
   end
-  audit.write(context.nodes[#context.nodes], { via = "signal" }, entry)
+  audit.write(context.nodes[#context.nodes], origin, entry)
 end
 
 -- SIGHUP reloads the script; it ends the process if the terminal was closed, and does nothing under nohup.

@@ -49,9 +49,16 @@ end
 
 ---@param context table
 ---@param peer? holt.ControlPeer
+---@return holt.Node|nil
+local function auditing_node(context, peer)
+  return peer and peer.node or context.nodes[#context.nodes]
+end
+
+---@param context table
+---@param peer? holt.ControlPeer
 ---@param entry holt.audit.Entry
 local function write_audit(context, peer, entry)
-  require("holt.audit").write(peer and peer.node or context.nodes[#context.nodes], origin_of(peer), entry)
+  require("holt.audit").write(auditing_node(context, peer), origin_of(peer), entry)
 end
 
 ---@param context table
@@ -60,6 +67,7 @@ end
 ---@return any notes
 local function reload_audited(context, peer, chunk)
   local entry = { operation = "node_reload", outcome = "done" }
+  require("holt.audit").start(auditing_node(context, peer), origin_of(peer), entry)
   local ok, result = pcall(prompt.call, chunk)
   if not ok then
     require("holt.audit").set_error(entry, result)

@@ -42,6 +42,8 @@ M.ROWS = {
     with = "it waits for the relay" },
   { name = "late_signals_stick", since = "0.6", when = "after a restore, a signal may have been late",
     without = "it is taken, and a warning names the run", with = "the run is stuck" },
+  { name = "audit_starts", since = "0.6", when = "an operator makes a change",
+    without = "one audit line follows it, unless the node is killed first", with = "a line with the outcome `started` also precedes it" },
   { name = "options_raise", since = "0.6", when = "a call gets an option that it would ignore",
     without = "a warning", with = "an error" },
 }
