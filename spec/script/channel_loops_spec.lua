@@ -184,7 +184,8 @@ describe("a loop over a channel in a reload", function()
   end)
 
   it("is an ordinary background task if it is written with receive", function()
-    assert_quiet("2:2 2:3 2:4", play("holt.go(function() while true do work(inbox:receive()) end end)", reload))
+    local rounds, warnings = play("holt.go(function() while true do work(inbox:receive()) end end)", reload)
+    assert.same({ "2:2 2:3 2:4", 1 }, { rounds, #warnings })
   end)
 end)
 
@@ -253,6 +254,8 @@ describe("a loop over a channel in a stop", function()
     ["in a task"] = "holt.go(function() while true do work(inbox:receive()) end end)",
     ["in holt.timeout"] = "holt.go(function() while true do work(holt.timeout(60, inbox.receive, inbox)) end end)",
     ["at the top level"] = "while true do work(inbox:receive()) end",
+    ["in a task that has failed"] = "holt.go(function() holt.go(function() error(inbox:receive()) end):join() end)",
+    ["in a timer"] = "holt.after(1, function() inbox:receive() end)",
   }) do
     it("has its waiting values counted if it is written with receive " .. where, function()
       local _, warnings = play(code, stop, SAFE)
@@ -288,6 +291,15 @@ describe("a loop over a channel in a stop", function()
       .. "local each = own:receive() holt.after(0.3, function() own:send(each) end) holt.sleep(0.2) end end)"))
   end)
 
+  it("needs no warning for the answers that follow the one that a task has wanted", function()
+    assert_quiet("", play("holt.go(function() inbox:receive() end)", stop, SAFE))
+  end)
+
+  it("needs no warning for a pool that timers fill as they need it", function()
+    local code = "holt.every(1, function() middle:send(middle:receive { timeout = 0 } or 'connection') end) holt.go(consume)"
+    assert_quiet(ALL, play(code, stop, SAFE))
+  end)
+
   it("needs no warning for a pool of which a task keeps one value", function()
     assert.equal("", warnings_with("holt.go(function() own:receive() holt.sleep(600) end)"))
   end)
@@ -319,4 +331,41 @@ describe("a loop over a channel in a stop", function()
   it("goes on when only its node closes", function()
     assert_quiet(ALL, play("holt.go(consume)", function(s) assert(s:eval("a", "node:close()")) end, SAFE))
   end)
+end)
+
+describe("a hand-written loop of receive", function()
+  local LOOP = "local function loop() while true do work(inbox:receive()) end end "
+
+  for cause, strike in pairs({ ["shutdown"] = stop, ["a reload"] = reload }) do
+    for name, case in pairs({
+      ["in a task"] = { "holt.go(loop)", 1 },
+      ["that awaits a reply"] = { "holt.go(function() while inbox:receive() do middle:receive() end end)", 1 },
+      ["in two tasks"] = { "holt.go(loop) holt.go(loop)", 2 },
+      ["twice in holt.all"] = { "holt.go(holt.all, { loop, loop })", 2 },
+      ["with holt.timeout"] = { "holt.go(function() while true do work(holt.timeout(60, inbox.receive, inbox)) end end)", 1 },
+      ["that selects"] = { [[holt.go(function() while true do
+        work(holt.race { function() return inbox:receive() end, function() return middle:receive() end }) end end)]], 1 },
+    }) do
+      it(("%s has its value counted once, if %s cancels it"):format(name, cause), function()
+        local _, warnings = play(LOOP .. case[1], strike)
+        local pattern = ("a.lua:4: %s cancels a loop of receive[^:]*: %d;"):format(cause, case[2])
+        assert.equal(1, select(2, table.concat(warnings):gsub(pattern, "")), table.concat(warnings))
+      end)
+    end
+
+    for name, code in pairs({
+      ["is idle"] = "holt.go(loop)",
+      ["has got a start signal"] = [[local start = holt.channel(1) holt.after(1, start.send, start, "go")
+        holt.go(function() start:receive() holt.sleep(600) end) holt.go(loop)]],
+      ["has ended"] = "holt.go(function() for _ = 1, 4 do work(inbox:receive()) end end)",
+      ["has gathered answers"] = [[holt.go(loop) holt.go(function()
+        local answers = holt.channel(2)
+        for n = 1, 2 do holt.go(answers.send, answers, n) end
+        answers:receive() answers:receive() holt.sleep(600) end)]],
+    }) do
+      it(("that %s needs no warning at %s"):format(name, cause), function()
+        assert_quiet("1:1 1:2 1:3 1:4", play(LOOP .. code, function(s) s:run(5) strike(s) end))
+      end)
+    end
+  end
 end)

@@ -294,10 +294,29 @@ describe("the values that an exit leaves in a channel", function()
     end)
   end
 
+  for name, head in pairs({ values = "for n in inbox:values()", receive = "for n in function() return inbox:receive() end" }) do
+    it("include the last value, which a task has taken with " .. name, function()
+      local log = log_of(FILL .. ("holt.go(function() %s do if n == 4 then holt.sleep(600) end end end) holt.sleep(0)"):format(head))
+      assert.matches("drops 0 values in this channel, and cuts off the work on 1 ", log, 1, true)
+    end)
+  end
+
   it("are counted once at os.exit too", function()
     assert.matches("^[^\n]*cron.lua:1: the exit drops 4 values in this channel[^\n]*$", log_of(FILL .. "os.exit(0, true)"))
     assert.matches("the exit drops 4 values", log_of(FILL .. "os.exit(0)"), 1, true)
   end)
+
+  it("are counted if the top level has sent them, and exits before their loop begins", function()
+    local log = log_of("inbox:send('a') inbox:send('b') holt.after(600, function() for _ in inbox:values() do end end)")
+    assert.matches("the exit drops 2 values", log, 1, true)
+  end)
+
+  for _, ending in ipairs({ "holt.exit(0)", "os.exit(0)", "os.exit(0, true)", "do return end" }) do
+    it(("are counted once if the main thread of plain Lua ends by '%s'"):format(ending), function()
+      local code = FILL .. "holt.go(function() for _ in inbox:values() do holt.sleep(600) end end) holt.sleep(0) " .. ending
+      assert.matches("^[^\n]*the exit drops 3 values[^\n]*$", log_of(code, test.lua))
+    end)
+  end
 
   it("are counted in plain Lua, unless they are an unused pool", function()
     assert.matches("the exit drops 4 values", log_of(FILL, test.lua), 1, true)

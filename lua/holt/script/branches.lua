@@ -16,7 +16,7 @@ local M = {}
 ---@field decider? holt.Branch The branch whose end has decided the call.
 ---@field left integer The branches that have not ended.
 ---@field package list holt.Branch[]
----@field package is_decisive fun(branch: holt.Branch): boolean
+---@field package is_decisive? fun(branch: holt.Branch): boolean A race has none.
 ---@field package is_decided boolean
 ---@field package gate holt.Gate
 ---@field package caller holt.TaskOwner
@@ -84,6 +84,24 @@ function M.lineage()
   return tasks
 end
 
+---Look outward through the races and timeouts around the running task, which pass a value on to their caller.
+---@return holt.Branch|nil branch The function of `holt.all` that they are in.
+---@return holt.TaskOwner|nil caller The task that has called the outermost of them.
+function M.outside_races()
+  local branch, caller = running[core.current()], nil
+  while branch and not branch.group.is_decisive do
+    branch, caller = branch.group.parent, branch.group.caller
+  end
+  return branch, caller
+end
+
+---Whether the running task is a branch of a call that is decided. It still runs up to its first wait or take.
+---@return boolean
+function M.has_lost()
+  local branch = running[core.current()]
+  return branch ~= nil and branch.group.is_decided
+end
+
 --- Decisions -----------------------------------------------------------------------------------------------------------
 
 local observers = { wait_queue.revoke } ---@type fun(task: lightuserdata)[]
@@ -129,7 +147,7 @@ function Branch:__close(failure)
     self.owner.successor = group.caller
   end
   group.left = group.left - 1
-  if group.is_decisive(self) then
+  if not group.is_decisive or group.is_decisive(self) then
     group.decider = self
   end
   if group.decider or group.left == 0 then
@@ -186,7 +204,7 @@ function Group:await(timeout)
   return self.list
 end
 
----@param is_decisive fun(branch: holt.Branch): boolean Whether the end of this branch decides the call.
+---@param is_decisive? fun(branch: holt.Branch): boolean Whether the end of this branch decides the call. Without it, the first end does.
 ---@return holt.BranchGroup
 function M.group(is_decisive)
   local group = { list = {}, left = 0, is_decisive = is_decisive, is_decided = false, gate = core.gate(), caller = M.owner() }

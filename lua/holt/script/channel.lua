@@ -12,8 +12,10 @@ local channel_loop = require("holt.script.channel_loop")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local habits = require("holt.util.habits")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local reach = require("holt.script.reach")
+local receive_loop = require("holt.script.receive_loop")
 local scope = require("holt.script.scope")
 local semaphore = require("holt.util.semaphore")
 local startup = require("holt.script.startup")
@@ -36,15 +38,19 @@ local SEEDS_MAX = 64 -- A weak table keeps its strings.
 ---@field has_receiver? boolean A task has begun to receive.
 ---@field first_receiver? lightuserdata That task, or the one whose `holt.all` or `holt.race` it belongs to.
 ---@field receiver? holt.TaskOwner The last task that began to call `receive` while no earlier one was alive.
+---@field receiver_task? holt.Task Its handle, if `holt.go` has started it.
 ---@field has_loop? boolean A loop over `values` has begun.
 ---@field has_consumer? boolean The first receiver was a background task or the top level. A handler is more likely to borrow a token.
+---@field is_polled? boolean The first receiver was a handler or timer, of a channel of the top level or a task. No receiver has sent.
 ---@field may_be_pool? boolean The top level has sent the first value, or the first receiver has.
 ---@field seeds table<any, true> The first values that were sent before the first receive.
 ---@field is_pool? boolean One of them has come back.
 ---@field takers? table<any, true> The tasks that have received a value from what may be a pool.
 ---@field has_second_take? boolean One of them has received another value. A task may keep one connection of a pool for good.
 ---@field feeder? any The task that has set `is_fed`.
+---@field is_abandoned? boolean Before the stop, its receiver took the first of several answers, and ended.
 ---@field is_retired? boolean A reload has closed it.
+---@field maker? holt.TaskContext
 ---@field place string Where the script has made it.
 local Channel = { __name = "holt.channel" }
 Channel.__index = Channel
@@ -65,6 +71,17 @@ local function has_live_receiver(self)
   end
   local is_live = branches.present_owner(self.receiver).is_live
   return is_live == nil or is_live() -- The main thread does not end.
+end
+
+---Whether the receiver has ended without an error, and so wants no further value.
+---@param self holt.ChannelState
+---@return boolean
+local function has_receiver_left(self)
+  if self.receiver_task then
+    local status = self.receiver_task:status()
+    return status == "done" or status == "canceled"
+  end
+  return not has_live_receiver(self)
 end
 
 ---@param permits holt.LocalSemaphore The `room` or the `stock` of a channel.
@@ -108,6 +125,9 @@ local function note_value(self, value)
     self.may_be_pool = self.may_be_pool or not self.is_fed
     self.feeder = core.current()
   end
+  if self.is_polled and has_live_receiver(self) and lists.find(branches.lineage(), branches.present_owner(self.receiver).task) then
+    self.is_polled = false
+  end
   if self.has_receiver then
     self.is_pool = self.is_pool or self.seeds[value]
   elseif self.last < SEEDS_MAX and rawequal(value, value) then -- NaN cannot be a key.
@@ -123,6 +143,15 @@ local function note_take(self)
   local task = core.current() or self
   self.takers = self.takers or setmetatable({}, WEAK_KEYS)
   self.has_second_take, self.takers[task] = self.takers[task], true
+end
+
+---@param channel holt.ChannelState
+---@return boolean|nil
+local function holds_work(channel)
+  if not channel.may_be_pool then
+    return channel.is_fed
+  end
+  return channel.has_second_take and not channel.is_pool
 end
 
 ---@param self holt.ChannelState
@@ -181,12 +210,15 @@ local function receive(self, what, timeout, loop)
   if not self.has_receiver then
     local context = scope.context()
     self.has_receiver, self.has_consumer = true, context ~= nil and context.role ~= "work"
+    self.is_polled = not self.has_consumer and self.maker ~= nil and self.maker.role ~= "work"
     self.first_receiver = root_task()
     self.may_be_pool = self.may_be_pool or self.feeder == core.current()
   end
   if not loop and not has_live_receiver(self) then
-    self.receiver = branches.owner()
+    local context = scope.context() --[[@as holt.Spawned|nil]]
+    self.receiver, self.receiver_task = branches.owner(), context and context.task
   end
+  local receiver = not loop and not branches.has_lost() and receive_loop.begin_receive(self)
   local has_value = not is_finished(self) and acquire(self.stock, timeout)
   if is_finished(self) then
     return fail_closed(self, what)
@@ -199,6 +231,9 @@ local function receive(self, what, timeout, loop)
     note_take(self)
   end
   local value = self.buffer[self.first]
+  if receiver and value ~= true and holds_work(self) then
+    receive_loop.hold(receiver, self)
+  end
   self.buffer[self.first] = nil
   self.first = self.first + 1
   self.room:release()
@@ -313,13 +348,14 @@ local function warn_of_unread(group)
   end
 end
 
+---Whether handlers or timers take values from it that never come back.
 ---@param channel holt.ChannelState
 ---@return boolean|nil
-local function holds_work(channel)
-  if not channel.may_be_pool then
-    return channel.is_fed
+local function is_polled_for_work(channel)
+  if not channel.is_polled or channel.is_pool or channel.has_loop then
+    return false
   end
-  return channel.has_second_take and not channel.is_pool
+  return channel.is_fed
 end
 
 ---A stop cancels a hand-written loop of `receive`, however many values wait for it.
@@ -327,10 +363,18 @@ end
 local function warn_of_backlog(group)
   for channel in pairs(group.members) do
     local is_read_by_hand = channel.has_consumer and not channel.has_loop
-    if #channel > 0 and is_read_by_hand and holds_work(channel) then
-      local text = '%s: shutdown drops %d values in this channel; with defaults = "0.6" it waits for a loop over channel:values()'
+    local is_wanted = is_read_by_hand and not channel.is_abandoned and holds_work(channel)
+    if #channel > 0 and (is_wanted or is_polled_for_work(channel)) then
+      local text = '%s: shutdown drops %d values in this channel; it waits only for a loop over channel:values(), with defaults = "0.6"'
       core.log("warn", text:format(channel.place, #channel))
     end
+  end
+end
+
+---@param group holt.ResourceGroup
+local function note_abandoned(group)
+  for channel in pairs(group.members) do
+    channel.is_abandoned = channel.first == 2 and has_receiver_left(channel)
   end
 end
 
@@ -340,7 +384,7 @@ CHANNELS = scope.kind({
   drain = function(group, reason)
     is_start_cut_short = reason == "stop" and not startup.has_started()
     if reason ~= "reload" then
-      return
+      return note_abandoned(group)
     end
     for channel in each_left_behind(group) do
       if channel.serves_task then
@@ -387,47 +431,57 @@ CHANNELS = scope.kind({
 ---@param channel holt.ChannelState
 ---@return boolean|nil
 local function is_awaited(channel)
-  if not channel.has_receiver then
-    return channel.is_fed and channel.feeder ~= nil -- The main thread of plain Lua may have filled a pool.
+  if not channel.has_receiver and not channel.is_fed then
+    return channel.may_be_pool and not startup.has_started()
+  elseif not channel.has_receiver then
+    return channel.feeder ~= nil -- The main thread of plain Lua may have filled a pool.
+  elseif is_polled_for_work(channel) then
+    return true
   elseif channel.has_loop or channel.first_receiver == root_task() then
     return false
   end
-  return channel.has_consumer and has_live_receiver(channel) and holds_work(channel)
+  return channel.has_consumer and not has_receiver_left(channel) and holds_work(channel)
 end
 
----@return holt.ChannelState[]
+---@return table<holt.ChannelState, integer> # With the number of values that other tasks have taken, and not finished.
 local function channels_with_work()
-  local looped, list = channel_loop.channels(), {}
+  local channels = channel_loop.channels()
+  receive_loop.count_held(channels, root_task())
   for channel in pairs(unreported) do
-    if looped[channel] or is_awaited(channel) then
-      table.insert(list, channel)
+    if not channels[channel] and is_awaited(channel) then
+      channels[channel] = 0
     end
   end
-  return list
+  return channels
 end
 
 ---@param channel holt.ChannelState
-local function warn_of_dropped(channel)
-  if #channel > 0 then
-    local text = "%s: the exit drops %d values in this channel; wait for its receivers first"
-    core.log("warn", text:format(channel.place, #channel))
+---@param held integer
+local function warn_of_dropped(channel, held)
+  if #channel + held > 0 and unreported[channel] then
+    unreported[channel] = nil
+    local taken = held > 0 and (", and cuts off the work on %d that tasks have taken"):format(held) or ""
+    local text = "%s: the exit drops %d values in this channel%s; wait for its receivers first"
+    core.log("warn", text:format(channel.place, #channel, taken))
   end
 end
 
 ---`holt.exit` runs no shutdown. Other tasks may still take values in this turn, so those that are left are counted at the very end.
 function M.warn_at_exit()
-  for _, channel in ipairs(channels_with_work()) do
-    at_exit.set(channel, warn_of_dropped)
+  for channel, held in pairs(channels_with_work()) do
+    at_exit.set(channel, function() warn_of_dropped(channel, held) end)
   end
 end
 
----Only a task's `os.exit` counts. The main thread of plain Lua may be a test runner, whose specs have left channels behind.
+---The main thread of `holt run` ends after a shutdown, which has warned. That of busted ends with the channels of finished specs.
 local function warn_at_os_exit()
-  if core.current() == nil or core.exit_code() then
+  local is_plain_program = scope.latest == scope.process and not package.loaded["busted.core"]
+  local is_abrupt = is_plain_program or core.current() ~= nil
+  if not is_abrupt or core.exit_code() then
     return
   end
-  for _, channel in ipairs(channels_with_work()) do
-    warn_of_dropped(channel)
+  for channel, held in pairs(channels_with_work()) do
+    warn_of_dropped(channel, held)
   end
 end
 
@@ -447,7 +501,7 @@ function M.new(capacity)
     arguments.refuse("holt.channel", "the capacity must be an integer of at least 1, got %s", tostring(capacity))
   end
   local self = { buffer = {}, first = 1, last = 0, capacity = count, is_closed = false, place = place_in_script() }
-  self.seeds = setmetatable({}, WEAK_KEYS)
+  self.seeds, self.maker = setmetatable({}, WEAK_KEYS), scope.context()
   self.room, self.stock = semaphore.new(count --[[@as integer]]), semaphore.new(0)
   unreported[self] = true
   local owner = scope.current()

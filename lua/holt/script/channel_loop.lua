@@ -188,13 +188,14 @@ local LOOPS = scope.kind({
   end,
 })
 
----The channels that a loop is reading.
----@return table<holt.ChannelState, true>
+---The channels that a loop is reading, each with the number of rounds in which other tasks are.
+---@return table<holt.ChannelState, integer>
 function M.channels()
-  local channels = {}
+  local channels, own_tasks = {}, branches.lineage()
   for each in pairs(all) do
     if is_running(each) then
-      channels[each.channel] = true
+      local is_cut = each.is_in_round and not lists.find(own_tasks, each.task)
+      channels[each.channel] = (channels[each.channel] or 0) + (is_cut and 1 or 0)
     end
   end
   return channels

@@ -109,11 +109,6 @@ local function start_each(what, group, call, functions, keys)
   end
 end
 
----@return boolean
-local function always()
-  return true
-end
-
 ---@param branch holt.Branch
 ---@return boolean
 local function has_failed(branch)
@@ -189,7 +184,7 @@ function M.race(functions, opts)
   if #keys == 0 then
     arguments.refuse("holt.race", "needs at least one function")
   end
-  local group <close> = branches.group(always)
+  local group <close> = branches.group()
   start_each("holt.race", group, invoke.ask, functions, keys)
   group:await(timeout)
   local winner = group.decider
@@ -210,7 +205,7 @@ function M.timeout(seconds, f, ...)
   tasks.check_seconds("holt.timeout", seconds, true)
   f = arguments.callable("holt.timeout", f)
   core.task_room("holt.timeout", 1)
-  local group <close> = branches.group(always)
+  local group <close> = branches.group()
   start("holt.timeout", group, 1, invoke.ask, f, ...)
   group:await(seconds)
   local branch = group.decider
