@@ -93,6 +93,22 @@ describe("the listener of a client that was away", function()
     end)
   end)
 
+  for name, case in pairs({
+    ["gets destroy"] = { "assert(stock:destroy())", { "remove", "destroy" }, false },
+    ["is warned of a possible destroy"] = { "assert(stock:destroy() and node:map('stock'):set('apple', 1))", { "update" }, true },
+    ["gets only the difference"] = { "assert(stock:set('fig', 2))", { "insert" }, false },
+  }) do
+    it(name .. " of an offline map whose changes are discarded", function()
+      local before = "stock = node:map('stock', { offline = true }) assert(stock:set('apple', 1)) "
+        .. "listen(stock, 'insert', 'update', 'remove')"
+      local flood = " for _ = 1, 40 do assert(node:map('other'):set('n', ('x'):rep(500000))) end"
+      away("c1", before, "local stock = node:map 'stock' " .. case[1] .. flood, function(s)
+        assert.same(case[2], s:eval("c1", "return heard"))
+        assert.equal(case[3], s:output("c1"):find("may have missed a 'destroy'", 1, true) ~= nil)
+      end)
+    end)
+  end
+
   it("gets one destroy for an offline map that is cleared shortly before, on a slow link", function()
     scenarios.passes(SCRIPT:format(1), { nodes = 1, clients = 1, seeds = 1 }, function(s)
       s:ready()

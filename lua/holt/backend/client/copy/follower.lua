@@ -27,6 +27,7 @@ local ORIGIN_DIGITS = 8 -- A restore keeps this many digits of a cluster's id: s
 local UNUSABLE = { corrupt = true, protocol = true, wrong_version = true }
 
 ---@alias holt.CopyVerdict "same"|"other"|"unknown" Whether the cluster's history has the revision of a copy.
+---@alias holt.CopyPast "intact"|"destroyed"|"unknown" Whether the map was destroyed after the revision of a copy.
 
 local function no_pages() end
 
@@ -94,7 +95,7 @@ local function state_of(copy, cluster, revision, confirmed)
     is_durable = copy.is_member_durable, stamp = copy.age:stamp(confirmed) }
 end
 
----A member of release 0.5 lists only the clear of a map that is destroyed.
+---A member of release 0.5 lists only the clear of a map that is destroyed, and a comparison shows neither.
 ---@param copy holt.Copy
 ---@return boolean
 local function is_destroyed(copy)
@@ -133,14 +134,30 @@ local function fill_draft(copy)
   return compare(copy, copy.draft, function(...) return question(copy, false, ...) end)
 end
 
+---Whether an entry has outlasted a net difference, which rules out a `clear` and a `destroy`.
+---@param old holt.Entries
+---@param list any[]
+---@return boolean
+local function has_survivor(old, list)
+  local left = old:size()
+  for at = 1, #list, FIELDS do
+    if list[at] ~= "insert" then
+      left = left - 1
+    end
+  end
+  return left > 0
+end
+
 ---@param copy holt.Copy
 ---@param state holt.CopyState
 ---@param began number When the comparison began.
 ---@param verdict holt.CopyVerdict The difference is right in any history, so "unknown" is told as "same" is.
-local function step_to_draft(copy, state, began, verdict)
+---@param past holt.CopyPast
+local function step_to_draft(copy, state, began, verdict, past)
   local old, tree = copy.entries, copy.draft.entries
   local is_same_history = verdict ~= "other" and state.revision >= copy.revision
   local list = old and is_same_history and net_changes(old, tree, state.revision)
+  local may_hide_destroy = list and past ~= "intact" and not has_survivor(old, list)
   copy:store(state, tree, old and entries.difference(old, tree) or no_pages)
   if old and not is_same_history then
     copy:log("warn", "the cluster was restored or replaced, so the copy has taken its entries from that cluster and discarded the old ones")
@@ -150,25 +167,45 @@ local function step_to_draft(copy, state, began, verdict)
   copy.age:confirm(began)
   copy.age:freeze()
   copy:publish(state, tree, list and { from = copy.revision, upto = state.revision, list = list, is_net = true } or nil)
+  if not may_hide_destroy then
+    return
+  elseif past == "destroyed" and tree:size() == 0 then
+    copy:tell("destroy")
+  elseif copy:is_heard("destroy") then
+    copy:log("warn", "its listeners may have missed a 'destroy': the members have discarded the changes that this node missed, "
+      .. "so listeners get only the net difference")
+  end
+end
+
+---Ask before the comparison, because a later destroy comes among the changes that follow it.
+---@param copy holt.Copy
+---@return holt.CopyPast
+local function ask_past(copy)
+  local has_existed = copy.entries ~= nil and copy.entries:size() > 0
+  if has_existed and copy:is_heard("destroy") and is_destroyed(copy) then
+    return "destroyed"
+  end
+  return "unknown"
 end
 
 ---@param copy holt.Copy
 ---@param cluster string
 ---@param verdict holt.CopyVerdict
-local function step_by_comparing(copy, cluster, verdict)
+---@param past holt.CopyPast
+local function step_by_comparing(copy, cluster, verdict, past)
   local began = core.now()
   local revision = fill_draft(copy)
-  step_to_draft(copy, state_of(copy, cluster, revision, began), began, verdict)
+  step_to_draft(copy, state_of(copy, cluster, revision, began), began, verdict, past)
 end
 
 ---Compare a copy of unknown history, and still tell its listeners each change if the member retains them.
 ---@param copy holt.Copy
 local function step_by_verifying(copy)
-  local began = core.now()
+  local began, past = core.now(), ask_past(copy)
   local revision = fill_draft(copy)
   local steps = replay.fetch(copy, revision, function(...) return question(copy, false, ...) end)
   if not steps or not replay.leads_to(copy, steps, copy.draft.entries) or revision < copy.revision then
-    return step_to_draft(copy, state_of(copy, copy.cluster, revision, began), began, steps and "other" or "unknown")
+    return step_to_draft(copy, state_of(copy, copy.cluster, revision, began), began, steps and "other" or "unknown", past)
   end
   entries.free(copy.draft.entries)
   copy.draft = nil
@@ -188,7 +225,7 @@ local function poll(copy)
   if list == nil then
     return
   elseif not list or upto < copy.revision then
-    return step_by_comparing(copy, copy.cluster, "same")
+    return step_by_comparing(copy, copy.cluster, "same", ask_past(copy))
   end
   local is_complete = #list == 0 or upto >= seen
   local confirmed = is_idle and core.now() - copy.age:get() or began
@@ -262,11 +299,11 @@ local function follow(copy, pauses)
   copy:rebase_writes()
   verdict = judge(copy, cluster, verdict)
   if verdict == "other" or answer == true then
-    step_by_comparing(copy, cluster, verdict)
+    step_by_comparing(copy, cluster, verdict, answer == true and "intact" or "unknown")
   elseif verdict == "unknown" then
     step_by_verifying(copy)
   elseif copy.draft then
-    step_by_comparing(copy, cluster, verdict)
+    step_by_comparing(copy, cluster, verdict, ask_past(copy))
   end
   while true do
     poll(copy)

@@ -230,6 +230,17 @@ local function tell_handle(handle, type, key, old, new)
   end
 end
 
+---@param type string
+---@return boolean
+function Copy:is_heard(type)
+  for _, handle in ipairs(self.handles) do
+    if handle.events:has(type) then
+      return true
+    end
+  end
+  return false
+end
+
 ---Give an event to the listeners.
 ---@param type string
 ---@param ... string|false Key, old value and new value.
