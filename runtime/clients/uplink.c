@@ -319,18 +319,23 @@ static void on_summary(void *arg, enum holt_wire_type type, const struct holt_su
   holt_events_hear_last(uplink->events, origin, range->to);
 }
 
+static void on_member_gap(struct holt_uplink *uplink, struct holt_reader *in) {
+  struct holt_wire_range range;
+  uint64_t count = holt_read_u64(in);
+  if (in->failed || holt_wire_range_read(in, &range, NULL) != 1) return;
+  struct holt_origin *origin = holt_events_find_origin(uplink->events, range.boot);
+  if (origin != NULL)
+    note_gap(uplink, origin, count_above(&range, count, position_of(origin)->resumed));
+  else if (range.boot != uplink->overlay->boot)
+    holt_events_warn_of_unheard(uplink->events, range.origin, count);
+}
+
 static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind kind, struct holt_reader in) {
   struct holt_uplink *uplink = arg;
   struct holt_origin *origin = NULL;
-  struct holt_wire_range range;
   (void)from;
   if (kind == HOLT_GOSSIP_RELEASED) on_released(uplink, &in);
-  if (kind == HOLT_GOSSIP_GAP) {
-    uint64_t count = holt_read_u64(&in);
-    if (!in.failed && holt_wire_range_read(&in, &range, NULL) == 1)
-      origin = holt_events_find_origin(uplink->events, range.boot);
-    if (origin != NULL) note_gap(uplink, origin, count_above(&range, count, position_of(origin)->resumed));
-  }
+  if (kind == HOLT_GOSSIP_GAP) on_member_gap(uplink, &in);
   while (kind == HOLT_GOSSIP_DOUBT && (origin = holt_events_next_origin(uplink->events, origin)) != NULL) {
     position_of(origin)->is_doubted = true;
     extend_doubt(uplink, origin, 0);

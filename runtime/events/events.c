@@ -211,6 +211,7 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
                                  .groups.oldest_ms = UINT64_MAX};
   holt__subs_init(&events->subs);
   holt__origins_init(&events->origins, 2 * events->buffer_timeout_ms, holt__on_gap, events);
+  events->origins.on_unheard = holt__on_unheard;
   holt_list_init(&events->links);
   holt_list_init(&events->deliveries);
   holt_list_init(&events->spares);

@@ -350,6 +350,9 @@ void holt_events_choose(struct holt_events *events, struct holt_wire_event *wire
 /* Lost events of this node's own subscriptions, reported by holt_events_tell_gap or at the next tick. */
 void holt_events_note_gap(struct holt_events *events, uint64_t boot, struct holt_buf origin, uint64_t count);
 void holt_events_tell_gap(struct holt_events *events);
+/* Lost events of an origin (borrowed) that this node had not heard are no gap. Warns once a minute at most.
+ */
+void holt_events_warn_of_unheard(struct holt_events *events, const char *origin, uint64_t count);
 
 /*  UNHEARD ──it announces its first event──> EXPECTED ──a number, flooded or by a tree──> HEARD
  *     └──a number; those below it are a silent hole─────────────────────────────────────────^ */

@@ -97,6 +97,7 @@ struct holt_origins {
   bool is_sparse;     /* see struct holt_events_gateway */
   bool is_forgotten;  /* this member has restarted, and no neighbour knows of its former start */
   holt_gap_cb on_gap;
+  holt_gap_cb on_unheard; /* For the numbers before the first one seen, which are no gap. May be NULL. */
   void *arg;
 };
 
@@ -256,6 +257,7 @@ struct holt_events {
   struct holt_list missed; /* see backlog.c */
   size_t missed_count, missed_ranges;
   struct holt_unreported unreported;
+  uint64_t unheard_quiet_until_ms; /* see holt_events_warn_of_unheard */
   struct holt_writer scratch;
   struct holt_wire_range gap; /* the origin of lost events that are not reported yet … */
   uint64_t gap_count;         /* … and how many */
@@ -337,6 +339,7 @@ void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms);
 /* Something of this origin has come over the link. */
 struct holt_origin *holt__origin_over(struct holt_events_link *el, uint64_t boot, struct holt_buf name);
 void holt__on_gap(void *events, const struct holt_origin *origin, struct holt_span span, uint64_t count);
+void holt__on_unheard(void *events, const struct holt_origin *origin, struct holt_span span, uint64_t count);
 /* So many events are lost for this neighbour, and no record of them is left. */
 void holt__unreported_note(struct holt_events *events, const char *name, uint64_t count);
 void holt__unreported_warn(void *events);

@@ -194,8 +194,8 @@ static void close_hole(struct holt_origins *origins, struct holt_origin *origin,
   uint64_t missing = hole.to - hole.from + 1 - count_taken(origin, hole.from, hole.to);
   uint64_t lost = hole.lost_max < missing ? hole.lost_max : missing;
   bool is_silent = hole.is_silent && !(origin->is_saved && origins->is_forgotten);
-  if (!is_silent && lost > 0)
-    origins->on_gap(origins->arg, origin, (struct holt_span){hole.from, hole.to}, lost);
+  holt_gap_cb report = is_silent ? origins->on_unheard : origins->on_gap;
+  if (report != NULL && lost > 0) report(origins->arg, origin, (struct holt_span){hole.from, hole.to}, lost);
 }
 
 static size_t oldest_hole(const struct holt_origin *origin) {

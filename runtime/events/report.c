@@ -69,6 +69,28 @@ void holt__on_gap(void *arg, const struct holt_origin *origin, struct holt_span 
     holt_events_note_gap(events, origin->boot, holt_buf_text(origin->name), count);
 }
 
+void holt_events_warn_of_unheard(struct holt_events *events, const char *origin, uint64_t count) {
+  uint64_t now_ms = holt_env_now_ms(events->env);
+  if (count == 0 || now_ms < events->unheard_quiet_until_ms) return;
+  events->unheard_quiet_until_ms = now_ms + LOG_MS;
+  holt_log(HOLT_LOG_WARN,
+           "%s: its subscribers may have missed up to %llu events of '%s', or those had other subjects; "
+           "there is no 'gap' for a publisher "
+           "that this node had not heard before, so refresh any state that depends on them",
+           events->overlay->name, (unsigned long long)count, origin);
+}
+
+/* A newcomer is told the last numbers at once. Later ones were emitted while it was there to hear them. */
+void holt__on_unheard(void *arg, const struct holt_origin *origin, struct holt_span span, uint64_t count) {
+  struct holt_events *events = arg;
+  const struct holt_vertex *vertex = holt_graph_find(events->graph, origin->boot);
+  (void)span;
+  if (vertex == NULL || vertex->lsa[HOLT_LSA_INTEREST].version == 0) return;
+  if (origin->first_ms < vertex->lsa[HOLT_LSA_INTEREST].first_ms + HOLT_HOLE_MS) return;
+  bool has_listeners = holt_graph_self(events->graph)->keys.count > 0;
+  if (has_listeners) holt_events_warn_of_unheard(events, origin->name, count);
+}
+
 void holt__unreported_warn(void *arg) {
   struct holt_events *events = arg;
   struct holt_unreported *unreported = &events->unreported;
