@@ -280,7 +280,11 @@ void holt__announce_route_in(struct holt_graph *graph, uint64_t wait_ms) {
 static bool send_if_changed(struct holt_graph *graph, struct holt_vertex *vertex, enum holt_phase phase) {
   struct holt_writer now = {0}, *last = &vertex->route;
   vertex->has_changed = false;
-  holt__route_write(&now, vertex, phase, !graph->is_client);
+  bool is_whole = holt__route_write(&now, vertex, phase, !graph->is_client);
+  if (!is_whole && !graph->own.has_surplus_offers) {
+    graph->own.has_surplus_offers = true;
+    graph->ops->on_surplus_offers(graph->arg);
+  }
   bool is_same = last->len == now.len && memcmp(last->data, now.data, now.len) == 0;
   holt_writer_free(&now);
   if (is_same && !graph->own.must_repeat_route) return false;

@@ -177,6 +177,8 @@ struct holt_graph_ops {
                     struct holt_buf subject);
   /* Another running node has this node's name and is in one of its groups. Called once for each such node. */
   void (*on_duplicate)(void *arg);
+  /* This node has more offers than a ROUTE can carry. Called once. */
+  void (*on_surplus_offers)(void *arg);
 };
 
 /* `name` is copied; `ops` is borrowed until holt_graph_free, which expects that all neighbours are removed. A

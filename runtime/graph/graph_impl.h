@@ -88,7 +88,7 @@ struct holt_graph {
     struct holt_set inherited; /* see holt_graph_inherit; graph->keys has them under `self` */
     unsigned depth;            /* words that a key has at most */
     unsigned limits;           /* a sum of enum holt_limits */
-    bool has_news, has_new_links;
+    bool has_news, has_new_links, has_surplus_offers;
     bool must_repeat_route; /* the next ROUTE is sent even if nothing has changed */
     uint64_t paid_ms;       /* ROUTEs are paced up to this time */
     struct holt_vertex **annexes;
@@ -119,8 +119,8 @@ struct holt__update {
 bool holt__update_read(enum holt_lsa_kind kind, struct holt_reader in, struct holt__update *update);
 /* Returns the subject or pattern of the next offer. It lies in `room`, and a NUL follows. */
 struct holt_buf holt__offer_read(struct holt__update *update, struct holt_offer *offer, char room[256]);
-/* With the offers that a node has in this phase. */
-void holt__route_write(struct holt_writer *out, const struct holt_vertex *vertex, enum holt_phase phase,
+/* With the offers that a node has in this phase. False: some of them did not fit. */
+bool holt__route_write(struct holt_writer *out, const struct holt_vertex *vertex, enum holt_phase phase,
                        bool with_groups);
 void holt__advert_write(struct holt_writer *out, const struct holt__update *update);
 /* The nearest weight that a ROUTE can express. */

@@ -75,17 +75,18 @@ struct holt_buf holt__offer_read(struct holt__update *update, struct holt_offer 
 
 /* --- LSAs ----------------------------------------------------------------------------------------- */
 
-void holt__route_write(struct holt_writer *out, const struct holt_vertex *vertex, enum holt_phase phase,
+bool holt__route_write(struct holt_writer *out, const struct holt_vertex *vertex, enum holt_phase phase,
                        bool with_groups) {
   const struct holt_lsa *lsa = &vertex->lsa[HOLT_LSA_ROUTE];
   struct holt_wire_route head = {
       .boot = vertex->boot, .version = lsa->version, .neighbour_count = (uint16_t)lsa->links.count};
   struct holt_writer offers = {0};
+  size_t count = 0;
   HOLT_ASSERT(lsa->links.count <= HOLT_WIRE_NEIGHBOURS_MAX);
   for (int kind = 0; kind < HOLT_OFFER_KINDS; kind++) {
     if (kind == HOLT_OFFER_SERVICE ? phase != HOLT_PHASE_OPEN : !with_groups) continue;
     HOLT_EACH(struct holt_offer, offer, &vertex->offers[kind]) {
-      if (offer->is_retired || head.subject_count == HOLT_WIRE_SUBJECTS_MAX) continue;
+      if (offer->is_retired || ++count > HOLT_WIRE_SUBJECTS_MAX) continue;
       write_offer(&offers, offer, offer->is_leaving || phase != HOLT_PHASE_OPEN);
       head.subject_count++;
     }
@@ -95,6 +96,7 @@ void holt__route_write(struct holt_writer *out, const struct holt_vertex *vertex
   for (size_t i = 0; i < lsa->links.count; i++) holt_write_u64(out, lsa->links.items[i]);
   holt_write_bytes(out, offers.data, offers.len);
   holt_writer_free(&offers);
+  return count <= HOLT_WIRE_SUBJECTS_MAX;
 }
 
 void holt__advert_write(struct holt_writer *out, const struct holt__update *update) {

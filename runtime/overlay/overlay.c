@@ -375,6 +375,14 @@ static void on_duplicate(void *arg) {
            overlay->name);
 }
 
+static void on_surplus_offers(void *arg) {
+  const struct holt_overlay *overlay = arg;
+  holt_log(HOLT_LOG_WARN,
+           "%s: it has more than %d services and group handlers, and other nodes do not learn of the rest, "
+           "so a group can handle an event twice; spread them over more nodes",
+           overlay->name, (int)HOLT_WIRE_SUBJECTS_MAX);
+}
+
 void holt_overlay_set_rules(struct holt_overlay *overlay, const struct holt_rules *rules) {
   unsigned limits = 0;
   if (!holt_rules_allow_all(rules, HOLT_MAY_EMIT) || !holt_rules_allow_all(rules, HOLT_MAY_HEAR))
@@ -393,8 +401,9 @@ bool holt_overlay_may_serve(const struct holt_overlay *overlay, struct holt_buf 
 
 struct holt_overlay *holt_overlay_new(struct holt_env *env, struct holt_links *links,
                                       const struct holt_links_config *config) {
-  static const struct holt_graph_ops ops = {on_send, set_timer,   on_news, on_reshape, on_routes,
-                                            on_sync, is_expected, may,     may_relay,  on_duplicate};
+  static const struct holt_graph_ops ops = {on_send,   set_timer,    on_news,          on_reshape,
+                                            on_routes, on_sync,      is_expected,      may,
+                                            may_relay, on_duplicate, on_surplus_offers};
   struct holt_overlay *overlay = holt_alloc(sizeof *overlay);
   *overlay = (struct holt_overlay){.env = env,
                                    .links = links,

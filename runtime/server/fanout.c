@@ -6,6 +6,7 @@
  * - A client without credit holds events up as a peer does. Once it is stalled they are dropped, and counted.
  * - Events that have not reached the member: its clients are told, and report them if they know the origin.
  */
+#include "base/log.h"
 #include "base/mem.h"
 #include "server/broker_impl.h"
 
@@ -126,14 +127,29 @@ bool holt__fanout_listens(void *arg, struct holt_buf subject) {
 
 /* --- Sending -------------------------------------------------------------------------------------- */
 
+static void warn_of_surplus_groups(struct holt_broker *broker, const struct holt_party *party) {
+  enum { LOG_MS = 60000 };
+  uint64_t now_ms = holt_env_now_ms(broker->env);
+  if (now_ms < broker->groups_quiet_until_ms) return;
+  broker->groups_quiet_until_ms = now_ms + LOG_MS;
+  holt_log(HOLT_LOG_WARN,
+           "more than %d groups of client '%s' match one event, and the others miss it; spread the groups "
+           "over several clients",
+           (int)HOLT_WIRE_CHOICES_MAX, holt_link_name(party->link));
+}
+
 /* A reference to `shared`, or a copy with the choices that name this client. NULL when memory is out. */
 static struct holt_msg *copy_for(struct holt_broker *broker, const struct holt_party *party,
                                  const struct holt_wire_event *plain, struct holt_msg *shared) {
   uint8_t choices[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
   size_t len = 0;
-  for (size_t i = 0; i < broker->pick_count && len < sizeof choices; i++) {
+  for (size_t i = 0; i < broker->pick_count; i++) {
     struct holt_want *want = broker->picks[i].want;
     if (want == NULL || want->party != party) continue;
+    if (len == sizeof choices) {
+      warn_of_surplus_groups(broker, party);
+      break;
+    }
     holt_put_u64(choices + len, want->topic->pool->group);
     holt_put_u64(choices + len + 8, holt_graph_id(holt_link_name(party->link)));
     len += HOLT_WIRE_CHOICE_BYTES;

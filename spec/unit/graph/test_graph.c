@@ -160,8 +160,8 @@ static bool may_relay(void *arg, const struct holt_neighbour *neighbour, enum ho
 }
 
 static int setup(void **state) {
-  static const struct holt_graph_ops ops = {on_send,     set_timer,   ignore, ignore,    ignore,
-                                            ignore_link, is_expected, may,    may_relay, ignore};
+  static const struct holt_graph_ops ops = {on_send,     set_timer, ignore,    ignore, ignore, ignore_link,
+                                            is_expected, may,       may_relay, ignore, ignore};
   (void)state;
   now_ms = 1000;
   holt_list_init(&mail);
