@@ -130,6 +130,21 @@ describe("UDP", function()
     assert.is_true(server:status().dropped > 0)
   end)
 
+  for ending, code in pairs({ ["holt.exit"] = "holt.exit(0)", ["os.exit"] = "os.exit(0)" }) do
+    it(("warns of what the system drops, and of what %s leaves unread"):format(ending), function()
+      local child = test.lua([[
+        local holt, udp = require "holt", require "holt.net.udp"
+        local server = assert(udp.listen("127.0.0.1:0", { max_queue_bytes = 1 << 30 }))
+        local client = assert(udp.connect(server.address))
+        for _ = 1, 300 do assert(client:send(("x"):rep(60000))) end
+        repeat holt.sleep(0.01) until server:status().waiting > 1
+      ]] .. code)
+      assert.equal(0, (child:wait()))
+      assert.matches("the system's receive buffer was full", child:output(), 1, true)
+      assert.matches("drops %d+ datagrams that the script has not read", child:output())
+    end)
+  end
+
   it("wakes a receiver at a close", function()
     local server = assert(udp.listen(":0"))
     holt.after(0, server.close, server)
@@ -236,6 +251,16 @@ describe("UDP in a simulation", function()
       s:eval("b", "send(1, 3, 0.1)")
       s:stop("a")
       assert.matches("the handler of UDP a:9000 (2 datagrams wait)", s:output("a"), 1, true)
+    end)
+  end)
+
+  it("counts what a stop leaves to a loop of receive", function()
+    local code = 'socket = udp.listen("0.0.0.0:9000", { insecure = true }) '
+      .. "holt.go(function() while socket:receive() do holt.sleep(60) end end)"
+    scenario(code, {}, function(s)
+      s:eval("b", "send(1, 3, 0.1)")
+      s:stop("a")
+      assert.equal(1, select(2, s:output("a"):gsub("UDP a:9000 closes, and drops 2 datagrams", "")))
     end)
   end)
 

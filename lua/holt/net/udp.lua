@@ -9,6 +9,7 @@
 -- - A port on all addresses sends to a peer from the address that this peer has asked last: a connected peer hears no other.
 -- @module holt.net.udp
 local arguments = require("holt.util.arguments")
+local at_exit = require("holt.util.at_exit")
 local callable = require("holt.util.callable")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
@@ -168,6 +169,21 @@ local function release(self)
   end
 end
 
+---A connected socket has only answers, which its owner may not want.
+---@param port holt.UdpPort
+local function warn_of_unread(port)
+  local waiting = port.handle:counts()
+  if port.asked and waiting > 0 then
+    core.log("warn", ("UDP %s closes, and drops %d datagrams that the script has not read"):format(port.address, waiting))
+  end
+end
+
+local function warn_at_exit()
+  for port in pairs(ports) do
+    warn_of_unread(port)
+  end
+end
+
 --- The life of a socket -----------------------------------------------------------------------------------------------
 
 local UDP ---@type holt.ResourceKind
@@ -239,6 +255,10 @@ UDP = scope.kind({
     if self.port.sockets[self] and outlives(self, reason) then
       register(self, scope.process)
     else
+      local is_last = tables.count(self.port.sockets) == 1
+      if is_last and not self.port.is_sealed then -- The drain names what a handler leaves.
+        warn_of_unread(self.port)
+      end
       release(self)
     end
   end,
@@ -389,6 +409,7 @@ local function open(address, is_connected, name)
   local port = setmetatable({ handle = handle, address = own, asked = not is_connected and address or nil, sockets = {}, sent = 0,
     near = {}, older_near = {}, peers = 0, row = stats.of("udp", name), counted = { waiting = 0, received = 0, dropped = 0 } }, Port)
   ports[port] = true
+  at_exit.set(M, warn_at_exit)
   return port
 end
 

@@ -2,6 +2,7 @@
  *
  * - A datagram waits in the queue; a receive takes the oldest, or parks until one comes.
  * - The queue is full: the new datagram is dropped and counted; a warning says so once a minute at most.
+ * - The system's buffer was full: the same, noticed while that buffer is read.
  * - The peer of a connected socket refuses a datagram: the next receive says so, unless a send comes first.
  * - The socket keeps the loop alive only while a task waits for it. */
 #include "env/udp.h"
@@ -17,6 +18,11 @@
 #define SOCKET     "holt.udp"
 #define SILENCE_MS 60000
 
+enum {
+  CHECK_BYTES = 32768, /* The system is asked for its drops after so many bytes, well within one buffer. */
+  DATAGRAM_COST = 512  /* The bytes that a datagram takes there at least, beside its data. */
+};
+
 struct datagram {
   struct holt_list node;
   size_t len;
@@ -29,10 +35,28 @@ struct udp_socket {
   struct holt_list queue, waiters;
   uint64_t count, bytes, count_max, bytes_max;
   uint64_t received, dropped;
-  uint64_t warned_ms; /* 0: never */
+  uint64_t unchecked_bytes, system_drops; /* Since the system was last asked, and its answer. */
+  uint64_t warned_ms;                     /* 0: never */
+  uint64_t system_quiet_until_ms;
   int refusal;
   char address[128];
 };
+
+static void check_system(struct udp_socket *s, size_t len) {
+  s->unchecked_bytes += len + DATAGRAM_COST;
+  if (s->unchecked_bytes < CHECK_BYTES) return;
+  s->unchecked_bytes = 0;
+  uint64_t now_ms = holt_env_now_ms(s->env);
+  if (now_ms < s->system_quiet_until_ms) return;
+  uint64_t drops = holt_udp_dropped(s->udp);
+  if (drops == s->system_drops) return;
+  s->system_drops = drops;
+  s->system_quiet_until_ms = now_ms + SILENCE_MS;
+  holt_log(HOLT_LOG_WARN,
+           "UDP %s drops datagrams (%llu so far), as the system's receive buffer was full; send them more "
+           "slowly, or raise net.core.rmem_max",
+           s->address, (unsigned long long)drops);
+}
 
 static void drop(struct udp_socket *s) {
   uint64_t now_ms = holt_env_now_ms(s->env);
@@ -47,6 +71,7 @@ static void drop(struct udp_socket *s) {
 
 static void on_datagram(void *arg, int status, struct holt_buf data, const char *from, const char *near) {
   struct udp_socket *s = arg;
+  check_system(s, data.len);
   if (status != 0) {
     s->refusal = status;
   } else if (s->count >= s->count_max || s->bytes + data.len > s->bytes_max) {
