@@ -174,6 +174,17 @@ describe("`after` behind a first page without a range", function()
     end
   ]]
 
+  for _, second in ipairs({ "keys { after = 'b' }", "pairs { after = 'b', limit = 5 }", "page { after = 'b' }" }) do
+    test.sim("gets a warning at map:" .. second, { script = test.write("pages.lua", SCRIPT), nodes = 1, seeds = 1 }, function(s)
+      s:ready()
+      s:eval("n1", "map = node:map 'm' assert(map:set_all { b = 1, aa = 2 }) for _ in map:keys() do end map:" .. second)
+      assert.equal("", s:output("n1"))
+      s:eval("n1", "for _ in map:keys() do break end")
+      s:eval("n1", "local _ = map:" .. second)
+      assert.matches("pages can skip or repeat keys", s:output("n1"), 1, true)
+    end)
+  end
+
   test.sim("gets a warning", { script = test.write("pages.lua", SCRIPT), nodes = 1, seeds = 1 }, function(s)
     s:ready()
     s:eval("n1", "page_twice(10)")

@@ -277,11 +277,10 @@ local function open_view(self, method, opts)
   local range = WHOLE
   if opts ~= nil then
     range = ranges.new(self, "map:" .. method, options.check("map:" .. method, opts, LOOP_RULES))
-    ranges.check_paging(self, "map:" .. method, range)
     object.must_prepare(self, method, { linearizable = opts.linearizable, timeout = opts.timeout }, 1)
   end
   local next_entry, _, _, view = must(core.object_pairs(self[1], false, range.prefix, range.after, range.limit))
-  return next_entry, view
+  return ranges.track(self, range, next_entry), view
 end
 
 ---For each key and value, as they were when the loop began.

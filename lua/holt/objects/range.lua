@@ -9,12 +9,27 @@ local M = {}
 
 M.RULES = { prefix = { "string" }, after = { "any" }, limit = { "integer", min = 0 } }
 
-local unordered_at = setmetatable({}, { __mode = "k" }) ---@type table<table, string> By handle: the line of its last loop without a range.
+---By handle: the latest keys of its last loop without a range. A page may read one key more than it shows.
+---@type table<table, { previous: any, last: any }>
+local unordered = setmetatable({}, { __mode = "k" })
 
 ---@class holt.KeyRange
 ---@field prefix? string
 ---@field after? string A key as bytes.
 ---@field limit? integer
+
+---@param handle table
+---@param what string
+---@param after any
+local function check_paging(handle, what, after)
+  local position = unordered[handle]
+  unordered[handle] = nil
+  if not position or position.last == nil then
+    return
+  elseif after ~= nil and (after == position.last or after == position.previous) then
+    options.warn(what .. ": pages can skip or repeat keys, because the first page was not read in key order; give 'limit' to each page")
+  end
+end
 
 ---@param handle table A map or record.
 ---@param what string The function, for a message: "map:pairs"
@@ -28,20 +43,25 @@ function M.new(handle, what, opts)
   elseif after ~= after then
     error(("%s: option 'after' is not a number (NaN); give the last key of the previous page"):format(what), options.script_level())
   end
+  check_paging(handle, what, after)
   return { prefix = opts.prefix, after = after ~= nil and must(core.object_encode(handle[1], after, true)) or nil, limit = opts.limit }
 end
 
----Warn of a loop whose `after` continues a first page without a range, which had another order.
+---Note how far a loop without a range gets. It has another order than a page that continues it with `after`.
 ---@param handle table
----@param what string
 ---@param range holt.KeyRange
-function M.check_paging(handle, what, range)
-  if range.limit or range.prefix or handle.spec.key ~= codecs.msgpack then
-    return
-  elseif not range.after then
-    unordered_at[handle] = options.script_line()
-  elseif unordered_at[handle] and unordered_at[handle] == options.script_line() then
-    options.warn(what .. ": pages can skip or repeat keys, because the first page was not read in key order; give 'limit' to each page")
+---@param next_entry function
+---@return function next_entry
+function M.track(handle, range, next_entry)
+  if next(range) or handle.spec.key ~= codecs.msgpack then
+    return next_entry
+  end
+  local position = {}
+  unordered[handle] = position
+  return function()
+    local key, value = next_entry()
+    position.previous, position.last = position.last, key
+    return key, value
   end
 end
 
