@@ -61,6 +61,8 @@ describe("a node whose certificate has rules", function()
     local members = nodes.group { clerk, guest }
     members:eval([[billed = 0 node:on("order.*", function() billed = billed + 1 end, { group = "billing" }) assert(node:flush())]])
     hub:wait_output("node 'guest' may not hear 'order.%*'")
+    guest:wait_output("this handler will get no events[^\n]*'hear order.%*'")
+    assert.not_matches("'hear order", clerk:output(), 1, true)
     hub:eval([[for _ = 1, 40 do node:emit("order.new") end]])
     clerk:wait_for("billed == 40")
     assert.equal(0, guest:eval("billed"))

@@ -61,12 +61,24 @@ local function handler_of(what, pattern, f, opts)
   }
 end
 
+---Its peers withhold such events, and report no gap for them.
+---@param node holt.Node
+---@param handler holt.NotedHandler
+local function warn_if_denied(node, handler)
+  local rules = node.own_rules
+  if rules and not handler.hears_own and not rules:allow_some("hear", handler.pattern) then
+    local text = "node '%s': this handler will get no events over TLS, since the certificate does not allow 'hear %s'"
+    options.warn(text:format(node.name, handler.pattern))
+  end
+end
+
 -- Set the handler, and return `result`.
 local function add(node, handler, result)
   local ok, err = handlers.on(node, handler)
   if not ok then
     return nil, err
   end
+  warn_if_denied(node, handler)
   node.hears_own = node.hears_own or handler.hears_own
   return result
 end
