@@ -364,6 +364,7 @@ struct holt_origin {
   char name[HOLT_NAME_MAX + 1];            /* "" while unknown */
   uint64_t highest;                        /* that flooding has brought */
   uint64_t arrived_before, handled_before; /* how far an earlier start of this node has come (checkpoint.c) */
+  uint64_t last_ms;                        /* when it was last used */
   /* Private. */
   struct holt_list node;    /* by last use, in origins->used */
   struct holt_list changed; /* in origins->changed */
@@ -371,7 +372,7 @@ struct holt_origin {
   uint64_t change;          /* number of its last change */
   enum holt_origin_state state;
   void *data; /* see holt_origin_data */
-  uint64_t first_ms, last_ms;
+  uint64_t first_ms;
   uint64_t taken_over_from; /* the first event that this client has brought from another member; 0: none */
   uint64_t given_back_from; /* the first event that this client has to keep (parting.c); 0: none */
   uint64_t skipped_from; /* the first number that an idle neighbour has no summary of (unsent.c); 0: none */

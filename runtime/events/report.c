@@ -75,8 +75,8 @@ void holt_events_warn_of_unheard(struct holt_events *events, const char *origin,
   events->unheard_quiet_until_ms = now_ms + LOG_MS;
   holt_log(HOLT_LOG_WARN,
            "%s: its subscribers may have missed up to %llu events of '%s', or those had other subjects; "
-           "there is no 'gap' for a publisher "
-           "that this node had not heard before, so refresh any state that depends on them",
+           "there is no 'gap' for a publisher that this node had not heard before, so refresh any state that "
+           "depends on them",
            events->overlay->name, (unsigned long long)count, origin);
 }
 

@@ -112,7 +112,8 @@ struct holt_broker {
   struct holt_list topics, idle;
   size_t idle_count;
   uint64_t made, matches, turns;
-  uint64_t groups_quiet_until_ms; /* No warning of a client with too many groups comes before then. */
+  uint64_t groups_quiet_until_ms;  /* No warning of a client with too many groups comes before then. */
+  uint64_t unheard_quiet_until_ms; /* The same for clients that may have missed events without a gap. */
   /* Of the event that was matched last. */
   struct holt_party **takers;
   size_t taker_count, taker_cap;

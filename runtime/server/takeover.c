@@ -29,6 +29,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "server/broker_impl.h"
 
@@ -152,10 +153,46 @@ static bool is_doubtful(const struct holt_broker *broker, const struct holt_part
   return false;
 }
 
+static bool has_heard(const struct holt_party *party, uint64_t boot) {
+  const struct holt_writer *positions = &party->takeover->positions;
+  for (size_t i = 0; i < HOLT_POSITIONS_MAX && i < positions->len / 16; i++)
+    if (holt_get_u64(positions->data + 16 * i) == boot) return true;
+  return boot == holt_link_boot(party->link);
+}
+
+/* The name of an origin that may have emitted during the absence, and that the client had not heard; or NULL.
+ */
+static const char *find_unheard(const struct holt_broker *broker, const struct holt_party *party) {
+  const struct holt_origin *origin = NULL;
+  while ((origin = holt_events_next_origin(broker->events, origin)) != NULL) {
+    if (origin->last_ms < party->takeover->absent_ms) break;
+    if (holt_origin_latest(origin) > 0 && !has_heard(party, origin->boot)) return origin->name;
+  }
+  bool has_emitted = holt_events_sequence(broker->events) > 0;
+  return has_emitted && !has_heard(party, broker->overlay->boot) ? broker->overlay->name : NULL;
+}
+
+/* The client reports no gap for such an origin. The member warns, so that a fleet writes one line a minute.
+ */
+static void warn_of_unheard(struct holt_broker *broker, const struct holt_party *party) {
+  enum { LOG_MS = 60000 };
+  uint64_t now_ms = holt_env_now_ms(broker->env);
+  if (party->connection <= 1 || now_ms < broker->unheard_quiet_until_ms) return;
+  const char *origin = find_unheard(broker, party);
+  if (origin == NULL) return;
+  broker->unheard_quiet_until_ms = now_ms + LOG_MS;
+  holt_log(HOLT_LOG_WARN,
+           "client '%s', and others that return now, may have missed events of '%s' while they were away; "
+           "there is no 'gap' for a publisher that a client had not heard before, so refresh any state that "
+           "depends on them",
+           holt_link_name(party->link), origin);
+}
+
 /* The client reports as a gap, for each origin that it knows, all numbers up to the first event that was
  * emitted after its return. An origin may stay silent, so the member adds its own last numbers. */
 static void tell_doubt(struct holt_broker *broker, struct holt_party *party) {
   const struct holt_writer *positions = &party->takeover->positions;
+  warn_of_unheard(broker, party);
   if (positions->len == 0 || HOLT_HAS_BUG(HOLT_BUS_BUG_NO_DOUBT)) return;
   holt_edge_say(party->edge, HOLT_GOSSIP_DOUBT, 0);
   for (size_t i = 0; i < HOLT_POSITIONS_MAX && i < positions->len / 16; i++) {

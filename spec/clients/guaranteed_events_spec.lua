@@ -135,6 +135,22 @@ describe("a listener", function()
     assert.same({ { 1 }, "" }, { s:eval("ear", "heard"), s:output("ear") })
   end)
 
+  for _, count in ipairs({ 0, 5 }) do
+    fleet(("at a client that was long away is named by its member only if it has missed first events: %d"):format(count), function(s)
+      prepare(s, "w1", "hear 'order'")
+      s:cut("w1")
+      s:eval("m3", "send('order', ...)", count)
+      s:run(30)
+      s:crash("m1")
+      s:run(600)
+      s:heal()
+      s:run(60)
+      assert.same({ 0, 0 }, { s:eval("w1", "#heard, missed") })
+      local logs = s:output("m2") .. s:output("m3")
+      assert.equal(count > 0, logs:find("client 'w1', and others that return now, may have missed events of 'm3'", 1, true) ~= nil)
+    end)
+  end
+
   fleet("at a client is warned if its member loses the first events of an origin", function(s)
     prepare(s, "w1", "hear 'order'")
     s:cut("m3")
