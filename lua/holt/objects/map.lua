@@ -6,7 +6,6 @@ local codecs = require("holt.objects.codecs")
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local lists = require("holt.util.lists")
-local loop = require("holt.util.loop")
 local initial = require("holt.objects.initial")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
@@ -273,34 +272,32 @@ function Map:remove_all(keys, opts)
   return M.write_all(self, "remove_all", list, opts, false)
 end
 
-local function open_view(self, method, opts)
+local function open_loop(self, method, opts)
   local range = WHOLE
   if opts ~= nil then
     range = ranges.new(self, "map:" .. method, options.check("map:" .. method, opts, LOOP_RULES))
     object.must_prepare(self, method, { linearizable = opts.linearizable, timeout = opts.timeout }, 1)
   end
   local next_entry, _, _, view = must(core.object_pairs(self[1], false, range.prefix, range.after, range.limit))
-  return ranges.track(self, range, next_entry), view
+  return ranges.over(self, range, next_entry, view, method == "values")
 end
 
 ---For each key and value, as they were when the loop began.
 function Map:pairs(opts)
-  local next_entry, view = open_view(self, "pairs", opts)
-  return loop.over(next_entry, view)
+  local iterator, state, first = open_loop(self, "pairs", opts)
+  return iterator, state, first
 end
 
 ---For each key.
 function Map:keys(opts)
-  local next_entry, view = open_view(self, "keys", opts)
-  return loop.over(next_entry, view)
+  local iterator, state, first = open_loop(self, "keys", opts)
+  return iterator, state, first
 end
 
 ---For each value.
 function Map:values(opts)
-  local next_entry, view = open_view(self, "values", opts)
-  return loop.over(function()
-    return (select(2, next_entry()))
-  end, view)
+  local iterator, state, first = open_loop(self, "values", opts)
+  return iterator, state, first
 end
 
 local function read_page(self, range, room)

@@ -2,16 +2,20 @@
 -- @module holt.objects.range
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
+local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 
 local M = {}
 
+local FIRST = loop.FIRST
+
 M.RULES = { prefix = { "string" }, after = { "any" }, limit = { "integer", min = 0 } }
 
 ---By handle: the latest keys of its last loop without a range. A page may read one key more than it shows.
----@type table<table, { previous: any, last: any }>
+---@type table<table, fun(): any, any>
 local unordered = setmetatable({}, { __mode = "k" })
+local iterators = setmetatable({}, { __mode = "kv" }) ---@type table<table, function> By handle: the iterator of that loop.
 
 ---@class holt.KeyRange
 ---@field prefix? string
@@ -22,11 +26,15 @@ local unordered = setmetatable({}, { __mode = "k" })
 ---@param what string
 ---@param after any
 local function check_paging(handle, what, after)
-  local position = unordered[handle]
+  local latest_keys, iterator = unordered[handle], iterators[handle]
   unordered[handle] = nil
-  if not position or position.last == nil then
+  if not latest_keys or after == nil then
     return
-  elseif after ~= nil and (after == position.last or after == position.previous) then
+  elseif iterator and loop.is_in_for(coroutine.running(), iterator) then -- An inner loop is no next page.
+    return
+  end
+  local previous, last = latest_keys()
+  if last ~= nil and (after == last or after == previous) then
     options.warn(what .. ": pages can skip or repeat keys, because the first page was not read in key order; give 'limit' to each page")
   end
 end
@@ -47,22 +55,33 @@ function M.new(handle, what, opts)
   return { prefix = opts.prefix, after = after ~= nil and must(core.object_encode(handle[1], after, true)) or nil, limit = opts.limit }
 end
 
----Note how far a loop without a range gets. It has another order than a page that continues it with `after`.
+---As `loop.over`, for the entries of a view. It notes how far a loop without a range gets, because a page with `after` has another order.
 ---@param handle table
 ---@param range holt.KeyRange
 ---@param next_entry function
----@return function next_entry
-function M.track(handle, range, next_entry)
-  if next(range) or handle.spec.key ~= codecs.msgpack then
-    return next_entry
-  end
-  local position = {}
-  unordered[handle] = position
-  return function()
+---@param view any
+---@param gives_values boolean It leaves the keys out.
+---@return function iterator
+---@return nil
+---@return table first
+function M.over(handle, range, next_entry, view, gives_values)
+  local previous, last
+  local function iterator(_, control)
+    if control == FIRST then
+      loop.enter(iterator, view)
+    end
     local key, value = next_entry()
-    position.previous, position.last = position.last, key
+    previous, last = last, key
+    if gives_values then
+      return value
+    end
     return key, value
   end
+  if not next(range) and handle.spec.key == codecs.msgpack then
+    iterators[handle] = iterator
+    unordered[handle] = function() return previous, last end
+  end
+  return iterator, nil, FIRST
 end
 
 ---The keys that lie in a range, in its order.
