@@ -340,6 +340,9 @@ describe("a hand-written loop of receive", function()
     for name, case in pairs({
       ["in a task"] = { "holt.go(loop)", 1 },
       ["that awaits a reply"] = { "holt.go(function() while inbox:receive() do middle:receive() end end)", 1 },
+      ["that awaits a reply with holt.timeout"] = {
+        "holt.go(function() while inbox:receive() do holt.timeout(60, middle.receive, middle) end end)", 1 },
+      ["in on_leader"] = { "node:on_leader(loop)", 1 },
       ["in two tasks"] = { "holt.go(loop) holt.go(loop)", 2 },
       ["twice in holt.all"] = { "holt.go(holt.all, { loop, loop })", 2 },
       ["with holt.timeout"] = { "holt.go(function() while true do work(holt.timeout(60, inbox.receive, inbox)) end end)", 1 },

@@ -296,8 +296,9 @@ describe("the values that an exit leaves in a channel", function()
 
   for name, head in pairs({ values = "for n in inbox:values()", receive = "for n in function() return inbox:receive() end" }) do
     it("include the last value, which a task has taken with " .. name, function()
-      local log = log_of(FILL .. ("holt.go(function() %s do if n == 4 then holt.sleep(600) end end end) holt.sleep(0)"):format(head))
-      assert.matches("drops 0 values in this channel, and cuts off the work on 1 ", log, 1, true)
+      local code = FILL .. ("holt.go(function() %s do if n == 4 then holt.sleep(600) end end end) holt.sleep(0)"):format(head)
+      assert.matches("the exit interrupts the work on 1 values", log_of(code), 1, true)
+      assert.matches("the exit interrupts the work on 1 values", log_of(code, test.lua), 1, true)
     end)
   end
 

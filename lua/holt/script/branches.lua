@@ -19,7 +19,8 @@ local M = {}
 ---@field package is_decisive? fun(branch: holt.Branch): boolean A race has none.
 ---@field package is_decided boolean
 ---@field package gate holt.Gate
----@field package caller holt.TaskOwner
+---@field caller holt.TaskOwner
+---@field thread thread That of the caller.
 ---@field package parent? holt.Branch The branch that has made the call.
 local Group = {}
 Group.__index = Group
@@ -86,13 +87,15 @@ end
 
 ---Look outward through the races and timeouts around the running task, which pass a value on to their caller.
 ---@return holt.Branch|nil branch The function of `holt.all` that they are in.
----@return holt.TaskOwner|nil caller The task that has called the outermost of them.
+---@return holt.BranchGroup|nil outermost
+---@return boolean is_select One of them has several functions.
 function M.outside_races()
-  local branch, caller = running[core.current()], nil
+  local branch, outermost, is_select = running[core.current()], nil, false
   while branch and not branch.group.is_decisive do
-    branch, caller = branch.group.parent, branch.group.caller
+    outermost = branch.group
+    branch, is_select = outermost.parent, is_select or #outermost.list > 1
   end
-  return branch, caller
+  return branch, outermost, is_select
 end
 
 ---Whether the running task is a branch of a call that is decided. It still runs up to its first wait or take.
@@ -208,7 +211,7 @@ end
 ---@return holt.BranchGroup
 function M.group(is_decisive)
   local group = { list = {}, left = 0, is_decisive = is_decisive, is_decided = false, gate = core.gate(), caller = M.owner() }
-  group.parent = running[core.current()]
+  group.parent, group.thread = running[core.current()], coroutine.running()
   if group.parent then
     group.parent.inner = group
   end

@@ -50,7 +50,7 @@ local SEEDS_MAX = 64 -- A weak table keeps its strings.
 ---@field feeder? any The task that has set `is_fed`.
 ---@field is_abandoned? boolean Before the stop, its receiver took the first of several answers, and ended.
 ---@field is_retired? boolean A reload has closed it.
----@field maker? holt.TaskContext
+---@field is_of_script boolean The top level or a background task has made it.
 ---@field place string Where the script has made it.
 local Channel = { __name = "holt.channel" }
 Channel.__index = Channel
@@ -208,9 +208,8 @@ end
 local function receive(self, what, timeout, loop)
   note_user(self)
   if not self.has_receiver then
-    local context = scope.context()
-    self.has_receiver, self.has_consumer = true, context ~= nil and context.role ~= "work"
-    self.is_polled = not self.has_consumer and self.maker ~= nil and self.maker.role ~= "work"
+    self.has_receiver, self.has_consumer = true, receive_loop.is_background()
+    self.is_polled = not self.has_consumer and self.is_of_script
     self.first_receiver = root_task()
     self.may_be_pool = self.may_be_pool or self.feeder == core.current()
   end
@@ -218,7 +217,7 @@ local function receive(self, what, timeout, loop)
     local context = scope.context() --[[@as holt.Spawned|nil]]
     self.receiver, self.receiver_task = branches.owner(), context and context.task
   end
-  local receiver = not loop and not branches.has_lost() and receive_loop.begin_receive(self)
+  local receiver = not loop and receive_loop.begin_receive(self)
   local has_value = not is_finished(self) and acquire(self.stock, timeout)
   if is_finished(self) then
     return fail_closed(self, what)
@@ -365,7 +364,7 @@ local function warn_of_backlog(group)
     local is_read_by_hand = channel.has_consumer and not channel.has_loop
     local is_wanted = is_read_by_hand and not channel.is_abandoned and holds_work(channel)
     if #channel > 0 and (is_wanted or is_polled_for_work(channel)) then
-      local text = '%s: shutdown drops %d values in this channel; it waits only for a loop over channel:values(), with defaults = "0.6"'
+      local text = '%s: shutdown drops %d values in this channel; to make it wait, loop over channel:values() and set defaults = "0.6"'
       core.log("warn", text:format(channel.place, #channel))
     end
   end
@@ -443,10 +442,17 @@ local function is_awaited(channel)
   return channel.has_consumer and not has_receiver_left(channel) and holds_work(channel)
 end
 
----@return table<holt.ChannelState, integer> # With the number of values that other tasks have taken, and not finished.
+---@param exiting lightuserdata[] The lineage of the task that exits.
+---@return table<holt.ChannelState, integer> # The channels of loops, with the values that other tasks have taken and not finished.
+local function count_held(exiting)
+  local channels = channel_loop.channels(exiting)
+  receive_loop.count_held(channels, exiting[#exiting])
+  return channels
+end
+
+---@return table<holt.ChannelState, integer> # As of `count_held`.
 local function channels_with_work()
-  local channels = channel_loop.channels()
-  receive_loop.count_held(channels, root_task())
+  local channels = count_held(branches.lineage())
   for channel in pairs(unreported) do
     if not channels[channel] and is_awaited(channel) then
       channels[channel] = 0
@@ -458,19 +464,28 @@ end
 ---@param channel holt.ChannelState
 ---@param held integer
 local function warn_of_dropped(channel, held)
-  if #channel + held > 0 and unreported[channel] then
+  local losses = {}
+  if #channel > 0 then
+    table.insert(losses, ("drops %d values in this channel"):format(#channel))
+  end
+  if held > 0 then
+    table.insert(losses, ("interrupts the work on %d values from this channel"):format(held))
+  end
+  if losses[1] and unreported[channel] then
     unreported[channel] = nil
-    local taken = held > 0 and (", and cuts off the work on %d that tasks have taken"):format(held) or ""
-    local text = "%s: the exit drops %d values in this channel%s; wait for its receivers first"
-    core.log("warn", text:format(channel.place, #channel, taken))
+    core.log("warn", ("%s: the exit %s; wait for its receivers first"):format(channel.place, table.concat(losses, ", and ")))
   end
 end
 
 ---`holt.exit` runs no shutdown. Other tasks may still take values in this turn, so those that are left are counted at the very end.
 function M.warn_at_exit()
-  for channel, held in pairs(channels_with_work()) do
-    at_exit.set(channel, function() warn_of_dropped(channel, held) end)
-  end
+  local channels, exiting = channels_with_work(), branches.lineage()
+  at_exit.set(channels, function()
+    local held = count_held(exiting)
+    for channel in pairs(channels) do
+      warn_of_dropped(channel, held[channel] or 0)
+    end
+  end)
 end
 
 ---The main thread of `holt run` ends after a shutdown, which has warned. That of busted ends with the channels of finished specs.
@@ -501,7 +516,8 @@ function M.new(capacity)
     arguments.refuse("holt.channel", "the capacity must be an integer of at least 1, got %s", tostring(capacity))
   end
   local self = { buffer = {}, first = 1, last = 0, capacity = count, is_closed = false, place = place_in_script() }
-  self.seeds, self.maker = setmetatable({}, WEAK_KEYS), scope.context()
+  self.seeds, self.is_of_script = setmetatable({}, WEAK_KEYS), receive_loop.is_background()
+  receive_loop.note_maker(self)
   self.room, self.stock = semaphore.new(count --[[@as integer]]), semaphore.new(0)
   unreported[self] = true
   local owner = scope.current()

@@ -189,9 +189,10 @@ local LOOPS = scope.kind({
 })
 
 ---The channels that a loop is reading, each with the number of rounds in which other tasks are.
+---@param own_tasks lightuserdata[]
 ---@return table<holt.ChannelState, integer>
-function M.channels()
-  local channels, own_tasks = {}, branches.lineage()
+function M.channels(own_tasks)
+  local channels = {}
   for each in pairs(all) do
     if is_running(each) then
       local is_cut = each.is_in_round and not lists.find(own_tasks, each.task)

@@ -17,7 +17,8 @@ local WEAK_KEYS = { __mode = "k" }
 ---@field is_live fun(): boolean
 ---@field held_from? holt.ChannelState
 
-local receivers = setmetatable({}, WEAK_KEYS) ---@type table<holt.TaskContext|holt.Branch, holt.Receiver>
+local receivers = setmetatable({}, WEAK_KEYS) ---@type table<holt.TaskContext|holt.Branch|thread, holt.Receiver>
+local makers = setmetatable({}, { __mode = "kv" }) ---@type table<holt.ChannelState, holt.TaskContext|thread>
 
 ---@param receiver holt.Receiver
 ---@return boolean
@@ -46,39 +47,62 @@ local function warn_of_held(group, spared, reason)
   end
   for _, place in ipairs(lists.keys(counts)) do
     local text = "%s: %s cancels a loop of receive on this channel; values that it took and may not have finished: %d; "
-      .. "write the loop as 'for value in channel:values()'"
+      .. 'to let it finish, loop over channel:values() and set defaults = "0.6"'
     core.log("warn", text:format(place, reason == "exit" and "shutdown" or "a reload", counts[place]))
   end
 end
 
 local RECEIVERS = scope.kind({ name = "channel", is_weak = true, cancel = warn_of_held })
 
----@param context holt.TaskContext
+---@param race? holt.BranchGroup
 ---@return holt.Receiver
-local function new_receiver(context)
+local function new_receiver(race)
   local tasks = branches.lineage()
-  local _, caller = branches.outside_races()
-  local is_live = caller and caller.is_live or core.lifetime()
-  local receiver = { root = tasks[#tasks], is_live = is_live }
-  scope.group(context.scope or scope.process, RECEIVERS).members[receiver] = true
+  local root = tasks[#tasks]
+  local receiver = { root = root, is_live = race and race.caller.is_live or core.lifetime() }
+  local owner = scope.current() or scope.background_runs[root] or scope.process
+  scope.group(owner, RECEIVERS).members[receiver] = true
   return receiver
+end
+
+---Whether the running code is a background task or the top level. Tasks of plain Lua and of `on_leader` have no context.
+---@return boolean
+function M.is_background()
+  local context = scope.context()
+  if context then
+    return context.role ~= "work"
+  end
+  return core.current() ~= nil
+end
+
+---The running task has made this channel. Unless it is the top level, it gathers answers there.
+---@param channel holt.ChannelState
+function M.note_maker(channel)
+  local context = scope.context()
+  if not context or context.role == "task" then
+    makers[channel] = context or coroutine.running()
+  end
 end
 
 ---The running task calls `receive`.
 ---@param channel holt.ChannelState
----@return holt.Receiver|nil receiver Nil unless it is a background task or the top level.
+---@return holt.Receiver|nil receiver Nil if it is in no such loop.
 function M.begin_receive(channel)
-  local context = scope.context()
-  if not context or context.role == "work" then
-    return nil
-  elseif channel.maker == context and context.role == "task" then -- It gathers the answers of tasks that it has started.
+  if not M.is_background() or branches.has_lost() then
     return nil
   end
-  local branch, race_caller = branches.outside_races()
-  local key = branch or context
-  local receiver = receivers[key] or new_receiver(context)
-  receivers[key] = receiver
-  if race_caller or receiver.held_from == channel then
+  local branch, race, is_select = branches.outside_races()
+  local thread = race and race.thread or coroutine.running()
+  local task = scope.context() or thread
+  if makers[channel] == task then
+    return nil
+  end
+  local receiver = receivers[branch or task]
+  if not receiver or not receiver.is_live() then
+    receiver = new_receiver(race)
+    receivers[branch or task] = receiver
+  end
+  if is_select or receiver.held_from == channel then
     receiver.held_from = nil
   end
   return receiver
