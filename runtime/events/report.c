@@ -74,9 +74,9 @@ void holt_events_warn_of_unheard(struct holt_events *events, const char *origin,
   if (count == 0 || now_ms < events->unheard_quiet_until_ms) return;
   events->unheard_quiet_until_ms = now_ms + LOG_MS;
   holt_log(HOLT_LOG_WARN,
-           "%s: its subscribers may have missed up to %llu events of '%s', or those had other subjects; "
-           "there is no 'gap' for a publisher that this node had not heard before, so refresh any state that "
-           "depends on them",
+           "%s: its subscribers may have missed up to %llu events from node '%s' (all subjects counted); no "
+           "'gap' event fires, because nothing had arrived from that node before, so refresh any state that "
+           "depends on its events",
            events->overlay->name, (unsigned long long)count, origin);
 }
 

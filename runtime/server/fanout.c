@@ -133,8 +133,8 @@ static void warn_of_surplus_groups(struct holt_broker *broker, const struct holt
   if (now_ms < broker->groups_quiet_until_ms) return;
   broker->groups_quiet_until_ms = now_ms + LOG_MS;
   holt_log(HOLT_LOG_WARN,
-           "more than %d groups of client '%s' match one event, and the others miss it; spread the groups "
-           "over several clients",
+           "more than %d groups of client '%s' match one event, and the groups beyond that limit do not get "
+           "it; spread the groups over several clients",
            (int)HOLT_WIRE_CHOICES_MAX, holt_link_name(party->link));
 }
 

@@ -153,23 +153,25 @@ static bool is_doubtful(const struct holt_broker *broker, const struct holt_part
   return false;
 }
 
-static bool has_heard(const struct holt_party *party, uint64_t boot) {
-  const struct holt_writer *positions = &party->takeover->positions;
-  for (size_t i = 0; i < HOLT_POSITIONS_MAX && i < positions->len / 16; i++)
-    if (holt_get_u64(positions->data + 16 * i) == boot) return true;
-  return boot == holt_link_boot(party->link);
+/* The name of an origin that may have emitted since then, and whose boot is not in `heard`; or NULL. */
+static const char *find_origin(const struct holt_broker *broker, const struct holt_map *heard,
+                               uint64_t since_ms) {
+  const struct holt_origin *origin = NULL;
+  while ((origin = holt_events_next_origin(broker->events, origin)) != NULL && origin->last_ms >= since_ms)
+    if (holt_origin_latest(origin) > 0 && holt_map_get(heard, origin->boot) == NULL) return origin->name;
+  bool has_emitted = holt_events_sequence(broker->events) > 0; /* This node does not record when. */
+  return has_emitted && holt_map_get(heard, broker->overlay->boot) == NULL ? broker->overlay->name : NULL;
 }
 
-/* The name of an origin that may have emitted during the absence, and that the client had not heard; or NULL.
- */
 static const char *find_unheard(const struct holt_broker *broker, const struct holt_party *party) {
-  const struct holt_origin *origin = NULL;
-  while ((origin = holt_events_next_origin(broker->events, origin)) != NULL) {
-    if (origin->last_ms < party->takeover->absent_ms) break;
-    if (holt_origin_latest(origin) > 0 && !has_heard(party, origin->boot)) return origin->name;
-  }
-  bool has_emitted = holt_events_sequence(broker->events) > 0;
-  return has_emitted && !has_heard(party, broker->overlay->boot) ? broker->overlay->name : NULL;
+  struct holt_takeover *takeover = party->takeover;
+  struct holt_map heard = {0};
+  holt_map_set(&heard, holt_link_boot(party->link), takeover);
+  for (size_t i = 0; i < HOLT_POSITIONS_MAX && i < takeover->positions.len / 16; i++)
+    holt_map_set(&heard, holt_get_u64(takeover->positions.data + 16 * i), takeover);
+  const char *name = find_origin(broker, &heard, takeover->absent_ms);
+  holt_map_free(&heard);
+  return name;
 }
 
 /* The client reports no gap for such an origin. The member warns, so that a fleet writes one line a minute.
@@ -182,9 +184,9 @@ static void warn_of_unheard(struct holt_broker *broker, const struct holt_party 
   if (origin == NULL) return;
   broker->unheard_quiet_until_ms = now_ms + LOG_MS;
   holt_log(HOLT_LOG_WARN,
-           "client '%s', and others that return now, may have missed events of '%s' while they were away; "
-           "there is no 'gap' for a publisher that a client had not heard before, so refresh any state that "
-           "depends on them",
+           "client '%s', and others that return now, may have missed events from node '%s' while they were "
+           "away; no 'gap' event fires at a client that had received nothing from that node, so refresh any "
+           "state that depends on its events",
            holt_link_name(party->link), origin);
 }
 

@@ -172,8 +172,8 @@ local function step_to_draft(copy, state, began, verdict, past)
   elseif past == "destroyed" and tree:size() == 0 then
     copy:tell("destroy")
   elseif copy:is_heard("destroy") then
-    copy:log("warn", "its listeners may have missed a 'destroy': the members have discarded the changes that this node missed, "
-      .. "so listeners get only the net difference")
+    copy:log("warn", "its listeners may have missed a 'destroy': the map may have been destroyed while this node was away, "
+      .. "and the members have discarded that history; listeners get only the keys that differ")
   end
 end
 
