@@ -442,25 +442,6 @@ local function is_awaited(channel)
   return channel.has_consumer and not has_receiver_left(channel) and holds_work(channel)
 end
 
----@param exiting lightuserdata[] The lineage of the task that exits.
----@return table<holt.ChannelState, integer> # The channels of loops, with the values that other tasks have taken and not finished.
-local function count_held(exiting)
-  local channels = channel_loop.channels(exiting)
-  receive_loop.count_held(channels, exiting[#exiting])
-  return channels
-end
-
----@return table<holt.ChannelState, integer> # As of `count_held`.
-local function channels_with_work()
-  local channels = count_held(branches.lineage())
-  for channel in pairs(unreported) do
-    if not channels[channel] and is_awaited(channel) then
-      channels[channel] = 0
-    end
-  end
-  return channels
-end
-
 ---@param channel holt.ChannelState
 ---@param held integer
 local function warn_of_dropped(channel, held)
@@ -472,20 +453,39 @@ local function warn_of_dropped(channel, held)
     table.insert(losses, ("interrupts the work on %d values from this channel"):format(held))
   end
   if losses[1] and unreported[channel] then
-    unreported[channel] = nil
     core.log("warn", ("%s: the exit %s; wait for its receivers first"):format(channel.place, table.concat(losses, ", and ")))
+  end
+end
+
+---Note the receivers while their tasks live.
+---@return fun() warn It counts what they have left, and what the tasks other than this one hold.
+local function prepare_exit()
+  local loops, receivers, own_tasks = channel_loop.running(), receive_loop.running(), branches.lineage()
+  local held = {} ---@type table<holt.ChannelState, integer>
+  for channel in pairs(unreported) do
+    held[channel] = is_awaited(channel) and 0 or nil
+  end
+  return function()
+    for _, loop in ipairs(loops) do
+      held[loop.channel] = held[loop.channel] or 0
+      if loop.is_in_round and not lists.find(own_tasks, loop.task) then
+        held[loop.channel] = held[loop.channel] + 1
+      end
+    end
+    for _, receiver in ipairs(receivers) do
+      if receive_loop.is_busy(receiver) and not lists.find(own_tasks, receiver.root) then
+        held[receiver.held_from] = (held[receiver.held_from] or 0) + 1
+      end
+    end
+    for channel, count in pairs(held) do
+      warn_of_dropped(channel, count)
+    end
   end
 end
 
 ---`holt.exit` runs no shutdown. Other tasks may still take values in this turn, so those that are left are counted at the very end.
 function M.warn_at_exit()
-  local channels, exiting = channels_with_work(), branches.lineage()
-  at_exit.set(channels, function()
-    local held = count_held(exiting)
-    for channel in pairs(channels) do
-      warn_of_dropped(channel, held[channel] or 0)
-    end
-  end)
+  at_exit.set(M, prepare_exit())
 end
 
 ---The main thread of `holt run` ends after a shutdown, which has warned. That of busted ends with the channels of finished specs.
@@ -495,9 +495,8 @@ local function warn_at_os_exit()
   if not is_abrupt or core.exit_code() then
     return
   end
-  for channel, held in pairs(channels_with_work()) do
-    warn_of_dropped(channel, held)
-  end
+  local warn = prepare_exit()
+  warn()
 end
 
 at_exit.set(M, warn_at_os_exit)

@@ -188,18 +188,15 @@ local LOOPS = scope.kind({
   end,
 })
 
----The channels that a loop is reading, each with the number of rounds in which other tasks are.
----@param own_tasks lightuserdata[]
----@return table<holt.ChannelState, integer>
-function M.channels(own_tasks)
-  local channels = {}
+---@return holt.ChannelLoop[]
+function M.running()
+  local list = {}
   for each in pairs(all) do
     if is_running(each) then
-      local is_cut = each.is_in_round and not lists.find(own_tasks, each.task)
-      channels[each.channel] = (channels[each.channel] or 0) + (is_cut and 1 or 0)
+      table.insert(list, each)
     end
   end
-  return channels
+  return list
 end
 
 --- Rounds --------------------------------------------------------------------------------------------------------------

@@ -22,25 +22,27 @@ local makers = setmetatable({}, { __mode = "kv" }) ---@type table<holt.ChannelSt
 
 ---@param receiver holt.Receiver
 ---@return boolean
-local function is_busy(receiver)
+function M.is_busy(receiver)
   local channel = receiver.held_from
   if not channel or channel.is_pool then
     return false
   end
   local is_signal = channel.capacity == 1 and channel.last == 1
-  return not is_signal and receiver.is_live()
+  return not is_signal
 end
 
 ---@param group holt.ResourceGroup
 ---@param spared table<lightuserdata, true>
 ---@param reason holt.EndReason|"exit"
 local function warn_of_held(group, spared, reason)
-  if reason == "stop" then -- Background tasks run until the exit.
-    return
+  local function is_canceled(root)
+    local runs_until_exit = reason == "stop" and not scope.background_runs[root]
+    return not runs_until_exit and not spared[root]
   end
+  local is_shutdown = reason == "stop" or reason == "exit"
   local counts = {} ---@type table<string, integer> By the place of the channel.
   for receiver in pairs(group.members) do
-    if is_busy(receiver) and not spared[receiver.root] then
+    if M.is_busy(receiver) and receiver.is_live() and is_canceled(receiver.root) then
       local place = receiver.held_from.place
       counts[place], receiver.held_from = (counts[place] or 0) + 1, nil
     end
@@ -48,7 +50,7 @@ local function warn_of_held(group, spared, reason)
   for _, place in ipairs(lists.keys(counts)) do
     local text = "%s: %s cancels a loop of receive on this channel; values that it took and may not have finished: %d; "
       .. 'to let it finish, loop over channel:values() and set defaults = "0.6"'
-    core.log("warn", text:format(place, reason == "exit" and "shutdown" or "a reload", counts[place]))
+    core.log("warn", text:format(place, is_shutdown and "shutdown" or "a reload", counts[place]))
   end
 end
 
@@ -112,20 +114,20 @@ end
 ---@param receiver holt.Receiver
 ---@param channel holt.ChannelState
 function M.hold(receiver, channel)
-  if not is_busy(receiver) then
+  if not M.is_busy(receiver) then
     receiver.held_from = channel
   end
 end
 
----Count the values that tasks hold, by channel.
----@param counts table<holt.ChannelState, integer>
----@param root? lightuserdata This task is left out.
-function M.count_held(counts, root)
+---@return holt.Receiver[]
+function M.running()
+  local list = {}
   for _, receiver in pairs(receivers) do
-    if is_busy(receiver) and receiver.root ~= root then
-      counts[receiver.held_from] = (counts[receiver.held_from] or 0) + 1
+    if receiver.is_live() then
+      table.insert(list, receiver)
     end
   end
+  return list
 end
 
 return M
