@@ -157,7 +157,7 @@ local function step_to_draft(copy, state, began, verdict, past)
   local old, tree = copy.entries, copy.draft.entries
   local is_same_history = verdict ~= "other" and state.revision >= copy.revision
   local list = old and is_same_history and net_changes(old, tree, state.revision)
-  local may_hide_destroy = list and past ~= "intact" and not has_survivor(old, list)
+  local may_hide_destroy = list and past ~= "intact" and not has_survivor(assert(old), list)
   copy:store(state, tree, old and entries.difference(old, tree) or no_pages)
   if old and not is_same_history then
     copy:log("warn", "the cluster was restored or replaced, so the copy has taken its entries from that cluster and discarded the old ones")
