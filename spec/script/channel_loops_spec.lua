@@ -277,7 +277,11 @@ describe("a loop over a channel in a stop", function()
 
   it("counts what is left of a batch that the top level has sent", function()
     local warnings = warnings_with("holt.go(function() while own:receive()[1] < 2 or holt.sleep(600) do end end)")
-    assert.matches("shutdown drops 1 values", warnings, 1, true)
+    assert.matches("shutdown drops 1 value ", warnings, 1, true)
+  end)
+
+  it("counts what a timer has left of such a batch", function()
+    assert.matches("shutdown drops 2 values", warnings_with("holt.after(1, function() own:receive() end)"), 1, true)
   end)
 
   it("counts the work that follows such a batch", function()
@@ -330,6 +334,39 @@ describe("a loop over a channel in a stop", function()
 
   it("goes on when only its node closes", function()
     assert_quiet(ALL, play("holt.go(consume)", function(s) assert(s:eval("a", "node:close()")) end, SAFE))
+  end)
+end)
+
+describe("the tasks that a loop starts for its values", function()
+  local SHAPES = {
+    ["values"] = "holt.go(function() for value in inbox:values() do holt.go(work, value) end end)",
+    ["receive"] = "holt.go(function() while true do holt.go(work, inbox:receive()) end end)",
+    ["a task in between"] = "holt.go(function() for value in inbox:values() do holt.go(holt.go, work, value) end end)",
+    ["holt.timeout"] = "holt.go(function() for value in inbox:values() do holt.timeout(9, holt.go, work, value) end end)",
+  }
+
+  for cause, strike in pairs({ ["shutdown"] = stop, ["a reload"] = reload }) do
+    for shape, code in pairs(SHAPES) do
+      it(("are counted once if %s cancels them: %s"):format(cause, shape), function()
+        local rounds, warnings = play(code, function(s) s:eval("a", "collectgarbage()") strike(s) end, "defaults = '0.6'")
+        assert.same({ "", 1 }, { rounds, #warnings })
+        assert.matches(("a.lua:4: %s cancels tasks .* unfinished tasks: 4;"):format(cause), warnings[1])
+      end)
+    end
+
+    it(("need no warning at %s once they have ended"):format(cause), function()
+      assert_quiet("1:1 1:2 1:3 1:4", play(SHAPES.values, function(s) s:run(2) strike(s) end))
+    end)
+  end
+
+  it("are counted at a stop if on_leader has started them, and outlive a reload", function()
+    local code = "node:on_leader(function() for value in inbox:values() do holt.go(work, value) end end)"
+    assert.matches("unfinished tasks: 4;", select(2, play(code, stop))[1], 1, true)
+    assert_quiet("1:1 1:2 1:3 1:4", play(code, reload))
+  end)
+
+  it("do not include one that is started after the loop", function()
+    assert_quiet("", play("holt.go(function() for _ in inbox:values() do break end holt.go(holt.sleep, 600) end)", stop))
   end)
 end)
 

@@ -297,10 +297,17 @@ describe("the values that an exit leaves in a channel", function()
   for name, head in pairs({ values = "for n in inbox:values()", receive = "for n in function() return inbox:receive() end" }) do
     it("include the last value, which a task has taken with " .. name, function()
       local code = FILL .. ("holt.go(function() %s do if n == 4 then holt.sleep(600) end end end) holt.sleep(0)"):format(head)
-      assert.matches("the exit interrupts the work on 1 values", log_of(code), 1, true)
-      assert.matches("the exit interrupts the work on 1 values", log_of(code, test.lua), 1, true)
+      assert.matches("the exit interrupts the work on 1 value ", log_of(code), 1, true)
+      assert.matches("the exit interrupts the work on 1 value ", log_of(code, test.lua), 1, true)
     end)
   end
+
+  it("include those for which a loop has started tasks, except the task that exits", function()
+    local code = FILL .. [[local function work(n) if n == 4 then holt.exit(0) elseif n > 1 then holt.sleep(600) end end
+      holt.go(function() for n in inbox:values() do holt.go(work, n) end end) holt.sleep(600)]]
+    assert.matches("^[^\n]*the exit cancels tasks [^\n]*unfinished tasks: 2;[^\n]*$", log_of(code))
+    assert.matches("unfinished tasks: 2;", log_of(code, test.lua), 1, true)
+  end)
 
   it("are counted once at os.exit too", function()
     assert.matches("^[^\n]*cron.lua:1: the exit drops 4 values in this channel[^\n]*$", log_of(FILL .. "os.exit(0, true)"))

@@ -9,6 +9,7 @@ local arguments = require("holt.util.arguments")
 local at_exit = require("holt.util.at_exit")
 local branches = require("holt.script.branches")
 local channel_loop = require("holt.script.channel_loop")
+local channel_task = require("holt.script.channel_task")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local habits = require("holt.util.habits")
@@ -18,9 +19,12 @@ local reach = require("holt.script.reach")
 local receive_loop = require("holt.script.receive_loop")
 local scope = require("holt.script.scope")
 local semaphore = require("holt.util.semaphore")
+local spawn = require("holt.script.spawn")
 local startup = require("holt.script.startup")
 
 local M = {}
+
+spawn.start_task = channel_task.go
 
 local WEAK_KEYS = { __mode = "k" }
 local SEEDS_MAX = 64 -- A weak table keeps its strings.
@@ -321,6 +325,12 @@ local function each_left_behind(group)
   end
 end
 
+---@param count integer
+---@return string
+local function values_text(count)
+  return count == 1 and "1 value" or count .. " values"
+end
+
 local retired = setmetatable({}, WEAK_KEYS) ---@type table<holt.ResourceGroup, holt.ChannelState[]> Keeps them for the warning.
 
 ---@param group holt.ResourceGroup
@@ -353,8 +363,11 @@ end
 local function is_polled_for_work(channel)
   if not channel.is_polled or channel.is_pool or channel.has_loop then
     return false
+  elseif channel.is_fed then
+    return true
   end
-  return channel.is_fed
+  local has_kept_value = channel.first > 1 and not has_live_receiver(channel)
+  return channel.may_be_pool and has_kept_value
 end
 
 ---A stop cancels a hand-written loop of `receive`, however many values wait for it.
@@ -364,8 +377,8 @@ local function warn_of_backlog(group)
     local is_read_by_hand = channel.has_consumer and not channel.has_loop
     local is_wanted = is_read_by_hand and not channel.is_abandoned and holds_work(channel)
     if #channel > 0 and (is_wanted or is_polled_for_work(channel)) then
-      local text = '%s: shutdown drops %d values in this channel; to make it wait, loop over channel:values() and set defaults = "0.6"'
-      core.log("warn", text:format(channel.place, #channel))
+      local text = '%s: shutdown drops %s in this channel; to make it wait, loop over channel:values() and set defaults = "0.6"'
+      core.log("warn", text:format(channel.place, values_text(#channel)))
     end
   end
 end
@@ -447,10 +460,10 @@ end
 local function warn_of_dropped(channel, held)
   local losses = {}
   if #channel > 0 then
-    table.insert(losses, ("drops %d values in this channel"):format(#channel))
+    table.insert(losses, ("drops %s in this channel"):format(values_text(#channel)))
   end
   if held > 0 then
-    table.insert(losses, ("interrupts the work on %d values from this channel"):format(held))
+    table.insert(losses, ("interrupts the work on %s from this channel"):format(values_text(held)))
   end
   if losses[1] and unreported[channel] then
     core.log("warn", ("%s: the exit %s; wait for its receivers first"):format(channel.place, table.concat(losses, ", and ")))
@@ -461,6 +474,7 @@ end
 ---@return fun() warn It counts what they have left, and what the tasks other than this one hold.
 local function prepare_exit()
   local loops, receivers, own_tasks = channel_loop.running(), receive_loop.running(), branches.lineage()
+  local warn_of_tasks = channel_task.prepare_exit()
   local held = {} ---@type table<holt.ChannelState, integer>
   for channel in pairs(unreported) do
     held[channel] = is_awaited(channel) and 0 or nil
@@ -480,6 +494,7 @@ local function prepare_exit()
     for channel, count in pairs(held) do
       warn_of_dropped(channel, count)
     end
+    warn_of_tasks()
   end
 end
 

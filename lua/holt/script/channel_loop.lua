@@ -18,6 +18,8 @@ local scope = require("holt.script.scope")
 
 local M = {}
 
+local NONE, WEAK_KEYS = {}, { __mode = "k" }
+
 ---@class holt.ChannelLoopGroup: holt.ResourceGroup
 ---@field is_retired? boolean A reload has replaced its run.
 ---@field is_given_up? boolean Nothing waits for its loops any more.
@@ -31,12 +33,14 @@ local M = {}
 ---@field is_live fun(): boolean Whether that task has not ended.
 ---@field background? lightuserdata The background task that it belongs to, also through `holt.all` or `holt.race`.
 ---@field group holt.ChannelLoopGroup
+---@field of_task table<holt.ChannelLoop, true> The loops of its task. This reference keeps the entry in `by_task`.
 ---@field is_in_round boolean The channel sets it with each value. It stays true if the loop is left during a round.
 ---@field is_needed? boolean A reload waits for other work of its task, such as a job, and that work may need further values.
 local Loop = {}
 Loop.__index = Loop
 
-local all = setmetatable({}, { __mode = "k" }) ---@type table<holt.ChannelLoop, true>
+local all = setmetatable({}, WEAK_KEYS) ---@type table<holt.ChannelLoop, true>
+local by_task = setmetatable({}, { __mode = "v" }) ---@type table<lightuserdata, table<holt.ChannelLoop, true>>
 local given_up = {} ---@type table<holt.ChannelLoop, true> They were running when the wait for them ended. A warning is due.
 local has_stop_waited = false
 
@@ -227,6 +231,19 @@ local function is_inside_round(group)
   return false
 end
 
+---A loop of this task that is in a round.
+---@param task lightuserdata
+---@return holt.ChannelLoop|nil
+function M.busy_in(task)
+  for each in pairs(by_task[task] or NONE) do
+    if not is_running(each) then
+      each.of_task[each] = nil
+    elseif each.is_in_round then
+      return each
+    end
+  end
+end
+
 function Loop:end_round()
   self.is_in_round = false
   if self.group.is_retired then
@@ -328,9 +345,11 @@ function M.begin(channel, iterator, loops)
     is_live = core.lifetime(),
     background = background,
     group = group,
+    of_task = by_task[task] or setmetatable({}, WEAK_KEYS),
     is_in_round = false,
   }, Loop)
   all[self], group.members[self], loops[thread] = true, true, self
+  by_task[task], self.of_task[self] = self.of_task, true
   if run and scope.preceding(run)[1] then
     await_predecessors(self)
   end

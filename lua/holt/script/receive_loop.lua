@@ -119,6 +119,17 @@ function M.hold(receiver, channel)
   end
 end
 
+---The channel from which the running task holds a value.
+---@return holt.ChannelState|nil
+function M.held_channel()
+  local branch, race = branches.outside_races()
+  local thread = race and race.thread or coroutine.running()
+  local receiver = receivers[branch] or receivers[scope.context() or thread]
+  if receiver and M.is_busy(receiver) and receiver.is_live() then
+    return receiver.held_from
+  end
+end
+
 ---@return holt.Receiver[]
 function M.running()
   local list = {}
