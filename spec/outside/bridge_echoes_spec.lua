@@ -119,6 +119,42 @@ describe("bridges", function()
     assert.same({ "on" }, s:eval("n1", "got"))
   end)
 
+  scenario("warn of an export with MQTT 3.1.1 whose echo comes too late, and of no other", { nodes = 1 }, function(s, broker)
+    s:eval("n1", [[local client = holt.mqtt("mqtt://broker", { version = "3.1.1" })
+      assert(node:bridge(client, { import = { "s/+", "s/#" }, export = "s.*", codec = "raw" }))]])
+    for _ = 1, 2 do
+      s:eval("n1", "node:emit('s.x', 'prompt')")
+      s:run(130)
+    end
+    assert.not_matches("has not sent back", s:output("n1"))
+    s:cut("n1", broker)
+    s:eval("n1", "node:emit('s.x', 'late')")
+    s:run(130)
+    s:heal("n1", broker)
+    s:run(60)
+    s:eval("n1", "node:emit('s.x', 'prompt')")
+    assert.matches("has not sent back 1 exported", s:output("n1"), 1, true)
+  end)
+
+  scenario("know the exports of the former script after a reload, with MQTT 3.1.1", { nodes = 1 }, function(s, broker, published)
+    local script = test.write("busy.lua", SCRIPT:format("") .. [[
+
+      assert(node:bridge(holt.mqtt("mqtt://broker", { version = "3.1.1" }), { import = "s/+", export = "s.*", codec = "raw" }))
+      timer = holt.every(0.001, function() node:emit("s.x", tostring(holt.now())) end)]])
+    for _ = 1, 4 do
+      assert(s:reload("n1", { script = script }))
+      s:run(0.1)
+      assert.same({}, s:eval("n1", "got"))
+    end
+    assert.is_true(#published > 100)
+    s:eval("n1", "timer:cancel()")
+    s:run(130)
+    broker:publish("s/x", "foreign")
+    s:run(1)
+    assert.same({ "foreign" }, s:eval("n1", "got"))
+    assert.not_matches("has not sent back", s:output("n1"))
+  end)
+
   scenario("of one node know each other's exports with MQTT 3.1.1, for each broker", { nodes = 1 }, function(s, broker, _, other)
     s:eval("n1", "bridge('export', '3.1.1') node:emit('s.x', 'early')")
     s:run(1)

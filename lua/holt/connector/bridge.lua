@@ -60,6 +60,7 @@ local M = {}
 ---@field memories? holt.EchoMemory[] Export: those of the imports that cover the topic.
 ---@field bridges? holt.OpenBridge[] Export: the list from which `memories` was made.
 
+local NONE = {}
 local WHAT = "node:bridge"
 local RULES = {
   import = { "string|table" },
@@ -119,6 +120,7 @@ local CODECS = {
 ---@field export_routes table<string, holt.BridgeRoute>[] One for each export.
 ---@field told table<string, number> When it has last warned, by error code.
 ---@field last_error? holt.Error
+---@field is_replaced? boolean A reload has ended its imports.
 ---@field is_closed? boolean
 local Bridge = {}
 Bridge.__index = Bridge
@@ -196,6 +198,42 @@ local function import_error(has_returned, result, err)
   return errors.new("codec", result)
 end
 
+---The memories of imports that a reload has ended. Their echoes reach the imports of the new script.
+---@type table<holt.Node, table<holt.EchoMemory, any>> Each has the place of its broker.
+local former_memories = setmetatable({}, { __mode = "k" })
+
+---@param self holt.OpenBridge
+local function hand_over_memories(self)
+  local places = former_memories[self.node] or {}
+  self.is_replaced, former_memories[self.node] = true, places
+  for _, memory in ipairs(self.memories) do
+    if not memory:is_empty() then
+      places[memory] = self.broker.place
+    end
+  end
+end
+
+---Whether a message without an origin is an echo. If so, it is forgotten.
+---@param self holt.OpenBridge
+---@param memory holt.EchoMemory
+---@param topic string
+---@param payload string
+---@return boolean
+local function take_echo(self, memory, topic, payload)
+  if memory:take(topic, payload) then
+    return true
+  end
+  local places = former_memories[self.node] or NONE
+  for former, place in pairs(places) do
+    if former:is_empty() then
+      places[former] = nil
+    elseif place == self.broker.place and former:take(topic, payload) then
+      return true
+    end
+  end
+  return false
+end
+
 ---@param self holt.OpenBridge
 ---@param index integer
 ---@return holt.BrokerDelivery
@@ -206,13 +244,13 @@ local function importer(self, index)
     route.source = { bridge = self.broker.kind, topic = topic }
   end)
   return function(topic, payload, origin, is_retained)
-    local route = routes[topic]
+    local route, is_remembered = routes[topic], memory and take_echo(self, memory, topic, payload)
     if not route.to then
       if route.problem then
         self:drop("invalid", "the message of topic", topic, route.problem)
       end
       return
-    elseif (origin and is_ours(origin)) or (memory and memory:take(topic, payload)) then
+    elseif is_remembered or (origin and is_ours(origin)) then
       counts.echoes = counts.echoes + 1
       return
     end
@@ -257,7 +295,9 @@ local function memories_of(self, route)
   local importers = lists.filter(bridges or {}, function(other)
     return other ~= self and other.broker.place == self.broker.place
   end)
-  table.insert(importers, self)
+  if not self.is_replaced then
+    table.insert(importers, self)
+  end
   route.bridges, route.memories = bridges, {}
   for _, bridge in ipairs(importers) do
     for i, memory in ipairs(bridge.memories) do
@@ -366,6 +406,7 @@ local BRIDGE = scope.kind({
   drain = function(self, reason)
     if reason == "reload" or reason == "refused" then
       export_own_events(self, false)
+      hand_over_memories(self)
     end
   end,
   close = function(self)
@@ -529,7 +570,7 @@ function M.new(node, client, given)
     parts = {}, told = {}, memories = {}, export_routes = {},
   }, Bridge)
   for index in ipairs(not broker.has_origin and self.imports or {}) do
-    self.memories[index] = echoes.memory()
+    self.memories[index] = echoes.memory(("%s: bridge %s"):format(node.name, name))
   end
   for index in ipairs(self.exports) do
     self.export_routes[index] = routes_of(self.exports, index)
