@@ -47,6 +47,8 @@ local NO_READ = { at = 0, number = 0 }
 local DELAYED = "%d signal(s) were relayed up to %.0f s after they were written. That is harmless if all workers have "
   .. 'defaults = "0.6" and you have not run holt outbox release. Otherwise a w:wait may have timed out in between, so check the runs '
   .. "of rows %d to %d, such as %s"
+local FORGOTTEN_TIMEOUTS = "the cluster seems to have been restored, and waits may have timed out since its backup. %s can now take a "
+  .. "signal that would have been too late, so check those runs. A restart of all members can look like a restore"
 local OLD_ROWS = "this cluster has relayed no row yet, and is about to relay the %d old row(s) of the table. If another cluster has "
   .. "relayed them, their jobs, runs and signals are repeated"
 
@@ -260,6 +262,17 @@ function Relay:may_be_restored()
   return lists.filter(self.state.feeds, is_held)[1] ~= nil
 end
 
+---Warn of the runs for which workers cannot tell whether a new signal is late.
+---@param backup_at number
+function Relay:report_forgotten_timeouts(backup_at)
+  local feeds_workflows = self.state.feeds[1] or self.outbox.feeds[1]
+  if self.answered_at and self.answered_at > backup_at then
+    self:log("warn", FORGOTTEN_TIMEOUTS, "A lost run that a script, the API or a parent run starts again")
+  elseif not self.answered_at and feeds_workflows then
+    self:log("warn", FORGOTTEN_TIMEOUTS, "The outbox has the schema of release 0.5, so any run that repeats a wait")
+  end
+end
+
 ---Note a restore. It shows in a database that has numbers or an answer which the cluster lacks, unless a member has stayed up.
 ---@param last integer The highest number in the database.
 function Relay:detect_restore(last)
@@ -277,6 +290,7 @@ function Relay:detect_restore(last)
     if answered.at > (self.outbox.read or NO_READ).at then
       self.outbox.read = answered
     end
+    self:report_forgotten_timeouts(backup_at)
     self:update({ restore = { backup_at = backup_at, last = last, answered_at = answered.at }, read = self.outbox.read,
       is_released = false, checked_era = self.era })
   elseif state.is_released or self:lacks_marks(self:maps_of(state.feeds)) then
