@@ -98,6 +98,15 @@ describe("a strict run whose worker has died", function()
     end)
   end
 
+  it("is named in a warning if a guard for another step hides the step that had begun", function()
+    scenario(script(OLD), function(s)
+      start(s, "charge")
+      replace(s, script([[step("open"); if w:began("bill") then step("bill") end]]))
+      flows.await(s, "c1", "r", "done")
+      assert.matches("run 'r' of workflow 'flow' lost its lease at a worker that may have had other code", s:output("c1"), 1, true)
+    end)
+  end)
+
   it("names strict = false as the way to insert a step, and goes on with it", function()
     scenario(script(OLD), function(s)
       local inserted = [[step("open"); step("tax"); step("charge", "refund")]]
