@@ -433,6 +433,9 @@ static uint64_t member_id(struct holt_cluster *cluster, const char *name) {
 static void problem(struct holt_cluster *cluster, char *out, size_t cap) {
   const struct holt_client *c = holt_cluster_owner(cluster);
   const char *text = c->dialer.problem;
+  bool has_left_unready = c->view.count > 0 && !c->view.is_ready;
+  if (*text == '\0' && has_left_unready)
+    text = "no member has answered yet that can serve it; the cluster may lack a quorum";
   if (*text == '\0')
     text =
         c->dialer.count > 0 ? "no member has answered yet" : "it knows no member: give it one with connect";

@@ -152,3 +152,20 @@ describe("the revision of a client's write", function()
     assert.same({ entry, { entry } }, client:eval("return { map:entry('k'), map:page().entries }"))
   end)
 end)
+
+describe("a client that has left a member without a quorum", function()
+  it("names the quorum as its problem while it tries the others", function()
+    local script = test.write("node.lua", "node = require('holt').node { cluster = { members = 3 } }")
+    test.sim("no quorum", { script = script, nodes = 3, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      s:pause("n2")
+      s:pause("n3")
+      local problems = {}
+      for i = 1, 60 do
+        s:run(0.25)
+        problems[i] = s:eval("c1", "require('holt.core').cluster_status(node).problem") or ""
+      end
+      assert.matches("the cluster may lack a quorum", table.concat(problems), 1, true)
+    end)
+  end)
+end)
