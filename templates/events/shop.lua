@@ -12,7 +12,7 @@ local stock = node:map("stock", { initial = { apple = 100, pear = 2 } })
 local parcels = node:queue("parcels", { attempts = 10 })
 
 node:serve("buy", function(sku)
-  assert(stock:ready { timeout = 5 }) -- After a start, wait until the cluster has formed.
+  assert(stock:ready { timeout = 4 }) -- Wait for the cluster, but less than the caller's 5 s.
   local ok, answer = node:txn(function(t)
     local count = t:get(stock, sku) or 0
     if count == 0 then
@@ -41,7 +41,8 @@ end)
 local notices = node:emitter("notices")
 
 node:serve("recall", function(sku)
-  local handled, silent = assert(notices:publish("recall", sku))
+  local handled, silent, _, failed = assert(notices:publish("recall", sku))
+  assert(not failed, "a subscriber has failed")
   return ("%d confirmed, %d did not answer"):format(#handled, #silent)
 end)
 
