@@ -76,7 +76,7 @@ void holt_events_warn_of_unheard(struct holt_events *events, const char *origin,
   holt_log(HOLT_LOG_WARN,
            "%s: its subscribers may have missed up to %llu events from node '%s' (all subjects counted); no "
            "'gap' event fires, because nothing had arrived from that node before, so refresh any state that "
-           "depends on its events",
+           "depends on its events. The same may apply to other nodes; this is logged at most once a minute",
            events->overlay->name, (unsigned long long)count, origin);
 }
 

@@ -63,6 +63,22 @@ describe("holt workflow", function()
       says(1, "has no such run", "runs", "order", "--prefix", "5")
     end)
 
+    it("gives commands that remove a mistyped workflow", function()
+      local advice = select(3, workflow("start", "odrer", "r1"))
+      prints("odrer", "list")
+      for object in advice:gmatch("holt destroy ([%w.]+)") do
+        assert.equal(0, (test.holt("destroy", object, at[1]):wait()))
+      end
+      assert.not_matches("odrer", (select(2, workflow("list"))))
+    end)
+
+    it("is named as the remedy by a purge of the workflow's own queue", function()
+      prints("^$", "start", "order", "r1")
+      local purge = test.holt("queue", "purge", "workflow.order.jobs", at[1])
+      assert.equal(0, (purge:wait()))
+      assert.matches("holt workflow retry order", purge:output("stderr"), 1, true)
+    end)
+
     it("pauses, configures, lists and cancels by tenant #slow", function()
       prints("^$", "pause", "order", "--tenant", "acme")
       node:eval([[return node:txn(function(t) for i = 1, 300 do t:start(order, "r" .. i, nil, { tenant = "acme" }) end end)]])

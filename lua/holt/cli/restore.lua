@@ -99,6 +99,8 @@ local function say_journals(folder, head, values)
     term.say("restore: %s has the journals of %s with their key (log.id) and cursors. Start only %s with it; a copy for another node "
       .. "needs --journals-only --new-key", folder, head.node, head.node)
   end
+  term.say("restore: journal entries from after the backup return only if another node still has them. Those of a device whose disk "
+    .. "has been replaced may be lost without a further warning")
 end
 
 local function put_in_place(head, held, journals, folder, values)

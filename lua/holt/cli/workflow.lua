@@ -233,7 +233,7 @@ texts.start = {
       term.note("%s exists, so nothing was started; a new run needs another id", run_of(request))
     elseif answer.is_first then
       term.note("no node has declared the workflow '%s' yet, so the run waits; if the name is wrong, remove it with: holt destroy "
-        .. "workflow.%s.jobs; holt destroy workflow.%s.runs", request.name, request.name, request.name)
+        .. "workflow.%s.runs; holt destroy workflow.%s.jobs", request.name, request.name, request.name)
     end
   end,
 }

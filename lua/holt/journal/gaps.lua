@@ -305,8 +305,8 @@ local function warn_of_truncated(log)
     counts[node] = (counts[node] or 0) + sequence - 1
   end
   warn_of_nodes(log, "a linked holder (replica) has dropped entries before this node had them, as the retention option keep allows. "
-    .. "That is normal on a new node or disk, and needs no action unless this node must read them; a consumer group that has missed any "
-    .. "reports that separately. To keep entries longer, " .. KEEP_LONGER, counts)
+    .. "They are lost unless another replica has them. A new node or disk needs no action unless it must read them; a consumer group "
+    .. "that has missed any reports that separately. To keep entries longer, " .. KEEP_LONGER, counts)
 end
 
 ---A linked holder has dropped or refused entries that never came here.

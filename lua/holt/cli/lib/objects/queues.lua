@@ -386,10 +386,14 @@ M.purge = {
   prepare = function(request)
     request.with_workflow = true
   end,
-  show = function(answer)
+  show = function(answer, _, request)
     local purged = type(answer) == "table" and answer or { count = answer } -- An older node gives only the number.
     verbs.print_json(purged.count)
-    if purged.workflow then
+    local owner = require("holt.workflow.store").workflow_of(request.name)
+    if owner and purged.count > 0 then
+      term.say("this queue belongs to workflow '%s', and a purge ends no run; resume the stuck runs with: holt workflow retry %s",
+        owner, owner)
+    elseif purged.workflow then
       term.say("runs of workflow '%s' had jobs in this queue; they fail and compensate their steps, unless their code handles the error",
         purged.workflow)
     end
