@@ -281,7 +281,8 @@ describe("a loop over a channel in a stop", function()
   end)
 
   it("counts what a timer has left of such a batch", function()
-    assert.matches("shutdown drops 2 values", warnings_with("holt.after(1, function() own:receive() end)"), 1, true)
+    assert.matches("shutdown drops 1 value ", warnings_with("for n = 1, 2 do holt.after(n, own.receive, own) end"), 1, true)
+    assert.equal("", warnings_with("holt.after(1, own.receive, own)")) -- It may keep one connection of a pool.
   end)
 
   it("counts the work that follows such a batch", function()
@@ -363,6 +364,16 @@ describe("the tasks that a loop starts for its values", function()
     local code = "node:on_leader(function() for value in inbox:values() do holt.go(work, value) end end)"
     assert.matches("unfinished tasks: 4;", select(2, play(code, stop))[1], 1, true)
     assert_quiet("1:1 1:2 1:3 1:4", play(code, reload))
+  end)
+
+  it("do not include those that the script has canceled before they began", function()
+    local code = "collectgarbage('stop') holt.go(function() for value in inbox:values() do holt.go(work, value):cancel() end end)"
+    assert_quiet("", play(code, stop))
+  end)
+
+  it("are counted at the top level only if that receives in a loop", function()
+    assert.matches("unfinished tasks: 4;", select(2, play("while true do holt.go(work, inbox:receive()) end", stop))[1], 1, true)
+    assert_quiet("", play("for _ = 1, 4 do inbox:receive() end holt.go(holt.sleep, 600)", stop))
   end)
 
   it("do not include one that is started after the loop", function()

@@ -366,8 +366,8 @@ local function is_polled_for_work(channel)
   elseif channel.is_fed then
     return true
   end
-  local has_kept_value = channel.first > 1 and not has_live_receiver(channel)
-  return channel.may_be_pool and has_kept_value
+  local has_kept_several = channel.first > 2 and not has_live_receiver(channel)
+  return channel.may_be_pool and has_kept_several
 end
 
 ---A stop cancels a hand-written loop of `receive`, however many values wait for it.

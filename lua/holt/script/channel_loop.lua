@@ -25,8 +25,7 @@ local NONE, WEAK_KEYS = {}, { __mode = "k" }
 ---@field is_given_up? boolean Nothing waits for its loops any more.
 ---@field waits? table<holt.ChannelState, { ended: holt.Gate, is_met?: boolean }> For the predecessors of its loops.
 
----@class holt.ChannelLoop
----@field channel holt.ChannelState
+---@class holt.ChannelLoop: holt.TaskSource
 ---@field iterator function
 ---@field thread thread
 ---@field task lightuserdata

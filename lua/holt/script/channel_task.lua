@@ -12,8 +12,13 @@ local M = {}
 local WARNING = "%s: %s cancels tasks that holt.go has started for values of this channel; unfinished tasks: %d; %s"
 local ADVICE = 'to let that work finish, do it inside several loops over channel:values(), and set defaults = "0.6"'
 
----@class holt.ChannelTask
+---What a task was started for.
+---@class holt.TaskSource
 ---@field channel holt.ChannelState
+---@field is_tentative? boolean The top level has not received again, so it may be in no loop.
+
+---@class holt.ChannelTask
+---@field source holt.TaskSource
 ---@field group holt.ResourceGroup
 ---@field task holt.Task
 ---@field current? lightuserdata Once it runs.
@@ -32,7 +37,8 @@ end
 local function warn(tasks, cause, advice)
   local counts = {} ---@type table<string, integer> By the place of the channel.
   for _, each in ipairs(tasks) do
-    counts[each.channel.place] = (counts[each.channel.place] or 0) + 1
+    local place = each.source.channel.place
+    counts[place] = (counts[place] or 0) + 1
     unreported[each], each.group.members[each] = nil, nil
   end
   for _, place in ipairs(lists.keys(counts)) do
@@ -46,7 +52,8 @@ end
 local function all_but(tasks, spared)
   local list = {}
   for each in pairs(tasks) do
-    if not spared[each.current] then
+    local is_work = not each.source.is_tentative and each.task:status() ~= "canceled" -- It may have been canceled before it began.
+    if is_work and not spared[each.current] then
       table.insert(list, each)
     end
   end
@@ -72,16 +79,18 @@ function M.prepare_exit()
   end
 end
 
----The channel on whose value the running code works.
----@return holt.ChannelState|nil
-local function held_channel()
+---The value of a channel on which the running code works.
+---@return holt.TaskSource|nil
+local function find_source()
   for _, task in ipairs(branches.lineage()) do
-    local holder = channel_loop.busy_in(task) or running[task]
-    if holder then
-      return holder.channel
+    local loop = channel_loop.busy_in(task)
+    if loop then
+      return loop
+    elseif running[task] then
+      return running[task].source
     end
   end
-  return receive_loop.held_channel()
+  return receive_loop.source()
 end
 
 ---@param self holt.ChannelTask
@@ -100,11 +109,11 @@ end
 ---@param ... any
 ---@return holt.Task
 function M.go(f, ...)
-  local channel = receive_loop.is_background() and held_channel()
-  if not channel then
+  local source = receive_loop.is_background() and find_source()
+  if not source then
     return core.go_within(f, ...)
   end
-  local self = setmetatable({ channel = channel, group = scope.group(scope.current() or scope.process, TASKS) }, ChannelTask)
+  local self = setmetatable({ source = source, group = scope.group(scope.current() or scope.process, TASKS) }, ChannelTask)
   self.task = core.name_task(core.go_within(run, self, f, ...), "task", f)
   unreported[self], self.group.members[self] = true, true
   return self.task

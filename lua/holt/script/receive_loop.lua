@@ -16,6 +16,7 @@ local WEAK_KEYS = { __mode = "k" }
 ---@field root lightuserdata The background task that it is, or belongs to.
 ---@field is_live fun(): boolean
 ---@field held_from? holt.ChannelState
+---@field source? holt.TaskSource Of the tasks that it has started since its last `receive`.
 
 local receivers = setmetatable({}, WEAK_KEYS) ---@type table<holt.TaskContext|holt.Branch|thread, holt.Receiver>
 local makers = setmetatable({}, { __mode = "kv" }) ---@type table<holt.ChannelState, holt.TaskContext|thread>
@@ -105,6 +106,9 @@ function M.begin_receive(channel)
     receivers[branch or task] = receiver
   end
   if is_select or receiver.held_from == channel then
+    if receiver.source then
+      receiver.source.is_tentative, receiver.source = false, nil
+    end
     receiver.held_from = nil
   end
   return receiver
@@ -119,14 +123,16 @@ function M.hold(receiver, channel)
   end
 end
 
----The channel from which the running task holds a value.
----@return holt.ChannelState|nil
-function M.held_channel()
+---The value that the running task holds, as the source of a new task.
+---@return holt.TaskSource|nil
+function M.source()
   local branch, race = branches.outside_races()
   local thread = race and race.thread or coroutine.running()
   local receiver = receivers[branch] or receivers[scope.context() or thread]
   if receiver and M.is_busy(receiver) and receiver.is_live() then
-    return receiver.held_from
+    local is_top = (scope.context() or {}).role == "top"
+    receiver.source = receiver.source or { channel = receiver.held_from, is_tentative = is_top }
+    return receiver.source
   end
 end
 
