@@ -119,22 +119,14 @@ describe("bridges", function()
     assert.same({ "on" }, s:eval("n1", "got"))
   end)
 
-  scenario("warn of an export with MQTT 3.1.1 whose echo comes too late, and of no other", { nodes = 1 }, function(s, broker)
-    s:eval("n1", [[local client = holt.mqtt("mqtt://broker", { version = "3.1.1" })
-      assert(node:bridge(client, { import = { "s/+", "s/#" }, export = "s.*", codec = "raw" }))]])
-    for _ = 1, 2 do
-      s:eval("n1", "node:emit('s.x', 'prompt')")
-      s:run(130)
-    end
-    assert.not_matches("has not sent back", s:output("n1"))
-    s:cut("n1", broker)
-    s:eval("n1", "node:emit('s.x', 'late')")
-    s:run(130)
-    s:heal("n1", broker)
-    s:run(60)
-    s:eval("n1", "node:emit('s.x', 'prompt')")
-    assert.matches("has not sent back 1 exported", s:output("n1"), 1, true)
-  end)
+  for version, count in pairs({ ["3.1.1"] = 1, ["5"] = 0 }) do
+    scenario(("give %d warnings if they import their exports with MQTT %s"):format(count, version), { nodes = 1 }, function(s)
+      s:eval("n1", "bridge('export', ...) node:emit('s.x', 'alone')", version)
+      assert.not_matches("echoes", s:output("n1"))
+      s:eval("n1", "bridge('import', ...) node:emit('s.x', 'on') node:emit('s.y', 'on')", version)
+      assert.equal(count, select(2, s:output("n1"):gsub("does not mark such echoes", "")))
+    end)
+  end
 
   scenario("know the exports of the former script after a reload, with MQTT 3.1.1", { nodes = 1 }, function(s, broker, published)
     local script = test.write("busy.lua", SCRIPT:format("") .. [[
@@ -148,11 +140,12 @@ describe("bridges", function()
     end
     assert.is_true(#published > 100)
     s:eval("n1", "timer:cancel()")
-    s:run(130)
-    broker:publish("s/x", "foreign")
     s:run(1)
-    assert.same({ "foreign" }, s:eval("n1", "got"))
-    assert.not_matches("has not sent back", s:output("n1"))
+    for _, payload in ipairs(published) do
+      broker:publish("s/x", payload)
+    end
+    s:run(1)
+    assert.same(published, s:eval("n1", "got"))
   end)
 
   scenario("of one node know each other's exports with MQTT 3.1.1, for each broker", { nodes = 1 }, function(s, broker, _, other)

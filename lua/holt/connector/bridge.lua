@@ -38,6 +38,7 @@ local M = {}
 ---@field name string The client's name, for messages and metrics.
 ---@field syntax holt.Syntax
 ---@field place? any Equal for the clients that share their topics; needed where one of them lacks `has_origin`.
+---@field link? table Its connections, which can outlive a reload. A fake has none.
 ---@field has_origin boolean Its messages carry `origin`, in a header.
 ---Call `deliver` for each message that the filter covers: one at a time, in order, and as work. The subscription is a resource of the
 ---running code's scope, and outlasts broken connections.
@@ -60,7 +61,6 @@ local M = {}
 ---@field memories? holt.EchoMemory[] Export: those of the imports that cover the topic.
 ---@field bridges? holt.OpenBridge[] Export: the list from which `memories` was made.
 
-local NONE = {}
 local WHAT = "node:bridge"
 local RULES = {
   import = { "string|table" },
@@ -75,6 +75,9 @@ local BACKLOG_BYTES = 256 * 1024 -- of imported events that wait for this node's
 local CHECK_BYTES, EVENT_BYTES = 16 * 1024, 128 -- it is checked after so many; an event counts so many besides its payload
 local BACKLOG_POLL = 0.002 -- seconds between two checks of that backlog; a notice would add work to each event that is handled
 local SILENCE = 10 -- seconds between two warnings of one kind
+local GUESSED_ECHOES = "%s: bridge %s exports the topic %q, which this node also imports. MQTT 3.1.1 does not mark such echoes, so after "
+  .. "an outage or a changed bridge one may be imported, or an equal message of another publisher dropped; "
+  .. 'use version = "5", or separate topics'
 
 ---@type table<string, holt.BridgeCodec>
 local CODECS = {
@@ -120,7 +123,7 @@ local CODECS = {
 ---@field export_routes table<string, holt.BridgeRoute>[] One for each export.
 ---@field told table<string, number> When it has last warned, by error code.
 ---@field last_error? holt.Error
----@field is_replaced? boolean A reload has ended its imports.
+---@field has_warned_of_echoes? boolean
 ---@field is_closed? boolean
 local Bridge = {}
 Bridge.__index = Bridge
@@ -198,42 +201,6 @@ local function import_error(has_returned, result, err)
   return errors.new("codec", result)
 end
 
----The memories of imports that a reload has ended. Their echoes reach the imports of the new script.
----@type table<holt.Node, table<holt.EchoMemory, any>> Each has the place of its broker.
-local former_memories = setmetatable({}, { __mode = "k" })
-
----@param self holt.OpenBridge
-local function hand_over_memories(self)
-  local places = former_memories[self.node] or {}
-  self.is_replaced, former_memories[self.node] = true, places
-  for _, memory in ipairs(self.memories) do
-    if not memory:is_empty() then
-      places[memory] = self.broker.place
-    end
-  end
-end
-
----Whether a message without an origin is an echo. If so, it is forgotten.
----@param self holt.OpenBridge
----@param memory holt.EchoMemory
----@param topic string
----@param payload string
----@return boolean
-local function take_echo(self, memory, topic, payload)
-  if memory:take(topic, payload) then
-    return true
-  end
-  local places = former_memories[self.node] or NONE
-  for former, place in pairs(places) do
-    if former:is_empty() then
-      places[former] = nil
-    elseif place == self.broker.place and former:take(topic, payload) then
-      return true
-    end
-  end
-  return false
-end
-
 ---@param self holt.OpenBridge
 ---@param index integer
 ---@return holt.BrokerDelivery
@@ -244,13 +211,13 @@ local function importer(self, index)
     route.source = { bridge = self.broker.kind, topic = topic }
   end)
   return function(topic, payload, origin, is_retained)
-    local route, is_remembered = routes[topic], memory and take_echo(self, memory, topic, payload)
+    local route = routes[topic]
     if not route.to then
       if route.problem then
         self:drop("invalid", "the message of topic", topic, route.problem)
       end
       return
-    elseif is_remembered or (origin and is_ours(origin)) then
+    elseif (origin and is_ours(origin)) or (memory and memory:take(topic, payload)) then
       counts.echoes = counts.echoes + 1
       return
     end
@@ -295,16 +262,18 @@ local function memories_of(self, route)
   local importers = lists.filter(bridges or {}, function(other)
     return other ~= self and other.broker.place == self.broker.place
   end)
-  if not self.is_replaced then
-    table.insert(importers, self)
-  end
+  table.insert(importers, self)
   route.bridges, route.memories = bridges, {}
   for _, bridge in ipairs(importers) do
     for i, memory in ipairs(bridge.memories) do
-      if bridge.imports[i]:translate(route.to) then
+      if bridge.imports[i]:translate(route.to) and not lists.find(route.memories, memory) then
         table.insert(route.memories, memory)
       end
     end
+  end
+  if route.memories[1] and self.broker.link and not self.has_warned_of_echoes then
+    self.has_warned_of_echoes = true
+    core.log("warn", GUESSED_ECHOES:format(self.node.name, self.name, show.cut(route.to, 300)))
   end
   return route.memories
 end
@@ -406,7 +375,6 @@ local BRIDGE = scope.kind({
   drain = function(self, reason)
     if reason == "reload" or reason == "refused" then
       export_own_events(self, false)
-      hand_over_memories(self)
     end
   end,
   close = function(self)
@@ -414,6 +382,19 @@ local BRIDGE = scope.kind({
     export_own_events(self, false)
   end,
 })
+
+---Add the bridge to its scope. If its subscriptions outlive a reload, it gets the echoes of its predecessor, and so shares its memories.
+---@param self holt.OpenBridge
+local function register(self)
+  local key ---@type string|nil
+  if self.broker.link and self.memories[1] then
+    key = ("%p\0"):format(self.broker.link) .. table.concat(lists.pluck(self.imports, "from"), "\0")
+  end
+  scope.add(BRIDGE, self, self.node, key)
+  for _, former in ipairs(scope.formers(self)) do
+    self.memories = former.resource.memories
+  end
+end
 
 ---Import and export no more. The client stays open.
 ---@return boolean was_open
@@ -570,7 +551,7 @@ function M.new(node, client, given)
     parts = {}, told = {}, memories = {}, export_routes = {},
   }, Bridge)
   for index in ipairs(not broker.has_origin and self.imports or {}) do
-    self.memories[index] = echoes.memory(("%s: bridge %s"):format(node.name, name))
+    self.memories[index] = echoes.memory()
   end
   for index in ipairs(self.exports) do
     self.export_routes[index] = routes_of(self.exports, index)
@@ -578,7 +559,7 @@ function M.new(node, client, given)
   if not node:is_open() then
     return errors.fail("closed", "the node is closed")
   end
-  scope.add(BRIDGE, self, node)
+  register(self)
   local unless_open <close> = defer(self.close, self)
   local ok, err = open(self)
   if not ok then

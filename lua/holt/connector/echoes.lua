@@ -11,8 +11,6 @@ local TIMEOUT, RETRY_AFTER = 1, 10 -- Seconds that an import waits for other nod
 local WAIT_SHARE = 0.1 -- The share of time that imports spend on waiting for new origins.
 local BOOT = "^" .. ("%x"):rep(16) .. "$"
 local KEPT_MAX, KEPT_SECONDS = 100000, 60 -- of each of two generations
-local MISSING = "%s: the broker has not sent back %d exported message(s) of topics that this bridge imports. It may have refused them, "
-  .. 'or they may be imported as duplicates; check its access rules, or use MQTT 5 (version = "5")'
 
 ---What the bridges of a node know about origins.
 ---@class holt.Origins
@@ -151,27 +149,12 @@ end
 ---@field private old table<string, integer>
 ---@field private count integer Of `young`.
 ---@field private since number
----@field private label string What its warning begins with.
 local Memory = {}
 Memory.__index = Memory
 
----@param label string
 ---@return holt.EchoMemory
-function M.memory(label)
-  return setmetatable({ young = {}, old = {}, count = 0, since = core.now(), label = label }, Memory)
-end
-
----Forget the old generation, and warn if it has messages.
----@private
-function Memory:turn_over()
-  local missing = 0
-  for _, count in pairs(self.old) do
-    missing = missing + count
-  end
-  if missing > 0 then
-    core.log("warn", MISSING:format(self.label, missing))
-  end
-  self.old, self.young, self.count, self.since = self.young, {}, 0, core.now()
+function M.memory()
+  return setmetatable({ young = {}, old = {}, count = 0, since = core.now() }, Memory)
 end
 
 ---@private
@@ -181,10 +164,7 @@ end
 function Memory:age_and_key(topic, payload)
   local age = core.now() - self.since
   if self.count >= KEPT_MAX or age >= KEPT_SECONDS then
-    self:turn_over()
-  end
-  if age >= 2 * KEPT_SECONDS then
-    self:turn_over()
+    self.old, self.young, self.count, self.since = age < 2 * KEPT_SECONDS and self.young or {}, {}, 0, core.now()
   end
   return string.pack("I4I4", core.checksum(0, payload), #payload) .. topic
 end
@@ -194,11 +174,6 @@ end
 function Memory:add(topic, payload)
   local key = self:age_and_key(topic, payload)
   self.young[key], self.count = (self.young[key] or 0) + 1, self.count + 1
-end
-
----@return boolean
-function Memory:is_empty()
-  return next(self.young) == nil and next(self.old) == nil
 end
 
 ---Forget one such message.

@@ -181,6 +181,7 @@ function Client:broker()
     name = self.settings.name,
     syntax = mapping.MQTT,
     place = ("%s %s"):format(self.settings.place, self.settings.user or ""), -- A broker may give each user separate topics.
+    link = self.link,
     has_origin = self.settings.version == "5",
     rules = { qos = QOS, retain = { "boolean" } },
     subscribe = function(filter, deliver, intake)
