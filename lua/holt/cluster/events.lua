@@ -139,7 +139,8 @@ function M.tells.quorum_lost(node)
       log(node, "warn", "the cluster '%s' has lost its majority and takes no writes; not connected: %s; start them, or repair the network",
         names)
     else -- The others may have a majority without this node, for example after it was frozen.
-      log(node, "warn", "this node has lost contact with the majority of the cluster '%s', and takes no writes")
+      log(node, "warn", "this node has lost contact with the majority of the cluster '%s', and takes no writes; if this repeats, a "
+        .. "link or machine may be too slow, so raise cluster.election_timeout on all members")
     end
     node.has_warned_of_quorum = true
   end
