@@ -558,6 +558,20 @@ describe("after a restore, a new signal", function()
     assert.same({ "quit", 1 }, { outcomes("r")[1], warnings() })
   end)
 
+  scenario("comes after a warning if the schema stores no answers, as that of release 0.5", SAFE, function()
+    local restore = back_up()
+    start("r", { timeout = 60 })
+    restore()
+    s:restart("c1")
+    s:eval("c1", [[local query = outbox.db.query
+      function outbox.db.query(self, statement, ...)
+        if statement == require("holt.outbox.sql").ANSWERED then return { {} } end
+        return query(self, statement, ...)
+      end]])
+    s:run(12)
+    assert.matches("The outbox has the schema of release 0.5", s:output("c1"), 1, true)
+  end)
+
   scenario("is doubted if its slow transaction has missed a timeout, and its relay has died just after numbering it", SAFE, function()
     local restore = back_up()
     start("r", { timeout = 2 })
