@@ -82,6 +82,7 @@ static void io_apply(void *arg, const struct holt_raft_entry *entry) {
   holt_collections_on_id_clash(c->machine.collections, is_own ? log_id_clash : NULL, c);
   holt_collections_on_lost_reply(c->machine.collections, is_own ? log_lost_reply : NULL, c);
   holt_collections_on_dead(c->machine.collections, is_own ? holt__log_dead_letter : NULL, c);
+  holt_collections_on_retry(c->machine.collections, is_own ? holt__log_late_retry : NULL, c);
   holt__machine_apply(&c->machine, entry, &drive->applied);
   drive->deadlines += drive->applied.deadlines;
   holt__clock_applied(c);

@@ -1,4 +1,4 @@
-/* dead_letters.c - the line in the log for a job that has failed for good. */
+/* dead_letters.c - the lines in the log for a job that has failed for good. */
 #include <stdio.h>
 #include <string.h>
 
@@ -24,4 +24,13 @@ void holt__log_dead_letter(void *arg, const char *queue, const char *dead, const
     holt_log(HOLT_LOG_WARN, "%s: job %.*s of queue '%s' is a dead letter in '%s' after attempt %u: %.*s",
              c->node_name, (int)id.len, (const char *)id.data, queue, dead, job->attempts, (int)why.len,
              (const char *)why.data);
+}
+
+void holt__log_late_retry(void *arg, const char *queue, struct holt_buf id, uint64_t expires_ms) {
+  struct holt_cluster *c = arg;
+  if ((double)expires_ms / 1000 > holt_day_clock_read(holt_cluster_day_clock(c)).now_s) return;
+  holt_log(HOLT_LOG_WARN,
+           "%s: job %.*s of queue '%s' was retried after it had expired, so it is removed without running; "
+           "enqueue a new job if you still need the work",
+           c->node_name, (int)id.len, (const char *)id.data, queue);
 }

@@ -11,6 +11,8 @@ void holt__member_status(struct holt_cluster *c, struct holt_cluster_status *out
 
 /* dead_letters.c: log that a job has become a dead letter. `arg` is the cluster. */
 void holt__log_dead_letter(void *arg, const char *queue, const char *dead, const struct holt_job_info *job);
+/* Log the retry of a dead letter if its job has expired. */
+void holt__log_late_retry(void *arg, const char *queue, struct holt_buf id, uint64_t expires_ms);
 
 /* idle.c: start `upkeep`, which is borrowed until it is stopped. */
 void holt__idle_start(struct holt_cluster *c, struct holt_upkeep *upkeep);

@@ -144,6 +144,9 @@ int holt_job_attempts(const struct holt_job_info *job, struct holt_job_attempt o
 /* Told during apply of each job that becomes a dead letter; all is borrowed. `cb` may be NULL. */
 typedef void (*holt_dead_cb)(void *arg, const char *queue, const char *dead, const struct holt_job_info *job);
 void holt_collections_on_dead(struct holt_collections *c, holt_dead_cb cb, void *arg);
+/* The same for each dead letter with an expiry time that a retry moves back to `queue`. */
+typedef void (*holt_retry_cb)(void *arg, const char *queue, struct holt_buf id, uint64_t expires_ms);
+void holt_collections_on_retry(struct holt_collections *c, holt_retry_cb cb, void *arg);
 
 /* The name of the member or client with this id, "" if it has none; borrowed during one command. All members
  * must give the same name at the same entry. */

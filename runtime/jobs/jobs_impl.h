@@ -54,9 +54,10 @@ struct holt__queues {
   bool is_replaying;          /* See holt_collections_set_replaying. */
   holt_name_cb name_of;
   holt_dead_cb on_dead;
+  holt_retry_cb on_retry;
   holt_id_clash_cb on_id_clash;
   holt_lost_reply_cb on_lost_reply;
-  void *name_arg, *dead_arg, *id_clash_arg, *lost_reply_arg;
+  void *name_arg, *dead_arg, *retry_arg, *id_clash_arg, *lost_reply_arg;
 };
 
 static inline struct holt__queues *holt__queues(const struct holt_collections *c) {

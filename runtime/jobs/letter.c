@@ -11,6 +11,11 @@ void holt_collections_on_dead(struct holt_collections *c, holt_dead_cb cb, void 
   holt__queues(c)->dead_arg = arg;
 }
 
+void holt_collections_on_retry(struct holt_collections *c, holt_retry_cb cb, void *arg) {
+  holt__queues(c)->on_retry = cb;
+  holt__queues(c)->retry_arg = arg;
+}
+
 /* The letter of a job with terms waits so long for the decision of its owner. */
 static const uint64_t HELD_MS = UINT64_C(10) * 365 * 86400 * 1000;
 
@@ -74,6 +79,9 @@ static uint64_t send_back(struct holt__run *run, struct holt_object *queue, stru
                           .context = letter->context,
                           .body = letter->body};
   if (holt_buf_is_equal(job.id, job.worker_id)) job.id.len = 0;
+  const struct holt__queues *queues = holt__queues(run->c);
+  if (queues->on_retry && job.expires_ms != 0)
+    queues->on_retry(queues->retry_arg, origin->name, letter->id, job.expires_ms);
   holt__job_readmit(run, origin, &job, true);
   holt__job_end(run, queue, letter, (struct holt__end){.how = HOLT__END_RETRY});
   return job.number;

@@ -219,6 +219,16 @@ describe("a job that expires", function()
     assert.equal(EXPIRED, s:eval("n2", "return (select(2, codes:result('dead', { wait = 5 })))"))
   end)
 
+  sim("is named in one warning if its dead letter is retried too late", function(s)
+    s:eval("n1", [[for id, expires in pairs { late = 5, timely = 500 } do
+      assert(codes:put(id, { id = id, expires = expires }) and codes:reserve { wait = 2 }:fail("no"))
+    end]])
+    s:run(10)
+    assert.equal(2, s:eval("n2", "codes:retry()"))
+    s:run(1)
+    assert.same({ "late" }, lists.matches(s:output("n1") .. s:output("n2") .. s:output("n3"), "job (%a+) of queue 'codes' was retried"))
+  end)
+
   -- The scrub makes n2 start from a snapshot that has the last write.
   local function assert_agreement_after_snapshot(s)
     s:eval("n1", "assert(node:scrub())")
