@@ -16,6 +16,7 @@ local WEAK_KEYS = { __mode = "k" }
 ---@field root lightuserdata The background task that it is, or belongs to.
 ---@field is_live fun(): boolean
 ---@field held_from? holt.ChannelState
+---@field is_loop? boolean It has received again after it had started a task.
 ---@field source? holt.TaskSource Of the tasks that it has started since its last `receive`.
 
 local receivers = setmetatable({}, WEAK_KEYS) ---@type table<holt.TaskContext|holt.Branch|thread, holt.Receiver>
@@ -107,7 +108,8 @@ function M.begin_receive(channel)
   end
   if is_select or receiver.held_from == channel then
     if receiver.source then
-      receiver.source.is_tentative, receiver.source = false, nil
+      receiver.source.is_tentative = false
+      receiver.source, receiver.is_loop = nil, true
     end
     receiver.held_from = nil
   end
@@ -131,7 +133,7 @@ function M.source()
   local receiver = receivers[branch] or receivers[scope.context() or thread]
   if receiver and M.is_busy(receiver) and receiver.is_live() then
     local is_top = (scope.context() or {}).role == "top"
-    receiver.source = receiver.source or { channel = receiver.held_from, is_tentative = is_top }
+    receiver.source = receiver.source or { channel = receiver.held_from, is_tentative = is_top and not receiver.is_loop }
     return receiver.source
   end
 end
