@@ -137,16 +137,6 @@ describe("holt queue", function()
     assert.equal(0, node:eval("return require('holt.core').object_jobs(mail[1]).leased"))
   end)
 
-  for what, words in pairs({ ["all dead letters"] = { "codes" }, ["one dead letter"] = { "codes", "late" } }) do
-    it("names a job that has expired at the retry of " .. what .. " #slow", function()
-      node:eval([[codes = node:queue("codes") assert(codes:put("4711", { id = "late", expires = 5 }) and codes:reserve():fail("no"))]])
-      node:wait_for("os.time() > codes:get('late').expires_at")
-      local exit, count, said = queue("retry", "--control=" .. node.control, table.unpack(words))
-      assert.same({ 0, "1" }, { exit, count })
-      assert.matches("such as 'late', are removed without running", said, 1, true)
-    end)
-  end
-
   it("tells what has passed through a queue, and its workers", function()
     local at = "--control=" .. node.control
     node:eval("fast = node:queue('fast') assert(fast:put(1)) fast:work({ workers = 2 }, function() end)")

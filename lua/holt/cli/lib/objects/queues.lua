@@ -14,7 +14,6 @@ local objects = require("holt.cli.lib.objects")
 local results = require("holt.jobs.results")
 local schema = require("holt.api.schema")
 local show = require("holt.util.show")
-local tables = require("holt.util.tables")
 local tenants = require("holt.jobs.tenants")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.objects.verbs")
@@ -357,23 +356,6 @@ local function find_delayed_letter(values, name)
   return nil
 end
 
----A dead letter that a retry is about to move, and whose job has expired. Only the oldest are read; the leader logs each one.
----@param values table
----@param request table That of the retry.
----@return table|nil
-local function find_expired_letter(values, request)
-  local quick = tables.merged(values, { timeout = math.min(values.timeout or 1, 1) })
-  local client = asking.client(quick) -- The retry itself reports any problem.
-  local method = request.id64 and "queue_get" or "queue_jobs"
-  local answer = client and asking.question(client, quick, tables.merged(request, { method = method, state = "dead", count = 10 }))
-  for _, job in ipairs(answer and answer.jobs or { answer }) do
-    if job.expires_at and job.expires_at <= os.time() then
-      return job
-    end
-  end
-  return nil
-end
-
 M.retry = {
   summary = "Move dead letters back to their original queue. Their attempt counts are reset, and the command prints how many jobs it "
     .. "moved. QUEUE is either the original queue or the dead-letter queue. With ID, only that job is retried, and the exit code is 1 if "
@@ -383,16 +365,11 @@ M.retry = {
     { "holt queue retry mail m-17 --node n1", "retry only one of them" },
     { "holt queue retry failed --node n1", "move every job in the dead-letter queue failed back to its original queue" },
   },
-  prepare = function(request, values)
-    values.expired_letter = find_expired_letter(values, request)
+  prepare = function(request)
     request.method = request.id64 and "queue_retry_job" or request.method
   end,
   show = function(count, values, request)
     print_json(count)
-    if count > 0 and values.expired_letter then
-      term.say("jobs that had expired, such as '%s', are removed without running; enqueue new jobs if you still need the work",
-        harmless(tostring(values.expired_letter.id)))
-    end
     local letter = not request.id64 and find_delayed_letter(values, request.name)
     if letter then
       term.note("delayed dead letters were not moved, such as '%s'; the job of a workflow cannot be retried while its run is open",
