@@ -433,6 +433,14 @@ describe("an emit with the option majority", function()
 end)
 
 describe("a client without a permission for the journal", function()
+  test.sim("warns once, even if no member has that journal", { topology = "templates/devices/topology.lua", seeds = 1 }, function(s)
+    s:ready()
+    s:eval("fridge1", "for _ = 1, 3 do assert(node:journal('sales'):emit('Sale', 'tea')) end")
+    s:run(10)
+    assert.matches("'sales': entries stay on this node, because .* 'append'", s:output("fridge1"))
+    assert.equal(1, select(2, s:output("fridge1"):gsub("entries stay on this node", "")))
+  end)
+
   test.sim("is told that it lacks 'append'", { topology = "templates/devices/topology.lua", seeds = 1 }, function(s)
     s:ready()
     for _, name in ipairs({ "hub1", "hub2", "hub3" }) do

@@ -4,6 +4,7 @@
  * or when as many other holders have it as it asks for, or a majority of the voters. */
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "base/mem.h"
 #include "journal/exchange/majority.h"
 #include "journal/peers/replicas.h"
@@ -20,6 +21,7 @@ struct holt__emit_queue {
   struct holt_list sealed;  /* Batches that wait to be durable. */
   struct holt_list waiting; /* Durable emits that wait for other holders. */
   size_t waiting_bytes;     /* Of the payloads in all batches. */
+  bool has_warned_of_denial;
 };
 
 void holt__emit_queue_init(struct holt_journal *j) {
@@ -81,6 +83,18 @@ static void append(struct holt_journal *j, struct holt_journal_emit *emit, uint8
   holt__journal_stir(j);
 }
 
+/* Only a replica that has the journal open refuses us, so nobody else may ever say this. */
+static void warn_of_denial(struct holt_journal *j) {
+  if (j->emits->has_warned_of_denial) return;
+  const char *denial = holt_journal_denial(j);
+  if (denial == NULL) return;
+  j->emits->has_warned_of_denial = true;
+  holt_log(HOLT_LOG_WARN,
+           "%s: journal '%s': entries stay on this node, because %s; to share them, issue a certificate with "
+           "that permission",
+           j->all->node_name, j->name, denial);
+}
+
 int holt_journal_emit(struct holt_journal *j, struct holt_journal_emit *emit, struct holt_buf name,
                       struct holt_buf payload) {
   if (!holt__journal_is_running(j) || j->opens == 0) return HOLT_ECLOSED;
@@ -91,6 +105,7 @@ int holt_journal_emit(struct holt_journal *j, struct holt_journal_emit *emit, st
   size_t label = emit->key.len > 0 ? HOLT_DAG_LABEL_HEAD + emit->key.len : 0; /* both fit into one run */
   if (payload.len + name.len + label + HOLT__ENTRY_OVERHEAD > j->emit_bytes_max) return HOLT_ETOOLARGE;
   if (j->emits->waiting_bytes + payload.len > WAITING_BYTES) return HOLT_EBUSY;
+  warn_of_denial(j);
   emit->number = 0;
   emit->have = 0;
   holt_list_init(&emit->node);
