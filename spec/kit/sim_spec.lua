@@ -386,7 +386,7 @@ describe("from the shell", function()
     local spec = test.write("lease_spec.lua", [[
       require("holt.test").sim("the lease", { script = "examples/bugs/expired_lease.lua", faults = "all" }, function(s) s:run(30) end)]])
     local first = test.holt { "test", spec, env = { HOLT_SEEDS = false } }
-    assert.equal(1, (first:wait()))
+    assert.equal(1, (first:wait { timeout = 300 })) -- It computes many seeds before one fails.
     local story, seed = first:output():match("(the lease: seed.*)To repeat it: holt test %S+ %-%-seed (%d+)")
     local again, other = test.holt("test", spec, "--seed", seed), test.holt("test", spec, "--seed", tostring(seed - 1))
     assert.same({ 1, 0 }, { again:wait(), (other:wait()) })

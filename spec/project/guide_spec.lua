@@ -25,19 +25,42 @@ local function shop_under_faults(s)
   assert.equal(100 - s:eval("n1", "node:map('stock'):get('apple')"), s:eval("n2", PACKED))
 end
 
+local function simulate_shop(options, scenario)
+  local files = tutorials.template_files("events")
+  local schema = nodes.write("shop.proto", files["shop.proto"])
+  nodes.write("shop.lua", (files["shop.lua"]:gsub("shop%.proto", function() return schema end)))
+  options.topology = nodes.write("topology.lua", files["topology.lua"])
+  local report = nodes.sim.run(options, scenario)
+  assert(not report.failure, report.failure and report.failure.text)
+end
+
 describe("docs/start/guide.md", function()
   it("shows the files of its template", function()
     assert.same(tutorials.template_files("events"), tutorials.shown_files("docs/start/guide.md"))
   end)
 
   it("packs each apple that it has sold, under all faults", function()
-    local files = tutorials.template_files("events")
-    local schema = nodes.write("shop.proto", files["shop.proto"])
-    nodes.write("shop.lua", (files["shop.lua"]:gsub("shop%.proto", function() return schema end)))
-    local topology = nodes.write("topology.lua", files["topology.lua"])
     -- This seed cuts a node off between its start and its subscription.
-    local report = nodes.sim.run({ topology = topology, seed = 4, faults = "all" }, shop_under_faults)
-    assert(not report.failure, report.failure and report.failure.text)
+    simulate_shop({ seed = 4, faults = "all" }, shop_under_faults)
+  end)
+
+  it("does not count a subscriber that has failed as confirmed", function()
+    simulate_shop({ seeds = 1, errors = "ignore" }, function(s)
+      s:ready()
+      s:eval("n2", "assert(node:emitter('notices'):subscribe('recall', function() error('the shelf is stuck') end))")
+      s:run(1)
+      assert.matches("a subscriber has failed", s:eval("n1", "tostring(select(2, node:call('recall', 'pear')))"))
+    end)
+  end)
+
+  it("tells a buyer that the quorum is lost", function()
+    simulate_shop({ seeds = 1, errors = "ignore" }, function(s)
+      s:ready()
+      s:pause("n2")
+      s:pause("n3")
+      s:run(20)
+      assert.matches("no leader with a majority", s:eval("n1", "tostring(select(2, node:call('buy', 'apple')))"))
+    end)
   end)
 
   it("works as it stands, from the template to a rollback and three machines, and leaves other nodes alone #slow", function()
