@@ -372,6 +372,7 @@ describe("the tasks that a loop starts for its values", function()
   end)
 
   it("are counted at the top level only if that receives in a loop", function()
+    assert.matches("unfinished tasks: 4;", select(2, play("while true do holt.go(work, inbox:receive()) end", stop))[1], 1, true)
     assert.matches("unfinished tasks: 4;", select(2, play("for _ = 1, 4 do holt.go(work, inbox:receive()) end", stop))[1], 1, true)
     assert_quiet("", play("for _ = 1, 4 do inbox:receive() end holt.go(holt.sleep, 600)", stop))
   end)
