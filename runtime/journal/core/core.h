@@ -29,6 +29,9 @@
 #include "journal/logstore/logstore.h"
 #include "store/kv.h"
 
+/* The name of the entry in which a node tells its addresses. */
+#define HOLT__ANNOUNCEMENT "EventPeer"
+
 /* The most that an entry needs besides its name and payload, whatever its parents will be. */
 enum { HOLT__ENTRY_OVERHEAD = sizeof(struct holt_dag_ref) * (HOLT_DAG_PARENTS_MAX + 2) };
 

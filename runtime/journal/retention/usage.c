@@ -5,15 +5,15 @@
 #include "journal/retention/retention_impl.h"
 #include "journal/storage/storage.h"
 
-#define NOTE         "tally" /* The stored key. */
-#define ANNOUNCEMENT "EventPeer"
+#define NOTE "tally" /* The stored key. */
 enum { NOTE_FIELDS = 4, SLICE = 8192, SLICE_BYTES = 16 << 20 };
 
 bool holt__is_users(const struct holt_journal *j, struct holt_buf bytes) {
   struct holt_dag_entry entry;
   if (holt_dag_entry_decode(bytes, &j->options.limits, &entry) != 0) return false;
   if (entry.kind != HOLT_DAG_EVENT) return false;
-  return entry.name.len != strlen(ANNOUNCEMENT) || memcmp(entry.name.data, ANNOUNCEMENT, entry.name.len) != 0;
+  return entry.name.len != strlen(HOLT__ANNOUNCEMENT) ||
+         memcmp(entry.name.data, HOLT__ANNOUNCEMENT, entry.name.len) != 0;
 }
 
 void holt__usage_save(struct holt_journal *j) {

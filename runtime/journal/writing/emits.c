@@ -84,8 +84,9 @@ static void append(struct holt_journal *j, struct holt_journal_emit *emit, uint8
 }
 
 /* Only a replica that has the journal open refuses us, so nobody else may ever say this. */
-static void warn_of_denial(struct holt_journal *j) {
-  if (j->emits->has_warned_of_denial) return;
+static void warn_of_denial(struct holt_journal *j, struct holt_buf name) {
+  bool is_announcement = holt_buf_is_equal(name, holt_buf_text(HOLT__ANNOUNCEMENT));
+  if (is_announcement || j->emits->has_warned_of_denial) return;
   const char *denial = holt_journal_denial(j);
   if (denial == NULL) return;
   j->emits->has_warned_of_denial = true;
@@ -105,7 +106,7 @@ int holt_journal_emit(struct holt_journal *j, struct holt_journal_emit *emit, st
   size_t label = emit->key.len > 0 ? HOLT_DAG_LABEL_HEAD + emit->key.len : 0; /* both fit into one run */
   if (payload.len + name.len + label + HOLT__ENTRY_OVERHEAD > j->emit_bytes_max) return HOLT_ETOOLARGE;
   if (j->emits->waiting_bytes + payload.len > WAITING_BYTES) return HOLT_EBUSY;
-  warn_of_denial(j);
+  warn_of_denial(j, name);
   emit->number = 0;
   emit->have = 0;
   holt_list_init(&emit->node);
