@@ -262,6 +262,12 @@ for _, case in ipairs({ { 6, "snapshot" }, { 6, "log" }, { 7, "snapshot" }, { 7,
       end)
     end
 
+    if format >= 8 and source == "log" then
+      it("has the puts that shared an entry of the log", function()
+        assert.same({ 0, 1, 2, 3, 4, 5 }, node:queue(place .. "together"):export().items)
+      end)
+    end
+
     it("gives one reply for each purged job", function()
       assert.equal(0, node:queue(place .. "purged"):size())
       assert.equal(1000, node:queue(place .. "replies"):size())

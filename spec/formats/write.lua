@@ -303,6 +303,21 @@ local function write_turn(place)
   assert(runs == 2, runs)
 end
 
+-- The puts of one turn share an entry of the log.
+local function write_shared_entry(place)
+  if tonumber(arg[1]) < 8 or place ~= "log-" then
+    return
+  end
+  local queue, puts = node:queue(place .. "together"), {}
+  assert(queue:put(0))
+  local before = queue:export().revision
+  for i = 1, 5 do
+    puts[i] = function() assert(queue:put(i)) end
+  end
+  assert(holt.all(puts))
+  assert(queue:export().revision - before < #puts, "the puts share no entry")
+end
+
 -- An entry of the log sends 256 replies of a purge, so a snapshot that the purge triggers still owes the others.
 local function write_purge(place, snapshot_threshold)
   local queue, replies = node:queue(place .. "purged"), node:queue(place .. "replies")
@@ -341,6 +356,7 @@ local function write_version_5(place, snapshot_threshold)
   write_owned_jobs(place)
   write_pages(place)
   write_turn(place)
+  write_shared_entry(place)
   write_purge(place, snapshot_threshold)
   node:close()
 end
