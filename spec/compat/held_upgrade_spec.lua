@@ -6,7 +6,7 @@ local releases = require("spec.helper.releases")
 local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
-local NEWEST = 7
+local NEWEST = releases.NEWEST
 local WITH_CONTEXTS = 6 -- the first version whose jobs store trace contexts
 local ROUNDS = seeds.sample_of(3, 2) -- that each client completes between two steps of the upgrade
 local PAUSE = seeds.sample_of(0.1, 0.3) -- Seconds between two rounds.
@@ -85,7 +85,8 @@ local function wait_slowly(node, condition)
 end
 
 describe("a held upgrade", function()
-  releases.recent("goes back and up again under load, and loses nothing", function(OLD, NEW, HELD)
+  local function go_back_and_up(OLD, NEW, HELD)
+    local can_rise = HELD < NEWEST
     local members, tills, acknowledged, starts = {}, {}, {}, 0
     local traces = test.trace() -- The new release traces all its work, and the previous one must read what that leaves behind.
     local function start(name, script, given)
@@ -134,7 +135,7 @@ describe("a held upgrade", function()
     local function expect(version)
       for _, member in ipairs(members) do
         member:wait_for(("node:status().cluster.version == %d"):format(version))
-        assert.equal(version == HELD, member:eval("node:status().cluster.version_held"))
+        assert.equal(version < NEWEST, member:eval("node:status().cluster.version_held"))
       end
     end
     local function back_up(name)
@@ -146,7 +147,7 @@ describe("a held upgrade", function()
     for i = 1, 3 do
       members[i] = start("m" .. i, MEMBER, { connect = { members[1], members[2] } })
     end
-    members[1]:wait_for("node:ready(1) and (not node.lift_hold or node:lift_hold())", 60) -- Release 0.5 begins with a hold of its own.
+    members[1]:wait_for("node:ready(1) and (not node.lift_hold or node:lift_hold())", 60) -- From 0.5 on it begins with a hold of its own.
     for i = 1, 2 do -- The second till stays with the previous release.
       tills[i] = start("t" .. i, TILL, { connect = members, listen = false })
       begin(tills[i])
@@ -154,10 +155,12 @@ describe("a held upgrade", function()
     let_work()
 
     replace(1, NEW)
-    local status = members[1]:holt("status")
-    status:wait()
-    assert.matches(("version  %d of %d; HELD[^\n]*; m2 runs an older holt"):format(HELD, NEWEST), status:output())
-    assert.matches("member 'm[23]' runs an older holt", members[1]:eval("select(2, node:lift_hold()).message"))
+    if can_rise then
+      local status = members[1]:holt("status")
+      status:wait()
+      assert.matches(("version  %d of %d; HELD[^\n]*; m2 runs an older holt"):format(HELD, NEWEST), status:output())
+      assert.matches("member 'm[23]' runs an older holt", members[1]:eval("select(2, node:lift_hold()).message"))
+    end
     replace(2, NEW)
     replace(3, NEW)
     replace_till(NEW)
@@ -188,7 +191,8 @@ describe("a held upgrade", function()
     expect(NEWEST)
     replace(2, NEW)
     expect(NEWEST)
-    assert.matches("newer holt", back_up("lifted").stderr)
+    restore = back_up("lifted")
+    assert.same({ not can_rise, can_rise }, { restore.ok, restore.stderr:find("newer holt") ~= nil }, restore.stderr)
     test.wait_until("a job has kept its context", function() return count_continued("process bills") > 0 end)
 
     for _, till in ipairs(tills) do
@@ -208,6 +212,9 @@ describe("a held upgrade", function()
       assert.equal("packed " .. id, members[1]:eval(("return select(2, orders:result(%q, { wait = 50 }))"):format(id), 60))
     end
 
+    if not can_rise then
+      return
+    end
     for _, member in ipairs(members) do
       assert.equal(0, member:stop())
       local before = contents(data_of(member.name))
@@ -215,7 +222,10 @@ describe("a held upgrade", function()
       assert.matches("written by a newer holt", run.stderr)
       assert.equal(before, contents(data_of(member.name)))
     end
-  end)
+  end
+
+  releases.one("HOLT_PREVIOUS", "goes back and up again under load, and loses nothing", go_back_and_up)
+  releases.held("goes back and up again under load, and loses nothing", go_back_and_up)
 
   describe("with a member that has gone back before the rise reached it", function()
     local KEPT_OUT = "member 'm3' is kept out.*start it with the new release"
@@ -239,7 +249,7 @@ describe("a held upgrade", function()
       member:restart()
     end
 
-    releases.one("HOLT_PREVIOUS", "keeps it out, says so, and takes it back after its upgrade", function(OLD, NEW)
+    releases.one("HOLT_0_5", "keeps it out, says so, and takes it back after its upgrade", function(OLD, NEW)
       local m1, m2, m3 = start_three()
       m3:pause()
       assert.is_true(m1:eval("node:lift_hold()"))
@@ -257,7 +267,7 @@ describe("a held upgrade", function()
       assert.is_nil((m1:eval("node:status().cluster.problem")))
     end)
 
-    releases.one("HOLT_PREVIOUS", "follows a majority of such members, which drops the rise", function(OLD, _, HELD)
+    releases.one("HOLT_0_5", "follows a majority of such members, which drops the rise", function(OLD, _, HELD)
       local m1, m2, m3 = start_three()
       m2:pause()
       m3:pause()
@@ -276,7 +286,7 @@ describe("a held upgrade", function()
     end)
   end)
 
-  releases.recent("leaves an older release as a client and outside the cluster after the lift", function(OLD, _, version)
+  releases.held("leaves an older release as a client and outside the cluster after the lift", function(OLD, _, version)
     local source = "node = require('holt').node { cluster = { members = 1 } } node:serve('f', math.abs)"
     local member = test.start({ name = "m", script = source })
     member:wait_for("node:status().cluster.version == " .. NEWEST)
@@ -298,7 +308,7 @@ describe("a held upgrade", function()
     client:wait_for("lock ~= nil")
   end)
 
-  releases.recent("is not needed for the way back while an older member remains", function(OLD, NEW, HELD)
+  releases.held("is not needed for the way back while an older member remains", function(OLD, NEW, HELD)
     local function start(name, connect)
       local script = "node = require('holt').node { cluster = { members = 2 } }"
       return test.start({ name = name, script = script, connect = { connect }, flags = { "--data=" .. data_of(name) } })
@@ -325,7 +335,7 @@ describe("a held upgrade", function()
     new:wait_for("node:status().cluster.version == " .. NEWEST)
   end)
 
-  releases.recent("is held by the node that takes the place of the last older member", function(OLD, NEW, HELD)
+  releases.held("is held by the node that takes the place of the last older member", function(OLD, NEW, HELD)
     local function start(name, program, given)
       local script = ("node = require('holt').node { cluster = { members = 2, voter = %s } }"):format(name ~= "standby")
       test.executable, given.name = program, name
@@ -347,7 +357,7 @@ describe("a held upgrade", function()
     assert.same({ HELD, true }, { cluster.version, cluster.version_held })
   end)
 
-  releases.recent("is not reported by the older release after the way back, and applies to the next attempt", function(OLD, NEW, HELD)
+  releases.held("is not reported by the older release after the way back, and applies to the next attempt", function(OLD, NEW, HELD)
     local function status_after_start(program, flag)
       local script = "node = require('holt').node { cluster = { members = 1 } }"
       local member = test.start({ name = "m", script = script, program = program, flags = { "--data=" .. data_of("m"), flag } })
@@ -363,9 +373,9 @@ describe("a held upgrade", function()
   end)
 
   releases.one("HOLT_0_4", "keeps a leader of 0.5 from raising a cluster of 0.4", function(OLD, NEW, HELD)
-    local release_0_5 = os.getenv("HOLT_PREVIOUS")
+    local release_0_5 = os.getenv("HOLT_0_5")
     if not release_0_5 then
-      return pending("HOLT_PREVIOUS names no program")
+      return pending("HOLT_0_5 names no program")
     end
     local function start(name, program, given)
       given.name, given.program, given.flags = name, program, { "--data=" .. data_of(name) }

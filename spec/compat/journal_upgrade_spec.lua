@@ -53,7 +53,7 @@ describe("a journal's holder of the older release", function()
     assert.equal(0, centre:eval("return refused"))
   end)
 
-  releases.one("HOLT_PREVIOUS", "confirms for a majority, and shares a directory with the stored times of confirmations", function(OLD, NEW)
+  releases.one("HOLT_0_5", "confirms for a majority, and shares a directory with the stored times of confirmations", function(OLD, NEW)
     local office = nodes.start({ name = "office", program = OLD, flags = { "--data", nodes.folder() .. "/office" }, script = [[
       node = require("holt").node { cluster = { members = 1 } }
       log, refused = assert(node:journal("orders")), 0

@@ -38,11 +38,13 @@ local function exchange(member_program, client_program)
 end
 
 describe("calls, entries and values that are larger than a piece", function()
-  releases.recent("pass between a client and a member of an older release", function(OLD, NEW)
-    exchange(OLD, NEW)
-  end)
+  for _, release in ipairs { "HOLT_PREVIOUS", "HOLT_0_4" } do
+    releases.one(release, "pass between a client and a member of an older release", function(OLD, NEW)
+      exchange(OLD, NEW)
+    end)
 
-  releases.recent("pass between a member and a client of an older release", function(OLD, NEW)
-    exchange(NEW, OLD)
-  end)
+    releases.one(release, "pass between a member and a client of an older release", function(OLD, NEW)
+      exchange(NEW, OLD)
+    end)
+  end
 end)

@@ -34,7 +34,7 @@ local function shares(node)
 end
 
 describe("the puts of one turn", function()
-  releases.one("HOLT_PREVIOUS", "share no entry beside an old member", function(OLD, NEW)
+  releases.one("HOLT_0_5", "share no entry beside an old member", function(OLD, NEW)
     local old = start(OLD, "old", { env = { MEMBERS = "2" } })
     local new = start(NEW, "new", { env = { MEMBERS = "2" }, connect = old })
     assert.is_false(shares(new))
@@ -42,7 +42,7 @@ describe("the puts of one turn", function()
     assert.equal(2 * (PUTS + 1), old:eval("node:barrier(20) and node:queue('mail'):size()"))
   end)
 
-  releases.one("HOLT_PREVIOUS", "share no entry until a hold is lifted, and never at an old client", function(OLD, NEW)
+  releases.one("HOLT_0_5", "share no entry until a hold is lifted, and never at an old client", function(OLD, NEW)
     local member = start(NEW, "member", { env = { MEMBERS = "1", HOLT_HOLD_VERSION = "1" } })
     local new = start(NEW, "new", { client = true, connect = member })
     local old = start(OLD, "old", { client = true, connect = member })

@@ -1,4 +1,4 @@
--- Contended updates between this release, whose updates take turns, and the previous one.
+-- Contended updates between this release, whose updates take turns, and release 0.5.
 -- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
@@ -20,7 +20,7 @@ local SCRIPT = [[
 describe("the updates of one key", function()
   for _, is_member_old in ipairs { true, false } do
     local name = ("lose nothing among old and new clients of %s member"):format(is_member_old and "an old" or "a new")
-    releases.one("HOLT_PREVIOUS", name, function(OLD, NEW)
+    releases.one("HOLT_0_5", name, function(OLD, NEW)
       local member = test.start({ name = "m", script = SCRIPT:format("members = 1"), program = is_member_old and OLD or NEW })
       local nodes = { member }
       for i, program in ipairs { OLD, NEW, NEW } do

@@ -274,13 +274,18 @@ describe("members of an older release that are started again with this one", fun
     assert.matches("newer holt", require("holt").process.run({ OLD, "restore", path }).stderr)
   end)
 
-  releases.all("refuse a folder that this one has written", function(OLD)
+  releases.all("refuse a folder that this one has written, unless they know its format", function(OLD, _, version)
     local script = nodes.write("one.lua", "node = require('holt').node { cluster = { members = 1 } } assert(node:ready(20)) node:close()")
     local function run(program)
       return assert(require("holt").process.run({ program, "run", script, "--name=n", "--data=" .. nodes.folder() .. "/n" }))
     end
     assert.is_true(run(OLD).ok)
     assert.is_true(run(nodes.executable).ok)
-    assert.matches("newer holt", run(OLD).stderr)
+    local again = run(OLD)
+    if version < releases.NEWEST then
+      assert.matches("newer holt", again.stderr)
+    else
+      assert.is_true(again.ok, again.stderr)
+    end
   end)
 end)

@@ -131,7 +131,7 @@ describe("a client that works on runs and waits for them", function()
     assert.not_matches("may not", member:output() .. client:output())
   end)
 
-  releases.recent("reads both at an older member", function(old, new)
+  releases.held("reads both at an older member", function(old, new)
     test.executable = old
     local member = test.start { name = "m", script = MEMBER }
     test.executable = new
@@ -141,7 +141,7 @@ describe("a client that works on runs and waits for them", function()
     assert.not_matches("warn", member:output())
   end)
 
-  releases.one("HOLT_PREVIOUS", "reads both if it is older than its member", function(old)
+  releases.one("HOLT_0_5", "reads both if it is older than its member", function(old)
     local member = test.start { name = "m", script = MEMBER }
     test.executable = old
     local client = start_client("c", member, FLOW)

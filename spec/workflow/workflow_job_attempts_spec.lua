@@ -69,7 +69,7 @@ describe("a run keeps the attempts and the last error of a job", function()
     assert.same({ attempts = 2, last_error = "declined 1", has_failed = false }, node:wait_for("charge('lifted')"))
   end)
 
-  releases.one("HOLT_PREVIOUS", "and a worker of the previous release ignores them", function(old, new)
+  releases.one("HOLT_0_5", "and a worker of release 0.5 ignores them", function(old, new)
     test.executable = new
     local member = test.start({ name = "m", script = 'node = require("holt").node { cluster = { members = 1 } }' })
     test.executable = old

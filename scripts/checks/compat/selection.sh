@@ -5,7 +5,8 @@
 files_left_out=(
   # They check the repository, its build and its packages.
   'project/(backend|bytecode|coming_from|convention|defaults|figures|guarantees|install|kubernetes|layers|limits_page|loading)'
-  'project/(package|parts|pod_security|purity|reference|released|scripts|setup|site|types)' 'clients/again_all' 'outside/columns'
+  'project/(library_versions|package|parts|pod_security|purity|reference|released|scripts|setup|site|timers|types)'
+  'clients/again_all' 'outside/columns'
   # They need the programs of still earlier releases, with which today's specs run.
   'compat/([a-z_]*upgrade|mixed|verbs|workflow_[a-z]+)'
   # They call the private functions of holt.core, or plant faults in private modules.
@@ -16,9 +17,7 @@ files_left_out=(
 SPECS_LEFT_OUT=(
   '^the documentation has ' '^the documentation links ' '^the documentation names ' '^docs/internals' '^docs/start/install.md'
   '^lua/holt/types/' 'tells the editor where the types are'
-  '%(HOLT_OLD' '%(HOLT_PREVIOUS' '^the programs of release '
-  # It fails if the machine stalls for 10 ms. Today's copy asserts the same, with a longer sleep.
-  '^a reload keeps a journal whose options are tables'
+  '%(HOLT_OLD' '%(HOLT_0_' '%(HOLT_PREVIOUS' '^the programs of release '
 )
 
 # The continuous build has three minutes on two cores for these.
