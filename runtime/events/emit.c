@@ -100,6 +100,12 @@ static int hand_out(struct holt_events *events, struct holt_wire_event *wire, st
   return 0;
 }
 
+static HOLT_COLD void log_own(struct holt_events *events, const struct holt_wire_event *wire) {
+  struct holt_msg *msg = holt_event_msg(wire, holt_env_now_ms(events->env));
+  if (msg != NULL) holt__log_append(events, msg, false);
+  holt_msg_release(msg);
+}
+
 static bool has_subscribers(struct holt_events *events, struct holt_buf subject) {
   return holt__subs_match(&events->subs, (const char *)subject.data, subject.len)->count > 0;
 }
@@ -168,6 +174,7 @@ static int emit(struct holt_events *events, struct holt_wire_event *wire, bool i
                    has_turn, &stalled, err);
   if (rc == 0) rc = emit_to_graph(events, wire, size, has_turn, &stalled, err);
   if (rc != 0) return rc;
+  if (holt__is_awaiting(events)) log_own(events, wire);
   if (is_tapped) events->gateway.send(events->gateway_arg, wire, NULL);
   if (is_heard_here)
     rc = hand_out(events, wire, err);

@@ -12,6 +12,7 @@ static void add_link(struct holt_events *events, struct holt_events_link *el, st
   el->edge = edge;
   el->link = edge->link;
   el->made_ms = holt_env_now_ms(events->env);
+  el->replay.offered_from = holt_events_logged(events).end;
   el->slot = ~events->slots & (events->slots + 1); /* the lowest bit that is free */
   if (el->slot == 0 || !edge->is_neighbour) el->slot = HOLT_SLOT_SHARED;
   events->slots |= el->slot & ~HOLT_SLOT_SHARED;
@@ -52,6 +53,13 @@ void holt_events_merged(struct holt_edge *edge) {
     holt_link_withhold(edge->link, is_withheld, holt__link_at(edge));
 }
 
+static void on_neighbour_up(struct holt_events_link *el) {
+  el->joins_members = holt_link_joins_members(el->link);
+  holt__backlog_link_up(el);
+  holt_events_merged(el->edge);
+  holt__start_ticking(el->events);
+}
+
 static void on_down(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   if (el->edge->is_neighbour) {
@@ -73,6 +81,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     add_link(events, el, edge);
     break;
   case HOLT_EDGE_GREETING:
+    holt__restart_greet(el);
     if (!edge->is_neighbour) break;
     holt__tree_end(events);
     if (!holt_link_is_resumed(el->link)) el->told_changes = el->told_sequence = 0;
@@ -80,11 +89,8 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     break;
   case HOLT_EDGE_UP:
     holt__start_link_up(el);
-    if (!edge->is_neighbour) break;
-    el->joins_members = holt_link_joins_members(el->link);
-    holt__backlog_link_up(el);
-    holt_events_merged(edge);
-    holt__start_ticking(events);
+    if (edge->is_neighbour) on_neighbour_up(el);
+    holt__restart_link_up(el);
     break;
   case HOLT_EDGE_SYNCED:
     holt__start_review(events);
@@ -113,8 +119,11 @@ static void on_change(void *arg, enum holt_overlay_change change) {
   if (change == HOLT_OVERLAY_RESHAPE) {
     holt__tree_end(events);
     holt__unsent_settle(events); /* with the audiences that were considered */
+  } else if (change == HOLT_OVERLAY_ROUTES || change == HOLT_OVERLAY_ANNOUNCED) {
+    holt__restart_review(events);
   } else if (change == HOLT_OVERLAY_CLOSING) {
     holt__tree_end(events);
+    holt__restart_closing(events);
     holt__flush_close(events);
     holt__gates_wake_all(events);
     holt__parting_begin(events);
@@ -222,6 +231,7 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
   holt__echoes_init(events);
   holt__flush_init(events);
   holt__tree_init(events);
+  holt__restart_init(events);
   holt_timer_init(&events->tick, events->env, holt__tick, events);
   holt_timer_init(&events->unreported.timer, events->env, holt__unreported_warn, events);
   holt_overlay_attach(overlay, HOLT_LAYER_EVENTS, &layer, events);
@@ -242,6 +252,7 @@ void holt_events_stats(const struct holt_events *events, struct holt_events_stat
 }
 
 void holt_events_part(struct holt_events *events) {
+  holt__restart_part(events);
   holt__grafts_confirm(events);
   holt__unsent_tell_all(events);
   holt__start_review(events);
@@ -264,6 +275,7 @@ void holt_events_free(struct holt_events *events) {
   holt__flush_close(events);
   holt_events_roll_ended(events, UINT64_MAX); /* This frees the waves that wait for a roll call. */
   holt__start_free(events);
+  holt__restart_free(events);
   holt__census_free(events);
   holt__deliveries_free(events);
   holt__backlog_free(events);

@@ -4,6 +4,7 @@
  *   emit.c        own events
  *   receive.c     events, summaries and last numbers that arrive
  *   last.c        the tick: holes close, and neighbours are told the last numbers
+ *   restart.c     a restarted node waits for its peers; with replay.c, see restart.h
  *   tree.c        this node's tree; with graft.c, see tree.h
  *   flush.c       a round trip through the graph
  *   parting.c     events of other nodes that a closing node cannot pass on
@@ -17,6 +18,7 @@
  *   event.c       one event between its link, its handlers and the links onward
  *   echo.c        the backlog of own events for own subscriptions
  *   unsent.c      summaries of the events that a link does not carry
+ *   restart_log.c what a restarted node keeps for the peers that are not back
  *   gate.c        emitters that wait for room
  *   report.c      gaps, slow receivers and the steps of events
  *   origins.c     what has been seen of each origin: duplicates, holes, gaps
@@ -27,6 +29,7 @@
 #include "base/state.h"
 #include "events/events.h"
 #include "events/gate.h"
+#include "events/restart.h"
 #include "events/summary.h"
 #include "events/tree.h"
 #include "graph/bug.h"
@@ -93,9 +96,10 @@ struct holt_origins {
   struct holt_list holed;     /* those with holes */
   struct holt_origin *latest; /* the one asked for last */
   uint64_t forget_ms, kept_until_ms;
-  uint64_t looked_ms; /* when it last looked for origins to forget */
-  bool is_sparse;     /* see struct holt_events_gateway */
-  bool is_forgotten;  /* this member has restarted, and no neighbour knows of its former start */
+  uint64_t open_until_ms; /* No silent hole closes before then (restart.c). */
+  uint64_t looked_ms;     /* when it last looked for origins to forget */
+  bool is_sparse;         /* see struct holt_events_gateway */
+  bool is_forgotten;      /* this member has restarted, and no neighbour knows of its former start */
   holt_gap_cb on_gap;
   holt_gap_cb on_unheard; /* For the numbers before the first one seen, which are no gap. May be NULL. */
   void *arg;
@@ -131,6 +135,40 @@ struct holt_flushes {
   struct holt_timer begin;
 };
 
+struct holt_log_entry {
+  struct holt_msg *msg; /* an EVENT, or a DROPPED with one summary */
+  uint64_t logged_ms;
+  bool was_heard_here; /* The subscriptions of this node got the event, or it waited for them. */
+  bool is_owed;        /* see holt_events_owe */
+};
+
+/* See restart_log.c. */
+struct holt_restart_log {
+  struct holt_log_entry *entries; /* It grows up to its bound, and is a ring from then on. */
+  size_t cap;
+  struct holt_log_span span;
+  uint64_t bytes;
+  struct holt_map evicted; /* boot of an origin -> struct holt_wire_range */
+};
+
+/*  NONE ──a peer returns──> RUNNING ──all are back, the time is up, or the node closes──> OVER */
+enum holt_wait_state { HOLT_WAIT_NONE, HOLT_WAIT_RUNNING, HOLT_WAIT_OVER };
+
+/* See restart.c. */
+struct holt_restart_wait {
+  enum holt_wait_state state;
+  struct holt_restart_log log;
+  struct holt_set returned_ids; /* of the neighbours that need the log no more */
+  struct holt_timer timer;      /* It runs during the wait, and while a link is paused. */
+};
+
+/* What one link has had of the restart log. */
+struct holt_replay {
+  bool has_returned;
+  bool is_due;           /* The link is paused whenever it is up, until it gets the log. */
+  uint64_t offered_from; /* It has had its part of the entries from this position on. */
+};
+
 /* What events/ keeps of an edge. */
 struct holt_events_link {
   struct holt_list node; /* in events->links; alone if the edge is no neighbour */
@@ -148,6 +186,7 @@ struct holt_events_link {
   struct holt_summaries passed;   /* of what never entered it: sent behind it */
   struct holt_summaries withheld; /* of what the rules of the remote's certificate keep from it */
   struct holt_backlog backlog;
+  struct holt_replay replay;
   struct holt_writer checkpoint; /* of the remote's last close */
   bool joins_members;            /* both ends of its last connection were members */
   bool was_absent_at_close;      /* it was down when this node began to close */
@@ -273,6 +312,7 @@ struct holt_events {
   struct holt_census census;
   struct holt_former former;
   struct holt_stranded stranded;
+  struct holt_restart_wait restart;
 };
 
 static inline struct holt_events_link *holt__link_at(const struct holt_edge *edge) {
@@ -285,6 +325,10 @@ static inline struct holt_events_link *holt__link_of(const struct holt_neighbour
 
 static inline bool holt__has_listened(const struct holt_events *events) {
   return events->was_heard || (events->start != NULL && holt_graph_has_former_interest(events->graph));
+}
+
+static inline bool holt__is_awaiting(const struct holt_events *events) {
+  return events->restart.state == HOLT_WAIT_RUNNING;
 }
 
 static inline void holt__start_ticking(struct holt_events *events) {
@@ -349,6 +393,21 @@ void holt__trace(struct holt_events *events, enum holt_step_kind kind, const str
 void holt__trace_link(struct holt_events *events, enum holt_step_kind kind, uint64_t boot, uint64_t sequence,
                       const struct holt_link *link);
 
+/* --- restart_log.c ----------------------------------------------------------------------------------- */
+
+/* These two need holt__is_awaiting. `msg` is retained, and `summary` is copied. */
+void holt__log_append(struct holt_events *events, struct holt_msg *msg, bool was_heard_here);
+void holt__log_append_summary(struct holt_events *events, const struct holt_summary *summary);
+/* The position must be in the log. Returned: valid until the next entry is appended. */
+struct holt_log_entry *holt__log_entry(const struct holt_restart_log *log, uint64_t position);
+struct holt_wire_event holt__log_read(const struct holt_msg *event);
+/* The event at a position, with choices for the groups behind the link. Borrowed until the log changes. */
+struct holt_msg *holt__log_hand_on(struct holt_events_link *to, uint64_t position);
+/* Only the ranges of evicted events remain. Nothing may be appended afterwards. */
+void holt__log_evict_all(struct holt_events *events);
+/* It reports nothing, and may be called again. */
+void holt__log_free(struct holt_restart_log *log);
+
 /* --- unsent.c ---------------------------------------------------------------------------------------- */
 
 /* These numbers count as passed over on each link for which holt__unsent_except is not called. */
@@ -368,6 +427,8 @@ void holt__unsent_tell_withheld(struct holt_events_link *el);
 void holt__unsent_tell_all(struct holt_events *events);
 /* The remote may not hear these events: it is told soon that it does not miss them. */
 void holt__unsent_withhold(struct holt_events_link *el, struct holt_wire_range range);
+/* The link gets this summary (copied) before its next event. The branches must be up to date. */
+void holt__unsent_pass_over(struct holt_events_link *el, const struct holt_summary *whole);
 void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *msg);
 void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary *summary);
 
@@ -517,6 +578,22 @@ void holt__flush_hear(struct holt_events_link *el, enum holt_gossip_kind kind, s
 void holt__flush_link_ready(struct holt_events_link *el);
 /* No answer can be expected over this link. */
 void holt__flush_link_lost(struct holt_events_link *el);
+
+/* --- replay.c, restart.c ----------------------------------------------------------------------------- */
+
+/* Send a neighbour its part of the restart log. Its link is up, and has written no event so far. */
+void holt__replay(struct holt_events_link *el);
+
+void holt__restart_init(struct holt_events *events);
+/* The link is up: these two come before and after the graph learns that. */
+void holt__restart_greet(struct holt_events_link *el);
+void holt__restart_link_up(struct holt_events_link *el);
+/* The graph has changed, so a pause or the wait may end. */
+void holt__restart_review(struct holt_events *events);
+void holt__restart_closing(struct holt_events *events);
+/* The links are about to close. */
+void holt__restart_part(struct holt_events *events);
+void holt__restart_free(struct holt_events *events);
 
 /* --- last.c, emit.c ---------------------------------------------------------------------------------- */
 

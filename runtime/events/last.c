@@ -42,7 +42,8 @@ static void tell_last(struct holt_events_link *el) {
   struct holt_summaries list = {0};
   uint64_t flooded = holt__tree_flooded(events);
   if (el->told_sequence < flooded) add_last(el, &list, events->boot, events->overlay->name, flooded);
-  unsigned left = el->told_changes == 0 && !el->backlog.was_down ? NEWCOMER_ORIGINS : UINT_MAX;
+  bool is_newcomer = !el->backlog.was_down && !el->replay.has_returned;
+  unsigned left = el->told_changes == 0 && is_newcomer ? NEWCOMER_ORIGINS : UINT_MAX;
   for (struct holt_list *node = events->origins.changed.prev; node != &events->origins.changed;
        node = node->prev) {
     struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, changed);

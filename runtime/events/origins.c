@@ -184,6 +184,11 @@ static void remove_hole(struct holt_origin *origin, size_t at) {
   memmove(origin->holes + at, origin->holes + at + 1, (origin->hole_count - at) * sizeof *origin->holes);
 }
 
+static bool is_silent(const struct holt_origins *origins, const struct holt_origin *origin,
+                      const struct holt_hole *hole) {
+  return hole->is_silent && !(origin->is_saved && origins->is_forgotten);
+}
+
 /* The hole will not be filled any more. */
 static void close_hole(struct holt_origins *origins, struct holt_origin *origin, size_t at) {
   struct holt_hole hole = origin->holes[at];
@@ -193,8 +198,7 @@ static void close_hole(struct holt_origins *origins, struct holt_origin *origin,
   if (hole.from <= before) hole.from = before + 1;
   uint64_t missing = hole.to - hole.from + 1 - count_taken(origin, hole.from, hole.to);
   uint64_t lost = hole.lost_max < missing ? hole.lost_max : missing;
-  bool is_silent = hole.is_silent && !(origin->is_saved && origins->is_forgotten);
-  holt_gap_cb report = is_silent ? origins->on_unheard : origins->on_gap;
+  holt_gap_cb report = is_silent(origins, origin, &hole) ? origins->on_unheard : origins->on_gap;
   if (report != NULL && lost > 0) report(origins->arg, origin, (struct holt_span){hole.from, hole.to}, lost);
 }
 
@@ -330,11 +334,16 @@ void holt__origins_forget_slot(struct holt_origins *origins, uint64_t slot, uint
   }
 }
 
+static bool is_overdue(const struct holt_origins *origins, const struct holt_origin *origin,
+                       const struct holt_hole *hole, uint64_t now_ms) {
+  if (now_ms < origins->open_until_ms && is_silent(origins, origin, hole)) return false;
+  return now_ms - hole->since_ms >= (origins->is_sparse ? HOLT_SPARSE_HOLE_MS : HOLT_HOLE_MS);
+}
+
 void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms) {
   HOLT_LIST_EACH(&origins->holed, node, next) {
     struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, holed);
     for (size_t at = origin->hole_count; at-- > 0;)
-      if (now_ms - origin->holes[at].since_ms >= (origins->is_sparse ? HOLT_SPARSE_HOLE_MS : HOLT_HOLE_MS))
-        close_hole(origins, origin, at);
+      if (is_overdue(origins, origin, &origin->holes[at], now_ms)) close_hole(origins, origin, at);
   }
 }

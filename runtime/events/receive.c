@@ -103,7 +103,8 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   if (events->groups.has_left && match != &none) holt__report_unclaimed(events, wire, match);
   bool is_passed_on = events->overlay->neighbour_count > (size_t)from->is_neighbour;
   bool is_tapped = holt__is_tapped(events, wire) && seen != HOLT_SEEN_DUPLICATE;
-  if (match->count == 0 && !is_passed_on && !is_tapped && !is_starting) return false;
+  if (match->count == 0 && !is_passed_on && !is_tapped && !is_starting && !holt__is_awaiting(events))
+    return false;
   struct holt_delivery *e = holt__delivery_new(events, from, message, wire);
   if (e == NULL) return false; /* memory is out: the next event shows the hole */
   e->event.late = seen != HOLT_SEEN_NEW;
@@ -111,6 +112,7 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   if (is_passed_on && wire->choices.len > 0) holt__report_barred(events, from, wire);
   if (is_passed_on)
     holt__spread(events, holt_overlay_match(events->overlay, wire->subject), wire, e->msg, e, false);
+  if (holt__is_awaiting(events)) holt__log_append(events, e->msg, match->count > 0 || is_starting);
   if (is_tapped) holt__send_to_taps(events, e, wire);
   holt__hand_out(events, e, match);
   if (is_starting && match != &none) holt__start_keep(events, e, match);

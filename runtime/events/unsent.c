@@ -176,7 +176,7 @@ struct passing {
 };
 
 /* With the link's own audience where the summary covers it: that is shorter, and joins with others. */
-static void pass_over(struct holt_events_link *el, const struct holt_summary *whole) {
+void holt__unsent_pass_over(struct holt_events_link *el, const struct holt_summary *whole) {
   struct holt_summary part = *whole;
   uint64_t wanted[HOLT_AUDIENCE_MAX], most = part.range.to - part.range.from + 1;
   if (whole->audience != NULL && el->edge->neighbour.audience != NULL &&
@@ -200,12 +200,13 @@ static void pass_on(void *arg, uint64_t from, uint64_t to) {
   part.range.from = from;
   part.range.to = to;
   const struct holt_targets *every = &holt_graph_branches(events->graph)->every;
+  if (!part.is_withheld && holt__is_awaiting(events)) holt__log_append_summary(events, &part);
   if (!part.is_withheld) end_run(events, holt_map_get(&events->runs.by_boot, part.range.boot));
   for (size_t i = 0; i < every->count; i++) {
     struct holt_events_link *el = holt__link_of(every->links[i]);
     if (el == p->from || holt_link_boot(el->link) == part.range.boot) continue;
     if (!part.is_withheld)
-      pass_over(el, &part);
+      holt__unsent_pass_over(el, &part);
     else if (!holt_link_may_all(el->link, HOLT_MAY_HEAR))
       holt__unsent_withhold(el, part.range);
   }
@@ -246,6 +247,7 @@ void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary 
     struct holt_run *run =
         holt__unsent_begin(events, range->boot, holt_buf_text(range->origin), range->from, range->to);
     holt__unsent_except(run, from, range->from);
+    if (holt__is_awaiting(events)) holt__log_append_summary(events, summary);
     return;
   } else if (at >= 0 || !holt__has_listened(events) || is_newcomer(events, origin)) {
     report.lost_max = 0;

@@ -44,7 +44,7 @@ static void add_key(struct holt_set *keys, uint64_t key) {
 }
 
 static struct holt_set link_changes(const struct holt_graph *graph) {
-  struct holt_set links = {0};
+  struct holt_set links = holt__formers_listed(graph);
   bool has_any = graph->kind[HOLT_LSA_INTEREST].is_full;
   HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
     bool is_known = holt__neighbour_is_known(graph, neighbour);
@@ -266,6 +266,14 @@ void holt_graph_disinherit(struct holt_graph *graph, uint64_t now_ms) {
   graph->now_ms = now_ms;
   holt__inherited_clear(graph);
   sweep(graph, true);
+}
+
+void holt_graph_await(struct holt_graph *graph, bool is_awaiting, uint64_t now_ms) {
+  graph->now_ms = now_ms;
+  holt__reshape(graph);
+  graph->formers.is_awaiting = is_awaiting;
+  HOLT_EACH(struct holt_vertex, vertex, &graph->vertices)
+    if (!vertex->is_local && vertex->id == graph->self->id) (void)holt__formers_add(graph, vertex->boot);
 }
 
 /* --- Routes --------------------------------------------------------------------------------------- */

@@ -34,8 +34,11 @@ bool holt_audience_is_equal(const struct holt_audience *a, const struct holt_aud
 static const struct holt_vertex *dead_end(const struct holt_graph *graph,
                                           const struct holt_neighbour *neighbour) {
   const struct holt_vertex *vertex = holt_map_get(&graph->by_boot, neighbour->last.boot);
-  if (vertex == NULL || vertex->lsa[HOLT_LSA_INTEREST].links.count != 1) return NULL;
-  return holt__lsa_lists(vertex, HOLT_LSA_INTEREST, graph->self->boot) ? vertex : NULL;
+  if (vertex == NULL) return NULL;
+  const struct holt_set *links = &vertex->lsa[HOLT_LSA_INTEREST].links;
+  for (size_t i = 0; i < links->count; i++)
+    if (!holt__leads_back(graph, vertex, links->items[i])) return NULL;
+  return links->count > 0 ? vertex : NULL;
 }
 
 bool holt__neighbour_is_known(const struct holt_graph *graph, const struct holt_neighbour *neighbour) {
@@ -84,7 +87,8 @@ static void join_all(struct holt_graph *graph, const struct holt_reach *reach) {
   for (size_t i = 0; i < reach->count; i++) {
     const struct holt_set *links = &reach->all[i]->lsa[HOLT_LSA_INTEREST].links;
     for (size_t k = 0; k < links->count; k++)
-      join(graph, reach->all[i]->way[HOLT_VIEW_BRANCHES].first, links->items[k]);
+      if (!holt__leads_back(graph, reach->all[i], links->items[k]))
+        join(graph, reach->all[i]->way[HOLT_VIEW_BRANCHES].first, links->items[k]);
   }
   for (size_t i = 0; i < reach->count; i++) {
     struct holt_neighbour *root = root_of(reach->all[i]->way[HOLT_VIEW_BRANCHES].first);
@@ -170,6 +174,26 @@ const struct holt_targets *holt_graph_match(struct holt_graph *graph, struct hol
     holt_key_index_match(&graph->keys, subject, choose, graph);
   }
   return graph->match.chosen.count == every->count ? every : &graph->match.chosen;
+}
+
+struct holt_interest holt_graph_interest_behind(struct holt_graph *graph,
+                                                const struct holt_neighbour *neighbour) {
+  holt_graph_branches(graph);
+  struct holt_interest interest = {.is_unknown = neighbour->audience == NULL};
+  if (interest.is_unknown) return interest;
+  HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
+    const struct holt_neighbour *first = vertex->way[HOLT_VIEW_BRANCHES].first;
+    if (first == NULL || first->root != neighbour->root) continue;
+    for (size_t i = 0; i < vertex->keys.count; i++)
+      if (vertex->keys.items[i] > HOLT_LIMITS_CALLS) holt_set_append(&interest.keys, vertex->keys.items[i]);
+  }
+  holt_set_sort(&interest.keys);
+  return interest;
+}
+
+bool holt_graph_covers(const struct holt_graph *graph, const struct holt_interest *interest,
+                       struct holt_buf subject) {
+  return interest->is_unknown || holt_key_index_covers(&graph->keys, &interest->keys, subject);
 }
 
 bool holt_graph_is_within(struct holt_graph *graph, struct holt_neighbour *from,

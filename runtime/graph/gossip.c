@@ -129,6 +129,16 @@ static void catch_up(struct holt_graph *graph, struct holt_neighbour *neighbour)
       holt__lsa_send(graph, vertex, HOLT_LSA_INTEREST, neighbour);
 }
 
+/* Until its own side of the exchange has ended, the neighbour lists this node as one that wants everything.
+ */
+bool holt_graph_has_exchanged(const struct holt_graph *graph, const struct holt_neighbour *neighbour) {
+  const struct holt_vertex *vertex = holt__vertex_with(graph, neighbour->last.boot, HOLT_LSA_ROUTE);
+  if (neighbour->state == HOLT_SYNC_OLD) return true;
+  if (neighbour->state != HOLT_SYNC_SYNCED || vertex == NULL) return false;
+  return holt__lsa_lists(vertex, HOLT_LSA_INTEREST, graph->self->boot) ||
+         holt__lsa_lists(vertex, HOLT_LSA_ROUTE, graph->self->boot);
+}
+
 /* --- Links ---------------------------------------------------------------------------------------- */
 
 void holt_graph_links_changed(struct holt_graph *graph, uint64_t now_ms) {
@@ -321,13 +331,27 @@ static bool may_speak_of(const struct holt_graph *graph, const struct holt_neigh
   return boot == from->last.boot || (kind == HOLT_LSA_ROUTE ? from->last.relays_any : from->last.emits_all);
 }
 
+/* Any neighbour may name a former boot of this node: a false one only attracts events. */
+static void look_for_former(struct holt_graph *graph, struct holt_reader advert) {
+  struct holt__update update;
+  bool is_namesake = holt__update_read(HOLT_LSA_INTEREST, advert, &update) && update.id == graph->self->id;
+  if (is_namesake && holt__formers_add(graph, update.boot)) {
+    holt__reshape(graph);
+    holt__bypasses_review(graph);
+  }
+  holt_set_free(&update.links);
+  holt_set_free(&update.keys);
+}
+
 static void on_lsa(struct holt_graph *graph, struct holt_neighbour *from, enum holt_lsa_kind kind,
                    struct holt_reader *in, struct holt_buf body) {
   struct holt_reader head = *in; /* a duplicate costs no more than its head */
   uint64_t boot = holt_read_u64(&head);
   const struct holt_vertex *vertex = holt_map_get(&graph->by_boot, boot);
   uint64_t version = vertex != NULL ? vertex->lsa[kind].version : 0;
-  if (holt_read_u64(&head) <= version || !may_speak_of(graph, from, kind, boot)) return;
+  if (holt_read_u64(&head) <= version) return;
+  if (kind == HOLT_LSA_INTEREST && graph->formers.is_awaiting) look_for_former(graph, *in);
+  if (!may_speak_of(graph, from, kind, boot)) return;
   struct holt__update update;
   if (holt__update_read(kind, *in, &update)) {
     if (kind == HOLT_LSA_ROUTE)

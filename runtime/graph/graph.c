@@ -30,6 +30,7 @@ void holt_graph_free(struct holt_graph *graph) {
   holt_map_free(&graph->by_boot);
   holt_set_free(&graph->own.toggled);
   holt_set_free(&graph->own.lingering);
+  holt_set_free(&graph->formers.boots);
   free(graph->own.annexes);
   free(graph->branches.every.links);
   free(graph);
@@ -62,8 +63,7 @@ void holt_graph_tick(struct holt_graph *graph, uint64_t now_ms) {
 
 static const char *check_way(const struct holt_vertex *vertex, enum holt_lsa_kind kind) {
   const struct holt_way *way = &vertex->way[kind];
-  bool is_lost = vertex->lsa[kind].version != 0 && way->hops == 0 && !vertex->is_local;
-  if (is_lost != (vertex->lsa[kind].lost_ms != 0))
+  if (holt__lsa_is_lost(vertex, kind) != (vertex->lsa[kind].lost_ms != 0))
     return "an LSA is not lost exactly when no way leads to it";
   if (way->hops == 0) return NULL;
   if (way->first == NULL || holt_list_is_empty(&way->first->node)) return "a way begins with no link";

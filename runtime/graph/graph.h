@@ -82,7 +82,8 @@ struct holt_vertex {
   uint64_t boot;
   uint32_t id; /* hash of the name: it stands for all boots of the node in audiences */
   char name[HOLT_NAME_MAX + 1];
-  bool is_local; /* this node, or one of its annexes */
+  bool is_local;      /* this node, or one of its annexes */
+  bool is_remembered; /* It is in no branch, but a former boot of this node leads to it (formers.c). */
   struct holt_lsa lsa[HOLT_LSA_KINDS];
   struct holt_way way[HOLT_VIEWS];
   struct holt_set keys; /* of its subscriptions */
@@ -200,6 +201,8 @@ void holt_graph_link_up(struct holt_graph *graph, struct holt_neighbour *neighbo
 void holt_graph_link_down(struct holt_graph *graph, struct holt_neighbour *neighbour, uint64_t now_ms);
 /* The answer of `is_expected` may have changed for some link. */
 void holt_graph_links_changed(struct holt_graph *graph, uint64_t now_ms);
+/* Whether the neighbour has told the subscriptions and groups of its side of the graph. */
+bool holt_graph_has_exchanged(const struct holt_graph *graph, const struct holt_neighbour *neighbour);
 /* A message has arrived (borrowed). A malformed message is ignored. */
 void holt_graph_hear(struct holt_graph *graph, struct holt_neighbour *from, enum holt_graph_message type,
                      struct holt_buf body, uint64_t now_ms);
@@ -229,6 +232,11 @@ unsigned holt_graph_former_patterns(const struct holt_graph *graph, struct holt_
  * former boot only for some seconds. */
 void holt_graph_inherit(struct holt_graph *graph);
 void holt_graph_disinherit(struct holt_graph *graph, uint64_t now_ms);
+
+/* While this node awaits the neighbours of its former boots, it attracts the events that they listened to. */
+void holt_graph_await(struct holt_graph *graph, bool is_awaiting, uint64_t now_ms);
+/* Whether all those neighbours are known, and are among the nodes with these ids. */
+bool holt_graph_are_neighbours_back(const struct holt_graph *graph, const struct holt_set *ids);
 
 /* Announce interest in every subject, beside that of the subscriptions, or withdraw it, as a close does. */
 void holt_graph_want_all(struct holt_graph *graph, bool wants_all, uint64_t now_ms);
@@ -306,6 +314,16 @@ enum holt_need holt_graph_need(const struct holt_graph *graph, const struct holt
 /* The vertex of each node that listens to a valid subject, perhaps more than once. */
 void holt_graph_listeners(const struct holt_graph *graph, struct holt_buf subject,
                           void (*each)(void *arg, void *vertex), void *arg);
+/* What the nodes behind one link listen to. */
+struct holt_interest {
+  bool is_unknown;      /* They want every event. */
+  struct holt_set keys; /* The caller frees them. */
+};
+struct holt_interest holt_graph_interest_behind(struct holt_graph *graph,
+                                                const struct holt_neighbour *neighbour);
+/* Whether that interest covers a valid subject. The graph must not have changed since. */
+bool holt_graph_covers(const struct holt_graph *graph, const struct holt_interest *interest,
+                       struct holt_buf subject);
 /* Whether the audience includes all nodes behind the other links. */
 bool holt_graph_is_within(struct holt_graph *graph, struct holt_neighbour *from,
                           struct holt_audience *audience);
@@ -341,6 +359,11 @@ bool holt_graph_has_pool(const struct holt_graph *graph, struct holt_buf subject
 struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wire_event *event,
                                   bool is_heard_here,
                                   uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES]);
+/* The same for any event, among the memberships that are eligible. */
+struct holt_buf holt_graph_choose_among(struct holt_graph *graph, const struct holt_wire_event *event,
+                                        uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES],
+                                        bool (*is_eligible)(void *arg, const struct holt_offer *membership),
+                                        void *arg);
 /* Whether an own membership handles the event for its group. */
 bool holt_graph_is_chosen(struct holt_graph *graph, const struct holt_wire_event *event,
                           const struct holt_offer *own);

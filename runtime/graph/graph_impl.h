@@ -3,6 +3,7 @@
  *   keys.c      patterns as 64 bits, and their index
  *   lsa.c       the encodings of a vertex
  *   vertices.c  the vertices, their indexes and their bound; deadlines; sending and flooding
+ *   formers.c   the former boots of this node
  *   paths.c     the search, and the questions of calls
  *   branches.c  which nodes are behind which links, and the links of a subject
  *   groups.c    the choice in a group
@@ -94,7 +95,18 @@ struct holt_graph {
     struct holt_vertex **annexes;
     size_t annex_count;
   } own;
+
+  struct {
+    bool is_awaiting;      /* see holt_graph_await */
+    struct holt_set boots; /* those of this node's name that were told during the wait */
+  } formers;
 };
+
+/* Whether the last search of this kind has found no use for the LSA. */
+static inline bool holt__lsa_is_lost(const struct holt_vertex *vertex, enum holt_lsa_kind kind) {
+  if (vertex->is_local || vertex->lsa[kind].version == 0 || vertex->way[kind].hops > 0) return false;
+  return kind == HOLT_LSA_ROUTE || !vertex->is_remembered;
+}
 
 static inline bool holt__lsa_lists(const struct holt_vertex *vertex, enum holt_lsa_kind kind, uint64_t boot) {
   return holt_set_find(&vertex->lsa[kind].links, boot) >= 0;
@@ -161,6 +173,17 @@ void holt__flood(struct holt_graph *graph, enum holt_lsa_kind kind, const struct
 /* Send a whole LSA to one neighbour, or with NULL to all. */
 void holt__lsa_send(struct holt_graph *graph, const struct holt_vertex *vertex, enum holt_lsa_kind kind,
                     struct holt_neighbour *to);
+
+/* --- formers.c ------------------------------------------------------------------------------------ */
+
+/* An advert of this boot has the id of this node. Returns whether the links of this node change. */
+bool holt__formers_add(struct holt_graph *graph, uint64_t boot);
+/* The links that this node lists for its former boots. The caller frees the set. */
+struct holt_set holt__formers_listed(const struct holt_graph *graph);
+/* Whether a link in the interest of `from` leads to this node, under its present boot or a former one. */
+bool holt__leads_back(const struct holt_graph *graph, const struct holt_vertex *from, uint64_t boot);
+/* Set `is_remembered` of all vertices. `queue` (taken) has the former boots that the branches list. */
+void holt__formers_remember(struct holt_graph *graph, struct holt_set queue);
 
 /* --- paths.c, branches.c -------------------------------------------------------------------------- */
 

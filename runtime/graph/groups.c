@@ -22,6 +22,8 @@ struct election {
   const struct holt_wire_event *event;
   const struct holt_offer *voter; /* the member that chooses for its group; NULL: the origin chooses */
   bool is_heard_here;
+  bool (*is_eligible)(void *arg, const struct holt_offer *membership); /* NULL: all are */
+  void *arg;
   uint64_t origin; /* as a member */
   struct candidate *best;
   size_t count, cap;
@@ -85,6 +87,7 @@ static void consider(void *arg, struct holt_trie_item *item) {
   struct candidate candidate = {membership->group, membership->member, rank_of(election, membership), 0,
                                 membership->weight};
   if (candidate.rank == 0) return;
+  if (election->is_eligible != NULL && !election->is_eligible(election->arg, membership)) return;
   uint64_t event = holt_hash_u64(election->event->boot + election->event->sequence);
   candidate.score = holt_hash_u64(holt_hash_u64(event + candidate.group) + candidate.member);
   for (struct candidate *best = election->best; best < election->best + election->count; best++) {
@@ -114,16 +117,12 @@ bool holt_graph_has_pool(const struct holt_graph *graph, struct holt_buf subject
   return has_pool;
 }
 
-struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wire_event *event,
-                                  bool is_heard_here,
-                                  uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES]) {
+static struct holt_buf choose(struct election election, uint8_t *room) {
+  const struct holt_wire_event *event = election.event;
   struct candidate best[HOLT_WIRE_CHOICES_MAX];
+  election.best = best;
   /* Flags take the room of one choice. The members of a group without a choice elect for themselves. */
-  struct election election = {.graph = graph,
-                              .event = event,
-                              .is_heard_here = is_heard_here,
-                              .best = best,
-                              .cap = event->flags != 0 ? HOLT_WIRE_CHOICES_MAX - 1 : HOLT_WIRE_CHOICES_MAX};
+  election.cap = event->flags != 0 ? HOLT_WIRE_CHOICES_MAX - 1 : HOLT_WIRE_CHOICES_MAX;
   HOLT_ASSERT(event->choices.len <= (size_t)HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES);
   for (size_t at = 0; at < event->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
     best[election.count++] = (struct candidate){.group = holt_get_u64(event->choices.data + at),
@@ -135,6 +134,20 @@ struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wi
     holt_put_u64(room + i * HOLT_WIRE_CHOICE_BYTES + 8, best[i].member);
   }
   return holt_buf(room, election.count * HOLT_WIRE_CHOICE_BYTES);
+}
+
+struct holt_buf holt_graph_choose(struct holt_graph *graph, const struct holt_wire_event *event,
+                                  bool is_heard_here,
+                                  uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES]) {
+  return choose((struct election){.graph = graph, .event = event, .is_heard_here = is_heard_here}, room);
+}
+
+struct holt_buf holt_graph_choose_among(struct holt_graph *graph, const struct holt_wire_event *event,
+                                        uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES],
+                                        bool (*is_eligible)(void *arg, const struct holt_offer *membership),
+                                        void *arg) {
+  return choose((struct election){.graph = graph, .event = event, .is_eligible = is_eligible, .arg = arg},
+                room);
 }
 
 bool holt_graph_is_chosen(struct holt_graph *graph, const struct holt_wire_event *event,

@@ -18,7 +18,7 @@ static bool are_links_known(const struct holt_graph *graph, const struct holt_ve
   const struct holt_set *links = &vertex->lsa[HOLT_LSA_INTEREST].links;
   for (size_t i = 0; i < links->count; i++) {
     uint64_t boot = links->items[i];
-    if (boot == graph->self->boot || boot == HOLT_ANY_NODE) continue;
+    if (boot == HOLT_ANY_NODE || holt__leads_back(graph, vertex, boot)) continue;
     if (holt__vertex_with(graph, boot, HOLT_LSA_INTEREST) == NULL) return false;
   }
   return true;

@@ -3,7 +3,7 @@
  * The view decides which links count, and what a node with limited rights may relay:
  * - routes: such a node is on the way only to nodes that no other way reaches;
  * - a tree: it relays nothing. A way that is wrong costs only time: the relay that cannot follow it says so;
- * - branches: every link counts, and so does the former boot of a neighbour. */
+ * - branches: every link counts, and so does the former boot of a neighbour, but not that of this node. */
 #include "graph/graph_impl.h"
 #include "wire/direct.h"
 
@@ -25,6 +25,7 @@ struct search {
   enum holt_graph_view view;
   enum holt_lsa_kind kind; /* whose links it follows */
   struct holt_reach reach;
+  struct holt_set formers; /* the former boots of this node at which it has stopped */
 };
 
 static enum holt_lsa_kind kind_of(enum holt_graph_view view) {
@@ -42,6 +43,11 @@ static void visit(struct search *search, uint64_t boot, struct holt_way way) {
   struct holt_vertex *vertex = holt__vertex_with(search->graph, boot, search->kind);
   if (vertex == NULL || vertex->way[search->view].hops > 0) return;
   if (way.before != NULL && !is_linked(search->view, way.before, vertex)) return;
+  if (search->view == HOLT_VIEW_BRANCHES && way.before != NULL &&
+      holt__leads_back(search->graph, way.before, boot)) {
+    holt_set_append(&search->formers, boot);
+    return;
+  }
   vertex->way[search->view] = way;
   search->reach.all[search->reach.count++] = vertex;
   search->reach.link_ends += vertex->lsa[search->kind].links.count;
@@ -68,10 +74,8 @@ static bool expand(struct search *search, bool takes_limited) {
 }
 
 static struct search begin_search(struct holt_graph *graph, enum holt_graph_view view) {
-  struct search search = {graph,
-                          view,
-                          kind_of(view),
-                          {.all = holt_alloc((graph->by_boot.count + 1) * sizeof(struct holt_vertex *))}};
+  struct search search = {.graph = graph, .view = view, .kind = kind_of(view)};
+  search.reach.all = holt_alloc((graph->by_boot.count + 1) * sizeof(struct holt_vertex *));
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) vertex->way[view] = (struct holt_way){0};
   return search;
 }
@@ -87,9 +91,10 @@ struct holt_reach holt__search(struct holt_graph *graph, enum holt_graph_view vi
   bool has_limited = expand(&search, view == HOLT_VIEW_BRANCHES);
   if (view == HOLT_VIEW_TREE || view == HOLT_VIEW_UNLIMITED) return search.reach;
   if (has_limited) expand(&search, true);
+  if (view == HOLT_VIEW_BRANCHES) holt__formers_remember(graph, search.formers);
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     struct holt_lsa *lsa = &vertex->lsa[search.kind];
-    if (vertex->is_local || lsa->version == 0 || vertex->way[view].hops > 0)
+    if (!holt__lsa_is_lost(vertex, search.kind))
       lsa->lost_ms = 0;
     else if (lsa->lost_ms == 0)
       lsa->lost_ms = graph->now_ms > 0 ? graph->now_ms : 1;

@@ -509,7 +509,7 @@ static void make_layers(struct holt_node *node, const struct holt_links_config *
   node->events = holt_events_new(node->overlay, &events_ops, node);
   node->calls = holt_calls_new(node->overlay);
   if (link->is_client) node->uplink = holt_uplink_new(node->overlay, node->events, node->calls);
-  if (link->takes_clients) node->broker = holt_broker_new(node->overlay, node->events);
+  if (link->takes_clients) node->broker = holt_broker_new(node->overlay, node->events, &node->cluster);
   if (link->takes_clients) node->relay = holt_relay_new(node->overlay, node->calls, &node->cluster);
   if (node->has_tls) holt_overlay_set_rules(node->overlay, holt_node_identity(node)->rules);
 }

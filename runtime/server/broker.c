@@ -85,6 +85,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
   struct holt_party *party = holt__party_of(edge);
   if (change == HOLT_EDGE_ADDED) {
     *party = (struct holt_party){.edge = edge, .link = edge->link, .is_client = !edge->is_neighbour};
+    holt_list_init(&party->queued);
     holt_list_push(party->is_client ? &broker->clients : &broker->peers, &party->node);
   } else if (change == HOLT_EDGE_REMOVED) {
     holt_list_remove(&party->node);
@@ -108,7 +109,8 @@ static void sweep(void *arg) {
   if (broker->idle_count > 0 || broker->recent_count > 0) holt__sweep_later(broker);
 }
 
-struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_events *events) {
+struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_events *events,
+                                    struct holt_cluster *const *cluster) {
   static const struct holt_layer_ops layer = {.edge_bytes = sizeof(struct holt_party),
                                               .on_edge = on_edge,
                                               .on_change = on_change,
@@ -121,7 +123,8 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
                                                      .on_gap = holt__fanout_gap,
                                                      .call_roll = call_roll};
   struct holt_broker *broker = holt_alloc(sizeof *broker);
-  *broker = (struct holt_broker){.overlay = overlay, .env = overlay->env, .events = events};
+  *broker =
+      (struct holt_broker){.overlay = overlay, .env = overlay->env, .events = events, .cluster = cluster};
   holt_list_init(&broker->peers);
   holt_list_init(&broker->clients);
   holt_list_init(&broker->round.node);
@@ -130,6 +133,8 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
   holt_list_init(&broker->idle);
   holt_list_init(&broker->recent);
   holt_list_init(&broker->parked);
+  holt_list_init(&broker->admission.queue);
+  holt_timer_init(&broker->admission.timer, broker->env, holt__takeover_admit, broker);
   holt_timer_init(&broker->sweep, broker->env, sweep, broker);
   holt_timer_init(&broker->roll_timer, broker->env, on_roll_timer, broker);
   holt_overlay_attach(overlay, HOLT_LAYER_BROKER, &layer, broker);
@@ -145,6 +150,7 @@ void holt_broker_free(struct holt_broker *broker) {
   holt__recent_clear(broker, &broker->parked);
   holt_timer_stop(&broker->sweep);
   holt_timer_stop(&broker->roll_timer);
+  holt_timer_stop(&broker->admission.timer);
   free(broker->takers);
   free(broker->picks);
   free(broker);

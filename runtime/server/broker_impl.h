@@ -6,6 +6,7 @@
  *   takeover.c  a client connects: what it has missed, and which member accepts its events
  *   topics.c    the subscriptions of clients, counted by pattern
  *   recent.c    the latest events of each topic, for clients that return
+ *   catch_up.c  the events of the restart log, for the same clients
  *   party.c     what a client or another member may hear; losses
  *
  * To the graph the member is one listener, which hands each event to its clients as it does to its handlers.
@@ -17,6 +18,7 @@
 #ifndef HOLT_SERVER_BROKER_IMPL_H
 #define HOLT_SERVER_BROKER_IMPL_H
 
+#include "events/restart.h"
 #include "events/summary.h"
 #include "graph/bug.h"
 #include "link/role.h"
@@ -65,7 +67,8 @@ struct holt_want {
 
 /* What the broker keeps of an edge: a client, or a peer, which may be another member. */
 struct holt_party {
-  struct holt_list node; /* in broker->clients or broker->peers */
+  struct holt_list node;   /* in broker->clients or broker->peers */
+  struct holt_list queued; /* in broker->admission.queue, or alone */
   struct holt_edge *edge;
   struct holt_link *link;
   bool is_client;
@@ -95,6 +98,8 @@ struct holt_recent {
   bool is_owed;              /* its expiry is a gap of this member */
   struct holt_msg *msg;
   uint64_t match, kept_ms;
+  uint64_t logged_at; /* its position in the restart log; 0: it is not there */
+  uint64_t log_end;   /* The entries of that log below this position came no later. */
 };
 
 /* The client of a pool for one event. */
@@ -107,6 +112,7 @@ struct holt_broker {
   struct holt_overlay *overlay;
   struct holt_env *env;
   struct holt_events *events;
+  struct holt_cluster *const *cluster;
   struct holt_list clients, peers;
   struct holt_trie index;
   struct holt_list topics, idle;
@@ -134,6 +140,21 @@ struct holt_broker {
   uint64_t roll;           /* number of the last roll call … */
   size_t silent;           /* … and the clients that owe their answer to it */
   struct holt_timer roll_timer;
+  struct {
+    struct holt_list queue; /* of the clients that wait to read the restart log */
+    uint64_t read_count;    /* entries of that log since the timer ran last */
+    struct holt_timer timer;
+  } admission;
+};
+
+/* What one client that connects has, and what it wants. */
+struct holt_catch_up {
+  struct holt_broker *broker;
+  struct holt_party *party;
+  struct holt_map positions; /* boot -> where its last number lies in the RESUME */
+  struct holt_map wants;     /* number of a topic -> the client's oldest want of it */
+  uint64_t next;             /* the first position of the restart log that it has not been offered */
+  bool serves_groups;
 };
 
 /* --- party.c ----------------------------------------------------------------------------------------- */
@@ -151,6 +172,24 @@ bool holt__may_tell(const struct holt_party *party);
 /* Gossip about the client of this boot, to one such member or with NULL to all. `rest` is copied. */
 void holt__tell(struct holt_broker *broker, const struct holt_party *only, enum holt_gossip_kind kind,
                 uint64_t boot, uint64_t number, struct holt_buf rest);
+
+/* Whether the clients of this cluster have no other member to go to. */
+bool holt__is_only_member(const struct holt_broker *broker);
+/* Whether the client has had a member before, and listens to anything. */
+bool holt__reads_log(const struct holt_party *client);
+
+/* --- catch_up.c -------------------------------------------------------------------------------------- */
+
+/* `positions` are those of the client's RESUME, borrowed until holt__catch_up_end. */
+struct holt_catch_up holt__catch_up_begin(struct holt_broker *broker, struct holt_party *client,
+                                          struct holt_reader positions);
+bool holt__catch_up_lacks(const struct holt_catch_up *catch_up, uint64_t boot, uint64_t number);
+/* Whether the client is offered the entries of the restart log from this position on. */
+bool holt__catch_up_covers(const struct holt_catch_up *catch_up, uint64_t position);
+/* Send the client its events of that log, below the position `end`. */
+void holt__catch_up_send(struct holt_catch_up *catch_up, uint64_t end);
+/* Send the rest, and free the maps. */
+void holt__catch_up_end(struct holt_catch_up *catch_up);
 
 /* --- recent.c ------------------------------------------------------------------------------------- */
 
@@ -188,6 +227,8 @@ void holt__topics_end(struct holt_broker *broker, bool only_pools);
 void holt__takeover_greet(struct holt_broker *broker, const struct holt_party *peer);
 /* `in` is the body of a RESUME. */
 void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, struct holt_reader in);
+/* Serve the next clients of the admission queue. */
+void holt__takeover_admit(void *broker);
 /* The session of the client has ended: it sends the deferred events elsewhere. */
 void holt__takeover_cancel(struct holt_party *party);
 /* The member has answered for this client, or is lost. */

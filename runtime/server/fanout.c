@@ -2,7 +2,8 @@
  *
  * - An event goes to each client with a matching subscription, and to one client of each pool that its origin
  *   has chosen: the one whose turn is oldest. That client gets a copy whose choices name it.
- * - An event that was chosen for a pool, and finds no client, is a gap of the member.
+ * - An event that was chosen for a pool, and finds no client, is a gap of the member. The only member of a
+ *   cluster first waits for its clients, if it has just restarted (catch_up.c).
  * - A client without credit holds events up as a peer does. Once it is stalled they are dropped, and counted.
  * - Events that have not reached the member: its clients are told, and report them if they know the origin.
  */
@@ -184,6 +185,16 @@ static bool is_stranded(struct holt_broker *broker, const struct holt_wire_event
   return false;
 }
 
+/* A client that returns later must not get the event for the same groups. */
+static void log_picks(struct holt_broker *broker, uint64_t position, uint64_t origin) {
+  for (size_t i = 0; i < broker->pick_count; i++) {
+    const struct holt_pick *chosen = &broker->picks[i];
+    uint64_t client_id = chosen->want != NULL ? holt_graph_id(holt_link_name(chosen->want->party->link))
+                                              : heir_for(chosen->topic, origin)->id;
+    (void)holt_events_assign(broker->events, position, chosen->topic->pool->group, client_id);
+  }
+}
+
 void holt__fanout_send(void *arg, const struct holt_wire_event *wire, struct holt_event *event) {
   struct holt_broker *broker = arg;
   bool is_lost = is_stranded(broker, wire);
@@ -194,11 +205,16 @@ void holt__fanout_send(void *arg, const struct holt_wire_event *wire, struct hol
   if (event != NULL) plain.hops++;
   struct holt_msg *shared = holt_event_msg(&plain, born_ms);
   if (shared == NULL) return;
-  if (is_lost) holt__lose(broker, shared);
+  uint64_t logged_at = holt_events_just_logged(broker->events, wire->boot, wire->sequence);
+  if (logged_at != 0) log_picks(broker, logged_at, wire->boot);
+  if (is_lost && logged_at != 0 && holt__is_only_member(broker))
+    holt_events_owe(broker->events, logged_at);
+  else if (is_lost)
+    holt__lose(broker, shared);
   for (size_t i = 0; i < broker->pick_count; i++)
     if (broker->picks[i].want == NULL) send_to_heir(broker, broker->picks[i].topic, plain, born_ms);
   for (struct holt_topic *topic = broker->matched; topic != NULL; topic = topic->next_matched)
-    holt__recent_keep(broker, (struct holt_recent){.topic = topic, .msg = shared});
+    holt__recent_keep(broker, (struct holt_recent){.topic = topic, .msg = shared, .logged_at = logged_at});
   for (size_t i = 0; i < broker->taker_count; i++) {
     struct holt_party *party = broker->takers[i];
     struct holt_msg *msg = copy_for(broker, party, &plain, shared);

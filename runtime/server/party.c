@@ -36,6 +36,18 @@ bool holt__may_tell(const struct holt_party *party) {
   return holt_link_joins_members(party->link) && holt_link_may_all(party->link, HOLT_MAY_HEAR);
 }
 
+bool holt__is_only_member(const struct holt_broker *broker) {
+  struct holt_cluster_voter voters[HOLT_RAFT_MEMBERS_MAX];
+  bool has_quorum;
+  if (*broker->cluster == NULL || holt_cluster_voters(*broker->cluster, voters, &has_quorum) != 1)
+    return false;
+  return voters[0].is_self && !holt_cluster_goes_on(*broker->cluster);
+}
+
+bool holt__reads_log(const struct holt_party *client) {
+  return client->connection > 1 && client->wants.count > 0;
+}
+
 void holt__tell(struct holt_broker *broker, const struct holt_party *only, enum holt_gossip_kind kind,
                 uint64_t boot, uint64_t number, struct holt_buf rest) {
   struct holt_writer body = {0};

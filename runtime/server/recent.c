@@ -29,6 +29,7 @@ struct holt_evicted {
   struct holt_wire_range range;
   uint64_t count;
   uint64_t born_ms, kept_ms; /* of the last */
+  uint64_t logged_from;      /* The restart log has had all of them, from this position on; 0: it has not. */
 };
 
 /* --- Keeping -------------------------------------------------------------------------------------- */
@@ -78,6 +79,8 @@ static void evict(struct holt_broker *broker, struct holt_recent *recent) {
   if (recent->is_owed) holt__lose(broker, recent->msg);
   struct holt_evicted *evicted =
       recent->topic != NULL ? evicted_of(broker, recent->topic, recent->msg) : NULL;
+  if (evicted != NULL && (evicted->count == 0 || recent->logged_at == 0))
+    evicted->logged_from = recent->logged_at;
   if (evicted != NULL && recent->msg->tag[1] >= evicted->range.to) {
     evicted->range.to = recent->msg->tag[1];
     evicted->born_ms = recent->msg->born_ms;
@@ -101,6 +104,7 @@ void holt__recent_trim(struct holt_broker *broker) {
 void holt__recent_keep(struct holt_broker *broker, struct holt_recent event) {
   struct holt_recent *recent = holt_alloc(sizeof *recent);
   *recent = event;
+  recent->log_end = holt_events_logged(broker->events).end;
   recent->match = broker->matches;
   recent->kept_ms = holt_env_now_ms(broker->env);
   holt_list_push(&broker->recent, &recent->node);
@@ -129,17 +133,14 @@ void holt__recent_end(struct holt_broker *broker, struct holt_topic *topic) {
 /* --- A client returns ----------------------------------------------------------------------------- */
 
 struct replay {
-  struct holt_broker *broker;
-  struct holt_party *party;
-  struct holt_map positions; /* boot -> where its last number lies in the RESUME */
-  struct holt_set matches;   /* an event is kept once for each of its topics, with one match */
-  struct holt_map events;    /* by their match */
+  struct holt_catch_up client;
+  struct holt_set matches; /* an event is kept once for each of its topics, with one match */
+  struct holt_map events;  /* by their match */
   struct holt_summaries losses;
 };
 
 static bool lacks(const struct replay *replay, uint64_t boot, uint64_t number) {
-  const uint8_t *position = holt_map_get(&replay->positions, boot);
-  return boot != holt_link_boot(replay->party->link) && (position == NULL || holt_get_u64(position) < number);
+  return holt__catch_up_lacks(&replay->client, boot, number);
 }
 
 /* They are flagged: the client may have had these events from another member. */
@@ -159,10 +160,10 @@ static void tell_losses(const struct holt_party *client, struct holt_summaries *
 /* A client names only its latest origins. If it has later events, it has had the displaced ones. */
 static bool lacks_displaced(const struct replay *replay, const struct holt_topic *topic) {
   if (!lacks(replay, topic->displaced.boot, topic->displaced.number)) return false;
-  if (replay->positions.count < HOLT_POSITIONS_MAX) return true;
+  if (replay->client.positions.count < HOLT_POSITIONS_MAX) return true;
   HOLT_LIST_EACH(&topic->evicted, node, next) {
     const struct holt_wire_range *range = &HOLT_CONTAINER(node, struct holt_evicted, node)->range;
-    bool is_named = holt_map_get(&replay->positions, range->boot) != NULL;
+    bool is_named = holt_map_get(&replay->client.positions, range->boot) != NULL;
     if (is_named && !lacks(replay, range->boot, range->to)) return false;
   }
   return true;
@@ -170,7 +171,7 @@ static bool lacks_displaced(const struct replay *replay, const struct holt_topic
 
 static void warn_of_displaced(const struct replay *replay, const struct holt_topic *topic,
                               struct holt_buf pattern) {
-  struct holt_broker *broker = replay->broker;
+  struct holt_broker *broker = replay->client.broker;
   uint64_t now_ms = holt_env_now_ms(broker->env);
   if (now_ms < broker->quiet_until_ms) return;
   broker->quiet_until_ms = now_ms + WARN_MS;
@@ -178,47 +179,44 @@ static void warn_of_displaced(const struct replay *replay, const struct holt_top
            "%s: client '%s' gets no 'gap' for up to %llu events on '%.*s' that it has missed, because this "
            "member remembers only their last %zu publishers; after any 'gap', the client should fetch again "
            "all state that it derives from these events",
-           broker->overlay->name, holt_link_name(replay->party->link),
+           broker->overlay->name, holt_link_name(replay->client.party->link),
            (unsigned long long)topic->displaced.count, (int)pattern.len, (const char *)pattern.data,
            topic->evicted_by_boot.count);
 }
 
 static void gather(struct replay *replay, const struct holt_want *want) {
   const struct holt_topic *topic = want->topic;
-  struct holt_link *link = replay->party->link;
+  struct holt_link *link = replay->client.party->link;
   char room[HOLT_SUBJECT_MAX + 1];
   struct holt_buf pattern = holt_trie_pattern(&topic->item, room);
   bool may_hear = holt_link_may(link, HOLT_MAY_HEAR, (const char *)pattern.data, pattern.len);
   for (struct holt_list *at = topic->evicted.prev; may_hear && at != &topic->evicted; at = at->prev) {
     const struct holt_evicted *evicted = HOLT_CONTAINER(at, struct holt_evicted, node);
     if (evicted->kept_ms <= want->since_ms) break;
-    if (replay->losses.count == HOLT_SUMMARIES_MAX) tell_losses(replay->party, &replay->losses);
+    if (holt__catch_up_covers(&replay->client, evicted->logged_from)) continue;
+    if (replay->losses.count == HOLT_SUMMARIES_MAX) tell_losses(replay->client.party, &replay->losses);
     if (evicted->born_ms > want->since_ms && lacks(replay, evicted->range.boot, evicted->range.to))
       holt__add_loss(&replay->losses, &evicted->range, evicted->count);
   }
   bool was_wanted = may_hear && topic->displaced.born_ms > want->since_ms;
   if (was_wanted && lacks_displaced(replay, topic)) warn_of_displaced(replay, topic, pattern);
   for (struct holt_list *at = topic->recent.prev; at != &topic->recent; at = at->prev) {
-    const struct holt_recent *recent = HOLT_CONTAINER(at, struct holt_recent, of_owner);
+    struct holt_recent *recent = HOLT_CONTAINER(at, struct holt_recent, of_owner);
     struct holt_msg *msg = recent->msg;
     if (recent->kept_ms <= want->since_ms) break;
+    if (holt__catch_up_covers(&replay->client, recent->logged_at)) continue;
     if (msg->born_ms > want->since_ms && lacks(replay, msg->tag[0], msg->tag[1]) &&
-        holt__may_hear(replay->party, msg) && holt_map_set(&replay->events, recent->match, msg) == NULL)
+        holt__may_hear(replay->client.party, msg) &&
+        holt_map_set(&replay->events, recent->match, recent) == NULL)
       holt_set_append(&replay->matches, recent->match);
   }
 }
 
-/* Of several subscriptions with one pattern the oldest counts. */
 static void gather_all(struct replay *replay) {
-  struct holt_map oldest = {0}; /* by the number of the topic */
   uint64_t number;
-  void *value;
-  for (size_t cursor = 0; holt_map_next(&replay->party->wants, &cursor, &number, &value);) {
-    const struct holt_want *want = value, *other = holt_map_get(&oldest, want->topic->number);
-    if (other == NULL || want->since_ms < other->since_ms) holt_map_set(&oldest, want->topic->number, value);
-  }
-  for (size_t cursor = 0; holt_map_next(&oldest, &cursor, &number, &value);) gather(replay, value);
-  holt_map_free(&oldest);
+  void *want;
+  for (size_t cursor = 0; holt_map_next(&replay->client.wants, &cursor, &number, &want);)
+    gather(replay, want);
 }
 
 static void send_parked(struct holt_broker *broker, struct holt_party *party) {
@@ -231,18 +229,17 @@ static void send_parked(struct holt_broker *broker, struct holt_party *party) {
 }
 
 void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, struct holt_reader in) {
-  struct replay replay = {.broker = broker, .party = party};
-  while (holt_reader_left(&in) >= 16) {
-    uint64_t boot = holt_read_u64(&in);
-    holt_map_set(&replay.positions, boot, (void *)holt_read_bytes(&in, 8).data);
-  }
+  struct replay replay = {.client = holt__catch_up_begin(broker, party, in)};
   send_parked(broker, party); /* first: to an older client a copy without choices makes them duplicates */
   gather_all(&replay);
   tell_losses(party, &replay.losses);
   holt_set_sort(&replay.matches);
-  for (size_t i = 0; i < replay.matches.count; i++)
-    holt_events_send(party->edge, holt_map_get(&replay.events, replay.matches.items[i]));
+  for (size_t i = 0; i < replay.matches.count; i++) {
+    const struct holt_recent *recent = holt_map_get(&replay.events, replay.matches.items[i]);
+    holt__catch_up_send(&replay.client, recent->log_end);
+    holt_events_send(party->edge, recent->msg);
+  }
+  holt__catch_up_end(&replay.client);
   holt_set_free(&replay.matches);
   holt_map_free(&replay.events);
-  holt_map_free(&replay.positions);
 }

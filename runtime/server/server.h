@@ -44,8 +44,10 @@ bool holt_server_serves(struct holt_server *server, const struct holt_link *link
 
 /* --- The broker -------------------------------------------------------------------------------------- */
 
-/* The gateway of `events` (borrowed). Make it before the first link; free it after holt_overlay_clear. */
-struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_events *events);
+/* The gateway of `events` (borrowed). Make it before the first link; free it after holt_overlay_clear.
+ * `cluster` is as for holt_relay_new. */
+struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_events *events,
+                                    struct holt_cluster *const *cluster);
 /* In place of holt_events_hear, for the edge of a client. */
 void holt_broker_hear(struct holt_broker *broker, struct holt_edge *from,
                       const struct holt_link_message *message);

@@ -265,6 +265,7 @@ void holt__takeover_released(struct holt_broker *broker, uint64_t boot, uint64_t
 void holt__takeover_cancel(struct holt_party *party) {
   struct holt_takeover *takeover = party->takeover;
   if (takeover == NULL) return;
+  holt_list_remove(&party->queued);
   for (struct holt_list *node; (node = holt_list_shift(&takeover->deferred)) != NULL;) free(node);
   holt_map_free(&takeover->awaited);
   holt_writer_free(&takeover->positions);
@@ -300,6 +301,59 @@ static void end_if_answered(struct holt_broker *broker, struct holt_party *party
   }
 }
 
+static void count_reading(struct holt_broker *broker, const struct holt_party *party) {
+  struct holt_log_span span = holt_events_logged(broker->events);
+  if (!holt__reads_log(party) || span.begin == span.end) return;
+  if (broker->admission.read_count == 0) holt_timer_start(&broker->admission.timer, 1);
+  broker->admission.read_count += span.end - span.begin;
+}
+
+static void admit(struct holt_broker *broker, struct holt_party *party) {
+  struct holt_takeover *takeover = party->takeover;
+  count_reading(broker, party);
+  party->is_live = true;
+  party->given_back_from = 0;
+  if (party->connection > 1) holt_events_note_return(party->edge);
+  if (takeover->sent > party->acknowledged) holt_events_take_over(party->edge, party->acknowledged);
+  if (holt_overlay_is_closed(broker->overlay)) give_back(broker, party);
+  holt__recent_replay(broker, party,
+                      holt_reader(holt_buf(takeover->positions.data, takeover->positions.len)));
+  if (party->connection > 1 && holt_graph_has_groups(broker->overlay->graph)) {
+    holt__tell_moved(broker, party);
+    HOLT_LIST_EACH(&broker->peers, node, next) {
+      struct holt_party *member = HOLT_CONTAINER(node, struct holt_party, node);
+      if (member->releases && holt__may_tell(member) && !HOLT_HAS_BUG(HOLT_BUS_BUG_ACCEPT_TWICE))
+        holt_map_set(&takeover->awaited, (uintptr_t)member, member);
+    }
+  }
+  end_if_answered(broker, party);
+}
+
+void holt__takeover_admit(void *arg) {
+  struct holt_broker *broker = arg;
+  broker->admission.read_count = 0;
+  while (broker->admission.read_count < HOLT_REPLAY_TURN_ENTRIES) {
+    struct holt_list *next = holt_list_shift(&broker->admission.queue);
+    if (next == NULL) return;
+    admit(broker, HOLT_CONTAINER(next, struct holt_party, queued));
+  }
+}
+
+static bool is_in_group(const struct holt_party *party) {
+  uint64_t number;
+  void *want;
+  for (size_t cursor = 0; holt_map_next(&party->wants, &cursor, &number, &want);)
+    if (((struct holt_want *)want)->topic->pool != NULL) return true;
+  return false;
+}
+
+/* A fleet that read the restart log within one turn would hold the loop for seconds. Beside other members,
+ * the log does not keep the events of a pool, so its clients cannot wait. */
+static bool must_queue(const struct holt_broker *broker, const struct holt_party *party) {
+  if (!holt__reads_log(party) || broker->admission.read_count < HOLT_REPLAY_TURN_ENTRIES) return false;
+  return !is_in_group(party) || holt__is_only_member(broker);
+}
+
 void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, struct holt_reader in) {
   party->connection = holt_read_u64(&in);
   party->acknowledged = holt_read_u64(&in);
@@ -317,21 +371,11 @@ void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, 
   takeover->sent = holt_reader_left(&in) == 8 ? holt_read_u64(&in) : party->offered;
   takeover->positions.len = 0;
   holt_write_bytes(&takeover->positions, positions.data, positions.len);
-  party->is_live = true;
-  party->given_back_from = 0;
-  if (party->connection > 1) holt_events_note_return(party->edge);
-  if (takeover->sent > party->acknowledged) holt_events_take_over(party->edge, party->acknowledged);
-  if (holt_overlay_is_closed(broker->overlay)) give_back(broker, party);
-  holt__recent_replay(broker, party, holt_reader(positions));
-  if (party->connection > 1 && holt_graph_has_groups(broker->overlay->graph)) {
-    holt__tell_moved(broker, party);
-    HOLT_LIST_EACH(&broker->peers, node, next) {
-      struct holt_party *member = HOLT_CONTAINER(node, struct holt_party, node);
-      if (member->releases && holt__may_tell(member) && !HOLT_HAS_BUG(HOLT_BUS_BUG_ACCEPT_TWICE))
-        holt_map_set(&takeover->awaited, (uintptr_t)member, member);
-    }
-  }
-  end_if_answered(broker, party);
+  holt_list_remove(&party->queued);
+  if (must_queue(broker, party))
+    holt_list_push(&broker->admission.queue, &party->queued);
+  else
+    admit(broker, party);
 }
 
 void holt__takeover_answered(struct holt_broker *broker, const struct holt_party *member,

@@ -148,6 +148,7 @@ static bool put_numbered(struct holt_conn *conn, struct holt_writer *out, size_t
   for (size_t i = 0; i < HOLT_NUMBERED_COUNT; i++) {
     bool is_apart = HOLT_NUMBERED[i] == HOLT_LANE_JOURNAL && has_journal_side(conn);
     if (is_apart != (conn->bulk.turn == HOLT_BULK_JOURNAL)) continue;
+    if (HOLT_NUMBERED[i] == HOLT_LANE_BUS && conn->is_bus_paused) continue;
     for (struct holt_msg *msg; (msg = holt__resend_next(conn->resend, HOLT_NUMBERED[i])) != NULL;) {
       put_message(&conn->bulk, HOLT_NUMBERED[i], msg, now - msg->born_ms, out);
       if (out->len >= limit) return true;
@@ -215,6 +216,11 @@ size_t holt__conn_portion(struct holt_conn *conn) {
   if (wants_portion(conn)) return bulk->flight.window;
   bulk->is_portion_owed = true;
   return 0;
+}
+
+void holt__conn_pause_bus(struct holt_conn *conn, bool is_paused) {
+  conn->is_bus_paused = is_paused;
+  if (!is_paused) holt__conn_wake(conn);
 }
 
 void holt__conn_hold(struct holt_conn *conn, bool is_held) {

@@ -131,6 +131,7 @@ void holt__conn_adapt(struct holt_conn *conn);
 void holt__conn_force_adapt(struct holt_conn *conn);
 size_t holt__conn_portion(struct holt_conn *conn);
 void holt__conn_hold(struct holt_conn *conn, bool is_held);
+void holt__conn_pause_bus(struct holt_conn *conn, bool is_paused);
 
 /* --- reassembly.c -------------------------------------------------------------------------------------- */
 

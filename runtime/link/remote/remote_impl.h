@@ -36,6 +36,7 @@ struct holt_link {
   struct holt_conn *conn;
   bool is_dismissed; /* holt_link_dismiss */
   bool is_resumed;   /* The present connection has resumed the session of the last one. */
+  bool is_returning; /* holt_link_is_returning */
   int refusal;
   uint64_t last_connection, connects;
   uint64_t redial_ms, silence_ms; /* holt_link_pace */

@@ -8,6 +8,7 @@
 #include "link/failover.h"
 #include "link/metrics.h"
 #include "link/remote/remote_impl.h"
+#include "link/restart.h"
 
 /* --- What comes in ------------------------------------------------------------------------------------- */
 
@@ -85,6 +86,7 @@ void holt__link_up(struct holt_link *link, uint64_t number, const struct holt_re
   holt__conn_establish(conn, link->resend, link->silence_ms, &LINK_OPS, link);
   holt_timer_stop(&link->age_timer);
   link->last_connection = number;
+  link->is_returning = link->connects == 0 && resume->session != 0;
   link->connects++;
   link->refusal = 0;
   link->is_dismissed = false;
@@ -103,6 +105,14 @@ void holt__link_up(struct holt_link *link, uint64_t number, const struct holt_re
   if (links->ops->on_link_up != NULL) links->ops->on_link_up(links->arg, link);
   holt__link_room_changed(link);
   holt__conn_wake(conn);
+}
+
+bool holt_link_is_returning(const struct holt_link *link) {
+  return link->is_returning;
+}
+
+void holt_link_pause_bus(struct holt_link *link, bool is_paused) {
+  if (link->conn != NULL) holt__conn_pause_bus(link->conn, is_paused);
 }
 
 /* --- Down ---------------------------------------------------------------------------------------------- */

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "link/outage.h"
 #include "link/resend/resend_impl.h"
+#include "link/restart.h"
 
 void holt__budget_init(struct holt_links *links) {
   links->budget = holt_alloc(sizeof *links->budget);
@@ -13,6 +14,10 @@ void holt__budget_init(struct holt_links *links) {
 void holt__budget_free(struct holt_links *links) {
   holt__ring_free(&links->budget->log);
   free(links->budget);
+}
+
+uint64_t holt_links_memory_max(const struct holt_links *links) {
+  return links->config.max_link_memory;
 }
 
 static uint64_t eighths(const struct holt_links *links, unsigned count) {

@@ -1,0 +1,124 @@
+--- Holds what the nodes of one set-up have seen against docs/reference/guarantees.md.
+local setups = require("spec.bus.outages.setups")
+
+local M = {}
+
+local IN_FLIGHT = 0.1 -- Seconds in which an event may not have crossed its links.
+
+local function read(output)
+  local seen = { sent = {}, handled = {}, gap = 0, dropped = 0, disordered = 0 }
+  local highest = 0
+  for word, digits in output:gmatch("%f[%a](%a+) (%d+)\n") do
+    local number = tonumber(digits)
+    if word == "started" then
+      highest = 0
+    elseif word == "sent" then
+      table.insert(seen.sent, number)
+    elseif word == "gap" or word == "dropped" then
+      seen[word] = seen[word] + number
+    elseif word == "handled" or word == "late" then
+      table.insert(seen.handled, number)
+      if word == "handled" and number <= highest then
+        seen.disordered = seen.disordered + 1
+      end
+      highest = math.max(highest, number)
+    end
+  end
+  return seen
+end
+
+-- The documented limits: the origin must live, and nothing is kept for the next start of a client or of an emitter's subscriber.
+local function is_owed(setup, result, listeners, number)
+  local time = result.times[number]
+  local is_in_outage = time >= result.began - IN_FLIGHT and time <= result.ended
+  if not is_in_outage or setup.fault == "cut" then
+    return true
+  elseif setup.victim == setup.names[1] then
+    return setup.fault ~= "killed"
+  end
+  local is_only_listener = #listeners == 1 and listeners[1] == setup.victim
+  return not (is_only_listener and setups.kind_of(setup.victim) == "client")
+end
+
+-- The lists of nodes of which exactly one has to handle each event.
+local function audiences_of(setup)
+  local group, singles = {}, {}
+  for index, name in ipairs(setup.names) do
+    if setups.role_of(setup, index) == "listener" then
+      table.insert(group, name)
+      table.insert(singles, { name })
+    end
+  end
+  return setup.medium == "group" and { group } or singles
+end
+
+local function tally(setup, result, seen, listeners)
+  local counts, lost, repeated = {}, {}, {}
+  for _, name in ipairs(listeners) do
+    for _, number in ipairs(seen[name].handled) do
+      counts[number] = (counts[number] or 0) + 1
+    end
+  end
+  for _, number in ipairs(seen[setup.names[1]].sent) do
+    if not counts[number] and is_owed(setup, result, listeners, number) then
+      table.insert(lost, number)
+    elseif counts[number] and counts[number] > 1 then
+      table.insert(repeated, number)
+    end
+  end
+  return lost, repeated
+end
+
+local function count_reports(setup, seen, listeners)
+  if setup.medium == "emitter" then
+    return seen[setup.names[1]].dropped
+  end
+  local count = 0
+  for _, name in ipairs(setup.medium == "group" and setup.names or listeners) do
+    count = count + seen[name].gap
+  end
+  return count
+end
+
+local function may_see_needless_gap(setup, name)
+  return setups.kind_of(name) == "client" and #setup.members == 1 and setup.victim == "m1"
+end
+
+---Returns a sentence for each broken guarantee.
+function M.breaches(setup, result)
+  local breaches, seen = {}, {}
+  local function expect(holds, format, ...)
+    if not holds then
+      table.insert(breaches, format:format(...))
+    end
+  end
+  local is_emitter = setup.medium == "emitter"
+  local is_orderly = setup.fault == "restarted" and setup.length == "briefly" and not is_emitter
+
+  for _, name in ipairs(setup.names) do
+    seen[name] = read(result.outputs[name])
+    expect(is_emitter or seen[name].disordered == 0, "%s handled %d events out of order", name, seen[name].disordered)
+    if is_orderly and not may_see_needless_gap(setup, name) then
+      expect(seen[name].gap == 0, "%s has a gap of %d", name, seen[name].gap)
+    end
+  end
+  local sent = seen[setup.names[1]].sent
+  expect(sent[#sent] == #result.times, "the last event was not sent")
+
+  for _, listeners in ipairs(audiences_of(setup)) do
+    local who = table.concat(listeners, "+")
+    local lost, repeated = tally(setup, result, seen, listeners)
+    local reports = count_reports(setup, seen, listeners)
+    expect(#lost <= reports, "%s lost %d events from %s on, and only %d were reported", who, #lost, lost[1], reports)
+    expect(lost[#lost] ~= #result.times, "%s did not get the last event", who)
+    if is_orderly then
+      expect(#lost == 0, "%s lost %d events from %s on", who, #lost, lost[1])
+    end
+    if is_orderly or is_emitter then
+      expect(#repeated == 0, "%s repeated %d events from %s on", who, #repeated, repeated[1])
+    end
+  end
+  return breaches
+end
+
+return M
