@@ -100,10 +100,11 @@ static void tell_hold(struct holt_cluster *c) {
              "%s: the cluster is held at version %u; `holt member lift-hold` completes the upgrade",
              c->node_name, agreed(c));
   } else if (c->config.holds_version) {
-    holt_log(c->identity.was_held ? HOLT_LOG_INFO : HOLT_LOG_WARN,
-             "%s: --hold-version (HOLT_HOLD_VERSION) has no effect: the cluster has version %u already, so a "
-             "downgrade needs a backup from before the upgrade",
-             c->node_name, agreed(c));
+    holt_log(
+        c->identity.was_held ? HOLT_LOG_INFO : HOLT_LOG_WARN,
+        "%s: --hold-version (HOLT_HOLD_VERSION) has no effect: the cluster has version %u already, so a "
+        "downgrade needs a backup from before the upgrade, unless the older release has that version too",
+        c->node_name, agreed(c));
   }
 }
 

@@ -61,6 +61,7 @@ struct holt_delivery *holt__delivery_new(struct holt_events *events, struct holt
   e->refs = e->owed = 1; /* ours, while it is being handed out */
   e->from = from;
   e->is_repeated = false;
+  e->skips_groups = false;
   e->number = message->number;
   if (from != NULL) holt_edge_retain(from);
   holt_list_push(&events->deliveries, &e->node);

@@ -93,6 +93,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     holt__restart_link_up(el);
     break;
   case HOLT_EDGE_SYNCED:
+    events->origins.has_had_neighbour = true;
     holt__start_review(events);
     if (edge->is_neighbour && holt__start_is_blind(events)) holt__former_mark_blind(el);
     holt__flush_link_ready(el);

@@ -272,6 +272,8 @@ struct holt_events_gateway {
   void (*send)(void *arg, const struct holt_wire_event *wire, struct holt_event *event);
   /* Whether one of these listeners covers the subject. */
   bool (*listens)(void *arg, struct holt_buf subject);
+  /* Whether other nodes have told it of all listeners that the former start may have had. */
+  bool (*knows_listeners)(void *arg);
   /* `count` events of the range are lost. A node without own subscriptions then reports no gap itself. */
   void (*on_gap)(void *arg, const struct holt_wire_range *range, uint64_t count);
   /* A flush begins. Returns the number for holt_events_roll_ended; 0: it need not wait. */
@@ -342,6 +344,11 @@ enum holt_seen holt_events_see(struct holt_events *events, struct holt_origin *o
 bool holt_events_accept(struct holt_events *events, struct holt_edge *from,
                         const struct holt_link_message *message, const struct holt_wire_event *wire,
                         const struct holt_origin *origin, enum holt_seen seen);
+/* In place of see and accept, for an event that a former start may have passed on and given to groups. Only
+ * the other subscriptions of this node get it. */
+bool holt_events_accept_here(struct holt_events *events, struct holt_edge *from,
+                             const struct holt_link_message *message, const struct holt_wire_event *wire,
+                             struct holt_origin *origin);
 /* False: the event is malformed, or its subject is. */
 bool holt_events_parse(struct holt_events *events, struct holt_buf body, struct holt_wire_event *wire);
 /* Give an event the choices of groups that it lacks, if they fit into a frame; valid until the next call. */

@@ -96,10 +96,11 @@ struct holt_origins {
   struct holt_list holed;     /* those with holes */
   struct holt_origin *latest; /* the one asked for last */
   uint64_t forget_ms, kept_until_ms;
-  uint64_t open_until_ms; /* No silent hole closes before then (restart.c). */
+  uint64_t open_until_ms; /* Until then, holes from before this start stay open (restart.c). */
   uint64_t looked_ms;     /* when it last looked for origins to forget */
   bool is_sparse;         /* see struct holt_events_gateway */
   bool is_forgotten;      /* this member has restarted, and no neighbour knows of its former start */
+  bool has_had_neighbour; /* Adverts have been exchanged over some link. */
   holt_gap_cb on_gap;
   holt_gap_cb on_unheard; /* For the numbers before the first one seen, which are no gap. May be NULL. */
   void *arg;
@@ -249,6 +250,7 @@ struct holt_delivery {
   void (*confirm)(struct holt_delivery *e); /* … and what tells it that the event is done */
   uint32_t refs, owed;
   bool is_repeated;          /* its listeners have had it, its groups perhaps not */
+  bool skips_groups;         /* see holt_events_accept_here */
   enum holt_local_kind kind; /* unused with `from` */
   struct holt_edge *from;    /* retained; NULL: no link waits for it */
   uint64_t number;           /* at its link */

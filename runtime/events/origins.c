@@ -334,9 +334,17 @@ void holt__origins_forget_slot(struct holt_origins *origins, uint64_t slot, uint
   }
 }
 
+/* Whether the hole is from before this start. If the neighbours have forgotten the former start, they have
+ * kept nothing. */
+static bool may_be_kept_by_peer(const struct holt_origins *origins, const struct holt_origin *origin,
+                                const struct holt_hole *hole) {
+  if (hole->to <= inherited(origin, hole)) return true;
+  return origins->has_had_neighbour ? is_silent(origins, origin, hole) : hole->is_silent;
+}
+
 static bool is_overdue(const struct holt_origins *origins, const struct holt_origin *origin,
                        const struct holt_hole *hole, uint64_t now_ms) {
-  if (now_ms < origins->open_until_ms && is_silent(origins, origin, hole)) return false;
+  if (now_ms < origins->open_until_ms && may_be_kept_by_peer(origins, origin, hole)) return false;
   return now_ms - hole->since_ms >= (origins->is_sparse ? HOLT_SPARSE_HOLE_MS : HOLT_HOLE_MS);
 }
 

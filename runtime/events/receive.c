@@ -120,6 +120,25 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   return true;
 }
 
+bool holt_events_accept_here(struct holt_events *events, struct holt_edge *from,
+                             const struct holt_link_message *message, const struct holt_wire_event *wire,
+                             struct holt_origin *origin) {
+  enum holt_seen seen = holt_events_see(events, origin, wire->sequence);
+  if (seen == HOLT_SEEN_DUPLICATE || wire->sequence <= origin->handled_before) return false;
+  bool is_starting = events->start != NULL;
+  const struct holt_match *match =
+      is_starting ? holt__start_arrival(events, wire) : holt__subs_of_parsed(&events->subs, wire);
+  struct holt_delivery *e = holt__delivery_new(events, from, message, wire);
+  if (e == NULL) return false;
+  e->event.late = seen == HOLT_SEEN_LATE;
+  e->skips_groups = true;
+  holt__trace(events, HOLT_STEP_RECEIVED, wire);
+  holt__hand_out(events, e, match);
+  if (is_starting) holt__start_keep(events, e, match);
+  holt_event_done(&e->event);
+  return true;
+}
+
 static bool on_event(struct holt_events *events, struct holt_edge *from,
                      const struct holt_link_message *message) {
   struct holt_wire_event wire;

@@ -13,6 +13,7 @@
  *   the start ends and no pattern covers it, the event is a gap.
  * - The former start of a member also listened for clients. An event that clients still want is no gap, so
  *   a member that would report one first waits until the other members have told it their topics.
+ *   Without them it waits for the clients themselves (restart.c), and acknowledges the events meanwhile.
  * - Acknowledgements are cumulative, so one event holds up its link. It is acknowledged once a subscription
  *   gets it or a later event, which the next start would otherwise handle again, or once HOLD_BYTES have
  *   arrived behind it. If the node closes after that, the expected ones are a gap, unless all the
@@ -364,6 +365,11 @@ static bool awaits_topics(const struct holt_events *events) {
   return is_member && holt_env_now_ms(events->env) < events->start->linked_ms + TOPICS_MS;
 }
 
+static bool awaits_clients(const struct holt_events *events) {
+  if (events->gateway.knows_listeners == NULL || !holt__is_awaiting(events)) return false;
+  return !events->gateway.knows_listeners(events->gateway_arg);
+}
+
 void holt_events_end_start(struct holt_events *events) {
   struct holt_start *start = events->start;
   if (start == NULL) return;
@@ -380,6 +386,12 @@ void holt_events_end_start(struct holt_events *events) {
     if (!is_missed(events, kept_at(node))) drop(start, kept_at(node));
   if (!holt_list_is_empty(&start->kept) && awaits_topics(events)) {
     start->deadline_ms = start->linked_ms + TOPICS_MS;
+    set_timer(events);
+    return;
+  }
+  if (!holt_list_is_empty(&start->kept) && awaits_clients(events)) {
+    acknowledge_up_to(start, start->serial);
+    start->deadline_ms = holt_env_now_ms(events->env) + TOPICS_MS;
     set_timer(events);
     return;
   }

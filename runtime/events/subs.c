@@ -239,6 +239,7 @@ void holt__report_barred(struct holt_events *events, const struct holt_edge *fro
 static bool is_chosen(struct holt_events *events, const struct holt_delivery *e,
                       const struct holt_match *match, const struct holt_sub *sub) {
   const struct holt_offer *own = sub->membership;
+  if (e->skips_groups) return false;
   if (e->msg->born_ms < events->groups.oldest_ms) events->groups.oldest_ms = e->msg->born_ms;
   if (taker_of(match, own->group, e->event.boot + e->event.sequence) != sub) return false;
   struct holt_wire_event wire;

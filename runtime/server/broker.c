@@ -102,6 +102,16 @@ static void on_change(void *arg, enum holt_overlay_change change) {
   holt__takeover_give_back(broker);
 }
 
+/* The other members stand by for the topics of this one, and tell theirs with their greeting. */
+static bool knows_listeners(void *arg) {
+  const struct holt_broker *broker = arg;
+  size_t voter_count = holt__voter_count(broker);
+  size_t known_count = 1;
+  HOLT_LIST_EACH(&broker->peers, node, next)
+    known_count += HOLT_CONTAINER(node, struct holt_party, node)->has_greeted;
+  return voter_count > 1 && known_count >= voter_count;
+}
+
 static void sweep(void *arg) {
   struct holt_broker *broker = arg;
   holt__topics_sweep(broker);
@@ -120,6 +130,7 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
                                                      .taker = holt__fanout_taker,
                                                      .send = holt__fanout_send,
                                                      .listens = holt__fanout_listens,
+                                                     .knows_listeners = knows_listeners,
                                                      .on_gap = holt__fanout_gap,
                                                      .call_roll = call_roll};
   struct holt_broker *broker = holt_alloc(sizeof *broker);

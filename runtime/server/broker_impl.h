@@ -173,6 +173,10 @@ bool holt__may_tell(const struct holt_party *party);
 void holt__tell(struct holt_broker *broker, const struct holt_party *only, enum holt_gossip_kind kind,
                 uint64_t boot, uint64_t number, struct holt_buf rest);
 
+/* Tell a client that listens that `count` events of the range have not reached this member. */
+void holt__tell_gap(const struct holt_party *client, const struct holt_wire_range *range, uint64_t count);
+/* 0 until this member knows its cluster. */
+size_t holt__voter_count(const struct holt_broker *broker);
 /* Whether the clients of this cluster have no other member to go to. */
 bool holt__is_only_member(const struct holt_broker *broker);
 /* Whether the client has had a member before, and listens to anything. */
@@ -227,6 +231,8 @@ void holt__topics_end(struct holt_broker *broker, bool only_pools);
 void holt__takeover_greet(struct holt_broker *broker, const struct holt_party *peer);
 /* `in` is the body of a RESUME. */
 void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, struct holt_reader in);
+/* Remember a gap of this member for the clients that come later. */
+void holt__takeover_note_gap(struct holt_broker *broker, const struct holt_wire_range *range, uint64_t count);
 /* Serve the next clients of the admission queue. */
 void holt__takeover_admit(void *broker);
 /* The session of the client has ended: it sends the deferred events elsewhere. */

@@ -207,7 +207,7 @@ void holt__fanout_send(void *arg, const struct holt_wire_event *wire, struct hol
   if (shared == NULL) return;
   uint64_t logged_at = holt_events_just_logged(broker->events, wire->boot, wire->sequence);
   if (logged_at != 0) log_picks(broker, logged_at, wire->boot);
-  if (is_lost && logged_at != 0 && holt__is_only_member(broker))
+  if (is_lost && logged_at != 0 && holt__voter_count(broker) <= 1)
     holt_events_owe(broker->events, logged_at);
   else if (is_lost)
     holt__lose(broker, shared);
@@ -246,14 +246,7 @@ void holt__fanout_dropped(void *broker, struct holt_edge *edge, struct holt_msg 
 
 void holt__fanout_gap(void *arg, const struct holt_wire_range *range, uint64_t count) {
   struct holt_broker *broker = arg;
-  struct holt_writer body = {0};
-  holt_write_u8(&body, HOLT_GOSSIP_GAP);
-  holt_write_u64(&body, count);
-  holt_wire_range_write(&body, range);
-  HOLT_LIST_EACH(&broker->clients, node, next) {
-    struct holt_party *party = HOLT_CONTAINER(node, struct holt_party, node);
-    if (party->is_live && party->wants.count > 0)
-      holt_edge_gossip(party->edge, holt_buf(body.data, body.len));
-  }
-  holt_writer_free(&body);
+  holt__takeover_note_gap(broker, range, count);
+  HOLT_LIST_EACH(&broker->clients, node, next)
+    holt__tell_gap(HOLT_CONTAINER(node, struct holt_party, node), range, count);
 }

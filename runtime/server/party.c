@@ -36,12 +36,24 @@ bool holt__may_tell(const struct holt_party *party) {
   return holt_link_joins_members(party->link) && holt_link_may_all(party->link, HOLT_MAY_HEAR);
 }
 
-bool holt__is_only_member(const struct holt_broker *broker) {
+size_t holt__voter_count(const struct holt_broker *broker) {
   struct holt_cluster_voter voters[HOLT_RAFT_MEMBERS_MAX];
   bool has_quorum;
-  if (*broker->cluster == NULL || holt_cluster_voters(*broker->cluster, voters, &has_quorum) != 1)
-    return false;
-  return voters[0].is_self && !holt_cluster_goes_on(*broker->cluster);
+  return *broker->cluster != NULL ? holt_cluster_voters(*broker->cluster, voters, &has_quorum) : 0;
+}
+
+bool holt__is_only_member(const struct holt_broker *broker) {
+  return holt__voter_count(broker) == 1 && !holt_cluster_goes_on(*broker->cluster);
+}
+
+void holt__tell_gap(const struct holt_party *client, const struct holt_wire_range *range, uint64_t count) {
+  struct holt_writer body = {0};
+  if (!client->is_live || client->wants.count == 0) return;
+  holt_write_u8(&body, HOLT_GOSSIP_GAP);
+  holt_write_u64(&body, count);
+  holt_wire_range_write(&body, range);
+  holt_edge_gossip(client->edge, holt_buf(body.data, body.len));
+  holt_writer_free(&body);
 }
 
 bool holt__reads_log(const struct holt_party *client) {

@@ -18,6 +18,7 @@
  * - A restarted member knows by its checkpoint which of them it has handled (events/checkpoint.c).
  * - That does not help a group, where it would choose anew, or a node without such a checkpoint. RELEASED
  *   then says that a resend may repeat events. A restarted member skips these, and tells the client.
+ * - No other member keeps them for the only one. So its own handlers still get them, except in groups.
  *
  * The client may lack events that no member has kept or counted. Then the member says DOUBT
  * (clients/uplink.c):
@@ -25,7 +26,9 @@
  * - It has not listened to one of the client's patterns for all of the absence, or has started so shortly
  *   before it that the events then on their way to the client have passed it by.
  * - The client is in a group, and its former member is gone without a handover, or this one has started
- *   meanwhile. */
+ *   meanwhile.
+ *
+ * A client is also told of this member's gaps, unless its former member has had the time to tell the same. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -33,6 +36,7 @@
 #include "base/mem.h"
 #include "server/broker_impl.h"
 
+enum { GAP_MS = 6000 };      /* after which a linked member has noticed the same gap */
 enum { UNDER_WAY_MS = 500 }; /* that an event may take from its origin to a client */
 
 /* The window of the client's link bounds them. */
@@ -53,10 +57,14 @@ struct holt_takeover {
   struct holt_writer positions;
 };
 
-/* What the broker keeps of an origin that is a client. */
+/* What the broker keeps of an origin. The first two fields are for one that is a client. */
 struct intake {
   uint64_t accepted; /* members have accepted its events up to this number */
   uint64_t unchosen; /* its events that this member has accepted before it knew the groups */
+  struct {
+    uint64_t count, last; /* of its events that have not reached this member */
+    uint64_t noted_ms;
+  } lost;
 };
 
 static struct intake *intake_of(struct holt_origin *origin) {
@@ -99,7 +107,11 @@ static bool on_event(struct holt_broker *broker, struct holt_party *client,
                         message.age_ms > holt_env_now_ms(broker->env) - broker->overlay->started_ms;
   enum holt_seen seen = HOLT_SEEN_DUPLICATE;
   if (!is_from_before) seen = holt_events_see(broker->events, origin, wire.sequence);
-  if (is_from_before && wire.sequence > client->acknowledged) report_skipped(broker, client, &wire);
+  if (is_from_before && wire.sequence > client->acknowledged) {
+    report_skipped(broker, client, &wire);
+    if (client->releases && holt__is_only_member(broker))
+      return holt_events_accept_here(broker->events, client->edge, &message, &wire, origin);
+  }
   if (seen != HOLT_SEEN_DUPLICATE) {
     if (client->connection > 1 && !broker->knows_groups) intake_of(origin)->unchosen++;
     if (holt_graph_has_groups(broker->overlay->graph)) choose(broker, &wire, &message.body, &chosen);
@@ -212,6 +224,55 @@ static void tell_doubt(struct holt_broker *broker, struct holt_party *party) {
   }
 }
 
+/* --- Gaps of this member ----------------------------------------------------------------------------- */
+
+/* The member of this boot, if it is linked and has greeted; else NULL. */
+static const struct holt_party *find_member(const struct holt_broker *broker, uint64_t boot) {
+  HOLT_LIST_EACH(&broker->peers, node, next) {
+    const struct holt_party *member = HOLT_CONTAINER(node, struct holt_party, node);
+    if (member->has_greeted && holt_link_boot(member->link) == boot) return member;
+  }
+  return NULL;
+}
+
+/* Whether the former member of a client is lost, or has not yet said whether it answers MOVED. */
+static bool is_out_of_touch(const struct holt_broker *broker, uint64_t former) {
+  return former != 0 && former != broker->overlay->boot && find_member(broker, former) == NULL;
+}
+
+void holt__takeover_note_gap(struct holt_broker *broker, const struct holt_wire_range *range,
+                             uint64_t count) {
+  struct holt_origin *origin = holt_events_find_origin(broker->events, range->boot);
+  HOLT_ASSERT(origin != NULL);
+  struct intake *intake = intake_of(origin);
+  intake->lost.count += count;
+  intake->lost.noted_ms = holt_env_now_ms(broker->env);
+  if (range->to > intake->lost.last) intake->lost.last = range->to;
+}
+
+/* The client may not have been told of the gaps from this time on. */
+static uint64_t untold_since_ms(const struct holt_broker *broker, const struct holt_takeover *takeover) {
+  const struct holt_party *former = find_member(broker, takeover->former);
+  uint64_t since_ms = takeover->absent_ms > GAP_MS ? takeover->absent_ms - GAP_MS : 0;
+  if (is_out_of_touch(broker, takeover->former)) return 0;
+  return former != NULL && former->edge->neighbour.up_ms >= since_ms ? 0 : since_ms;
+}
+
+static void tell_gaps(const struct holt_broker *broker, const struct holt_party *client) {
+  const struct holt_writer *positions = &client->takeover->positions;
+  uint64_t since_ms = untold_since_ms(broker, client->takeover);
+  for (size_t at = 0; at < positions->len; at += 16) {
+    struct holt_origin *origin = holt_events_find_origin(broker->events, holt_get_u64(positions->data + at));
+    uint64_t position = holt_get_u64(positions->data + at + 8);
+    if (origin == NULL) continue;
+    const struct intake *intake = intake_of(origin);
+    if (intake->lost.last <= position || intake->lost.noted_ms < since_ms) continue;
+    struct holt_wire_range range = holt_range_of(origin->boot, holt_buf_text(origin->name), position + 1);
+    range.to = intake->lost.last;
+    holt__tell_gap(client, &range, intake->lost.count);
+  }
+}
+
 /* --- Takeovers --------------------------------------------------------------------------------------- */
 
 void holt__tell_moved(struct holt_broker *broker, const struct holt_party *client) {
@@ -273,15 +334,6 @@ void holt__takeover_cancel(struct holt_party *party) {
   party->takeover = NULL;
 }
 
-/* Whether the former member of a client is lost, or has not yet said whether it answers MOVED. */
-static bool is_out_of_touch(const struct holt_broker *broker, uint64_t former) {
-  HOLT_LIST_EACH(&broker->peers, node, next) {
-    const struct holt_party *member = HOLT_CONTAINER(node, struct holt_party, node);
-    if (member->has_greeted && holt_link_boot(member->link) == former) return false;
-  }
-  return former != 0 && former != broker->overlay->boot;
-}
-
 static void end_if_answered(struct holt_broker *broker, struct holt_party *party) {
   struct holt_takeover *takeover = party->takeover;
   struct holt_list deferred;
@@ -316,6 +368,7 @@ static void admit(struct holt_broker *broker, struct holt_party *party) {
   if (party->connection > 1) holt_events_note_return(party->edge);
   if (takeover->sent > party->acknowledged) holt_events_take_over(party->edge, party->acknowledged);
   if (holt_overlay_is_closed(broker->overlay)) give_back(broker, party);
+  tell_gaps(broker, party);
   holt__recent_replay(broker, party,
                       holt_reader(holt_buf(takeover->positions.data, takeover->positions.len)));
   if (party->connection > 1 && holt_graph_has_groups(broker->overlay->graph)) {

@@ -39,10 +39,15 @@ local function dial_choices(setup)
   return { "inward", "outward", "alternating" }
 end
 
--- Only a member that restarts reads its directory. Without one, a cluster of two loses its majority for good.
+-- Only a member that restarts reads its directory. Without one, a cluster of two loses its majority for good,
+-- and a cluster of one the subscriptions of its emitters.
 local function data_choices(setup)
   local reads_data = M.kind_of(setup.victim) == "member" and setup.fault ~= "cut"
-  return reads_data and #setup.members ~= 2 and { "data", "no data" } or { "data" }
+  local needs_data = #setup.members == 2 or (#setup.members == 1 and setup.medium == "emitter")
+  if reads_data and not needs_data then
+    return { "data", "no data" }
+  end
+  return { "data" }
 end
 
 local function medium_choices(setup)

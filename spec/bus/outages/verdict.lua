@@ -81,7 +81,12 @@ local function count_reports(setup, seen, listeners)
 end
 
 local function may_see_needless_gap(setup, name)
-  return setups.kind_of(name) == "client" and #setup.members == 1 and setup.victim == "m1"
+  if setups.kind_of(setup.victim) ~= "member" then
+    return false
+  elseif #setup.members == 1 then
+    return setups.kind_of(name) == "client"
+  end
+  return setup.medium == "group" and setup.order ~= "together" -- Members that do not reach each other may both choose.
 end
 
 ---Returns a sentence for each broken guarantee.
