@@ -11,6 +11,16 @@
 
 enum { SPARES_MAX = 4096, SPARE_BYTES_MAX = 256 };
 
+struct holt_msg *holt_event_msg(const struct holt_wire_event *wire, uint64_t born_ms) {
+  struct holt_msg *msg = holt_msg_new(HOLT_WIRE_EVENT, holt_wire_event_size(wire));
+  if (msg == NULL) return NULL;
+  holt_wire_event_write(msg->data, wire);
+  msg->tag[0] = wire->boot;
+  msg->tag[1] = wire->sequence;
+  msg->born_ms = born_ms;
+  return msg;
+}
+
 /* The names, NUL-terminated, lie behind the body of the event's own copy: one allocation holds everything. */
 static char *put_name(uint8_t **at, struct holt_buf name) {
   char *text = (char *)*at;

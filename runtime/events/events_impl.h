@@ -15,10 +15,10 @@
  *   former.c      whether a member knows what its former start listened to
  *   send.c        an event goes into the buffers of links
  *   subs.c        subscriptions and their groups
- *   event.c       one event between its link, its handlers and the links onward
- *   echo.c        the backlog of own events for own subscriptions
  *   unsent.c      summaries of the events that a link does not carry
  *   restart_log.c what a restarted node keeps for the peers that are not back
+ *   event.c       one event between its link, its handlers and the links onward
+ *   echo.c        the backlog of own events for own subscriptions
  *   gate.c        emitters that wait for room
  *   report.c      gaps, slow receivers and the steps of events
  *   origins.c     what has been seen of each origin: duplicates, holes, gaps

@@ -8,16 +8,6 @@
 #include "link/metrics.h"
 #include "link/outage.h"
 
-struct holt_msg *holt_event_msg(const struct holt_wire_event *wire, uint64_t born_ms) {
-  struct holt_msg *msg = holt_msg_new(HOLT_WIRE_EVENT, holt_wire_event_size(wire));
-  if (msg == NULL) return NULL;
-  holt_wire_event_write(msg->data, wire);
-  msg->tag[0] = wire->boot;
-  msg->tag[1] = wire->sequence;
-  msg->born_ms = born_ms;
-  return msg;
-}
-
 static void trace_unwanted(struct holt_events *events, const struct holt_run *run) {
   if (events->trace == NULL) return;
   const struct holt_targets *every = &holt_graph_branches(events->graph)->every;

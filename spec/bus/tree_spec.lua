@@ -168,13 +168,13 @@ describe("a node that a tree does not lead to", function()
     end)
   end
 
-  -- The restarted hub takes the events before it knows of the leaf.
+  -- The restarted hub takes the events when it has given up waiting for the leaf.
   local function assert_gap_behind_a_new_hub(s)
     s:crash("hub")
     s:cut("leaf")
     s:run(1)
     s:restart("hub")
-    s:run(3)
+    s:run(130)
     s:eval("origin", "send('alarm', 5)")
     s:run(1)
     s:heal()

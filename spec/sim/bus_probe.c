@@ -46,11 +46,20 @@ static void on_flushed(void *is_done, int status) {
   *(bool *)is_done = status == 0;
 }
 
+/* A restarted node attracts every event while it waits for a former neighbour that it does not know. */
+static bool sends_unwanted_events(struct run *run) {
+  enum { RESTART_WAIT_MS = 120000 };
+  if (emit_probes(run, "probe.late") == 0) return false;
+  if (!run->config->restarts || run->config->old_nodes) return true;
+  holt_sim_run(run->sim, RESTART_WAIT_MS);
+  return emit_probes(run, "probe.late") > 0;
+}
+
 void holt__bsim_probe(struct run *run) {
   emit_probes(run, "probe.early");
   for (unsigned i = 0; i < run->config->nodes; i++)
     if (run->members[i].is_probed) check_probes(&run->members[i], "during the faults");
-  if (emit_probes(run, "probe.late") > 0 && !run->config->old_nodes)
+  if (sends_unwanted_events(run) && !run->config->old_nodes)
     holt_bus_sim_fail(run->result, "an event without a listener was sent");
   struct member *m = &run->members[holt_rand_below(&run->rand, run->config->nodes)];
   const struct edge *e = &run->edges[holt_rand_below(&run->rand, run->edge_count)];

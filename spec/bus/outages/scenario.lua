@@ -6,7 +6,8 @@ local M = {}
 local BUFFER_TIMEOUT = 24
 local OUTAGES = { briefly = 2, ["for long"] = BUFFER_TIMEOUT + 6 }
 local LAG = 13 -- The second side returns after the ten seconds in which neighbours honour a former boot.
-local SETTLE = 32 -- A member reports the events of a lost client after 30 s.
+local SETTLE = 7 -- A gap may take six seconds.
+local GROUP_SETTLE = 32 -- A member reports the events of a lost client after 30 s.
 local PERIOD, BURST_PERIOD = 0.5, 0.002
 
 function M.options_of(setup)
@@ -87,7 +88,7 @@ function M.play(s, setup)
   result.ended = s:now()
   s:run(8)
   is_over = true
-  s:run(SETTLE)
+  s:run(setup.medium == "group" and GROUP_SETTLE or SETTLE)
   for _, name in ipairs(setup.names) do
     result.outputs[name] = s:output(name)
   end

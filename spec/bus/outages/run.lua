@@ -1,0 +1,45 @@
+--- Runs the set-ups of one fault: all of them, a sample in a short run, or those with the text of HOLT_ONLY in their title.
+local scenario = require("spec.bus.outages.scenario")
+local seeds = require("spec.helper.seeds")
+local setups = require("spec.bus.outages.setups")
+local test = require("holt.test")
+local verdict = require("spec.bus.outages.verdict")
+
+local M = {}
+
+local SAMPLE_STEP = 251
+local ALWAYS = "a star, one handler, p2, restarted, briefly, publisher first, inward"
+
+local function is_chosen(setup, index)
+  local only = os.getenv("HOLT_ONLY")
+  if only then
+    return setup.title:find(only, 1, true)
+  end
+  return index % seeds.sample_of(1, SAMPLE_STEP) == 0 or setup.title:find(ALWAYS, 1, true)
+end
+
+local function breaches_of(setup, index)
+  local options = scenario.options_of(setup)
+  options.seed = seeds.first + index - 1
+  local breaches
+  local report = test.sim.run(options, function(s)
+    breaches = verdict.breaches(setup, scenario.play(s, setup))
+  end)
+  return report.failure and { report.failure.text } or breaches
+end
+
+---Returns the broken guarantees, by the title of their set-up.
+function M.breaches(fault)
+  local found, count = {}, 0
+  for index, setup in ipairs(setups.all()) do
+    if setup.fault == fault and is_chosen(setup, index) then
+      local breaches = breaches_of(setup, index)
+      found[setup.title] = breaches[1] and table.concat(breaches, "; ")
+      count = count + 1
+    end
+  end
+  assert(count > 0, "no set-up was chosen")
+  return found
+end
+
+return M
