@@ -1,6 +1,6 @@
--- Each sentence of docs/reference/guarantees.md has its own line, which ends with the cases that assert it:
+-- Each sentence of docs/reference/guarantees.md, and of its limits in event-delivery.md, has its own line, which ends with its cases:
 -- <!-- FILE: words of a case's name; FILE: words -->. Behind a spec of MODELS stand promises of its model instead.
--- A sentence that promises nothing ends with <!-- link --> or <!-- definition -->. The table only sums up the sentences.
+-- A sentence that promises nothing ends with <!-- link --> or <!-- definition -->. The tables only sum up the sentences.
 local shell = require("holt.test.folder").shell
 
 local function read(path)
@@ -8,7 +8,8 @@ local function read(path)
   return file:read("a")
 end
 
-local page = read("docs/reference/guarantees.md")
+local limits = assert(read("docs/reference/event-delivery.md"):match("\n## Limits of the guarantees\n(.-)\n## "))
+local page = read("docs/reference/guarantees.md") .. limits
 
 local paths = {}
 for path in shell("find spec -name '*_spec.lua' -o -name 'test_*.c'"):gmatch("[^\n]+") do
