@@ -66,7 +66,9 @@ struct recent {
 
 /* What the client keeps of an origin. */
 struct position {
-  uint64_t resumed; /* its highest number when the connection began */
+  uint64_t resumed;     /* its highest number when the connection began */
+  uint64_t told;        /* the highest number in the gaps of members */
+  uint64_t told_before; /* the same when the connection began */
   /* The numbers that may have passed during the absence: */
   uint64_t to;       /* the last of them; 0: the origin is newer than the connection */
   uint64_t from;     /* `to` minus the count of those that have neither come nor been reported */
@@ -324,10 +326,15 @@ static void on_member_gap(struct holt_uplink *uplink, struct holt_reader *in) {
   uint64_t count = holt_read_u64(in);
   if (in->failed || holt_wire_range_read(in, &range, NULL) != 1) return;
   struct holt_origin *origin = holt_events_find_origin(uplink->events, range.boot);
-  if (origin != NULL)
-    note_gap(uplink, origin, count_above(&range, count, position_of(origin)->resumed));
-  else if (range.boot != uplink->overlay->boot)
-    holt_events_warn_of_unheard(uplink->events, range.origin, count);
+  if (origin == NULL) {
+    if (range.boot != uplink->overlay->boot) holt_events_warn_of_unheard(uplink->events, range.origin, count);
+    return;
+  }
+  struct position *position = position_of(origin);
+  bool is_repeated = holt_reader_left(in) > 0; /* see server/gaps.c */
+  if (is_repeated && range.to <= position->told_before) return;
+  if (range.to > position->told) position->told = range.to;
+  note_gap(uplink, origin, count_above(&range, count, position->resumed));
 }
 
 static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind kind, struct holt_reader in) {
@@ -422,7 +429,9 @@ static void resume(struct holt_uplink *uplink) {
   for (struct holt_origin *origin = NULL;
        (origin = holt_events_next_origin(uplink->events, origin)) != NULL;) {
     struct position *position = position_of(origin);
-    if (position->is_bounded) *position = (struct position){0}; /* else the last absence goes on */
+    /* Otherwise the last absence goes on. */
+    if (position->is_bounded) *position = (struct position){.told = position->told};
+    position->told_before = position->told;
     position->resumed = origin->highest;
     if (position->to == 0) position->from = position->to = position->resumed;
     if (count++ >= HOLT_POSITIONS_MAX) continue;

@@ -325,7 +325,7 @@ void holt_events_unhandled(struct holt_events *events,
 void holt_events_take_over(struct holt_edge *client, uint64_t acknowledged);
 /* The node closes, and has accepted the events of this client up to the number `accepted`. Returns the number
  * above which the client has to keep its events, because this node may not pass them on (parting.c). */
-uint64_t holt_events_give_back(struct holt_edge *client, uint64_t accepted);
+uint64_t holt_events_give_back(struct holt_edge *client, uint64_t accepted, bool is_only_member);
 /* Whether a restart of this node or of a neighbour may forget which events of clients it has handled. */
 bool holt_events_may_forget(const struct holt_events *events);
 /* Tell the client that this node does not pass on its event of this number. */

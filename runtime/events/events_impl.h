@@ -137,7 +137,8 @@ struct holt_flushes {
 };
 
 struct holt_log_entry {
-  struct holt_msg *msg; /* an EVENT, or a DROPPED with one summary */
+  struct holt_msg *msg;   /* an EVENT, or a DROPPED with one summary */
+  struct holt_msg *plain; /* see holt_events_logged_plain; NULL: it has not been needed */
   uint64_t logged_ms;
   bool was_heard_here; /* The subscriptions of this node got the event, or it waited for them. */
   bool is_owed;        /* see holt_events_owe */
@@ -166,6 +167,7 @@ struct holt_restart_wait {
 /* What one link has had of the restart log. */
 struct holt_replay {
   bool has_returned;
+  bool has_restarted;    /* It has returned as a new boot. */
   bool is_due;           /* The link is paused whenever it is up, until it gets the log. */
   uint64_t offered_from; /* It has had its part of the entries from this position on. */
 };

@@ -130,16 +130,24 @@ uint64_t holt_origin_latest(const struct holt_origin *origin) {
   return taken > origin->highest ? taken : origin->highest;
 }
 
-/* An earlier start had the numbers up to this one. Of those that it has not handled, only dropped ones are
- * lost. */
+/* Whether the hole has the first event that an earlier start has left unhandled for this one. */
+static bool has_leftover(const struct holt_origin *origin, const struct holt_hole *hole) {
+  uint64_t first = origin->handled_before + 1;
+  return first <= origin->arrived_before && hole->from <= first && first <= hole->to;
+}
+
+/* An earlier start had the numbers up to this one. Those that it has not handled are lost if they were
+ * dropped, or if not even the first of them has come again. */
 static uint64_t inherited(const struct holt_origin *origin, const struct holt_hole *hole) {
-  return hole->told & HOLT_REPORT_DROPPED ? origin->handled_before : origin->arrived_before;
+  bool is_lost = (hole->told & HOLT_REPORT_DROPPED) != 0 || has_leftover(origin, hole);
+  return is_lost ? origin->handled_before : origin->arrived_before;
 }
 
 uint64_t holt__origin_settled(const struct holt_origin *origin) {
   for (size_t at = 0; at < origin->hole_count; at++) {
     const struct holt_hole *hole = &origin->holes[at];
-    if (hole->lost_max == 0 || hole->is_silent || hole->to <= inherited(origin, hole)) continue;
+    if (hole->is_silent && !has_leftover(origin, hole)) continue;
+    if (hole->lost_max == 0 || hole->to <= inherited(origin, hole)) continue;
     uint64_t settled = hole->from - 1;
     for (size_t i = 0; i < origin->taken_count; i++)
       if (origin->taken[i].from <= settled + 1 && origin->taken[i].to > settled)
@@ -186,6 +194,7 @@ static void remove_hole(struct holt_origin *origin, size_t at) {
 
 static bool is_silent(const struct holt_origins *origins, const struct holt_origin *origin,
                       const struct holt_hole *hole) {
+  if (has_leftover(origin, hole)) return false;
   return hole->is_silent && !(origin->is_saved && origins->is_forgotten);
 }
 
@@ -338,7 +347,7 @@ void holt__origins_forget_slot(struct holt_origins *origins, uint64_t slot, uint
  * kept nothing. */
 static bool may_be_kept_by_peer(const struct holt_origins *origins, const struct holt_origin *origin,
                                 const struct holt_hole *hole) {
-  if (hole->to <= inherited(origin, hole)) return true;
+  if (hole->to <= inherited(origin, hole) || has_leftover(origin, hole)) return true;
   return origins->has_had_neighbour ? is_silent(origins, origin, hole) : hole->is_silent;
 }
 

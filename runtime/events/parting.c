@@ -213,17 +213,19 @@ void holt_events_take_over(struct holt_edge *client, uint64_t acknowledged) {
     origin->taken_over_from = acknowledged + 1;
 }
 
-uint64_t holt_events_give_back(struct holt_edge *client, uint64_t accepted) {
+uint64_t holt_events_give_back(struct holt_edge *client, uint64_t accepted, bool is_only_member) {
   struct holt_events *events = holt__link_at(client)->events;
   struct holt_origin *origin = origin_of(client);
   struct give_back back = {
       .boot = origin->boot, .from = accepted + 1, .is_first = origin->given_back_from == 0};
   HOLT_ASSERT(holt_overlay_is_closed(events->overlay));
   if (!back.is_first) back.settled = origin->given_back_from - 1;
+  /* The next start of such a member handles all that is given back, and passes none of it on. */
+  bool is_for_handlers = is_only_member && origin->may_repeat && !events->saves_checkpoint;
   if (accepted > back.settled) {
     holt_events_unhandled(events, lower_to_unhandled, &back);
     holt__start_each_unclaimed(events, lower_to_event, &back);
-    each_buffered(events, (struct walk){.each = lower_to_buffered, .arg = &back});
+    if (!is_for_handlers) each_buffered(events, (struct walk){.each = lower_to_buffered, .arg = &back});
     if (back.is_first) each_buffered(events, (struct walk){.each = add_backlog, .arg = &back});
   }
   report(events, &back.loss);

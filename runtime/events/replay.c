@@ -101,6 +101,7 @@ void holt__replay(struct holt_events_link *el) {
   HOLT_ASSERT(holt_link_is_up(el->link));
   remove_copies(el);
   struct holt_interest interest = holt_graph_interest_behind(events->graph, &el->edge->neighbour);
+  if (el->replay.has_restarted) interest.is_unknown = true; /* Its script may not have subscribed yet. */
   send_evicted(el, &interest);
   for (uint64_t position = log->span.begin; position < log->span.end; position++) {
     const struct holt_msg *msg = holt__log_entry(log, position)->msg;

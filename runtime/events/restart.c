@@ -1,7 +1,8 @@
 /* restart.c - a node that has restarted waits for its peers.
  *
  * The peers return one by one, and the first may bring events for the last, of which this start knows
- * nothing. A peer *returns* if its first handshake here names an earlier session. Newcomers get nothing.
+ * nothing. A peer *returns* if its first handshake here names an earlier session, or if it is a new boot of a
+ * missing node. Newcomers get nothing.
  *
  * - From the first return on, the node logs all that it accepts or emits (restart_log.c). It lists its former
  *   boots as links, so that origins go on sending (graph/formers.c). The numbers below the first one that it
@@ -160,9 +161,19 @@ static void expire_evicted(struct holt_events *events) {
   if (!holt__is_awaiting(events) && age_ms > events->origins.forget_ms) holt__log_free(&events->restart.log);
 }
 
+static bool succeeds_missing_node(const struct holt_events_link *el) {
+  struct holt_events *events = el->events;
+  if (!holt__is_awaiting(events) || !el->edge->is_neighbour || el->edge->boot != 0) return false;
+  uint32_t id = (uint32_t)holt_graph_id(holt_link_name(el->link));
+  return holt_set_find(&events->restart.returned_ids, id) < 0 && holt_graph_is_missing(events->graph, id);
+}
+
 void holt__restart_greet(struct holt_events_link *el) {
   struct holt_events *events = el->events;
-  if (!holt_link_is_returning(el->link)) return;
+  if (!holt_link_is_returning(el->link)) {
+    if (!succeeds_missing_node(el)) return;
+    el->replay.has_restarted = true;
+  }
   if (may_begin(events)) begin_wait(events);
   expire_evicted(events);
   bool has_news = holt__is_awaiting(events) || events->restart.log.evicted.count > 0;

@@ -20,6 +20,8 @@ struct holt_log_span {
 struct holt_log_span holt_events_logged(const struct holt_events *events);
 /* The event at a position, or NULL. Borrowed until the log changes. */
 struct holt_msg *holt_events_logged_at(const struct holt_events *events, uint64_t position);
+/* The same event without its choices, which all clients share. NULL when memory is out. */
+struct holt_msg *holt_events_logged_plain(struct holt_events *events, uint64_t position);
 /* The position of this event, if it is the newest entry; else 0. */
 uint64_t holt_events_just_logged(const struct holt_events *events, uint64_t boot, uint64_t sequence);
 /* Assign the event at a position to a client of this node, in one group. False: another node has it. */

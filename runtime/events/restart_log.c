@@ -83,6 +83,14 @@ static void note_evicted(struct holt_map *evicted, const struct holt_wire_event 
   if (wire->sequence > range->to) range->to = wire->sequence;
 }
 
+static void release_oldest(struct holt_restart_log *log) {
+  const struct holt_log_entry *entry = holt__log_entry(log, log->span.begin);
+  log->bytes -= entry->msg->len;
+  log->span.begin++;
+  holt_msg_release(entry->msg);
+  holt_msg_release(entry->plain);
+}
+
 static void evict_oldest(struct holt_events *events) {
   struct holt_restart_log *log = &events->restart.log;
   const struct holt_log_entry *entry = holt__log_entry(log, log->span.begin);
@@ -91,9 +99,7 @@ static void evict_oldest(struct holt_events *events) {
     note_evicted(&log->evicted, &wire);
     if (is_orphan(events, &wire, entry->is_owed)) holt_events_note_gap(events, wire.boot, wire.origin, 1);
   }
-  log->bytes -= entry->msg->len;
-  log->span.begin++;
-  holt_msg_release(entry->msg);
+  release_oldest(log);
 }
 
 void holt__log_evict_all(struct holt_events *events) {
@@ -106,8 +112,7 @@ void holt__log_evict_all(struct holt_events *events) {
 void holt__log_free(struct holt_restart_log *log) {
   uint64_t boot;
   void *range;
-  for (; log->span.begin < log->span.end; log->span.begin++)
-    holt_msg_release(holt__log_entry(log, log->span.begin)->msg);
+  while (log->span.begin < log->span.end) release_oldest(log);
   for (size_t cursor = 0; holt_map_next(&log->evicted, &cursor, &boot, &range);) free(range);
   holt_map_free(&log->evicted);
   free(log->entries);
@@ -236,6 +241,16 @@ struct holt_msg *holt_events_logged_at(const struct holt_events *events, uint64_
   if (position < log->span.begin || position >= log->span.end) return NULL;
   struct holt_msg *msg = holt__log_entry(log, position)->msg;
   return msg->type == HOLT_WIRE_EVENT ? msg : NULL;
+}
+
+struct holt_msg *holt_events_logged_plain(struct holt_events *events, uint64_t position) {
+  struct holt_log_entry *entry = holt__log_entry(&events->restart.log, position);
+  if (entry->plain != NULL) return entry->plain;
+  struct holt_wire_event wire = holt__log_read(entry->msg);
+  if (wire.choices.len == 0) return entry->msg;
+  wire.choices.len = 0;
+  entry->plain = holt_event_msg(&wire, entry->msg->born_ms);
+  return entry->plain;
 }
 
 uint64_t holt_events_just_logged(const struct holt_events *events, uint64_t boot, uint64_t sequence) {

@@ -196,6 +196,17 @@ bool holt_graph_covers(const struct holt_graph *graph, const struct holt_interes
   return interest->is_unknown || holt_key_index_covers(&graph->keys, &interest->keys, subject);
 }
 
+bool holt_graph_is_missing(struct holt_graph *graph, uint32_t id) {
+  bool is_remembered = false;
+  holt_graph_branches(graph);
+  HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
+    if (vertex->id != id) continue;
+    if (vertex->is_local || vertex->way[HOLT_VIEW_BRANCHES].hops > 0) return false;
+    if (vertex->is_remembered) is_remembered = true;
+  }
+  return is_remembered;
+}
+
 bool holt_graph_is_within(struct holt_graph *graph, struct holt_neighbour *from,
                           struct holt_audience *audience) {
   HOLT_ASSERT(audience != NULL);

@@ -235,6 +235,8 @@ void holt_graph_disinherit(struct holt_graph *graph, uint64_t now_ms);
 
 /* While this node awaits the neighbours of its former boots, it attracts the events that they listened to. */
 void holt_graph_await(struct holt_graph *graph, bool is_awaiting, uint64_t now_ms);
+/* Whether the node of this id is known only through a former boot of this node. */
+bool holt_graph_is_missing(struct holt_graph *graph, uint32_t id);
 /* Whether all those neighbours are known, and are among the nodes with these ids. */
 bool holt_graph_are_neighbours_back(const struct holt_graph *graph, const struct holt_set *ids);
 

@@ -131,7 +131,7 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
                                                      .send = holt__fanout_send,
                                                      .listens = holt__fanout_listens,
                                                      .knows_listeners = knows_listeners,
-                                                     .on_gap = holt__fanout_gap,
+                                                     .on_gap = holt__gaps_tell,
                                                      .call_roll = call_roll};
   struct holt_broker *broker = holt_alloc(sizeof *broker);
   *broker =

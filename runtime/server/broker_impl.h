@@ -7,6 +7,7 @@
  *   topics.c    the subscriptions of clients, counted by pattern
  *   recent.c    the latest events of each topic, for clients that return
  *   catch_up.c  the events of the restart log, for the same clients
+ *   gaps.c      events that have not reached the member
  *   party.c     what a client or another member may hear; losses
  *
  * To the graph the member is one listener, which hands each event to its clients as it does to its handlers.
@@ -102,6 +103,26 @@ struct holt_recent {
   uint64_t log_end;   /* The entries of that log below this position came no later. */
 };
 
+enum { HOLT_GAPS_KEPT = 4 };
+
+/* Events of one origin that have not reached this member. */
+struct holt_past_gap {
+  uint64_t count; /* 0: none */
+  uint64_t last;  /* the highest of their numbers */
+  uint64_t noted_ms;
+};
+
+/* What the broker keeps of an origin. The first two fields are for one that is a client. */
+struct holt_intake {
+  uint64_t accepted; /* members have accepted its events up to this number */
+  uint64_t unchosen; /* its events that this member has accepted before it knew the groups */
+  struct holt_past_gap gaps[HOLT_GAPS_KEPT]; /* oldest first */
+};
+
+static inline struct holt_intake *holt__intake_of(struct holt_origin *origin) {
+  return holt_origin_data(origin, sizeof(struct holt_intake));
+}
+
 /* The client of a pool for one event. */
 struct holt_pick {
   struct holt_topic *topic;
@@ -173,14 +194,24 @@ bool holt__may_tell(const struct holt_party *party);
 void holt__tell(struct holt_broker *broker, const struct holt_party *only, enum holt_gossip_kind kind,
                 uint64_t boot, uint64_t number, struct holt_buf rest);
 
-/* Tell a client that listens that `count` events of the range have not reached this member. */
-void holt__tell_gap(const struct holt_party *client, const struct holt_wire_range *range, uint64_t count);
+/* The member of this boot, if it is linked and has greeted; else NULL. */
+const struct holt_party *holt__find_member(const struct holt_broker *broker, uint64_t boot);
+/* Whether the former member of a client is lost, or has not yet said whether it answers MOVED. */
+bool holt__is_out_of_touch(const struct holt_broker *broker, uint64_t former);
 /* 0 until this member knows its cluster. */
 size_t holt__voter_count(const struct holt_broker *broker);
 /* Whether the clients of this cluster have no other member to go to. */
 bool holt__is_only_member(const struct holt_broker *broker);
 /* Whether the client has had a member before, and listens to anything. */
 bool holt__reads_log(const struct holt_party *client);
+
+/* --- gaps.c ------------------------------------------------------------------------------------------ */
+
+/* See `on_gap` of struct holt_events_gateway. */
+void holt__gaps_tell(void *broker, const struct holt_wire_range *range, uint64_t count);
+/* Tell a client that connects of earlier gaps. The last three arguments are from its RESUME. */
+void holt__gaps_repeat(const struct holt_broker *broker, const struct holt_party *client,
+                       struct holt_reader positions, uint64_t former, uint64_t absent_ms);
 
 /* --- catch_up.c -------------------------------------------------------------------------------------- */
 
@@ -231,8 +262,6 @@ void holt__topics_end(struct holt_broker *broker, bool only_pools);
 void holt__takeover_greet(struct holt_broker *broker, const struct holt_party *peer);
 /* `in` is the body of a RESUME. */
 void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, struct holt_reader in);
-/* Remember a gap of this member for the clients that come later. */
-void holt__takeover_note_gap(struct holt_broker *broker, const struct holt_wire_range *range, uint64_t count);
 /* Serve the next clients of the admission queue. */
 void holt__takeover_admit(void *broker);
 /* The session of the client has ended: it sends the deferred events elsewhere. */
@@ -270,7 +299,6 @@ size_t holt__fanout_match(void *broker, const struct holt_wire_event *wire);
 struct holt_edge *holt__fanout_taker(void *broker, size_t index);
 void holt__fanout_send(void *broker, const struct holt_wire_event *wire, struct holt_event *event);
 bool holt__fanout_listens(void *broker, struct holt_buf subject);
-void holt__fanout_gap(void *broker, const struct holt_wire_range *range, uint64_t count);
 /* Count an event that a client does not get, for its next notice. */
 void holt__fanout_dropped(void *broker, struct holt_edge *edge, struct holt_msg *msg, bool was_sent);
 

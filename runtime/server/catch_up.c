@@ -54,14 +54,8 @@ static struct holt_buf assign(const struct coverage *coverage, uint64_t position
   return holt_buf(room, len);
 }
 
-/* A client gets no choices but those that name it. */
-static void send_with(const struct holt_party *client, struct holt_msg *msg, struct holt_wire_event wire,
-                      struct holt_buf choices) {
-  bool is_plain = wire.choices.len == 0 && choices.len == 0;
-  wire.choices = choices;
-  struct holt_msg *copy = is_plain ? holt_msg_retain(msg) : holt_event_msg(&wire, msg->born_ms);
-  if (copy != NULL) holt_events_send(client->edge, copy);
-  holt_msg_release(copy);
+static void send_to(const struct holt_party *client, struct holt_msg *msg) {
+  if (msg != NULL) holt_events_send(client->edge, msg);
 }
 
 static void send_if_wanted(const struct holt_catch_up *catch_up, struct holt_msg *msg, uint64_t position) {
@@ -74,9 +68,15 @@ static void send_if_wanted(const struct holt_catch_up *catch_up, struct holt_msg
   if (coverage.group_count > 0 && was_served_by_former_start(broker, &wire)) coverage.group_count = 0;
   if (!coverage.has_listener && coverage.group_count == 0) return;
   if (!holt__may_pass(catch_up->party, &wire)) return;
-  holt_msg_retain(msg); /* An assignment replaces it in the log. */
-  struct holt_buf choices = assign(&coverage, position, room);
-  if (coverage.has_listener || choices.len > 0) send_with(catch_up->party, msg, wire, choices);
+  holt_msg_retain(msg);                             /* An assignment replaces it in the log. */
+  wire.choices = assign(&coverage, position, room); /* A client gets no choices but those that name it. */
+  if (wire.choices.len > 0) {
+    struct holt_msg *copy = holt_event_msg(&wire, msg->born_ms);
+    send_to(catch_up->party, copy);
+    holt_msg_release(copy);
+  } else if (coverage.has_listener) {
+    send_to(catch_up->party, holt_events_logged_plain(broker->events, position));
+  }
   holt_msg_release(msg);
 }
 

@@ -5,7 +5,6 @@
  * - An event that was chosen for a pool, and finds no client, is a gap of the member. The only member of a
  *   cluster first waits for its clients, if it has just restarted (catch_up.c).
  * - A client without credit holds events up as a peer does. Once it is stalled they are dropped, and counted.
- * - Events that have not reached the member: its clients are told, and report them if they know the origin.
  */
 #include "base/log.h"
 #include "base/mem.h"
@@ -242,11 +241,4 @@ void holt__fanout_dropped(void *broker, struct holt_edge *edge, struct holt_msg 
   }
   struct holt_wire_range range = holt_range_of(event.boot, event.origin, event.sequence);
   holt__add_loss(drops, &range, 1);
-}
-
-void holt__fanout_gap(void *arg, const struct holt_wire_range *range, uint64_t count) {
-  struct holt_broker *broker = arg;
-  holt__takeover_note_gap(broker, range, count);
-  HOLT_LIST_EACH(&broker->clients, node, next)
-    holt__tell_gap(HOLT_CONTAINER(node, struct holt_party, node), range, count);
 }

@@ -46,14 +46,16 @@ bool holt__is_only_member(const struct holt_broker *broker) {
   return holt__voter_count(broker) == 1 && !holt_cluster_goes_on(*broker->cluster);
 }
 
-void holt__tell_gap(const struct holt_party *client, const struct holt_wire_range *range, uint64_t count) {
-  struct holt_writer body = {0};
-  if (!client->is_live || client->wants.count == 0) return;
-  holt_write_u8(&body, HOLT_GOSSIP_GAP);
-  holt_write_u64(&body, count);
-  holt_wire_range_write(&body, range);
-  holt_edge_gossip(client->edge, holt_buf(body.data, body.len));
-  holt_writer_free(&body);
+const struct holt_party *holt__find_member(const struct holt_broker *broker, uint64_t boot) {
+  HOLT_LIST_EACH(&broker->peers, node, next) {
+    const struct holt_party *member = HOLT_CONTAINER(node, struct holt_party, node);
+    if (member->has_greeted && holt_link_boot(member->link) == boot) return member;
+  }
+  return NULL;
+}
+
+bool holt__is_out_of_touch(const struct holt_broker *broker, uint64_t former) {
+  return former != 0 && former != broker->overlay->boot && holt__find_member(broker, former) == NULL;
 }
 
 bool holt__reads_log(const struct holt_party *client) {

@@ -18,7 +18,8 @@
  * - A restarted member knows by its checkpoint which of them it has handled (events/checkpoint.c).
  * - That does not help a group, where it would choose anew, or a node without such a checkpoint. RELEASED
  *   then says that a resend may repeat events. A restarted member skips these, and tells the client.
- * - No other member keeps them for the only one. So its own handlers still get them, except in groups.
+ * - The only member of a cluster gives the skipped events to its own handlers that are in no group, because
+ * no other member has kept them for it.
  *
  * The client may lack events that no member has kept or counted. Then the member says DOUBT
  * (clients/uplink.c):
@@ -28,7 +29,7 @@
  * - The client is in a group, and its former member is gone without a handover, or this one has started
  *   meanwhile.
  *
- * A client is also told of this member's gaps, unless its former member has had the time to tell the same. */
+ * A client is also told of this member's gaps (gaps.c). */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -36,7 +37,6 @@
 #include "base/mem.h"
 #include "server/broker_impl.h"
 
-enum { GAP_MS = 6000 };      /* after which a linked member has noticed the same gap */
 enum { UNDER_WAY_MS = 500 }; /* that an event may take from its origin to a client */
 
 /* The window of the client's link bounds them. */
@@ -56,20 +56,6 @@ struct holt_takeover {
   uint64_t sent;      /* its last event that a member may have had */
   struct holt_writer positions;
 };
-
-/* What the broker keeps of an origin. The first two fields are for one that is a client. */
-struct intake {
-  uint64_t accepted; /* members have accepted its events up to this number */
-  uint64_t unchosen; /* its events that this member has accepted before it knew the groups */
-  struct {
-    uint64_t count, last; /* of its events that have not reached this member */
-    uint64_t noted_ms;
-  } lost;
-};
-
-static struct intake *intake_of(struct holt_origin *origin) {
-  return holt_origin_data(origin, sizeof(struct intake));
-}
 
 /* --- The events of a client -------------------------------------------------------------------------- */
 
@@ -99,8 +85,8 @@ static bool on_event(struct holt_broker *broker, struct holt_party *client,
   struct holt_wire_event wire;
   struct holt_writer chosen = {0};
   struct holt_origin *origin = holt_events_screen(broker->events, client->edge, &message, &wire);
-  if (origin == NULL || wire.sequence <= intake_of(origin)->accepted || client->moved) return false;
-  intake_of(origin)->accepted = wire.sequence;
+  if (origin == NULL || wire.sequence <= holt__intake_of(origin)->accepted || client->moved) return false;
+  holt__intake_of(origin)->accepted = wire.sequence;
   /* An earlier start of this member may have handled such an event. If not, the member that has acknowledged
    * it keeps it for this one, and that copy must not count as a duplicate. */
   bool is_from_before = wire.sequence <= client->offered &&
@@ -113,7 +99,7 @@ static bool on_event(struct holt_broker *broker, struct holt_party *client,
       return holt_events_accept_here(broker->events, client->edge, &message, &wire, origin);
   }
   if (seen != HOLT_SEEN_DUPLICATE) {
-    if (client->connection > 1 && !broker->knows_groups) intake_of(origin)->unchosen++;
+    if (client->connection > 1 && !broker->knows_groups) holt__intake_of(origin)->unchosen++;
     if (holt_graph_has_groups(broker->overlay->graph)) choose(broker, &wire, &message.body, &chosen);
     if (wire.choices.len > 0) origin->may_repeat = true;
     if (wire.sequence <= client->contested && wire.choices.len > 0)
@@ -224,55 +210,6 @@ static void tell_doubt(struct holt_broker *broker, struct holt_party *party) {
   }
 }
 
-/* --- Gaps of this member ----------------------------------------------------------------------------- */
-
-/* The member of this boot, if it is linked and has greeted; else NULL. */
-static const struct holt_party *find_member(const struct holt_broker *broker, uint64_t boot) {
-  HOLT_LIST_EACH(&broker->peers, node, next) {
-    const struct holt_party *member = HOLT_CONTAINER(node, struct holt_party, node);
-    if (member->has_greeted && holt_link_boot(member->link) == boot) return member;
-  }
-  return NULL;
-}
-
-/* Whether the former member of a client is lost, or has not yet said whether it answers MOVED. */
-static bool is_out_of_touch(const struct holt_broker *broker, uint64_t former) {
-  return former != 0 && former != broker->overlay->boot && find_member(broker, former) == NULL;
-}
-
-void holt__takeover_note_gap(struct holt_broker *broker, const struct holt_wire_range *range,
-                             uint64_t count) {
-  struct holt_origin *origin = holt_events_find_origin(broker->events, range->boot);
-  HOLT_ASSERT(origin != NULL);
-  struct intake *intake = intake_of(origin);
-  intake->lost.count += count;
-  intake->lost.noted_ms = holt_env_now_ms(broker->env);
-  if (range->to > intake->lost.last) intake->lost.last = range->to;
-}
-
-/* The client may not have been told of the gaps from this time on. */
-static uint64_t untold_since_ms(const struct holt_broker *broker, const struct holt_takeover *takeover) {
-  const struct holt_party *former = find_member(broker, takeover->former);
-  uint64_t since_ms = takeover->absent_ms > GAP_MS ? takeover->absent_ms - GAP_MS : 0;
-  if (is_out_of_touch(broker, takeover->former)) return 0;
-  return former != NULL && former->edge->neighbour.up_ms >= since_ms ? 0 : since_ms;
-}
-
-static void tell_gaps(const struct holt_broker *broker, const struct holt_party *client) {
-  const struct holt_writer *positions = &client->takeover->positions;
-  uint64_t since_ms = untold_since_ms(broker, client->takeover);
-  for (size_t at = 0; at < positions->len; at += 16) {
-    struct holt_origin *origin = holt_events_find_origin(broker->events, holt_get_u64(positions->data + at));
-    uint64_t position = holt_get_u64(positions->data + at + 8);
-    if (origin == NULL) continue;
-    const struct intake *intake = intake_of(origin);
-    if (intake->lost.last <= position || intake->lost.noted_ms < since_ms) continue;
-    struct holt_wire_range range = holt_range_of(origin->boot, holt_buf_text(origin->name), position + 1);
-    range.to = intake->lost.last;
-    holt__tell_gap(client, &range, intake->lost.count);
-  }
-}
-
 /* --- Takeovers --------------------------------------------------------------------------------------- */
 
 void holt__tell_moved(struct holt_broker *broker, const struct holt_party *client) {
@@ -293,7 +230,7 @@ void holt__tell_released(struct holt_broker *broker, struct holt_party *member, 
                          uint64_t connection) {
   if (!member->releases) return;
   struct holt_origin *origin = holt_events_find_origin(broker->events, boot);
-  send_released(member, boot, connection, origin != NULL ? intake_of(origin)->accepted : 0);
+  send_released(member, boot, connection, origin != NULL ? holt__intake_of(origin)->accepted : 0);
 }
 
 static void give_back(struct holt_broker *broker, struct holt_party *client) {
@@ -303,9 +240,9 @@ static void give_back(struct holt_broker *broker, struct holt_party *client) {
       holt_events_origin(broker->events, boot, holt_buf_text(holt_link_name(client->link)));
   if (holt_graph_has_groups(broker->overlay->graph) || holt_events_may_forget(broker->events))
     origin->may_repeat = true;
-  if (intake_of(origin)->accepted > accepted) accepted = intake_of(origin)->accepted;
+  if (holt__intake_of(origin)->accepted > accepted) accepted = holt__intake_of(origin)->accepted;
   uint64_t repeats_below = origin->may_repeat ? accepted + 1 : 0;
-  uint64_t passed = holt_events_give_back(client->edge, accepted);
+  uint64_t passed = holt_events_give_back(client->edge, accepted, holt__is_only_member(broker));
   if (client->given_back_from != passed + 1 || client->repeats_below != repeats_below)
     send_released(client, boot, repeats_below, passed);
   client->repeats_below = repeats_below;
@@ -319,7 +256,7 @@ void holt__takeover_give_back(struct holt_broker *broker) {
 
 void holt__takeover_released(struct holt_broker *broker, uint64_t boot, uint64_t accepted) {
   if (accepted == 0) return;
-  struct intake *intake = intake_of(holt_events_origin(broker->events, boot, holt_buf_text("")));
+  struct holt_intake *intake = holt__intake_of(holt_events_origin(broker->events, boot, holt_buf_text("")));
   if (accepted > intake->accepted) intake->accepted = accepted;
 }
 
@@ -339,7 +276,7 @@ static void end_if_answered(struct holt_broker *broker, struct holt_party *party
   struct holt_list deferred;
   HOLT_ASSERT(party->is_client);
   /* Also before the end: a former member that returns meanwhile has not been asked. */
-  bool is_orphan = is_out_of_touch(broker, takeover->former);
+  bool is_orphan = holt__is_out_of_touch(broker, takeover->former);
   if (is_orphan) party->contested = takeover->sent;
   if (takeover->awaited.count > 0 || !party->is_live) return;
   if (is_doubtful(broker, party, is_orphan)) tell_doubt(broker, party); /* behind the replay */
@@ -368,9 +305,9 @@ static void admit(struct holt_broker *broker, struct holt_party *party) {
   if (party->connection > 1) holt_events_note_return(party->edge);
   if (takeover->sent > party->acknowledged) holt_events_take_over(party->edge, party->acknowledged);
   if (holt_overlay_is_closed(broker->overlay)) give_back(broker, party);
-  tell_gaps(broker, party);
-  holt__recent_replay(broker, party,
-                      holt_reader(holt_buf(takeover->positions.data, takeover->positions.len)));
+  struct holt_reader positions = holt_reader(holt_buf(takeover->positions.data, takeover->positions.len));
+  holt__gaps_repeat(broker, party, positions, takeover->former, takeover->absent_ms);
+  holt__recent_replay(broker, party, positions);
   if (party->connection > 1 && holt_graph_has_groups(broker->overlay->graph)) {
     holt__tell_moved(broker, party);
     HOLT_LIST_EACH(&broker->peers, node, next) {
@@ -448,9 +385,9 @@ static void on_surveyed(void *arg, int status) {
       broker->knows_groups = true;
   if (!broker->knows_groups || !holt_graph_has_groups(broker->overlay->graph)) return;
   for (struct holt_origin *origin = NULL; (origin = holt_events_next_origin(broker->events, origin)) != NULL;)
-    if (intake_of(origin)->unchosen > 0)
+    if (holt__intake_of(origin)->unchosen > 0)
       holt_events_note_gap(broker->events, origin->boot, holt_buf_text(origin->name),
-                           intake_of(origin)->unchosen);
+                           holt__intake_of(origin)->unchosen);
 }
 
 void holt__takeover_greet(struct holt_broker *broker, const struct holt_party *peer) {

@@ -232,6 +232,40 @@ describe("a restarted hub", function()
     assert.same({ { 1 }, 5 }, { s:eval("display", "return heard, missed") })
   end, { buffer_timeout = 20 })
 
+  for role, code in pairs { listener = LISTENS, worker = WORKS } do
+    local nodes = { hub_for(), leaf("meter", "plain"), leaf("display", "plain", "require('holt').sleep(1) " .. code) }
+    scenario("serves a peer that has restarted before it was back: " .. role, nodes, function(s)
+      restart_without(s, "display", "send(20)")
+      s:stop("display")
+      s:heal()
+      s:restart("display")
+      s:run(10)
+      assert.same({ range(2, 21), 0 }, { s:eval("display", "return heard, missed") })
+    end)
+  end
+
+  scenario("has no events of a new publisher that comes before all former peers", star("plain"), function(s)
+    restart_without(s, { "meter", "display" })
+    s:add(leaf("visitor", "plain", "node:ready { peers = 1 } send(5)"))
+    s:run(3)
+    bring_back(s)
+    assert.same({ { 1 }, 0 }, { s:eval("display", "return heard, missed") })
+  end)
+
+  it("without a data directory handles no event twice that a silent peer had not taken", function()
+    local nodes = { { name = "hub", args = { "member", LISTENS } }, leaf("meter", "client"), leaf("display", "plain", LISTENS) }
+    test.sim("no data", { script = test.write("node.lua", SCRIPT), nodes = nodes, data = false, seeds = seeds.count(3) }, function(s)
+      s:ready()
+      s:cut("display")
+      s:eval("meter", "send(5)")
+      s:run(0.5)
+      assert.same(range(1, 5), s:eval("hub", "heard"))
+      s:restart("hub")
+      s:run(10)
+      assert.same({ {}, 5 }, { s:eval("hub", "heard"), s:eval("meter", "dropped") })
+    end)
+  end)
+
   scenario("serves a listener whose link breaks while it returns", star("plain"), function(s)
     restart_without(s, "display", "send(20)")
     s:delay(0.05)
@@ -286,7 +320,33 @@ describe("a restarted hub", function()
         bring_back(s)
         assert.same({ hub = range(2, 21), display = range(1, 21), meter = {} }, s:each("heard"))
       end)
+
+    scenario("reports the events from its own stop if their publisher is not back in time: " .. kind,
+      { hub, leaf("meter", kind), leaf("display", "plain", LISTENS) }, function(s)
+        s:at(s:now() + 0.2, function() s:eval("meter", "send(20)") end)
+        restart_without(s, "meter")
+        s:run(130)
+        assert.same({ {}, 20 }, { s:eval("hub", "return heard, missed") })
+      end)
   end
+end)
+
+describe("a client that reconnects", function()
+  local nodes = { hub_for("client"), leaf("meter", "plain"), leaf("display", "client", LISTENS) }
+  scenario("reports each gap of its member once", nodes, function(s)
+    s:drop("meter")
+    s:cut("meter")
+    s:run(1)
+    s:eval("meter", "send(5)")
+    s:run(8)
+    s:heal()
+    for _ = 1, 3 do
+      s:run(2)
+      s:drop("display")
+    end
+    s:run(10)
+    assert.equal(5, s:eval("display", "missed"))
+  end, { buffer_timeout = 6 })
 end)
 
 describe("a client that moves back to a member that was cut off", function()

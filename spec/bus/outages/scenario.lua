@@ -7,7 +7,7 @@ local BUFFER_TIMEOUT = 24
 local OUTAGES = { briefly = 2, ["for long"] = BUFFER_TIMEOUT + 6 }
 local LAG = 13 -- The second side returns after the ten seconds in which neighbours honour a former boot.
 local SETTLE = 7 -- A gap may take six seconds.
-local GROUP_SETTLE = 32 -- A member reports the events of a lost client after 30 s.
+local LONG_SETTLE = 32 -- It takes longer for the events of a lost client, and for those from the stop of a node that waits for its peers.
 local PERIOD, BURST_PERIOD = 0.5, 0.002
 
 function M.options_of(setup)
@@ -88,7 +88,12 @@ function M.play(s, setup)
   result.ended = s:now()
   s:run(8)
   is_over = true
-  s:run(setup.medium == "group" and GROUP_SETTLE or SETTLE)
+  local has_leftovers = setup.medium == "all handlers" and setup.fault == "restarted"
+  if has_leftovers or setup.medium == "group" then
+    s:run(LONG_SETTLE)
+  else
+    s:run(SETTLE)
+  end
   for _, name in ipairs(setup.names) do
     result.outputs[name] = s:output(name)
   end

@@ -80,6 +80,12 @@ local function count_reports(setup, seen, listeners)
   return count
 end
 
+-- A node that all peers have forgotten has never heard the origin, so its gap may leave out the events from its own stop.
+local function reports_due(setup, who, lost)
+  local is_forgotten = who == setup.victim and setup.fault == "restarted" and setup.length == "for long"
+  return is_forgotten and math.min(#lost, 1) or #lost
+end
+
 local function may_see_needless_gap(setup, name)
   if setups.kind_of(setup.victim) ~= "member" then
     return false
@@ -114,7 +120,7 @@ function M.breaches(setup, result)
     local who = table.concat(listeners, "+")
     local lost, repeated = tally(setup, result, seen, listeners)
     local reports = count_reports(setup, seen, listeners)
-    expect(#lost <= reports, "%s lost %d events from %s on, and only %d were reported", who, #lost, lost[1], reports)
+    expect(reports >= reports_due(setup, who, lost), "%s lost %d events from %s on, and only %d were reported", who, #lost, lost[1], reports)
     expect(lost[#lost] ~= #result.times, "%s did not get the last event", who)
     if is_orderly then
       expect(#lost == 0, "%s lost %d events from %s on", who, #lost, lost[1])
