@@ -52,12 +52,19 @@ int holt__incarnation_resume(struct holt_cluster *c, uint64_t cluster_id,
 /* Forget the raft and all that was replicated. */
 void holt__incarnation_discard(struct holt_cluster *c);
 
+/* --- quorum_check.c ------------------------------------------------------------------------------------ */
+
+/* Whether that member is a voter, and too few voters are present to commit its removal. */
+bool holt__removal_lacks_quorum(struct holt_cluster *c, uint64_t id);
+/* The error of such a removal, which names the absent voters. */
+void holt__removal_explain_wait(struct holt_cluster *c, uint64_t id, struct holt_err *err);
+
 /* --- change.c ------------------------------------------------------------------------------------------ */
 
 /* At the leader: a node asks to be a member, or a member to have other settings. 0, or why not. */
 int holt__change_admit(struct holt_cluster *c, uint64_t id, const char *name, const char *address,
                        bool can_lead, bool is_voter, uint8_t priority, struct holt_err *err);
-/* At the leader: take the member out. */
+/* At the leader: take the member out. For a voter, ask holt__removal_lacks_quorum first. */
 int holt__change_remove(struct holt_cluster *c, uint64_t id);
 /* At the leader: name the founders in the log, and take the vote from members with limited rights. */
 void holt__change_tick(struct holt_cluster *c);

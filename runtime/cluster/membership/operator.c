@@ -88,7 +88,7 @@ static void work_on_leaving(struct holt_cluster *c) {
   } else if (!needs_consent(c)) {
     holt__removal_finish(c);
   } else if (c->state == STATE_MEMBER && holt_cluster_is_leader(c)) {
-    holt__leadership_transfer(c, 0);
+    if (!holt__removal_lacks_quorum(c, c->self)) holt__leadership_transfer(c, 0);
   } else {
     holt__removal_ask(c, c->self);
   }
@@ -115,7 +115,7 @@ static void work_on_removal(struct holt_cluster *c) {
   if (rc != 0 || holt__conf_place(&c->machine.conf, m->to_remove.id) < 0) {
     holt__membership_answer(&m->removing, rc);
   } else if (holt_cluster_is_leader(c)) {
-    holt__change_remove(c, m->to_remove.id);
+    if (!holt__removal_lacks_quorum(c, m->to_remove.id)) holt__change_remove(c, m->to_remove.id);
   } else if (m->to_remove.id != c->self && holt__rights_are_own_limited(c)) {
     holt__membership_answer(&m->removing, HOLT_EDENIED);
   } else {
@@ -134,16 +134,32 @@ void holt__operator_refuse(struct holt_cluster *c) {
   holt_cluster_requests_end(&c->membership->refused, HOLT_EBUSY);
 }
 
-static void expire(struct holt_cluster *c, struct holt_cluster_request **request) {
-  if (*request && holt__cluster_now(c) >= (*request)->deadline_ms)
-    holt__membership_answer(request, c->leader ? HOLT_ETIMEOUT : HOLT_ENOLEADER);
+static bool is_being_removed(const struct holt_cluster *c, uint64_t id) {
+  if (!c->raft) return false;
+  const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
+  int place = holt__conf_place(conf, id);
+  return place >= 0 && conf->members[place].role == HOLT_RAFT_OUTGOING;
+}
+
+/* `removed` is the member that the request removes, or 0. */
+static void expire(struct holt_cluster *c, struct holt_cluster_request **place, uint64_t removed) {
+  struct holt_cluster_request *request = *place;
+  if (!request || holt__cluster_now(c) < request->deadline_ms) return;
+  struct holt_err err = {.code = c->leader ? HOLT_ETIMEOUT : HOLT_ENOLEADER};
+  if (is_being_removed(c, removed))
+    holt_err_set(&err, HOLT_ETIMEOUT, "the removal of '%s' is in the log, and may still take effect once enough members answer",
+                 holt_cluster_member_name(c, removed));
+  else if (c->leader && holt__removal_lacks_quorum(c, removed))
+    holt__removal_explain_wait(c, removed, &err);
+  *place = NULL;
+  holt_cluster_request_end(request, err.code, holt_buf_text(err.message), 0);
 }
 
 void holt__operator_expire(struct holt_cluster *c) {
   struct holt__membership *m = c->membership;
-  expire(c, &m->leaving);
-  expire(c, &m->transferring);
-  expire(c, &m->removing);
+  expire(c, &m->leaving, c->self);
+  expire(c, &m->transferring, 0);
+  expire(c, &m->removing, m->to_remove.id);
 }
 
 bool holt__operator_is_idle(const struct holt_cluster *c) {

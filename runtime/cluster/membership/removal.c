@@ -1,6 +1,8 @@
 /* removal.c - a member is removed, by its own wish or by an operator's.
  *
  * - LEAVE (id u64) asks the leader to remove that member. The sender repeats it until the log has the change.
+ * - The leader ignores it while the removal would cost the quorum. A closing member without a data
+ *   directory is exempt, because its vote is lost either way.
  * - The removed member may never get that entry: GONE (id u64) tells it.
  * - It then discards its state, and rejoins under a new id unless it wanted to leave. */
 #include "cluster/hello.h"
@@ -72,6 +74,8 @@ void holt__removal_on_gone(struct holt_cluster *c, const struct holt__neighbour 
 /* --- Any member ---------------------------------------------------------------------------------------- */
 
 void holt__removal_ask(struct holt_cluster *c, uint64_t id) {
+  /* The leader exempts each closing member, since it cannot know which of them has a data directory. */
+  if (c->closing_ms && c->dir && holt__removal_lacks_quorum(c, id)) return;
   struct holt__neighbour *to = holt__neighbour_by_id(c, c->leader);
   if (!to && id == c->self) to = holt__neighbour_find_member(c); /* That member forwards the request. */
   if (to) holt__neighbour_post_id(to, HOLT__LEAVE, id);
@@ -85,6 +89,8 @@ void holt__removal_on_request(struct holt_cluster *c, struct holt__neighbour *fr
     if (from->id == id) holt__neighbour_forward(c, HOLT__LEAVE, &all);
     return;
   }
+  bool is_exempt = from->id == id && from->is_closing;
+  if (!is_exempt && holt__removal_lacks_quorum(c, id)) return;
   if (holt__change_remove(c, id) != HOLT_ENOTFOUND) return;
   struct holt__neighbour *gone = holt__neighbour_by_id(c, id); /* it is out already and has not heard of it */
   if (gone) holt__neighbour_post_id(gone, HOLT__GONE, id);
