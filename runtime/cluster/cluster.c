@@ -514,6 +514,7 @@ int holt_cluster_new(struct holt_env *env, struct holt_links *links, const struc
   int rc = make(&member_backend, NULL, env, config, ops, arg, &c, err);
   if (rc != 0) return rc;
   c->links = links;
+  holt__quorum_set_dialling(c, true);
   if (config->directory && *config->directory) rc = holt__recovery_open(c, err);
   if (rc != 0) {
     holt_cluster_free(c);

@@ -168,6 +168,10 @@ void holt__reports_reset(struct holt_cluster *c);
 void holt__quorum_restart(struct holt_cluster *c);
 /* The leader's process is gone. It counts as missing after an election time-out, as a silent leader does. */
 void holt__quorum_leader_gone(struct holt_cluster *c);
+/* A starting member says on each tick whether its first dials go on. The time until it reports a lost
+ * majority counts from the last such call. */
+void holt__quorum_set_dialling(struct holt_cluster *c, bool is_dialling);
+bool holt__quorum_is_dialling(const struct holt_cluster *c);
 bool holt__quorum_is_there(const struct holt_cluster *c);
 uint64_t holt__quorum_missing_ms(const struct holt_cluster *c);
 

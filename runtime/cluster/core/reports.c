@@ -28,6 +28,8 @@ struct holt__reports {
   bool has_quorum;
   uint64_t leader_seen_ms;  /* when a leader was last known; at first, the time of the start */
   uint64_t leader_gone_ms;  /* see holt__quorum_leader_gone */
+  uint64_t dialled_ms; /* The last time at which the first dials of this start were in progress. */
+  bool is_dialling; /* They have not ended yet. */
   uint64_t waiting_told_ms; /* when HOLT_CLUSTER_WAITING is told next */
 };
 
@@ -218,6 +220,15 @@ void holt__quorum_leader_gone(struct holt_cluster *c) {
   c->reports->leader_gone_ms = holt__cluster_now(c) + c->config.election_ms;
 }
 
+void holt__quorum_set_dialling(struct holt_cluster *c, bool is_dialling) {
+  c->reports->is_dialling = is_dialling;
+  c->reports->dialled_ms = holt__cluster_now(c);
+}
+
+bool holt__quorum_is_dialling(const struct holt_cluster *c) {
+  return c->reports->is_dialling;
+}
+
 bool holt__quorum_is_there(const struct holt_cluster *c) {
   return c->reports->has_quorum && c->leader != 0;
 }
@@ -231,6 +242,7 @@ static void watch_quorum(struct holt_cluster *c) {
   uint64_t now = holt__cluster_now(c);
   uint64_t missing_ms = r->leader_seen_ms;
   if (r->leader_gone_ms > missing_ms) missing_ms = r->leader_gone_ms;
+  if (r->dialled_ms > missing_ms) missing_ms = r->dialled_ms;
   if (c->leader != 0) {
     r->leader_seen_ms = now;
     if (!r->has_quorum && c->is_joined) {

@@ -119,6 +119,18 @@ static void warn_of_distance(struct holt_cluster *c) {
   holt_log(HOLT_LOG_WARN, "%s: %s", c->node_name, problem);
 }
 
+static void note_untried(void *has_untried, const struct holt_seed *seed) {
+  if (seed->state == HOLT_SEED_PENDING && seed->code == 0) *(bool *)has_untried = true;
+}
+
+/* A member that has not tried to reach the others knows nothing about their majority. */
+static void watch_first_dials(struct holt_cluster *c) {
+  if (!holt__quorum_is_dialling(c)) return;
+  bool has_untried = false;
+  if (c->leader == 0) holt_links_each_seed(c->links, note_untried, &has_untried);
+  holt__quorum_set_dialling(c, has_untried);
+}
+
 void holt__formation_tick(struct holt_cluster *c) {
   holt__strangers_update(c);
   holt__search_update(c);
@@ -130,6 +142,7 @@ void holt__formation_tick(struct holt_cluster *c) {
     holt__hello_broadcast(c);
     holt__removal_tell_strays(c);
   }
+  watch_first_dials(c);
   if (c->state == STATE_LEFT || c->state == STATE_FAILED || c->closing_ms) return;
   holt__bootstrap_tick(c);
   holt__join_tick(c);
