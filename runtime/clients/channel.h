@@ -24,7 +24,8 @@ enum {
   HOLT__C_BYE,
   HOLT__C_MOVING,
   HOLT__C_ASK_TIME,
-  HOLT__C_IDLE
+  HOLT__C_IDLE,
+  HOLT__C_DRAINING
 };
 enum {
   HOLT__M_STATE = 64,
@@ -54,7 +55,7 @@ enum {
   HOLT__TAKES_REFERRAL = 8,
   HOLT__TAKES_RUNS = 16
 };                                                   /* of HELLO */
-enum { HOLT__TAKES_CONTEXTS = 1, HOLT__SHARES = 2 }; /* of FEATURES */
+enum { HOLT__TAKES_CONTEXTS = 1, HOLT__SHARES = 2, HOLT__TAKES_DRAINING = 4 }; /* of FEATURES */
 enum { HOLT__IS_CLAIM = 1, HOLT__MAY_SHARE = 2 };    /* of OPERATION */
 enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };       /* of CHANGE */
 enum { HOLT__LIVE = 1, HOLT__BEHIND, HOLT__MISSED }; /* of FOLLOWING */

@@ -225,6 +225,17 @@ static bool on_advice(struct holt_client *c, uint8_t kind, struct holt_reader *i
   return true;
 }
 
+static void tell_stop_phase(struct holt_client *c) {
+  if (c->state != HOLT__SERVED || !(c->member_features & HOLT__TAKES_DRAINING)) return;
+  holt_write_u8(holt__to_member(c, HOLT__C_DRAINING), c->stop_phase == HOLT_STOP_DRAINING);
+}
+
+static bool on_features(struct holt_client *c, struct holt_reader *in) {
+  c->member_features = holt_read_u8(in);
+  if (c->stop_phase == HOLT_STOP_DRAINING) tell_stop_phase(c);
+  return true;
+}
+
 static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   struct holt_client *c = arg;
   if (c->state == HOLT__LEAVING) return false;
@@ -238,6 +249,7 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   if (kind == HOLT__M_MARK) return holt__history_record(c, in);
   if (kind == HOLT__M_RELEASED) c->released = holt_read_u64(in);
   if (kind == HOLT__M_MOVE || kind == HOLT__M_REFERRAL) return on_advice(c, kind, in);
+  if (kind == HOLT__M_FEATURES) return on_features(c, in);
   if (kind == HOLT__M_RUN) return holt__leased_runs_record(c, in);
   return holt__writes_record(c, kind, in);
 }
@@ -384,6 +396,13 @@ static void turn(struct holt_cluster *cluster) {
   flush(c);
 }
 
+static void announce_stop(struct holt_cluster *cluster, enum holt_stop_phase phase) {
+  struct holt_client *c = holt_cluster_owner(cluster);
+  if (phase <= c->stop_phase) return;
+  c->stop_phase = phase;
+  tell_stop_phase(c);
+}
+
 /* Send what waits, and end the session. True while the link does not have all of that. */
 static bool hand_over(struct holt_cluster *cluster) {
   struct holt_client *c = holt_cluster_owner(cluster);
@@ -500,7 +519,8 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
                                                       .claim = holt_cluster_mark_claim,
                                                       .cancel = holt__questions_cancel,
                                                       .watch = holt__follows_watch,
-                                                      .hand_over = hand_over,
+                                                      .announce_stop = announce_stop,
+.hand_over = hand_over,
                                                       .has_state = has_state,
                                                       .admit = holt_cluster_admit_any,
                                                       .knows = holt_cluster_knows_any,

@@ -81,6 +81,7 @@ struct holt_client {
   uint64_t session;         /* 0: none */
   bool is_opening;          /* this member was asked for one */
   uint8_t member_features;  /* From FEATURES, which a member of 0.4 does not send. */
+  enum holt_stop_phase stop_phase;
   uint64_t paused_ms;       /* no operation is sent until then */
   uint32_t pauses;          /* in a row, without an answer between them */
   struct holt_list opening; /* requests of holt_client_await_session */

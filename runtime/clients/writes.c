@@ -118,7 +118,6 @@ static bool on_about(struct holt_client *c, struct holt_reader *in) {
 /* All other answers begin with a number and one byte. */
 bool holt__writes_record(struct holt_client *c, uint8_t kind, struct holt_reader *in) {
   struct holt_cluster *cluster = c->end.cluster;
-  if (kind == HOLT__M_FEATURES) c->member_features = holt_read_u8(in);
   if (kind < HOLT__M_SESSION || kind > HOLT__M_READ) return true;
   c->was_active = true;
   if (kind == HOLT__M_ABOUT) return on_about(c, in);

@@ -17,6 +17,7 @@ struct holt_cluster_backend {
   void (*claim)(struct holt_cluster *cluster, uint64_t seq);
   void (*cancel)(struct holt_cluster *cluster, struct holt_cluster_request *request);
   void (*watch)(struct holt_cluster *cluster, const char *name, bool is_wanted);
+  void (*announce_stop)(struct holt_cluster *cluster, enum holt_stop_phase phase);
   bool (*hand_over)(struct holt_cluster *cluster);
   bool (*has_state)(const struct holt_cluster *cluster);
   bool (*admit)(struct holt_cluster *cluster, struct holt_writer *command, bool may_use_reserve);

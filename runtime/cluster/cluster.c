@@ -20,6 +20,7 @@
 #include "cluster/hello.h"
 #include "cluster/membership/membership.h"
 #include "cluster/requests/requests.h"
+#include "cluster/stopping.h"
 #include "cluster/storage/storage.h"
 #include "cluster/time/agreement.h"
 #include "jobs/clash.h"
@@ -264,6 +265,7 @@ static void tick(struct holt_cluster *c) {
   holt__checkup_tick(c);
   holt__recall_tick(c);
   holt__scrubber_tick(c);
+  holt__stopping_report(c);
   if (c->proxy) c->proxy->tick(c->proxy_arg);
 }
 
@@ -340,6 +342,7 @@ static void init_modules(struct holt_cluster *c) {
   holt__time_init(c);
   holt__clock_init(c);
   holt__checkup_init(c);
+  holt__stopping_init(c);
   holt__hello_init(c);
   holt__requests_init(c);
   holt__membership_init(c);
@@ -353,6 +356,7 @@ static void free_modules(struct holt_cluster *c) {
   holt__membership_free(c);
   holt__requests_free(c);
   holt__hello_free(c);
+  holt__stopping_free(c);
   holt__time_free(c);
   holt__checkup_free(c);
   holt__clock_free(c);
@@ -482,6 +486,10 @@ static bool is_ready(struct holt_cluster *c) {
   return holt_cluster_is_ready(c) && holt__version_is_settled(c);
 }
 
+static void announce_stop(struct holt_cluster *c, enum holt_stop_phase phase) {
+  if (holt__stopping_set_phase(c, phase)) holt__hello_announce(c);
+}
+
 static void close_proxy(struct holt_cluster *c) {
   if (c->proxy) c->proxy->close(c->proxy_arg);
   c->proxy = NULL;
@@ -495,7 +503,8 @@ static const struct holt_cluster_backend member_backend = {.tick = tick,
                                                            .claim = holt__claims_add,
                                                            .cancel = holt__operator_cancel,
                                                            .watch = watch,
-                                                           .hand_over = holt__depart,
+                                                           .announce_stop = announce_stop,
+.hand_over = holt__depart,
                                                            .has_state = holt__catch_up_is_done,
                                                            .admit = holt__quota_lets_in,
                                                            .knows = holt__version_knows,

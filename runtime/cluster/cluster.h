@@ -212,6 +212,13 @@ void holt_cluster_transfer(struct holt_cluster *cluster, struct holt_cluster_req
 /* Take a member out, by name. */
 void holt_cluster_remove(struct holt_cluster *cluster, struct holt_cluster_request *request, const char *name,
                          uint64_t timeout_ms);
+/* A node that stops drains its work before it closes. */
+enum holt_stop_phase { HOLT_STOP_NONE, HOLT_STOP_DRAINING, HOLT_STOP_DRAINED };
+/* Tell the members how far this member or client has come. A step back is ignored. */
+void holt_cluster_announce_stop(struct holt_cluster *cluster, enum holt_stop_phase phase);
+/* Whether this stopping member should stay, so that the nodes that drain keep their quorum. After `true`,
+ * HOLT_CLUSTER_STATUS tells when that ends. It is false at a client. */
+bool holt_cluster_is_needed(struct holt_cluster *cluster);
 /* Prepare to close: a leader transfers leadership, and a member without a data folder leaves the cluster.
  * True while that is under way: call again until false. It is false when both are done, when there are no
  * other members or no majority of them, or when each of the two has taken two election time-outs. The first

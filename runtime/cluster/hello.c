@@ -9,8 +9,9 @@
  * - its load u32, see holt__serving_load (default 0);
  * - the version that a hold keeps the cluster from u8, see version.c (default 0);
  * - the index of the last scrub that it has finished u64, see scrub.h (default 0);
- * - the barred version again u8, see write_hold_and_scrub;
- * - the version to which the lift of a hold has led u8 (default 0). */
+ * - the barred version again u8, see write_tail;
+ * - the version to which the lift of a hold has led u8 (default 0);
+ * - the flags of stopping.c u8 (default 0). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +19,7 @@
 #include "cluster/agreed.h"
 #include "cluster/hello.h"
 #include "cluster/serving.h"
+#include "cluster/stopping.h"
 #include "cluster/storage/storage.h"
 
 enum { HELLO_EVERY_MS = 500, NEIGHBOURS_TOLD = 32 };
@@ -85,13 +87,16 @@ static struct holt_writer new_head(struct holt_cluster *c, const struct holt__ne
 }
 
 /* A hold that bars a later version than HOLT__FIRST_BARRED_MAX has a second field, behind the scrub. */
-static void write_hold_and_scrub(struct holt_cluster *c, struct holt_writer *body) {
+static void write_tail(struct holt_cluster *c, uint8_t stop_flags, struct holt_writer *body) {
   uint8_t barred = holt__version_barred(c), lifted = holt__version_lifted(c);
-  bool is_later = barred > HOLT__FIRST_BARRED_MAX, has_tail = is_later || lifted != 0;
+  bool is_later = barred > HOLT__FIRST_BARRED_MAX;
+  bool has_lifted_field = lifted != 0 || stop_flags != 0;
+  bool has_tail = is_later || has_lifted_field;
   holt_write_u8(body, is_later ? HOLT__FIRST_BARRED_MAX : barred);
   if (has_tail || holt__scrubber_done(c) != 0) holt_write_u64(body, holt__scrubber_done(c));
   if (has_tail) holt_write_u8(body, barred);
-  if (lifted != 0) holt_write_u8(body, lifted);
+  if (has_lifted_field) holt_write_u8(body, lifted);
+  if (stop_flags != 0) holt_write_u8(body, stop_flags);
 }
 
 void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
@@ -102,7 +107,7 @@ void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
   holt_write_u8(&body, !holt__rights_are_full(to));
   holt_write_u64(&body, holt__quota_own_bytes(c));
   holt_write_u32(&body, holt__serving_load(c));
-  write_hold_and_scrub(c, &body);
+  write_tail(c, holt__stopping_flags(c, to), &body);
   if (holt_link_post(to->link, HOLT_WIRE_CLUSTER, holt_buf(body.data, body.len)) == 0)
     to->head_hash = head_hash;
   holt_writer_free(&body);
@@ -120,6 +125,12 @@ void holt__hello_broadcast(struct holt_cluster *c) {
   c->hello->due_ms = holt__cluster_now(c) + HELLO_EVERY_MS;
   HOLT__EACH_NEIGHBOUR(c, next) {
     if (holt__neighbour_is_ours(c, next) || has_new_head(c, next)) holt__hello_send(c, next);
+  }
+}
+
+void holt__hello_announce(struct holt_cluster *c) {
+  HOLT__EACH_NEIGHBOUR(c, next) {
+    if (holt__neighbour_is_ours(c, next)) holt__hello_send(c, next);
   }
 }
 
@@ -176,7 +187,9 @@ void holt__hello_read_rest(struct holt_cluster *c, struct holt__neighbour *next,
   uint64_t scrubbed = holt_reader_left(in) >= 8 ? holt_read_u64(in) : 0;
   if (holt_reader_left(in) > 0) next->barred_version = holt_read_u8(in);
   next->lifted_version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 0;
+  uint8_t stop_flags = holt_reader_left(in) > 0 ? holt_read_u8(in) : 0;
   holt__version_note(c, next);
+  if (holt__stopping_hear(c, next, stop_flags)) holt__hello_send(c, next);
   bool has_scrubbed = scrubbed != next->scrubbed;
   next->scrubbed = scrubbed;
   if (has_scrubbed) holt_cluster_tell(c, HOLT_CLUSTER_STATUS, "", "", 0);

@@ -15,6 +15,8 @@ uint8_t holt__hello_flags(const struct holt_cluster *c);
 void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to);
 /* Greet the neighbours, because something has changed or a hello is due. */
 void holt__hello_broadcast(struct holt_cluster *c);
+/* Greet the nodes of this cluster in between, without postponing what is due with the next hello. */
+void holt__hello_announce(struct holt_cluster *c);
 bool holt__hello_is_due(const struct holt_cluster *c);
 /* Read the head of a hello into `next`. False: it is malformed, or its sender may not join. */
 bool holt__hello_read_head(struct holt_cluster *c, struct holt__neighbour *next, struct holt_reader *in);

@@ -6,6 +6,7 @@
 #include "cluster/drive.h"
 #include "cluster/membership/membership.h"
 #include "cluster/requests/requests.h"
+#include "cluster/stopping.h"
 
 enum { ELECTIONS = 10 }; /* after a fault, until a leader that can be elected has been */
 
@@ -23,7 +24,7 @@ bool holt_cluster_has_requests(const struct holt_cluster *c) {
 
 static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
   struct holt_cluster *c = arg;
-  if (!holt__checkup_is_idle(c)) return 0;
+  if (!holt__checkup_is_idle(c) || holt__stopping_is_waiting(c)) return 0;
   if (calm_ms < ELECTIONS * c->config.election_ms || c->closing_ms) return 0;
   if (!holt__requests_are_idle(c) || !holt__operator_is_idle(c)) return 0;
   uint64_t now = holt__cluster_now(c);

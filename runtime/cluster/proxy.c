@@ -2,6 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/stopping.h"
+#include "cluster/hello.h"
 #include "cluster/checkup.h"
 #include "cluster/formation/formation.h"
 #include "cluster/requests/requests.h"
@@ -62,6 +64,10 @@ void holt_cluster_view(struct holt_cluster *c, struct holt_cluster_view *out) {
   out->is_ailing = holt__checkup_is_ailing(c);
   out->count = holt_cluster_has_state(c) ? c->machine.conf.count : 0;
   for (uint32_t i = 0; i < out->count; i++) view_member(c, &c->machine.conf.members[i], &out->members[i]);
+}
+
+void holt_cluster_count_draining(struct holt_cluster *c, bool is_draining) {
+  if (holt__stopping_count_client(c, is_draining)) holt__hello_announce(c);
 }
 
 void holt_cluster_deter_clients(struct holt_cluster *c, bool deters) {

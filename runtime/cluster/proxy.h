@@ -39,6 +39,8 @@ void holt_cluster_view(struct holt_cluster *cluster, struct holt_cluster_view *o
 bool holt_cluster_clients_of(struct holt_cluster *cluster, uint64_t member, uint32_t *count);
 /* While this is set, the member tells the others that it takes no more clients. It still accepts them. */
 void holt_cluster_deter_clients(struct holt_cluster *cluster, bool deters);
+/* One more client of this member drains, or one fewer. See holt_cluster_is_needed. */
+void holt_cluster_count_draining(struct holt_cluster *cluster, bool is_draining);
 /* Whether this node is a member, and has applied an entry of its leader's term. */
 bool holt_cluster_is_ready(const struct holt_cluster *cluster);
 uint64_t holt_cluster_id(const struct holt_cluster *cluster); /* 0: none yet */

@@ -173,6 +173,17 @@ static bool on_idle(struct holt__connection *conn, struct holt_reader *in) {
   return !in->failed;
 }
 
+static void set_draining(struct holt__connection *conn, bool is_draining) {
+  if (conn->is_draining == is_draining) return;
+  conn->is_draining = is_draining;
+  holt_cluster_count_draining(conn->server->end.cluster, is_draining);
+}
+
+static bool on_draining(struct holt__connection *conn, struct holt_reader *in) {
+  set_draining(conn, holt_read_u8(in) != 0);
+  return !in->failed;
+}
+
 static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   struct holt__connection *conn = arg;
   if (kind == HOLT__C_HELLO) return conn->state == HOLT__NEW && on_hello(conn, in);
@@ -181,6 +192,7 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   if (kind == HOLT__C_ASK) return on_ask(conn, in);
   if (kind == HOLT__C_ASK_TIME) return on_ask_time(conn, in);
   if (kind == HOLT__C_IDLE) return on_idle(conn, in);
+  if (kind == HOLT__C_DRAINING) return on_draining(conn, in);
   if (kind == HOLT__C_WITHDRAW) return on_withdraw(conn, in);
   if (kind == HOLT__C_FOLLOW || kind == HOLT__C_UNFOLLOW) return holt__feeds_record(conn, kind, in);
   return holt__proposals_record(conn, kind, in);
@@ -223,6 +235,7 @@ static void link_down(struct holt_clients_end *end, struct holt_link *link) {
   struct holt__connection *conn = holt_map_remove(&s->by_link, (uintptr_t)link);
   if (!conn) return;
   holt_map_remove(&s->by_number, conn->number);
+  set_draining(conn, false);
   if (conn->has_asked) s->ops->on_gone(s->arg, conn->number);
   connection_free(conn);
 }

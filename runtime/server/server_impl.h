@@ -33,6 +33,7 @@ struct holt__connection {
   bool has_asked, has_said_bye;
   bool is_held_up; /* the last flush has left something */
   bool is_idle;    /* The client wants no INDEX. */
+  bool is_draining; /* The client stops, and has not finished its work. */
   uint64_t told_index, told_mark;
   uint64_t referral_ms; /* The client gets no REFERRAL before this time. */
   uint64_t session;     /* 0: none */

@@ -1,6 +1,7 @@
 --- The graceful shutdown of a node.
 -- @module holt.node.shutdown
 local arguments = require("holt.util.arguments")
+local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
@@ -52,12 +53,25 @@ local function is_stalled(node)
   return core.cluster_is_unfit(node)
 end
 
+---Keep voting and serving while other nodes drain, and would lose their quorum without this member.
+---@param node holt.Node
+local function keep_quorum(node)
+  local function may_close()
+    return core.now() >= drain.deadline_of(node) or not core.cluster_is_needed(node)
+  end
+  if not may_close() then
+    cluster_status.wait_until(node, may_close, drain.deadline_of(node))
+  end
+end
+
 local function close(node, folders)
   local is_last = true
   for other in pairs(nodes.open) do
     is_last = is_last and (other == node or drain.is_draining(other))
   end
-  local seconds = drain.node(node, is_last)
+  drain.node(node, is_last)
+  keep_quorum(node)
+  local seconds = drain.time_left(node)
   fleet.closing(node)
   local let_go = is_stalled(node) and LET_GO_UNFIT or LET_GO
   local holding = core.go_quiet(end_hold, node)
@@ -90,6 +104,7 @@ function Node:close(opts)
     core.node_close(self, false)
   elseif (scope.context() or {}).role ~= "work" then
     drain.hurry(self)
+    cluster_status.wake(self)
   end
   local ok, is_closed, err = drain.join(closing, timeout)
   local is_late = errors.is(is_closed) and is_closed.code == "timeout"

@@ -367,12 +367,27 @@ function M.time_left(node)
   return math.max(self.deadline - core.now(), math.min(self.timeout, GRACE))
 end
 
+---Until when this node may wait for the work of other nodes. It is 0 once its end is hurried.
+---@param node holt.Node
+---@return number
+function M.deadline_of(node)
+  local self = drains[node]
+  return self.is_hurried and 0 or self.deadline
+end
+
+---@param nodes holt.Node[]
+---@param phase "draining"|"drained"
+local function announce(nodes, phase)
+  for _, node in ipairs(nodes) do
+    core.cluster_announce_stop(node, phase)
+  end
+end
+
 local stopped ---@type holt.Gate|nil From the start of a stop; it opens when the scopes are closed.
 
 ---End what belongs to a node, before its links close.
 ---@param node holt.Node
 ---@param is_last boolean No other node stays open: the hooks run.
----@return number seconds What the links have for their drain.
 function M.node(node, is_last)
   if stopped then
     stopped:wait()
@@ -384,12 +399,13 @@ function M.node(node, is_last)
     end, M.timeout_of(node), node.name .. ": ")
     drains[node], self.is_hurried = self, not node:is_open()
     self.node = not is_last and node or nil
+    announce({ node }, "draining")
     scope.move_node(node, "draining")
     finish_work(self, is_last)
     scope.move_node(node, "closed")
     close(self)
+    announce({ node }, "drained")
   end
-  return M.time_left(node)
 end
 
 ---A node could not be made: end what belongs to it. Does not wait.
@@ -443,6 +459,7 @@ function M.grace(nodes, timeout, waited)
   if not is_work then
     return 0
   end
+  announce(nodes, "draining") -- The stop itself begins only when this task yields.
   return (M.longest_timeout(nodes) or timeout or TIMEOUT) + paused
 end
 
@@ -457,6 +474,7 @@ function M.stop(nodes, timeout)
   for _, node in ipairs(nodes) do
     drains[node] = drains[node] or self
   end
+  announce(nodes, "draining")
   local scopes = { scope.process }
   for _, run in ipairs(scope.runs()) do
     if run.state == "preparing" then
@@ -483,6 +501,7 @@ function M.stop(nodes, timeout)
   close(self)
   -- A reload may be giving back the locks and jobs of a run, and needs the nodes for that.
   scope.changed:wait_until(function() return closes_in_progress == 0 end, core.now() + GRACE)
+  announce(nodes, "drained")
   lockstep.pause_after("hooks")
   stopped:open()
   for _, node in ipairs(nodes) do

@@ -86,6 +86,16 @@ function core.cluster_wants_commits(node, is_wanted) end
 ---@param is_watched boolean
 function core.cluster_watch_status(node, is_watched) end
 
+---Tell the members how far the stop of this node has come. It does nothing outside a cluster.
+---@param node holt.Node
+---@param phase "draining"|"drained"
+function core.cluster_announce_stop(node, phase) end
+
+---Whether this stopping member should stay, so that the nodes that drain keep their quorum.
+---@param node holt.Node
+---@return boolean
+function core.cluster_is_needed(node) end
+
 ---@param node holt.Node
 ---@param what "ready"|"barrier"|"leave"|"transfer"|"remove"|"applied"|"state"|"session"
 ---@param timeout number

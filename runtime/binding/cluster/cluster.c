@@ -211,6 +211,23 @@ static int l_watch_status(lua_State *L) {
   return 0;
 }
 
+/* cluster_announce_stop(node, "draining" | "drained") */
+static int l_announce_stop(lua_State *L) {
+  static const char *const NAMES[] = {"draining", "drained", NULL};
+  static const enum holt_stop_phase PHASES[] = {HOLT_STOP_DRAINING, HOLT_STOP_DRAINED};
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  enum holt_stop_phase phase = PHASES[luaL_checkoption(L, 2, NULL, NAMES)];
+  if (cluster != NULL) holt_cluster_announce_stop(cluster, phase);
+  return 0;
+}
+
+/* cluster_is_needed(node): see holt_cluster_is_needed */
+static int l_is_needed(lua_State *L) {
+  struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
+  lua_pushboolean(L, cluster != NULL && holt_cluster_is_needed(cluster));
+  return 1;
+}
+
 /* cluster_has_state(node): whether its objects can be read here */
 static int l_has_state(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
@@ -326,7 +343,9 @@ void holt__binding_cluster(lua_State *L) {
                                        {"cluster_is_leader", l_is_leader},
                                        {"cluster_is_unfit", l_is_unfit},
                                        {"cluster_watch_status", l_watch_status},
-                                       {"cluster_has_state", l_has_state},
+                                       {"cluster_announce_stop", l_announce_stop},
+{"cluster_is_needed", l_is_needed},
+{"cluster_has_state", l_has_state},
                                        {"cluster_member", l_member},
                                        {"cluster_self", l_self},
                                        {"cluster_objects", l_objects},

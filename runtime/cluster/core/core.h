@@ -8,6 +8,7 @@
  *   requests/                       this node's writes and reads, from the call to the answer
  *   scrub.c                         asks for a scrub, and follows it at all members
  *   hello.c serving.c               what this member tells the others of itself
+ *   stopping.c                      which nodes drain, and whether this member must stay for them
  *   checkup.c health.c              the health of this member, and of the others
  *   clock.c version.c quota.c       what the leader agrees on through the log; beside them history.c
  *   time/                           the cluster's time of day; clients use a part of it
@@ -92,6 +93,7 @@ struct holt_cluster {
   struct holt__time *time;
   struct holt__clock *clock;
   struct holt__checkup *checkup;
+  struct holt__stopping *stopping;
   struct holt__hello *hello;
   struct holt__requests *requests;
   struct holt__membership *membership;

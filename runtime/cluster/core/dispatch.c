@@ -5,6 +5,10 @@ void holt_cluster_watch(struct holt_cluster *c, const char *name, bool is_wanted
   c->backend->watch(c, name, is_wanted);
 }
 
+void holt_cluster_announce_stop(struct holt_cluster *c, enum holt_stop_phase phase) {
+  c->backend->announce_stop(c, phase);
+}
+
 bool holt_cluster_hand_over(struct holt_cluster *c) {
   bool is_under_way = c->backend->hand_over(c);
   if (c->closing_ms == 0) c->closing_ms = holt__cluster_now(c);

@@ -74,6 +74,8 @@ struct holt__neighbour {
   /* outdated.c */
   struct holt__log_scan log_scan;
   bool is_logged_as_outdated, is_refused_as_outdated;
+  /* stopping.c */
+  uint8_t stop_flags;
   /* checkup.c */
   struct holt_diagnosis diagnosis;
   uint32_t sync_ms;
