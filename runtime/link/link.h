@@ -217,6 +217,8 @@ uint32_t holt_links_frame_max(const struct holt_links *links);
 /* Messages not yet acknowledged over links that are up, silent clients left out: 0 when everything has
  * arrived. */
 uint64_t holt_links_unacknowledged(const struct holt_links *links);
+/* The sum of `dropped` of all links so far, forgotten ones included. Links to clients do not count. */
+uint64_t holt_links_dropped(const struct holt_links *links);
 
 int holt_links_listen(struct holt_links *links, const char *address, char actual[128], struct holt_err *err);
 /* Take a connection that has come in elsewhere, as if a listener had accepted it. Not after a close. */

@@ -204,9 +204,7 @@ return function(node, status, seen, rules)
   if node.last_error and now < node.last_error.at + RECENT then
     add_as("error", "script_error", node.last_error.code, "%s", privacy.error_text(rules, node.last_error.message))
   end
-  local dropped = 0
   for _, peer in ipairs(status.peers) do
-    dropped = dropped + (peer.dropped or 0)
     if not (peer.up or peer.removed) and status.role ~= "client" then
       add("warning", "unreachable", "No link with %s: %s", peer.name, peer.problem or "it is away")
     end
@@ -217,8 +215,8 @@ return function(node, status, seen, rules)
   if has_risen("lost", status.stats.lost) then
     add("warning", "buffer_full", "This node has missed %d events", status.stats.lost)
   end
-  if has_risen("dropped", dropped) then
-    add("warning", "buffer_full", "%d events were dropped for peers", dropped)
+  if has_risen("dropped", status.stats.dropped) then
+    add("warning", "buffer_full", "%d events were dropped for peers", status.stats.dropped)
   end
   local reached = {}
   for name, limit in pairs(status.limits) do

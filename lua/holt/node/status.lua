@@ -32,7 +32,7 @@ local function node_stats(node)
   return stats, err
 end
 
----Counters: emitted received delivered forwarded duplicates lost denied expired no_peer queued unacknowledged slow_handlers
+---Counters: emitted received delivered forwarded duplicates lost dropped denied expired no_peer queued unacknowledged slow_handlers
 ---slowest_handler; in a cluster also members pending in_progress partial log_bytes.
 function Node:stats()
   local stats, err = node_stats(self)

@@ -236,7 +236,7 @@ function Node:is_open() end
 ---@return holt.Peer[]
 function Node:peers() end
 
----Counters: `emitted`, `received`, `delivered`, `forwarded`, `duplicates`, `lost`, `denied`, `expired`, `no_peer`, `queued`,
+---Counters: `emitted`, `received`, `delivered`, `forwarded`, `duplicates`, `lost`, `dropped`, `denied`, `expired`, `no_peer`, `queued`,
 ---`unacknowledged`, `slow_handlers`, `slowest_handler`, `missed_changes`; in a cluster also `members`, `pending`, `in_progress`,
 ---`log_bytes`.
 ---@return table<string, integer>|nil

@@ -17,6 +17,7 @@ static int l_stats(lua_State *L) {
   holt__set_integer(L, "forwarded", stats.forwarded);
   holt__set_integer(L, "duplicates", stats.duplicates);
   holt__set_integer(L, "lost", stats.lost);
+  holt__set_integer(L, "dropped", holt_links_dropped(holt_node_links(node->node)));
   holt__set_integer(L, "denied", stats.denied);
   holt__set_integer(L, "expired", stats.expired);
   holt__set_integer(L, "no_peer", stats.no_peer);

@@ -4,8 +4,17 @@
 
 #define SPANS 16 /* of the time since the oldest event, one such part is dropped at a time */
 
-static void count_drops(struct holt_link *link, uint64_t count, int why) {
+static void add_to_counters(struct holt_link *link, uint64_t count) {
   link->dropped += count;
+  if (!link->is_client) link->links->remotes->dropped += count;
+}
+
+uint64_t holt_links_dropped(const struct holt_links *links) {
+  return links->remotes->dropped;
+}
+
+static void count_drops(struct holt_link *link, uint64_t count, int why) {
+  add_to_counters(link, count);
   link->dropped_untold += count;
   link->dropped_why = why;
 }
@@ -31,7 +40,7 @@ void holt_link_drop(struct holt_link *link, enum holt_lane lane, struct holt_msg
 }
 
 void holt_link_report_loss(struct holt_link *link, uint64_t count, const struct holt_err *why) {
-  link->dropped += count;
+  add_to_counters(link, count);
   holt__link_tell(link, &(struct holt_peer_notice){.event = HOLT_PEER_DROPPED, .number = count, .err = *why});
 }
 
