@@ -135,8 +135,12 @@ void holt_raft_status(const struct holt_raft *r, struct holt_raft_status *out) {
     const struct holt__raft_progress *p = &r->progress[i];
     if (p->state == PROGRESS_SNAPSHOT && p->snapshot_index == r->sending.index)
       out->sending_index = r->sending.index;
-    out->peers[i] = (struct holt_raft_peer_status){
-        .id = p->id, .match = p->match, .next = p->next, .heard_ms = p->heard_ms, .state = p->state, .has_answered = p->round_acked > 0 || p->match > 0};
+    out->peers[i] = (struct holt_raft_peer_status){.id = p->id,
+                                                   .match = p->match,
+                                                   .next = p->next,
+                                                   .heard_ms = p->heard_ms,
+                                                   .state = p->state,
+                                                   .has_answered = p->round_acked > 0 || p->match > 0};
   }
 }
 

@@ -332,7 +332,7 @@ int holt_raft_step(struct holt_raft *raft, const struct holt_raft_event *event,
 
 struct holt_raft_peer_status {
   uint64_t id, match, next, heard_ms;
-  uint8_t state; /* 0 probe, 1 replicate, 2 snapshot */
+  uint8_t state;     /* 0 probe, 1 replicate, 2 snapshot */
   bool has_answered; /* It has answered in this term. Until then `heard_ms` is the start of the term. */
 };
 

@@ -37,3 +37,40 @@ describe("a member that has just restarted, and has not applied its log", functi
     end)
   end)
 end)
+
+describe("a member that starts", function()
+  local SCRIPT = [[
+    node = require("holt").node { cluster = { members = 3 } }
+    losses = 0
+    node.events:on("quorum_lost", function() losses = losses + 1 end)
+  ]]
+
+  local function simulate(f)
+    test.sim("start", { script = test.write("node.lua", SCRIPT), nodes = 3, seeds = 2 }, function(s)
+      s:ready()
+      s:run(1)
+      s:stop("n3")
+      f(s)
+    end)
+  end
+
+  it("claims no lost majority while its first dials are held up", function()
+    simulate(function(s)
+      s:delay(0.05, "n3")
+      s:restart("n3")
+      s:run(0.04)
+      s:pause("n3", 2)
+      s:run(10)
+      assert.equal(0, s:eval("n3", "losses"))
+    end)
+  end)
+
+  it("reports the lost majority when its dials get no answer", function()
+    simulate(function(s)
+      s:cut("n3")
+      s:restart("n3")
+      s:run(3)
+      assert.equal(1, s:eval("n3", "losses"))
+    end)
+  end)
+end)

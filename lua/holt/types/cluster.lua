@@ -147,7 +147,7 @@ function Node:time(options) end
 ---@return holt.Error? err not_found, invalid, no_quorum, timeout, closed
 function Node:transfer(name, options) end
 
----Remove a member that is gone for good.
+---Remove a member that is gone for good. It waits while the remaining voters would have no majority, and then fails with `no_quorum`.
 ---@param name string
 ---@param options? { timeout?: number }
 ---@return true|nil ok

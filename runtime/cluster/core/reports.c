@@ -28,8 +28,8 @@ struct holt__reports {
   bool has_quorum;
   uint64_t leader_seen_ms;  /* when a leader was last known; at first, the time of the start */
   uint64_t leader_gone_ms;  /* see holt__quorum_leader_gone */
-  uint64_t dialled_ms; /* The last time at which the first dials of this start were in progress. */
-  bool is_dialling; /* They have not ended yet. */
+  uint64_t dialled_ms;      /* The last time at which the first dials of this start were in progress. */
+  bool is_dialling;         /* They have not ended yet. */
   uint64_t waiting_told_ms; /* when HOLT_CLUSTER_WAITING is told next */
 };
 

@@ -57,7 +57,8 @@ void holt__removal_explain_wait(struct holt_cluster *c, uint64_t id, struct holt
     const struct holt_raft_member *member = &conf->members[i];
     if (member->role == HOLT_RAFT_LEARNER || is_present(c, member->id)) continue;
     size_t len = strlen(absent);
-    snprintf(absent + len, sizeof absent - len, "%s%s", len > 0 ? ", " : "", holt_cluster_member_name(c, member->id));
+    snprintf(absent + len, sizeof absent - len, "%s%s", len > 0 ? ", " : "",
+             holt_cluster_member_name(c, member->id));
   }
   holt_err_set(err, HOLT_ENOLEADER,
                "'%s' stays a member, because its removal would leave no majority; not answering: %s; "

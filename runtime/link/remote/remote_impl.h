@@ -66,7 +66,7 @@ struct holt__remotes {
   struct holt_post doom;             /* frees the links that are ending */
   struct holt_post drops;            /* tells HOLT_PEER_DROPPED, once a turn */
   struct holt_post away;             /* forgets nodes beyond max_away */
-  uint64_t dropped; /* See holt_links_dropped. */
+  uint64_t dropped;                  /* See holt_links_dropped. */
   uint64_t newcomer_stalled_ms;      /* when a peer stalled that had never given credit; 0: none has */
   bool has_joined;                   /* it has had two links: events may have gone from one to the other */
   bool has_moved;                    /* this client has ended its last connection itself */
