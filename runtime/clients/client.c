@@ -520,7 +520,7 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
                                                       .cancel = holt__questions_cancel,
                                                       .watch = holt__follows_watch,
                                                       .announce_stop = announce_stop,
-.hand_over = hand_over,
+                                                      .hand_over = hand_over,
                                                       .has_state = has_state,
                                                       .admit = holt_cluster_admit_any,
                                                       .knows = holt_cluster_knows_any,

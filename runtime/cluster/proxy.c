@@ -2,12 +2,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/stopping.h"
-#include "cluster/hello.h"
 #include "cluster/checkup.h"
 #include "cluster/formation/formation.h"
+#include "cluster/hello.h"
 #include "cluster/requests/requests.h"
 #include "cluster/serving.h"
+#include "cluster/stopping.h"
 
 enum { CLOSING_MS = 60000 };
 

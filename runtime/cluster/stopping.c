@@ -13,12 +13,13 @@
 #include "cluster/stopping.h"
 
 enum { IS_STOPPING = 1, IS_DRAINING = 2, CLIENT_DRAINS = 4, HAS_CLIENTS = 8, CONFIRMS_STOP = 16 };
-enum { SIGNAL_SKEW_MS = 50 };
+enum { SIGNAL_SKEW_MS = 100 }; /* A script that computes notices its signal within two ticks of 50 ms. */
 
 struct holt__stopping {
   enum holt_stop_phase phase;
   uint64_t began_ms;
   uint64_t client_due_ms; /* Until then a draining client may be between two members. */
+  uint64_t moves_due_ms;  /* The same for a client that has not announced a stop. */
   uint32_t draining_clients;
   bool was_needed; /* The value of holt_cluster_is_needed at its last call. */
 };
@@ -50,12 +51,17 @@ uint8_t holt__stopping_flags(const struct holt_cluster *c, const struct holt__ne
   return flags;
 }
 
+/* The clients of a closing member move, and cannot announce anything until they have arrived. */
+static void expect_clients(struct holt_cluster *c, uint8_t flags_before, uint8_t flags) {
+  uint64_t due_ms = holt__cluster_now(c) + c->config.election_ms;
+  if ((flags_before | flags) & CLIENT_DRAINS) c->stopping->client_due_ms = due_ms;
+  if (flags & HAS_CLIENTS) c->stopping->moves_due_ms = due_ms;
+}
+
 bool holt__stopping_hear(struct holt_cluster *c, struct holt__neighbour *from, uint8_t flags) {
   uint8_t before = from->stop_flags;
   from->stop_flags = flags;
-  bool had_draining_client = (before | flags) & CLIENT_DRAINS;
-  if (from->is_closing && had_draining_client)
-    c->stopping->client_due_ms = holt__cluster_now(c) + c->config.election_ms;
+  if (from->is_closing) expect_clients(c, before, flags);
   holt__stopping_report(c);
   return (flags & IS_STOPPING) && !(before & IS_STOPPING);
 }
@@ -115,7 +121,7 @@ static bool may_announcement_come(const struct holt_cluster *c) {
     if (!is_fellow_member(c, next)) continue;
     if (!(next->stop_flags & IS_STOPPING) || (next->stop_flags & HAS_CLIENTS)) return true;
   }
-  return has_clients(c);
+  return has_clients(c) || holt__cluster_now(c) < c->stopping->moves_due_ms;
 }
 
 static bool votes(const struct holt_cluster *c) {
@@ -137,7 +143,8 @@ bool holt_cluster_is_needed(struct holt_cluster *c) {
 }
 
 void holt__stopping_report(struct holt_cluster *c) {
-  if (c->stopping->was_needed && !holt_cluster_is_needed(c)) holt_cluster_tell(c, HOLT_CLUSTER_STATUS, "", "", 0);
+  if (c->stopping->was_needed && !holt_cluster_is_needed(c))
+    holt_cluster_tell(c, HOLT_CLUSTER_STATUS, "", "", 0);
 }
 
 bool holt__stopping_is_waiting(const struct holt_cluster *c) {

@@ -241,6 +241,9 @@ void holt_script_end(struct holt_script *script, const char *why);
  * come that much later, too. It runs in the middle of the task, and must not wait. A second request ends the
  * grace. */
 void holt_script_on_grace(lua_State *L);
+/* Pop a function. If Lua holds the loop after holt_script_end, it is called once, in the middle of that
+ * code. It must not wait. */
+void holt_script_on_ending(lua_State *L);
 /* Whether such an error has been raised. */
 bool holt_script_was_interrupted(const struct holt_script *script);
 

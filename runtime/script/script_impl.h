@@ -66,7 +66,7 @@ struct holt__watch {
   bool was_interrupted;
   bool is_asking;  /* The watchdog runs Lua of its own, which no hook of the script shall see. */
   bool is_hurried; /* it was asked twice */
-  int grace_ref, abort_ref;
+  int grace_ref, ending_ref, abort_ref;
   uint64_t aborted;        /* The serial of the task that is being aborted. */
   uint64_t warn_again_ns;  /* The length of the present run at its next warning. */
   struct holt_list urgent; /* of struct holt_urgent */

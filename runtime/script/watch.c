@@ -275,6 +275,20 @@ static bool turn_loop(struct holt_script *script) {
   }
 }
 
+static void call_ending(lua_State *L, void *arg) {
+  struct holt__watch *watch = arg;
+  lua_rawgeti(L, LUA_REGISTRYINDEX, watch->ending_ref);
+  luaL_unref(L, LUA_REGISTRYINDEX, watch->ending_ref);
+  watch->ending_ref = LUA_NOREF;
+  lua_call(L, 0, 0);
+}
+
+static void tell_ending(struct holt_script *script) {
+  if (script->watch.ending == NULL || script->watch.ending_ref == LUA_NOREF) return;
+  ask(script, call_ending, &script->watch);
+  holt_env_turn_held(script->env); /* This turn sends what the function has posted. */
+}
+
 static void on_hook(lua_State *L, lua_Debug *debug) {
   struct holt_script *script = holt_script_of(L);
   struct holt__watch *watch = &script->watch;
@@ -314,6 +328,7 @@ void holt__watch_look(struct holt_script *script, lua_State *L) {
     watch->counts.turns++;
     holt__collector_adapt(&script->collector, L, script->memory.bytes);
     is_alive = turn_loop(script);
+    tell_ending(script);
   }
   warn(script, L, held_ns);
   watch->running = L;
@@ -379,6 +394,7 @@ void holt__watch_over(struct holt_script *script) {
 
 void holt__watch_init(struct holt_script *script) {
   script->watch.sink_ref = script->watch.grace_ref = script->watch.abort_ref = LUA_NOREF;
+  script->watch.ending_ref = LUA_NOREF;
   script->watch.tick_ms = TICK_MS;
   holt_list_init(&script->watch.urgent);
   holt_source_init(&script->watch.source, run_source);
@@ -460,6 +476,12 @@ void holt_script_on_grace(lua_State *L) {
   struct holt__watch *watch = &holt_script_of(L)->watch;
   luaL_unref(L, LUA_REGISTRYINDEX, watch->grace_ref);
   watch->grace_ref = luaL_ref(L, LUA_REGISTRYINDEX);
+}
+
+void holt_script_on_ending(lua_State *L) {
+  struct holt__watch *watch = &holt_script_of(L)->watch;
+  luaL_unref(L, LUA_REGISTRYINDEX, watch->ending_ref);
+  watch->ending_ref = luaL_ref(L, LUA_REGISTRYINDEX);
 }
 
 bool holt_script_was_interrupted(const struct holt_script *script) {

@@ -31,8 +31,8 @@ struct holt__connection {
   enum { HOLT__BARRIER_NONE, HOLT__BARRIER_ASKED, HOLT__BARRIER_PASSED } barrier_state;
   uint8_t features;
   bool has_asked, has_said_bye;
-  bool is_held_up; /* the last flush has left something */
-  bool is_idle;    /* The client wants no INDEX. */
+  bool is_held_up;  /* the last flush has left something */
+  bool is_idle;     /* The client wants no INDEX. */
   bool is_draining; /* The client stops, and has not finished its work. */
   uint64_t told_index, told_mark;
   uint64_t referral_ms; /* The client gets no REFERRAL before this time. */

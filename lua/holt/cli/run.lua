@@ -235,6 +235,9 @@ end
 
 local function new_context(drain_timeout)
   local context = { nodes = {} }
+  core.on_ending(function()
+    drain.announce(context.nodes, "draining") -- The stop itself begins only when the computing task yields.
+  end)
   core.on_grace(function(waited)
     return drain.grace(context.nodes, drain_timeout, waited)
   end)

@@ -375,9 +375,10 @@ function M.deadline_of(node)
   return self.is_hurried and 0 or self.deadline
 end
 
+---Tell the clusters of these nodes how far their end has come.
 ---@param nodes holt.Node[]
 ---@param phase "draining"|"drained"
-local function announce(nodes, phase)
+function M.announce(nodes, phase)
   for _, node in ipairs(nodes) do
     core.cluster_announce_stop(node, phase)
   end
@@ -399,12 +400,12 @@ function M.node(node, is_last)
     end, M.timeout_of(node), node.name .. ": ")
     drains[node], self.is_hurried = self, not node:is_open()
     self.node = not is_last and node or nil
-    announce({ node }, "draining")
+    M.announce({ node }, "draining")
     scope.move_node(node, "draining")
     finish_work(self, is_last)
     scope.move_node(node, "closed")
     close(self)
-    announce({ node }, "drained")
+    M.announce({ node }, "drained")
   end
 end
 
@@ -459,7 +460,6 @@ function M.grace(nodes, timeout, waited)
   if not is_work then
     return 0
   end
-  announce(nodes, "draining") -- The stop itself begins only when this task yields.
   return (M.longest_timeout(nodes) or timeout or TIMEOUT) + paused
 end
 
@@ -474,7 +474,7 @@ function M.stop(nodes, timeout)
   for _, node in ipairs(nodes) do
     drains[node] = drains[node] or self
   end
-  announce(nodes, "draining")
+  M.announce(nodes, "draining")
   local scopes = { scope.process }
   for _, run in ipairs(scope.runs()) do
     if run.state == "preparing" then
@@ -501,7 +501,7 @@ function M.stop(nodes, timeout)
   close(self)
   -- A reload may be giving back the locks and jobs of a run, and needs the nodes for that.
   scope.changed:wait_until(function() return closes_in_progress == 0 end, core.now() + GRACE)
-  announce(nodes, "drained")
+  M.announce(nodes, "drained")
   lockstep.pause_after("hooks")
   stopped:open()
   for _, node in ipairs(nodes) do

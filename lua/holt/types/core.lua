@@ -300,6 +300,10 @@ function core.watch(tick, limit) end
 ---@param f fun(waited: number): number
 function core.on_grace(f) end
 
+---Call `f` once, in the middle of a task that computes after the process was asked to stop. It must not wait.
+---@param f fun()
+function core.on_ending(f) end
+
 ---Raise `canceled` in the running task if it computes after `deadline`.
 ---@param deadline? number By `core.now`; nil: there is none.
 ---@return boolean was_overdue The former deadline has raised that error.

@@ -222,6 +222,14 @@ static int l_on_slow(lua_State *L) {
   return 0;
 }
 
+/* on_ending(fn): see holt_script_on_ending */
+static int l_on_ending(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  lua_settop(L, 1);
+  holt_script_on_ending(L);
+  return 0;
+}
+
 /* on_grace(fn): see holt_script_on_grace */
 static int l_on_grace(lua_State *L) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
@@ -390,6 +398,7 @@ void holt_binding_system(lua_State *L) {
                                        {"go_lasting", l_go_lasting},
                                        {"watch", l_watch},
                                        {"on_slow", l_on_slow},
+                                       {"on_ending", l_on_ending},
                                        {"on_grace", l_on_grace},
                                        {"watch_counts", l_watch_counts},
                                        {"was_interrupted", l_was_interrupted},
