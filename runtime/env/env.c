@@ -16,6 +16,7 @@ void holt__env_init(struct holt_env *env, const struct holt_env_ops *ops) {
   holt_list_init(&env->unheld_posts);
   holt_list_init(&env->ends);
   holt_list_init(&env->dirs);
+  holt_list_init(&env->deletion_watches);
 }
 
 bool holt_env_turn(struct holt_env *env, bool wait) {

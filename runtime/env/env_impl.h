@@ -55,7 +55,8 @@ struct holt_env {
   struct holt_list unheld_posts; /* They wait for the next call of holt_env_turn. */
   struct holt_list ends;         /* struct holt_env_end */
   struct holt_list dirs;         /* open ones */
-  uint64_t dirs_opened;          /* until now */
+  struct holt_list deletion_watches;
+  uint64_t dirs_opened; /* until now */
   struct holt_histogram syncs;
   uint64_t free_turns;
   unsigned dials; /* Number of dials that were admitted since the timers last ran. */
@@ -96,6 +97,7 @@ struct holt_dir_ops {
   int (*list)(struct holt_dir *dir, char ***names, size_t *count, struct holt_err *err);
   int (*size)(struct holt_dir *dir, const char *name, uint64_t *size_bytes, struct holt_err *err);
   int (*run)(struct holt_dir *dir, const struct holt_file_op *ops, size_t count, size_t *failed);
+  bool (*lacks)(const struct holt_dir *dir, const char *name); /* May be NULL. */
   /* Run dir->running off the loop, set its status and `failed`, then call holt__dir_job_done on the loop. */
   void (*start)(struct holt_dir *dir);
   /* Release the lock and the memory, which begins at `dir`. No job is under way. */

@@ -196,14 +196,17 @@ uint64_t holt_dirs_opened(const struct holt_env *env) {
   return env->dirs_opened;
 }
 
-bool holt_dir_is_open_below(const struct holt_env *env, const char *path, uint64_t up_to) {
+static bool is_at_or_below(const struct holt_dir *dir, const char *path) {
   size_t len = strlen(path);
   while (len > 1 && path[len - 1] == '/') len--;
+  if (strncmp(dir->path, path, len) != 0) return false;
+  return dir->path[len] == '/' || dir->path[len] == '\0';
+}
+
+bool holt_dir_is_open_below(const struct holt_env *env, const char *path, uint64_t up_to) {
   HOLT_LIST_EACH(&env->dirs, node, next) {
     const struct holt_dir *dir = HOLT_CONTAINER(node, struct holt_dir, node);
-    if (dir->number <= up_to && strncmp(dir->path, path, len) == 0 &&
-        (dir->path[len] == '/' || dir->path[len] == '\0'))
-      return true;
+    if (dir->number <= up_to && is_at_or_below(dir, path)) return true;
   }
   return false;
 }
@@ -213,4 +216,28 @@ void holt__dir_free(struct holt_dir *dir) {
   holt_list_remove(&dir->node);
   free(dir->path);
   dir->ops->free(dir);
+}
+
+/* --- Deleted files -------------------------------------------------------------------------------- */
+
+void holt_deletion_watch_start(struct holt_deletion_watch *watch, struct holt_env *env) {
+  holt_list_init(&watch->node);
+  holt_list_push(&env->deletion_watches, &watch->node);
+}
+
+void holt_deletion_watch_stop(struct holt_deletion_watch *watch) {
+  holt_list_remove(&watch->node);
+}
+
+bool holt_dir_lacks(const struct holt_dir *dir, const char *name) {
+  return dir->ops->lacks != NULL && dir->ops->lacks(dir, name);
+}
+
+void holt_dir_report_deletion(struct holt_dir *dir) {
+  HOLT_LIST_EACH(&dir->env->deletion_watches, node, next) {
+    struct holt_deletion_watch *watch = HOLT_CONTAINER(node, struct holt_deletion_watch, node);
+    if (!is_at_or_below(dir, watch->path)) continue;
+    holt_deletion_watch_stop(watch);
+    watch->cb(watch->arg);
+  }
 }

@@ -94,6 +94,29 @@ int holt_dir_read(struct holt_dir *dir, const char *name, size_t max_bytes, stru
 /* Run operations synchronously. A job may be under way, if it uses other files. HOLT_EEOF. */
 int holt_dir_run(struct holt_dir *dir, const struct holt_file_op *ops, size_t count, struct holt_err *err);
 
+/* --- Deleted files -------------------------------------------------------------------------------- */
+
+/* An open file takes writes and syncs after it was deleted, and they are lost with the process. So a job
+ * checks after a sync that the file still has its name, at most once in this time for each directory. */
+enum { HOLT_FILE_CHECK_NS = 1000000000 };
+
+/* The caller owns the memory, and sets the first three fields. */
+struct holt_deletion_watch {
+  const char *path; /* Borrowed. It covers the directories that were opened with this path or below it. */
+  void (*cb)(void *arg); /* Runs at most once, on the loop. It must not start or stop a watch. */
+  void *arg;
+  struct holt_list node;
+};
+void holt_deletion_watch_start(struct holt_deletion_watch *watch, struct holt_env *env);
+/* It may be called again, and after the callback. */
+void holt_deletion_watch_stop(struct holt_deletion_watch *watch);
+
+/* The next two are for a library that does its own I/O. Any thread may ask whether a file is missing.
+ * Renaming the directory does not change the answer, which is always false on a simulated disk. */
+bool holt_dir_lacks(const struct holt_dir *dir, const char *name);
+/* Tell the watches that a file in use is missing. */
+void holt_dir_report_deletion(struct holt_dir *dir);
+
 /* --- Jobs ----------------------------------------------------------------------------------------- */
 
 struct holt_file_job;

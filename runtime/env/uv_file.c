@@ -33,8 +33,10 @@ struct uv_dir {
   /* The file used last; touched by the job under way, else by the loop's thread. */
   int file;
   char file_name[HOLT_FILE_NAME_MAX + 1];
-  int spare;        /* reserved for `file`; -1: in use, or none was left */
-  int spare_beside; /* for operations beside a job */
+  int spare;             /* reserved for `file`; -1: in use, or none was left */
+  int spare_beside;      /* for operations beside a job */
+  uint64_t check_due_ns; /* See HOLT_FILE_CHECK_NS. */
+  bool has_lost_files;   /* Another program has deleted a file in use, or the directory. */
 };
 
 static int code_of(int error) {
@@ -138,10 +140,25 @@ static int open_file(struct uv_dir *d, const char *name) {
   return 0;
 }
 
+/* The count of links would not do: a backup may hold another link, and NFS only renames an open file. */
+static bool lacks(const struct holt_dir *dir, const char *name) {
+  struct stat info;
+  return fstatat(((const struct uv_dir *)dir)->fd, name, &info, 0) != 0 && errno == ENOENT;
+}
+
+static int sync_file(struct uv_dir *d) {
+  int error = sync_error(fdatasync(d->file));
+  if (d->dir.began_ns <= d->check_due_ns) return error;
+  d->check_due_ns = d->dir.began_ns + HOLT_FILE_CHECK_NS;
+  if (lacks(&d->dir, d->file_name)) d->has_lost_files = true;
+  return error;
+}
+
 static int create(struct uv_dir *d, const char *name) {
   if (is_open(d, name)) close_file(d);
   if (unlinkat(d->fd, name, 0) != 0 && errno != ENOENT) return errno;
   int file = open_at(d, name, O_RDWR | O_CREAT | O_EXCL);
+  if (file < 0 && errno == ENOENT) d->has_lost_files = true; /* The directory itself is gone. */
   if (file < 0) return errno;
   remember(d, file, name);
   return 0;
@@ -227,7 +244,7 @@ static int run_op(struct uv_dir *d, const struct holt_file_op *op) {
     return EINVAL;
   }
   if (error != 0) return error;
-  if (op->type == HOLT_FILE_SYNC) return sync_error(fdatasync(d->file));
+  if (op->type == HOLT_FILE_SYNC) return sync_file(d);
   if (op->type == HOLT_FILE_ALLOCATE) return allocate(d->file, op->len);
   if (op->type == HOLT_FILE_WRITE) return write_all(d->file, op->data, op->len, op->offset);
   return read_all(d->file, op->into, op->len, op->offset);
@@ -271,6 +288,7 @@ static void after_work(uv_work_t *request, int status) {
   struct uv_dir *d = request->data;
   (void)status; /* it is never canceled */
   holt__uv_refresh_now(d->uv);
+  if (d->has_lost_files && !d->is_silent) holt_dir_report_deletion(&d->dir);
   if (d->is_silent)
     holt__dir_free(&d->dir);
   else
@@ -353,7 +371,7 @@ static void free_dir(struct holt_dir *dir) {
 }
 
 static const struct holt_dir_ops dir_ops = {
-    .list = list, .size = size_of, .run = run_now, .start = start, .free = free_dir};
+    .list = list, .size = size_of, .run = run_now, .lacks = lacks, .start = start, .free = free_dir};
 
 /* A new name lasts once its directory is synced. */
 static int sync_parent(const char *path) {

@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "cluster/proxy.h"
+#include "env/file.h"
 #include "link/failover.h"
 #include "link/outage.h"
 #include "node/place.h"
@@ -60,6 +61,8 @@ struct holt_node {
   struct holt_timer drain;
   struct holt_timer checkpoint_retry;
   struct holt_post closed;
+  char *data; /* The data directory, or NULL. */
+  struct holt_deletion_watch deletion;
 };
 
 struct holt_node_config holt_node_defaults(void) {
@@ -411,11 +414,23 @@ static void tell_closed(void *arg) {
   if (node->ops->on_closed != NULL) node->ops->on_closed(node->arg);
 }
 
+static void on_data_deleted(void *arg) {
+  struct holt_node *node = arg;
+  if (node->ops->on_data_deleted != NULL) node->ops->on_data_deleted(node->arg);
+}
+
+static void watch_data(struct holt_node *node, const char *path) {
+  node->data = holt_strdup(path);
+  node->deletion = (struct holt_deletion_watch){.path = node->data, .cb = on_data_deleted, .arg = node};
+  holt_deletion_watch_start(&node->deletion, node->env);
+}
+
 static void close_now(struct holt_node *node) {
   if (node->is_closed) return;
   node->is_closed = true;
   holt_timer_stop(&node->drain);
   holt_timer_stop(&node->checkpoint_retry);
+  if (node->data != NULL) holt_deletion_watch_stop(&node->deletion);
   if (node->cluster != NULL) holt_cluster_close(node->cluster);
   node->undelivered = holt_links_give_up(node->links, node->undelivered_to);
   holt_links_close(node->links, node->needs_nothing);
@@ -568,6 +583,7 @@ int holt_node_new(struct holt_env *env, const struct holt_node_config *config,
   holt_timer_init(&node->drain, env, look_drained, node);
   holt_timer_init(&node->checkpoint_retry, env, remove_checkpoint, node);
   holt_post_init(&node->closed, tell_closed, node);
+  if (config->data != NULL) watch_data(node, config->data);
   rc = join_cluster(node, config, err);
   if (rc != 0) {
     holt_node_free(node);
@@ -633,6 +649,7 @@ void holt_node_free(struct holt_node *node) {
   free_layers(node);
   holt_links_free(node->links);
   holt_transport_free(node->transport);
+  free(node->data);
   free(node);
 }
 

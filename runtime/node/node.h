@@ -23,6 +23,7 @@ struct holt_node_config {
   bool floods;                   /* its events take every way, and follow no tree */
   bool insecure;                 /* may listen outside this machine without encryption */
   struct holt_cluster_config cluster; /* name "": no cluster; the node sets node_name and address */
+  const char *data;                   /* the data directory, see on_data_deleted; copied; NULL: none */
   const char *journal;                /* the folder of its journals; NULL: in memory */
   const char *advertise; /* the address for other members; "": the first one it listens on, or if that means
                           * all interfaces, the local address of a link */
@@ -44,6 +45,8 @@ struct holt_node_ops {
   void (*on_replaced)(void *arg);
   /* See struct holt_journals_ops. */
   void (*on_journal)(void *arg, const struct holt_journal_notice *notice);
+  /* Files that the node writes to were deleted from its data directory. It is called at most once. */
+  void (*on_data_deleted)(void *arg);
   /* Closed for good; the last call. The node may be freed from here on, though not within. */
   void (*on_closed)(void *arg);
 };

@@ -134,9 +134,17 @@ static void run(struct holt_kv *kv, struct holt_kv_job *job) {
   pthread_mutex_unlock(&kv->lock);
 }
 
+bool holt__kv_lacks_files(const struct holt_kv *kv) {
+  return holt_dir_lacks(kv->dir, HOLT__KV_FILE) || holt_dir_lacks(kv->dir, HOLT__KV_FILE "-wal");
+}
+
 static void work(void *arg) {
   struct holt_kv *kv = arg;
-  if (kv->dir != NULL) run(kv, kv->running);
+  if (kv->dir == NULL) return;
+  run(kv, kv->running);
+  if (kv->began_ns < kv->check_due_ns) return;
+  kv->check_due_ns = kv->began_ns + HOLT_FILE_CHECK_NS;
+  kv->has_lost_files = holt__kv_lacks_files(kv);
 }
 
 static void work_done(void *arg);
@@ -174,6 +182,7 @@ static void work_done(void *arg) {
     run(kv, job);
   else if (job->write != NULL)
     holt_histogram_add(holt_env_syncs(kv->env), holt_env_clock_ns(kv->env) - kv->began_ns);
+  if (kv->has_lost_files) holt_dir_report_deletion(kv->dir);
   if (job == &kv->compaction) kv->is_compacting = false;
   if (job->err.code == HOLT_ENOSPC && holt__kv_reserve_is_used_up(kv)) holt__kv_fail_dumps(kv, HOLT_ENOSPC);
   struct holt_err err = job->err; /* the job's memory may be gone before the callback returns */

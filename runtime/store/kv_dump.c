@@ -3,6 +3,7 @@
  * - Each piece is one read of the store (kv_read.c), so it runs on a worker, beside the jobs that write.
  * - The transaction keeps the write-ahead log from starting over. If the disk is full and the log uses up the
  *   reserve, the dump is given up, so that the store can write again.
+ * - The files were deleted: only the open connections still reach them, so the dump reads a temporary copy.
  * - The store closes: the dump fails.
  *
  * A record is its length (u32), a byte for its type, and its content: the layout's version (u32); a statement
@@ -83,9 +84,25 @@ static int write_schema(struct holt_kv_dump *d) {
   return rc == HOLT_ENOTFOUND ? 0 : rc;
 }
 
-static int begin(struct holt_kv_dump *d) {
+/* SQLite keeps a database without a name in a temporary file, which it deletes at the close. */
+static int connect_to_copy(struct holt_kv_dump *d, struct holt_kv_txn *source) {
+  int result = sqlite3_open_v2("", &d->txn.db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, NULL);
+  if (result != SQLITE_OK) return holt__kv_code(source->kv, result);
+  sqlite3_backup *backup = sqlite3_backup_init(d->txn.db, "main", source->db, "main");
+  if (backup == NULL) return HOLT_ENOMEM;
+  result = sqlite3_backup_step(backup, -1);
+  sqlite3_backup_finish(backup);
+  return result == SQLITE_DONE ? 0 : holt__kv_code(source->kv, result);
+}
+
+static int connect_dump(struct holt_kv_dump *d, struct holt_kv_txn *reader) {
+  if (holt__kv_lacks_files(d->txn.kv)) return connect_to_copy(d, reader);
+  return holt__kv_connect(d->txn.kv, &d->txn, HOLT__KV_FILE);
+}
+
+static int begin(struct holt_kv_dump *d, struct holt_kv_txn *reader) {
   int64_t version = 0;
-  int rc = holt__kv_connect(d->txn.kv, &d->txn, HOLT__KV_FILE);
+  int rc = connect_dump(d, reader);
   if (rc == 0) rc = holt__kv_exec(&d->txn, "BEGIN");
   if (rc == 0) rc = holt__kv_ask(&d->txn, &version, "PRAGMA user_version");
   size_t at = begin_record(&d->piece, HOLT__KV_DUMP_VERSION);
@@ -122,11 +139,10 @@ static int next_row(struct holt_kv_dump *d) {
   return 0;
 }
 
-static int read_piece(void *arg, struct holt_kv_txn *unused) {
+static int read_piece(void *arg, struct holt_kv_txn *reader) {
   struct holt_kv_dump *d = arg;
-  (void)unused;
   d->piece.len = 0;
-  int rc = d->txn.db == NULL && !d->has_ended ? begin(d) : 0;
+  int rc = d->txn.db == NULL && !d->has_ended ? begin(d, reader) : 0;
   while (rc == 0 && !d->has_ended && d->piece.len < PIECE_BYTES)
     rc = d->rows == NULL ? next_table(d) : next_row(d);
   return rc;

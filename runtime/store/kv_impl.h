@@ -112,6 +112,8 @@ struct holt_kv {
   pthread_mutex_t lock;
   struct holt_kv_txn writer;
   struct holt_err failed; /* code not 0: no write is possible any more */
+  uint64_t check_due_ns;  /* See HOLT_FILE_CHECK_NS. */
+  bool has_lost_files;
   int wal_pages;
   uint64_t counted_pages; /* Of the database, if the job in flight has committed and counted them; else 0. */
   bool is_in_doubt;       /* See holt_kv_is_in_doubt. */
@@ -144,6 +146,8 @@ static inline struct holt_buf holt__kv_item(const struct holt__kv_pack *pack, in
 
 /* kv.c: begin the next job, if one waits and may begin. */
 void holt__kv_start_job(struct holt_kv *kv);
+/* Whether the database of an open folder, or its log, was deleted. Any thread may ask. */
+bool holt__kv_lacks_files(const struct holt_kv *kv);
 
 /* kv_read.c: no worker runs a read any more. */
 void holt__kv_cancel_reads(struct holt_kv *kv);

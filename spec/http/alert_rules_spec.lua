@@ -209,6 +209,29 @@ describe("the rules for Prometheus #tool", function()
     expect_firing({ a }, { "HoltLinkDown", "HoltEventsDropped", "HoltLimitReached" })
   end)
 
+  it("fire for the events of a peer that is forgotten #slow", function()
+    local script = 'node = require("holt").node { buffer_timeout = 2 }'
+    local a = start_with_port({ name = "a", script = script })
+    local b = test.start({ name = "b", script = script .. " node:on('mail', function() end)", connect = { a } })
+    b:wait_links(1)
+    b:eval("assert(node:flush())")
+    b:pause()
+    a:eval("for _ = 1, 50 do node:emit('mail') end")
+    b:kill()
+    a:wait_for("#node:peers() == 0")
+    assert.matches("\nholt_events_dropped_total 50\n", scrape(a))
+    expect_firing({ a }, { "HoltEventsDropped" })
+  end)
+
+  it("fire for a deleted data directory #slow", function()
+    local script = 'node = require("holt").node {} log = node:journal("sales")'
+    local m = start_with_port({ name = "m", script = script }, "--data", test.folder() .. "/m")
+    m:wait_for("log")
+    holt.process.run({ "rm", "-r", test.folder() .. "/m" })
+    m:wait_for("log:emit('Sold', 'a lamp') and node:status().data_deleted")
+    expect_firing({ m }, { "HoltDataDeleted" })
+  end)
+
   it("fire for a damaged journal #slow", function()
     local script = 'node = require("holt").node {} log = node:journal("sales", { codec = "json" })'
     local a = start_with_port({ name = "a", script = script }, "--data", test.folder() .. "/a")

@@ -132,7 +132,7 @@ local function print_cluster(status)
   end
   if cluster.disk == "full" then
     term.print("disk     FULL: this member writes and acknowledges nothing until there is room; reads still work")
-  elseif cluster.disk == "failed" then
+  elseif cluster.disk == "failed" and not status.data_deleted then
     term.print("disk     FAILED: this member has stopped taking part; check the disk, then restart the node")
   end
   if cluster.quorum then
@@ -245,6 +245,9 @@ local function print_status(status)
   term.print(("node     %s  pid %s, %d tasks"):format(status.name or "?", status.pid, status.tasks or 0))
   if status.script then
     term.print("script   " .. status.script.digest)
+  end
+  if status.data_deleted then
+    term.print("data     DELETED: save it before this node stops, with holt backup FILE --local --journals")
   end
   for _, address in ipairs(status.listen or {}) do
     term.print("listens  " .. address)

@@ -201,6 +201,9 @@ return function(node, status, seen, rules)
   if status.cluster and status.role ~= "client" then
     of_quota(add, status.cluster, has_risen("refused_writes", status.cluster.refused_writes))
   end
+  if status.data_deleted then
+    add("error", "data_deleted", "Files in the data directory were deleted, so this node loses their data when it stops")
+  end
   if node.last_error and now < node.last_error.at + RECENT then
     add_as("error", "script_error", node.last_error.code, "%s", privacy.error_text(rules, node.last_error.message))
   end

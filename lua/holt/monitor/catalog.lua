@@ -29,6 +29,7 @@ M.METRICS = {
     { "slow_handlers_total", "slow_handlers", "Times that Lua code blocked the event loop for longer than handler_warning." },
     { "tasks", "tasks", "Tasks that have not ended, handlers included." },
     { "links", "links", "Links that are up, without the links of clients." },
+    { "data_deleted", "data_deleted", "Whether files that the node writes to were deleted from its data directory." },
     { "lua_memory_bytes", "memory", "Memory of the Lua state." },
     { "resident_memory_bytes", "resident", "Resident memory of the process." },
   },
@@ -197,6 +198,8 @@ M.ALERTS = {
   sick_member = { rules = "HoltMemberStalled HoltMemberSlow", when = "A member is slow, stalled or failed.",
     advice = "Look at the disk and the log of that member (docs/run/health.md). The cluster works around it while a majority is healthy." },
   disk_full = { rules = "HoltDiskFull", when = "The disk of this member is full." },
+  data_deleted = { rules = "HoltDataDeleted", when = "Files that the node writes to were deleted from its data directory.",
+    advice = "Do not stop the node yet. `holt backup FILE --local --journals` saves its objects and journals (docs/run/backup.md)." },
   near_quota = { rules = "HoltStateNearQuota", when = "The state has reached 80 % of its quota.",
     advice = "At the quota, writes that grow the state are refused. Remove entries, start workers, or raise the quota: "
       .. "`holt member quota SIZE` (docs/run/full-state.md)." },
@@ -274,6 +277,7 @@ M.RULES = {
   { "HoltMemberStalled", "holt_member_health >= 2", "30s" },
   { "HoltMemberSlow", "holt_member_health == 1", "10m" },
   { "HoltDiskFull", "holt_cluster_disk_full == 1" },
+  { "HoltDataDeleted", "holt_data_deleted == 1" },
   { "HoltStateNearQuota", "holt_cluster_state_bytes / holt_cluster_max_state_bytes >= 0.8" },
   { "HoltWritesRefused", "increase(holt_cluster_refused_writes_total[5m]) > 0" },
   { "HoltMemberTooSmall", "holt_cluster_state_bytes > holt_cluster_own_max_state_bytes "

@@ -99,6 +99,10 @@ function tells.refused(node, _, told)
   end
 end
 
+function tells.data_deleted(node)
+  require("holt.node.deleted_data").report(node)
+end
+
 ---A client was refused, because a live one has its name. Only the fleet takes note of that.
 function tells.namesake() end
 

@@ -247,6 +247,7 @@ function Node:stats() end
 ---`lag` in seconds. `groups` lists the groups of its handlers, each with `name` and `patterns`. A member's clients are not among its
 ---`peers`: `cluster.clients` counts them. A client has `cluster.via`. `cluster.health` is "healthy", "slow", "stalled" or "failed", and
 ---`cluster.health_reason` says why. `advertise` lists the addresses that it advertises.
+---`data_deleted` is true once the node has noticed that files of its data directory were deleted.
 ---`script.digest` identifies the running script with its modules and schemas.
 ---`handlers` has up to 200 records as in `holt top --json`, the troubled and the busiest first; `handler_count` counts all.
 ---While spans are exported, `tracing` has `endpoint`, `exported`, `queued`, `dropped`, `dropped_by` (by reason) and the latest `problem`.

@@ -155,6 +155,10 @@ static void on_journal(void *arg, const struct holt_journal_notice *told) {
   notice->err = told->err;
 }
 
+static void on_data_deleted(void *node) {
+  push_notice(node, "data_deleted");
+}
+
 static void on_closed(void *arg) {
   struct lua_node *node = arg;
   holt__node_move(node, NODE_CLOSED);
@@ -169,6 +173,7 @@ const struct holt_node_ops holt__node_ops = {.on_peer = on_peer,
                                              .on_change = holt__on_change,
                                              .on_replaced = holt__on_replaced,
                                              .on_journal = on_journal,
+                                             .on_data_deleted = on_data_deleted,
                                              .on_closed = on_closed};
 
 struct telling {

@@ -107,9 +107,12 @@ static void on_full(struct holt_cluster *c, uint64_t seq, int status) {
 static void tell_failed(struct holt_cluster *c, int status) {
   struct holt__disk *disk = c->disk;
   const char *why = holt_store_why(disk->store);
+  if (status == HOLT_ENOTFOUND) holt_dir_report_deletion(c->dir);
+  const char *first_step =
+      status == HOLT_ENOTFOUND ? "save its data (holt backup FILE --local --journals), then " : "";
   holt_err_set(&disk->trouble, status,
-               "%s: writing the log failed (%s): this member has stopped taking part; restart the node",
-               holt_dir_path(c->dir), why ? why : holt_err_text(status));
+               "%s: writing the log failed (%s): this member has stopped taking part; %srestart the node",
+               holt_dir_path(c->dir), why ? why : holt_err_text(status), first_step);
   holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &disk->trouble);
   disk->is_failed = true;
 }
