@@ -7,10 +7,12 @@
  * - Otherwise it stays while a node drains. Signals that are sent together do not arrive together, so a
  *   node that still runs has a moment to announce its own stop.
  * - A member closes while its client drains: that client has an election timeout to reach another member.
+ * - Its handlers take no more events, and these pile up: it goes, or their sender would stall.
  * - A node of release 0.6 or older sends no flags, so it never counts as draining. */
 #include <stdlib.h>
 
 #include "cluster/stopping.h"
+#include "link/outage.h"
 
 enum { IS_STOPPING = 1, IS_DRAINING = 2, CLIENT_DRAINS = 4, HAS_CLIENTS = 8, CONFIRMS_STOP = 16 };
 enum { SIGNAL_SKEW_MS = 100 }; /* A script that computes notices its signal within two ticks of 50 ms. */
@@ -134,6 +136,7 @@ static bool is_needed(struct holt_cluster *c) {
   if (!c->raft || c->state != STATE_MEMBER) return false;
   if (!votes(c) && !has_clients(c)) return false;
   if (!is_quorum_at_stake(c)) return false;
+  if (holt_links_hold_up_sender(c->links)) return false;
   return is_any_node_draining(c) || may_announcement_come(c);
 }
 

@@ -146,11 +146,18 @@ static bool lacks(const struct holt_dir *dir, const char *name) {
   return fstatat(((const struct uv_dir *)dir)->fd, name, &info, 0) != 0 && errno == ENOENT;
 }
 
+/* Whether the name of the open file leads to another file, as after a copy over the directory. */
+static bool is_replaced(const struct uv_dir *d) {
+  struct stat named, opened;
+  if (fstatat(d->fd, d->file_name, &named, 0) != 0 || fstat(d->file, &opened) != 0) return false;
+  return named.st_ino != opened.st_ino;
+}
+
 static int sync_file(struct uv_dir *d) {
   int error = sync_error(fdatasync(d->file));
   if (d->dir.began_ns <= d->check_due_ns) return error;
   d->check_due_ns = d->dir.began_ns + HOLT_FILE_CHECK_NS;
-  if (lacks(&d->dir, d->file_name)) d->has_lost_files = true;
+  if (lacks(&d->dir, d->file_name) || is_replaced(d)) d->has_lost_files = true;
   return error;
 }
 

@@ -23,5 +23,7 @@ void holt_link_each_notice(struct holt_link *link, void (*each)(uint8_t *body, s
 
 /* Whether the remote has not acknowledged all events. */
 bool holt_link_has_events(const struct holt_link *link);
+/* Whether events that this node has not dealt with fill half the window of a connected peer or client. */
+bool holt_links_hold_up_sender(const struct holt_links *links);
 
 #endif /* HOLT_LINK_OUTAGE_H */

@@ -135,7 +135,8 @@ static void run(struct holt_kv *kv, struct holt_kv_job *job) {
 }
 
 bool holt__kv_lacks_files(const struct holt_kv *kv) {
-  return holt_dir_lacks(kv->dir, HOLT__KV_FILE) || holt_dir_lacks(kv->dir, HOLT__KV_FILE "-wal");
+  if (holt_dir_lacks(kv->dir, HOLT__KV_FILE)) return true;
+  return kv->has_wal_here && holt_dir_lacks(kv->dir, HOLT__KV_FILE "-wal");
 }
 
 static void work(void *arg) {
@@ -262,6 +263,7 @@ int holt_kv_open(struct holt_env *env, const struct holt_kv_options *options, st
   holt__kv_watch_reads();
   int rc = options->path == NULL ? open_memory(kv, &why) : holt__kv_open_folder(kv, options, &why);
   if (rc == 0) {
+    kv->has_wal_here = kv->dir != NULL && !holt_dir_lacks(kv->dir, HOLT__KV_FILE "-wal");
     *out = kv;
     return 0;
   }

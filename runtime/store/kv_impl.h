@@ -114,6 +114,7 @@ struct holt_kv {
   struct holt_err failed; /* code not 0: no write is possible any more */
   uint64_t check_due_ns;  /* See HOLT_FILE_CHECK_NS. */
   bool has_lost_files;
+  bool has_wal_here; /* Fixed at the open. If the database is a symbolic link, its log lies elsewhere. */
   int wal_pages;
   uint64_t counted_pages; /* Of the database, if the job in flight has committed and counted them; else 0. */
   bool is_in_doubt;       /* See holt_kv_is_in_doubt. */

@@ -247,7 +247,7 @@ local function print_status(status)
     term.print("script   " .. status.script.digest)
   end
   if status.data_deleted then
-    term.print("data     DELETED: save it before this node stops, with holt backup FILE --local --journals")
+    term.print("data     DELETED: before this node stops, save its objects and journals with holt backup FILE --local --journals")
   end
   for _, address in ipairs(status.listen or {}) do
     term.print("listens  " .. address)

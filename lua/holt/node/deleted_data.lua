@@ -6,12 +6,13 @@ local M = {}
 
 ---@class holt.Node
 ---@field is_data_deleted? true Files that it writes to were deleted from its data directory.
+---@field has_opened_journal? true Its store has journals, even if none is open now.
 
 ---@param node holt.Node
 ---@return string
 local function remedy(node)
   local is_member = node.cluster_settings.has_cluster and node.backend.holds_state(node)
-  if not is_member and not next(node.journals_open) then
+  if not is_member and not node.has_opened_journal then
     return "restart it while it reaches a member, so that it stores its offline maps again"
   end
   return ("before you stop it, save the data with `holt backup FILE --local --journals --node %s` (docs/run/backup.md)"):format(node.name)

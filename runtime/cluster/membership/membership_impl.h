@@ -56,7 +56,9 @@ void holt__incarnation_discard(struct holt_cluster *c);
 
 /* Whether that member is a voter, and too few voters are present to commit its removal. */
 bool holt__removal_lacks_quorum(struct holt_cluster *c, uint64_t id);
-/* The error of such a removal, which names the absent voters. */
+/* The error of a removal that is in the log, but not committed. */
+void holt__removal_explain_pending(struct holt_cluster *c, uint64_t id, struct holt_err *err);
+/* The error of a removal that lacks that quorum, which names the absent voters. */
 void holt__removal_explain_wait(struct holt_cluster *c, uint64_t id, struct holt_err *err);
 
 /* --- change.c ------------------------------------------------------------------------------------------ */

@@ -147,9 +147,7 @@ static void expire(struct holt_cluster *c, struct holt_cluster_request **place, 
   if (!request || holt__cluster_now(c) < request->deadline_ms) return;
   struct holt_err err = {.code = c->leader ? HOLT_ETIMEOUT : HOLT_ENOLEADER};
   if (is_being_removed(c, removed))
-    holt_err_set(&err, HOLT_ETIMEOUT,
-                 "the removal of '%s' is in the log, and may still take effect once enough members answer",
-                 holt_cluster_member_name(c, removed));
+    holt__removal_explain_pending(c, removed, &err);
   else if (c->leader && holt__removal_lacks_quorum(c, removed))
     holt__removal_explain_wait(c, removed, &err);
   *place = NULL;

@@ -50,16 +50,31 @@ bool holt__removal_lacks_quorum(struct holt_cluster *c, uint64_t id) {
   return lacks_majority(c, id) || lacks_majority(c, 0);
 }
 
-void holt__removal_explain_wait(struct holt_cluster *c, uint64_t id, struct holt_err *err) {
+enum { NAMES_BYTES = 200 };
+
+static void list_absent(struct holt_cluster *c, char absent[NAMES_BYTES]) {
   const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
-  char absent[200] = "";
+  absent[0] = '\0';
   for (uint32_t i = 0; i < conf->count; i++) {
     const struct holt_raft_member *member = &conf->members[i];
     if (member->role == HOLT_RAFT_LEARNER || is_present(c, member->id)) continue;
     size_t len = strlen(absent);
-    snprintf(absent + len, sizeof absent - len, "%s%s", len > 0 ? ", " : "",
+    snprintf(absent + len, NAMES_BYTES - len, "%s%s", len > 0 ? ", " : "",
              holt_cluster_member_name(c, member->id));
   }
+}
+
+void holt__removal_explain_pending(struct holt_cluster *c, uint64_t id, struct holt_err *err) {
+  char absent[NAMES_BYTES];
+  list_absent(c, absent);
+  holt_err_set(err, HOLT_ETIMEOUT,
+               "the removal of '%s' is in the log, and may still take effect once enough members answer%s%s",
+               holt_cluster_member_name(c, id), absent[0] != '\0' ? "; not answering: " : "", absent);
+}
+
+void holt__removal_explain_wait(struct holt_cluster *c, uint64_t id, struct holt_err *err) {
+  char absent[NAMES_BYTES];
+  list_absent(c, absent);
   holt_err_set(err, HOLT_ENOLEADER,
                "'%s' stays a member, because its removal would leave no majority; not answering: %s; "
                "start or remove those members first",

@@ -6,6 +6,7 @@
  * - The remote is absent: `overflow` says whether a sender waits for a full buffer. */
 #include "base/assert.h"
 #include "base/cold.h"
+#include "link/outage.h"
 #include "link/remote/remote_impl.h"
 
 /* Waiting for one peer after another that never acknowledges anything would hold up all the others for ever:
@@ -222,6 +223,20 @@ void holt_link_relay_progress(struct holt_link *link, unsigned hops) {
 
 bool holt__link_has_acknowledged(const struct holt_link *link) {
   return link->has_acknowledged;
+}
+
+static bool holds_up_any(const struct holt_list *list) {
+  HOLT_LIST_EACH(list, node, next) {
+    const struct holt_link *link = HOLT_CONTAINER(node, struct holt_link, node);
+    if (!holt_link_is_up(link)) continue;
+    if (holt__resend_open_cost(link->resend, HOLT_LANE_BUS) > holt__resend_window(link->resend) / 2)
+      return true;
+  }
+  return false;
+}
+
+bool holt_links_hold_up_sender(const struct holt_links *links) {
+  return holds_up_any(&links->remotes->links) || holds_up_any(&links->remotes->clients);
 }
 
 void holt_link_consume(struct holt_link *link, enum holt_lane lane, uint64_t number) {

@@ -35,6 +35,10 @@ uint64_t holt__resend_cost(const struct holt__resend *resend, enum holt_lane lan
   return holt__lane_out_cost(&resend->out[lane]);
 }
 
+uint64_t holt__resend_open_cost(const struct holt__resend *resend, enum holt_lane lane) {
+  return resend->in[lane].open_cost;
+}
+
 uint64_t holt__resend_bytes(const struct holt__resend *resend, enum holt_lane lane) {
   return holt__lane_out_bytes(&resend->out[lane]);
 }

@@ -70,6 +70,8 @@ struct holt_msg *holt__resend_take(struct holt__resend *resend, enum holt_lane l
 /* The next message to write, or NULL without one or without credit. It stays the buffer's. */
 struct holt_msg *holt__resend_next(struct holt__resend *resend, enum holt_lane lane);
 bool holt__resend_has_unsent(const struct holt__resend *resend, enum holt_lane lane);
+/* What the received messages that this side cannot acknowledge yet take of the window. */
+uint64_t holt__resend_open_cost(const struct holt__resend *resend, enum holt_lane lane);
 /* A notice is due in the bus lane, in front of the waiting messages or behind them. */
 void holt__resend_notice(struct holt__resend *resend, bool is_behind);
 
