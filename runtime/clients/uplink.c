@@ -67,7 +67,7 @@ struct recent {
 /* What the client keeps of an origin. */
 struct position {
   uint64_t resumed;     /* its highest number when the connection began */
-  uint64_t told;        /* the highest number in the gaps of members */
+  uint64_t told;        /* the highest number in the gaps of the present member */
   uint64_t told_before; /* the same when the connection began */
   /* The numbers that may have passed during the absence: */
   uint64_t to;       /* the last of them; 0: the origin is newer than the connection */
@@ -431,6 +431,7 @@ static void resume(struct holt_uplink *uplink) {
     struct position *position = position_of(origin);
     /* Otherwise the last absence goes on. */
     if (position->is_bounded) *position = (struct position){.told = position->told};
+    if (uplink->former != holt_link_boot(uplink->edge->link)) position->told = 0;
     position->told_before = position->told;
     position->resumed = origin->highest;
     if (position->to == 0) position->from = position->to = position->resumed;

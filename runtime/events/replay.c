@@ -80,11 +80,18 @@ static bool can_carry(const struct holt_edge *to, const struct holt_msg *event) 
   return event->len <= to->frame_max || holt_msg_bare_len(event) <= to->frame_max;
 }
 
+/* A new boot of the neighbour would not know that its former boot has had such an event. */
+static bool was_passed_on_before(const struct holt_events *events, const struct holt_wire_event *wire) {
+  const struct holt_origin *origin = holt_events_find_origin(events, wire->boot);
+  return origin != NULL && wire->sequence <= origin->arrived_before;
+}
+
 static void send_event(struct holt_events_link *el, const struct holt_interest *interest, uint64_t position) {
   const struct holt_msg *msg = holt_events_logged_at(el->events, position);
   struct holt_wire_event wire = holt__log_read(msg);
   struct holt_wire_range range = holt_range_of(wire.boot, wire.origin, wire.sequence);
   if (wire.boot == holt_link_boot(el->link)) return;
+  if (el->replay.has_restarted && was_passed_on_before(el->events, &wire)) return;
   if (!holt_graph_covers(el->events->graph, interest, wire.subject))
     send_as_unwanted(el, range);
   else if (!holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)wire.subject.data, wire.subject.len))

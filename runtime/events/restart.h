@@ -24,6 +24,8 @@ struct holt_msg *holt_events_logged_at(const struct holt_events *events, uint64_
 struct holt_msg *holt_events_logged_plain(struct holt_events *events, uint64_t position);
 /* The position of this event, if it is the newest entry; else 0. */
 uint64_t holt_events_just_logged(const struct holt_events *events, uint64_t boot, uint64_t sequence);
+/* Whether all numbers of the origin have arrived, and are still in the log. */
+bool holt_events_logged_all_of(const struct holt_events *events, const struct holt_origin *origin);
 /* Assign the event at a position to a client of this node, in one group. False: another node has it. */
 bool holt_events_assign(struct holt_events *events, uint64_t position, uint64_t group, uint64_t client_id);
 /* The event was chosen for a pool of this node. It is a gap if it leaves the log without such a client. */

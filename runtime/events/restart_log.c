@@ -253,6 +253,12 @@ struct holt_msg *holt_events_logged_plain(struct holt_events *events, uint64_t p
   return entry->plain;
 }
 
+bool holt_events_logged_all_of(const struct holt_events *events, const struct holt_origin *origin) {
+  const struct holt_restart_log *log = &events->restart.log;
+  if (log->span.begin != 1 || log->span.end == 1) return false;
+  return origin->hole_count == 0 && origin->first_ms >= holt__log_entry(log, 1)->logged_ms;
+}
+
 uint64_t holt_events_just_logged(const struct holt_events *events, uint64_t boot, uint64_t sequence) {
   uint64_t newest = events->restart.log.span.end - 1;
   const struct holt_msg *msg = holt_events_logged_at(events, newest);

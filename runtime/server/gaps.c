@@ -2,7 +2,7 @@
  * origin.
  *
  * - A client that connects later is told too, unless its former member has had the time to tell the same.
- * - Such a GAP is marked as repeated, and the client ignores it if it has reported those numbers.
+ * - Such a GAP is marked as repeated, and the client ignores it if this member has told it of those numbers.
  * - The member keeps HOLT_GAPS_KEPT gaps of each origin. Beyond that, the oldest two become one. */
 #include "base/assert.h"
 #include "server/broker_impl.h"

@@ -155,8 +155,13 @@ static bool is_doubtful(const struct holt_broker *broker, const struct holt_part
 static const char *find_origin(const struct holt_broker *broker, const struct holt_map *heard,
                                uint64_t since_ms) {
   const struct holt_origin *origin = NULL;
-  while ((origin = holt_events_next_origin(broker->events, origin)) != NULL && origin->last_ms >= since_ms)
-    if (holt_origin_latest(origin) > 0 && holt_map_get(heard, origin->boot) == NULL) return origin->name;
+  while ((origin = holt_events_next_origin(broker->events, origin)) != NULL && origin->last_ms >= since_ms) {
+    if (holt_origin_latest(origin) == 0 || holt_map_get(heard, origin->boot) != NULL) continue;
+    bool is_of_client =
+        holt_graph_find(broker->overlay->graph, origin->boot) == NULL; /* It sends all events. */
+    bool was_replayed = is_of_client && holt_events_logged_all_of(broker->events, origin);
+    if (!was_replayed || !holt__is_only_member(broker)) return origin->name;
+  }
   bool has_emitted = holt_events_sequence(broker->events) > 0; /* This node does not record when. */
   return has_emitted && holt_map_get(heard, broker->overlay->boot) == NULL ? broker->overlay->name : NULL;
 }

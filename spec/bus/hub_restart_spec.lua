@@ -244,6 +244,15 @@ describe("a restarted hub", function()
     end)
   end
 
+  scenario("keeps the events of a new publisher that comes after a former client, and does not warn", star("client"), function(s)
+    restart_without(s, "display")
+    s:add(leaf("visitor", "client", "sent = 1 send(5)"))
+    s:run(3)
+    bring_back(s)
+    assert.same(range(1, 6), s:eval("display", "heard"))
+    assert.not_matches("may have missed", s:output("hub"))
+  end)
+
   scenario("has no events of a new publisher that comes before all former peers", star("plain"), function(s)
     restart_without(s, { "meter", "display" })
     s:add(leaf("visitor", "plain", "node:ready { peers = 1 } send(5)"))
@@ -309,6 +318,16 @@ describe("a restarted hub", function()
   end, { overflow = "wait", buffer_max = 10 })
 
   local slow_stop = LISTENS .. " local holt = require 'holt' holt.on_stop(function() holt.sleep(0.5) end)"
+  scenario("does not repeat the events from its own stop to a listener that has restarted too",
+    { { name = "hub", args = { "plain", slow_stop } }, leaf("meter", "plain"), leaf("display", "plain", LISTENS) }, function(s)
+      s:at(s:now() + 0.2, function() s:eval("meter", "send(5)") end)
+      restart_without(s, "display", "send(2)")
+      assert.same(range(1, 6), s:eval("display", "heard"))
+      s:restart("display")
+      bring_back(s)
+      assert.same({ 7, 8 }, s:eval("display", "heard"))
+    end)
+
   for _, kind in ipairs { "plain", "client" } do
     local hub = hub_for(kind)
     hub.args[2] = slow_stop

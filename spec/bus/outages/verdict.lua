@@ -27,7 +27,8 @@ local function read(output)
   return seen
 end
 
--- The documented limits: the origin must live, and nothing is kept for the next start of a client or of an emitter's subscriber.
+-- The documented limits: the origin must live, nothing is kept for the next start of a client, and a node that all peers have forgotten
+-- has never heard the origin, so its gap may leave out the events from its own stop.
 local function is_owed(setup, result, listeners, number)
   local time = result.times[number]
   local is_in_outage = time >= result.began - IN_FLIGHT and time <= result.ended
@@ -36,8 +37,14 @@ local function is_owed(setup, result, listeners, number)
   elseif setup.victim == setup.names[1] then
     return setup.fault ~= "killed"
   end
-  local is_only_listener = #listeners == 1 and listeners[1] == setup.victim
-  return not (is_only_listener and setups.kind_of(setup.victim) == "client")
+  if #listeners > 1 or listeners[1] ~= setup.victim then
+    return true
+  end
+  local is_forgotten = setup.fault == "restarted" and setup.length == "for long"
+  if is_forgotten and time <= result.began + IN_FLIGHT then
+    return false
+  end
+  return setups.kind_of(setup.victim) ~= "client"
 end
 
 -- The lists of nodes of which exactly one has to handle each event.
@@ -80,12 +87,6 @@ local function count_reports(setup, seen, listeners)
   return count
 end
 
--- A node that all peers have forgotten has never heard the origin, so its gap may leave out the events from its own stop.
-local function reports_due(setup, who, lost)
-  local is_forgotten = who == setup.victim and setup.fault == "restarted" and setup.length == "for long"
-  return is_forgotten and math.min(#lost, 1) or #lost
-end
-
 local function may_see_needless_gap(setup, name)
   if setups.kind_of(setup.victim) ~= "member" then
     return false
@@ -120,7 +121,7 @@ function M.breaches(setup, result)
     local who = table.concat(listeners, "+")
     local lost, repeated = tally(setup, result, seen, listeners)
     local reports = count_reports(setup, seen, listeners)
-    expect(reports >= reports_due(setup, who, lost), "%s lost %d events from %s on, and only %d were reported", who, #lost, lost[1], reports)
+    expect(#lost <= reports, "%s lost %d events from %s on, and only %d were reported", who, #lost, lost[1], reports)
     expect(lost[#lost] ~= #result.times, "%s did not get the last event", who)
     if is_orderly then
       expect(#lost == 0, "%s lost %d events from %s on", who, #lost, lost[1])

@@ -195,7 +195,7 @@ static unsigned first_seed_for(int bug) {
   case HOLT_BUS_BUG_NO_DOUBT:
     return 12;
   case HOLT_BUS_BUG_NO_INHERITANCE:
-    return 128;
+    return 276;
   default:
     return 1;
   }
