@@ -34,3 +34,7 @@ web:post("/letters", function(request)
   end
   return 201
 end)
+
+print([[try:
+  holt workflow start booking b-17 '{"card":"4242","passengers":[{"email":"ada@example.com","seat":"12A"}]}' --node b1
+  holt workflow signal booking b-17 approved --node b2]])

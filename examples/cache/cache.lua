@@ -43,3 +43,4 @@ end
 
 assert(node:ready { timeout = 60 })
 print("ready")
+print(([[try: holt eval 'page("home")' --node %s]]):format(node.name))

@@ -24,6 +24,10 @@ node.events:on("peer_connected", function(peer)
   holt.log.info("%s is here", peer.name)
 end)
 
+if not as_json then
+  io.stderr:write("Type a line and press Enter to send it to the others. Ctrl-D leaves.\n")
+end
+
 for line in holt.stdin:lines() do
   local text = line
   if as_json then

@@ -25,6 +25,7 @@ end
 
 assert(node:ready())
 join("lobby")
+print("Type a line to say it, /join ROOM to change the room, or /who to list its people. Ctrl-D leaves.")
 
 for line in holt.stdin:lines() do
   local name = line:match("^/join%s+(%S+)")

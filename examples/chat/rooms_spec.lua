@@ -12,6 +12,7 @@ describe("the chat with rooms", function()
       person:wait_output("you are in garden")
     end
     eve:wait_output("you are in lobby")
+    eve:wait_output("Type a line")
 
     bob:write("/who\nthe roses are out\n")
     bob:wait_output("here: ada, bob\n")

@@ -86,3 +86,4 @@ uplink:work({ workers = 4 }, function(batch)
 end)
 
 print("takes readings from the broker, and at UDP " .. socket.address)
+print('try, in bash: echo "door $(date +%s) 1" >/dev/udp/' .. socket.address:gsub(":(%d+)$", "/%1"))

@@ -14,3 +14,5 @@ node:queue("words", { visibility = 5, attempts = 3, backoff = 0.1 }) -- these al
 node:map("counts"):on("insert", function(id, count)
   print(("job %s has %d words"):format(id, count))
 end)
+
+print("start a worker, and try: holt queue put words 'an otter has a holt' --node " .. node.name)

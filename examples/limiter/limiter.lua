@@ -34,3 +34,5 @@ node:serve("hello", function(customer)
   end
   return ("hello %s, %d left"):format(customer, left)
 end)
+
+print(("try, more than %d times: holt call hello ada --node %s"):format(LIMIT, node.name))

@@ -21,3 +21,5 @@ node:queue("commands." .. node.name):work(function(notice)
   print(notice)
   return "shown at " .. node.name
 end)
+
+print(([[try: holt set prices tea 250 --node office1; holt eval 'sell("tea", 2)' --node %s]]):format(node.name))

@@ -87,3 +87,5 @@ web:get("/orders/:id", function(request)
 end)
 
 print(("%s takes orders at %s/webhooks/orders"):format(node.name, web.url))
+local SAMPLE = '{"id":"A-1","customer":"ada","items":[{"sku":"pear","quantity":3,"price":120}]}'
+print(("try: examples/orders/send.sh %s/webhooks/orders '%s'"):format(web.url, SAMPLE))

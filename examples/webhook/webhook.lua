@@ -26,3 +26,6 @@ web:post("/hooks/:name", function(request)
 end)
 
 print("hooks at " .. web.url)
+print([[try, with WEBHOOK_SECRET set:
+  signature=$(printf '{"order":7}' | openssl dgst -sha256 -hmac "$WEBHOOK_SECRET" -r | cut -c1-64)
+  curl -H "X-Signature: sha256=$signature" -d '{"order":7}' ]] .. web.url .. "/hooks/paid")

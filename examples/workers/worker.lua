@@ -26,3 +26,5 @@ node:serve("prime", function(n)
   print(("%s asks about %d"):format(holt.event().origin, n))
   return { divisor = smallest_divisor(n), worker = node.name }
 end, { concurrency = 2 })
+
+print("try: holt call prime 97 --node " .. node.name)

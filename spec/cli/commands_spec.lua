@@ -67,6 +67,15 @@ describe("the command line", function()
     assert.same({ 2, "holt: there is no code 'name_in_us', did you mean 'name_in_use'?" }, { code, said })
   end)
 
+  it("explains the events that report a loss", function()
+    for name, page in pairs { gap = "reconnects", dropped = "reconnects", resync = "lifetimes" } do
+      local code, text = output_of("explain", name)
+      assert.equal(0, code)
+      assert.matches("^" .. name .. ": .+%.\n%u.+\nManual: .+" .. page, text)
+    end
+    assert.matches("did you mean 'dropped'", (select(3, output_of("explain", "droped"))))
+  end)
+
   it("settles each setting by flag over environment over file over script", function()
     local topology = nodes.write("topology.lua", [[return {
       script = "n.lua", base_port = 1, options = { channel = "file", timeout = 7, buffer_max = 3 },

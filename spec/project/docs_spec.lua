@@ -91,12 +91,18 @@ local function stop(reader, n)
   stopped:wait()
 end
 
-WORDS["docs/use/events.md"] = {
+WORDS["docs/use/reconnects.md"] = {
   before = function(reader, block)
     if block.text:find("n2 is away", 1, true) then
       stop(reader, 1)
       reader:paste("while node:peers()[1]:status().up do holt.sleep(0.01) end\n")
-    elseif block.text:find("^node:call") then -- a reader is slower than the link of n3
+    end
+  end,
+}
+
+WORDS["docs/use/events.md"] = {
+  before = function(reader, block)
+    if block.text:find("^node:call") then -- a reader is slower than the link of n3
       reader:paste('while not node:call("price", "apple") do holt.sleep(0.01) end\n')
     end
   end,
@@ -126,7 +132,8 @@ local function has_answers(count)
   end
 end
 
-WORDS["docs/use/cluster.md"] = { finish = has_answers(5) }
+WORDS["docs/use/cluster.md"] = {}
+WORDS["docs/use/emitters.md"] = { begin = start_cluster, finish = has_answers(10) }
 WORDS["docs/use/maps.md"] = { begin = start_cluster, finish = has_answers(25) }
 WORDS["docs/use/jobs.md"] = { begin = start_cluster, finish = has_answers(10) }
 WORDS["docs/use/queue-options.md"] = { begin = start_cluster }
@@ -273,7 +280,7 @@ describe("the documentation", function()
 
   it("has only links that lead somewhere", function()
     local broken = {}
-    for _, path in ipairs({ "README.md", "CHANGELOG.md", table.unpack(pages.all()) }) do
+    for _, path in ipairs({ "README.md", "CHANGELOG.md", "examples/README.md", table.unpack(pages.all()) }) do
       for _, link in ipairs(pages.links(path)) do
         broken[#broken + 1] = not pages.leads(link) and path .. ": " .. link or nil
       end
@@ -282,7 +289,7 @@ describe("the documentation", function()
   end)
 
   it("links only to what every installation has", function()
-    for _, path in ipairs({ "README.md", table.unpack(pages.all()) }) do
+    for _, path in ipairs({ "README.md", "examples/README.md", table.unpack(pages.all()) }) do
       for _, link in ipairs(pages.links(path)) do
         local is_installed = link:find("^docs/") or link:find("^README%.md") or link:find("^examples/") and not link:find("_spec%.lua$")
         assert.is_truthy(is_installed, path .. ": " .. link)
@@ -297,6 +304,13 @@ describe("the documentation", function()
     end
     for _, path in ipairs(pages.all()) do
       assert.is_true(listed[path], path .. " is not in docs/README.md")
+    end
+  end)
+
+  it("has every example in examples/README.md", function()
+    local links = table.concat(pages.links("examples/README.md"), "\n")
+    for folder in shell("ls -d examples/*/"):gmatch("[^\n]+") do
+      assert.matches(folder, links, 1, true)
     end
   end)
 

@@ -113,7 +113,7 @@ local function assert_no_error_of_holt(s)
 end
 
 for name in lfs.dir("examples") do
-  if name:find("^%a") and name ~= "bugs" then
+  if name:find("^[%w_-]+$") and name ~= "bugs" then
     it(("examples/%s passes %d seeds of all faults"):format(name, SEEDS), function()
       local example, given, own = EXAMPLES[name] or {}, simulation_of(name)
       given.faults, given.seeds, given.errors = { "all", every = example.every or 1 }, SEEDS, "fail"

@@ -1,5 +1,6 @@
 --- What the values of the flags and arguments of verbs can be: for the manual page and for completion.
 -- @module holt.cli.lib.help.catalog
+local LOSSES = require("holt.cli.lib.help.losses")
 local args = require("holt.cli.lib.args")
 local core = require("holt.core")
 local lists = require("holt.util.lists")
@@ -54,7 +55,7 @@ function M.argument_offer(verb)
   end
   for word in arguments.names:gmatch("[%w.]+") do
     if word == "CODE" then
-      return lists.pluck(core.error_list(), 1)
+      return lists.joined(lists.pluck(core.error_list(), 1), lists.pluck(LOSSES, "name"))
     elseif FILES[word] or FOLDERS[word] then
       return FILES[word] and "files" or "folders"
     end
