@@ -6,8 +6,11 @@ local test = require("holt.test")
 local PAUSE = seeds.sample_of(0.01, 0.04) -- Seconds between two orders of a member.
 local ORDERS = seeds.sample_of(10, 3) -- Each member takes so many after each change.
 
+-- The subscription is left out: it would delay a member's first order, and each job would wait for a stopped subscriber.
+local SHOP = files.read("README.md"):match("```lua\n(%-%- shop%.lua.-)```"):gsub("assert%(news:subscribe.-\n", "")
+
 -- Every member takes orders from its first moment. An order is printed once it is acknowledged.
-local SCRIPT = files.read("README.md"):match("```lua\n(%-%- shop%.lua.-)```"):gsub("members = 3", "members = 1") .. [[
+local SCRIPT = SHOP:gsub("members = 3", "members = 1") .. [[
   local holt = require "holt"
   taken = 0
   writer = holt.go(function()

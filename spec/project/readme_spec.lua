@@ -5,14 +5,29 @@ describe("README.md", function()
   it("works as it stands", function()
     local blocks = pages.blocks("README.md")
     assert.equal(0, pages.count_not_run(blocks))
-    pages.reader(nodes.folder()):follow(blocks)
+    local reader = pages.reader(nodes.folder())
+    reader:follow(blocks, function(block)
+      local launch, emit = block.text:match("^(holt up .-\n)(.+)")
+      if launch then -- All nodes have subscribed before a reader has opened the second terminal.
+        reader:type(launch)
+        nodes.wait_until("three nodes have subscribed", function()
+          return reader:try([[holt eval 'assert(#node:emitter("news").subscriptions:nodes("sold") == 3)' --node n1]]) == 0
+        end)
+        block.text = emit
+      end
+    end)
   end)
 
-  it("has the two commands and a script on its first screen", function()
-    local commands, script = table.unpack(pages.blocks("README.md"))
+  it("begins with the two commands, the demo's output and a script that uses the core", function()
+    local commands, _, script = table.unpack(pages.blocks("README.md"))
     assert.matches("^scripts/demo .*\nscripts/test ", commands.text)
-    assert.matches(":map .*:queue .*node:on%(", script.text)
-    assert.is_true(script.line + select(2, script.text:gsub("\n", "")) <= 35)
+    assert.matches("defaults = .*:map .*:queue .*:emitter .*node:on%(", script.text)
+    assert.is_true(script.line <= 30)
+  end)
+
+  it("has the diagram of the architecture", function()
+    local blocks = pages.blocks("README.md")
+    assert.equal(pages.blocks("docs/ARCHITECTURE.md")[1].text, blocks[#blocks].text)
   end)
 
   it("has a topology file and a spec beside the script", function()
