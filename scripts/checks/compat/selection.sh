@@ -16,7 +16,7 @@ files_left_out=(
 # The same for single specs of other files, as Lua patterns of their names.
 SPECS_LEFT_OUT=(
   '^the documentation has ' '^the documentation links ' '^the documentation names ' '^docs/internals' '^docs/start/install.md'
-  '^lua/holt/types/' 'tells the editor where the types are'
+  '^the documentation would fail for a page that names ' '^lua/holt/types/' 'tells the editor where the types are'
   '%(HOLT_OLD' '%(HOLT_0_' '%(HOLT_PREVIOUS' '^the programs of release '
 )
 
