@@ -274,8 +274,8 @@ static void miss_below(struct holt_origins *origins, struct holt_origin *origin,
                                  .is_silent = origin->state == HOLT_ORIGIN_UNHEARD});
 }
 
-inline void holt__origin_advance(struct holt_origins *origins, struct holt_origin *origin, uint64_t from,
-                                 uint64_t to, uint64_t now_ms) {
+HOLT_INLINE void holt__origin_advance(struct holt_origins *origins, struct holt_origin *origin, uint64_t from,
+                                      uint64_t to, uint64_t now_ms) {
   if (to <= origin->highest) return;
   HOLT_ASSERT(from > origin->highest);
   miss_below(origins, origin, from, now_ms);
