@@ -142,6 +142,7 @@ struct holt_log_entry {
   uint64_t logged_ms;
   bool was_heard_here; /* The subscriptions of this node got the event, or it waited for them. */
   bool is_owed;        /* see holt_events_owe */
+  bool is_contested;   /* see holt_events_contest */
 };
 
 /* See restart_log.c. */

@@ -30,5 +30,7 @@ bool holt_events_logged_all_of(const struct holt_events *events, const struct ho
 bool holt_events_assign(struct holt_events *events, uint64_t position, uint64_t group, uint64_t client_id);
 /* The event was chosen for a pool of this node. It is a gap if it leaves the log without such a client. */
 void holt_events_owe(struct holt_events *events, uint64_t position);
+/* A lost member may have made other choices for the event. So it is a gap if it gets one for a neighbour. */
+void holt_events_contest(struct holt_events *events, uint64_t position);
 
 #endif /* HOLT_EVENTS_RESTART_H */

@@ -205,7 +205,9 @@ struct holt_msg *holt__log_hand_on(struct holt_events_link *to, uint64_t positio
   struct holt_wire_event wire = with_past_choices(events, &handing, room);
   wire.choices = holt_graph_choose_among(events->graph, &wire, room, gets_event_now, &handing);
   size_t size = holt_wire_event_size(&wire);
-  if (size > entry->msg->len && size <= events->frame_max) (void)rewrite(log, position, &wire);
+  if (size <= entry->msg->len || size > events->frame_max) return entry->msg;
+  if (entry->is_contested) holt_events_note_gap(events, wire.boot, wire.origin, 1);
+  (void)rewrite(log, position, &wire);
   return entry->msg;
 }
 
@@ -228,6 +230,10 @@ bool holt_events_assign(struct holt_events *events, uint64_t position, uint64_t 
 
 void holt_events_owe(struct holt_events *events, uint64_t position) {
   holt__log_entry(&events->restart.log, position)->is_owed = true;
+}
+
+void holt_events_contest(struct holt_events *events, uint64_t position) {
+  holt__log_entry(&events->restart.log, position)->is_contested = true;
 }
 
 /* --- Reading ----------------------------------------------------------------------------------------- */

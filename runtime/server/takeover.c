@@ -79,6 +79,11 @@ static void report_skipped(struct holt_broker *broker, const struct holt_party *
     holt_events_note_gap(broker->events, wire->boot, wire->origin, 1);
 }
 
+static void contest_in_log(struct holt_broker *broker, const struct holt_wire_event *wire) {
+  uint64_t position = holt_events_just_logged(broker->events, wire->boot, wire->sequence);
+  if (position != 0) holt_events_contest(broker->events, position);
+}
+
 /* Returns as holt_events_accept does. */
 static bool on_event(struct holt_broker *broker, struct holt_party *client,
                      struct holt_link_message message) {
@@ -106,6 +111,7 @@ static bool on_event(struct holt_broker *broker, struct holt_party *client,
       holt_events_note_gap(broker->events, wire.boot, wire.origin, 1);
   }
   bool is_taken = holt_events_accept(broker->events, client->edge, &message, &wire, origin, seen);
+  if (wire.sequence <= client->contested && wire.choices.len == 0) contest_in_log(broker, &wire);
   holt_writer_free(&chosen);
   return is_taken;
 }

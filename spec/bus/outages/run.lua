@@ -8,14 +8,17 @@ local verdict = require("spec.bus.outages.verdict")
 local M = {}
 
 local SAMPLE_STEP = 251
-local ALWAYS = "a star, one handler, p2, restarted, briefly, publisher first, inward"
+local ALWAYS = {
+  ["a star, one handler, p2, restarted, briefly, publisher first, inward, data"] = true,
+  ["m1 from a client to leaves, group, m1, killed, briefly, publisher first, outward, no data"] = true,
+}
 
 local function is_chosen(setup, index)
   local only = os.getenv("HOLT_ONLY")
   if only then
     return setup.title:find(only, 1, true)
   end
-  return index % seeds.sample_of(1, SAMPLE_STEP) == 0 or setup.title:find(ALWAYS, 1, true)
+  return index % seeds.sample_of(1, SAMPLE_STEP) == 0 or ALWAYS[setup.title]
 end
 
 local function breaches_of(setup, index)
