@@ -220,7 +220,7 @@ struct holt_stream {
 
 /* Send `len` bytes, all of them; what the system does not take at once is copied.
  * Returns 0: taken, write on; 1: taken, but wait for on_writable before the next write; or HOLT_E*: broken,
- * and on_end follows unless it came before. */
+ * and on_end follows unless it came before. A stream that is not held first delivers what has arrived. */
 int holt_stream_write(struct holt_stream *stream, const void *data, size_t len);
 /* Let go. The stream must not be used any more, no callback follows. With `abort` what is still
  * to be sent is thrown away (TCP: reset); without it is sent first, in the background, for at most five

@@ -55,10 +55,14 @@ static void reset_handles(struct holt_uv_stream *s) {
   uv_close((uv_handle_t *)&s->linger, release);
 }
 
-/* A write has failed: what the system has received until then is still the owner's. */
+static bool takes_data(const struct holt_uv_stream *s) {
+  return s->stream.on_data != NULL && (s->is_reading || s->is_tuned);
+}
+
+/* A write has failed: what the system has received until then is still the owner's. It may be a goodbye. */
 static void deliver_rest(struct holt_uv_stream *s) {
   uv_os_fd_t fd;
-  while (s->stream.on_data != NULL && uv_fileno(&s->h.handle, &fd) == 0) {
+  while (takes_data(s) && uv_fileno(&s->h.handle, &fd) == 0) {
     ssize_t count = recv(fd, s->uv->read_buffer, sizeof s->uv->read_buffer, MSG_DONTWAIT);
     if (count <= 0) return;
     s->stream.on_data(s->stream.arg, (const uint8_t *)s->uv->read_buffer, (size_t)count);
@@ -71,7 +75,7 @@ static void on_write(uv_write_t *request, int status) {
   holt__uv_end_turn(s->uv);
   free(s->pending);
   s->pending = NULL;
-  if (status != 0 && s->is_tuned) deliver_rest(s);
+  if (status != 0) deliver_rest(s);
   if (s->is_closing) return; /* the shutdown behind us closes */
   if (status != 0 && s->stream.on_end != NULL)
     holt__stream_end(&s->stream, holt__uv_code(status));

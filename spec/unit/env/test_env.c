@@ -427,6 +427,25 @@ static void an_aborted_stream_is_a_reset_at_the_other_end(void **state) {
   holt_listener_close(listener);
 }
 
+static void last_words_arrive_although_a_write_meets_the_reset_first(void **state) {
+  (void)state;
+  struct end near = {0}, far = {0};
+  struct holt_listener *listener;
+  char actual[128];
+  assert_int_equal(holt_env_listen(env, "127.0.0.1:0", on_accept, &far, &listener, actual, NULL), 0);
+  holt_env_dial(env, actual, on_dialled, &near);
+  turn_until(&near.is_there);
+  turn_until(&far.is_there);
+  assert_int_equal(holt_stream_write(far.stream, "bye", 3), 0);
+  holt_stream_close(far.stream, true);
+  while (holt_stream_write(near.stream, "x", 1) == 0) {
+  }
+  turn_until(&near.has_ended);
+  assert_int_equal(near.got, 3);
+  holt_stream_close(near.stream, true);
+  holt_listener_close(listener);
+}
+
 static void failures_of_listening_and_dialling_are_told_in_words(void **state) {
   (void)state;
   struct end e = {0}, far = {0};
@@ -667,6 +686,7 @@ int main(void) {
       T(a_listener_without_descriptors_goes_on_once_there_are_some),
       T(a_listener_leaves_the_last_descriptors_to_files),
       T(an_aborted_stream_is_a_reset_at_the_other_end),
+      T(last_words_arrive_although_a_write_meets_the_reset_first),
       T(failures_of_listening_and_dialling_are_told_in_words),
       T(a_dial_given_up_calls_nobody),
       T(a_child_tells_its_output_and_its_end),
