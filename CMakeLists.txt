@@ -5,6 +5,7 @@ option(HOLT_SANITIZE "Build with address and undefined behaviour sanitizers" OFF
 option(HOLT_SANITIZE_THREADS "Build with the thread sanitizer" OFF)
 option(HOLT_FUZZ "Build the fuzz targets, with all instrumentation for long runs (needs clang)" OFF)
 option(HOLT_DEVELOP "Also build tests, measurements and the simulator" ON)
+option(HOLT_QUICK_LINK "Link the program in seconds, without link-time optimisation" OFF)
 # The optional parts. AUTO builds a part where its libraries are, ON insists on them, OFF leaves the part out.
 set(HOLT_SCHEMAS AUTO CACHE STRING "Schemas from .proto files: AUTO, ON or OFF")
 set(HOLT_HTTP AUTO CACHE STRING "The HTTP server and client: AUTO, ON or OFF")

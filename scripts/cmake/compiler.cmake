@@ -33,9 +33,7 @@ if(HOLT_FUZZ) # For long runs: the fuzzer sees all code, and what it compares. t
 endif()
 
 # In the release the executable is optimised as one; the objects keep plain code for tests and the module.
-set(HOLT_LTO OFF)
 if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo" AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND NOT HOLT_SANITIZE)
-  set(HOLT_LTO ON)
   add_compile_options(-O3 -flto=auto -ffat-lto-objects -fno-semantic-interposition -fno-plt)
   # An event passes many small functions in several folders.
   foreach(folder wire graph link overlay calls events server script dispatch binding/events)
@@ -43,5 +41,9 @@ if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo" AND CMAKE_C_COMPILER_ID STREQUAL "
     set_source_files_properties(${hot} runtime/binding/base/values.c
                                 PROPERTIES COMPILE_OPTIONS "--param=max-inline-insns-auto=120;--param=inline-unit-growth=200;--param=large-stack-frame=2048")
   endforeach()
-  add_link_options($<IF:$<STREQUAL:$<TARGET_PROPERTY:NAME>,holt>,-flto=auto,-fno-lto>)
+  if(HOLT_QUICK_LINK)
+    add_link_options(-fno-lto)
+  else()
+    add_link_options($<IF:$<STREQUAL:$<TARGET_PROPERTY:NAME>,holt>,-flto=auto,-fno-lto>)
+  endif()
 endif()

@@ -48,7 +48,10 @@ if(CMOCKA)
     if(source MATCHES "/spec/unit/(collections|jobs|runs)/[^/]+$") # each layer of the machine links without those above it
       target_link_libraries(${name} PRIVATE holt_${CMAKE_MATCH_1} ${CMOCKA} m)
     else()
-      target_link_libraries(${name} PRIVATE holt_simulators holt_binding holt_lua_sources PkgConfig::LUA ${CMOCKA} m dl)
+      if(source MATCHES "/spec/unit/script/") # Only these tests are linked again after a change of a Lua file.
+        target_link_libraries(${name} PRIVATE holt_binding holt_lua_sources)
+      endif()
+      target_link_libraries(${name} PRIVATE holt_simulators holt_dispatch holt_lease holt_admin PkgConfig::LUA ${CMOCKA} m dl)
       add_dependencies(${name} holt_parts)
     endif()
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/unit)

@@ -63,6 +63,12 @@ describe("the command", function()
     assert.equal(first, configured("touch spec/a_spec.lua; scripts/test"))
     assert.equal(first, configured("scripts/bench bus"))
   end)
+
+  it("scripts/test links quickly for a named file, and the preset of scripts/build takes that back", function()
+    local _, asked = try("touch spec/a_spec.lua; scripts/test a_spec")
+    assert.matches("cmake %-%-preset release [^\n]*%-DHOLT_QUICK_LINK=ON", asked)
+    assert.matches('HOLT_QUICK_LINK="OFF"', shell("cmake --preset release -N --log-level=VERBOSE"), 1, true)
+  end)
 end)
 
 describe("the tiers", function()
@@ -146,9 +152,11 @@ describe("scripts/test", function()
     assert.matches("^plain:1 fragile:1 \n.* 3/3 spec/c_spec.lua", said)
   end)
 
-  it("names a file that is over its budget", function()
+  it("names a file that is over its budget, but only if it is given one", function()
     local said = among_specs("HOLT_TEST_BUDGET=0 run; cat said")
     assert.matches("over its budget of 0 s of processor time: spec/a_spec.lua", said, 1, true)
+    local costly = "echo 'over_budget() { echo over its budget; }' >>scripts/checks/runner.sh"
+    assert.not_matches("budget", (among_specs(costly .. "; unset HOLT_TEST_BUDGET; run; cat said")))
   end)
 
   it("refuses a tag that it does not know", function()
