@@ -71,15 +71,26 @@ end
 local run = need("busted.runner", "busted is missing, which runs the specs. Install it: apt-get install lua-busted, or "
   .. "luarocks --lua-version 5.4 install busted")
 local core = need("holt.core", "the Lua module of holt is missing: holt/core.so is not in LUA_CPATH. Install the whole package of holt")
+local exit = os.exit
 local function stop()
   local folder = package.loaded["holt.test.folder"]
   if folder then folder.remove() end
-  os.exit(1)
+  exit(1)
 end
 core.on_signal("SIGINT", stop)
 core.on_signal("SIGTERM", stop)
 core.on_signal("SIGHUP", function() end) -- holt test gets it too, and decides
 package.preload["busted.outputHandlers.junit"] = function() return require("holt.test.junit") end
+local load_output = require("busted.modules.output_handler_loader")()
+package.loaded["busted.modules.output_handler_loader"] = function()
+  return function(...) -- This is busted's last step before it runs the project's helper and specs.
+    load_output(...)
+    require("holt.test.early_exit").watch(require("busted"))
+  end
+end
+if %s and not package.searchpath("luacov.runner", package.path) then -- holt measures the coverage that .busted may ask for.
+  table.insert(arg, 1, "--no-coverage")
+end
 run({ standalone = false })
 ]]
 
@@ -125,9 +136,15 @@ local function find_lua(bundled)
   return term.stop(2, "lua5.4 is missing, and is needed to run the specs. Install it: apt-get install lua5.4 lua-busted")
 end
 
+---@param values table
+---@return boolean
+local function wants_coverage(values)
+  return values.coverage == true or values.coverage_file ~= nil
+end
+
 local function command_of(lua, bundled, values, paths, rest)
   -- busted's own switch to another Lua goes through a shell, which would split and expand the arguments
-  local command = { lua, "-e", RUN:format(MISSING, module_path(), bundled), "/dev/null", "--ignore-lua" }
+  local command = { lua, "-e", RUN:format(MISSING, module_path(), bundled, wants_coverage(values)), "/dev/null", "--ignore-lua" }
   for _, flag in ipairs(PASSED) do
     local given = values[flag[1]:gsub("-", "_")]
     for _, value in ipairs(type(given) == "table" and given or { given }) do
@@ -179,8 +196,7 @@ function verb.run(values, paths, rest)
   command.env = { HOLT_PROGRAM = core.executable(), HOLT_DATA = false, HOLT_SIM_STRICT = values.strict and "1" or nil,
     HOLT_SIM_SEED = values.seed and not values.shuffle and tostring(values.seed) or nil }
   command.env.HOLT_TEST_PEDANTIC = values.pedantic and "1" or nil
-  local wants_coverage = values.coverage or values.coverage_file
-  local counters <close> = wants_coverage and not values.list and coverage.folder()
+  local counters <close> = wants_coverage(values) and not values.list and coverage.folder()
   command.env.HOLT_COVERAGE = counters and counters.path or nil
   add_rocks(command)
   local process, err = core.spawn(command)

@@ -3,6 +3,9 @@
 -- @module holt.test.guard
 local core = require("holt.core")
 local data = require("holt.test.data")
+local defer = require("holt.util.defer")
+local early_exit = require("holt.test.early_exit")
+local finally = require("holt.test.finally")
 local folder = require("holt.test.folder")
 local incidents = require("holt.test.incidents")
 local leftovers = require("holt.test.leftovers")
@@ -23,11 +26,68 @@ local OUTPUT_DELAY = 0.02 -- seconds that the output of another process may need
 -- `setup` of a describe lives as long as the describe, what a spec starts as long as the spec.
 local scopes = {}
 
-local function enter()
+local function inventory()
   local own = lists.set(require("holt.node").all())
-  scopes[#scopes + 1] = { programs = #program.all(), ports = ports.count(), has_folder = folder.exists(), nodes = own,
-    recordings = traces.count() }
+  return { programs = #program.all(), ports = ports.count(), has_folder = folder.exists(), nodes = own, recordings = traces.count() }
+end
+
+---@param block? table The file or describe; a spec has none.
+local function enter(block)
+  local scope = inventory()
+  scope.block = block
+  table.insert(scopes, scope)
   incidents.enter()
+end
+
+---Let what was started since the inventory `old` outlive the scopes from index `first` on.
+---@param first integer
+---@param old table
+local function hand_outwards(first, old)
+  local new = inventory()
+  local started = math.max(0, new.programs - old.programs)
+  program.move_last(started, scopes[first].programs)
+  for i = first, #scopes do
+    local scope = scopes[i]
+    scope.programs = scope.programs + started
+    scope.ports = new.ports
+    if new.recordings > old.recordings then
+      scope.recordings = new.recordings
+    end
+    if started > 0 or not old.has_folder then
+      scope.has_folder = new.has_folder
+    end
+    for node in pairs(new.nodes) do
+      scope.nodes[node] = scope.nodes[node] or not old.nodes[node]
+    end
+  end
+end
+
+---Run `f` in the scope of `block`, although blocks inside it may have begun.
+---@param block table
+---@param f function
+local function run_in_scope(block, f)
+  local first = #scopes + 1
+  while first > 1 and scopes[first - 1].block ~= block do
+    first = first - 1
+  end
+  if not scopes[first] then
+    return f()
+  end
+  local old = inventory()
+  local _ <close> = defer(incidents.suspend(#scopes - first + 1))
+  f()
+  hand_outwards(first, old)
+end
+
+---busted runs `lazy_setup` just before the first spec, which may be in an inner block. What it starts belongs to its own block.
+---@param block table
+local function scope_lazy_setups(block)
+  for _, hook in ipairs(block.lazy_setup or {}) do
+    hook.own_run = hook.own_run or hook.run
+    hook.run = function()
+      run_in_scope(block, hook.own_run)
+    end
+  end
 end
 
 -- Nodes that were made with holt.node are closed as those of the kit are ended: at once.
@@ -150,8 +210,8 @@ function M.is_in_spec()
   return before ~= nil
 end
 
----Runs behind each spec.
-function M.finish()
+-- End what the spec has started, and raise an error if something is left or has gone wrong meanwhile.
+local function clean_up()
   release()
   local lines = before and leftovers.since(before) or {}
   before = nil
@@ -217,6 +277,30 @@ local function find_busted()
   return package.loaded["busted.runner"] and busted and busted.subscribe and busted or nil
 end
 
+local passed_spec ---@type table|nil The spec whose success is not reported yet.
+
+-- busted reports a success before `after_each` runs, and leaks are known only afterwards. So the report waits for M.finish.
+local function hold_success(spec, _, status)
+  local is_held = status == "success" and M.is_in_spec()
+  passed_spec = is_held and spec or nil
+  return nil, not is_held
+end
+
+---Runs behind each spec.
+function M.finish()
+  local busted, spec = find_busted(), passed_spec
+  if not (busted and spec) then
+    return clean_up()
+  end
+  local ok, problem = pcall(clean_up)
+  before = nil
+  passed_spec = nil
+  if not ok then
+    busted.publish({ "error", "it" }, spec, busted.parent(spec), tostring(problem) .. outputs(), spec.trace)
+  end
+  busted.publish({ "test", "end" }, spec, busted.parent(spec), ok and "success" or "error")
+end
+
 -- Whether the specs of `file` are guarded by hooks of the whole run, as after --helper=holt.test.
 local function is_guarded(busted, file)
   local suite = busted.parent(file)
@@ -250,11 +334,14 @@ function M.watch(is_loaded)
     return
   end
   matchers.watch(busted)
+  early_exit.watch(busted)
+  busted.subscribe({ "test", "end" }, hold_success, { priority = 1 })
   listen(busted, { "test", "start" }, is_loaded, function(element)
     place = ("%s:%d"):format(element.trace.short_src, element.trace.currentline)
     show_outputs(busted, element)
     finish_last(file_of(busted, element))
     judge_after(busted, element)
+    finally.enter(element)
   end)
   listen(busted, { "file", "end" }, is_loaded, leave)
   local function guard()
@@ -263,12 +350,14 @@ function M.watch(is_loaded)
   end
   guard()
   listen(busted, { "describe", "start" }, is_loaded, function(element)
-    enter()
+    enter(element)
+    scope_lazy_setups(busted.parent(element))
     show_outputs(busted, element) -- `setup` and `before_each` run before the first test starts
   end)
   listen(busted, { "describe", "end" }, is_loaded, leave)
   listen(busted, { "file", "start" }, is_loaded, function(file)
-    enter()
+    enter(file)
+    scope_lazy_setups(busted.parent(file))
     if not is_guarded(busted, file) then
       guard()
     end

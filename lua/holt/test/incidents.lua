@@ -53,6 +53,17 @@ function M.leave()
   matchers.forget()
 end
 
+---Set the innermost scopes aside, so that what is said meanwhile holds for the scope around them.
+---@param count integer
+---@return fun() resume
+function M.suspend(count)
+  local all = scopes
+  scopes = table.move(all, 1, #all - count, 1, {})
+  return function()
+    scopes = all
+  end
+end
+
 ---@param is_on? boolean
 function M.pedantic(is_on)
   if is_on ~= nil then

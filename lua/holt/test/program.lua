@@ -384,6 +384,16 @@ function M.gather_incidents()
   incidents.gather()
 end
 
+---Reorder the list of programs, so that the newest `count` come right after the first `position`.
+---@param count integer
+---@param position integer
+function M.move_last(count, position)
+  for _ = 1, count do
+    local program = table.remove(started)
+    table.insert(started, math.min(position, #started) + 1, program)
+  end
+end
+
 ---End all programs but the first `count`, the newest first, and forget them.
 ---@param count integer
 ---@param timeout? number Seconds for the end of each.

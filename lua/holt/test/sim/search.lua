@@ -5,6 +5,7 @@ local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local faults = require("holt.test.sim.faults")
+local finally = require("holt.test.finally")
 local progress_bar = require("holt.util.progress")
 local runs = require("holt.test.sim.run")
 local scenario = require("holt.test.sim.scenario")
@@ -33,12 +34,18 @@ local function once(settings, f, seed, schedule, trace)
   end)
   local later = math.random(0)
   math.randomseed(seed)
-  local ok, raised = pcall(scenario.play, run, seed, f)
+  local finalizers, ok, raised = finally.collect(scenario.play, run, seed, f)
   math.randomseed(later)
   if not ok then
     run:fail(errors.text(raised))
   end
   run.events, run.hash, run.trace = machines:close()
+  for _, finalizer in ipairs(finalizers) do
+    ok, raised = pcall(finalizer)
+    if not ok then
+      run:fail("in finally: " .. errors.text(raised))
+    end
+  end
   return run
 end
 

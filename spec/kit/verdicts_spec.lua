@@ -1,0 +1,134 @@
+-- A test run does not pass by accident: not by an exit, a leak, or the `finally` of an earlier seed.
+-- Tags: sample=4
+local json = require("holt.json")
+local test = require("holt.test")
+
+local KIT = 'local holt, test = require "holt", require "holt.test"\n'
+
+local function finish(program)
+  return program:wait(120), program:output("stdout"), program:output()
+end
+
+local function holt_test(specs, ...)
+  test.write("node.lua", 'require("holt").node {}')
+  test.write("spec/a_spec.lua", specs)
+  return finish(test.holt { directory = test.folder(), env = { HOLT_SEEDS = false }, "test", ... })
+end
+
+local function plain_busted(specs, ...)
+  local words = { "--ignore-lua", test.write("a_spec.lua", specs), ... }
+  return finish(test.lua(("arg = { %s } require 'busted.runner' { standalone = false }"):format(
+    ("%q, "):rep(#words):format(table.unpack(words)))))
+end
+
+-- Each asserts that a report has the passed spec "good" and the failed spec "bad".
+local REPORTS = {
+  plainTerminal = function(text) assert.matches("1 success / 0 failures / 1 error.*\nbad\n", text) end,
+  TAP = function(text) assert.matches("^ok 1 %- good\nnot ok 2 %- bad\n.*\n1%.%.2", text) end,
+  junit = function(text) assert.matches("name='bad'[^>]*[^/]?>%s*<error>.*</testcase>.*</testsuites>", text) end,
+  json = function(text)
+    local report = json.decode(text)
+    assert.same({ 1, 1, "bad" }, { #report.successes, #report.errors, report.errors[1].name })
+  end,
+}
+
+describe("a test run", function()
+  if os.getenv("LD_PRELOAD") then
+    return pending("holt test cannot load a module that has a sanitizer")
+  end
+
+  -- The second line shortens the wait for what may still be closing.
+  local PRELUDE = 'require "holt.core"\nrequire("holt.test.waiting").scaled = function() return 0.1 end\n' .. KIT
+
+  for runner, run in pairs { ["holt test"] = holt_test, busted = plain_busted } do
+    for format, assert_report in pairs(REPORTS) do
+      for fault, body in pairs { exits = "os.exit(0)", leaks = "holt.after(100, print)" } do
+        it(("of %s fails a spec that %s, in the format %s"):format(runner, fault, format), function()
+          local specs = ('it("good", function() end) it("bad", function() %s end)'):format(body)
+          local code, report, output = run(PRELUDE .. specs, "-o", format)
+          assert.equal(1, code, output)
+          assert_report(report)
+        end)
+      end
+    end
+  end
+
+  for _, specs in ipairs {
+    'it("exits", function() pcall(os.exit, true, true) end)',
+    'it("exits", function() os.exit(256) end)',
+    'it("exits", function() require("holt").exit() end)',
+    'it("exits", function() local holt = require "holt" holt.every(100, os.time) holt.go(holt.exit) holt.run() end)',
+    'it("exits", function() local holt = require "holt" holt.node {} holt.after(0, holt.exit) holt.sleep(100) end)',
+    'require "holt.test" after_each(function() os.exit() end) it("passes", function() end)',
+    'teardown(function() os.exit() end)',
+    'os.exit()',
+  } do
+    it("reports the exit in: " .. specs, function()
+      local code, report, output = holt_test(specs)
+      assert.equal(1, code, output)
+      assert.matches("0 successes / 0 failures / 1 error.*ended the test run", report)
+    end)
+  end
+
+  it("keeps a failing exit status, and reports the earlier failures", function()
+    local code, report = holt_test('it("adds", function() assert.equal(1, 2) end) it("exits", function() os.exit(3) end)')
+    assert.equal(3, code)
+    assert.matches("1 failure / 1 error", report)
+  end)
+
+  it("fails if its helper exits", function()
+    assert.equal(1, (holt_test("", "--", "--helper", test.write("zero.lua", "os.exit(0)"))))
+    assert.equal(2, (holt_test("", "--", "--helper", test.write("two.lua", "os.exit(2)"))))
+  end)
+
+  it("lets a spec stub os.exit", function()
+    assert.equal(0, (holt_test(KIT .. 'it("stubs", function() stub(os, "exit") os.exit(0) os.exit:revert() end)')))
+  end)
+
+  it("fails if a spec has failed and a stub of os.exit is left", function()
+    local specs = KIT .. 'it("stubs", function() stub(os, "exit") assert.equal(1, 2) os.exit:revert() end)'
+    assert.equal(1, (holt_test(specs)))
+    assert.equal(1, (plain_busted(specs)))
+  end)
+
+  it("names the seed whose finally fails, and keeps the finally of the spec", function()
+    local code, report = holt_test(KIT .. [[
+      it("simulates", function()
+        finally(function() print "the spec's own" end)
+        test.sim("balances", { script = "node.lua", nodes = 1, seeds = 3 }, function(s)
+          finally(function() assert.is_true(s.seed ~= 2, "money is missing") end)
+        end)
+      end)]])
+    assert.equal(1, code)
+    assert.matches("the spec's own.*seed 2 fails.*in finally: [^\n]*money is missing", report)
+  end)
+
+  it("keeps the nodes and settings of lazy_setup until its own block ends", function()
+    local _, report = holt_test(KIT .. [[
+      local shop, own, till
+      describe("outer", function()
+        lazy_setup(function()
+          test.pedantic()
+          shop, own = test.run("node.lua", { name = "shop" }), holt.node {}
+        end)
+        describe("first", function()
+          setup(function() till = test.run("node.lua", { name = "till" }) end)
+          it("starts", function() end)
+        end)
+        describe("second", function()
+          it("goes on", function() assert.same({ 2, true, false }, { shop:eval "1 + 1", own:is_open(), till:is_running() }) end)
+          it("is pedantic", function() holt.after(0, error, "unexpected") holt.sleep(0.001) end)
+        end)
+      end)
+      it("has ended", function() assert.same({ false, false }, { shop:is_running(), own:is_open() }) end)]], "-o", "TAP")
+    assert.matches("^ok 1 .*\nok 2 .*\nnot ok 3 .*\nok 4 ", report)
+  end)
+
+  it("needs no LuaCov for coverage = true under --coverage", function()
+    test.write(".busted", "return { default = { coverage = true } }")
+    test.write("prices.lua", "return 3")
+    local code, report, output = holt_test('it("loads", function() require "prices" end)', "--coverage")
+    assert.equal(0, code, output)
+    assert.matches("COVERED", report)
+  end)
+end)
