@@ -119,7 +119,7 @@ describe("a failed matcher #slow", function()
   end)
 
   it("counts after the body of the spec has returned", function()
-    assert.matches("a matcher has failed in the timer.*late", results.after_each)
+    assert.matches("^not ok.*a matcher has failed in the timer.*late", results.late)
   end)
 
   it("leaves a plain assert its line", function()

@@ -70,6 +70,11 @@ describe("a test run", function()
     end)
   end
 
+  it("reports an exit outside any spec as a failed test case", function()
+    local _, report = holt_test(KIT .. "os.exit()", "-o", "junit")
+    assert.matches("<testcase[^>]*>%s*<error>.*</testcase>", report)
+  end)
+
   it("keeps a failing exit status, and reports the earlier failures", function()
     local code, report = holt_test('it("adds", function() assert.equal(1, 2) end) it("exits", function() os.exit(3) end)')
     assert.equal(3, code)

@@ -22,14 +22,14 @@ local MESSAGE = "os.exit or holt.exit ended the test run with status %d, so no l
 ---@param message string
 local function report(busted, run, message)
   local now, spec = busted.monotime(), run.spec
-  if spec then
-    spec.duration = now - spec.starttick
-    busted.publish({ "error", "it" }, spec, busted.parent(spec), message, spec.trace)
-    busted.publish({ "test", "end" }, spec, busted.parent(spec), "error")
-  else
+  if not spec then -- Readers of JUnit count only the errors of test cases.
     local trace = { short_src = "os.exit", currentline = 0, traceback = "" }
-    busted.publish({ "error", "suite" }, { descriptor = "suite", name = "the test run", trace = trace }, nil, message, trace)
+    spec = { descriptor = "it", name = "the test run", trace = trace, starttick = now }
+    busted.publish({ "test", "start" }, spec)
   end
+  spec.duration = now - spec.starttick
+  busted.publish({ "error", "it" }, spec, busted.parent(spec), message, spec.trace)
+  busted.publish({ "test", "end" }, spec, busted.parent(spec), "error")
   local suite = { descriptor = "suite", endtick = now, endtime = busted.gettime(), duration = now - run.started_at }
   busted.publish({ "suite", "end" }, suite, 1, 1)
   busted.publish({ "exit" })
