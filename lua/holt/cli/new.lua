@@ -12,8 +12,8 @@ local term = require("holt.cli.lib.term")
 local verb = {
   name = "new",
   usage = "holt new FOLDER [options]",
-  summary = "Create a new project. The project has a script, a topology, a spec, a README, and settings for busted and editors. Existing "
-    .. "files are never overwritten.",
+  summary = "Create a new project. The project has a script, a topology, a spec, a README, settings for busted and editors, and a "
+    .. ".gitignore for keys and data. Existing files are never overwritten.",
   examples = {
     { "holt new shop && cd shop && holt test", "create the project shop, and run its specs" },
     { "holt new .", "create a project in the current directory" },
@@ -95,6 +95,17 @@ local function busted_settings(folder)
   return templates.busted
 end
 
+-- The file that keeps keys and data out of git, unless the project has its own.
+---@return { path: string, text: string }[]
+local function git_settings(folder)
+  local path = folder .. "/" .. templates.gitignore.path
+  if exists(path) then
+    term.note("%s already exists, and was not changed; make sure that it ignores keys and data: /keys/, *.keys and /data/", path)
+    return {}
+  end
+  return { templates.gitignore }
+end
+
 local function write_editor_settings(folder)
   local path, text = folder .. "/" .. editor.FILE, editor.settings()
   if exists(path) or exists(path .. "c") then
@@ -127,6 +138,7 @@ function verb.run(values, arguments)
     term.stop(1, "cannot make the folder %s: %s", folder, problem)
   end
   files = lists.joined(files, busted_settings(folder))
+  files = lists.joined(files, git_settings(folder))
   local name = (core.real_path(folder) or folder):match("[^/]+$") or "holt"
   for _, file in ipairs(files) do
     local path = folder .. "/" .. file.path

@@ -69,7 +69,23 @@ Nodes that greet each other, written for holt.
 `node.lua` is what a node does, `topology.lua` which nodes there are.
 ]]
 
+local GITIGNORE = [[
+# Private keys and other secrets
+/keys/
+*.keys
+authority.key
+*.secret
+/tokens
+
+# The nodes' data directories
+/data/
+
+# Python's bytecode
+__pycache__/
+]]
+
 return {
+  gitignore = { path = ".gitignore", text = GITIGNORE },
   project = {
     { path = "README.md", text = README },
     { path = "node.lua", text = NODE },
