@@ -1,6 +1,6 @@
 -- A cache in Redis that several nodes share: a missing page is made once, and all nodes get an event when it changes.
 --
---   redis-server --port 6379
+--   redis-server --bind 127.0.0.1 --port 6379 --save ""
 --   holt run examples/cache/cache.lua --name a --listen :7601 -- 6379
 --   holt run examples/cache/cache.lua --name b --connect :7601 -- 6379
 --

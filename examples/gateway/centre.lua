@@ -24,6 +24,7 @@ node:serve("batch.store", function(batch)
   end
   holt.mark(result)
   for sensor, sum in pairs(result == "stored" and batch.sums or {}) do
+    print(("stored a batch of %s; try: holt get totals %s --node %s"):format(sensor, sensor, node.name))
     if sum.max > LIMIT then
       node:emit("alarm." .. sensor, { max = sum.max })
     end

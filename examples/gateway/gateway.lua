@@ -5,7 +5,9 @@
 --   holt up examples/gateway/topology.lua
 --   mosquitto_pub -q 1 -t sensors/boiler -m "{\"time\": $(date +%s), \"value\": 93.5}"
 --   echo "door $(date +%s) 1" >/dev/udp/127.0.0.1/7650
---   holt get totals boiler --node c1
+--   holt get totals boiler --node c1     # after the centre has printed the batch, within ten seconds
+--
+-- The gateway is a cluster of its own on purpose. Expect warnings at the start that the two clusters stay apart, and that one is new.
 --
 -- A reading is acknowledged to the broker once it is on the disk, so a crash loses none. UDP has no such promise. A reading that is
 -- not newer than the last one of its sensor counts as a copy.
@@ -86,4 +88,5 @@ uplink:work({ workers = 4 }, function(batch)
 end)
 
 print("takes readings from the broker, and at UDP " .. socket.address)
+print(("sends a batch to the centre every %g s"):format(INTERVAL))
 print('try, in bash: echo "door $(date +%s) 1" >/dev/udp/' .. socket.address:gsub(":(%d+)$", "/%1"))
