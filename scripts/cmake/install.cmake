@@ -27,9 +27,13 @@ install(FILES scripts/packaging/holt@.service DESTINATION lib/systemd/system)
 install(FILES README.md CHANGELOG.md DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY docs examples DESTINATION ${CMAKE_INSTALL_DOCDIR} PATTERN "*_spec.lua" EXCLUDE PATTERN __pycache__ EXCLUDE
         PATTERN "*.sh" PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
-install(FILES examples/booking/booking_spec.lua examples/booking/booking_sim_spec.lua # for `holt new --from booking`
-        DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples/booking)
-install(DIRECTORY templates DESTINATION ${CMAKE_INSTALL_DOCDIR} PATTERN __pycache__ EXCLUDE) # for `holt new --template`
+# `holt new` reads share/holt, because slim images delete share/doc. The manual keeps copies instead of symbolic links: users copy its
+# examples with `cp -r`, and dpkg does not replace an installed directory with a link.
+foreach(folder ${CMAKE_INSTALL_DATADIR}/holt ${CMAKE_INSTALL_DOCDIR})
+  foreach(source templates examples/booking examples/languages/python examples/languages/node)
+    install(DIRECTORY ${source}/ DESTINATION ${folder}/${source} PATTERN __pycache__ EXCLUDE)
+  endforeach()
+endforeach()
 
 if(CMAKE_INSTALL_PREFIX STREQUAL "/usr") # it may write to /etc, but not over settings that are there
   install(CODE "

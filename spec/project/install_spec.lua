@@ -76,7 +76,7 @@ describe("holt, installed into a folder that was moved since,", function()
     local said = as_documented(("holt new trips --from booking && cd trips && HOLT_TEST_TIMEOUT=60 %s holt test"):format(size))
     assert.matches("\n5 successes / 0 failures / 0 errors", said, 1, true)
     assert.equal(output_of("find -L examples/booking -type f ! -name '*.pyc' -printf '%f\\n' | sort"),
-      as_documented("find trips -type f ! -name .luarc.json ! -name .busted ! -name holt_helper.lua -printf '%f\\n' | sort"))
+      as_documented("find trips -type f ! -name '.*' ! -name holt_helper.lua -printf '%f\\n' | sort"))
     assert.matches("^1%s*$", as_documented('grep -cF "$(realpath $prefix)/share/lua/5.4/holt/types" trips/.luarc.json'))
     assert.equal("", as_documented("grep -r examples/booking trips || true"))
     assert.matches("the examples are not installed",
@@ -85,10 +85,37 @@ describe("holt, installed into a folder that was moved since,", function()
 
   it("has the templates of the tutorials, and the Python library for the one that needs it", function()
     as_documented("for name in events background devices; do holt new $name --template $name; done")
-    local files = "find %s -type f ! -name .luarc.json ! -name .busted ! -name holt_helper.lua ! -path '*/holt/*' | sort"
+    local files = "find %s -type f ! -name '.*' ! -name holt_helper.lua ! -path '*/holt/*' | sort"
     local names = "events background devices"
     assert.equal(output_of("cd templates && " .. files:format(names)), as_documented(files:format(names)))
     assert.equal(output_of("LC_ALL=C ls -I __pycache__ examples/languages/python/holt"), as_documented("ls background/holt"))
+  end)
+
+  for layout, steps in pairs({
+    ["without share/doc"] = "mkdir share; cp -r $prefix/share/holt share",
+    ["with only share/doc"] = "mkdir share; cp -r $prefix/share/doc share",
+    ["as a rock"] = "share=lib/luarocks/rocks-5.4/holt/scm-1/share; mkdir -p $share; cp -r $prefix/share/holt $share",
+  }) do
+    it("makes the same projects " .. layout, function()
+      assert.equal("same", as_documented(steps .. "\n" .. [[
+        mkdir bin; cp $prefix/bin/holt bin
+        for flag in template=events template=background template=devices from=booking; do
+          holt new whole/$flag --$flag >log 2>&1 || cat log
+          bin/holt new part/$flag --$flag >log 2>&1 || cat log
+        done
+        diff -r -x .luarc.json whole part
+        echo same]]))
+    end)
+  end
+
+  it("has the libraries for Python and Node outside share/doc", function()
+    for _, library in ipairs({ "examples/languages/python", "examples/languages/node" }) do
+      assert.equal("", output_of(("diff -r -x __pycache__ %s %s/share/holt/%s"):format(library, folder, library)))
+    end
+  end)
+
+  it("keeps the directories of share/doc, which dpkg would not replace with links", function()
+    assert.equal("examples/booking/holt", as_documented("cd $prefix/share/doc/holt; find examples templates -type l"))
   end)
 
   it("tells Lua 5.1 that it needs 5.4, and leaves that Lua's C modules alone", function()
@@ -180,6 +207,7 @@ describe("the settings of services in /etc", function()
     local settings = root .. "/etc/holt/environment"
     assert(io.open(settings), said):close()
     assert.equal(read("scripts/packaging/environment"), read(settings))
+    assert.matches("\n#HOLT_HOLD_VERSION=1\n", read(settings), 1, true)
     os.execute("echo HOLT_LOG_LEVEL=debug > " .. settings)
     output_of(install)
     assert.equal("HOLT_LOG_LEVEL=debug\n", read(settings))

@@ -5,6 +5,7 @@
 -- Each verb has a file here. What verbs share is in lib/, where each part requires only those before it:
 --
 --   term.lua, args.lua   output and arguments
+--   installation.lua     finding installed files
 --   terminal/            the prompt, --limit, and jobs in words
 --   ask/                 finding and asking a running node
 --   objects/             the verbs of shared objects and queues

@@ -1,13 +1,14 @@
---- The projects that `holt new` copies from the files beside the manual: the templates of the tutorials, and the example booking.
+--- The projects that `holt new` copies from share/holt: the templates of the tutorials, and the example booking.
 -- @module holt.cli.lib.project.starters
 local file = require("holt.file")
+local installation = require("holt.cli.lib.installation")
 local lists = require("holt.util.lists")
-local manual = require("holt.cli.lib.help.manual")
 local term = require("holt.cli.lib.term")
 
 local M = { TEMPLATES = { "events", "background", "devices" } }
 
 local PYTHON_LIBRARY = "examples/languages/python/holt/"
+local MARKER = PYTHON_LIBRARY .. "__init__.py"
 
 -- The files of each project, by their paths in it.
 local PATHS = {
@@ -18,9 +19,10 @@ local PATHS = {
     "spec/booking_sim_spec.lua" },
 }
 
--- Call `operation` with a path beside the manual, and return its result. A failure ends the program.
+-- Call `operation` with a path in share/holt, and return its result. A failure ends the program.
+-- An image that copies only the program and share/doc/holt has the same files there.
 local function installed(operation, path, flag)
-  local folder = manual.folder()
+  local folder = installation.find("share/holt/", MARKER) or installation.find("share/doc/holt/", MARKER)
   if not folder then
     term.stop(1, "the examples are not installed beside this program; install the whole package of holt, or leave out %s", flag)
   end
