@@ -63,3 +63,43 @@ describe("cut", function()
     nodes.a:wait_links(0)
   end)
 end)
+
+describe("the wait of test.up for the log", function()
+  -- How often the wait reads the status of a single member, which goes through these states.
+  local function count_reads(states)
+    local count = 0
+    local member = { name = "n1" }
+    function member.status()
+      count = count + 1
+      local cluster = assert(states[count], "it waits for too long")
+      cluster.name = "shop"
+      cluster.leader = "n1"
+      return { cluster = cluster, members = { member }, peers = {}, stats = { emitted = 0, received = 0 } }
+    end
+    require("holt.test.settle").wait(function() return { member } end, nil, "start")
+    return count
+  end
+
+  it("ends at the entry that the leader had first", function()
+    local states = { { term = 1, applied = 1, last = 5 }, { term = 1, applied = 4, last = 7 }, { term = 1, applied = 5, last = 9 } }
+    assert.equal(3, count_reads(states))
+  end)
+
+  it("does not await an entry that a later term has discarded", function()
+    assert.equal(2, count_reads { { term = 1, applied = 1, last = 9 }, { term = 2, applied = 3, last = 3 } })
+  end)
+
+  it("ends although the scripts write without a pause #slow", function()
+    local script = test.write("writer.lua", [[
+      local holt = require "holt"
+      local node = holt.node { cluster = { members = 3 } }
+      local positions = node:map "positions"
+      holt.go(function()
+        while node:is_open() do
+          if not positions:set(node.name, holt.now()) then holt.sleep(0.1) end
+        end
+      end)
+    ]])
+    assert.equal(3, #test.up { script = script, nodes = require("holt.topology").mesh { "n1", "n2", "n3" } })
+  end)
+end)

@@ -90,7 +90,19 @@ local function side_of(name, members, has_cut)
   return side, is_seen
 end
 
-local function agreement_problem(side, is_reachable, members)
+---@alias holt.test.LogGoals table<string, integer> The index of each leader's last entry when it was first seen, by its name and term.
+
+-- A new term gets a new goal, because its leader may have discarded the entry that was awaited.
+---@param goals holt.test.LogGoals
+---@param leader table What the leader says of its cluster.
+---@return integer
+local function goal_of(goals, leader)
+  local key = ("%s %d"):format(leader.leader, leader.term)
+  goals[key] = goals[key] or leader.last
+  return goals[key]
+end
+
+local function agreement_problem(side, is_reachable, members, goals)
   local first = members[side[1]]
   for _, name in ipairs(side) do
     local found = members[name]
@@ -100,6 +112,11 @@ local function agreement_problem(side, is_reachable, members)
       return ("%s says that %s is the leader, but %s says that it is %s"):format(side[1], first.leader, name, found.leader)
     elseif not is_reachable[found.leader] then
       return ("%s says that %s is the leader, but cannot reach it"):format(name, found.leader)
+    elseif goals then
+      local goal = goal_of(goals, members[found.leader])
+      if found.applied < goal then
+        return ("%s has applied %d of the %d log entries of the cluster"):format(name, found.applied, goal)
+      end
     elseif found.applied ~= first.last or found.last ~= first.last then
       return ("%s has applied %d of the %d log entries of the cluster"):format(name, found.applied, math.max(first.last, found.last))
     end
@@ -120,13 +137,13 @@ local function clusters_of(statuses)
   return clusters, count
 end
 
-local function cluster_problem(statuses, has_cut)
+local function cluster_problem(statuses, has_cut, goals)
   local clusters, count = clusters_of(statuses)
   for cluster, members in pairs(clusters) do
     for name in pairs(members) do
       local side, is_reachable = side_of(name, members, has_cut)
       if 2 * #side > count[cluster] then -- the others cannot agree on anything
-        local problem = agreement_problem(side, is_reachable, members)
+        local problem = agreement_problem(side, is_reachable, members, goals)
         if problem then
           return problem
         end
@@ -176,9 +193,10 @@ end
 ---@param places holt.test.Place[]
 ---@param part? "links"|"start" Only whether links are up; or that, and whether clusters agree.
 ---@param seen? holt.test.Progress Without it, the records of handlers are not read.
+---@param goals? holt.test.LogGoals Without it, each member must have applied the whole log.
 ---@return string|nil problem The first thing that is not at rest.
 ---@return string moved Another text whenever events have moved.
-local function look(places, part, seen)
+local function look(places, part, seen, goals)
   local statuses = {}
   for _, place in ipairs(places) do
     local status, problem = place:status()
@@ -191,7 +209,7 @@ local function look(places, part, seen)
   local function has_cut(a, b)
     return cuts[a .. " " .. b]
   end
-  local problem = links_problem(places, statuses, has_cut) or part ~= "links" and cluster_problem(statuses, has_cut)
+  local problem = links_problem(places, statuses, has_cut) or part ~= "links" and cluster_problem(statuses, has_cut, goals)
     or clients_problem(places, statuses, has_cut, not part) or not part and work_problem(statuses, has_cut) or nil
   if seen then
     local at_work = handlers_problem(places, statuses, seen)
@@ -207,13 +225,14 @@ end
 function M.wait(places, timeout, part)
   local problem, moved, before
   local seen = not part and {} or nil
+  local goals = part == "start" and {} or nil -- A script may write without a pause.
   local work_deadline = core.now() + (timeout or waiting.timeout) / 2 -- A script may make jobs or entries for ever.
   waiting.until_true(function()
     if core.now() > work_deadline then
       seen = nil
     end
     before = moved
-    problem, moved = look(places(), part, seen)
+    problem, moved = look(places(), part, seen, goals)
     return not problem and (part or moved == before) -- two looks: an event may pass between nodes that were looked at and others
   end, timeout, function()
     return ("waited %s for the nodes to %s: %s"):format(waiting.seconds(timeout), part and "find each other" or "settle",
