@@ -130,6 +130,7 @@ end
 function M.main(...)
   require("holt.otlp").is_left_to_command = true
   require("holt.script.loader").look_in_prefix()
+  require("holt.script.loader").look_in_spec_paths()
   return term.guard("holt", dispatch, { ... })
 end
 

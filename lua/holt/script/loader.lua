@@ -4,10 +4,12 @@
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local digest = require("holt.script.digest")
+local lists = require("holt.util.lists")
 local modules = require("holt.script.modules")
 local options = require("holt.util.options")
 local paths = require("holt.util.paths")
 local scope = require("holt.script.scope")
+local tables = require("holt.util.tables")
 local text = require("holt.util.text")
 
 local M = {}
@@ -20,7 +22,30 @@ local loading, waits = core.loading, core.loading_waits
 local main = {} -- stands for the main thread
 
 local beside = {} -- the folders of the script
-local odd_folders = {} -- those of them that package.path cannot contain, because their names have its special characters
+local base ---@type string|nil The working directory in which these folders were named.
+local spec_paths ---@type { path: string, cpath: string }|nil The search paths of the spec that has started this process.
+local file_searchers = {} ---@type function[] The searchers that read package.path and package.cpath.
+
+-- Whether package.path cannot contain a folder, because its name has the special characters of templates.
+local function is_odd(folder)
+  return folder:find("[;?]") ~= nil
+end
+
+local function templates_of(folder)
+  return folder .. "?.lua;" .. folder .. "?/init.lua;"
+end
+
+-- The folders of the script. They become absolute once it has changed its working directory.
+local function script_folders()
+  if not base or core.real_path(".") == base then
+    return beside
+  end
+  local folders = {}
+  for i, folder in ipairs(beside) do
+    folders[i] = paths.resolve(folder, base)
+  end
+  return folders
+end
 
 -- The file of a module in one of these folders.
 local function find_in(folders, name)
@@ -54,6 +79,24 @@ local function circle(name, task)
   return nil
 end
 
+-- Search as Lua's own searchers of files do, in the paths of the spec.
+local function search_spec_paths(name)
+  if not spec_paths or is_holts(name) then
+    return nil
+  end
+  local own_paths = { path = package.path, cpath = package.cpath }
+  local _ <close> = defer(function()
+    tables.assign(package, own_paths)
+  end)
+  tables.assign(package, spec_paths)
+  for _, searcher in ipairs(file_searchers) do
+    local loader, data = searcher(name)
+    if type(loader) == "function" then
+      return loader, data
+    end
+  end
+end
+
 local function find(name)
   if type(package.searchers) ~= "table" then
     error("'package.searchers' must be a table", 3)
@@ -66,6 +109,10 @@ local function find(name)
     elseif type(loader) == "string" then
       messages[#messages + 1] = (loader:gsub("^\n\t", ""))
     end
+  end
+  local loader, data = search_spec_paths(name)
+  if loader then
+    return loader, data
   end
   error(("module '%s' not found:\n\t%s"):format(name, table.concat(messages, "\n\t")), 3)
 end
@@ -82,7 +129,7 @@ local function run(name, loader, data)
   if is_holts(name) then
     value = loader(name, data)
   else
-    value = scope.within(modules.begin(name, loader, find_in(beside, name) ~= nil), core.call, loader, name, data)
+    value = scope.within(modules.begin(name, loader, find_in(script_folders(), name) ~= nil), core.call, loader, name, data)
   end
   if value ~= nil then
     package.loaded[name] = value
@@ -140,11 +187,24 @@ function M.require(name, surplus)
   return package.loaded[name], data
 end
 
+-- The same as package.path, except that each folder that has become absolute stands before its relative form.
+local function search_path(folders)
+  local path = package.path
+  for i, folder in ipairs(folders) do
+    local position = folder ~= beside[i] and (";" .. path):find(";" .. templates_of(beside[i]), 1, true)
+    if position and not is_odd(folder) then
+      path = path:sub(1, position - 1) .. templates_of(folder) .. path:sub(position)
+    end
+  end
+  return path
+end
+
 -- Like Lua's own searcher, except for how it reads a file.
 local function search(name)
-  local path, problem = find_in(odd_folders, name), nil
+  local folders = script_folders()
+  local path, problem = find_in(lists.filter(folders, is_odd), name), nil
   if not path then
-    path, problem = package.searchpath(name, package.path)
+    path, problem = package.searchpath(name, search_path(folders))
   end
   if not path then
     return problem
@@ -167,10 +227,6 @@ local function folder_of(path)
   return path:match("^(.*/)[^/]*$") or "./"
 end
 
-local function templates_of(folder)
-  return folder .. "?.lua;" .. folder .. "?/init.lua;"
-end
-
 ---Find modules beside a script, NAME.lua or NAME/init.lua; if the script is a symbolic link, also beside its
 ---target. This replaces the folders of an earlier call.
 ---@param script string Its path.
@@ -179,15 +235,14 @@ function M.look_beside(script)
     local first, last = package.path:find(templates_of(folder), 1, true)
     package.path = first and package.path:sub(1, first - 1) .. package.path:sub(last + 1) or package.path
   end
-  beside, odd_folders = { folder_of(script) }, {}
+  beside = { folder_of(script) }
+  base = core.real_path(".")
   local file_folder = folder_of(core.real_path(script) or script)
   if (core.real_path(beside[1]) or "") .. "/" ~= file_folder then
     beside[2] = file_folder
   end
   for i = #beside, 1, -1 do
-    if beside[i]:find("[;?]") then
-      table.insert(odd_folders, 1, beside[i])
-    else
+    if not is_odd(beside[i]) then
       package.path = templates_of(beside[i]) .. package.path
     end
   end
@@ -197,7 +252,8 @@ end
 ---@param script string Its path.
 ---@return fun() look_back Restores the folders.
 function M.look_again(script)
-  local path, folders, odd = package.path, beside, odd_folders
+  local before = { path = package.path, beside = beside, base = base }
+  local folders = script_folders()
   M.look_beside(script)
   for name in pairs(package.loaded) do
     if type(name) == "string" and not is_holts(name) and (find_in(folders, name) or find_in(beside, name)) then
@@ -205,7 +261,9 @@ function M.look_again(script)
     end
   end
   return function()
-    package.path, beside, odd_folders = path, folders, odd
+    package.path = before.path
+    beside = before.beside
+    base = before.base
   end
 end
 
@@ -251,10 +309,17 @@ function M.look_in_prefix()
   end
 end
 
+---In a process that a spec has started, look in busted's `lpath` and `cpath` for a module that nothing else finds.
+function M.look_in_spec_paths()
+  local path = os.getenv("HOLT_TEST_LPATH")
+  spec_paths = path and { path = path, cpath = os.getenv("HOLT_TEST_CPATH") or "" }
+end
+
 ---Replace Lua's own searcher; only for the program, where package.searchers is still unchanged.
 function M.install()
   _G.require = M.require
   package.searchers[#package.searchers - 2] = search -- the last two are for C modules
+  file_searchers = { table.unpack(package.searchers, #package.searchers - 2) }
 end
 
 return M

@@ -12,6 +12,7 @@ local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local loader = require("holt.script.loader")
 local modules = require("holt.script.modules")
+local paths = require("holt.util.paths")
 local scope = require("holt.script.scope")
 local startup = require("holt.script.startup")
 local tables = require("holt.util.tables")
@@ -22,7 +23,7 @@ local M = {}
 M.TOP_LEVEL_MAX = 30 -- seconds until the top level must have returned
 local SETTLING = 0.2 -- seconds that a reload waits for the scope that ends: without work under way it is closed by then
 
-local script ---@type { path: string, arguments: string[] }|nil
+local script ---@type { path: string, arguments: string[], directory?: string }|nil `directory` is the first working directory.
 local active ---@type holt.Scope|nil The run of the script, once its top level has returned.
 local preparing ---@type holt.Scope|nil The run of a reload under way.
 local first_returned = core.gate()
@@ -143,7 +144,7 @@ end
 ---@param f fun(): boolean, ... Returns as `pcall` does.
 ---@return any ...
 function M.first(path, arguments, f)
-  script = { path = path, arguments = arguments }
+  script = { path = path, arguments = arguments, directory = core.real_path(".") }
   local run = scope.new()
   scope.activate(run)
   local results = table.pack(scope.within({ role = "top", scope = run }, f))
@@ -253,6 +254,15 @@ local function reload(new, chunk, path, source)
   return new.notes
 end
 
+-- The path of the script's file, also after the script has changed its working directory.
+local function find_script()
+  local has_moved = script.directory and core.real_path(".") ~= script.directory
+  if has_moved and not core.real_path(script.path) then
+    return paths.resolve(script.path, script.directory)
+  end
+  return script.path
+end
+
 ---Run the script again. A failure leaves everything as it was.
 ---@param source? string Its text; by default the file is read.
 ---@param path? string Where the script and its modules are from now on.
@@ -270,7 +280,7 @@ function M.run(source, path, is_forced)
     return errors.fail("unsupported", ("the top level of %s still runs; put its loop into holt.go, or the call that waits, and "
       .. "restart the node once"):format(script.path))
   end
-  path = path or script.path
+  path = path or find_script()
   local err
   if not source then
     source, err = text.read_lua(path)

@@ -6,6 +6,7 @@ local folder = require("holt.test.folder")
 local incidents = require("holt.test.incidents")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
+local module_paths = require("holt.test.module_paths")
 local options = require("holt.util.options")
 local tables = require("holt.util.tables")
 local waiting = require("holt.test.waiting")
@@ -20,6 +21,7 @@ for _, name in ipairs({ "EXPORTER_OTLP_ENDPOINT", "EXPORTER_OTLP_TRACES_ENDPOINT
   M.environment["OTEL_" .. name] = false
 end
 M.environment.HOLT_AUDIT = "off" -- The kit itself drives nodes by `eval`, and specs read what they print.
+tables.assign(M.environment, module_paths.variables())
 
 -- Processes that a program has started may hold its output after its end: so many seconds their lines are waited for.
 local LAST_LINES_MAX = waiting.scaled(1)

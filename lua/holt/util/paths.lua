@@ -24,6 +24,17 @@ function M.read(path)
   return bytes, problem and ("%s: %s"):format(path, problem), code
 end
 
+---The path that `path` means in a working directory. Symbolic links are not followed.
+---@param path string
+---@param directory string
+---@return string
+function M.resolve(path, directory)
+  if path:sub(1, 1) == "/" then
+    return path
+  end
+  return directory .. "/" .. path:gsub("^%./", "")
+end
+
 ---The file of a Lua module in a folder, whose path ends with a slash.
 ---@param folder string
 ---@param name string
