@@ -378,11 +378,15 @@ end
 ---@param timeout? number Seconds: no limit.
 ---@return any value The answer's value (of eval: a list), or nil.
 ---@return holt.Error?
----@return boolean|nil has_answered The error is the node's own answer; else it may have done what it was asked.
+---@return boolean|nil has_answered The error is the node's own answer, or nothing was sent; else it may have done what it was asked.
 function Client:request(request, timeout)
   self.last_id = self.last_id + 1
   request.id = self.last_id
-  local ok, err = self.stream:write(json.encode(request) .. "\n", timeout)
+  local text, problem = json.encode(request)
+  if not text then
+    return nil, errors.new("invalid", "the request cannot be sent: " .. assert(problem).message), true
+  end
+  local ok, err = self.stream:write(text .. "\n", timeout)
   if not ok then
     return nil, err
   end

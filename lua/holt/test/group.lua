@@ -22,7 +22,7 @@ local M = {}
 ---@field pause fun(self: holt.test.Group)
 ---@field resume fun(self: holt.test.Group)
 ---@field restart fun(self: holt.test.Group)
----@field eval fun(self: holt.test.Group, code: string, timeout?: number): table<string, any> What each returns first.
+---@field eval fun(self: holt.test.Group, code: function|string, ...: any): table<string, any> What each returns first.
 ---@field emit fun(self: holt.test.Group, subject: string, ...: any)
 ---@field wait_for fun(self: holt.test.Group, condition: string|function, timeout?: number): table<string, any>
 ---@field wait_output fun(self: holt.test.Group, pattern: string, opts?: number|table): table<string, string>

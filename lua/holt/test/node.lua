@@ -11,6 +11,7 @@ local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
 local options = require("holt.util.options")
+local parcel = require("holt.test.sim.parcel")
 local program = require("holt.test.program")
 local results = require("holt.test.results")
 local semaphore = require("holt.util.semaphore")
@@ -229,12 +230,41 @@ function Node:request(request, timeout)
   return answer
 end
 
+-- This code calls the function in a parcel. It also runs in a node of 0.6.0, which lacks `describe_error`, for specs of an upgrade.
+local CALL_PARCEL = [[
+  local core = require("holt.core")
+  local parcel = require("holt.test.sim.parcel")
+  local prompt = require("holt.script.prompt")
+  local describe = parcel.describe_error or require("holt.errors").text
+  return core.to_base64(parcel.to_spec(xpcall(prompt.call, describe, parcel.open(core.from_base64(%q), _ENV))))
+]]
+
+-- Return the results of a protected call, or fail at the line of the spec.
+local function check_eval(self, ok, ...)
+  if not ok then
+    waiting.fail("eval in node %s: %s", self.name, (...))
+  end
+  return ...
+end
+
+local function eval_function(self, f, ...)
+  local bytes = check_eval(self, pcall(parcel.to_node, f, ...))
+  local answer, problem = self:request({ op = "eval", code = CALL_PARCEL:format(core.to_base64(bytes)) })
+  check_eval(self, answer, problem)
+  return check_eval(self, parcel.open(core.from_base64(answer[1])))
+end
+
 ---Run Lua code in the node, and return what it returns. The globals of the script, `node` and `holt` are there.
----@param code string An expression, or statements.
----@param opts? holt.Timeout
+---@param code function|string A string is an expression, or statements.
+---@param ... any The arguments of a function, or the timeout of a string.
 ---@return any ...
-function Node:eval(code, opts)
-  local timeout = arguments.unwrap_timeout("node:eval", opts)
+function Node:eval(code, ...)
+  if type(code) == "function" then
+    return eval_function(self, code, ...)
+  elseif type(code) ~= "string" then
+    waiting.fail("eval in node %s: expected a function or a string of Lua, got %s", self.name, type(code))
+  end
+  local timeout = arguments.unwrap_timeout("node:eval", (...))
   local answer, problem = self:request({ op = "eval", code = code, exact = true }, timeout)
   if not answer then
     waiting.fail(("eval in node %s: %s\n%s"):format(self.name, problem, code))
@@ -294,7 +324,7 @@ local function left_side(self, condition)
 end
 
 ---Wait until Lua code in the node gives something true, and return that.
----@param condition string|fun(node: holt.test.Node): any Code as for `eval`; or a function, which runs here.
+---@param condition string|fun(node: holt.test.Node): any A string as for `eval`; or a function, which runs here.
 ---@param opts? holt.Timeout
 ---@return any
 function Node:wait_for(condition, opts)

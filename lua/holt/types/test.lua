@@ -226,9 +226,11 @@ function Node:address() end
 function Node:http_address(options) end
 
 ---Run Lua in the node. `node`, `holt` and the globals of the script are there.
+---`node:eval(f, ...)` runs a function, with copies of the arguments and of the spec's local variables that it uses. It takes no options.
 ---@param code string An expression, or statements.
 ---@param options? holt.Timeout Default timeout: 10.
 ---@return any ... What the code returns.
+---@overload fun(self: holt.TestNode, f: function, ...: any): ...
 function Node:eval(code, options) end
 
 ---Emit an event from this node.
@@ -243,7 +245,7 @@ function Node:emit(subject, ...) end
 function Node:status(options) end
 
 ---Wait until Lua code in the node returns something true, and return that.
----@param condition string|fun(node: holt.TestNode): any Code as for `eval`, or a function that runs in the spec.
+---@param condition string|fun(node: holt.TestNode): any A string as for `eval`, or a function that runs in the spec.
 ---@param options? holt.Timeout Default timeout: 10.
 ---@return any value
 function Node:wait_for(condition, options) end
@@ -316,10 +318,11 @@ function Group:resume() end
 ---@param options? { timeout?: number }
 function Group:restart(options) end
 
----Run Lua in each node.
+---Run Lua in each node. `group:eval(f, ...)` runs a function, as `node:eval` does.
 ---@param code string
 ---@param options? holt.Timeout Default timeout: 10.
 ---@return table<string, any> values The first value that each returns, by name.
+---@overload fun(self: holt.TestGroup, f: function, ...: any): table<string, any>
 function Group:eval(code, options) end
 
 ---Emit an event from each node.

@@ -4,13 +4,14 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local first = require("holt.test.sim.inside.first_node")
-local hints = require("holt.script.hints")
 local invoke = require("holt.script.invoke")
 local lines = require("holt.test.sim.inside.lines")
 local merged = require("holt.util.tables").merged
 local parcel = require("holt.test.sim.parcel")
 
 local M = {}
+
+local describe = parcel.describe_error
 
 local send, first_node, is_peeking, is_stopping
 local is_set = {} -- by the names of the globals that predicates have read
@@ -54,11 +55,6 @@ local function capture_output()
   io.stdout, io.stderr = out, out
   function io.write(...) return out:write(...) end
   function print(...) out:write(joined("\t", ...), "\n") end
-end
-
-local function describe(raised)
-  local message = hints.add(errors.text(raised), require("holt"))
-  return (message:gsub("%(global 'assert'%)", "%0; busted is not available inside a node: return the value, and assert in the spec"))
 end
 
 local function watch_nodes(plan)

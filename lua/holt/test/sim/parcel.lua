@@ -51,7 +51,8 @@ function to_node(value, name, depth)
   if DATA[kind] or value == core.null then
     return value
   elseif depth > DEPTH_MAX or kind ~= "function" and (kind ~= "table" or (getmetatable(value) or DATA).__index) then
-    error(("'%s' cannot go to a node: only plain data and functions can be copied there; use it outside that function"):format(name), 0)
+    local advice = name == "node" and "rename this local variable, which hides the global 'node'" or "use it outside that function"
+    error(("'%s' cannot go to a node: only plain data and functions can be copied there; %s"):format(name, advice), 0)
   elseif kind == "function" then
     return function_to_node(value, name, depth)
   end
@@ -135,6 +136,14 @@ end
 ---@return any ...
 function M.open(bytes, globals)
   return each(restore, globals, nil, select(2, assert(core.msgpack_decode(bytes))))
+end
+
+---The text of an error that code has raised in a node, with hints.
+---@param raised any
+---@return string
+function M.describe_error(raised)
+  local message = require("holt.script.hints").add(require("holt.errors").text(raised), require("holt"))
+  return (message:gsub("%(global 'assert'%)", "%0; busted is not available inside a node: return the value, and assert in the spec"))
 end
 
 return M
