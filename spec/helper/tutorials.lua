@@ -48,20 +48,47 @@ function M.await(reader, command, pattern)
   end)
 end
 
+---Run the project's test, with one seed.
+---@param reader spec.Reader
+function M.assert_test_passes(reader)
+  local code, output = reader:try("holt test --seed 1")
+  assert(code == 0 and output:find("[1-9] success"), output)
+end
+
+---Give the topology three members on their own machines, like the row that the page's last step shows. The addresses stay as on the page,
+---so only a simulation may use the file afterwards.
+---@param reader spec.Reader
+---@param page string
+---@param old_rows string A pattern for the rows that are replaced.
+function M.move_to_machines(reader, page, old_rows)
+  local shown = assert(assert(holt.file.read(page)):match('`({ name = [^`]*listen = "192[^`]*)`'))
+  local rows = {}
+  for i = 1, 3 do
+    rows[i] = shown:gsub('(%a)1"', "%1" .. i .. '"'):gsub("%.1:", "." .. i .. ":")
+  end
+  local path = reader.folder .. "/topology.lua"
+  local text, count = assert(holt.file.read(path)):gsub(old_rows, table.concat(rows, ", "))
+  assert(count == 1, text)
+  assert(holt.file.write(path, text))
+end
+
 ---Follow a page with the files that `holt new` has written. Only the topology is changed, to the ports of this reader.
+---The project's test must pass after each edit that the page shows.
 ---@param reader spec.Reader
 ---@param page string
 ---@param before fun(block: spec.Block) As for `reader:follow`.
 function M.follow(reader, page, before)
-  local steps, is_tested = {}, false
+  local is_tested = false
   for _, block in ipairs(pages.blocks(page)) do
     is_tested = is_tested or block.text == "holt test\n"
     local is_from_template = block.file and not is_tested
     if not is_from_template or block.file == "topology.lua" then
-      steps[#steps + 1] = block
+      reader:follow({ block }, before)
+    end
+    if block.file and is_tested then
+      M.assert_test_passes(reader)
     end
   end
-  reader:follow(steps, before)
 end
 
 return M

@@ -80,5 +80,9 @@ describe(PAGE, function()
       end
     end)
     tutorials.await(reader, "holt get latest fridge3 --node hub1", "celsius")
+
+    reader:interrupt()
+    tutorials.move_to_machines(reader, PAGE, '{ name = "hub",.-}')
+    tutorials.assert_test_passes(reader)
   end)
 end)

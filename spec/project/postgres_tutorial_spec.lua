@@ -38,5 +38,9 @@ describe(PAGE, function()
     reader:expect("mail to fay@example.com: o-5 has shipped")
     local worker = reader.programs[2]
     assert.is_nil(worker:output():match("o%-[1235] is confirmed"))
+
+    reader:interrupt()
+    tutorials.move_to_machines(reader, PAGE, '{ name = "n1",.*" } }')
+    tutorials.assert_test_passes(reader)
   end)
 end)

@@ -16,6 +16,7 @@ describe("README.md", function()
         block.text = emit
       end
     end)
+    assert.matches("1 success / 0 failures / 0 errors", reader.output, 1, true)
   end)
 
   it("begins with the two commands, the demo's output and a script that uses the core", function()

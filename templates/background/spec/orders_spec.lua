@@ -1,7 +1,16 @@
 -- spec/orders_spec.lua
+local holt = require "holt"
 local test = require "holt.test"
 
-test.sim("an order that is out of stock is refunded", { topology = "topology.lua", seeds = 3, faults = "all" }, function(s)
+local function mock_mail_worker()
+  holt.after(1, function() -- By then the script has created its node.
+    node:queue("mail"):work(function() return "mailed" end)
+  end)
+end
+
+local SHOP = { topology = "topology.lua", options = { http = ":8081" }, setup = mock_mail_worker, seeds = 3, faults = "all" }
+
+test.sim("an order that is out of stock is refunded", SHOP, function(s)
   local payments, state = {}, "open"
   local db = s:stand_in("postgres", function(sql, values)
     if sql:find "^insert into payments" then
@@ -24,10 +33,12 @@ end)
 describe("the mail worker", function()
   it("returns a receipt", function()
     local script = test.write("node.lua", "require('holt').node { cluster = { members = 1 } }")
-    local node = test.run(script, { options = { http = ":" .. test.free_port(), api = true } })
-    test.program { "python3", "-B", "worker.py", "http://" .. node:http_address() }
-    node:eval "assert(node:queue('mail', { keep = 60 }):put({ to = 'ada@example.com', text = 'hello' }, { id = 'm-1' }))"
-    node:wait_for "node:queue('mail'):result('m-1')"
-    assert.same({ true, "mailed to ada@example.com" }, { node:eval "node:queue('mail'):result('m-1')" })
+    local n1 = test.run(script, { options = { http = ":" .. test.free_port(), api = true } })
+    test.program { "python3", "-B", "worker.py", "http://" .. n1:http_address() }
+    n1:eval(function()
+      assert(node:queue("mail", { keep = 60 }):put({ to = "ada@example.com", text = "hello" }, { id = "m-1" }))
+    end)
+    n1:wait_for "node:queue('mail'):result('m-1')"
+    assert.same({ true, "mailed to ada@example.com" }, { n1:eval(function() return node:queue("mail"):result("m-1") end) })
   end)
 end)
