@@ -132,6 +132,12 @@ describe("holt new #slow", function()
     assert.equal(core.real_path("lua/holt/types"), settings["workspace.library"][1])
   end)
 
+  it("tells the editor the globals that a function has in eval", function()
+    assert.equal(0, (test.holt("new", test.folder()):wait()))
+    local settings = holt.json.decode(paths.read(test.folder() .. "/.luarc.json"))
+    assert.same({ "node", "holt" }, settings["diagnostics.globals"])
+  end)
+
   it("leaves settings that exist", function()
     local path = test.write(".luarc.json", "{}")
     assert.equal(0, (test.holt("new", test.folder()):wait()))

@@ -15,6 +15,7 @@ local SETTINGS = [[
   "runtime.version": "Lua 5.4",
   "workspace.library": [%s, "${3rd}/busted/library", "${3rd}/luassert/library"],
   "workspace.checkThirdParty": false,
+  "diagnostics.globals": ["node", "holt"],
   "diagnostics.disable": ["lowercase-global"]
 }
 ]]
