@@ -11,7 +11,7 @@ local M = {}
 
 local COUNTER_BYTES = 8
 local RANGES_MAX = 8 -- The table names so many ranges of missed lines for a file.
-local LEFT_OUT = { "_spec%.lua$", "/spec/", "^/tests?/", "/lua/holt/", "/share/lua/5%.4/" }
+local LEFT_OUT = { "_spec%.lua$", "/%.busted$", "/spec/", "^/tests?/", "/lua/holt/", "/share/lua/5%.4/" }
 
 ---@class holt.cli.CoveredFile
 ---@field path string
