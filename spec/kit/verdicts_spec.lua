@@ -108,6 +108,15 @@ describe("a test run", function()
     assert.matches("the spec's own.*seed 2 fails.*in finally: [^\n]*money is missing", report)
   end)
 
+  it("lets a scenario replace or cancel its finally, as a spec can", function()
+    local code, report = holt_test(KIT .. [[
+      test.sim("cleans up", { script = "node.lua", nodes = 1, seeds = 2 }, function(s)
+        finally(function() error "replaced" end)
+        finally(s.seed == 1 and os.time or nil)
+      end)]])
+    assert.equal(0, code, report)
+  end)
+
   it("keeps the nodes and settings of lazy_setup until its own block ends", function()
     local _, report = holt_test(KIT .. [[
       local shop, own, till

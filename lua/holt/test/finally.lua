@@ -9,22 +9,21 @@ function M.enter(spec)
   globals = spec.env or {}
 end
 
----Call `f(...)` as `pcall` does, and collect the functions that it gives to `finally`. The caller must run them.
+---Call `f(...)` as `pcall` does, and capture the last function that it gives to `finally`. The caller must run that.
 ---@param f function
 ---@param ... any
----@return function[] finalizers The last one comes first.
+---@return function|nil finalizer
 ---@return boolean ok
 ---@return any raised
-function M.collect(f, ...)
-  local finalizers, outer = {}, globals.finally
-  function globals.finally(finalizer)
-    if finalizer then
-      table.insert(finalizers, 1, finalizer)
-    end
+function M.capture(f, ...)
+  local outer = globals.finally
+  local finalizer
+  function globals.finally(given)
+    finalizer = given
   end
   local ok, raised = pcall(f, ...)
   globals.finally = outer
-  return finalizers, ok, raised
+  return finalizer, ok, raised
 end
 
 return M

@@ -34,13 +34,13 @@ local function once(settings, f, seed, schedule, trace)
   end)
   local later = math.random(0)
   math.randomseed(seed)
-  local finalizers, ok, raised = finally.collect(scenario.play, run, seed, f)
+  local finalizer, ok, raised = finally.capture(scenario.play, run, seed, f)
   math.randomseed(later)
   if not ok then
     run:fail(errors.text(raised))
   end
   run.events, run.hash, run.trace = machines:close()
-  for _, finalizer in ipairs(finalizers) do
+  if finalizer then
     ok, raised = pcall(finalizer)
     if not ok then
       run:fail("in finally: " .. errors.text(raised))
