@@ -117,6 +117,10 @@ describe("a test run", function()
     assert.equal(0, code, report)
   end)
 
+  it("fails if a spec has failed and a finalizer exits while Lua closes", function()
+    assert.equal(1, (holt_test('os.kept = setmetatable({}, { __gc = function() os.exit(0) end }) it("fails", function() error "x" end)')))
+  end)
+
   it("keeps the nodes and settings of lazy_setup until its own block ends", function()
     local _, report = holt_test(KIT .. [[
       local shop, own, till

@@ -65,10 +65,19 @@ function M.watch(busted)
   end
   registry["holt.test.early_exit"] = true
   local run, lua_exit, pid = follow(busted), os.exit, core.pid()
+  local final_status ---@type integer|nil
+  local function end_process(status, ...)
+    if not final_status or status & 0xff ~= 0 then -- A __gc that exits while Lua closes must not hide a failure.
+      final_status = status
+    end
+    return lua_exit(final_status, ...)
+  end
   local function exit(code, ...)
     local status = STATUS[code == nil or code] or math.tointeger(code)
-    if not status or run.is_finished or core.pid() ~= pid then
+    if not status or core.pid() ~= pid then
       return lua_exit(code, ...)
+    elseif run.is_finished then
+      return end_process(status, ...)
     end
     local is_success = status & 0xff == 0
     if is_success or run.has_started_spec then -- Otherwise busted or a helper refuses to start, and has said why.
@@ -82,7 +91,7 @@ function M.watch(busted)
     if folder then
       pcall(folder.remove)
     end
-    return lua_exit(is_success and 1 or status, ...)
+    return end_process(is_success and 1 or status, ...)
   end
   local function install()
     os.exit = exit -- luacheck: ignore 122
