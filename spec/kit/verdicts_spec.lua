@@ -121,6 +121,16 @@ describe("a test run", function()
     assert.equal(1, (holt_test('os.kept = setmetatable({}, { __gc = function() os.exit(0) end }) it("fails", function() error "x" end)')))
   end)
 
+  it("tells a project's subscribers and output handler of a success once, before after_each", function()
+    local subscribe = 'require("busted").subscribe({ "test", "end" }, function() print "ended" return nil, true end, { priority = %d })\n'
+    local specs = KIT .. 'after_each(function() print "after" end) it("passes", function() end)\n'
+    local _, report = plain_busted(subscribe:format(100) .. specs .. subscribe:format(1), "-o", "TAP")
+    assert.matches("^ended\nended\nafter\nok 1 ", report)
+
+    local handler = test.write("handler.lua", 'return require "busted.outputHandlers.TAP"')
+    assert.matches("^ok 1 %- passes\nafter\n", (select(2, holt_test(specs, "-o", handler))))
+  end)
+
   it("keeps the nodes and settings of lazy_setup until its own block ends", function()
     local _, report = holt_test(KIT .. [[
       local shop, own, till

@@ -3,6 +3,7 @@
 -- The process still ends, after busted's report. An error in place of the exit could be caught, or leave `holt.run` waiting for ever.
 -- @module holt.test.early_exit
 local core = require("holt.core")
+local verdict = require("holt.test.verdict")
 
 local M = {}
 
@@ -13,8 +14,8 @@ local MESSAGE = "os.exit or holt.exit ended the test run with status %d, so no l
 ---@class holt.test.RunState
 ---@field started_at number
 ---@field is_finished boolean
----@field has_started_spec boolean
----@field spec? table The spec that is running.
+---@field spec? table The latest spec.
+---@field is_in_spec? boolean
 
 ---Report an error of the running spec, or of the run if there is none, and make busted write its report.
 ---@param busted table
@@ -22,7 +23,8 @@ local MESSAGE = "os.exit or holt.exit ended the test run with status %d, so no l
 ---@param message string
 local function report(busted, run, message)
   local now, spec = busted.monotime(), run.spec
-  if not spec then -- Readers of JUnit count only the errors of test cases.
+  local is_unreported = spec and (run.is_in_spec or verdict.is_held(spec))
+  if not spec or not is_unreported then -- Readers of JUnit count only the errors of test cases.
     local trace = { short_src = "os.exit", currentline = 0, traceback = "" }
     spec = { descriptor = "it", name = "the test run", trace = trace, starttick = now }
     busted.publish({ "test", "start" }, spec)
@@ -38,7 +40,7 @@ end
 ---@param busted table
 ---@return holt.test.RunState run It is kept up to date.
 local function follow(busted)
-  local run = { started_at = busted.monotime(), is_finished = false, has_started_spec = false }
+  local run = { started_at = busted.monotime(), is_finished = false }
   local function on(channel, f, priority)
     busted.subscribe(channel, function(element)
       f(element)
@@ -47,9 +49,9 @@ local function follow(busted)
   end
   on({ "test", "start" }, function(spec)
     run.spec = spec
-    run.has_started_spec = true
+    run.is_in_spec = true
   end)
-  on({ "test", "end" }, function() run.spec = nil end)
+  on({ "test", "end" }, function() run.is_in_spec = false end)
   on({ "suite", "start" }, function() run.is_finished = false end)
   on({ "suite", "end" }, function() run.is_finished = true end, 1)
   on({ "exit" }, function() run.is_finished = true end, 1)
@@ -80,7 +82,7 @@ function M.watch(busted)
       return end_process(status, ...)
     end
     local is_success = status & 0xff == 0
-    if is_success or run.has_started_spec then -- Otherwise busted or a helper refuses to start, and has said why.
+    if is_success or run.spec then -- Otherwise busted or a helper refuses to start, and has said why.
       run.is_finished = true
       local message = debug.traceback(MESSAGE:format(status), 2):gsub("\n%s*%[C%]: in function 'xpcall'.*", "")
       if not pcall(report, busted, run, message) then

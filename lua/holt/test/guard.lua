@@ -14,6 +14,7 @@ local matchers = require("holt.test.matchers")
 local ports = require("holt.test.ports")
 local program = require("holt.test.program")
 local traces = require("holt.test.traces")
+local verdict = require("holt.test.verdict")
 
 local M = {}
 
@@ -277,28 +278,16 @@ local function find_busted()
   return package.loaded["busted.runner"] and busted and busted.subscribe and busted or nil
 end
 
-local passed_spec ---@type table|nil The spec whose success is not reported yet.
-
--- busted reports a success before `after_each` runs, and leaks are known only afterwards. So the report waits for M.finish.
-local function hold_success(spec, _, status)
-  local is_held = status == "success" and M.is_in_spec()
-  passed_spec = is_held and spec or nil
-  return nil, not is_held
-end
+local latest_spec ---@type table|nil
 
 ---Runs behind each spec.
 function M.finish()
-  local busted, spec = find_busted(), passed_spec
-  if not (busted and spec) then
+  if not (latest_spec and verdict.is_held(latest_spec)) then
     return clean_up()
   end
   local ok, problem = pcall(clean_up)
   before = nil
-  passed_spec = nil
-  if not ok then
-    busted.publish({ "error", "it" }, spec, busted.parent(spec), tostring(problem) .. outputs(), spec.trace)
-  end
-  busted.publish({ "test", "end" }, spec, busted.parent(spec), ok and "success" or "error")
+  verdict.release(assert(find_busted()), latest_spec, not ok and tostring(problem) .. outputs() or nil)
 end
 
 -- Whether the specs of `file` are guarded by hooks of the whole run, as after --helper=holt.test.
@@ -335,13 +324,17 @@ function M.watch(is_loaded)
   end
   matchers.watch(busted)
   early_exit.watch(busted)
-  busted.subscribe({ "test", "end" }, hold_success, { priority = 1 })
+  verdict.watch(busted)
   listen(busted, { "test", "start" }, is_loaded, function(element)
     place = ("%s:%d"):format(element.trace.short_src, element.trace.currentline)
     show_outputs(busted, element)
     finish_last(file_of(busted, element))
     judge_after(busted, element)
     finally.enter(element)
+    if M.is_in_spec() then
+      latest_spec = element
+      verdict.hold(element)
+    end
   end)
   listen(busted, { "file", "end" }, is_loaded, leave)
   local function guard()

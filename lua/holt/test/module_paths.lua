@@ -1,29 +1,11 @@
 --- Hands busted's `lpath` and `cpath` to the nodes of a spec, where holt.script.loader searches them last.
 -- The rest of the spec's package.path stays here: it has busted's own libraries, which a deployed node may lack.
 -- @module holt.test.module_paths
+local busted_state = require("holt.test.busted_state")
 local core = require("holt.core")
 local paths = require("holt.util.paths")
 
 local M = {}
-
--- busted merges `.busted`, the chosen task and its flags into a local variable of its runner, and publishes them nowhere.
----@return { lpath?: string, cpath?: string }
-local function busted_settings()
-  local main_thread = debug.getregistry()[1]
-  local level = 0
-  while debug.getinfo(main_thread, level, "l") do
-    for index = 1, math.maxinteger do
-      local name, value = debug.getlocal(main_thread, level, index)
-      if not name then
-        break
-      elseif name == "cliArgs" and type(value) == "table" then
-        return value
-      end
-    end
-    level = level + 1
-  end
-  return {}
-end
 
 -- A node may have another working directory than the spec.
 ---@param templates? string
@@ -41,7 +23,7 @@ end
 ---The variables for the environment of the programs that a spec starts.
 ---@return table<string, string>
 function M.variables()
-  local settings = busted_settings()
+  local settings = busted_state.settings()
   return { HOLT_TEST_LPATH = absolute(settings.lpath), HOLT_TEST_CPATH = absolute(settings.cpath) }
 end
 
