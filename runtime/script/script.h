@@ -106,6 +106,9 @@ bool holt_wait_is_canceled(lua_State *L);
 /* Call this before taking something that a cancel must not lose, also if the take need not wait: raises a
  * forced cancel. */
 void holt_wait_check_take(lua_State *L);
+/* Cancel the running task at its next wait. Pops a function, which is called just before that error is
+ * raised, and not if the task ends first. */
+void holt_wait_cancel_next(lua_State *L);
 void holt_wait_init(struct holt_wait *wait, lua_State *L, int (*finish)(lua_State *, struct holt_wait *),
                     void (*cancel)(struct holt_wait *));
 /* The last act of a function called by Lua: `return holt_wait_park(L, wait)`. */
@@ -167,6 +170,7 @@ bool holt_task_cancel_by_serial(struct holt_script *script, uint64_t serial);
 /* Whether the task of that number has not ended. */
 bool holt_task_is_live(struct holt_script *script, uint64_t serial);
 enum holt_task_state holt_task_state(const struct holt_task *task);
+bool holt_task_has_parked(const struct holt_task *task);
 
 /* Wakes `wait` each time that `task` is resumed. The waiting code goes on after that step of the task. */
 struct holt_task_observer {

@@ -93,6 +93,7 @@ struct holt_script {
   const struct holt_task *ending; /* Its job is being told that it has ended. */
   uint64_t task_serial;           /* of the newest task */
   struct holt_wait *parked;       /* set by a park just before its mark travels outwards */
+  uint64_t observed_serial;       /* The task of holt_wait_cancel_next; 0: none. */
   unsigned no_block;              /* above 0: a park mark could not pass the C frames below */
   bool is_running;                /* within holt_script_run_ready or holt_task_run */
   int sink_ref;

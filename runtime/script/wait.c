@@ -70,6 +70,22 @@ static void consume_cancel(struct holt_task *task) {
   task->is_cancel_forced = false;
 }
 
+/* One observer is enough, because no other task runs before this one waits or ends. */
+void holt_wait_cancel_next(lua_State *L) {
+  struct holt_script *script = holt_script_of(L);
+  HOLT_ASSERT(script->current != NULL);
+  lua_rawsetp(L, LUA_REGISTRYINDEX, &script->observed_serial);
+  script->observed_serial = script->current->serial;
+  holt_task_cancel(script->current);
+}
+
+static void tell_observer(lua_State *L, struct holt_script *script) {
+  if (script->observed_serial != script->current->serial) return;
+  script->observed_serial = 0;
+  lua_rawgetp(L, LUA_REGISTRYINDEX, &script->observed_serial);
+  lua_call(L, 0, 0);
+}
+
 void holt_wait_check(lua_State *L) {
   struct holt_script *script = holt_script_of(L);
   struct holt_task *task = script->current;
@@ -80,6 +96,7 @@ void holt_wait_check(lua_State *L) {
         "finaliser, a metamethod called by C or the body of a txn; make the call before or after it");
   if (task != NULL && task->is_cancel_pending) {
     consume_cancel(task);
+    tell_observer(L, script);
     holt_lua_raise(L, HOLT_ECANCELED, "this task was canceled");
   }
 }

@@ -266,6 +266,14 @@ return {
     listen = remember,
     send = function(_, id) return error_of(holt.all { waiting[id] }) end,
   },
+  ["worker of a channel"] = {
+    record = "channel", passes = "reference", value = first, is_local = true, is_serial = true, burst = 3000,
+    listen = function(_, id, f)
+      waiting[id] = holt.channel(3000)
+      return closer(waiting[id]:work(f))
+    end,
+    send = function(_, id, value) assert(waiting[id]:send(value)) end,
+  },
   ["timer of holt.after"] = {
     record = "timer", passes = "reference", value = first, is_local = true, burst = ONE_TASK_EACH,
     listen = remember,

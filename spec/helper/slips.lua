@@ -46,6 +46,7 @@ local objects = {
 }
 local nats = holt.nats { url = "nats://" .. silent:address(), timeout = 0.01 }
 objects.Subscription, objects.Channel = { (node:subscribe("s", nothing)) }, { holt.channel(1) }
+objects.ChannelWorkers = { holt.channel(1):work(nothing) }
 objects.Nats, objects.NatsSubscription = { nats }, { nats:subscribe("a", nothing) }
 objects.NatsFeed = { nats:feed(log, { stream = "S", subject = "a" }) }
 objects.NatsMessage = { setmetatable({ reply = "a" }, nats.message_class) }

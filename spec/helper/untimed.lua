@@ -20,7 +20,8 @@ return {
   { -- They do not wait.
     Crypto = "*", Hash = "*", Uuids = "*", Base64 = "*", Hex = "*", Time = "*", Logger = "*", Errors = "*", Json = "*", Schema = "*",
     Schemas = "*", Codecs = "*", Metric = "*", Shapes = "*", Timer = "*", Emitter = "*", Peer = "*", HttpRequest = "*",
-    holt = "now mark started go channel after every on_stop event array metric exit span", Task = "cancel status", Channel = "close",
+    holt = "now mark started go channel after every on_stop stopping event array metric exit span", Task = "cancel status",
+    Channel = "close work",
     Node = [[join members leader is_leader role on_leader map record emitter counter remote_map presence every http on once off
       outbox subscribe serve listen connect
       disconnect is_open peers stats status settings]],

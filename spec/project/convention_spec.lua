@@ -86,7 +86,7 @@ describe("every call", function()
       Udp = require("holt.net.udp"), UdpSocket = udp, Processes = holt.process, Child = child, Pipe = child.stdout,
       RemoteMap = node:remote_map("far", { store = store }), Workflow = node:workflow("w"), Test = test, TestProgram = process,
       Workers = node:queue("idle"):work(os.time), TestNode = process, TestGroup = test.group { process },
-      Channel = holt.channel(1), Outbox = outbox, TestTraces = test.trace(),
+      Channel = holt.channel(1), ChannelWorkers = holt.channel(1):work(os.time), Outbox = outbox, TestTraces = test.trace(),
       Web = web, Redis = redis, Files = holt.file, File = file, Subscriptions = node:emitter("e").subscriptions,
     }
     local by_name = { bytes = 1 << 20, rate = 0, address = server.address, url = web.url, command = { "true" }, ids = { "a" },

@@ -171,6 +171,7 @@ describe("what the editor shows is what there is:", function()
     ["holt.Task"] = function() return task end,
     ["holt.Timer"] = function() return timer end,
     ["holt.Channel"] = function() return holt.channel(1) end,
+    ["holt.ChannelWorkers"] = function() return holt.channel(1):work(print) end,
     ["holt.Map"] = function() return node:map("m") end,
     ["holt.Queue"] = function() return node:queue("q") end,
     ["holt.Record"] = function() return node:record("r") end,

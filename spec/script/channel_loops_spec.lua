@@ -1,61 +1,8 @@
 -- Loops over `channel:values()` in a reload and in a stop, in virtual time.
 -- Tags: sample=8
-local test = require("holt.test")
+local scripts = require("spec.helper.channel_scripts")
 
--- A round takes a second. `inbox` and `middle` outlive a reload.
-local SCRIPT = [[
-  holt = require "holt"
-  node = holt.node { %s }
-  local stash = holt.stash
-  stash.inbox, stash.middle, stash.run = stash.inbox or holt.channel(10), stash.middle or holt.channel(1), (stash.run or 0) + 1
-  local inbox, middle, run = stash.inbox, stash.middle, stash.run
-  local function work(value)
-    holt.sleep(1)
-    print(("@ %%s:%%s"):format(run, value))
-  end
-  local function consume(channel)
-    for value in (channel or inbox):values() do work(value) end
-  end
-  %s
-]]
-
-local PLACES = {
-  member = { { name = "a" }, options = "cluster = { members = 1 }," },
-  client = { { name = "a", client = true }, { name = "hub" }, options = "" },
-}
-
--- Four values come at once. `strike` runs half a second later. Returns "RUN:VALUE" for each finished round, and the warnings.
-local function play(code, strike, options, place)
-  place = PLACES[place or "member"]
-  local nodes, rounds, warnings = { table.unpack(place) }, {}, {}
-  nodes[1].script = test.write("a.lua", SCRIPT:format(place.options .. (options or ""), code))
-  local hub = test.write("hub.lua", "node = require('holt').node { cluster = { members = 1 } }")
-  test.sim("loops", { script = hub, nodes = nodes, seeds = 1 }, function(s)
-    s:run(2)
-    s:eval("a", "for value = 1, 4 do assert(holt.stash.inbox:send(value)) end")
-    s:run(0.5)
-    strike(s)
-    s:run(20)
-    rounds, warnings = {}, {}
-    for line in s:output("a"):gmatch("[^\n]+") do
-      local round = line:match("^@ (%S+)")
-      table.insert(round and rounds or warnings, round or line)
-    end
-  end)
-  return table.concat(rounds, " "), warnings
-end
-
-local function reload(s)
-  assert(s:reload("a"))
-end
-
-local function stop(s)
-  s:stop("a")
-end
-
-local function assert_quiet(expected, rounds, warnings)
-  assert.same({ expected, {} }, { rounds, warnings })
-end
+local assert_quiet, play, reload, stop = scripts.assert_quiet, scripts.play, scripts.reload, scripts.stop
 
 describe("a loop over a channel in a reload", function()
   local IN_TURN = "1:1 2:2 2:3 2:4"
@@ -184,8 +131,7 @@ describe("a loop over a channel in a reload", function()
   end)
 
   it("is an ordinary background task if it is written with receive", function()
-    local rounds, warnings = play("holt.go(function() while true do work(inbox:receive()) end end)", reload)
-    assert.same({ "2:2 2:3 2:4", 1 }, { rounds, #warnings })
+    assert_quiet("2:2 2:3 2:4", play("holt.go(function() while true do work(inbox:receive()) end end)", reload))
   end)
 end)
 
@@ -234,99 +180,7 @@ describe("a loop over a channel in a stop", function()
   it("is counted after drain_timeout", function()
     local rounds, warnings = play("holt.go(consume)", stop, SAFE .. "drain_timeout = 1")
     assert.equal("1:1", rounds)
-    assert.matches("cut off: 1; values that were left: 2; raise", warnings[#warnings])
-  end)
-
-  for who, code in pairs({ ["the starting script"] = "holt.sleep(8) consume()", ["its task"] = "holt.after(8, consume)" }) do
-    it(("is counted if %s has not begun it"):format(who), function()
-      local rounds, warnings = play(code, stop, SAFE)
-      assert.same({ "", 1 }, { rounds, #warnings })
-      assert.matches("a.lua:4: .* values that were left: 4", warnings[1])
-    end)
-  end
-
-  it("is counted with what its starting script has sent itself", function()
-    local _, warnings = play("middle:send('work') holt.sleep(8) consume(middle)", stop, SAFE)
-    assert.matches("values that were left: 1", table.concat(warnings), 1, true)
-  end)
-
-  for where, code in pairs({
-    ["in a task"] = "holt.go(function() while true do work(inbox:receive()) end end)",
-    ["in holt.timeout"] = "holt.go(function() while true do work(holt.timeout(60, inbox.receive, inbox)) end end)",
-    ["at the top level"] = "while true do work(inbox:receive()) end",
-    ["in a task that has failed"] = "holt.go(function() holt.go(function() error(inbox:receive()) end):join() end)",
-    ["in a timer"] = "holt.after(1, function() inbox:receive() end)",
-  }) do
-    it("has its waiting values counted if it is written with receive " .. where, function()
-      local _, warnings = play(code, stop, SAFE)
-      assert.matches("a.lua:4: shutdown drops 3 values", table.concat(warnings), 1, true)
-    end)
-  end
-
-  it("is counted if it has not begun, and its channel has outlived a reload", function()
-    local _, warnings = play("holt.after(60, consume)", function(s) reload(s) s:run(10) stop(s) end, SAFE)
-    assert.equal(1, #warnings)
-    assert.matches("values that were left: 4", warnings[1], 1, true)
-  end)
-
-  -- `own` is filled in advance with three tables, and `code` reads it by hand.
-  local function warnings_with(code)
-    local prelude = "local own = holt.channel(5) for n = 1, 3 do own:send { n } end holt.go(consume) "
-    return table.concat(select(2, play(prelude .. code, stop, SAFE)))
-  end
-
-  it("counts what is left of a batch that the top level has sent", function()
-    local warnings = warnings_with("holt.go(function() while own:receive()[1] < 2 or holt.sleep(600) do end end)")
-    assert.matches("shutdown drops 1 value ", warnings, 1, true)
-  end)
-
-  it("counts what a timer has left of such a batch", function()
-    assert.matches("shutdown drops 1 value ", warnings_with("for n = 1, 2 do holt.after(n, own.receive, own) end"), 1, true)
-    assert.equal("", warnings_with("holt.after(1, own.receive, own)")) -- It may keep one connection of a pool.
-  end)
-
-  it("counts the work that follows such a batch", function()
-    local warnings = warnings_with("holt.go(function() while own:receive()[1] < 4 or holt.sleep(600) do end end) "
-      .. "holt.after(1, function() for n = 4, 6 do own:send { n } end end)")
-    assert.matches("shutdown drops 2 values", warnings, 1, true)
-  end)
-
-  it("needs no warning for a pool from which a loop lends to other tasks", function()
-    assert.equal("", warnings_with("holt.go(function() while true do "
-      .. "local each = own:receive() holt.after(0.3, function() own:send(each) end) holt.sleep(0.2) end end)"))
-  end)
-
-  it("needs no warning for the answers that follow the one that a task has wanted", function()
-    assert_quiet("", play("holt.go(function() inbox:receive() end)", stop, SAFE))
-  end)
-
-  it("needs no warning for a pool that timers fill as they need it", function()
-    local code = "holt.every(1, function() middle:send(middle:receive { timeout = 0 } or 'connection') end) holt.go(consume)"
-    assert_quiet(ALL, play(code, stop, SAFE))
-  end)
-
-  it("needs no warning for a pool of which a task keeps one value", function()
-    assert.equal("", warnings_with("holt.go(function() own:receive() holt.sleep(600) end)"))
-  end)
-
-  it("needs no warning for a pool of which several tasks keep one value each", function()
-    assert.equal("", warnings_with("for _ = 1, 2 do holt.go(function() own:receive() holt.sleep(600) end) end"))
-  end)
-
-  it("needs no warning for a token that a task has returned to its pool", function()
-    assert_quiet(ALL, play("middle:send('token') holt.go(function() middle:send(middle:receive()) end) holt.go(consume)", stop, SAFE))
-  end)
-
-  it("needs no warning for a pool that one task fills and uses", function()
-    assert_quiet(ALL, play("holt.go(function() middle:send('token') middle:send(middle:receive()) end) holt.go(consume)", stop, SAFE))
-  end)
-
-  it("needs no warning for a slot that a task holds in another channel", function()
-    assert_quiet(ALL, play("holt.go(function() middle:send(true) holt.sleep(600) end) holt.go(consume)", stop, SAFE))
-  end)
-
-  it("needs no warning for the tokens that the top level has put into another channel", function()
-    assert_quiet(ALL, play("middle:send('token') holt.go(consume)", stop, SAFE))
+    assert.matches("cut off: 1; values that were left: 2; .*drain%-timeout", warnings[#warnings])
   end)
 
   it("is neither awaited nor counted once it is left", function()
@@ -338,86 +192,93 @@ describe("a loop over a channel in a stop", function()
   end)
 end)
 
-describe("the tasks that a loop starts for its values", function()
-  local SHAPES = {
-    ["values"] = "holt.go(function() for value in inbox:values() do holt.go(work, value) end end)",
-    ["receive"] = "holt.go(function() while true do holt.go(work, inbox:receive()) end end)",
-    ["a task in between"] = "holt.go(function() for value in inbox:values() do holt.go(holt.go, work, value) end end)",
-    ["holt.timeout"] = "holt.go(function() for value in inbox:values() do holt.timeout(9, holt.go, work, value) end end)",
-  }
+describe("the code after a loop whose channel a reload closes", function()
+  -- The reload comes 2.5 s after the start.
+  local LOOP = [[
+    local own = holt.channel(1)
+    local function loop()
+      for seconds in own:values() do holt.sleep(seconds) end
+      print("@ after")
+      %s
+    end
+    if run == 1 then holt.go(own.send, own, %d) %s end]]
 
-  for cause, strike in pairs({ ["shutdown"] = stop, ["a reload"] = reload }) do
-    for shape, code in pairs(SHAPES) do
-      it(("are counted once if %s cancels them: %s"):format(cause, shape), function()
-        local rounds, warnings = play(code, function(s) s:eval("a", "collectgarbage()") strike(s) end, "defaults = '0.6'")
-        assert.same({ "", 1 }, { rounds, #warnings })
-        assert.matches(("a.lua:4: %s cancels tasks .* unfinished tasks: 4;"):format(cause), warnings[1])
+  for place, start in pairs({
+    ["a task"] = "holt.go(loop)",
+    ["holt.all"] = "holt.go(function() holt.all { loop } work('outside') end)",
+    ["on_leader"] = "node:on_leader(loop)",
+    ["holt.timeout in on_leader"] = "node:on_leader(function() holt.timeout(600, loop) end)",
+  }) do
+    for state, seconds in pairs({ idle = 0, busy = 4 }) do
+      it(("writes nothing, and a warning names its wait: %s in %s"):format(state, place), function()
+        local rounds, warnings = play(LOOP:format("node:map('m'):set('k', 1)", seconds, start), function(s)
+          reload(s)
+          s:run(10)
+          assert.equal(0, s:eval("a", "node:map('m'):size()"))
+        end)
+        assert.same({ "after", 1 }, { rounds, #warnings })
+        assert.matches("a.lua:17: .* cancels the code after its loop", warnings[1])
+      end)
+
+      it(("needs no warning if it does not wait: %s in %s"):format(state, place), function()
+        assert_quiet("after", play(LOOP:format("", seconds, start), reload))
       end)
     end
-
-    it(("need no warning at %s once they have ended"):format(cause), function()
-      assert_quiet("1:1 1:2 1:3 1:4", play(SHAPES.values, function(s) s:run(2) strike(s) end))
-    end)
   end
 
-  it("are counted at a stop if on_leader has started them, and outlive a reload", function()
-    local code = "node:on_leader(function() for value in inbox:values() do holt.go(work, value) end end)"
-    assert.matches("unfinished tasks: 4;", select(2, play(code, stop))[1], 1, true)
-    assert_quiet("1:1 1:2 1:3 1:4", play(code, reload))
-  end)
-
-  it("do not include those that the script has canceled before they began", function()
-    local code = "collectgarbage('stop') holt.go(function() for value in inbox:values() do holt.go(work, value):cancel() end end)"
-    assert_quiet("", play(code, stop))
-  end)
-
-  it("are counted at the top level only if that receives in a loop", function()
-    assert.matches("unfinished tasks: 4;", select(2, play("while true do holt.go(work, inbox:receive()) end", stop))[1], 1, true)
-    assert.matches("unfinished tasks: 4;", select(2, play("for _ = 1, 4 do holt.go(work, inbox:receive()) end", stop))[1], 1, true)
-    assert_quiet("", play("for _ = 1, 4 do inbox:receive() end holt.go(holt.sleep, 600)", stop))
-  end)
-
-  it("do not include one that is started after the loop", function()
-    assert_quiet("", play("holt.go(function() for _ in inbox:values() do break end holt.go(holt.sleep, 600) end)", stop))
+  it("needs no warning if only a variable of holt closes", function()
+    local code = LOOP:format("", 0, "holt.go(function() local _ <close> = assert(node:lock('l')) loop() end)")
+    assert_quiet("after", play(code, reload))
   end)
 end)
 
-describe("a hand-written loop of receive", function()
-  local LOOP = "local function loop() while true do work(inbox:receive()) end end "
+describe("the values that are left in a channel without a consumer", function()
+  local CODE = [[
+    local own = holt.channel(5)
+    local function fill() own:send("same") own:send("same") own:send(true) end
+    local function in_handler(f) node:serve("f", function() f() return true end) node:call("f") end
+    if run == 1 then %s end]]
 
-  for cause, strike in pairs({ ["shutdown"] = stop, ["a reload"] = reload }) do
-    for name, case in pairs({
-      ["in a task"] = { "holt.go(loop)", 1 },
-      ["that awaits a reply"] = { "holt.go(function() while inbox:receive() do middle:receive() end end)", 1 },
-      ["that awaits a reply with holt.timeout"] = {
-        "holt.go(function() while inbox:receive() do holt.timeout(60, middle.receive, middle) end end)", 1 },
-      ["in on_leader"] = { "node:on_leader(loop)", 1 },
-      ["in two tasks"] = { "holt.go(loop) holt.go(loop)", 2 },
-      ["twice in holt.all"] = { "holt.go(holt.all, { loop, loop })", 2 },
-      ["with holt.timeout"] = { "holt.go(function() while true do work(holt.timeout(60, inbox.receive, inbox)) end end)", 1 },
-      ["that selects"] = { [[holt.go(function() while true do
-        work(holt.race { function() return inbox:receive() end, function() return middle:receive() end }) end end)]], 1 },
+  for cause, strike in pairs({ shutdown = stop, reload = reload }) do
+    for sender, code in pairs({
+      ["a handler has sent them"] = "in_handler(fill)",
+      ["a handler has sent them within holt.timeout"] = "in_handler(function() holt.timeout(9, fill) end)",
+      ["a handler sends, and a timer receives"] = "own:send(1) in_handler(fill) holt.after(0, own.receive, own)",
     }) do
-      it(("%s has its value counted once, if %s cancels it"):format(name, cause), function()
-        local _, warnings = play(LOOP .. case[1], strike)
-        local pattern = ("a.lua:4: %s cancels a loop of receive[^:]*: %d;"):format(cause, case[2])
-        assert.equal(1, select(2, table.concat(warnings):gsub(pattern, "")), table.concat(warnings))
+      it(("get a warning at a %s if %s"):format(cause, sender), function()
+        local _, warnings = play(CODE:format(code), strike)
+        assert.equal(1, #warnings)
+        assert.matches("a.lua:13: .* 3[ ;]", warnings[1])
       end)
     end
 
-    for name, code in pairs({
-      ["is idle"] = "holt.go(loop)",
-      ["has got a start signal"] = [[local start = holt.channel(1) holt.after(1, start.send, start, "go")
-        holt.go(function() start:receive() holt.sleep(600) end) holt.go(loop)]],
-      ["has ended"] = "holt.go(function() for _ = 1, 4 do work(inbox:receive()) end end)",
-      ["has gathered answers"] = [[holt.go(loop) holt.go(function()
-        local answers = holt.channel(2)
-        for n = 1, 2 do holt.go(answers.send, answers, n) end
-        answers:receive() answers:receive() holt.sleep(600) end)]],
+    for sender, code in pairs({
+      ["the top level has sent them"] = "fill()",
+      ["a task has sent them"] = "holt.go(fill)",
+      ["a timer has sent them"] = "holt.after(0, fill)",
+      ["handlers send and receive"] = "in_handler(function() fill() own:receive() end)",
+      ["a handler has made the channel"] = "in_handler(function() own = holt.channel(5) fill() end)",
     }) do
-      it(("that %s needs no warning at %s"):format(name, cause), function()
-        assert_quiet("1:1 1:2 1:3 1:4", play(LOOP .. code, function(s) s:run(5) strike(s) end))
+      it(("get no warning at a %s if %s"):format(cause, sender), function()
+        assert_quiet("", play(CODE:format(code), strike))
       end)
     end
   end
+
+  it("are logged at info", function()
+    local _, lines = play(CODE:format("fill() holt.log.level('info')"), reload)
+    assert.matches("a reload has dropped 3 values", table.concat(lines, "\n"))
+  end)
+end)
+
+describe("a send to a channel that a reload has closed", function()
+  it("gets one warning if a loop has read that channel", function()
+    local code = [[
+      local own = holt.channel(5)
+      holt.go(consume, own)
+      if run == 1 then holt.after(2, function() holt.sleep(2) own:send(1) own:send(2) end) end]]
+    local _, warnings = play(code, reload)
+    assert.equal(1, #warnings)
+    assert.matches("a.lua:13: .* a send to it has failed", warnings[1])
+  end)
 end)

@@ -370,7 +370,10 @@ describe("a channel in a reload", function()
   end)
 
   it("has its values counted in the log when the reload fails", function()
-    local script = test.write("filled.lua", 'local holt = require "holt" holt.node {} moves = holt.channel(2) moves:send(1) moves:send(2)')
+    local script = test.write("filled.lua", [[
+      local holt = require "holt" holt.node {} moves = holt.channel(2)
+      holt.go(function() for _ in moves:values() do holt.sleep(600) end end)
+      for number = 1, 3 do moves:send(number) end]])
     test.sim("a failed reload", { script = script, nodes = 1, seeds = 1 }, function(s)
       s:run(1)
       assert.is_nil((s:reload("n1", { fail = true })))

@@ -283,53 +283,28 @@ describe("the values that an exit leaves in a channel", function()
     return program:output("stderr")
   end
 
-  for name, case in pairs({
-    ["a loop reads them"] = { "holt.go(function() for _ in inbox:values() do holt.sleep(600) end end)", 3 },
-    ["a task receives them"] = { "holt.go(function() while inbox:receive() do holt.sleep(600) end end)", 3 },
-    ["no task has begun to receive"] = { "", 4 },
+  for consumer, form in pairs({
+    ["a loop"] = "holt.go(function() for n in inbox:values() do %s end end) ",
+    ["channel:work"] = "inbox:work(function(n) %s end) ",
   }) do
-    it("are counted once if " .. name, function()
-      local log = log_of(FILL .. case[1] .. " holt.sleep(0)")
-      assert.matches(("^[^\n]*cron.lua:1: the exit drops %d values in this channel[^\n]*$"):format(case[2]), log)
+    local BUSY = FILL .. form:format("holt.sleep(600)") .. "holt.sleep(0) "
+    local ONE_LINE = "^[^\n]*:1: the exit [^\n]*cut off: %d; values that were left: %d;[^\n]*$"
+
+    for _, ending in ipairs({ "holt.exit(0)", "os.exit(0)", "os.exit(0, true)" }) do
+      it(("are counted once at %s, with the value that %s has"):format(ending, consumer), function()
+        assert.matches(ONE_LINE:format(1, 3), log_of(BUSY .. ending))
+        assert.matches(ONE_LINE:format(1, 3), log_of(BUSY .. ending, test.lua))
+      end)
+
+      it(("do not include the one for which %s calls %s"):format(consumer, ending), function()
+        assert.matches(ONE_LINE:format(0, 2), log_of(FILL .. form:format("if n == 2 then " .. ending .. " end") .. "holt.sleep(600)"))
+      end)
+    end
+
+    it(("are counted if plain Lua ends while %s is busy"):format(consumer), function()
+      assert.matches(ONE_LINE:format(1, 3), log_of(BUSY .. "do return end", test.lua))
     end)
   end
-
-  for name, head in pairs({ values = "for n in inbox:values()", receive = "for n in function() return inbox:receive() end" }) do
-    it("include the last value, which a task has taken with " .. name, function()
-      local code = FILL .. ("holt.go(function() %s do if n == 4 then holt.sleep(600) end end end) holt.sleep(0)"):format(head)
-      assert.matches("the exit interrupts the work on 1 value ", log_of(code), 1, true)
-      assert.matches("the exit interrupts the work on 1 value ", log_of(code, test.lua), 1, true)
-    end)
-  end
-
-  it("include those for which a loop has started tasks, except the task that exits", function()
-    local code = FILL .. [[local function work(n) if n == 4 then holt.exit(0) elseif n > 1 then holt.sleep(600) end end
-      holt.go(function() for n in inbox:values() do holt.go(work, n) end end) holt.sleep(600)]]
-    assert.matches("^[^\n]*the exit cancels tasks [^\n]*unfinished tasks: 2;[^\n]*$", log_of(code))
-    assert.matches("unfinished tasks: 2;", log_of(code, test.lua), 1, true)
-  end)
-
-  it("are counted once at os.exit too", function()
-    assert.matches("^[^\n]*cron.lua:1: the exit drops 4 values in this channel[^\n]*$", log_of(FILL .. "os.exit(0, true)"))
-    assert.matches("the exit drops 4 values", log_of(FILL .. "os.exit(0)"), 1, true)
-  end)
-
-  it("are counted if the top level has sent them, and exits before their loop begins", function()
-    local log = log_of("inbox:send('a') inbox:send('b') holt.after(600, function() for _ in inbox:values() do end end)")
-    assert.matches("the exit drops 2 values", log, 1, true)
-  end)
-
-  for _, ending in ipairs({ "holt.exit(0)", "os.exit(0)", "os.exit(0, true)", "do return end" }) do
-    it(("are counted once if the main thread of plain Lua ends by '%s'"):format(ending), function()
-      local code = FILL .. "holt.go(function() for _ in inbox:values() do holt.sleep(600) end end) holt.sleep(0) " .. ending
-      assert.matches("^[^\n]*the exit drops 3 values[^\n]*$", log_of(code, test.lua))
-    end)
-  end
-
-  it("are counted in plain Lua, unless they are an unused pool", function()
-    assert.matches("the exit drops 4 values", log_of(FILL, test.lua), 1, true)
-    assert.equal("", log_of("inbox:send('token')", test.lua))
-  end)
 
   for name, code in pairs({
     ["a loop has taken them"] = FILL .. "holt.go(function() for _ in inbox:values() do end end) holt.sleep(0)",

@@ -51,6 +51,7 @@ local HANDLERS = {
   route = { route = "w = node:http { listen = '127.0.0.1:0' } w:get('/a', bad) holt.http.request('http://' .. w.address .. '/a')" },
   server = { connection = "s = holt.net.listen('127.0.0.1:0', bad) c = holt.net.connect(s.address)" },
   udp = { datagram = "s = holt.net.udp.listen('127.0.0.1:0', bad) s:send('x', s.address)" },
+  channel = { channel = "c = holt.channel(1) c:work(bad) c:send(1)" },
   timer = { timer = "holt.after(0, bad)" },
   task = { task = "holt.go(bad)" },
   hook = { hook = "holt.on_stop(bad)" },
@@ -59,8 +60,7 @@ local HANDLERS = {
   postgres = { subscription = "c = holt.postgres(URL) c:listen('a', bad) c:query('notify a')" },
 }
 local SERVERS = { mqtt = "mosquitto", nats = "nats", postgres = "postgres" }
-local WITHOUT_HANDLERS = { "connection", "node", "job", "lock", "offline map", "codec", "remote map", "child", "bridge", "handle",
-  "channel" }
+local WITHOUT_HANDLERS = { "connection", "node", "job", "lock", "offline map", "codec", "remote map", "child", "bridge", "handle" }
 
 describe("the kinds of handlers", function()
   it("are all tried here", function()

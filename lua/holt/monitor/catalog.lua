@@ -305,7 +305,7 @@ M.RULES = {
   { "HoltHandlerKeepsFailing", "increase(holt_handler_failures_total[5m]) > 0", "10m" },
   { "HoltHandlerEnded", "holt_handler_ended == 1" },
   { "HoltHandlerHangs",
-    'holt_handler_oldest_call_age_seconds{kind=~"event|service|timer|watch|journal|listener|subscription|datagram"} > 60' },
+    'holt_handler_oldest_call_age_seconds{kind=~"event|service|timer|watch|journal|listener|subscription|datagram|channel"} > 60' },
   { "HoltWorkHangs", 'holt_handler_oldest_call_age_seconds{kind=~"job|workflow|step|schedule"} > 900' },
   { "HoltScheduleOverruns", 'holt_handler_backlog{kind="schedule"} > 0' },
   { "HoltHandlerBacklogGrows", "holt_handler_backlog >= 100 and deriv(holt_handler_backlog[5m]) > 0", "5m" },

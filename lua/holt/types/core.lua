@@ -118,6 +118,14 @@ function core.raise_if_canceled() end
 ---@return boolean is_canceled False if the task has ended.
 function core.force_cancel(task) end
 
+---Cancel the running task at its next wait.
+---@param observer fun() It is called just before that error is raised.
+function core.cancel_at_next_wait(observer) end
+
+---Whether the running task has ever been suspended.
+---@return boolean
+function core.has_waited() end
+
 ---Call this before a take that may need no wait. It raises a forced cancel.
 function core.before_take() end
 

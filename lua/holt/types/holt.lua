@@ -86,6 +86,10 @@ function holt.started() end
 ---@param f fun(reason: "stop"|"reload")
 function holt.on_stop(f) end
 
+---Whether the running code should end: "stop" during a shutdown, and "reload" in old code for which a reload waits.
+---@return "stop"|"reload"|nil
+function holt.stopping() end
+
 ---Run all functions of a table concurrently, and wait for them. If one raises an error, the others are canceled, and the error is returned.
 ---With `defaults = "0.6"` the same holds for a function that returns `nil, err`.
 ---@param functions table<any, function> A list, functions by name, or both. The name `n` is refused.
@@ -217,9 +221,33 @@ function Channel:receive(options) end
 ---@return fun(): any
 function Channel:values(options) end
 
+---@class holt.ChannelWorkOptions
+---@field workers? integer How many calls run at once. Default: 1.
+---@field batch? integer The handler gets a list of up to this many values.
+---@field linger? number Seconds that a value waits at most for its batch or the channel to fill. It needs `batch`. Default: 0.
+
+---Call a handler for each value, or for each batch. A call that fails is reported, and not repeated. A shutdown or reload works off the
+---channel. A later `work` replaces this one.
+---@param handler fun(value: any): any, any
+---@param options? holt.ChannelWorkOptions
+---@return holt.ChannelWorkers
+---@overload fun(self: holt.Channel, options: holt.ChannelWorkOptions, handler: function): holt.ChannelWorkers
+function Channel:work(handler, options) end
+
 ---Refuse further values; waiting senders get `closed`. Receivers get it after the values that are left. False if it was closed already.
 ---@return boolean
 function Channel:close() end
+
+---What `channel:work` returns.
+---@class holt.ChannelWorkers
+local ChannelWorkers = {}
+
+---Wait until the channel is empty and the calls have ended, and then take no further values. False if already closed. It raises an error
+---within one of those calls.
+---@param options? holt.Timeout The close goes on after a timeout. Default: no limit.
+---@return boolean|nil
+---@return holt.Error? err timeout
+function ChannelWorkers:close(options) end
 
 ---Log lines, on stderr: `2026-12-18T04:17:53.123Z holt: warning: …`. A member logs changes of the members and the leader at `info`, and
 ---the loss of the majority at `warn`.

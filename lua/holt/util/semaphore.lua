@@ -42,6 +42,11 @@ function Semaphore:is_free()
   return self.free > 0
 end
 
+---@return integer
+function Semaphore:free_count()
+  return self.free
+end
+
 ---@param permits integer
 ---@return holt.LocalSemaphore
 function M.new(permits)

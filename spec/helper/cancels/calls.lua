@@ -505,6 +505,14 @@ function M.simulated.channels()
       end
       assert(received == (has_returned and 3 or 1), "a value is lost, or a canceled one is sent")
     end,
+    ["ChannelWorkers:close"] = { continues = true, run = function(try)
+      local inbox, gate = holt.channel(2), core.gate()
+      local workers = inbox:work(function() gate:wait() end)
+      assert(inbox:send(1) and inbox:send(2))
+      try(function() return workers:close() end, function() gate:open() end)
+      gate:open()
+      eventually("a value is left", function() return #inbox == 0 end)
+    end },
     ["Channel:receive"] = receiving(function() return channel:receive() end),
     ["Channel:values"] = receiving(function() return channel:values()() end),
   }

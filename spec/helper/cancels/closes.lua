@@ -130,6 +130,11 @@ function M.simulated(node)
       return other
     end,
     Channel = function() return awaited(holt.channel(1), "receive") end,
+    ChannelWorkers = function()
+      local channel = holt.channel(2)
+      assert(channel:send(1))
+      return channel:work(nothing, { batch = 2, linger = 3600 })
+    end,
     Peer = function() return assert(node:connect("127.0.0.1:7009")) end,
     Office = function()
       local office = node:on_leader(function() holt.sleep(3600) end)
