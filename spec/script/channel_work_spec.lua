@@ -211,7 +211,7 @@ describe("the workers of a channel", function()
       if run == 2 then own:send(1) own:send(2) own:send(3) error("planted") end]]
     local rounds, warnings = play(code, function(s) assert.is_nil((s:reload("a"))) end)
     assert.equal("2:1", rounds)
-    assert.matches("calls that were cut off: 1.*dropped 1 values", table.concat(warnings))
+    assert.matches("calls that were cut off: 1.*dropped 1 values.*the new script has failed", table.concat(warnings))
   end)
 
   it("are canceled after drain_timeout, and a warning counts what is lost", function()
