@@ -79,6 +79,68 @@ describe("the judge of generated programs", function()
     end))
   end)
 
+  it("notices a warning about a channel that carries no work, and leftovers that are not logged #slow", function()
+    local plan = plan_with { "channel" }
+    table.remove(plan.roles) -- Without its taker, the channel keeps a token.
+    plan.acts = { { kind = "restart", after = 1, nodes = { "n1" } } }
+    local function rules_broken_by(setup)
+      return lists.keys((search.faults(generator.reduce(plan), setup)))
+    end
+    assert.same({}, rules_broken_by(nil))
+    assert.same({ "false_warning" }, rules_broken_by(function()
+      local loss = require("holt.script.channel_loss")
+      function loss.track(channel)
+        loss.uses[channel] = { has_consumer = true, last_reported = 0 }
+      end
+    end))
+    assert.same({ "value_lost" }, rules_broken_by(function()
+      getmetatable(require("holt.script.channel_loss").new()).log = function() end
+    end))
+  end)
+
+  describe("notices workers #slow", function()
+    -- A poller sends faster than the worker of a stashed channel can follow. A reload and a restart meet the backlog.
+    local function rules_broken_by(setup)
+      local plan = { seed = 1, places = { { id = 1, kind = "worked", capacity = 16, node = "n1", is_stashed = true } } }
+      plan.roles = {
+        { kind = "worker", part = 1, node = "n1", place = 1, work = { seconds = 0.1 } },
+        { kind = "poller", part = 2, node = "n1", rounds = 5, pause = 0.01, call = { place = 1, wait = 1, wrappers = {} } },
+      }
+      plan.acts = { { kind = "reload", after = 0.2, nodes = { "n1" } }, { kind = "restart", after = 0.2, nodes = { "n1" } } }
+      return lists.keys((search.faults(generator.reduce(plan), setup)))
+    end
+
+    it("that ignore their options", function()
+      assert.same({}, rules_broken_by(nil))
+      assert.same({ "batch_too_large", "too_many_calls", "value_overtaken" }, rules_broken_by(function()
+        local methods = getmetatable(require("holt").channel(1))
+        local work = methods.work
+        function methods.work(channel, f)
+          return work(channel, f, { workers = 2, batch = 2, linger = 0.05 })
+        end
+      end))
+    end)
+
+    it("that are plain background tasks", function()
+      assert.same({ "not_worked_off", "too_many_calls", "value_lost" }, rules_broken_by(function()
+        local holt = require("holt")
+        getmetatable(holt.channel(1)).work = function(channel, f)
+          holt.go(function()
+            for token in function() return channel:receive() end do
+              f(token)
+            end
+          end)
+        end
+      end))
+    end)
+
+    it("whose sender is never told to stop", function()
+      assert.same({ "wrong_stopping" }, rules_broken_by(function()
+        require("holt").stopping = function() end
+      end))
+    end)
+  end)
+
   it("shrinks a failing program to the roles that matter #slow", function()
     local short = search.shrink(plan_with { "event", "pop", "job" }, "item_lost", drop_everything)
     assert.same({ "feeder", "taker" }, lists.pluck(short.program.roles, "kind"))

@@ -1,7 +1,8 @@
 --- Draws the plan of an ordinary program from a seed. script.lua writes it as Lua, scenario.lua runs it, and judge.lua finds its losses.
 --
 -- - A *place* holds tokens on their way: a subject of events, an emitter, a map, a watch, a channel or a queue. A lock holds none.
--- - A *role* is code at one node. A feeder puts tokens into a place. A listener, a loop or a taker gets them, and may feed a later place.
+-- - A *role* is code at one node. A feeder, a poller or a hook puts tokens into a place. A listener, a loop, a worker or a taker gets
+--   them, and may feed a later place.
 -- - A *call* is one put or take inside any number of *wrappers*: races, timeouts, `holt.all`, and a limit on concurrency.
 -- - An *act* is what the operator does meanwhile: a reload or a restart.
 --
@@ -13,8 +14,9 @@ local M = {}
 
 local MEMBERS = { "n1", "n2", "n3" }
 local IS_TAKEN = lists.set { "channel", "watch", "pop", "job", "lock" }
-local IS_LOCAL = lists.set { "channel", "looped", "watch" }
+local IS_LOCAL = lists.set { "channel", "looped", "worked", "watch" }
 local WRAPPERS = { "race", "race", "race", "timeout", "timeout", "all_of_one", "all", "limited" }
+local WORKER_FORMS = { "options_first", "replaced", "stashed_handle", "from_handler", "alternating" }
 local KEYS = { { 1, 2, 3 }, { 1, 2, 3 }, { 1, 2, 3 }, { 1, "b", "c" }, { 1, 3, "z" } }
 
 -- All times are in seconds. They are multiples of each other, so that timers often fall due in the same turn of the loop.
@@ -26,11 +28,13 @@ local LONG = { 0.002, 0.01, 0.02, 0.04, 0.1, 0.2 }
 local THEMES = {
   { kinds = { "channel", "channel", "looped" },
     three_members = 0, clients = 0.1, restart = 0.4, acts = { 0, 1, 1, 2 }, pauses = SHORT, rounds = 24 },
+  { kinds = { "worked", "worked", "worked", "worked", "channel", "looped" },
+    three_members = 0, clients = 0.1, restart = 0.3, acts = { 1, 2, 3 }, pauses = SHORT, rounds = 24 },
   { kinds = { "pop", "pop", "job", "job", "lock", "channel", "watch" },
     three_members = 0.2, clients = 0.4, restart = 0.5, acts = { 0, 1, 1, 2 }, pauses = SHORT, rounds = 8 },
   { kinds = { "event", "event", "event", "event", "notify", "publish", "map" },
     three_members = 0.5, clients = 0.9, restart = 0.8, acts = { 1, 1, 2 }, pauses = { 0.01, 0.04, 0.1, 0.2 }, rounds = 24 },
-  { kinds = { "event", "notify", "publish", "map", "channel", "looped", "looped", "pop", "job", "lock" },
+  { kinds = { "event", "notify", "publish", "map", "channel", "looped", "looped", "worked", "worked", "pop", "job", "lock" },
     three_members = 0.2, clients = 0.5, restart = 0.5, acts = { 1, 1, 2, 3 }, pauses = lists.joined(SHORT, LONG), rounds = 10 },
 }
 
@@ -144,6 +148,22 @@ function Draw:listener(place, node)
   return self:consumer("listener", node, place, { late = self:maybe(0.4) })
 end
 
+function Draw:worker(place)
+  local worker = self:consumer("worker", place.node, place, {})
+  worker.form = self:maybe(0.6, { name = self:one_of(WORKER_FORMS) })
+  worker.pool = self:maybe(0.4, { size = self.random(2, 4) })
+  worker.batch = self:maybe(0.5, { size = self:one_of { 1, 3, 100 } })
+  if worker.batch then
+    worker.batch.linger = self:maybe(0.7, { seconds = self:one_of(LONG) })
+  end
+  if self:chance(0.5) then
+    self:role("poller", place.node, { call = self:put(place, place.node), rounds = self:rounds(), pause = self:one_of(SHORT) })
+  end
+  if self:chance(0.3) then
+    self:role("hook", place.node, { call = self:put(place, place.node) })
+  end
+end
+
 function Draw:consumers(place)
   local node = self:node_for(place)
   if IS_TAKEN[place.kind] then
@@ -152,6 +172,8 @@ function Draw:consumers(place)
     end
   elseif place.kind == "looped" then
     self:consumer("loop", node, place, {})
+  elseif place.kind == "worked" then
+    self:worker(place)
   else
     self:listener(place, node)
   end
@@ -278,6 +300,11 @@ local function has_outage(program)
   return false
 end
 
+-- A reload also fails if a stop interrupts it.
+local function may_fail_to_reload(act)
+  return act.kind == "bad_reload" or (act.kind == "reload" and act.interrupt ~= nil)
+end
+
 ---The program that consists of some parts of a plan.
 ---@param plan table
 ---@param is_kept? fun(part: integer): boolean Default: all.
@@ -286,6 +313,7 @@ function M.reduce(plan, is_kept)
   local program = copy_kept(plan, is_kept or function() return true end)
   assign_nodes(program)
   program.has_outage = has_outage(program)
+  program.has_failed_reload = lists.filter(program.acts, may_fail_to_reload)[1] ~= nil
   return program
 end
 

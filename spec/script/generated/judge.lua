@@ -6,6 +6,9 @@ local read_notes = require("spec.script.generated.notes").read
 
 -- The errors that a stop, a reload or a cancel may give to a call.
 local EXPECTED = lists.set { "canceled", "closed", "locked", "unknown", "no_quorum", "busy", "stalled", "unreachable" }
+local IS_HANDLER = lists.set { "listener", "worker" }
+local IS_AWAITED = lists.set { "worker", "poller", "hook" } -- A shutdown waits for these roles.
+local ROUNDING = 0.001 -- Seconds. Notes that are closer than this have no order.
 
 local Judge = {}
 Judge.__index = Judge
@@ -149,25 +152,114 @@ function rules.watches(self)
   end
 end
 
--- The tokens that one process has sent into a channel, and that have neither come out nor stay in it.
+-- The loop or the worker of a channel. A program that has shrunk may lack it.
+local function consumer_of(self, place)
+  if place.kind ~= "channel" then
+    return lists.find_by(self.program.roles, "place", place.id)
+  end
+end
+
+-- Such a worker is a loop in every second run of the script.
+local function is_alternating(role)
+  return role.form ~= nil and role.form.name == "alternating"
+end
+
+local function sender_of(self, note)
+  return lists.find_by(self.program.roles, "part", tonumber(self.notes:all("sent_by", { number = note.number })[1].detail))
+end
+
+-- The tokens that one process has sent into a channel, and that have neither come out nor stay in it. The log counts a batch that is cut
+-- off as one call, so its first token stands for the others.
 local function missing_in_channel(self, place, process)
   local own = { place = place.id, process = process }
-  local sent = self.notes:all("sent", own)
-  local has_loop = place.kind == "looped" and lists.find_by(self.program.roles, "place", place.id)
-  local counts = self.notes:all("end", { number = place.id, process = process })
-  local missing = self:without(sent, has_loop and "done" or "got", own)
-  if not has_loop and not counts[1] then
-    -- A stop does not wait for a hand-written loop of `receive`, and drops its channel. The tokens must have been there until then.
-    counts = self.notes:all("stop", { number = place.id, process = process })
-    local last = counts[#counts] or { order = 0 }
-    missing = lists.filter(missing, function(note) return note.order < last.order end)
-  end
-  for _, count in ipairs(counts) do
+  local sent = self:without(self.notes:all("sent", own), "batched", own)
+  local missing = self:without(sent, consumer_of(self, place) and "done" or "got", own)
+  for _, count in ipairs(self.notes:all("end", { number = place.id, process = process })) do
     for _ = 1, tonumber(count.detail) do
       table.remove(missing)
     end
   end
   return missing
+end
+
+-- The sum of the counts that one process has logged for a channel.
+local function logged_for(self, what, place, process)
+  local made = self.notes:all("made", { number = place.id, process = process })[1]
+  local sum = 0
+  for _, note in ipairs(self.notes:all(what, { node = place.node, process = process })) do
+    if made and note.detail:match("%.lua:(%d+): ") == made.detail then
+      sum = sum + note.number
+    end
+  end
+  return sum
+end
+
+-- "A channel carries work if it has workers or a running values() loop", or if "handlers send to it but never receive". Its lost values
+-- get a warning. "Other leftovers are logged at info."
+local function check_log(self, place, process)
+  local where = "in the channel p" .. place.id
+  local missing = missing_in_channel(self, place, process)
+  local warned = logged_for(self, "warned_of_values", place, process)
+  if consumer_of(self, place) then
+    return self:settle("value_lost", missing, warned, where)
+  end
+  self:settle("value_lost", missing, warned + logged_for(self, "leftovers", place, process), where)
+  local handlers = lists.filter(self.program.roles, function(role)
+    local is_sender = role.forward and role.forward.place == place.id
+    return is_sender and IS_HANDLER[role.kind]
+  end)
+  local from_handlers = lists.filter(missing, function(note)
+    local sender = sender_of(self, note)
+    return IS_HANDLER[sender.kind] and not is_alternating(sender)
+  end)
+  self:settle("value_lost", from_handlers, warned, where)
+  if warned > 0 and not handlers[1] then
+    self:broken("false_warning", "p%d carries no work, and gets a warning", place.id)
+  end
+end
+
+-- "A reload or shutdown works it off before the on_stop hooks and again after them", and "a failed reload takes nothing" from a stashed
+-- channel. A shutdown does not wait for a background task that still sends, and a failed reload cancels the workers of its own channels.
+local function check_worked_off(self, place, process)
+  local is_overdue = self.notes:all("overdue", { node = place.node, process = process })[1]
+  local may_be_refused = self.program.has_failed_reload and not place.is_stashed
+  if is_overdue or may_be_refused then
+    return
+  end
+  local stop = self.seen.stops[place.node][process] or math.huge
+  local due = lists.filter(self:without(self.notes:all("sent", { place = place.id, process = process }), "done"), function(note)
+    local sender = sender_of(self, note)
+    local is_awaited = IS_AWAITED[sender.kind] and not is_alternating(sender)
+    return note.time < stop or is_awaited
+  end)
+  self:settle("not_worked_off", due, 0, "at the workers of p" .. place.id)
+end
+
+-- "workers limits the old and new calls together", and a stashed channel passes to the new script "in order".
+local function check_calls(self, place, worker)
+  local own = { place = place.id }
+  for _, call in ipairs(self.notes:all("call", own)) do
+    if tonumber(call.detail) > (worker.pool and worker.pool.size or 1) then
+      self:broken("too_many_calls", "p%d has %s calls at once", place.id, call.detail)
+    end
+  end
+  for _, note in ipairs(self.notes:all("batched", own)) do
+    if tonumber(note.detail) > (worker.batch and worker.batch.size or 1) then
+      self:broken("batch_too_large", "p%d has a batch of %s tokens", place.id, note.detail)
+    end
+  end
+  if worker.pool or not place.is_stashed then
+    return
+  end
+  local latest_began = 0
+  for _, got in ipairs(self.notes:all("got", own)) do
+    for _, sent in ipairs(self.notes:all("sent", { number = got.number })) do
+      if sent.time + ROUNDING < latest_began then
+        self:broken("value_overtaken", "token %d comes out after one that was sent later", got.number)
+      end
+      latest_began = math.max(latest_began, tonumber(sent.detail))
+    end
+  end
 end
 
 -- A reload lets a round end, "within drain_timeout". With the defaults of 0.6 so does a stop, which also waits for an empty channel.
@@ -188,23 +280,49 @@ local function check_loop(self, place, process)
 end
 
 function rules.channels(self)
-  local channels = lists.joined(self:places("channel"), self:places("looped"))
-  local node = channels[1] and channels[1].node -- All channels are at one node.
-  for process = 1, node and self:last_process(node) or 0 do
-    local missing = {}
-    for _, place in ipairs(channels) do
-      missing = lists.joined(missing, missing_in_channel(self, place, process))
-      if place.kind == "looped" and lists.find_by(self.program.roles, "place", place.id) then
+  for _, place in ipairs(lists.joined(self:places("channel"), self:places("looped"), self:places("worked"))) do
+    local consumer = consumer_of(self, place) or {}
+    for process = 1, self:last_process(place.node) do
+      check_log(self, place, process)
+      if consumer.kind == "loop" then
         check_loop(self, place, process)
+      elseif consumer.kind == "worker" and not is_alternating(consumer) then
+        check_worked_off(self, place, process)
       end
     end
-    self:settle("value_lost", missing, self.notes:sum("warned_of_values", { node = node, process = process }), "in channels")
-  end
-  for _, place in ipairs(channels) do
+    if consumer.kind == "worker" then
+      check_calls(self, place, consumer)
+    end
     local got = self.notes:all("got", { place = place.id })
     self:at_most_once("value_repeated", got)
     for _, note in ipairs(self:without(got, "sent")) do
       self:broken("failed_send_moved", "token %d comes out of a channel, but its send has not succeeded", note.number)
+    end
+  end
+end
+
+-- holt.stopping "returns "stop" during a shutdown, "reload" in old code for which a reload waits, and otherwise nil".
+local function check_poller(self, role, process)
+  local own = { number = role.part, process = process }
+  local stop = self.seen.stops[role.node][process]
+  local ended = self.notes:all("stopping", own)
+  local left = #self.notes:all("polling", own) - #ended
+  if left ~= (stop and 0 or 1) then
+    self:broken("wrong_stopping", "%d pollers are left in process %d of %s", left, process, role.node)
+  end
+  for _, note in ipairs(ended) do
+    local since_stop = note.time - (stop or math.huge)
+    local expected = since_stop > 0 and "stop" or "reload"
+    if note.detail ~= expected and math.abs(since_stop) > ROUNDING then
+      self:broken("wrong_stopping", "a poller of %s is told '%s' in a %s", role.node, note.detail, expected)
+    end
+  end
+end
+
+function rules.pollers(self)
+  for _, role in ipairs(self.program.roles) do
+    for process = 1, role.kind == "poller" and self:last_process(role.node) or 0 do
+      check_poller(self, role, process)
     end
   end
 end

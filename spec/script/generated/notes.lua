@@ -3,11 +3,12 @@ local tokens = require("spec.script.generated.tokens")
 
 local M = {}
 
--- Each pattern captures a number. The warning becomes a note of that name.
+-- Each pattern captures a number. The warning becomes a note of that name. A line at `info` becomes a note of "leftovers".
 local WARNINGS = {
   { "warned_of_values", "a reload has dropped (%d+) values" },
   { "warned_of_values", "iterations that were cut off: (%d+)" },
   { "warned_of_values", "values that were left: (%d+)" },
+  { "warned_of_values", "calls that were cut off: (%d+)" },
   { "overdue", "drain_timeout %((%d+) s%) is over" },
   { "warned_of_rounds", "the loops over a channel are canceled; iterations that were cut off: (%d+)" },
   { "warned_of_items", "(%d+) popped items? may be lost" },
@@ -76,7 +77,7 @@ local function read_node(by_name, node, output)
     else
       for _, warning in ipairs(WARNINGS) do
         for count in line:gmatch(warning[2]) do
-          add(warning[1], tonumber(count), line)
+          add(line:find("^info|") and "leftovers" or warning[1], tonumber(count), line)
         end
       end
     end

@@ -9,6 +9,8 @@ local LEASE = 600
 ---Seconds. Without a quorum a lock cannot be released, and the manual lets it expire.
 M.LEASE_IN_OUTAGE = 2
 
+local IS_CHANNEL = lists.set { "channel", "looped", "worked" }
+
 -- In these templates, $name stands for a field of the place, the call or the role.
 local OPEN = {
   notify = 'local p$id = node:emitter("p$id")\np$id:on("dropped", function() t.note("unconfirmed", $id) end)',
@@ -17,8 +19,8 @@ local OPEN = {
   watch = 'local p$id = node:map("p$id")\nholt.stash.p$id = holt.stash.p$id or p$id:watch()',
   pop = 'local p$id = node:queue("p$id")',
   job = 'local p$id = node:queue("p$id", { visibility = ' .. LEASE .. " })",
-  channel = "local p$id = holt.channel($capacity)",
-  stashed = "holt.stash.p$id = holt.stash.p$id or holt.channel($capacity)\nlocal p$id = holt.stash.p$id",
+  channel = "local p$id = t.made($id, holt.channel($capacity))",
+  stashed = "holt.stash.p$id = holt.stash.p$id or t.made($id, holt.channel($capacity))\nlocal p$id = holt.stash.p$id",
   slots = "holt.stash.slots = holt.stash.slots or holt.channel(3)\nlocal slots = holt.stash.slots",
 }
 
@@ -30,6 +32,7 @@ local PUT = {
   watch = "t.value(p$place:set(token, true))",
   channel = "t.value(p$place:send(token, { timeout = $wait }))",
   looped = "t.value(p$place:send(token, { timeout = $wait }))",
+  worked = "t.value(p$place:send(token, { timeout = $wait }))",
   pop = "t.value(p$place:push(token))",
   job = "t.value(p$place:put(token))",
 }
@@ -60,6 +63,25 @@ holt.go(function()
     t.note("done", token)
   end
 end)]]
+
+local WORK = {
+  plain = "p$place:work(work$part, $options)",
+  options_first = "p$place:work($options, work$part)",
+  replaced = "p$place:work(work$part, $options)\nholt.every(0.1, function() p$place:work(work$part, $options) end)",
+  stashed_handle = "holt.stash[p$place] = holt.stash[p$place] or p$place:work(work$part, $options)",
+  from_handler = [[
+p$place:work(work$part, $options)
+node:on("work$part", function() p$place:work(work$part, $options) end, { own = true })
+holt.after(0.01, node.emit, node, "work$part")]],
+  alternating = [[
+if t.runs % 2 == 1 then
+  p$place:work(work$part, $options)
+else
+  holt.go(function()
+    for token in p$place:values() do work$part(token) end
+  end)
+end]],
+}
 
 local QUITTER = [[
 local calls$part = 0
@@ -164,7 +186,7 @@ end
 
 function Writer:put(call, role)
   local expression = self:wrap(fill(PUT[self:place(call.place).kind], call), call, role)
-  return block(("t.put(%d, function(token)"):format(call.place), { "return " .. expression }, "end)")
+  return block(("t.put(%d, %d, function(token)"):format(call.place, role.part), { "return " .. expression }, "end)")
 end
 
 function Writer:handler(role)
@@ -210,16 +232,41 @@ function roles.loop(self, role)
   return self:handler(role) .. "\n" .. fill(LOOP, role)
 end
 
+function roles.worker(self, role)
+  self:place(role.place)
+  local options = {}
+  if role.pool then
+    table.insert(options, fill("workers = $size", role.pool))
+  end
+  if role.batch then
+    table.insert(options, fill("batch = $size", role.batch))
+  end
+  if role.batch and role.batch.linger then
+    table.insert(options, fill("linger = $seconds", role.batch.linger))
+  end
+  local work = fill("local function work$part(input) t.work(p$place, input, handle$part) end", role)
+  local start = fill(WORK[role.form and role.form.name or "plain"], role, { options = "{ " .. table.concat(options, ", ") .. " }" })
+  return ("%s\n%s\n%s"):format(self:handler(role), work, start)
+end
+
+function roles.poller(self, role)
+  return block(fill("holt.after(0, t.poll, $part, $rounds, $pause, function()", role), { self:put(role.call, role) }, "end)")
+end
+
+function roles.hook(self, role)
+  return block("holt.on_stop(function()", { self:put(role.call, role) }, "end)")
+end
+
 function roles.quitter(self, role)
   self:place(role.place)
   return fill(QUITTER, role)
 end
 
--- Opens the places that the roles use. The judge learns what the channels hold at a stop, and from a service at the end.
+-- Opens the places that the roles use. The judge learns what the channels hold at the end from a service.
 function Writer:opening()
   local lines, counts = {}, {}
   for _, place in ipairs(self.program.places) do
-    local template, is_channel = OPEN[place.kind], place.kind == "channel" or place.kind == "looped"
+    local template, is_channel = OPEN[place.kind], IS_CHANNEL[place.kind]
     if is_channel then
       template = OPEN[place.is_stashed and "stashed" or "channel"]
     end
@@ -235,7 +282,7 @@ function Writer:opening()
   end
   if counts[1] then
     table.insert(lines, block("local function count(what)", lists.joined(counts, { "return true" }), "end"))
-    table.insert(lines, 'holt.on_stop(count)\nnode:serve("count." .. node.name, count)')
+    table.insert(lines, 'node:serve("count." .. node.name, count)')
   end
   return lines
 end

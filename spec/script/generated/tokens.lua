@@ -1,5 +1,6 @@
 --- The `t` of a generated script: it numbers the tokens, and prints a note of what happens to each. judge.lua reads the notes.
 -- A reload keeps this module, and with it all that it can reach. So it holds no channel, job or lock.
+local core = require("holt.core")
 local defer = require("holt.util.defer")
 local holt = require("holt")
 
@@ -11,16 +12,31 @@ M.BEGIN = 5
 M.PER_PLACE = 1000000
 ---The number of feeders and takers that have not ended.
 M.running = 0
+---How often this process has run the script.
+M.runs = 0
 
 local PER_PROCESS = 10000
+local POLL = 0.05 -- Seconds between two checks of an idle poller.
 
 local node, serial
+local call_counts = {} -- By the address of a channel, the calls of its workers that are in progress.
 
 ---@param what string
 ---@param number? integer A token, a place or a count.
 ---@param detail? any
 function M.note(what, number, detail)
   print(("note|%s|%.6f|%d|%s"):format(what, holt.now(), number or 0, detail or ""))
+end
+
+-- The output of a simulated node does not show the level of a line, so the lines about channels at `info` get a prefix.
+local function print_leftovers()
+  local log = core.log
+  function core.log(level, text, ...)
+    if level == "info" and text:find("this channel") then
+      print("info|" .. text)
+    end
+    return log(level, text, ...)
+  end
 end
 
 ---@param own holt.Node
@@ -31,7 +47,9 @@ function M.open(own, starts)
     local index = tonumber(digit) + (letter == "c" and 3 or 0)
     node, serial = own, (index * 10 + tonumber(starts or 0)) * PER_PROCESS
     M.note("boot")
+    print_leftovers()
   end
+  M.runs = M.runs + 1
   own.events:on("gap", function(_, missed) M.note("gap", missed) end)
   own.events:on("dropped", function(_, count) M.note("dropped", count) end)
 end
@@ -50,6 +68,47 @@ function M.rounds(count, pause, round)
   end
 end
 
+---The body of a timer that calls `round` so many times, and ends only when `holt.stopping` tells it to.
+function M.poll(poller, count, pause, round)
+  M.note("polling", poller)
+  while not holt.stopping() do
+    if count > 0 and holt.now() >= M.BEGIN then
+      count = count - 1
+      M.running = M.running + 1
+      local _ <close> = defer(function() M.running = M.running - 1 end)
+      round()
+      holt.sleep(pause)
+    else
+      holt.sleep(POLL)
+    end
+  end
+  M.note("stopping", poller, holt.stopping())
+end
+
+---Note the line that has made the channel of a place, since the log names a channel by its line.
+function M.made(place, channel)
+  M.note("made", place, debug.getinfo(2, "l").currentline)
+  return channel
+end
+
+---One call of a worker, for a token or a batch.
+function M.work(channel, input, handle)
+  local batch = type(input) == "table" and input or { input }
+  local address = ("%p"):format(channel)
+  call_counts[address] = (call_counts[address] or 0) + 1
+  local _ <close> = defer(function() call_counts[address] = call_counts[address] - 1 end)
+  M.note("call", batch[1], call_counts[address])
+  for position = 2, #batch do
+    M.note("batched", batch[position], position)
+  end
+  for _, token in ipairs(batch) do
+    handle(token)
+  end
+  for _, token in ipairs(batch) do
+    M.note("done", token)
+  end
+end
+
 ---The body of a task that notes from when on the other nodes know of a listener.
 function M.announce(listener)
   if node:ready(60) and node:flush() and node:barrier() then
@@ -64,11 +123,12 @@ function M.pause(seconds)
 end
 
 ---Offer a new token to a place. `put(token)` returns whether the place has accepted it.
-function M.put(place, put)
+function M.put(place, role, put)
   serial = serial + 1
   local token, began = place * M.PER_PLACE + serial, holt.now()
   if put(token) then
     M.note("sent", token, began)
+    M.note("sent_by", token, role)
   end
 end
 
