@@ -15,6 +15,7 @@ local LEFT_OUT = {
   remote_map_leader = "it is about the leader, which runs the store",
   schedule = "it needs a leader, or no cluster; client_waits_spec.lua and client_sim_waits_spec.lua run schedules at clients",
   schedule_times = "it is about the times of one node",
+  serial_listeners = "it runs its listeners at a member and at a client",
   subscriptions = "it asks at a member and at a client",
   zone = "it calculates times, and has no node",
 }

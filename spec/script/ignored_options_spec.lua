@@ -82,12 +82,17 @@ end
 local TAKE_A_TABLE = { ["Metric:add"] = "amount", ["StandIn:notify"] = "payload" }
 -- These calls raise an error of their own for any surplus argument.
 local REFUSE_SURPLUS = lists.set { "Scenario:throttle", "Scenario:throttle_uplink", "Scenario:hang_disk" }
+-- In 0.6.0 these calls took no options, and only warned of a table.
+local ONLY_WARN = lists.set { "Shared:once", "Map:on", "Record:on", "Queue:on", "Counter:on", "SharedEmitter:on", "Subscriptions:on",
+  "Subscriptions:once" }
 
 -- The positions at which a script may write options, each with the outcomes that are right for an unknown one.
 local function probes_of(call, has_safe_defaults)
   local probes, last = {}, call.params[#call.params]
   for position, param in ipairs(call.params) do
-    if param.name == "options" then
+    if param.name == "options" and ONLY_WARN[name_of(call)] then
+      table.insert(probes, { position = position, "warns" })
+    elseif param.name == "options" then
       table.insert(probes, { position = position, "raises", not has_safe_defaults and "warns" or nil })
     elseif param.is_optional and not takes_tables(param) and TAKE_A_TABLE[name_of(call)] ~= param.name then
       table.insert(probes, { position = position, "raises", "warns", "fails otherwise" })

@@ -299,7 +299,7 @@ function M.tells.close(node, peer, told)
   node[KEY][peer.number] = nil
 end
 
-options.take_none(Peer, "peer:", "on once off")
+options.take_none(Peer, "peer:", "off")
 options.check_self(Peer, "peer", "on once off status close")
 
 return M

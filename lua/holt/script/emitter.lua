@@ -12,12 +12,14 @@ local log_limit = require("holt.script.log_limit")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
+local semaphore = require("holt.util.semaphore")
 local spawn = require("holt.script.spawn")
 
 local M = {}
 
 local WEAK_KEYS = { __mode = "k" }
 local SUBJECT = "'%s' of %s" -- It names an event in the log.
+local RULES = { concurrency = { "integer", min = 1, max = 1 } }
 local BY_FUNCTION, EMPTY = { field = "f" }, indexed_list.EMPTY
 
 ---@class holt.Emitter
@@ -25,6 +27,7 @@ local BY_FUNCTION, EMPTY = { field = "f" }, indexed_list.EMPTY
 ---@field private retired? table<string, table<function, table<table, true>>> By name and function: the listeners that have left without
 ---`off`. Calls that have yet to begin keep them alive.
 ---@field package log_limit? holt.LogLimit
+---@field package serial? { permit: holt.LocalSemaphore, latest: table, is_late?: boolean } For listeners with `concurrency = 1`.
 ---@field private names string[]
 ---@field private what string
 ---@field node? holt.Node Its close waits for the handlers under way.
@@ -106,21 +109,58 @@ local function is_listening(listener)
   return (listener.emitter.handlers[listener.name] or EMPTY):has(listener)
 end
 
--- The events of a listener that wait for the bound.
+-- The events of a listener that wait for the bound, or for their turn.
 local function backlog_of(listener)
   local bound = listener.emitter.bounded
   if not bound or not is_listening(listener) then
     return 0
   end
-  return bound.counts[listener.name] or 0
+  return (bound.counts[listener.name] or 0) + (listener.waiting or 0)
+end
+
+-- The calls of a listener with `concurrency = 1` begin like any other, so the bound counts them. Then they wait for the one permit.
+---@param self holt.Emitter
+---@param listener table
+local function make_serial(self, listener)
+  local serial = self.serial or { permit = semaphore.new(1), latest = {} }
+  self.serial = serial
+  listener.waiting = 0
+  function listener.call(...)
+    local own = scope.context() --[[@as holt.Spawned]]
+    if serial.permit:is_free() then -- A stop waits until the queue is empty, also for the events that the bound has held back.
+      serial.is_late = own.is_late
+    end
+    own.is_late = serial.is_late
+    listener.is_due = listener.is_once
+    listener.waiting = listener.waiting + 1
+    local _ <close> = serial.permit:acquire()
+    listener.waiting = listener.waiting - 1
+    listener.is_due = nil
+    local is_cut = own.is_canceled or serial.latest.is_canceled -- No call follows one that a stop has canceled.
+    if not listener.is_off and not is_cut then
+      serial.latest = own
+      invoke.call(...)
+    end
+  end
 end
 
 ---@param self holt.Emitter
 ---@param method "on"|"once"
 ---@param name string
 ---@param f function
-local function add(self, method, name, f)
+---@param opts? any Released programs may pass anything here, so a wrong value only gets a warning.
+local function add(self, method, name, f, opts)
   local what, is_once = ("%s:%s"):format(self.what, method), method == "once"
+  local is_serial = false
+  if not self.bounded then
+    options.surplus_options(what, opts)
+  elseif type(opts) ~= "table" then
+    options.surplus(what, opts or nil)
+  elseif options.problems(opts, RULES) then
+    options.warn(("%s: the options are ignored: %s"):format(what, options.problems(opts, RULES)))
+  else
+    is_serial = rawget(opts, "concurrency") == 1
+  end
   check_name(self, method, name)
   f = arguments.handler(what, f)
   local run = scope.current()
@@ -128,6 +168,10 @@ local function add(self, method, name, f)
   local owner = run or scope.process
   local listener = { f = f, is_once = is_once, what = "listener", owner = owner, node = self.node, emitter = self, name = name }
   listener.record = records.of_script(self.node, "listener", ("%s %s"):format(self.what, name), f, owner)
+  listener.call = invoke.call
+  if is_serial then
+    make_serial(self, listener)
+  end
   records.add_backlog(listener.record, listener, backlog_of)
   records.tie(listener.record, listener, is_listening)
   self.handlers[name] = self.handlers[name] or indexed_list.new(BY_FUNCTION)
@@ -140,14 +184,15 @@ local function add(self, method, name, f)
   end
   note_change(self, name)
 end
+M.add = add
 
 ---Give a class the methods `on`, `once` and `off` of the emitter that each of its objects has.
 ---@param class table
 ---@param field string Holds that emitter.
 function M.delegate(class, field)
   for _, method in ipairs({ "on", "once" }) do
-    class[method] = function(self, name, f)
-      add(self[field], method, name, f)
+    class[method] = function(self, name, f, opts)
+      add(self[field], method, name, f, opts)
       return self
     end
   end

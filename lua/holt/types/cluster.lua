@@ -321,8 +321,9 @@ function Shared:ready(options) end
 ---Like `on`, for the next event only.
 ---@param name string
 ---@param f function
+---@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
 ---@return self
-function Shared:once(name, f) end
+function Shared:once(name, f, options) end
 
 ---Remove a handler; without `f`, all handlers of this name. False if none existed. No call of it begins afterwards, not even for an
 ---earlier event.
@@ -598,8 +599,9 @@ function Map:values(options) end
 ---Run `f` at each such event.
 ---@param name holt.MapEvent
 ---@param f function
+---@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
 ---@return holt.Map self
-function Map:on(name, f) end
+function Map:on(name, f, options) end
 
 -- Records ------------------------------------------------------------------------------------------------------------
 
@@ -701,8 +703,9 @@ function Record:update_all_if(new, expected, options) end
 ---Run `f` at each such event.
 ---@param name holt.RecordEvent
 ---@param f function
+---@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
 ---@return holt.Record self
-function Record:on(name, f) end
+function Record:on(name, f, options) end
 
 -- Emitters -----------------------------------------------------------------------------------------------------------
 
@@ -717,10 +720,10 @@ local SharedEmitter = {}
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
----Run `f(...)` at each event of this name, with its own copy of the values.
+---Run `f(...)` at each event of this name, with its own copy of the values. Subscribers with `concurrency = 1` run one at a time.
 ---@param event string
 ---@param f function
----@param options? { meta?: any, timeout?: number } Other nodes can read `meta` in `subscriptions`.
+---@param options? { meta?: any, timeout?: number, concurrency?: integer } Other nodes can read `meta` in `subscriptions`.
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, unknown, timeout, closed
 function SharedEmitter:subscribe(event, f, options) end
@@ -753,7 +756,7 @@ function SharedEmitter:has_subscribers(event, options) end
 ---@param event string
 ---@param ... any
 ---@return string[]|nil handled The names of the nodes that handled it.
----@return string[]|holt.Error silent The nodes that did not answer; or the error: too_large, codec, no_quorum, closed.
+---@return string[]|holt.Error silent The nodes that did not answer; or the error: too_large, codec, no_quorum, closed, invalid.
 ---@return table<string, holt.Error>? why Their errors by name, each with `may_have_run`.
 ---@return table<string, any>? errors By name, the error that a listener there raised or returned; nil if there is none.
 function SharedEmitter:publish(event, ...) end
@@ -773,8 +776,9 @@ function SharedEmitter:stats() end
 ---Run `f` at each event about the emitter itself.
 ---@param name holt.SharedEmitterEvent
 ---@param f function
+---@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
 ---@return holt.SharedEmitter self
-function SharedEmitter:on(name, f) end
+function SharedEmitter:on(name, f, options) end
 
 ---Who listens to what. All functions but `size` raise an error while this node is joining, has left or is closed.
 ---@class holt.Subscriptions
@@ -825,14 +829,16 @@ function Subscriptions:nodes(event, options) end
 ---Run `f` at each such event.
 ---@param name holt.SubscriptionsEvent
 ---@param f function
+---@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
 ---@return holt.Subscriptions self
-function Subscriptions:on(name, f) end
+function Subscriptions:on(name, f, options) end
 
 ---Like `on`, for the next event only.
 ---@param name holt.SubscriptionsEvent
 ---@param f function
+---@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
 ---@return holt.Subscriptions self
-function Subscriptions:once(name, f) end
+function Subscriptions:once(name, f, options) end
 
 ---Remove a handler; without `f`, all handlers of this name. False if none existed.
 ---@param name holt.SubscriptionsEvent

@@ -243,5 +243,6 @@ function Counter:import(given, options) end
 ---Run `f` at each such event.
 ---@param name holt.CounterEvent
 ---@param f function
+---@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
 ---@return holt.Counter self
-function Counter:on(name, f) end
+function Counter:on(name, f, options) end

@@ -217,5 +217,6 @@ function Queue:promote(id, options) end
 ---Run `f` at each such event.
 ---@param name holt.QueueEvent
 ---@param f function
+---@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
 ---@return holt.Queue self
-function Queue:on(name, f) end
+function Queue:on(name, f, options) end

@@ -6,6 +6,7 @@ local errors = require("holt.errors")
 local indexed_list = require("holt.util.indexed_list")
 local invoke = require("holt.script.invoke")
 local log_limit = require("holt.script.log_limit")
+local tables = require("holt.util.tables")
 local trace = require("holt.trace")
 
 local M = {}
@@ -25,6 +26,8 @@ local inbox_publish, inbox_room = core.inbox_publish, core.inbox_room
 ---@field record holt.HandlerRecord
 ---@field place string Names it in reports.
 ---@field is_muted? boolean The write that removes its subscription is in flight.
+---@field is_serial boolean It has `concurrency = 1`.
+---@field is_canceled? boolean A stop has canceled its calls.
 ---@field has_left? boolean
 ---@field last_awaited? integer A stop or a close waits for its calls up to this number.
 ---@field opts? table Those of `subscribe`, while its run of the script is preparing.
@@ -38,6 +41,7 @@ local inbox_publish, inbox_room = core.inbox_publish, core.inbox_room
 ---@field node holt.Node
 ---@field name string
 ---@field box userdata
+---@field sender holt.EmitterSender All handles share this copy, whose `publish` holt.objects.emitter.serial may replace.
 ---@field subscribers table<string, holt.IndexedList> By event. No list is empty.
 ---@field entries table<string, { id: integer, meta: any, is_ending?: true }> By event: the subscription that the cluster has.
 ---@field writes table<string, holt.Gate> By event: opens when the write of its subscription has ended.
@@ -120,6 +124,7 @@ function M.of(node, name)
   if not self then
     self = setmetatable({ node = node, name = name, subscribers = {}, entries = {}, writes = {}, count = 0 }, Inbox)
     self.audiences = setmetatable({}, { __index = function(_, event) return make_audience(self, event) end })
+    self.sender = tables.merged((node.backend.emitter_sender()))
     self.log_limit = log_limit.new(node, ("%s: emitter '%s'"):format(node.name, name), "warnings")
     self.box, node.inboxes[name] = core.inbox_new(self.audiences), self
   end
@@ -334,7 +339,14 @@ function M.service(node, id)
       return take(self, request, trace.is_on and contexts_of(request))
     end
     local publish = trace.is_on and publish_in_trace or inbox_publish
-    local origin = not inbox_room(self.box) and core.event().origin -- With room, no event waits long enough to be overtaken.
+    local origin
+    if not inbox_room(self.box) then -- With room, no event waits long enough to be overtaken.
+      origin = core.event().origin
+      local has_room, err = require("holt.objects.emitter.serial").await_room(self, request[2], core.cap_timeout(core.event().left))
+      if not has_room then
+        return nil, err
+      end
+    end
     local heard, failures, has_overtaken = publish(self.box, request[2], request[3], origin)
     if has_overtaken then
       self:warn("overtaken", OVERTAKEN:format(origin))

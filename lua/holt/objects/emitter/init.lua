@@ -23,7 +23,7 @@ local MSGPACK = codec.msgpack
 local closed, note_send = subscribing.fail_closed, core.note_send
 
 local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 } }
-local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" } }
+local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" }, concurrency = { "integer", min = 1, max = 1 } }
 local HAS_RULES = { own = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local EVENTS = { "dropped", "close" }
 local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
@@ -328,7 +328,7 @@ function M.new(node, name, given, level)
   self.payloads, self.inbox, self.index, self.tasks = payloads, inbox.of(node, name), { receivers = {} }, {}
   self.received, self.sent, self.dropped, self.untold, self.own_subscribers = 0, 0, 0, 0, indexed_list.new(SUBSCRIBER_INDEX)
   self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - outbox.FRAME_REST
-  self.sender = node.backend.emitter_sender()
+  self.sender = self.inbox.sender
   self.subscriptions = subscriptions.new(self)
   object.bound(self, self.subscriptions.handlers)
   node.backend.emitter_opened(node)

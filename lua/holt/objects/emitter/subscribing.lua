@@ -342,6 +342,7 @@ local SUBSCRIBER = scope.kind({
   end,
   cancel = function(subscriber, spared, reason)
     if reason ~= "reload" and reason ~= "close" then
+      subscriber.is_canceled = true
       core.subscriber_cancel(subscriber.box, spared)
     end
   end,
@@ -364,7 +365,7 @@ end
 ---@param self holt.SharedEmitter
 ---@param event string
 ---@param f function
----@param opts { meta?: any, timeout?: number }
+---@param opts { meta?: any, timeout?: number, concurrency?: 1 }
 ---@return true|nil ok
 ---@return holt.Error? err
 function M.subscribe(self, event, f, opts)
@@ -375,7 +376,9 @@ function M.subscribe(self, event, f, opts)
   local record = records.of(self.node, "listener", ("emitter '%s' %s"):format(self.name, event), f)
   local subscriber = { f = f, emitter = self, event = event, record = record, place = "listener at " .. core.place_of(f) }
   local decode = self.payloads[event] and self.payloads[event].decode
-  subscriber.box = core.subscriber_new(f, decode, subscriber.place, subscriber, record.counters)
+  subscriber.is_serial = opts.concurrency == 1
+  local handler = subscriber.is_serial and require("holt.objects.emitter.serial").wrap(subscriber) or f
+  subscriber.box = core.subscriber_new(handler, decode, subscriber.place, subscriber, record.counters)
   subscriber.opts = owner.state == "preparing" and opts or nil
   records.add_backlog(record, subscriber, backlog_of)
   records.tie(record, subscriber, is_open)

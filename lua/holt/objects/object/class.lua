@@ -64,23 +64,23 @@ function Object:ready(given)
   return true
 end
 
-local function listen(self, method, name, f)
+local function listen(self, method, name, f, opts)
   local has_room, err = core.subscription_room(self.node)
   if not has_room then
     return nil, err
   end
-  self.events[method](self.events, name, f)
+  emitter.add(self.events, method, name, f, opts)
   return self
 end
 
 ---Run `f` at each event of this name, on every member, after it was applied.
-function Object:on(name, f)
-  return listen(self, "on", name, f)
+function Object:on(name, f, opts)
+  return listen(self, "on", name, f, opts)
 end
 
 ---The same, for the next one only.
-function Object:once(name, f)
-  return listen(self, "once", name, f)
+function Object:once(name, f, opts)
+  return listen(self, "once", name, f, opts)
 end
 
 ---Take a handler away; without one all of that name.

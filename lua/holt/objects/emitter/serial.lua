@@ -1,0 +1,96 @@
+--- Subscribers with `concurrency = 1`. Their calls begin like any other, and then wait for the one permit of their handle. So the inbox
+-- bounds them, and a stop or reload waits for them. Only an emitter that has had such a subscriber pays for the checks of `publish`.
+-- @module holt.objects.emitter.serial
+local branches = require("holt.script.branches")
+local concurrent = require("holt.script.concurrent")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local errors = require("holt.errors")
+local indexed_list = require("holt.util.indexed_list")
+local semaphore = require("holt.util.semaphore")
+
+local M = {}
+
+local ROOM_POLL = 0.01 -- Seconds. The inbox in C gives no notice when it has room again.
+
+local permits = setmetatable({}, { __mode = "k" }) ---@type table<holt.SharedEmitter, holt.LocalSemaphore>
+local running = {} ---@type table<lightuserdata, holt.SharedEmitter> By task: the handle whose permit it holds.
+
+---@param subscribers? holt.IndexedList
+---@return holt.Subscriber|nil
+local function find_serial(subscribers)
+  for _, subscriber in ipairs((subscribers or indexed_list.EMPTY):items()) do
+    if subscriber.is_serial and not subscriber.is_muted then
+      return subscriber
+    end
+  end
+end
+
+---Keep a `publish` for such a subscriber out of a full inbox, where it would overtake the events of `notify`.
+---@param inbox holt.Inbox
+---@param event string
+---@param timeout number
+---@return true|nil ok
+---@return holt.Error? err
+function M.await_room(inbox, event, timeout)
+  local deadline = core.now() + timeout
+  while not core.inbox_room(inbox.box) and find_serial(inbox.subscribers[event]) do
+    if core.now() >= deadline then
+      return nil, errors.new("busy", ("emitter '%s': the queue of its subscribers is full"):format(inbox.name), { may_have_run = false })
+    end
+    core.sleep(ROOM_POLL)
+  end
+  return true
+end
+
+-- This replaces `Inbox:publish`. It has a timeout, because the call that holds the permit may be waiting for the publisher.
+---@type fun(inbox: holt.Inbox, event: string, bytes: string): boolean|nil, any
+local function publish_locally(inbox, event, bytes)
+  local publish = getmetatable(inbox).publish
+  local subscriber = find_serial(inbox.subscribers[event])
+  if not subscriber then
+    return publish(inbox, event, bytes)
+  end
+  local deadline = core.now() + subscriber.emitter.timeout
+  local ok, err = M.await_room(inbox, event, subscriber.emitter.timeout)
+  if ok then
+    ok, err = concurrent.timeout(math.max(0, deadline - core.now()), publish, inbox, event, bytes)
+  end
+  if ok == nil and err and err.code == "timeout" then
+    err = errors.new("timeout", ("emitter '%s': '%s' was not handled in time"):format(inbox.name, event), { may_have_run = true })
+  end
+  return ok, err
+end
+
+---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
+local function publish_unless_reentrant(self, event, bytes)
+  local handle = running[branches.root_task()]
+  if handle and handle.inbox == self.inbox and find_serial(handle.own_subscribers:with(event)) then
+    local text = "emitter:publish: '%s' would wait for the subscriber that publishes it (concurrency = 1); call notify instead"
+    return nil, errors.new("invalid", text:format(event), { may_have_run = false })
+  end
+  return self.node.backend.emitter_sender().publish(self, event, bytes)
+end
+
+---The function that the inbox calls for such a subscriber.
+---@param subscriber holt.Subscriber
+---@return function
+function M.wrap(subscriber)
+  local self = subscriber.emitter
+  self.inbox.publish = publish_locally
+  self.inbox.sender.publish = publish_unless_reentrant
+  local permit = permits[self] or semaphore.new(1)
+  permits[self] = permit
+  return function(...)
+    local _ <close> = permit:acquire()
+    if subscriber.is_canceled then
+      return errors.fail("canceled", "the node stopped before the subscriber's turn")
+    end
+    local task = assert(core.current())
+    local _ <close> = defer(function() running[task] = nil end)
+    running[task] = self
+    return subscriber.f(...)
+  end
+end
+
+return M
