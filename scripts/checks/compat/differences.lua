@@ -24,4 +24,6 @@ return {
     reason = "a log line: holt does not guess what a channel is for" },
   { spec = "the kinds of handlers are all tried here", failure = "channel",
     reason = "a new kind of handler" },
+  { spec = "the contract of handlers is tried for every kind", failure = "channel",
+    reason = "a new kind of handler" },
 }
