@@ -567,6 +567,11 @@ void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind 
 
 /* --- parting.c --------------------------------------------------------------------------------------- */
 
+/* A stopping node has got a duplicate. If it is the origin's own, and a relay's earlier copy is still
+ * unhandled, the relay gets its acknowledgement in place of the origin. True: this message is acknowledged
+ * later. */
+bool holt__parting_leave_to_origin(struct holt_events *events, struct holt_edge *from, uint64_t number,
+                                   const struct holt_wire_event *wire);
 /* The node begins to close. */
 void holt__parting_begin(struct holt_events *events);
 /* The links are about to close: report the events of other nodes that are still in their buffers. */

@@ -86,7 +86,8 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   if (is_repeated && (events->gateway.takes == NULL || wire->choices.len == 0)) {
     holt__trace_link(events, HOLT_STEP_DUPLICATE, wire->boot, wire->sequence, from->link);
     events->stats.duplicates++;
-    return false;
+    bool is_stopping = events->overlay->phase >= HOLT_PHASE_WITHDRAWN;
+    return is_stopping && holt__parting_leave_to_origin(events, from, message->number, wire);
   }
   bool is_starting = events->start != NULL;
   const struct holt_match *match =

@@ -396,6 +396,19 @@ describe("a relay that stops while it keeps events for an absent listener", func
     end)
   end)
 
+  it("leaves them to their origin, also if its own copies reach a stopping listener first", function()
+    simulate("{ routing = 'flood' }", topology.mesh({ "source", "hub", "ear" }), function(s)
+      s:delay(0.05, "source", "ear")
+      s:eval("ear", "holt.on_stop(function() holt.sleep(1) end)")
+      s:eval("source", "holt.after(0.2, emit, 'a', 1, 3)")
+      for _, name in ipairs({ "ear", "hub", "source" }) do
+        s:stop(name)
+      end
+      assert.same({ 1, 2, 3 }, missing(s, "ear", 3))
+      assert.equal(3, sum(s, "source", "dropped"))
+    end)
+  end)
+
   it("reports nothing if the origin keeps them too", function()
     simulate("{}", topology.mesh({ "source", "hub", "ear" }), function(s)
       strand_three(s)
