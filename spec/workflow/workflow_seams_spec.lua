@@ -127,40 +127,18 @@ describe("a step's function with an optional parameter", function()
       assert.equal(1, flows.await(s, at, "r", "done").result)
       assert.matches("flow.lua:2: a step's function reads the field 'to'", s:output(at), 1, true)
       assert.equal(1, select(2, s:output(at):gsub("reads the field", "")))
-      assert.not_matches("step 'mail' declares", s:output(at), 1, true)
     end)
   end)
 
-  it("gets one warning with its line if it reads neither key nor attempt #slow", function()
-    flows.at_member([[
-      local function send(to) return to and "one" or "all" end
-      local function charge(step) return step.key end
-      flow = node:workflow("flow", function(w)
-        w:undo("back", function(is_quiet) did(type(is_quiet)) end)
-        w:step("send", send)
-        w:step("again", send)
-        w:txn("note", function(t, amount) return amount == nil end)
-        w:txn("plain", function(t) return true end)
-        w:step("seldom", function(step) if w.id == "never" then return step.key end end)
-        did(#w:step("passed on", function(step) return charge(step) end))
-        local bank = setmetatable({}, { __index = { pay = function(_, step) return charge(step) end } })
-        did(#w:step("method", function(step) return bank:pay(step) end))
-        did(#w:step("raw", function(step) return rawget(step, ("KEY"):lower()) or "" end))
-        return nil, "undo it"
+  it("gets no warning if it passes the argument on whole", function()
+    flows.at_member([[flow = node:workflow("flow", function(w)
+        return w:step("charge", function(step) return holt.json.encode(step) end)
       end)]], function(s, at)
-      s:eval(at, "flow:start('a'); flow:start('b')")
-      s:run(10)
-      local warned = {}
+      s:eval(at, "flow:start('r')")
+      assert.matches('"attempt":1', flows.await(s, at, "r", "done").result, 1, true)
       for _, name in ipairs(s.nodes) do
-        local counts = {}
-        for line, call in s:output(name):gmatch("flow.lua:(%d+): the function of (%a+) '%a+' declares a parameter") do
-          warned[tonumber(line)], counts[line] = call, (counts[line] or 0) + 1
-          assert.equal(1, counts[line])
-        end
+        assert.not_matches("flow.lua", s:output(name), 1, true)
       end
-      assert.same({ [1] = "step", [4] = "undo", [7] = "txn", [13] = "step" }, warned)
-      assert.is_true(flows.counts(s)["32"] >= 6)
-      assert.is_nil(flows.counts(s)["0"])
-    end, { errors = "ignore" })
+    end)
   end)
 end)

@@ -26,4 +26,6 @@ return {
     reason = "a new kind of handler" },
   { spec = "the contract of handlers is tried for every kind", failure = "channel",
     reason = "a new kind of handler" },
+  { spec = "gets one warning with its line if it reads neither key nor attempt", failure = "Expected objects",
+    reason = "a log line: holt does not guess what a step does with its argument" },
 }

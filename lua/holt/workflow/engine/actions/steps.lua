@@ -141,8 +141,7 @@ local function attempt(f, run, call, record)
 end
 
 local function call_step(run, call, record)
-  local argument, watch = step_argument.new(run, call, 1)
-  local _ <close> = watch
+  local argument = step_argument.new(run, call, 1)
   return fill(run, call, record, call_with(call.f, argument))
 end
 
@@ -168,8 +167,7 @@ local function call_txn(run, call, record)
   local ok, err, abortion = writes.insist(run, function(t)
     outcome = "done" -- An abort by the body leaves this function.
     keys.note_caller(t, run, call.name)
-    local argument, watch = step_argument.new(run, call, 2)
-    local _ <close> = watch
+    local argument = step_argument.new(run, call, 2)
     local op_count = (t --[[@as holt.TxnRun]]).draft:op_count()
     outcome, why = fill(run, call, record, check_answer(t, call, op_count, call_with(call.f, argument, t)))
     if outcome ~= "done" then
