@@ -4,7 +4,7 @@
  *   hook in place, and the hook asks at each event whether the watchdog is due.
  * - Without line events there might be no event for long. Then instructions are counted in slices.
  * - The hook of the main thread or of the script's top level is shared: each task has it, with a count of its
- *   own. Any other hook belongs to one coroutine, and ends with its task. */
+ *   own. Any other hook belongs to one coroutine, and ends with the handler or task that has set it. */
 #include "script/hooks.h"
 
 #include <string.h>
@@ -156,6 +156,14 @@ void holt__hooks_begin(struct holt_task *task) {
   apply(task->script, co, &task->hook);
 }
 
+void holt_hooks_end_call(struct holt_script *script, lua_State *L) {
+  struct holt_task *task = script->current;
+  if (!script->hooks.is_used || task == NULL || !lua_checkstack(L, STACK_SLOTS)) return;
+  const struct holt__hook *hook = push_hook(L, task);
+  if (hook != NULL && hook->call_depth > task->records.depth) holt__hooks_begin(task);
+  lua_pop(L, 1);
+}
+
 void holt_hooks_mark_top_level(struct holt_script *script) {
   if (script->current != NULL) script->hooks.top_level = script->current->serial;
 }
@@ -209,6 +217,8 @@ static int l_sethook(lua_State *L) {
   struct holt_script *script = holt_script_find(L);
   if (script == NULL) return 0; /* A finaliser calls this while the state closes. */
   lua_State *co = opt_coroutine(L);
+  const struct holt_task *task = script->current;
+  if (task != NULL && task->co == co && !is_top_level(script, co)) hook.call_depth = task->records.depth;
   lua_settop(L, 2);
   lua_rawgetp(L, LUA_REGISTRYINDEX, &own_key);
   lua_pushvalue(L, 1);

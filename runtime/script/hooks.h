@@ -9,7 +9,8 @@ enum { HOLT__PACE_INSTRUCTIONS = 10000 };
 /* The arguments of debug.sethook. */
 struct holt__hook {
   int mask, count;
-  int left; /* Instructions until the next count event. */
+  int left;            /* Instructions until the next count event. */
+  unsigned call_depth; /* The number of handlers that its task was inside when it set the hook. */
 };
 
 struct holt__hooks {
@@ -23,6 +24,8 @@ struct holt__hooks {
 
 /* The running task is the script's top level: the hook that it sets holds for all tasks. */
 void holt_hooks_mark_top_level(struct holt_script *script);
+/* The running task has left a handler, and may call others. Remove the hook that this handler has set. */
+void holt_hooks_end_call(struct holt_script *script, lua_State *L);
 
 /* Replace debug.sethook and debug.gethook, and take over the hook that `L` has. May raise. */
 void holt__hooks_install(lua_State *L);

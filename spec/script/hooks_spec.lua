@@ -96,6 +96,25 @@ describe("debug.sethook", function()
     ]]))
   end)
 
+  for kind, source in pairs({
+    queue = 'local queue = node:queue("q") queue:put(1) queue:put(2) queue:work(handle)',
+    channel = "local channel = holt.channel(2) channel:send(1) channel:send(2) channel:work(handle)",
+  }) do
+    it("ends with the call that has set it in a worker of a " .. kind, function()
+      assert.equal("true", run([[
+        local holt = require "holt"
+        local node = holt.node { cluster = { members = 1 } }
+        local function shared() end
+        local function handle(n)
+          if n == 1 then return debug.sethook(error, "", 50000) end
+          print(("seen: %s"):format(debug.gethook() == shared))
+          os.exit(0)
+        end
+        debug.sethook(shared, "", 50000)
+      ]] .. source))
+    end)
+  end
+
   it("works in the handlers after one whose hook raised at every return #slow", function()
     assert.equal("1 1 1", run([[
       local holt = require "holt"

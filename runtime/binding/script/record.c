@@ -2,6 +2,7 @@
 #include "script/record.h"
 
 #include "binding/binding.h"
+#include "script/hooks.h"
 
 #define COUNTERS_TYPE "holt.counters"
 
@@ -48,6 +49,7 @@ static int l_leave(lua_State *L) {
     holt_record_leave(script, *check_box(L));
   else
     holt_record_leave_parked(script, *check_box(L), task);
+  holt_hooks_end_call(script, L);
   return 0;
 }
 
@@ -63,7 +65,9 @@ static void wrap_uncaught(lua_State *L) {
 }
 
 static int finish_try(lua_State *L, int status, lua_KContext entered) {
-  if (entered != 0) holt_record_leave(holt_script_of(L), (struct holt_record *)entered);
+  struct holt_script *script = holt_script_of(L);
+  if (entered != 0) holt_record_leave(script, (struct holt_record *)entered);
+  holt_hooks_end_call(script, L);
   luaL_checkstack(L, 2, NULL);
   if (status != LUA_OK && status != LUA_YIELD) {
     if (!lua_istable(L, FIRST_RESULT)) wrap_uncaught(L);
