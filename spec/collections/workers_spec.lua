@@ -25,15 +25,17 @@ describe("a busy worker", function()
     end)
   end)
 
-  it("spends fewer than 200 instructions of Lua on a job", function()
+  it("spends fewer than 400 instructions of Lua on a job", function()
     virtual(1, function(s, name)
       s:eval(name, FILL, 52)
       s:eval(name, [[spent = 0 queue:work(function(n)
-        if n == 2 then debug.sethook(function() spent = spent + 1 end, "", 1) elseif n == 52 then debug.sethook() end
+        -- A hook that another task sets outlasts the job.
+        if n == 2 then require("holt").go(debug.sethook, coroutine.running(), function() spent = spent + 1 end, "", 1) end
+        if n == 52 then debug.sethook() end
       end)]])
       s:run(2)
       local each = s:eval(name, "spent") / 50
-      assert.is_true(each > 0 and each < 200, each)
+      assert.is_true(each > 50 and each < 400, each)
     end)
   end)
 

@@ -8,19 +8,18 @@ local M = {}
 
 ---@type table<holt.PieceWatcher, true>
 local watchers = setmetatable({}, { __mode = "k" })
-
-M.has_watchers = false
+local has_watchers = false
 
 ---Tell it of each end, until it is collected.
 ---@param watcher holt.PieceWatcher
 function M.watch(watcher)
   watchers[watcher] = true
-  M.has_watchers = true
+  has_watchers = true
 end
 
 ---The running task has ended a piece.
 function M.finish()
-  if not M.has_watchers then
+  if not has_watchers then
     return
   end
   for watcher in next, watchers do

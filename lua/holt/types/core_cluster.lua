@@ -509,11 +509,6 @@ function core.queue_reserve(box, terms, timeout, recall_after, dead, ...) end
 ---@return holt.Job? successor
 function core.reserve_answer(box, answer, class, queue, visibility, asked, finished, is_recalled) end
 
----The loop of one worker. It does a job, and each that an acknowledgement brings.
----@param parts table runtime/binding/objects/job_loop.c lists them.
----@return fun(job: holt.Job): holt.Job|nil, holt.Error|nil loop It returns what its last hook has returned.
-function core.job_loop(parts) end
-
 ---What this member has to give of a queue. It never waits.
 ---@param box holt.Box
 ---@param is_pop boolean

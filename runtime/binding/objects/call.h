@@ -72,8 +72,7 @@ int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *bla
 /* Count a refused write, and describe it. `object`: NULL if the write has several. */
 void holt__quota_refusal(struct lua_node *node, const struct lua_object *object, struct holt_err *err);
 
-/* job_loop.c and reserve_answer.c. Add their functions, as holt__object_functions does. */
-void holt__binding_job_loops(lua_State *L);
+/* reserve_answer.c. Add its function, as holt__object_functions does. */
 void holt__binding_reserve_answers(lua_State *L);
 
 /* write.c. The operation without a key whose number is at place `at`; raises if there is none. */

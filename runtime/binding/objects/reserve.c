@@ -259,5 +259,4 @@ void holt__binding_reserves(lua_State *L) {
                                        {NULL, NULL}};
   holt__object_functions(L, functions);
   holt__binding_reserve_answers(L);
-  holt__binding_job_loops(L);
 }
