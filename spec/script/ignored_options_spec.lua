@@ -365,6 +365,29 @@ describe("an unknown option", function()
     assert.same({ "warns", "warns" }, outcomes(nil))
     assert.same({ "raises", "raises" }, outcomes("0.6"))
   end)
+
+  it("raises by the defaults of a handle's node, although an older node has none", function()
+    local _ <close> = holt.node { transport = "memory" }
+    local node <close> = holt.node { transport = "memory", defaults = "0.6", cluster = { members = 1 } }
+    assert(node:ready(30))
+    local queue = node:queue("queue")
+    local wrong = { surplus = true }
+    local twice = { at = 1, delay = 1 }
+    local flow = node:workflow("flow", function(w)
+      return {
+        step = pcall(w.step, w, "step", nothing, wrong),
+        put = pcall(w.put, w, "put", queue, 1, twice),
+        wait = pcall(w.wait, w, "wait", { "signal", timeout = 0 }, { timeout = 0 }),
+      }
+    end)
+    assert(flow:start("run"))
+    assert.same({ true, { step = false, put = false, wait = false } }, { flow:result("run", { wait = 30 }) })
+    assert.error_matches(function() flow:start("other", 1, twice) end, "'at'")
+    assert.error_matches(function() queue:put(1, twice) end, "'at'")
+    assert.error_matches(function() queue:work(nothing):close(wrong) end, "'surplus'")
+    assert.error_matches(function() node:map("map"):ttl_of("key", wrong) end, "'surplus'")
+    assert.error_matches(function() node:txn(function(t) t:pairs(queue, wrong) end) end, "'surplus'")
+  end)
 end)
 
 --- Single calls -------------------------------------------------------------------------------------------------------

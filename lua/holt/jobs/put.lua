@@ -42,16 +42,17 @@ local AT_BESIDE_DELAY = "option 'at' is ignored beside 'delay'; give one of them
 ---With the safe defaults, raise for `at` beside `delay`.
 ---@param method string For the message.
 ---@param opts table
-function M.check_start_time(method, opts)
+---@param node holt.Node
+function M.check_start_time(method, opts, node)
   if opts.at and opts.delay then
-    options.refuse_ignored(method .. ": " .. AT_BESIDE_DELAY)
+    options.refuse_ignored(method .. ": " .. AT_BESIDE_DELAY, node)
   end
 end
 
 local function doubt_time(queue, method, opts)
   if opts.delay then
     if options.script_line() then -- A member also puts for its clients, which have their own defaults.
-      M.check_start_time(method, opts)
+      M.check_start_time(method, opts, queue.node)
     end
     warn_once(queue, method, AT_BESIDE_DELAY)
   elseif opts.at >= contents.AT_DOUBTFUL then

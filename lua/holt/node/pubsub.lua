@@ -89,20 +89,21 @@ function Node:on(pattern, f, opts)
 end
 
 -- The options that `once` takes. A value that is no table is a surplus argument.
-local function once_options(given)
+local function once_options(given, node)
   if type(given) ~= "table" then
     return nil
   elseif given.group ~= nil then
-    options.ignored("node:once: option 'group' is ignored, so each node gets the event; use node:subscribe, and close it in the handler")
+    options.ignored("node:once: option 'group' is ignored, so each node gets the event; use node:subscribe, and close it in the handler",
+      node)
     given = tables.merged(given)
     given.group = nil
   end
-  return options.tolerate("node:once", given, ONCE_RULES)
+  return options.tolerate("node:once", given, ONCE_RULES, node)
 end
 
 ---The same, for the next event only.
 function Node:once(pattern, f, opts)
-  local handler = handler_of("node:once", pattern, f, once_options(opts))
+  local handler = handler_of("node:once", pattern, f, once_options(opts, self))
   return add(self, handler, self)
 end
 

@@ -93,7 +93,7 @@ end
 ---that are still being dialled or briefly away. When `drain_timeout` is over, each remaining step still gets a second. Then say goodbye,
 ---close, and release the data folder for the next node.
 function Node:close(opts)
-  local timeout = arguments.timeout_option("node:close", opts)
+  local timeout = arguments.timeout_option("node:close", opts, self)
   local closing = self[fields.CLOSING]
   if closing and closing:status() == "done" then
     return true

@@ -709,7 +709,7 @@ function M.new(node, text, given, f, level)
   local due = due_of(text, given, level)
   local offset_of = zone_of(given.zone, level)
   if given.interval and offset_of then
-    options.refuse_ignored("node:every: " .. ZONE_OF_INTERVAL)
+    options.refuse_ignored("node:every: " .. ZONE_OF_INTERVAL, node)
   end
   local has_cluster = node.cluster_settings.has_cluster
   local id = given.id

@@ -104,10 +104,11 @@ end
 ---The same for a call that only warns of a wrong argument, and takes no bare seconds.
 ---@param what string
 ---@param given any
+---@param node? holt.Node The node of the call, whose defaults apply.
 ---@return number|nil timeout
-function M.timeout_option(what, given)
+function M.timeout_option(what, given, node)
   if type(given) == "table" and not getmetatable(given) then
-    return options.tolerate(what, given, WAIT_RULES).timeout
+    return options.tolerate(what, given, WAIT_RULES, node).timeout
   end
   options.surplus(what, given)
   return nil

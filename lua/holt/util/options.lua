@@ -430,58 +430,20 @@ function M.take_none(functions, prefix, names)
   end
 end
 
--- The fields that lead from an object to its node, as in `lock.hold.lease.door.node`.
-local OWNERS = { "node", "queue", "emitter", "log", "hold", "lease", "door", "replay", "run", "store" }
-local OWNERS_DEPTH = 4
-
----The node that an object belongs to, or the node itself.
----@param value any
----@param depth integer
----@return holt.Node|nil
-local function node_of(value, depth)
-  if type(value) ~= "table" or depth < 0 then
-    return nil
-  elseif require("holt.util.safe_defaults").is_node(value) then
-    return value
-  end
-  for _, field in ipairs(OWNERS) do
-    local node = node_of(rawget(value, field), depth - 1)
-    if node then
-      return node
-    end
-  end
-  return nil
-end
-
----The node of the call that the script is making: that of the first argument of one of holt's functions on the stack.
----@return holt.Node|nil
-local function node_of_call()
-  for level = 2, math.maxinteger do
-    local frame = debug.getinfo(level, "Sf")
-    if not frame or frame.what ~= "C" and not M.is_own(frame.func) then
-      break
-    end
-    local _, first = debug.getlocal(level, 1)
-    local node = node_of(first, OWNERS_DEPTH)
-    if node then
-      return node
-    end
-  end
-  return nil
-end
-
 ---A call is about to ignore an option. With the safe defaults that raises, at the script's line; so call it before any effect.
 ---@param text string
-function M.refuse_ignored(text)
-  if require("holt.util.safe_defaults").is_on("options_raise", node_of_call()) then
+---@param node? holt.Node The node of the call, whose defaults apply.
+function M.refuse_ignored(text, node)
+  if require("holt.util.safe_defaults").is_on("options_raise", node) then
     error(text, M.script_level())
   end
 end
 
 ---As `refuse_ignored`, with a warning where that does not raise.
 ---@param text string
-function M.ignored(text)
-  M.refuse_ignored(text)
+---@param node? holt.Node The node of the call, whose defaults apply.
+function M.ignored(text, node)
+  M.refuse_ignored(text, node)
   M.warn(text)
 end
 
@@ -490,8 +452,9 @@ end
 ---@param what string The function, for the message.
 ---@param options any
 ---@param rules table<string, holt.OptionRule>
+---@param node? holt.Node The node of the call, whose defaults apply.
 ---@return table
-function M.tolerate(what, options, rules)
+function M.tolerate(what, options, rules, node)
   if type(options) ~= "table" then
     if options ~= nil then
       M.warn(("%s: options must be a table; %s is ignored"):format(what, describe(options, true)))
@@ -503,7 +466,7 @@ function M.tolerate(what, options, rules)
     return options
   end
   if is_plain_table(options) then
-    M.refuse_ignored(what .. ": " .. problem)
+    M.refuse_ignored(what .. ": " .. problem, node)
   end
   M.warn(("%s: an option is ignored: %s"):format(what, problem))
   local fitting = {}

@@ -155,12 +155,6 @@ function M.forget_closed_nodes()
   first = of_oldest_open_node()
 end
 
----@param value any
----@return boolean
-function M.is_node(value)
-  return of_node[value] ~= nil
-end
-
 ---Whether the safe default of this name applies.
 ---@param name string
 ---@param node? holt.Node Without one, the oldest open node decides, or else the flag, the variable or the topology file.

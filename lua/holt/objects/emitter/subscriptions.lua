@@ -184,7 +184,7 @@ end
 
 -- Give the next read the time-out among these options.
 local function limit(self, method, opts)
-  local timeout = arguments.timeout_option("subscriptions:" .. method, opts)
+  local timeout = arguments.timeout_option("subscriptions:" .. method, opts, self.emitter.node)
   if timeout then
     return object.prepare(self.emitter, method, { timeout = timeout })
   end

@@ -96,7 +96,7 @@ end
 ---@param opts any
 ---@return integer|nil
 local function ttl_ms(handle, call, opts)
-  local ttl = opts ~= nil and options.tolerate(call, opts, SET_RULES[handle.kind]).ttl or handle.ttl
+  local ttl = opts ~= nil and options.tolerate(call, opts, SET_RULES[handle.kind], handle.node).ttl or handle.ttl
   if ttl and ttl > 0 then
     return object.ms(ttl)
   end

@@ -27,7 +27,7 @@ Txn.series = {} -- The first run at a member has no series of its own, and only 
 ---@return holt.KeyRange|nil
 local function range_of(handle, opts)
   if type(opts) ~= "table" or options.problems(opts, ranges.RULES) then
-    opts = options.check("t:pairs", options.tolerate("t:pairs", opts, RANGE_NAMES), ranges.RULES)
+    opts = options.check("t:pairs", options.tolerate("t:pairs", opts, RANGE_NAMES, handle.node), ranges.RULES)
   end
   return next(opts) and ranges.new(handle, "t:pairs", opts)
 end
@@ -37,8 +37,9 @@ function Txn.pairs(t, handle, opts)
   local _, place, first = objects.enter(t, handle, "pairs", objects.COLLECTION)
   if handle.kind ~= "queue" then
     return scans.pairs(t, place, first, range_of(handle, opts))
-  elseif next(options.tolerate("t:pairs", opts, RANGE_NAMES)) then
-    options.ignored(("t:pairs: queue '%s' ignores 'prefix', 'after' and 'limit'; leave the loop with break"):format(handle.name))
+  elseif next(options.tolerate("t:pairs", opts, RANGE_NAMES, handle.node)) then
+    options.ignored(("t:pairs: queue '%s' ignores 'prefix', 'after' and 'limit'; leave the loop with break"):format(handle.name),
+      handle.node)
   end
   return items.pairs(t, handle)
 end

@@ -42,10 +42,11 @@ local EACH_RULES = {
 ---@param what string
 ---@param opts any
 ---@param rules table<string, holt.OptionRule>
+---@param node holt.Node
 ---@return table
-local function check_options(what, opts, rules)
+local function check_options(what, opts, rules, node)
   opts = options.check(what, opts, rules)
-  puts.check_start_time(what, opts)
+  puts.check_start_time(what, opts, node)
   if opts.backoff then
     arguments.refuse_if(what, queue_values.problem("", { backoff = opts.backoff }, true))
   end
@@ -73,20 +74,22 @@ end
 ---@param opts? holt.ChildOptions
 ---@return holt.Branch
 function Run:start(name, workflow, input, opts)
-  checks.handle("w:start", workflow, "workflow", history.enter(self, "start").run.store.node)
+  local node = history.enter(self, "start").run.store.node
+  checks.handle("w:start", workflow, "workflow", node)
   if type(opts) == "table" and rawget(opts, "timeout") then
     arguments.refuse("w:start", "this call does not wait for the child run; give the option 'timeout' to w:join")
   end
-  opts = check_options("w:start", opts, CHILD_RULES)
+  opts = check_options("w:start", opts, CHILD_RULES, node)
   return branch(self, "start", { kind = "child", name = name, target = workflow, input = input, options = opts })
 end
 
 for _, method in ipairs({ "put", "job" }) do
   local what = "w:" .. method
   Run[method] = function(self, name, queue, body, opts)
-    checks.handle(what, queue, "queue", history.enter(self, method).run.store.node)
+    local node = history.enter(self, method).run.store.node
+    checks.handle(what, queue, "queue", node)
     arguments.refuse_if(what, body == nil and "the body of the job is nil; for an empty body, pass holt.null")
-    opts = check_options(what, opts, JOB_RULES)
+    opts = check_options(what, opts, JOB_RULES, node)
     local call = { kind = "job", name = name, target = queue, input = body, options = opts, is_awaited = method == "job" or nil }
     local begun = branch(self, method, call)
     if method == "put" then
@@ -205,7 +208,7 @@ function Run:join(given, opts)
   if getmetatable(opts) == Branch then
     arguments.refuse("w:join", "got several branches; put them into one table, as in w:join { a, b }")
   end
-  local timeout = options.tolerate("w:join", opts, JOIN_RULES).timeout or math.huge
+  local timeout = options.tolerate("w:join", opts, JOIN_RULES, replay.run.store.node).timeout or math.huge
   local is_single = type(given) ~= "table" or getmetatable(given) == Branch
   local branches
   if is_single then
@@ -259,7 +262,8 @@ function Run:each(name, target, source, opts)
   if type(source) ~= "function" and not is_checked then
     arguments.refuse_if("w:each", items.list_problem(source))
   end
-  local call = { kind = "each", name = name, target = target, input = source, options = check_options("w:each", opts, EACH_RULES[kind]) }
+  opts = check_options("w:each", opts, EACH_RULES[kind], replay.run.store.node)
+  local call = { kind = "each", name = name, target = target, input = source, options = opts }
   if not replay.used[name] then -- A name that is taken is refused below, and its record belongs to another call.
     table.insert(replay.branches, call)
   end

@@ -26,24 +26,26 @@ local RULES = { attempts = queue_values.RULES.attempts, backoff = queue_values.R
 ---@param what string
 ---@param opts any
 ---@param is_last boolean They follow the function. What is no option there is ignored with a warning, as any surplus argument is.
+---@param node holt.Node
 ---@return holt.StepOptions
-local function check_options(what, opts, is_last)
+local function check_options(what, opts, is_last, node)
   if is_last and type(opts) ~= "table" then
     options.surplus(what, opts)
     return {}
   end
   local check = is_last and options.tolerate or options.check
-  opts = check(what, opts, RULES)
+  opts = check(what, opts, RULES, node)
   arguments.refuse_if(what, queue_values.problem("", { backoff = opts.backoff }, true))
   return opts
 end
 
+---@param replay holt.workflow.Replay
 ---@param kind "step"|"txn"|"undo"
 ---@param name any
 ---@param opts any
 ---@param f any
 ---@return holt.workflow.Call
-local function new_call(kind, name, opts, f)
+local function new_call(replay, kind, name, opts, f)
   local is_last = f == nil or callable.is_handler_first(opts, f)
   if is_last then
     opts, f = f, opts
@@ -53,14 +55,15 @@ local function new_call(kind, name, opts, f)
   end
   local call = { kind = kind, name = name, f = f, label = name }
   if opts ~= nil then
-    call.step_options = check_options("w:" .. kind, opts, is_last)
+    call.step_options = check_options("w:" .. kind, opts, is_last, replay.run.store.node)
   end
   return call
 end
 
 for _, kind in ipairs({ "step", "txn" }) do
   Run[kind] = function(self, name, opts, f)
-    local record = history.await_record(history.enter(self, kind), kind, new_call(kind, name, opts, f))
+    local replay = history.enter(self, kind)
+    local record = history.await_record(replay, kind, new_call(replay, kind, name, opts, f))
     if record.error then
       return nil, record.error
     end
@@ -85,7 +88,7 @@ end
 ---@param f any
 function Run:undo(name, opts, f)
   local replay = history.enter(self, "undo")
-  local call = new_call("undo", name, opts, f)
+  local call = new_call(replay, "undo", name, opts, f)
   if history.visit(replay, "undo", call) then
     replay.undone = replay.undone + 1
   end
