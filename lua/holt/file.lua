@@ -195,7 +195,7 @@ local function fail_late(self, limit)
 end
 
 local function fetch(self, size)
-  local _ <close> = self.fetching:acquire() -- A file whose disk hangs takes one thread, however often its reads time out.
+  local _ <close> = self._fetching:acquire() -- A file whose disk hangs takes one thread, however often its reads time out.
   return call("read", self.path, "read", self.descriptor, nil, self.offset, size)
 end
 
@@ -325,7 +325,7 @@ function M.open(path, mode)
     return nil, err
   end
   return setmetatable({ path = real, mode = mode, size = size, modified = modified, descriptor = descriptor, turns = semaphore.new(1),
-    fetching = semaphore.new(1), offset = 0, buffer = "", at = 1, seeks = 0, given_path = path }, File)
+    _fetching = semaphore.new(1), offset = 0, buffer = "", at = 1, seeks = 0, given_path = path }, File)
 end
 
 local function read_whole(path, most)

@@ -69,7 +69,7 @@ describe("the close of a WebSocket", function()
         return holt.time.now() - began]]))
       s:run(40)
       assert.same({ count = COUNT, code = 4000, reason = "that\nwas all",
-        error = "the WebSocket is closed (4000): the other side says: that was all" }, s:eval(1, "seen"))
+        error = "the WebSocket is closed (4000)" }, s:eval(1, "seen"))
     end)
   end)
 
@@ -129,6 +129,25 @@ describe("the close of a WebSocket", function()
       end)
     end)
   end
+
+  it("lingers for a second only if a client has sent no message", function()
+    simulate(function(s)
+      s:eval(2, (MUTE:gsub('assert%(socket:send%("a"%)%)', "socket:close()")))
+      s:run(2)
+      assert.is_true(s:eval(2, "seen.is_cut"))
+      assert.not_matches("may be lost", s:output(2))
+    end)
+  end)
+
+  it("does not meet the fields that a script has put on the socket", function()
+    simulate(function(s)
+      assert.same({ "the WebSocket is closed (1000)", "mine", "mine" }, { s:eval(2, [[local socket = open("/answers")
+        for name in ("burst cause unanswered received_at has_sent"):gmatch("%S+") do socket[name] = "mine" end
+        assert(socket:send("a") and socket:receive())
+        socket:close()
+        return select(2, socket:receive()).message, socket.received_at, socket.has_sent]]) })
+    end)
+  end)
 
   it("warns if the connection breaks before the other side has confirmed", function()
     simulate(function(s)

@@ -22,7 +22,7 @@ local CANCEL_AGAIN = 1 -- seconds
 ---@field node holt.Node
 ---@field f function
 ---@field record? holt.HandlerRecord
----@field scope? holt.Scope The run of the script that has opened it.
+---@field _scope? holt.Scope The run of the script that has opened it.
 ---@field is_closed? boolean
 ---@field task? holt.Task While the node leads.
 ---@field current? lightuserdata While `f` runs.
@@ -43,7 +43,7 @@ local function run(self, before)
     scope.changed:wait_until(function() return not former.resource.current end)
   end
   local task = assert(core.current())
-  self.formers, self.current, scope.background_runs[task] = nil, task, self.scope
+  self.formers, self.current, scope.background_runs[task] = nil, task, self._scope
   local _ <close> = defer(function()
     self.current, scope.background_runs[task] = nil, nil
     scope.changed:wake_all()
@@ -156,7 +156,7 @@ function M.on_leader(node, f)
       .. "to run something at one client at a time, hold a lock: node:lock(name, { wait = math.huge, cancel = true })"):format(node.name))
   end
   local self = M.new(node, f)
-  self.record, self.scope = records.of_script(node, "leader", "on_leader", f), scope.current()
+  self.record, self._scope = records.of_script(node, "leader", "on_leader", f), scope.current()
   records.tie(self.record, scope.add(ON_LEADER, self, node, ""))
   return self
 end

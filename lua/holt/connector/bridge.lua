@@ -123,7 +123,7 @@ local CODECS = {
 ---@field export_routes table<string, holt.BridgeRoute>[] One for each export.
 ---@field told table<string, number> When it has last warned, by error code.
 ---@field last_error? holt.Error
----@field has_warned_of_echoes? boolean
+---@field _has_warned_of_echoes? boolean
 ---@field is_closed? boolean
 local Bridge = {}
 Bridge.__index = Bridge
@@ -271,8 +271,8 @@ local function memories_of(self, route)
       end
     end
   end
-  if route.memories[1] and self.broker.link and not self.has_warned_of_echoes then
-    self.has_warned_of_echoes = true
+  if route.memories[1] and self.broker.link and not self._has_warned_of_echoes then
+    self._has_warned_of_echoes = true
     core.log("warn", GUESSED_ECHOES:format(self.node.name, self.name, show.cut(route.to, 300)))
   end
   return route.memories

@@ -70,7 +70,7 @@ function M.tell(node, kind, peer, told)
     if node.fleet_recorder then
       node.fleet_recorder:stop()
     end
-    if node.fleet_index then
+    if node._fleet_index then
       require("holt.fleet.troubles").stop(node)
     end
   elseif node.backend.has_one_link then

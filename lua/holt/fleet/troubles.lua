@@ -22,7 +22,7 @@ local CHANGES_MAX = 1000 -- If more changes of the map wait, all records are rea
 ---@field reader? holt.Task It reads all records. Absent while the index is out of date.
 
 ---@class holt.Node
----@field fleet_index? holt.FleetIndex At a member whose metrics or dashboard have been requested.
+---@field _fleet_index? holt.FleetIndex At a member whose metrics or dashboard have been requested.
 
 ---@class holt.FleetTrouble
 ---@field named { name: string, value: any }[] The clients with the least values, in that order.
@@ -78,13 +78,13 @@ end
 ---@param node holt.Node
 ---@return holt.FleetIndex
 local function index_of(node)
-  local index = node.fleet_index
+  local index = node._fleet_index
   if not index then
     index = { map = layout.open(node), problems = {}, expiries = {} }
     core.object_watch(index.map[1], index, on_change, CHANGES_MAX)
-    node.fleet_index = index
+    node._fleet_index = index
   end
-  while node.fleet_index do
+  while node._fleet_index do
     local reader = index.reader or core.go_uncounted(read_all, index)
     index.reader = reader
     local is_read = reader:join()
@@ -144,8 +144,8 @@ end
 ---The node has closed.
 ---@param node holt.Node
 function M.stop(node)
-  local index = assert(node.fleet_index)
-  node.fleet_index = nil
+  local index = assert(node._fleet_index)
+  node._fleet_index = nil
   discard(index)
   index.map:close()
 end

@@ -54,7 +54,7 @@ local function serve(connection, request, handler, protocol)
     connection = connection,
     framer = server.wire.framer(server.settings.max_body_bytes),
     protocol = protocol,
-    warn = function(problem) warn(connection, problem) end,
+    _warn = function(problem) warn(connection, problem) end,
   })
   M.agree(connection, request, protocol)
   local reader = sockets.start(socket)

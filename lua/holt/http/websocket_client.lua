@@ -66,7 +66,7 @@ local function start(wire, stream, label, protocol, opts)
     framer = wire.framer(opts.max_bytes or defaults.websocket.max_bytes, true),
     protocol = protocol,
     is_client = true,
-    warn = function(problem) core.log("warn", ("the WebSocket %s %s"):format(label, problem)) end,
+    _warn = function(problem) core.log("warn", ("the WebSocket %s %s"):format(label, problem)) end,
   })
   sockets.start(socket)
   local run = scope.current()

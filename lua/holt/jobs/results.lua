@@ -113,7 +113,7 @@ local function may_drop_results(node, name)
 end
 
 ---@class holt.Node
----@field lost_results_limit? holt.LogLimit
+---@field _lost_results_limit? holt.LogLimit
 
 ---A caller hears only that there is no such job. Warn if its result may have been dropped: see runtime/jobs/result.c.
 ---@param node holt.Node
@@ -125,8 +125,8 @@ local function warn_of_unknown(node, name, ids, list)
   if not (place and may_drop_results(node, name)) then
     return
   end
-  node.lost_results_limit = node.lost_results_limit or log_limit.new(node, node.name, "warnings about missing results")
-  if node.lost_results_limit:admits(name) then
+  node._lost_results_limit = node._lost_results_limit or log_limit.new(node, node.name, "warnings about missing results")
+  if node._lost_results_limit:admits(name) then
     core.log("warn", MAY_BE_LOST:format(node.name, name, ids[place]))
   end
 end

@@ -223,7 +223,7 @@ end
 ---@param node table
 ---@return boolean
 local function has_journals(node)
-  if next(node.journals_open) or (node.is_data_deleted and node.has_opened_journal) then
+  if next(node.journals_open) or (node._is_data_deleted and node._has_opened_journal) then
     return true
   end
   local data = node.cluster_settings.data

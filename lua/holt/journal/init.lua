@@ -422,7 +422,7 @@ function M.open(node, name, given, addresses)
   settings.open(log)
   log.messages = log.codecs.messages
   node.journals_open[name] = log
-  node.has_opened_journal = true
+  node._has_opened_journal = true
   peers.redial(log)
   peers.announce(log, addresses)
   core.go(function() -- the script sets its handlers first

@@ -5,14 +5,14 @@ local core = require("holt.core")
 local M = {}
 
 ---@class holt.Node
----@field is_data_deleted? true Files that it writes to were deleted from its data directory.
----@field has_opened_journal? true Its store has journals, even if none is open now.
+---@field _is_data_deleted? true Files that it writes to were deleted from its data directory.
+---@field _has_opened_journal? true Its store has journals, even if none is open now.
 
 ---@param node holt.Node
 ---@return string
 local function remedy(node)
   local is_member = node.cluster_settings.has_cluster and node.backend.holds_state(node)
-  if not is_member and not node.has_opened_journal then
+  if not is_member and not node._has_opened_journal then
     return "restart it while it reaches a member, so that it stores its offline maps again"
   end
   return ("before you stop it, save the data with `holt backup FILE --local --journals --node %s` (docs/run/backup.md)"):format(node.name)
@@ -20,7 +20,7 @@ end
 
 ---@param node holt.Node
 function M.report(node)
-  node.is_data_deleted = true
+  node._is_data_deleted = true
   local text = "%s: files in the data directory '%s' were deleted, so this node loses their data when it stops; %s"
   core.log("warn", text:format(node.name, node:settings().data.value, remedy(node)))
 end

@@ -110,7 +110,7 @@ function M.attach(node)
 end
 
 ---@class holt.Node
----@field first_terms? table<string, integer> Of a member, by the id of its cluster: the first term in which it has seen a leader.
+---@field _first_terms? table<string, integer> Of a member, by the id of its cluster: the first term in which it has seen a leader.
 
 ---@param node holt.Node
 function M.led(node)
@@ -118,9 +118,9 @@ function M.led(node)
   if not (status and status.id) then
     return
   end
-  node.first_terms = node.first_terms or {}
-  if not node.first_terms[status.id] then
-    node.first_terms[status.id] = status.term
+  node._first_terms = node._first_terms or {}
+  if not node._first_terms[status.id] then
+    node._first_terms[status.id] = status.term
   elseif require("holt.monitor.outboxes").has_map(node) then
     require("holt.outbox.witness").start(node)
   end

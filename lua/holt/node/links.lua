@@ -205,7 +205,7 @@ local function await_change(node, deadline)
 end
 
 ---@class holt.Node
----@field flushed_emits? integer So many of its events had been emitted before a flush that has succeeded.
+---@field _flushed_emits? integer So many of its events had been emitted before a flush that has succeeded.
 
 ---@param node holt.Node
 ---@param deadline number
@@ -217,7 +217,7 @@ local function flush_emitted(node, deadline)
   if not ok then
     return nil, err
   end
-  node.flushed_emits = math.max(node.flushed_emits or 0, assert(stats).emitted)
+  node._flushed_emits = math.max(node._flushed_emits or 0, assert(stats).emitted)
   return true
 end
 
@@ -234,7 +234,7 @@ function Node:flush(timeout)
   if not self.backend.await_notifications(self, seconds_until(deadline)) then
     return errors.fail("timeout", "flush: events of emitter:notify have not been sent yet")
   end
-  local room = self.emitter_outboxes and require("holt.objects.emitter.room")
+  local room = self._emitter_outboxes and require("holt.objects.emitter.room")
   if not (room and room.held_back(self)[1]) then
     return flush_emitted(self, deadline)
   end

@@ -180,7 +180,7 @@ function M.in_txn(map, key, update)
   local turn <close> = turns.new(map, key)
   local is_kept, has_written
   local function body(t)
-    t.turn = turn
+    t._turn = turn
     local present = or_abort(t, pcall(t.get, t, map, key))
     if turn:is_needed() then
       t.unready = turn

@@ -31,7 +31,7 @@ local function watch(outbox, feed)
   for change in changes do
     if change.value then
       feed.is_asked = true
-      outbox:wake()
+      outbox:_wake()
     end
   end
 end
@@ -100,7 +100,7 @@ local function answer(relay, feed, read, only_signals)
     store_in_database(relay, assert(read))
   end
   if has_answer or is_outdated then
-    relay:update({ read = relay.outbox.read }, function(t)
+    relay:update({ read = relay.outbox._read }, function(t)
       asks.announce(t, runs, name, fence, has_answer and read_at or nil)
     end)
   end

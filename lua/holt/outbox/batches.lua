@@ -182,7 +182,7 @@ local function transact(relay, fill)
       is_blocked = {}, warnings = {}, ineffective = {} }
     if fill(t, draft) then
       draft.state.started = lists.joined(relay.started, lists.pluck(draft.started, "number"))
-      draft.state.read, draft.state.db_clock = relay.outbox.read, relay.outbox.db_clock
+      draft.state.read, draft.state.db_clock = relay.outbox._read, relay.outbox._db_clock
       states.write(t, relay.map, relay.name, draft.state)
     end
   end, txn.OPTIMISTIC)

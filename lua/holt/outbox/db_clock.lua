@@ -37,13 +37,13 @@ end
 ---@param relay holt.outbox.Relay
 ---@param reading holt.outbox.DbClock
 function M.note(relay, reading)
-  local former = relay.outbox.db_clock
+  local former = relay.outbox._db_clock
   if former and M.has_moved(former, reading) then
     relay:warn("the database's clock", JUMPED, reading.offset - former.offset, math.max(1, reading.at - former.at))
   elseif former and reading.duration > TOLERANCE then
     return
   end
-  relay.outbox.db_clock = reading
+  relay.outbox._db_clock = reading
 end
 
 ---Warn of the signals that are dated in the future. The database has given them the age 0. Raises error tables.

@@ -66,11 +66,11 @@ local OF_SIZE = lists.set({ "timeout", "too_large", "unknown" }) -- A smaller ba
 ---@field limit integer Rows of the next batch.
 ---@field relayed integer
 ---@field news holt.WaitQueue Woken by each notification, and by each ask of a wait.
----@field woken_at number The `core.now()` of the last of those.
----@field read? holt.outbox.Read
----@field db_clock? holt.outbox.DbClock
----@field db_error? holt.Error The last error of a statement of the relay.
----@field has_counted? boolean It has looked for the rows of an earlier cluster.
+---@field _woken_at number The `core.now()` of the last of those.
+---@field _read? holt.outbox.Read
+---@field _db_clock? holt.outbox.DbClock
+---@field _db_error? holt.Error The last error of a statement of the relay.
+---@field _has_counted? boolean It has looked for the rows of an earlier cluster.
 ---@field marks_changed holt.WaitQueue Woken when the hold of the workflows may have changed.
 ---@field pauses holt.Backoff
 ---@field tasks holt.Task[]
@@ -133,8 +133,8 @@ local function report_failure(self, lock)
 end
 
 ---Have the relay look at the table now.
-function Outbox:wake()
-  self.woken_at = core.now()
+function Outbox:_wake()
+  self._woken_at = core.now()
   self.news:wake_all()
 end
 
@@ -163,7 +163,7 @@ local function attempt(self, f, ...)
     self.limit = math.max(1, self.limit // 2)
   end
   note_problem(self, problem)
-  local is_of_database = raised == self.db_error or problem.code == "compacted"
+  local is_of_database = raised == self._db_error or problem.code == "compacted"
   if is_of_database and self.lock and self.lock:is_held() then
     pcall(report_failure, self, self.lock)
   end
@@ -177,7 +177,7 @@ end
 local function listen(self)
   local _ <close> = trace.suppress()
   local function wake()
-    self:wake()
+    self:_wake()
   end
   local listener <close> = self.db:listen(sql.CHANNEL, wake, { on_gap = wake })
   if listener then
@@ -322,7 +322,7 @@ function M.new(node, db, opts)
   local self = setmetatable({ node = node, db = db, name = name, keep = math.min(opts.keep or defaults.outbox.keep, KEEP_MAX),
     poll = opts.poll or defaults.outbox.poll, batch = batch, limit = batch, relayed = 0, news = wait_queue.new(), pauses = backoff.new(),
     ttl = opts.ttl or defaults.outbox.ttl, feeds = feeds, marks_changed = wait_queue.new(), tasks = {}, log_limits = {},
-    woken_at = -math.huge }, Outbox)
+    _woken_at = -math.huge }, Outbox)
   scope.add(OUTBOX, self, node)
   return self --[[@as holt.Outbox]]
 end

@@ -163,7 +163,7 @@ end
 ---@param after integer
 ---@return holt.outbox.Batch
 function M.batch(relay, after)
-  local limit, began, former = relay.outbox.limit, core.now(), relay.outbox.read
+  local limit, began, former = relay.outbox.limit, core.now(), relay.outbox._read
   local last, date = M.number(relay, after, limit)
   local rows, position = read_range(relay.db, after, last, limit)
   local has_more = position < last or last - after >= limit
@@ -174,7 +174,7 @@ function M.batch(relay, after)
   signal_times.settle(relay, rows, former)
   local read_at = complete_at(batch, after, date, former)
   batch.read = read_at and { at = read_at, number = position } or former
-  relay.outbox.read = batch.read
+  relay.outbox._read = batch.read
   local may_be_late = has_more or relay.outbox.problem ~= nil
   local first = may_be_late and must(relay.db:query(sql.AGE, after))[1]
   if first then

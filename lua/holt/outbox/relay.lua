@@ -108,7 +108,7 @@ function Relay:update(fields, also)
     if stored.stamp ~= self.state.stamp then
       return t:abort(batches.OVERTAKEN)
     end
-    changed = tables.merged(self.state, { db_clock = self.outbox.db_clock })
+    changed = tables.merged(self.state, { db_clock = self.outbox._db_clock })
     for field, value in pairs(fields) do
       changed[field] = value or nil
     end
@@ -148,7 +148,7 @@ function Relay:resume()
   self:update({ position = position, skipped = found.trimmed, last_number = false, last_id = false, may_resume = false,
     is_stopped = false, read = false, restore = false, resumed_at = clock.now(self.node),
     started = lists.filter(self.state.started or {}, function(number) return number <= position end) })
-  self.outbox.scan, self.outbox.read = nil, nil
+  self.outbox.scan, self.outbox._read = nil, nil
   self:log("warn", "an operator has resumed the outbox; relaying continues after row %d", position)
 end
 
@@ -216,11 +216,11 @@ end
 
 ---A new cluster repeats all that the table keeps. Say so before the first row.
 function Relay:report_old_rows()
-  if self.state.position > 0 or self.outbox.has_counted then
+  if self.state.position > 0 or self.outbox._has_counted then
     return
   end
   local count = must(self.db:query(sql.COUNT))[1].count
-  self.outbox.has_counted = true
+  self.outbox._has_counted = true
   if count > 0 then
     self:log("warn", OLD_ROWS, count)
   end
@@ -287,11 +287,11 @@ function Relay:detect_restore(last)
   if is_behind and not is_checked and self:may_be_restored() then
     local is_repeating = state.restore and state.position < state.restore.last
     local backup_at = is_repeating and state.restore.backup_at or known_at
-    if answered.at > (self.outbox.read or NO_READ).at then
-      self.outbox.read = answered
+    if answered.at > (self.outbox._read or NO_READ).at then
+      self.outbox._read = answered
     end
     self:report_forgotten_timeouts(backup_at)
-    self:update({ restore = { backup_at = backup_at, last = last, answered_at = answered.at }, read = self.outbox.read,
+    self:update({ restore = { backup_at = backup_at, last = last, answered_at = answered.at }, read = self.outbox._read,
       is_released = false, checked_era = self.era })
   elseif state.is_released or self:lacks_marks(self:maps_of(state.feeds)) then
     self:update({ is_released = false, checked_era = self.era })
@@ -376,7 +376,7 @@ function Relay:relay_signals()
     self:retry(true)
   until not self.lanes:is_hurried()
   local reached = overtaking.run(self)
-  self.answers:give(self.outbox.read, reached, true)
+  self.answers:give(self.outbox._read, reached, true)
   self:lift_hold(reached)
   self:write_marks()
 end
@@ -407,7 +407,7 @@ function Relay:turn()
   self:lift_hold(self.state.position)
   self:write_marks()
   self:trim()
-  if self.state.problem or db_clock.has_moved(self.state.db_clock, outbox.db_clock) then -- The next relay must not report that jump again.
+  if self.state.problem or db_clock.has_moved(self.state.db_clock, outbox._db_clock) then -- The next relay must not report that jump again.
     self:update({ problem = false, is_stopped = false })
   end
   if batch.has_more or not is_fresh then
@@ -425,7 +425,7 @@ function Relay:rest(notification, began)
     core.sleep(math.min(GATHER, outbox.poll))
   end
   -- Under repeatable read, a turn can miss a silent commit that ends as the turn begins. So the pauses double from a wake-up on.
-  local pause = math.max(PAUSE_MIN, ended - outbox.woken_at)
+  local pause = math.max(PAUSE_MIN, ended - outbox._woken_at)
   if pause < outbox.poll then
     notification:wait(ended + pause)
   else
@@ -457,7 +457,7 @@ local function observed_db(outbox)
   for _, method in ipairs({ "query", "execute" }) do
     db[method] = function(_, ...)
       local result, err = outbox.db[method](outbox.db, ...)
-      outbox.db_error = err or outbox.db_error
+      outbox._db_error = err or outbox._db_error
       return result, err
     end
   end
@@ -483,15 +483,15 @@ function M.run(outbox, lock)
     end
   end)
   local stored_clock = self.state.db_clock
-  if stored_clock and stored_clock.at > (outbox.db_clock or NO_READ).at then
-    outbox.db_clock = stored_clock
+  if stored_clock and stored_clock.at > (outbox._db_clock or NO_READ).at then
+    outbox._db_clock = stored_clock
   end
   if self.state.fence ~= lock.fence and lock:is_held() then
     self:take_over(lock.fence)
   end
   local stored = self.state.read
-  if stored and stored.at > (outbox.read or NO_READ).at then
-    outbox.read = stored
+  if stored and stored.at > (outbox._read or NO_READ).at then
+    outbox._read = stored
   end
   if self.state.may_resume then
     self:resume()

@@ -70,14 +70,14 @@ local opened = setmetatable({}, { __mode = "k" })
 ---@field private rival? string The other plan of its id that the log has named.
 ---@field private began number When the script made it, by `core.now`.
 ---@field private warned? integer The claim in the future that the log has named.
----@field private first_skipped? integer The skipped due time that the log has named last.
+---@field private _first_skipped? integer The skipped due time that the log has named last.
 ---@field private quiet_until? number No warning of skipped due times is logged before then.
 ---@field private overrun_quiet_until? number The same for the warning of a run that outlasts a due time.
 ---@field private runs table<table, true> The claim and the run under way, and the removals of marks.
 ---@field private run_ended holt.WaitQueue Woken when one of `runs` ends, and when the schedule is closed.
 ---@field private owner any The run of the script that made it.
 ---@field private claimed? { entry: holt.Claims } Outside a cluster: its claims.
----@field private marks? holt.RunMarks In a cluster.
+---@field private _marks? holt.RunMarks In a cluster.
 ---@field private ran? { from: integer, to: number } The due time and the end of the last run at this node.
 local Schedule = {}
 Schedule.__index = Schedule
@@ -221,7 +221,7 @@ local function claim(self, last, due)
   if self.queue then
     claimed.running = self.found.running
   else
-    claimed.running = self.marks:added(self.found, due)
+    claimed.running = self._marks:added(self.found, due)
   end
   local done, err = self.map:update_if(self.id, claimed, self.found)
   if done == nil and err.outcome then
@@ -292,7 +292,7 @@ end
 local function keep_mark(self, due, claim_seconds)
   local may_remove, removed = core.gate(), core.gate()
   core.go_quiet(function()
-    self.marks:keep(function() return self.found end, due, may_remove)
+    self._marks:keep(function() return self.found end, due, may_remove)
     removed:open()
   end)
   local function await_removal(own)
@@ -327,7 +327,7 @@ local function run(self, due, claim_seconds)
     end)
     self.runs[own] = true
     core.go_quiet(watch_run, self, own, due, ended)
-    local _ <close> = self.marks and keep_mark(self, due, claim_seconds)
+    local _ <close> = self._marks and keep_mark(self, due, claim_seconds)
     if trace.is_on then
       scope.as_work(call_traced, self, due)
     else
@@ -352,8 +352,8 @@ end
 local function warn_of_missed(self, last)
   local first = cron.next(self.due, last, self.offset_of)
   local is_overrun = self.ran and first <= self.ran.to -- That has its own warning.
-  if first ~= self.first_skipped and not is_overrun then
-    self.first_skipped, self.quiet_until = first, core.now() + LATE
+  if first ~= self._first_skipped and not is_overrun then
+    self._first_skipped, self.quiet_until = first, core.now() + LATE
     local text = "%s: schedule '%s' skips the runs that it has missed, of which the first was due at %s; missed = 'all' would run each"
     core.log("warn", text:format(self.node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", first)))
   end
@@ -450,8 +450,8 @@ local function serve(self)
   while not self.is_closed and self.node:is_open() do
     local pause, last, now = AGAIN, last_of(self)
     local review_at = math.huge
-    if self.marks then
-      review_at = self.marks:review(last and self.found)
+    if self._marks then
+      review_at = self._marks:review(last and self.found)
     end
     if last and catch_up(self, last, now) then -- the due time after `now` may have passed meanwhile
       pause = math.max(0.01, (cron.next(self.due, now, self.offset_of) or math.huge) - clock.now(self.node))
@@ -740,7 +740,7 @@ function M.new(node, text, given, f, level)
   }, Schedule)
   if has_cluster then
     self.map = node:map(MAP)
-    self.marks = unfinished.new(self.map, id)
+    self._marks = unfinished.new(self.map, id)
     self.queue = given.retry and node:queue(QUEUE .. id, { attempts = ATTEMPTS, visibility = tonumber(given.retry) }) or nil
   end
   if self.queue then

@@ -71,12 +71,12 @@ local WAIT_RULES = { timeout = { "seconds" } }
 ---@field workers holt.Workers[]
 ---@field adoption holt.workflow.Adoption Absent in a handle that has no function.
 ---@field wait_review holt.workflow.WaitReview The same.
----@field is_strict? boolean
+---@field _is_strict? boolean
 ---@field has_met_old_members? boolean
 ---@field is_closed? boolean
 local Workflow = { kind = "workflow" }
 Workflow.__index = Workflow
-equal_by(Workflow, "identity")
+equal_by(Workflow, "_identity")
 
 tables.assign(Workflow, (require("holt.workflow.starting")))
 tables.assign(Workflow, require("holt.workflow.admin.steering").methods)
@@ -174,12 +174,12 @@ function M.new(node, name, opts, f)
   arguments.refuse_if("node:workflow", queue_values.problem(name, of_queue))
   local self = setmetatable({ node = node, name = name, f = f, keep = opts.keep or defaults.workflow.keep, workers = {},
     version = math.tointeger(opts.version) or f and defaults.workflow.version,
-    archive = archive_name(node, opts.archive), identity = function() end,
+    archive = archive_name(node, opts.archive), _identity = function() end,
     store = store.open(node, name, next(of_queue) and of_queue) }, Workflow)
   if f then
-    self.is_strict = opts.strict
+    self._is_strict = opts.strict
     if opts.strict == nil then
-      self.is_strict = safe_defaults.is_on("strict_workflows", node)
+      self._is_strict = safe_defaults.is_on("strict_workflows", node)
     end
     hire(self, opts.workers or defaults.workflow.workers)
   end

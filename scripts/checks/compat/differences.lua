@@ -28,4 +28,6 @@ return {
     reason = "a new kind of handler" },
   { spec = "gets one warning with its line if it reads neither key nor attempt", failure = "Expected objects",
     reason = "a log line: holt does not guess what a step does with its argument" },
+  { spec = "a slow server gets all messages and the reason", failure = "the other side says",
+    reason = "a corrected break of 0.5.0: the message ends with the close code" },
 }

@@ -49,7 +49,7 @@ local function withdraw_namesakes(self)
     local id = list[i]
     if not seen[id] and not core.is_member_id(id) and id ~= core.cluster_self(self.node) then
       seen[id] = true
-      local is_gone = self.node.former_emitter_ids[id] or ask.call(self.node, PROBE, "emitters.is_gone", self.name, id)
+      local is_gone = self.node._former_emitter_ids[id] or ask.call(self.node, PROBE, "emitters.is_gone", self.name, id)
       if is_gone and not self.closed then
         withdraw(self, id)
       end

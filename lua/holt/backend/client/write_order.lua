@@ -16,21 +16,21 @@ local Hold = {}
 Hold.__index = Hold
 
 ---@class holt.Node
----@field first_write_hold? holt.WriteHold
----@field last_write_hold? holt.WriteHold
+---@field _first_write_hold? holt.WriteHold
+---@field _last_write_hold? holt.WriteHold
 
 ---Keep back the writes that begin from now on.
 ---@param node holt.Node
 ---@return holt.WriteHold
 function M.hold(node)
   local hold = setmetatable({ node = node, first_write = core.client_next_write(node), count = 1 }, Hold)
-  if node.first_write_hold then
-    node.last_write_hold.after = hold
+  if node._first_write_hold then
+    node._last_write_hold.after = hold
   else
-    node.first_write_hold = hold
+    node._first_write_hold = hold
     core.client_hold_writes(node, hold.first_write)
   end
-  node.last_write_hold = hold
+  node._last_write_hold = hold
   return hold
 end
 
@@ -38,10 +38,10 @@ end
 function Hold:release()
   local node = self.node
   self.count = self.count - 1
-  while node.first_write_hold and node.first_write_hold.count == 0 do
-    node.first_write_hold = node.first_write_hold.after
+  while node._first_write_hold and node._first_write_hold.count == 0 do
+    node._first_write_hold = node._first_write_hold.after
   end
-  core.client_hold_writes(node, node.first_write_hold and node.first_write_hold.first_write)
+  core.client_hold_writes(node, node._first_write_hold and node._first_write_hold.first_write)
 end
 
 Hold.__close = Hold.release

@@ -79,7 +79,7 @@ end
 ---@return holt.Batch
 local function open(emitter, receivers)
   local node, size_max = emitter.node, math.min(BATCH_BYTES, emitter.bytes_max)
-  local batch = setmetatable({ emitter = emitter, receivers = receivers, events = {}, size = 0, pool = node.emitter_pool }, Batch)
+  local batch = setmetatable({ emitter = emitter, receivers = receivers, events = {}, size = 0, pool = node._emitter_pool }, Batch)
   for i = 1, #receivers do
     local box = receivers[i].outbox ---@cast box -nil
     if box.batch then
@@ -133,7 +133,7 @@ end
 function M.add(emitter, list, event, bytes)
   local context = trace.is_on and trace.current()
   local size = #event + #bytes + EVENT_COST + (context and #context or 0)
-  local pool = emitter.node.emitter_pool
+  local pool = emitter.node._emitter_pool
   local batch = pool and pool.batch
   if batch and batch.list == list then ---@cast pool -nil
     if batch.size + size <= batch.size_max and pool.bytes < pool.bytes_max then

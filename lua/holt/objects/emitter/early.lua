@@ -69,13 +69,13 @@ local EARLY = scope.kind({
 })
 
 ---@class holt.Node
----@field has_withdrawn? boolean No subscription of its former process is left.
+---@field _has_withdrawn? boolean No subscription of its former process is left.
 
 ---No further event can come for a subscription of the former process. Call it in a task.
 ---@param node holt.Node
 function M.finish(node)
   local self = of_node[node]
-  node.has_withdrawn = true
+  node._has_withdrawn = true
   if not self then
     return
   end
@@ -103,7 +103,7 @@ end
 function M.is_active(node)
   if of_node[node] then
     return true
-  elseif node.has_withdrawn or not node.cluster_settings.is_durable then
+  elseif node._has_withdrawn or not node.cluster_settings.is_durable then
     return false
   end
   of_node[node] = { node = node, backlogs = {}, bytes = 0, missed = {}, claimed = 0 }

@@ -34,7 +34,7 @@ local inbox_publish, inbox_room = core.inbox_publish, core.inbox_room
 
 ---@class holt.Node
 ---@field inboxes? table<string, holt.Inbox> By the name of the emitter; its values are weak.
----@field former_emitter_ids? table<integer, true> The ids under which it has taken events before its present one.
+---@field _former_emitter_ids? table<integer, true> The ids under which it has taken events before its present one.
 ---@field subscribed_inboxes? table<holt.Inbox, true>
 
 ---@class holt.Inbox

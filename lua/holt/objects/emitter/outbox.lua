@@ -79,8 +79,8 @@ local Outbox = {}
 Outbox.__index = Outbox
 
 ---@class holt.Node
----@field emitter_outboxes? table<integer, holt.EmitterOutbox> By the id of the receiving node.
----@field emitter_pool? holt.OutboxPool
+---@field _emitter_outboxes? table<integer, holt.EmitterOutbox> By the id of the receiving node.
+---@field _emitter_pool? holt.OutboxPool
 
 ---One event or one batch, for any number of nodes.
 ---@class holt.EmitterRequest
@@ -251,7 +251,7 @@ local dispatch, end_probe
 ---@return boolean is_plain There is no such node.
 local function charge(receivers, request)
   local node, calls, count = request.emitter.node, #receivers, request.count
-  local pool, cost, subjects, is_plain = node.emitter_pool, request.size + CALL_COST, { false, false }, true ---@cast pool -nil
+  local pool, cost, subjects, is_plain = node._emitter_pool, request.size + CALL_COST, { false, false }, true ---@cast pool -nil
   local clock = pool.waiting == 0 and pool.clock or M.clock(pool)
   local before = request.calls
   request.calls, pool.bytes = before + calls, pool.bytes + calls * CALL_COST + (before == 0 and request.size or 0)
@@ -552,21 +552,22 @@ end
 ---@param id integer
 ---@return holt.EmitterOutbox
 function M.of(node, id)
-  if not node.emitter_outboxes then
-    node.emitter_outboxes = setmetatable({}, { __mode = "v" })
+  if not node._emitter_outboxes then
+    node._emitter_outboxes = setmetatable({}, { __mode = "v" })
     local links = core.node_link_limits(node)
     local limit = math.max(2 * BYTES_MAX, links and links.link_memory.max // 4 or 0)
     local turns = wait_queue.new()
-    node.emitter_pool = { bytes = 0, limit = limit, bytes_max = limit, turns = turns, waiting = 0, clock = 0, since = 0, look_at = 0 }
-    node.emitter_pool.unpaced = 0
+    node._emitter_pool = { bytes = 0, limit = limit, bytes_max = limit, turns = turns, waiting = 0, clock = 0, since = 0, look_at = 0 }
+    node._emitter_pool.unpaced = 0
   end
-  local self = node.emitter_outboxes[id]
+  local self = node._emitter_outboxes[id]
   if not self then
-    self = setmetatable({ node = node, pool = node.emitter_pool, subject = M.SUBJECT:format(id), bytes = 0, bytes_max = BYTES_MAX }, Outbox)
+    self = setmetatable({ node = node, pool = node._emitter_pool, subject = M.SUBJECT:format(id), bytes = 0,
+      bytes_max = BYTES_MAX }, Outbox)
     self.heard, self.failed_at, self.answers, self.posted, self.settled = 0, 0, 0, 0, 0
     self.last_post, self.last_arrival = 0, 0
     self.waiters, self.batch, self.probe, self.backlog, self.progress = wait_queue.new(), false, false, false, false
-    node.emitter_outboxes[id] = self
+    node._emitter_outboxes[id] = self
   end
   return self
 end

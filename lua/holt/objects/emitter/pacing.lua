@@ -33,7 +33,7 @@ end
 ---@param receivers holt.Receiver[]
 ---@param size integer
 function M.pace(emitter, receivers, size)
-  local pool = emitter.node.emitter_pool ---@cast pool -nil
+  local pool = emitter.node._emitter_pool ---@cast pool -nil
   pool.unpaced = pool.unpaced + size * #receivers
   if pool.unpaced < STEP_BYTES or not core.can_wait() then
     return

@@ -27,7 +27,7 @@ local WARNING_PERIOD = 1 -- seconds for which dropped events are gathered for on
 ---@param seconds number
 local function skip_probes_after(node, seconds)
   core.sleep(seconds)
-  for _, box in pairs(node.emitter_outboxes or {}) do
+  for _, box in pairs(node._emitter_outboxes or {}) do
     box:skip_probe()
   end
 end

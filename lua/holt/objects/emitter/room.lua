@@ -31,7 +31,7 @@ end
 ---@return holt.EmitterOutbox[]
 local function select_boxes(node, is_meant)
   local boxes = {}
-  for _, box in pairs(node.emitter_outboxes or {}) do
+  for _, box in pairs(node._emitter_outboxes or {}) do
     if is_meant(box) then
       table.insert(boxes, box)
     end
@@ -166,7 +166,7 @@ end
 function Wait:await(on_refusal)
   local request = self[1].request
   local node, is_hasty = request.emitter.node, not request.on_reply
-  local pool, roll_at = assert(node.emitter_pool), core.now() + POLL
+  local pool, roll_at = assert(node._emitter_pool), core.now() + POLL
   local _ <close> = M.run_clock(pool)
   for _, waiter in ipairs(self) do
     local box = waiter.receiver.outbox

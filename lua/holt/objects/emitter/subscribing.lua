@@ -523,9 +523,9 @@ function M.serve(node)
   if not id or node.emitter_id == id then
     return
   end
-  node.former_emitter_ids = node.former_emitter_ids or {}
+  node._former_emitter_ids = node._former_emitter_ids or {}
   if node.emitter_id then
-    node.former_emitter_ids[node.emitter_id] = true
+    node._former_emitter_ids[node.emitter_id] = true
   end
   node.emitter_id = id
   core.node_serve(node, outbox.SUBJECT:format(id), inboxes.service(node, id), nil, true)

@@ -23,7 +23,7 @@ local READING = lists.set({ "get", "entry", "insert", "remove", "peek", "pop", "
 ---@field revision? integer
 ---@field abortion? any The error of `t:abort`.
 ---@field unready? any What the body must wait for: a handle whose option `initial` has not taken effect, or a holt.UpdateTurn.
----@field turn? holt.UpdateTurn An update waits for it after a conflict.
+---@field _turn? holt.UpdateTurn An update waits for it after a conflict.
 ---@field wanted? integer The highest cluster version that it uses and could do without.
 ---@field sizes? table<integer, integer> By place, the stored sizes of the objects that must not change.
 ---@field expired? table<integer, integer> By place, the number of expired jobs at the front of a queue. The body does not see them.

@@ -67,7 +67,7 @@ end
 ---@return boolean
 local function has_stayed_up_since(node, era)
   local id, term = tostring(era):match("^(%x+)/(%d+)$")
-  local first_term = id and (node.first_terms or NONE)[id]
+  local first_term = id and (node._first_terms or NONE)[id]
   return first_term ~= nil and first_term <= tonumber(term) and id == must(core.cluster_status(node)).id
 end
 

@@ -271,7 +271,7 @@ local function refuse_passing(self, call, is_unwinding)
     local text = "step '%s' has begun, but the code ends without its undo '%s'"
     return { kind = "stuck", is_misfit = true, passed = step, error = text:format(step, undo) }
   end
-  local is_strict = self.run.workflow and self.run.workflow.is_strict
+  local is_strict = self.run.workflow and self.run.workflow._is_strict
   local note = call.kind ~= "raised" and not call.raised and passing.step(self, not is_strict)
   if note then
     local text = M.passing_words(call, note)

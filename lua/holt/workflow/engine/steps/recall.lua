@@ -314,7 +314,7 @@ function M.replay(run)
   local has_gap = run.head.lost.has_gap and not (is_lax or has_same_code(lease, run.workflow))
   local replay, call, is_guarded = replay_lost(run, lease, has_gap)
   local is_unknown = is_guarded and has_gap
-  if run.workflow.is_strict and not is_guarded then
+  if run.workflow._is_strict and not is_guarded then
     is_unknown = not is_known(replay, call, lease, is_lax)
   end
   if is_unknown and not (run.head.lost.is_skipped or IS_HALT[call.kind]) then
