@@ -171,6 +171,8 @@ static bool is_expected_cancel(lua_State *L) {
   return is_cancel;
 }
 
+static bool push_hook(lua_State *L, const char *name);
+
 int holt__failure(lua_State *L) {
   lua_settop(L, 1);
   lua_createtable(L, 0, 2);
@@ -180,7 +182,12 @@ int holt__failure(lua_State *L) {
     lua_pushliteral(L, "");
   else
     luaL_traceback(L, L, NULL, 1);
+  if (push_hook(L, "inner_traceback") && lua_isstring(L, -1))
+    luaL_gsub(L, lua_tostring(L, 3), "stack traceback:", lua_tostring(L, -1));
+  else
+    lua_settop(L, 3);
   lua_setfield(L, 2, "traceback");
+  lua_settop(L, 2);
   return 1;
 }
 

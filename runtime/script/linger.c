@@ -1,6 +1,6 @@
 /* linger.c - a script that exits finishes sending, and runs none of its own code meanwhile.
  *
- * - The turn in which the exit is called ends as usual.
+ * - The turn in which the exit is called ends as usual, unless the script is halted.
  * - From then on the loop turns, but only lasting tasks run. Other tasks, the sources and the chore never run
  *   again, so nothing that comes in is handled or acknowledged.
  * - The exit goes on when the function of holt_script_linger has returned. */
@@ -48,9 +48,17 @@ bool holt_script_is_lingering(const struct holt_script *script) {
   return holt__is_lingering(script);
 }
 
+void holt_script_halt(struct holt_script *script) {
+  script->is_halted = true;
+}
+
+bool holt__is_lasting(const struct holt_task *task) {
+  return task->job == &lasting_job;
+}
+
 void holt__linger_drop_work(struct holt_script *script) {
   HOLT_LIST_EACH(&script->ready, at, next) {
-    if (HOLT_CONTAINER(at, struct holt_task, ready)->job != &lasting_job) holt_list_remove(at);
+    if (!holt__is_lasting(HOLT_CONTAINER(at, struct holt_task, ready))) holt_list_remove(at);
   }
   while (holt_list_shift(&script->first) != NULL) continue;
   while (holt_list_shift(&script->sources) != NULL) continue;

@@ -289,8 +289,8 @@ void holt_script_report(struct holt_script *script, lua_State *co, const char *w
 void holt_script_set_sink(lua_State *L);
 
 /* The hooks for failures that do not go to the sink are the table on top of L's stack, which is popped:
- * returned(err, what), for_caller(err), joined(err, traceback, what) and unsendable(err). None of them may
- * wait. */
+ * returned(err, what), for_caller(err), joined(err, traceback, what) and unsendable(err). While the table has
+ * a string `inner_traceback`, the traceback of a failed task continues that. No hook may wait. */
 void holt_script_set_failure_hooks(lua_State *L);
 /* As holt_script_report, for a task whose failure goes to the task that joins it. */
 void holt_script_note_joined(struct holt_script *script, lua_State *co, const char *what);
@@ -336,6 +336,8 @@ uint64_t holt_lua_opt_timeout(lua_State *L, int index, const char *what, uint64_
 
 /* The script asked to end (holt.exit): whoever turns it stops after this turn. */
 void holt_script_exit(struct holt_script *script, int code);
+/* After holt_script_exit: only lasting tasks begin or go on, even in the present turn. */
+void holt_script_halt(struct holt_script *script);
 bool holt_script_is_exiting(const struct holt_script *script, int *code);
 /* Pop a function, and run it in a lasting task. An exit waits for that task, and only lasting tasks run
  * meanwhile. While there is such a task, a further function is ignored. May raise. */

@@ -102,6 +102,7 @@ struct holt_script {
   struct holt_shapes *shapes; /* the state's */
   struct holt_texts *texts;
   bool is_exiting;
+  bool is_halted;       /* See holt_script_halt. */
   bool has_linger_task; /* The function of holt_script_linger has not returned. */
   int exit_code;
   struct holt__hooks hooks;
@@ -117,6 +118,7 @@ struct holt_script {
 static inline bool holt__is_lingering(const struct holt_script *script) {
   return script->is_exiting && script->has_linger_task;
 }
+bool holt__is_lasting(const struct holt_task *task);
 /* Forget all that is ready, except the lasting tasks. */
 void holt__linger_drop_work(struct holt_script *script);
 /* Turn the loop for as long as the script lingers. */

@@ -160,6 +160,16 @@ describe("the events of a client's notify", function()
     expect_all(test.lua, "holt.go(send):join() os.exit(3)", 3)
   end)
 
+  it("arrive while no other task or handler runs after os.exit", function()
+    expect_all(run, "send() holt.go(os.exit, 3) holt.go(print, 'task') holt.go(os.exit, 0):join()", 3)
+    expect_all(run, [[send()
+      node:on("fail", function() os.exit(3) end, { own = true })
+      node:on("next", print, { own = true })
+      node:emit("fail")
+      node:emit("next", "handler")
+      holt.sleep(600)]], 3)
+  end)
+
   it("are counted in a warning if os.exit cannot wait", function()
     local program = run([[
       local holt = require "holt"

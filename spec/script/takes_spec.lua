@@ -240,6 +240,14 @@ for where, subject in pairs({ ["at a member"] = "n2", ["at a client"] = "c1" }) 
     end
   end)
 
+  describe("a script's own field `returns` of a node " .. where, function()
+    it("does not disturb a take", function()
+      simulate(function(_, eval)
+        assert.equal("mine", eval("node.returns = 'mine' fill(rides, 1) return assert(rides:pop()) and node.returns"))
+      end)
+    end)
+  end)
+
   describe("a job that reaches a worker during a stop " .. where, function()
     it("is given back without a warning", function()
       simulate(function(s, eval)

@@ -171,9 +171,7 @@ end
 local function script_lines(traceback, message)
   local lines = {}
   for line in traceback:gmatch("\n%s+([^\n]+)") do
-    if line:find("in function 'xpcall'", 1, true) then
-      break
-    elseif not line:find("^%[C%]") and not line:find("^lua/holt/") and not line:find("^%(%.%.%.tail") then
+    if not line:find("^%[C%]") and not line:find("^lua/holt/") and not line:find("^%(%.%.%.tail") then
       lines[#lines + 1] = "  " .. line
     end
   end
@@ -331,9 +329,7 @@ function verb.run(values, arguments, rest)
   reload.set_arg(path, rest)
   local ok, raised = reload.first(path, rest, function()
     core.mark_top_level()
-    return xpcall(chunk, function(value)
-      return { value = value, traceback = debug.traceback(nil, 2) }
-    end, table.unpack(rest))
+    return xpcall(chunk, invoke.catch, table.unpack(rest))
   end)
   if not ok then
     local message = hints.add(errors.text(raised.value), require("holt"))
@@ -341,7 +337,7 @@ function verb.run(values, arguments, rest)
       core.log("info", "the script ends because its node has closed: " .. message)
       return nil -- the shutdown that is under way sets the exit code
     end
-    term.say("the script raised an error: %s%s", message, script_lines(raised.traceback, message))
+    term.say("the script raised an error: %s%s", message, script_lines(invoke.script_traceback(raised), message))
     trace.end_open()
     otlp.flush()
     require("holt.node.exit").await_notifications()

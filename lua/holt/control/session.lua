@@ -11,6 +11,7 @@
 local audit = require("holt.audit")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local invoke = require("holt.script.invoke")
 local jsonable = require("holt.util.jsonable")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
@@ -256,9 +257,7 @@ function Session:run(request)
       return prompt.call(chunk, function(locals)
         tables.assign(self.kept, locals)
       end)
-    end, function(value)
-      return { value = value, traceback = debug.traceback(nil, 2) }
-    end))
+    end, invoke.catch))
     debug.sethook() -- the coroutine is used again
     self.task = nil
     local ok, item = pcall(done, self, code, chunk_name, table.unpack(results, 1, results.n))

@@ -5,6 +5,7 @@
 -- @module holt.jobs.job
 local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
+local branches = require("holt.script.branches")
 local clock = require("holt.cluster.clock")
 local contents = require("holt.jobs.contents")
 local core = require("holt.core")
@@ -325,7 +326,7 @@ local function ack_by_options(job, given)
   if has_result and opts.fence then
     error("job:ack: 'result' cannot be combined with 'fence'; pass 'fence' to node:txn and 'result' to t:ack", options.script_level())
   elseif has_result and not job.is_over then
-    if by_task[core.current()] == job then
+    if by_task[branches.waiting_task()] == job then
       return ack_at_work(job, opts)
     end
     return ack_with(job, opts.result, opts.timeout)

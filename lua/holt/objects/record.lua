@@ -3,6 +3,7 @@
 local codecs = require("holt.objects.codecs")
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
+local direct_reads = require("holt.objects.txn.direct_reads")
 local errors = require("holt.errors")
 local initial = require("holt.objects.initial")
 local maps = require("holt.objects.map")
@@ -54,6 +55,9 @@ function Record:get(field, opts, extra)
   end
   check_field("get", field)
   options.surplus("record:get", extra)
+  if direct_reads.txn then
+    direct_reads.note(self[1], field)
+  end
   return object.read(self, "get", opts, core.object_get, box_of(self, field), field)
 end
 

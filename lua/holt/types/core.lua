@@ -207,7 +207,8 @@ function Gate:shut() end
 function core.turn(wait) end
 
 ---@param code? integer
-function core.exit(code) end
+---@param halts? boolean No other task of the script runs, even in this turn.
+function core.exit(code, halts) end
 
 ---The code that core.exit was called with, nil before.
 ---@return integer|nil
@@ -240,6 +241,7 @@ function core.set_error_sink(sink) end
 ---@field returned fun(err: any, what: string|nil) A function without a caller has returned `nil, err`. Without `what` it has a record.
 ---@field joined fun(value: any, traceback: string, what: string) A task has raised an error, which its joiner gets.
 ---@field unsendable fun(err: any) A value could not be sent or stored.
+---@field inner_traceback? string While an error is raised again, its new traceback continues this one.
 
 ---@param hooks holt.FailureHooks
 function core.set_failure_hooks(hooks) end

@@ -180,10 +180,17 @@ function Draft:begin(class, node, deadline) end
 
 ---Call `body(t)`, and pack its results, if it has any, into `t.results`.
 ---@param t table
+---@param handler function As for `xpcall`.
 ---@param body function
 ---@return "writes"|"checks"|"reads"|"raised" state With "checks" it has no operation, but requires a lease.
 ---@return any raised
-function Draft:run(t, body) end
+function Draft:run(t, handler, body) end
+
+---Remove the keys that have a condition from `keys`. Returns the value of a remaining one that the draft writes.
+---@param box holt.Box
+---@param keys table<string, string>
+---@return string|nil
+function Draft:find_blind_write(box, keys) end
 
 ---@return integer version The first cluster version that supports it.
 function Draft:version() end

@@ -79,10 +79,11 @@ static int l_begin(lua_State *L) {
   return 1;
 }
 
-/* The stack has the draft, `t`, and the body's results or its error. */
+/* The stack has the draft, `t`, the message handler, and the body's results or its error. */
 static int end_body(lua_State *L, int status, lua_KContext context) {
   (void)context;
   const struct lua_draft *self = lua_touserdata(L, 1);
+  lua_remove(L, 3);
   int count = lua_gettop(L) - 2;
   luaL_checkstack(L, 3, NULL);
   if (status != LUA_OK && status != LUA_YIELD) {
@@ -105,16 +106,16 @@ static int end_body(lua_State *L, int status, lua_KContext context) {
   return 1;
 }
 
-/* run(t, body) -> "writes" | "checks" | "reads" | "raised", error */
+/* run(t, handler, body) -> "writes" | "checks" | "reads" | "raised", error */
 static int l_run(lua_State *L) {
   const struct lua_draft *self = holt__txn_check(L);
-  lua_settop(L, 3);
+  lua_settop(L, 4);
   lua_pushvalue(L, 2);
   if (self->is_remote) /* The snapshot read around this call forbids all other waits. */
-    return end_body(L, lua_pcallk(L, 1, LUA_MULTRET, 0, 0, end_body), 0);
+    return end_body(L, lua_pcallk(L, 1, LUA_MULTRET, 3, 0, end_body), 0);
   struct holt_script *script = holt_script_of(L);
   holt_wait_forbid(script, true);
-  int status = lua_pcall(L, 1, LUA_MULTRET, 0);
+  int status = lua_pcall(L, 1, LUA_MULTRET, 3);
   holt_wait_forbid(script, false);
   return end_body(L, status, 0);
 }

@@ -30,4 +30,8 @@ return {
     reason = "a log line: holt does not guess what a step does with its argument" },
   { spec = "a slow server gets all messages and the reason", failure = "the other side says",
     reason = "a corrected break of 0.5.0: the message ends with the close code" },
+  { spec = "costs no traceback, nor does a canceled task", failure = "stack traceback",
+    reason = "a corrected break of 0.5.0: a canceled task has its traceback" },
+  { spec = "a job that reaches a worker during a stop", failure = "has not returned from s:eval",
+    reason = "the spec reads the private field node.returns, whose name belongs to scripts again" },
 }
