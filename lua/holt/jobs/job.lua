@@ -326,7 +326,8 @@ local function ack_by_options(job, given)
   if has_result and opts.fence then
     error("job:ack: 'result' cannot be combined with 'fence'; pass 'fence' to node:txn and 'result' to t:ack", options.script_level())
   elseif has_result and not job.is_over then
-    if by_task[branches.waiting_task()] == job then
+    local task = core.current()
+    if by_task[branches.callers[task] or task] == job then
       return ack_at_work(job, opts)
     end
     return ack_with(job, opts.result, opts.timeout)
