@@ -44,6 +44,14 @@ function M.is(value)
   return type(value) == "table" and type(value.code) == "string" and type(value.message) == "string"
 end
 
+---Whether a value is an error table with this code.
+---@param value any
+---@param code string
+---@return boolean
+function M.has_code(value, code)
+  return M.is(value) and value.code == code
+end
+
 ---Whether a value is an error that may pass by itself, such as that of an election. A call that is safe to repeat may be tried again.
 ---@param value any
 ---@param ... string Further codes that pass in the caller's case.

@@ -42,7 +42,7 @@ end
 ---@param err any
 ---@return boolean
 function M.is_refusal(err)
-  return errors.is(err) and err.code == "full" and tostring(err.message):find(REFUSAL, 1, true) ~= nil
+  return errors.has_code(err, "full") and tostring(err.message):find(REFUSAL, 1, true) ~= nil
 end
 
 ---Whether the state is so near its quota, or beyond it, that it needs attention.

@@ -28,10 +28,8 @@ local COUNTS_RULES = tables.merged(object.READ_RULES, { tenant = { "string" } })
 ---@param figures holt.QueueFigures
 ---@return holt.JobCounts
 local function counts_of(figures)
-  local failed, paused = figures.failed, {}
-  for i, pause in ipairs(figures.paused_tenants or {}) do
-    paused[i] = pause.tenant
-  end
+  local failed = figures.failed
+  local paused = lists.pluck(figures.paused_tenants or {}, "tenant")
   return {
     ready = figures.ready,
     leased = figures.leased,

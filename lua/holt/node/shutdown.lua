@@ -107,7 +107,7 @@ function Node:close(opts)
     cluster_status.wake(self)
   end
   local ok, is_closed, err = drain.join(closing, timeout)
-  local is_late = errors.is(is_closed) and is_closed.code == "timeout"
+  local is_late = errors.has_code(is_closed, "timeout")
   if timeout and is_late then
     return errors.fail("timeout", ("node '%s' has not closed within %g s; it continues to close"):format(self.name, timeout))
   elseif not ok then

@@ -189,7 +189,7 @@ end
 function M.send(settings, body)
   local _ <close> = client.as_daemon()
   local ok, outcome = pcall(post, settings, body) ---@type boolean, any
-  if not ok and errors.is(outcome) and outcome.code == "canceled" then
+  if not ok and errors.has_code(outcome, "canceled") then
     error(outcome, 0)
   elseif not ok then
     return { state = "retry", problem = errors.text(outcome) } -- A file of keys is missing, or libcurl.

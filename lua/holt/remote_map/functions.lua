@@ -128,7 +128,7 @@ local function tried(f, ...)
   local ok, answer = protected(f, ...)
   if ok then
     return answer
-  elseif errors.is(answer) and answer.code == "canceled" then
+  elseif errors.has_code(answer, "canceled") then
     error(answer, 0)
   end
   return messages.refusal(tostring(answer))
@@ -204,7 +204,7 @@ local function once(self, map, asked)
     return kept
   end
   local ok, why = protected(self.functions.atomic, change)
-  if not ok and errors.is(why) and why.code == "canceled" then
+  if not ok and errors.has_code(why, "canceled") then
     error(why, 0)
   elseif not ok then -- nothing was done: store the refusal, if the store can
     refusal = messages.refusal(tostring(why))

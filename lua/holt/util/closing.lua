@@ -5,13 +5,6 @@ local errors = require("holt.errors")
 
 local M = {}
 
----@param raised any
----@param code string
----@return boolean
-local function has_code(raised, code)
-  return errors.is(raised) and raised.code == code
-end
-
 ---@param f fun(): ...
 ---@param has_returned boolean
 ---@param ... any
@@ -21,7 +14,7 @@ local function conclude(f, has_returned, ...)
     return ...
   end
   local raised = ...
-  if has_code(raised, "canceled") or has_code(raised, "cannot_block") then
+  if errors.has_code(raised, "canceled") or errors.has_code(raised, "cannot_block") then
     core.go(f)
   end
   error(raised, 0)
@@ -41,7 +34,7 @@ end
 function M.metamethod(close)
   return function(self)
     local has_returned, raised = pcall(close, self)
-    if not has_returned and not has_code(raised, "cannot_block") then
+    if not has_returned and not errors.has_code(raised, "cannot_block") then
       error(raised, 0)
     end
   end

@@ -34,7 +34,7 @@ local function log_failure(what, task)
   if has_returned == false then
     failure = result
   end
-  local is_closed = errors.is(failure) and failure.code == "closed"
+  local is_closed = errors.has_code(failure, "closed")
   if failure and not is_closed then
     core.log("warn", ("%s has failed after its timeout, while it kept running in the background: %s"):format(what, tostring(failure)))
   end

@@ -189,10 +189,7 @@ end
 ---@param answer table Of a reserve.
 ---@return table preface
 local function announce_leases(answer)
-  local leases = {}
-  for i, job in ipairs(answer.jobs) do
-    leases[i] = job.lease
-  end
+  local leases = lists.pluck(answer.jobs, "lease")
   return { arriving = { leases = leases, visibility = answer.visibility } }
 end
 

@@ -91,7 +91,7 @@ local function get(call, request)
     return found((must(handle:get(request.key, reading))))
   end
   local ok, entry = pcall(maps.map_get.run, call, request)
-  return found((ok or errors.is(entry) and entry.code == "not_found" or error(entry, 0)) and entry.value)
+  return found((ok or errors.has_code(entry, "not_found") or error(entry, 0)) and entry.value)
 end
 
 ---@param call holt.api.Call

@@ -63,12 +63,6 @@ local function take_timeout(target)
   return seconds or core.cap_timeout(target.timeout)
 end
 
----@param raised any
----@return boolean
-local function is_cancellation(raised)
-  return errors.is(raised) and raised.code == "canceled"
-end
-
 ---@param node holt.Node
 ---@return holt.SnapshotRead|nil
 local function snapshot_of(node)
@@ -327,7 +321,7 @@ local function conclude(snapshot, outer, thread, is_resumed, mark, has_returned,
     error(mark, 0)
   elseif mark ~= ENDED then
     error("attempt to yield from the body of a txn; call coroutine.yield before or after node:txn, not in its function", 0)
-  elseif not has_returned and (not snapshot.failure or is_cancellation(raised)) then
+  elseif not has_returned and (not snapshot.failure or errors.has_code(raised, "canceled")) then
     error(raised, 0)
   elseif snapshot.failure then
     return nil, snapshot.failure

@@ -265,7 +265,7 @@ local function check_reload(workflow, script)
     return findings
   end)
   if not is_read then
-    if errors.is(found) and found.code == "canceled" then
+    if errors.has_code(found, "canceled") then
       error(found, 0)
     end
     table.insert(script.notes, unchecked(workflow, found))

@@ -99,7 +99,7 @@ end
 ---@return any err
 function M.fitting(write, subject, ending)
   local result, err = write(subject, ending)
-  if errors.is(err) and err.code == "too_large" then
+  if errors.has_code(err, "too_large") then
     return write(subject, ending, true)
   end
   return result, err

@@ -25,12 +25,15 @@ local errors = require("holt.errors")
 local json = require("holt.json")
 local layout = require("holt.workflow.store.layout")
 local links = require("holt.workflow.store.links")
+local must = require("holt.util.must")
 local show = require("holt.util.show")
 local spans = require("holt.workflow.spans")
 local tables = require("holt.util.tables")
 local trace = require("holt.trace")
 
 local M = {}
+
+local SCAN_ENTRIES = 256
 
 ---What the names of the shared objects of all workflows begin with.
 M.PREFIX = "workflow."
@@ -528,6 +531,22 @@ function M.finish(t, run, ending, keep)
     M.deliver(t, M.open(store.node, head.parent.workflow), head.parent, { target = store.name, id = run.id },
       { value = ending.value, error = ending.error })
   end
+end
+
+---Visit the entries of `runs` that have a prefix. Other tasks run between pages. Raises error tables.
+---@param store holt.workflow.Store
+---@param prefix string
+---@param visit fun(entry: { key: string, value: any })
+function M.scan(store, prefix, visit)
+  local range = { prefix = prefix, limit = SCAN_ENTRIES }
+  repeat
+    local page = must(store.runs:page(range))
+    for _, entry in ipairs(page.entries) do
+      visit(entry)
+      range.after = entry.key
+    end
+    core.sleep(0)
+  until not page.has_more
 end
 
 return M

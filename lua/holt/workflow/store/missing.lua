@@ -9,8 +9,6 @@ local store = require("holt.workflow.store")
 
 local M = {}
 
-local READ_ENTRIES = 256
-
 ---@class holt.workflow.Record
 ---@field is_missing? boolean A search has not found this branch.
 
@@ -80,20 +78,14 @@ end
 ---@return table<string, table<string, holt.workflow.Record>> found By the id of the run, and by name.
 function M.find(self, only)
   local found, has_jobs, pace = {}, false, loop.pacer()
-  local range = { prefix = only and store.head_key(only) or "open:", limit = READ_ENTRIES }
-  repeat
-    local page = must(self.runs:page(range))
-    for _, entry in ipairs(page.entries) do
-      local id, name = entry.key:match("^open:([^\0]+)\0(.+)$")
-      if id and M.is_suspect(self, id, entry.value) then
-        found[id] = found[id] or {}
-        found[id][name] = entry.value
-        has_jobs = has_jobs or entry.value.kind == "job"
-      end
-      range.after = entry.key
+  store.scan(self, only and store.head_key(only) or "open:", function(entry)
+    local id, name = entry.key:match("^open:([^\0]+)\0(.+)$")
+    if id and M.is_suspect(self, id, entry.value) then
+      found[id] = found[id] or {}
+      found[id][name] = entry.value
+      has_jobs = has_jobs or entry.value.kind == "job"
     end
-    core.sleep(0)
-  until not page.has_more
+  end)
   if not has_jobs then
     return found
   end

@@ -25,7 +25,7 @@ local M = {}
 
 M.ERROR = "its job was removed from the queue; a retry puts it back"
 
-local READ_ENTRIES, TXN_RUNS = 256, 8
+local TXN_RUNS = 8
 local LETTER_VERSION = 4
 local REMINDER = "(search after a purge) " -- The id of a reminder begins so.
 local SEARCH_AGAIN = 20 -- seconds
@@ -39,18 +39,12 @@ local function find(self)
     has_job[job.id] = true
     pace()
   end
-  local range = { prefix = "open:", limit = READ_ENTRIES }
-  repeat
-    local page = must(self.runs:page(range))
-    for _, entry in ipairs(page.entries) do
-      local id = entry.key:match("^open:([^\0]+)\0$")
-      if id and not has_job[id] and not lookup.locate(self.node, self.jobs.name, id) then
-        found[#found + 1] = { id = id, started = entry.value.started }
-      end
-      range.after = entry.key
+  store.scan(self, "open:", function(entry)
+    local id = entry.key:match("^open:([^\0]+)\0$")
+    if id and not has_job[id] and not lookup.locate(self.node, self.jobs.name, id) then
+      found[#found + 1] = { id = id, started = entry.value.started }
     end
-    core.sleep(0)
-  until not page.has_more
+  end)
   table.sort(found, function(a, b)
     if a.started ~= b.started then
       return a.started < b.started

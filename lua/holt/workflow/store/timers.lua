@@ -2,14 +2,11 @@
 -- number of seconds. A worker of release 0.3 fails on such a body, so the timer stays for a newer worker.
 -- @module holt.workflow.store.timers
 local clock = require("holt.cluster.clock")
-local core = require("holt.core")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local store = require("holt.workflow.store")
 
 local M = {}
-
-local READ_ENTRIES = 256
 
 ---@class holt.workflow.Record
 ---@field times_out? number When the job's timer is due.
@@ -94,17 +91,11 @@ end
 ---Put back the timers that open jobs have lost, each for its original time. Raises error tables.
 ---@param self holt.workflow.Store
 function M.restore(self)
-  local range = { prefix = "open:", limit = READ_ENTRIES }
-  repeat
-    local page = must(self.runs:page(range))
-    for _, entry in ipairs(page.entries) do
-      if lacks_timer(self, entry.value) then
-        must(self.node:txn(function(t) put_back(t, self, entry.key) end, { optimistic = true }))
-      end
-      range.after = entry.key
+  store.scan(self, "open:", function(entry)
+    if lacks_timer(self, entry.value) then
+      must(self.node:txn(function(t) put_back(t, self, entry.key) end, { optimistic = true }))
     end
-    core.sleep(0)
-  until not page.has_more
+  end)
 end
 
 return M

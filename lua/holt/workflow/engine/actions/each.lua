@@ -232,7 +232,7 @@ local function advance(run, call, turn)
     writes.write(t, run, call, turn.record)
   end)
   local size = math.max(#turn.ended, #turn.launches)
-  if size > 1 and errors.is(err) and err.code == "too_large" then
+  if size > 1 and errors.has_code(err, "too_large") then
     run.turn_items = size // 2
     return false
   end
