@@ -12,8 +12,7 @@ void holt_binding_open(lua_State *L) {
   if (lua_rawgetp(L, LUA_REGISTRYINDEX, &core_key) == LUA_TTABLE) return;
   lua_pop(L, 1);
   lua_newtable(L);
-  lua_pushliteral(L, HOLT_VERSION);
-  lua_setfield(L, -2, "version");
+  holt__set_text(L, "version", HOLT_VERSION);
   holt_binding_tasks(L);
   holt_binding_task_scan(L);
   holt_binding_records(L);

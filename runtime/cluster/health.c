@@ -2,6 +2,7 @@
 #include "cluster/health.h"
 
 #include "base/assert.h"
+#include "base/bounds.h"
 
 enum { UNIT_LEAST_MS = 500 };
 enum { /* These limits are in units. */
@@ -17,10 +18,6 @@ enum { /* These limits are in units. */
 };
 enum { SYNCS_PER_JOB = 4 }; /* The job that begins a segment of the log has three syncs. */
 
-static uint64_t least(uint64_t a, uint64_t b) {
-  return a < b ? a : b;
-}
-
 void holt_health_init(struct holt_health_meter *meter, uint64_t election_ms, uint64_t now_ms) {
   *meter = (struct holt_health_meter){.unit_ms = election_ms > UNIT_LEAST_MS ? election_ms : UNIT_LEAST_MS,
                                       .last.now_ms = now_ms};
@@ -33,7 +30,7 @@ static void measure_disk(struct holt_health_meter *m, const struct holt_health_s
   if (m->last.is_syncing) m->syncing_ms += step_ms;
   if (sample->syncs != m->last.syncs) {
     bool was_slow = m->syncing_ms >= DISK_SLOW * m->unit_ms;
-    m->last_sync_ms = (uint32_t)least(m->syncing_ms, SYNC_MOST * m->unit_ms);
+    m->last_sync_ms = (uint32_t)holt_min(m->syncing_ms, SYNC_MOST * m->unit_ms);
     m->sync_ms = was_slow ? m->last_sync_ms : 0;
     m->syncing_ms = 0;
   }
@@ -44,7 +41,7 @@ static void measure_disk(struct holt_health_meter *m, const struct holt_health_s
 static void measure_lag(struct holt_health_meter *m, const struct holt_health_sample *sample,
                         uint64_t step_ms) {
   m->lag_ms += step_ms;
-  if (sample->applied < least(m->lag_index, sample->committed) && !sample->is_held) return;
+  if (sample->applied < holt_min(m->lag_index, sample->committed) && !sample->is_held) return;
   m->lag_index = sample->committed;
   m->lag_ms = 0;
 }
@@ -57,7 +54,7 @@ static enum holt_health grade(uint64_t units, uint64_t slow, uint64_t stalled) {
 }
 
 static enum holt_health grade_disk(const struct holt_health_meter *m) {
-  uint64_t expected_ms = least(SYNCS_PER_JOB * (uint64_t)m->sync_ms, SYNC_MOST * m->unit_ms);
+  uint64_t expected_ms = holt_min(SYNCS_PER_JOB * (uint64_t)m->sync_ms, SYNC_MOST * m->unit_ms);
   if (m->syncing_ms < expected_ms) return HOLT_SLOW;
   return grade(m->syncing_ms / m->unit_ms, DISK_SLOW, DISK_STALLED);
 }
@@ -91,7 +88,7 @@ void holt_health_update(struct holt_health_meter *m, const struct holt_health_sa
   HOLT_ASSERT(sample->now_ms >= m->last.now_ms);
   uint64_t gap_ms = sample->now_ms - m->last.now_ms;
   /* A process that was frozen has not seen its disk answer, so a long gap counts as a short one. */
-  uint64_t step_ms = least(gap_ms, m->unit_ms / 4);
+  uint64_t step_ms = holt_min(gap_ms, m->unit_ms / 4);
   measure_disk(m, sample, step_ms);
   measure_lag(m, sample, step_ms);
   m->held_ms = sample->is_held && m->last.is_held ? m->held_ms + gap_ms : 0;

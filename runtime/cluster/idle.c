@@ -1,6 +1,7 @@
 /* idle.c - how much time a simulation may skip for this node (struct holt_upkeep in env/env.h).
  *
  * The tick and the timer of raft have any slack, so the deadlines that the tick looks for are named here. */
+#include "base/bounds.h"
 #include "cluster/checkup.h"
 #include "cluster/clock.h"
 #include "cluster/drive.h"
@@ -9,14 +10,6 @@
 #include "cluster/stopping.h"
 
 enum { ELECTIONS = 10 }; /* after a fault, until a leader that can be elected has been */
-
-static uint64_t least(uint64_t a, uint64_t b) {
-  return a < b ? a : b;
-}
-
-static uint64_t left_ms(uint64_t due_ms, uint64_t now_ms) {
-  return due_ms > now_ms ? due_ms - now_ms : 0;
-}
 
 bool holt_cluster_has_requests(const struct holt_cluster *c) {
   return !holt__requests_are_idle(c);
@@ -30,8 +23,8 @@ static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
   uint64_t now = holt__cluster_now(c);
   if (!holt_cluster_is_leader(c)) return UINT64_MAX;
   struct holt_collections *objects = c->machine.collections;
-  return least(left_ms(holt_collections_due_ms(objects), holt_raft_stamp_ms(c->raft, now)),
-               holt__clock_until_alarm_ms(c));
+  return holt_min(holt_sub_or_zero(holt_collections_due_ms(objects), holt_raft_stamp_ms(c->raft, now)),
+                  holt__clock_until_alarm_ms(c));
 }
 
 static void skipped(void *arg, uint64_t skipped_ms) {

@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/bounds.h"
 #include "base/log.h"
 #include "cluster/agreed.h"
 #include "cluster/peers/peers.h"
@@ -51,13 +52,9 @@ void holt__quota_free(struct holt_cluster *c) {
   free(c->quota);
 }
 
-static uint64_t least(uint64_t a, uint64_t b) {
-  return a < b ? a : b;
-}
-
 /* The base takes at most three quarters of a small memory. */
 static uint64_t share_of_memory(const struct holt_cluster *c, uint64_t share) {
-  return (c->quota->memory_bytes - least(BASE_BYTES, c->quota->memory_bytes / 4 * 3)) / share;
+  return (c->quota->memory_bytes - holt_min(BASE_BYTES, c->quota->memory_bytes / 4 * 3)) / share;
 }
 
 uint64_t holt__quota_own_bytes(const struct holt_cluster *c) {
@@ -76,7 +73,7 @@ uint64_t holt__quota_window_bytes(const struct holt_cluster *c) {
 uint64_t holt__quota_answer_bytes(const struct holt_cluster *c) {
   uint64_t bytes = share_of_memory(c, ANSWERS_SHARE);
   if (c->machine.voters_bytes != 0)
-    bytes = least(bytes, c->machine.voters_bytes / ANSWERS_SHARE * STATE_SHARE);
+    bytes = holt_min(bytes, c->machine.voters_bytes / ANSWERS_SHARE * STATE_SHARE);
   return bytes < ANSWER_BYTES_MIN ? ANSWER_BYTES_MIN : bytes;
 }
 
@@ -98,8 +95,8 @@ static void *log_alloc(void *arg, void *old, size_t size_bytes) {
 }
 
 void holt__quota_fit_log(struct holt_cluster *c, struct holt_raft_options *options) {
-  options->keep_bytes = least(options->keep_bytes, share_of_memory(c, KEPT_SHARE));
-  options->uncommitted_bytes = least(options->uncommitted_bytes, share_of_memory(c, WRITES_SHARE));
+  options->keep_bytes = holt_min(options->keep_bytes, share_of_memory(c, KEPT_SHARE));
+  options->uncommitted_bytes = holt_min(options->uncommitted_bytes, share_of_memory(c, WRITES_SHARE));
   options->alloc = log_alloc;
   options->alloc_arg = c;
 }
@@ -115,14 +112,14 @@ bool holt__quota_wants_snapshot(void *arg, uint64_t entries, uint64_t bytes) {
   uint64_t log_bytes = bytes + entries * ENTRY_BYTES;
   uint64_t operations = entries + c->driver.extra_weight;
   if (config->snapshot_entries != 0 && operations >= config->snapshot_entries) return true;
-  if (log_bytes >= least(share_of_memory(c, LOG_SHARE), LOG_BYTES_MAX)) return true;
+  if (log_bytes >= holt_min(share_of_memory(c, LOG_SHARE), LOG_BYTES_MAX)) return true;
   if (c->quota->short_at > c->machine.applied - entries && operations >= SHORT_ENTRIES) return true;
   bool is_long = (config->snapshot_entries == 0 && operations >= HOLT_CLUSTER_SNAPSHOT_ENTRIES) ||
                  (config->snapshot_bytes != 0 && bytes >= config->snapshot_bytes);
   if (!is_long || !c->dir) return is_long; /* without a folder a snapshot writes nothing */
   /* A state that grows with its log is written each time that it has doubled. */
   return log_bytes >=
-         least(holt__source_newest(c)->size_bytes, holt_collections_bytes(c->machine.collections));
+         holt_min(holt__source_newest(c)->size_bytes, holt_collections_bytes(c->machine.collections));
 }
 
 /* --- Agreeing ------------------------------------------------------------------------------------------ */
@@ -134,7 +131,7 @@ uint64_t holt__quota_of_voters(struct holt_cluster *c) {
     if (conf->members[i].id == c->self || conf->members[i].role == HOLT_RAFT_LEARNER) continue;
     const struct holt__neighbour *voter = holt__neighbour_by_id(c, conf->members[i].id);
     uint64_t allowed = voter ? voter->state_bytes_max : c->machine.voters_bytes;
-    if (allowed != 0) bytes = least(bytes, allowed);
+    if (allowed != 0) bytes = holt_min(bytes, allowed);
   }
   return bytes;
 }

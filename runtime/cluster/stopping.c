@@ -128,7 +128,7 @@ static bool may_announcement_come(const struct holt_cluster *c) {
 
 static bool votes(const struct holt_cluster *c) {
   const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
-  int place = holt__conf_place(conf, c->self);
+  int place = holt_raft_conf_find(conf, c->self);
   return place >= 0 && conf->members[place].role != HOLT_RAFT_LEARNER;
 }
 

@@ -66,7 +66,7 @@ static void keep_hold(struct holt_cluster *c, uint8_t barred) {
 
 static bool is_fellow(const struct holt_cluster *c, const struct holt__neighbour *next) {
   if (next->cluster_id == c->cluster_id) return true; /* Both may still be about to begin it. */
-  return c->raft && holt__conf_place(holt_raft_conf(c->raft), next->id) >= 0;
+  return c->raft && holt_raft_conf_find(holt_raft_conf(c->raft), next->id) >= 0;
 }
 
 /* A joiner has told its hold before it became a member, and its next hello may come after the rise. */

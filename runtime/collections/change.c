@@ -118,3 +118,7 @@ uint8_t *holt__run_answer_room(struct holt__run *run, bool is_done, size_t len) 
 void holt__run_answer_bytes(struct holt__run *run, bool is_done, struct holt_buf bytes) {
   holt_copy_short(holt__run_answer_room(run, is_done, bytes.len), bytes.data, bytes.len);
 }
+
+void holt__run_answer_number(struct holt__run *run, bool is_done, uint64_t number) {
+  holt__position_key(holt__run_answer_room(run, is_done, 8), number);
+}

@@ -1,12 +1,6 @@
 /* counter.c - counters: one signed number, in numbers[0]. */
 #include "collections/kind.h"
 
-static void answer(struct holt__run *run, bool is_done, uint64_t value) {
-  uint8_t bytes[8];
-  holt__position_key(bytes, value);
-  holt__run_answer_bytes(run, is_done, holt_buf(bytes, sizeof bytes));
-}
-
 static void change(struct holt__run *run, struct holt_object *object, uint64_t value) {
   object->numbers[0] = value;
   holt__run_changed(run, object);
@@ -16,12 +10,12 @@ static void change(struct holt__run *run, struct holt_object *object, uint64_t v
 static void add(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
   int64_t sum;
   bool is_done = !__builtin_add_overflow((int64_t)object->numbers[0], (int64_t)op->numbers[0], &sum);
-  answer(run, is_done, is_done ? (uint64_t)sum : object->numbers[0]);
+  holt__run_answer_number(run, is_done, is_done ? (uint64_t)sum : object->numbers[0]);
   if (is_done) change(run, object, (uint64_t)sum);
 }
 
 static void set(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
-  answer(run, true, object->numbers[0]);
+  holt__run_answer_number(run, true, object->numbers[0]);
   change(run, object, op->numbers[0]);
 }
 

@@ -146,6 +146,8 @@ void holt__run_answer(struct holt__run *run, bool is_done, const struct holt_ite
 void holt__run_answer_bytes(struct holt__run *run, bool is_done, struct holt_buf bytes);
 /* The same for `len` bytes that the caller writes. Returned: their place, valid until the answer grows. */
 uint8_t *holt__run_answer_room(struct holt__run *run, bool is_done, size_t len);
+/* The same for a number, as holt__position_key writes it. */
+void holt__run_answer_number(struct holt__run *run, bool is_done, uint64_t number);
 
 bool holt__item_is(const struct holt_item *item, struct holt_buf value);
 

@@ -25,15 +25,7 @@ enum { HEAD_BYTES = 9 }; /* of a waiting operation, before its request */
 #define LOST UINT64_MAX
 
 static uint64_t index_of(const struct holt_item *item) {
-  uint64_t value = 0;
-  for (int i = 0; i < 8; i++) value = value << 8 | item->bytes[i];
-  return value;
-}
-
-static void answer_number(struct holt__run *run, bool is_done, uint64_t number) {
-  uint8_t bytes[8];
-  holt__position_key(bytes, number);
-  holt__run_answer_bytes(run, is_done, holt_buf(bytes, sizeof bytes));
+  return holt__position_of(item->bytes);
 }
 
 /* --- Asking -------------------------------------------------------------------------------------------- */
@@ -42,12 +34,12 @@ static void ask(struct holt__run *run, struct holt_object *object, const struct 
   uint64_t flags = op->numbers[0];
   bool is_lost = object->numbers[SURE] == LOST;
   if (is_lost && !(flags & HOLT_REMOTE_CLEARS)) {
-    answer_number(run, false, HOLT_REMOTE_IS_LOST);
+    holt__run_answer_number(run, false, HOLT_REMOTE_IS_LOST);
     return;
   }
   struct holt_tree *waiting = &object->sides[WAITING];
   if (waiting->count >= WAITING_MAX || object->head + op->value.len > WAITING_BYTES) {
-    answer_number(run, false, HOLT_REMOTE_BUSY);
+    holt__run_answer_number(run, false, HOLT_REMOTE_BUSY);
     return;
   }
   if (is_lost) object->numbers[SURE] = 0;
@@ -65,7 +57,7 @@ static void ask(struct holt__run *run, struct holt_object *object, const struct 
   holt__run_side_put(run, object, WAITING, holt_buf(key, 8), holt_buf(out.data, out.len));
   holt_writer_free(&out);
   holt__run_tell(run, object, HOLT_CHANGE_INSERT, NULL, holt_tree_get(waiting, holt_buf(key, 8)));
-  answer_number(run, true, index);
+  holt__run_answer_number(run, true, index);
 }
 
 /* Refused for a map that has never had an operation, so that a new leader brings back no destroyed map. */
@@ -145,9 +137,9 @@ static void result(struct holt__run *run, struct holt_object *object, const stru
   if (kept)
     holt__run_answer(run, true, kept);
   else
-    answer_number(run, false,
-                  holt_tree_get(&object->sides[WAITING], holt_buf(key, 8)) ? HOLT_REMOTE_WAITS
-                                                                           : HOLT_REMOTE_FORGOTTEN);
+    holt__run_answer_number(run, false,
+                            holt_tree_get(&object->sides[WAITING], holt_buf(key, 8)) ? HOLT_REMOTE_WAITS
+                                                                                     : HOLT_REMOTE_FORGOTTEN);
 }
 
 /* --- The kind ------------------------------------------------------------------------------------------ */

@@ -184,7 +184,7 @@ static size_t begin(struct holt_inbox *inbox, struct holt_inbox_message *message
     call.place = message->begun++;
     call.subscriber = audience->subscribers[call.place];
     call.number = ++call.subscriber->begun;
-    if (holt_task_run(inbox->script, &call_job, &call, NULL) != HOLT_ENOMEM) continue;
+    if (holt_task_run(inbox->script, &call_job, &call) != HOLT_ENOMEM) continue;
     holt_log(HOLT_LOG_ERROR, "no memory to run the %s", call.subscriber->place);
     message->unfinished--;
   }

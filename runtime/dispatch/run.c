@@ -192,7 +192,7 @@ const struct holt_event *holt_dispatch_event_of(const struct holt_task *task) {
  */
 static void run_handler(struct holt_delivery delivery, struct slice *slice) {
   struct run run = run_of(delivery, slice);
-  if (holt_task_run(dispatcher_of(delivery)->config.script, &run_job, &run, NULL) == HOLT_ENOMEM)
+  if (holt_task_run(dispatcher_of(delivery)->config.script, &run_job, &run) == HOLT_ENOMEM)
     holt_log(HOLT_LOG_ERROR, "no memory to run the handler of '%s': event '%s' from '%s' is not handled",
              run.delivery.handler->pattern, run.delivery.event->subject, run.delivery.event->origin);
   holt__delivery_end(run.delivery);

@@ -114,6 +114,17 @@ int holt_dir_run(struct holt_dir *dir, const struct holt_file_op *ops, size_t co
   return holt__dir_fail(err, rc, verb, dir->path, ops[failed].name, dir->why);
 }
 
+int holt_dir_replace(struct holt_dir *dir, const char *name, struct holt_buf bytes, struct holt_err *err) {
+  struct holt_file_op ops[] = {
+      {.type = HOLT_FILE_CREATE, .name = "aside"},
+      {.type = HOLT_FILE_WRITE, .name = "aside", .data = bytes.data, .len = bytes.len},
+      {.type = HOLT_FILE_SYNC, .name = "aside"},
+      {.type = HOLT_FILE_RENAME, .name = "aside", .to = name},
+      {.type = HOLT_FILE_SYNC_DIR},
+  };
+  return holt_dir_run(dir, ops, sizeof ops / sizeof ops[0], err);
+}
+
 static int by_text(const void *a, const void *b) {
   return strcmp(*(char *const *)a, *(char *const *)b);
 }

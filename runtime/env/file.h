@@ -93,6 +93,8 @@ int holt_dir_read(struct holt_dir *dir, const char *name, size_t max_bytes, stru
                   struct holt_err *err);
 /* Run operations synchronously. A job may be under way, if it uses other files. HOLT_EEOF. */
 int holt_dir_run(struct holt_dir *dir, const struct holt_file_op *ops, size_t count, struct holt_err *err);
+/* Write a whole file synchronously, atomically and durably, through the temporary file "aside". */
+int holt_dir_replace(struct holt_dir *dir, const char *name, struct holt_buf bytes, struct holt_err *err);
 
 /* --- Deleted files -------------------------------------------------------------------------------- */
 

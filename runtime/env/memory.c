@@ -10,16 +10,13 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/bounds.h"
 #include "env/env_impl.h"
 
 #define MIB             (UINT64_C(1) << 20)
 #define SIMULATED_BYTES (4096 * MIB)
 /* A 32-bit kernel may keep half of the addresses for itself. */
 #define ADDRESSABLE_BYTES ((uint64_t)SIZE_MAX / 2 + 1)
-
-static uint64_t least(uint64_t a, uint64_t b) {
-  return a < b ? a : b;
-}
 
 /* UINT64_MAX: the file is missing, or says "max". */
 static uint64_t read_limit(const char *folder, const char *name) {
@@ -40,8 +37,8 @@ static uint64_t group_limit(const char *mount, const char *group, bool is_unifie
     return UINT64_MAX;
   char *below = folder + strlen(mount) + strlen(controller);
   for (uint64_t bytes = UINT64_MAX;;) {
-    bytes = least(bytes, read_limit(folder, is_unified ? "memory.max" : "memory.limit_in_bytes"));
-    if (is_unified) bytes = least(bytes, read_limit(folder, "memory.high"));
+    bytes = holt_min(bytes, read_limit(folder, is_unified ? "memory.max" : "memory.limit_in_bytes"));
+    if (is_unified) bytes = holt_min(bytes, read_limit(folder, "memory.high"));
     char *slash = strrchr(below, '/');
     if (!slash) return bytes;
     *slash = '\0';
@@ -60,7 +57,7 @@ uint64_t holt_cgroup_memory_bytes(const char *listing, const char *mount) {
     if (!group) continue;
     *group++ = '\0';
     if (*controllers == '\0' || strstr(controllers, "memory"))
-      bytes = least(bytes, group_limit(mount, group, *controllers == '\0'));
+      bytes = holt_min(bytes, group_limit(mount, group, *controllers == '\0'));
   }
   (void)fclose(file);
   return bytes;
@@ -69,12 +66,12 @@ uint64_t holt_cgroup_memory_bytes(const char *listing, const char *mount) {
 uint64_t holt__process_memory_bytes(void) {
   uint64_t bytes = holt_cgroup_memory_bytes("/proc/self/cgroup", "/sys/fs/cgroup");
   long pages = sysconf(_SC_PHYS_PAGES), page_bytes = sysconf(_SC_PAGESIZE);
-  if (pages > 0 && page_bytes > 0) bytes = least(bytes, (uint64_t)pages * (uint64_t)page_bytes);
-  bytes = least(bytes, ADDRESSABLE_BYTES);
+  if (pages > 0 && page_bytes > 0) bytes = holt_min(bytes, (uint64_t)pages * (uint64_t)page_bytes);
+  bytes = holt_min(bytes, ADDRESSABLE_BYTES);
   struct rlimit limit;
-  if (getrlimit(RLIMIT_DATA, &limit) == 0 && limit.rlim_cur > 0) bytes = least(bytes, limit.rlim_cur);
-  if (getrlimit(RLIMIT_AS, &limit) == 0) bytes = least(bytes, limit.rlim_cur);
-  return bytes < MIB ? MIB : least(bytes, MIB << 30) / MIB * MIB;
+  if (getrlimit(RLIMIT_DATA, &limit) == 0 && limit.rlim_cur > 0) bytes = holt_min(bytes, limit.rlim_cur);
+  if (getrlimit(RLIMIT_AS, &limit) == 0) bytes = holt_min(bytes, limit.rlim_cur);
+  return bytes < MIB ? MIB : holt_min(bytes, MIB << 30) / MIB * MIB;
 }
 
 uint64_t holt_env_memory_bytes(struct holt_env *env) {

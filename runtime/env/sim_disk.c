@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/bounds.h"
 #include "base/mem.h"
 
 /* A sparse file. A log reserves megabytes that most runs never write, so the zeros at the end are not stored.
@@ -256,14 +257,10 @@ uint64_t holt_sim_volume_used(const struct holt_sim_volume *volume) {
   return used;
 }
 
-static uint64_t left_of(uint64_t limit, uint64_t used) {
-  return limit > used ? limit - used : 0;
-}
-
 uint64_t holt_sim_disk_available(const struct holt_sim_disk *disk) {
-  uint64_t own = disk->limit == 0 ? UINT64_MAX : left_of(disk->limit, holt_sim_disk_used(disk));
+  uint64_t own = disk->limit == 0 ? UINT64_MAX : holt_sub_or_zero(disk->limit, holt_sim_disk_used(disk));
   if (disk->volume == NULL || disk->volume->size_bytes == 0) return own;
-  uint64_t shared = left_of(disk->volume->size_bytes, holt_sim_volume_used(disk->volume));
+  uint64_t shared = holt_sub_or_zero(disk->volume->size_bytes, holt_sim_volume_used(disk->volume));
   return shared < own ? shared : own;
 }
 

@@ -14,6 +14,7 @@
  * recorded the time in its log.
  * - A skip moves the clock, and nothing else. The timers and messages of upkeep that it has passed run next.
  */
+#include "base/bounds.h"
 #include "env/sim_impl.h"
 
 enum {
@@ -32,10 +33,6 @@ enum {
 };
 
 #define STRETCH_MAX_MS UINT64_C(40000000000) /* It is over a year; a wait may have no end. */
-
-static uint64_t least(uint64_t a, uint64_t b) {
-  return a < b ? a : b;
-}
 
 void holt__sim_write(struct holt_sim *sim, uint64_t at_us) {
   if (at_us / 1000 > sim->quiet.written_ms) sim->quiet.written_ms = at_us / 1000;
@@ -56,7 +53,7 @@ static uint64_t rest_ms(const struct holt_sim *sim) {
   const struct sim_quiet *quiet = &sim->quiet;
   uint64_t now_ms = sim->now_us / 1000;
   if (!quiet->is_wait_long || now_ms < quiet->disturbed_ms + CALM_MS) return 0;
-  return now_ms - least(now_ms, quiet->prompted_ms + QUIET_MS);
+  return now_ms - holt_min(now_ms, quiet->prompted_ms + QUIET_MS);
 }
 
 uint64_t holt__sim_rest_ms(struct holt_env *env) {
@@ -94,7 +91,7 @@ static void note_wait(struct sim_quiet *quiet, uint64_t now_ms, uint64_t until_m
 /* How much later than now the timer may run. */
 static uint64_t timer_idle_ms(const struct holt_timer *timer, uint64_t now_ms) {
   uint64_t left_ms = timer->node.key > now_ms ? timer->node.key - now_ms : 0;
-  return left_ms + least(holt__timer_slack_ms(timer), UINT64_MAX - left_ms);
+  return left_ms + holt_min(holt__timer_slack_ms(timer), UINT64_MAX - left_ms);
 }
 
 /* How much time this host can miss. `if_stretched`: a deadline of upkeep counts only if it comes before a
@@ -104,13 +101,13 @@ static uint64_t host_idle_ms(const struct sim_host *host, uint64_t now_ms, bool 
   uint64_t idle_ms = holt_list_is_empty(&env->posts) ? UINT64_MAX : 0;
   for (size_t i = 0; i < env->timers.count && idle_ms > skip_min_ms(now_ms); i++) {
     const struct holt_timer *timer = HOLT_CONTAINER(env->timers.slots[i].node, struct holt_timer, node);
-    idle_ms = least(idle_ms, timer_idle_ms(timer, now_ms));
+    idle_ms = holt_min(idle_ms, timer_idle_ms(timer, now_ms));
   }
   HOLT_LIST_EACH(&env->upkeeps, node, next) {
     const struct holt_upkeep *upkeep = HOLT_CONTAINER(node, struct holt_upkeep, node);
     uint64_t left_ms = upkeep->idle_ms(upkeep->arg, now_ms - host->sim->quiet.disturbed_ms);
     bool is_in_the_way = upkeep->stretch == NULL && left_ms <= LEAD_MS;
-    if (!if_stretched || is_in_the_way) idle_ms = least(idle_ms, left_ms);
+    if (!if_stretched || is_in_the_way) idle_ms = holt_min(idle_ms, left_ms);
   }
   return idle_ms;
 }
@@ -122,7 +119,7 @@ static uint64_t room_idle_ms(struct holt_sim *sim, uint64_t until_ms, bool if_st
     struct sim_host *host = HOLT_CONTAINER(node, struct sim_host, node);
     if (host->is_paused) continue;
     host->env.now_ms = now_ms;
-    idle_ms = least(idle_ms, host_idle_ms(host, now_ms, if_stretched));
+    idle_ms = holt_min(idle_ms, host_idle_ms(host, now_ms, if_stretched));
   }
   return idle_ms;
 }
@@ -135,7 +132,7 @@ static bool stretch(struct holt_sim *sim, uint64_t until_ms) {
   if (now_ms < quiet->stirred_ms + QUIET_MS + OFF_BEAT_MS) return false;
   if (now_ms < quiet->stretch_ms || rest_ms(sim) == 0) return false;
   quiet->stretch_ms = now_ms + LOOK_MS;
-  uint64_t span_ms = least(room_idle_ms(sim, until_ms, true), STRETCH_MAX_MS);
+  uint64_t span_ms = holt_min(room_idle_ms(sim, until_ms, true), STRETCH_MAX_MS);
   if (span_ms <= skip_min_ms(now_ms)) return false;
   bool has_any = false;
   HOLT_LIST_EACH(&sim->hosts, node, next) {
@@ -189,8 +186,8 @@ uint64_t holt_sim_skip(struct holt_sim *sim, uint64_t until_us, bool is_stepwise
   }
   if (quiet->skip_to_ms == 0) return 0;
   uint64_t by_ms = quiet->skip_to_ms - now_ms;
-  uint64_t step_ms = least(STEP_MIN_MS + (now_ms - quiet->written_ms) / STEP_SHARE, STEP_MAX_MS);
-  move_clock(sim, is_stepwise ? least(by_ms, step_ms) : by_ms);
+  uint64_t step_ms = holt_min(STEP_MIN_MS + (now_ms - quiet->written_ms) / STEP_SHARE, STEP_MAX_MS);
+  move_clock(sim, is_stepwise ? holt_min(by_ms, step_ms) : by_ms);
   note_wait(quiet, sim->now_us / 1000, until_ms);
   quiet->look_ms = quiet->stretch_ms = sim->now_us / 1000 + LEAD_MS;
   return quiet->look_ms * 1000;

@@ -18,6 +18,7 @@
  * - It is not back WAIT_MS after the start: the log is evicted, and the neighbour is told of that loss. */
 #include "link/restart.h"
 
+#include "base/bounds.h"
 #include "events/events_impl.h"
 #include "link/role.h"
 
@@ -30,12 +31,8 @@ enum {
 static const unsigned MOVES[HOLT_WAIT_OVER + 1] = {
     [HOLT_WAIT_NONE] = HOLT_TO(HOLT_WAIT_RUNNING), [HOLT_WAIT_RUNNING] = HOLT_TO(HOLT_WAIT_OVER)};
 
-static uint64_t earlier(uint64_t a_ms, uint64_t b_ms) {
-  return a_ms < b_ms ? a_ms : b_ms;
-}
-
 static uint64_t after_start(const struct holt_events *events, uint64_t wait_ms) {
-  return events->overlay->started_ms + earlier(wait_ms, events->buffer_timeout_ms);
+  return events->overlay->started_ms + holt_min(wait_ms, events->buffer_timeout_ms);
 }
 
 /* --- Neighbours -------------------------------------------------------------------------------------- */
@@ -88,7 +85,7 @@ static uint64_t resume_ready(struct holt_events *events) {
       resume_link(el);
       read_count += span.end - span.begin;
     } else {
-      next_ms = earlier(next_ms, due_ms);
+      next_ms = holt_min(next_ms, due_ms);
     }
   }
   return next_ms;
@@ -140,7 +137,7 @@ static void review(void *arg) {
     if (now_ms >= end_ms)
       end_wait(events);
     else
-      next_ms = earlier(next_ms, end_ms);
+      next_ms = holt_min(next_ms, end_ms);
   }
   if (next_ms != UINT64_MAX) holt_timer_start(&events->restart.timer, next_ms - now_ms);
 }

@@ -274,11 +274,9 @@ struct holt_job_filter {
   bool is_by_arrival; /* A retried job follows those that were there at its retry. No other field is set. */
 };
 
-/* A view of the jobs in `state`, or with 0 in all states. Jobs come in the order of their numbers; for
- * HOLT_JOB_READY in the order in which `pop` takes them. It shares the queue's trees. Returned: the caller's.
- */
-struct holt_queue_view *holt_queue_view_new(const struct holt_object *queue, int state, uint64_t now_ms);
-/* The same with a filter, which is borrowed. Jobs that it leaves out cost nothing. */
+/* A view of the jobs in the filter's `state`, or with 0 in all states. Jobs come in the order of their
+ * numbers; for HOLT_JOB_READY in the order in which `pop` takes them. It shares the queue's trees. Returned:
+ * the caller's. The filter is borrowed. Jobs that it leaves out cost nothing. */
 struct holt_queue_view *holt_queue_view_select(const struct holt_object *queue,
                                                const struct holt_job_filter *filter, uint64_t now_ms);
 /* The position of the job that the view has found last; borrowed until the next step. */

@@ -181,10 +181,6 @@ struct holt_queue_view *holt_queue_view_select(const struct holt_object *queue,
   return view;
 }
 
-struct holt_queue_view *holt_queue_view_new(const struct holt_object *queue, int state, uint64_t now_ms) {
-  return holt_queue_view_select(queue, &(struct holt_job_filter){.state = state}, now_ms);
-}
-
 void holt_queue_view_free(struct holt_queue_view *view) {
   if (!view) return;
   holt_tree_clear(&view->ready);

@@ -62,7 +62,7 @@ int holt_raft_conf_decode(struct holt_buf bytes, struct holt_raft_conf *conf) {
 
 /* --- Halves and majorities ----------------------------------------------------------------------------- */
 
-int holt__raft_conf_find(const struct holt_raft_conf *conf, uint64_t id) {
+int holt_raft_conf_find(const struct holt_raft_conf *conf, uint64_t id) {
   for (uint32_t i = 0; i < conf->count; i++)
     if (conf->members[i].id == id) return (int)i;
   return -1;

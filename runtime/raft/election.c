@@ -57,7 +57,7 @@ void holt__raft_reset_election_timer(struct holt_raft *r) {
     return;
   }
   uint64_t election = holt__raft_timeout_ms(r), wait = election + holt_rand_below(&r->rand, election);
-  int self = holt__raft_conf_find(&r->conf, r->options.self);
+  int self = holt_raft_conf_find(&r->conf, r->options.self);
   if (self >= 0) {
     uint64_t behind = best_priority(&r->conf) - (r->conf.members[self].priority < best_priority(&r->conf)
                                                      ? r->conf.members[self].priority
@@ -74,14 +74,14 @@ void holt__raft_reset_election_timer(struct holt_raft *r) {
 bool holt__raft_may_campaign(const struct holt_raft *r) {
   struct holt_raft_conf before;
   const struct holt_raft_conf *conf = &r->conf;
-  int self = holt__raft_conf_find(conf, r->options.self);
+  int self = holt_raft_conf_find(conf, r->options.self);
   if (r->is_failed || r->is_installing || holt__raft_is_stalled(r)) return false;
   if (!holt__raft_member_votes(conf, self) && r->conf_index > r->commit) {
     uint64_t index;
     holt__raft_conf_at(r, r->conf_index - 1, &before,
                        &index); /* not the commit index: that is lost by a restart */
     conf = &before;
-    self = holt__raft_conf_find(conf, r->options.self);
+    self = holt_raft_conf_find(conf, r->options.self);
   }
   return holt__raft_member_votes(conf, self) && (conf->members[self].can_lead || r->is_in_the_way);
 }
@@ -106,7 +106,7 @@ void holt__raft_on_leader_gone(struct holt_raft *r, uint64_t id) {
   if (r->options.lease_reads) return; /* a leader that lives may read on this member's promise */
   r->leader = 0;
   r->saw_leader_go = true;
-  int self = holt__raft_conf_find(&r->conf, r->options.self);
+  int self = holt_raft_conf_find(&r->conf, r->options.self);
   if (self < 0 || !holt__raft_may_campaign(r) || holt__raft_has_healthier(r)) return;
   uint64_t turns = 0, behind = 0;
   for (int i = 0; i < (int)r->conf.count; i++) {
@@ -159,7 +159,7 @@ static bool is_up_to_date(const struct holt_raft *r, uint64_t log_term, uint64_t
 
 /* Those that may lead and have as much get their chance first. */
 static void note_in_the_way(struct holt_raft *r) {
-  int self = holt__raft_conf_find(&r->conf, r->options.self);
+  int self = holt_raft_conf_find(&r->conf, r->options.self);
   if (r->is_in_the_way || self < 0 || r->conf.members[self].can_lead) return;
   r->is_in_the_way = true;
   holt__raft_reset_election_timer(r);
@@ -190,7 +190,7 @@ static void count_votes(struct holt_raft *r) {
 }
 
 void holt__raft_campaign(struct holt_raft *r, bool is_pre, bool is_transfer) {
-  int self = holt__raft_conf_find(&r->conf, r->options.self); /* -1: on its way out */
+  int self = holt_raft_conf_find(&r->conf, r->options.self); /* -1: on its way out */
   r->leader = 0;
   r->matched = 0;
   r->role = is_pre ? HOLT_RAFT_PRE_CANDIDATE : HOLT_RAFT_CANDIDATE;
@@ -230,7 +230,7 @@ static void answer_vote(struct holt_raft *r, const struct holt_raft_message *m, 
  */
 static bool grants_early(const struct holt_raft *r, const struct holt_raft_message *m) {
   if (!r->saw_leader_go) return false;
-  int self = holt__raft_conf_find(&r->conf, r->options.self), asker = holt__raft_conf_find(&r->conf, m->from);
+  int self = holt_raft_conf_find(&r->conf, r->options.self), asker = holt_raft_conf_find(&r->conf, m->from);
   if (!is_early(r) || r->role != HOLT_RAFT_PRE_CANDIDATE || self < 0 || asker < 0) return true;
   bool has_more = m->log_term != holt__raft_log_last_term(r) || m->index != holt__raft_log_last(r);
   return has_more || (r->refused >> asker & 1) || asks_before(&r->conf, asker, self);
@@ -284,7 +284,7 @@ void holt__raft_on_vote_reply(struct holt_raft *r, const struct holt_raft_messag
   if (is_pre && r->role != HOLT_RAFT_PRE_CANDIDATE) return;
   if (!is_pre && r->role != HOLT_RAFT_CANDIDATE) return;
   if (is_pre && !is_refused && m->term != r->term + 1) return; /* an answer to an older question */
-  int place = holt__raft_conf_find(&r->conf, m->from);
+  int place = holt_raft_conf_find(&r->conf, m->from);
   if (!holt__raft_member_votes(&r->conf, place)) return;
   uint64_t trip_ms = r->now_ms - (is_pre ? r->asked_ms : r->vote_durable_ms);
   if (trip_ms > r->trip_ms && holt__raft_write_ms(r, m->from) == 0) r->trip_ms = trip_ms;

@@ -17,11 +17,11 @@ void holt__raft_on_health(struct holt_raft *r, const struct holt_raft_event *eve
   size_t kept = 0;
   for (size_t i = 0; i < r->report_count; i++) {
     uint64_t id = r->reports[i].id;
-    if (id != event->id && holt__raft_conf_find(&r->conf, id) >= 0) r->reports[kept++] = r->reports[i];
+    if (id != event->id && holt_raft_conf_find(&r->conf, id) >= 0) r->reports[kept++] = r->reports[i];
   }
   r->report_count = kept;
   if (event->health == HOLT_HEALTHY && event->sync_ms == 0) return;
-  if (holt__raft_conf_find(&r->conf, event->id) < 0) return;
+  if (holt_raft_conf_find(&r->conf, event->id) < 0) return;
   HOLT_ASSERT(kept < HOLT_RAFT_MEMBERS_MAX);
   r->reports[r->report_count++] = (struct holt__raft_report){event->id, event->sync_ms, event->health};
 }
@@ -52,7 +52,7 @@ bool holt__raft_awaits_votes(const struct holt_raft *r) {
   if (r->leader != 0) return false;
   for (size_t i = 0; i < r->report_count; i++) {
     /* The disk of a learner delays no election. */
-    if (!holt__raft_member_votes(&r->conf, holt__raft_conf_find(&r->conf, r->reports[i].id))) continue;
+    if (!holt__raft_member_votes(&r->conf, holt_raft_conf_find(&r->conf, r->reports[i].id))) continue;
     if (r->vote_seq > r->durable_seq) return true;
     if (r->now_ms < r->vote_durable_ms + holt__raft_write_ms(r, r->reports[i].id)) return true;
   }

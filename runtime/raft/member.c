@@ -27,11 +27,11 @@ static void remove_at(struct holt_raft_conf *conf, int place) {
  * replaced. */
 static uint64_t take_over(struct holt_raft_conf *conf, const struct holt_raft_change *change) {
   uint64_t replaces = change->replaces;
-  int old = replaces ? holt__raft_conf_find(conf, replaces) : -1;
+  int old = replaces ? holt_raft_conf_find(conf, replaces) : -1;
   while (old >= 0 && conf->members[old].role == HOLT_RAFT_LEARNER) {
     replaces = conf->members[old].replaces;
     remove_at(conf, old);
-    old = replaces && replaces != change->id ? holt__raft_conf_find(conf, replaces) : -1;
+    old = replaces && replaces != change->id ? holt_raft_conf_find(conf, replaces) : -1;
   }
   if (old < 0) return 0;
   if (change->type == HOLT_RAFT_ADD) return replaces;
@@ -41,12 +41,12 @@ static uint64_t take_over(struct holt_raft_conf *conf, const struct holt_raft_ch
 
 static int add(struct holt_raft_conf *conf, const struct holt_raft_change *change, uint64_t index) {
   if (change->id == 0 || change->priority > 10 || change->replaces == change->id) return HOLT_EINVAL;
-  if (change->replaces && holt__raft_conf_find(conf, change->replaces) < 0) return HOLT_ENOTFOUND;
-  int place = holt__raft_conf_find(conf, change->id);
+  if (change->replaces && holt_raft_conf_find(conf, change->replaces) < 0) return HOLT_ENOTFOUND;
+  int place = holt_raft_conf_find(conf, change->id);
   bool is_voter = change->type == HOLT_RAFT_ADD;
   if (place >= 0 && (conf->members[place].role != HOLT_RAFT_LEARNER || !is_voter)) return HOLT_EEXISTS;
   uint64_t replaces = take_over(conf, change);
-  place = holt__raft_conf_find(conf, change->id);
+  place = holt_raft_conf_find(conf, change->id);
   if (place < 0) {
     if (conf->count == HOLT_RAFT_MEMBERS_MAX) return HOLT_ETOOLARGE;
     place = (int)conf->count++;
@@ -65,7 +65,7 @@ static int add(struct holt_raft_conf *conf, const struct holt_raft_change *chang
 
 static int change_one(struct holt_raft_conf *conf, const struct holt_raft_change *change, uint64_t index) {
   if (change->type == HOLT_RAFT_ADD || change->type == HOLT_RAFT_ADD_LEARNER) return add(conf, change, index);
-  int place = holt__raft_conf_find(conf, change->id);
+  int place = holt_raft_conf_find(conf, change->id);
   if (place < 0) return HOLT_ENOTFOUND;
   struct holt_raft_member *m = &conf->members[place];
   switch (change->type) {
@@ -97,8 +97,8 @@ static void mark_joint(struct holt_raft_conf *conf) {
 
 /* A learner that has caught up votes from now on; whom it replaces goes. */
 static void admit(struct holt_raft_conf *conf, uint64_t id) {
-  struct holt_raft_member *m = &conf->members[holt__raft_conf_find(conf, id)];
-  int old = m->replaces ? holt__raft_conf_find(conf, m->replaces) : -1;
+  struct holt_raft_member *m = &conf->members[holt_raft_conf_find(conf, id)];
+  int old = m->replaces ? holt_raft_conf_find(conf, m->replaces) : -1;
   m->role = HOLT_RAFT_INCOMING;
   m->will_vote = false;
   m->replaces = 0;
@@ -118,7 +118,7 @@ static bool is_viable(const struct holt_raft_conf *conf, const struct holt_raft_
   for (size_t i = 0; i < count; i++) is_adding = is_adding || changes[i].type == HOLT_RAFT_ADD;
   for (uint32_t i = 0; i < conf->count; i++)
     if (conf->members[i].role == HOLT_RAFT_LEARNER && conf->members[i].will_vote &&
-        holt__raft_conf_find(&later, conf->members[i].id) >= 0)
+        holt_raft_conf_find(&later, conf->members[i].id) >= 0)
       admit(&later, conf->members[i].id);
   return !is_adding || holt_raft_can_be_led(&later);
 }
@@ -188,7 +188,7 @@ static bool promote(struct holt_raft *r) {
   uint32_t count = r->conf.count;
   for (uint32_t i = 0; i < 2 * count; i++) {
     const struct holt_raft_member *m = &r->conf.members[i < count ? i : i - count];
-    int place = holt__raft_conf_find(&conf, m->id);
+    int place = holt_raft_conf_find(&conf, m->id);
     if (m->can_lead != (i < count) || place < 0) continue;
     if (m->role != HOLT_RAFT_LEARNER || !m->will_vote || !has_caught_up(r, m->id)) continue;
     next = conf;
@@ -238,7 +238,7 @@ void holt__raft_members_advance(struct holt_raft *r) {
     return;
   }
   if (r->conf_index > r->commit && !HOLT_BUG(124)) return;
-  int self = holt__raft_conf_find(&r->conf, r->options.self);
+  int self = holt_raft_conf_find(&r->conf, r->options.self);
   if (!holt__raft_member_votes(&r->conf, self)) { /* it led the change that took it out; now it goes */
     if (!HOLT_BUG(24)) {
       holt__raft_hand_over(r);
@@ -283,7 +283,7 @@ void holt__raft_transfer(struct holt_raft *r, uint64_t id) {
     if (!heir) return;
     id = heir->id;
   }
-  int place = holt__raft_conf_find(&r->conf, id);
+  int place = holt_raft_conf_find(&r->conf, id);
   if (!holt__raft_member_votes(&r->conf, place) || !r->conf.members[place].can_lead) return;
   r->transfer_to = id;
   r->transfer_until_ms = r->now_ms + r->options.election_ms + 2 * holt__raft_write_ms(r, id);

@@ -157,6 +157,8 @@ int holt_raft_snapshot_decode(struct holt_reader *in, struct holt_raft_snapshot 
 enum { HOLT_RAFT_CONF_BYTES = 2 + HOLT_RAFT_MEMBERS_MAX * 28 };
 size_t holt_raft_conf_encode(uint8_t out[HOLT_RAFT_CONF_BYTES], const struct holt_raft_conf *conf);
 int holt_raft_conf_decode(struct holt_buf bytes, struct holt_raft_conf *conf);
+/* The position of a member in `conf`; -1: it is not there. */
+int holt_raft_conf_find(const struct holt_raft_conf *conf, uint64_t id);
 
 /* --- Life ----------------------------------------------------------------------------------------- */
 

@@ -185,7 +185,6 @@ void holt__raft_log_drop_copies(struct holt_raft *r);
 
 /* --- conf.c: membership and majorities ----------------------------------------------------------------- */
 
-int holt__raft_conf_find(const struct holt_raft_conf *conf, uint64_t id); /* place, or -1 */
 bool holt__raft_member_votes(const struct holt_raft_conf *conf, int place);
 /* Whether the members in `bits` (by place) are a majority of each half. */
 bool holt__raft_conf_majority(const struct holt_raft_conf *conf, uint32_t bits);

@@ -38,7 +38,7 @@ static void progress_begin(struct holt_raft *r, struct holt__raft_progress *p,
 void holt__raft_progress_refresh(struct holt_raft *r) {
   size_t kept = 0;
   for (size_t i = 0; i < r->progress_count; i++) {
-    int place = holt__raft_conf_find(&r->conf, r->progress[i].id);
+    int place = holt_raft_conf_find(&r->conf, r->progress[i].id);
     if (place < 0) continue;
     if (r->conf.members[place].since != r->progress[i].since && !HOLT_BUG(25)) continue; /* admitted anew */
     if (kept != i) r->progress[kept] = r->progress[i];

@@ -266,7 +266,7 @@ static int bootstrap(struct holt_raft *r, const struct holt_raft_conf *conf) {
   struct holt_raft_conf checked;
   uint32_t len = (uint32_t)holt_raft_conf_encode(r->spare, conf);
   if (conf->is_joint || holt_raft_conf_decode(holt_buf(r->spare, len), &checked) != 0) return HOLT_EINVAL;
-  if (holt__raft_conf_find(conf, r->options.self) < 0 || !holt_raft_can_be_led(conf)) return HOLT_EINVAL;
+  if (holt_raft_conf_find(conf, r->options.self) < 0 || !holt_raft_can_be_led(conf)) return HOLT_EINVAL;
   for (uint32_t i = 0; i < checked.count; i++) checked.members[i].since = 1;
   len = (uint32_t)holt_raft_conf_encode(r->spare, &checked);
   holt__raft_become_follower(r, 1, 0);

@@ -35,6 +35,7 @@
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include "runs/admission.h"
 
+#include "base/bounds.h"
 #include "jobs/tenant.h"
 #include "runs/supply.h"
 
@@ -135,23 +136,15 @@ static uint64_t free_permits(const struct holt_collections *c, const struct holt
   return permits > taken ? permits - taken : 0;
 }
 
-static uint64_t left_of(uint64_t all, uint64_t used) {
-  return all > used ? all - used : 0;
-}
-
-static bool is_in_reserve(const struct holt_collections *c) {
-  return c->quota.max_bytes != 0 && c->bytes > c->quota.max_bytes;
-}
-
 /* How many runs that have no finishing permit may be leased now. */
 static uint64_t free_leases(const struct holt_collections *c, const struct holt_object *queue) {
   if (!is_above(c, NEAR_PERCENT)) return UNLIMITED;
   uint64_t middle = reserve_middle(c);
-  uint64_t fitting = left_of(middle + c->quota.max_bytes / HALF_RESERVE_SHARE, c->bytes) / RUN_BYTES;
-  uint64_t leases = left_of(FEW + fitting, queue->tallies[HOLT_JOB_LEASED]);
-  if (!is_in_reserve(c)) return leases;
+  uint64_t fitting = holt_sub_or_zero(middle + c->quota.max_bytes / HALF_RESERVE_SHARE, c->bytes) / RUN_BYTES;
+  uint64_t leases = holt_sub_or_zero(FEW + fitting, queue->tallies[HOLT_JOB_LEASED]);
+  if (!holt__quota_is_exceeded(c)) return leases;
   uint64_t taken = load(queue, holt_buf(&(uint8_t){FINISHING}, 1));
-  uint64_t permits = left_of(fitting + (c->bytes > middle ? 1 : 2), taken);
+  uint64_t permits = holt_sub_or_zero(fitting + (c->bytes > middle ? 1 : 2), taken);
   return permits < leases ? permits : leases;
 }
 
@@ -183,9 +176,9 @@ static void note_overdraft(struct holt__run *run, struct holt_object *queue) {
 /* How long a holder keeps its finishing permit, whatever it waits for. */
 static uint64_t patience_ms(const struct holt_collections *c, const struct holt_object *queue) {
   uint64_t base = load(queue, holt_buf(&(uint8_t){OVERDRAFT}, 1));
-  uint64_t doubling_bytes = left_of(holt__quota_ceiling(c), base) / 2 / DOUBLINGS_MAX;
+  uint64_t doubling_bytes = holt_sub_or_zero(holt__quota_ceiling(c), base) / 2 / DOUBLINGS_MAX;
   if (base == 0 || doubling_bytes == 0) return 0;
-  uint64_t doublings = left_of(c->bytes, base) / doubling_bytes;
+  uint64_t doublings = holt_sub_or_zero(c->bytes, base) / doubling_bytes;
   if (doublings > DOUBLINGS_MAX) doublings = DOUBLINGS_MAX;
   return ((UINT64_C(1) << doublings) - 1) * 1000;
 }
@@ -193,7 +186,7 @@ static uint64_t patience_ms(const struct holt_collections *c, const struct holt_
 /* A ready job is about to be leased. It takes a permit if it needs one. */
 static void leasing(struct holt__run *run, struct holt_object *queue, const struct holt__job *job) {
   if (has_begun(job) || is_overdrawn(run->c)) {
-    if (is_in_reserve(run->c)) take(run, queue, FINISHING, job->number, FINISHING_MS);
+    if (holt__quota_is_exceeded(run->c)) take(run, queue, FINISHING, job->number, FINISHING_MS);
   } else if (all_permits(run->c, queue) != UNLIMITED) {
     take(run, queue, PERMIT, job->number, is_above(run->c, NEAR_PERCENT) ? NEAR_PERMIT_MS : PERMIT_MS);
   }
@@ -257,7 +250,7 @@ static uint64_t permit_end_ms(const struct holt_collections *c, const struct hol
                               const struct holt__job *job) {
   uint8_t room[PERMIT_KEY_BYTES];
   uint64_t usual_ms = load(queue, permit_key(room, GRANTED, job->number));
-  uint64_t patient_ms = left_of(usual_ms, FINISHING_MS) + patience_ms(c, queue);
+  uint64_t patient_ms = holt_sub_or_zero(usual_ms, FINISHING_MS) + patience_ms(c, queue);
   return usual_ms > patient_ms && goes_on(job, usual_ms) ? usual_ms : patient_ms;
 }
 

@@ -151,9 +151,8 @@ enum holt_task_state {
  * valid until its `ended` has returned. NULL when memory is out. */
 struct holt_task *holt_task_new(struct holt_script *script, const struct holt_job *job, void *arg);
 /* Make one and run it at once; only from the scheduler (a source, or between turns). Returns the state it is
- * in afterwards; with HOLT_TASK_PARKED, *out (may be NULL) is the task. HOLT_ENOMEM when there was no memory.
- */
-int holt_task_run(struct holt_script *script, const struct holt_job *job, void *arg, struct holt_task **out);
+ * in afterwards, or HOLT_ENOMEM when there was no memory. */
+int holt_task_run(struct holt_script *script, const struct holt_job *job, void *arg);
 /* Raise `canceled` in it where it is parked, even if that wait has been answered. A task that is in no wait
  * runs up to its next park or take. The task must not have ended. */
 void holt_task_force_cancel(struct holt_task *task);

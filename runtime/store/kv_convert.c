@@ -55,7 +55,7 @@ int holt__kv_find_old(struct holt_kv *kv, struct holt_err *err) {
 
 int holt__kv_retire_old(struct holt_kv *kv) {
   static const char *const others[] = {"redo", "redo.new", "lock.mdb", "compact.mdb"};
-  int rc = holt__kv_write_file(kv, OLD, holt_buf(STUB, sizeof STUB), NULL);
+  int rc = holt_dir_replace(kv->dir, OLD, holt_buf(STUB, sizeof STUB), NULL);
   for (size_t i = 0; i < sizeof others / sizeof others[0] && rc == 0; i++)
     rc = holt__kv_file_op(kv, HOLT_FILE_UNLINK, others[i], NULL);
   return rc;

@@ -36,18 +36,9 @@ int holt__kv_file_op(struct holt_kv *kv, enum holt_file_op_type type, const char
   return type != HOLT_FILE_CREATE && holt__kv_size_of(kv, name) < 0 ? 0 : holt_dir_run(kv->dir, ops, 2, NULL);
 }
 
-int holt__kv_write_file(struct holt_kv *kv, const char *name, struct holt_buf bytes, struct holt_err *err) {
-  const struct holt_file_op ops[] = {
-      {.type = HOLT_FILE_CREATE, .name = "aside"},
-      {.type = HOLT_FILE_WRITE, .name = "aside", .data = bytes.data, .len = bytes.len},
-      {.type = HOLT_FILE_SYNC, .name = "aside"},
-      {.type = HOLT_FILE_RENAME, .name = "aside", .to = name},
-      {.type = HOLT_FILE_SYNC_DIR}};
-  return holt_dir_run(kv->dir, ops, 5, err);
-}
-
 int holt_kv_keep(struct holt_kv *kv, struct holt_buf bytes, struct holt_err *err) {
-  return kv->dir == NULL ? holt_err_code(err, HOLT_EUNSUPPORTED) : holt__kv_write_file(kv, KEPT, bytes, err);
+  return kv->dir == NULL ? holt_err_code(err, HOLT_EUNSUPPORTED)
+                         : holt_dir_replace(kv->dir, KEPT, bytes, err);
 }
 
 int holt_kv_kept(struct holt_kv *kv, struct holt_writer *out) {

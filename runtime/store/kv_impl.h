@@ -198,7 +198,6 @@ int holt__kv_open_folder(struct holt_kv *kv, const struct holt_kv_options *optio
 int64_t holt__kv_size_of(struct holt_kv *kv, const char *name); /* -1: there is no such file */
 /* CREATE, SYNC, RENAME or UNLINK, and a sync of the folder. A missing file is no error. */
 int holt__kv_file_op(struct holt_kv *kv, enum holt_file_op_type type, const char *name, const char *to);
-int holt__kv_write_file(struct holt_kv *kv, const char *name, struct holt_buf bytes, struct holt_err *err);
 /* Begin the database new.db on the writer, in a transaction. Its end commits and syncs it if `status` is 0,
  * else removes it, and returns how that went. */
 int holt__kv_begin_new(struct holt_kv *kv, uint32_t version);

@@ -202,6 +202,10 @@ static int files_run(void *arg, const struct holt_file_op *ops, size_t count, st
   return holt_dir_run(arg, ops, count, err);
 }
 
+struct holt_wal_files holt_store_files(struct holt_dir *dir) {
+  return (struct holt_wal_files){.arg = dir, .list = files_list, .read = files_read, .run = files_run};
+}
+
 int holt_store_open_disk(struct holt_env *env, const struct holt_store_options *options,
                          struct holt_store **out, struct holt_err *err) {
   struct holt_dir *dir;
@@ -209,7 +213,7 @@ int holt_store_open_disk(struct holt_env *env, const struct holt_store_options *
   if (rc != 0) return rc;
   struct holt_wal_config config = {
       .cluster = options->cluster, .self = options->self, .segment_bytes = options->segment_bytes};
-  struct holt_wal_files files = {.arg = dir, .list = files_list, .read = files_read, .run = files_run};
+  struct holt_wal_files files = holt_store_files(dir);
   struct holt_wal *wal = holt_wal_new(&config);
   rc = holt_wal_recover(wal, &files, err);
   bool is_of_log = rc == HOLT_ECORRUPT || rc == HOLT_EFOREIGN || rc == HOLT_EVERSION || rc == HOLT_ENOTFOUND;

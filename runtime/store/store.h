@@ -26,6 +26,8 @@ struct holt_store_options {
   void *found_arg;
 };
 
+/* The files of the log in `dir`, which is borrowed. */
+struct holt_wal_files holt_store_files(struct holt_dir *dir);
 /* Open or make the log in a folder, which is locked meanwhile; holds the loop up while it reads.
  * Errors, with a sentence: those of holt_dir_open and holt_wal_open. */
 int holt_store_open_disk(struct holt_env *env, const struct holt_store_options *options,

@@ -128,11 +128,6 @@ int holt_reason_read(struct holt_buf body, struct holt_reason *out, struct holt_
   return is_whole(&r) ? 0 : malformed(err, "farewell");
 }
 
-void holt_ack_write(struct holt_writer *out, const struct holt_ack *ack) {
-  holt_write_u8(out, ack->lane);
-  holt_write_u64(out, ack->number);
-}
-
 int holt_ack_read(struct holt_buf body, struct holt_ack *out, struct holt_err *err) {
   struct holt_reader r = holt_reader(body);
   out->lane = holt_read_u8(&r);

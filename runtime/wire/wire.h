@@ -156,7 +156,6 @@ struct holt_ack {
   uint8_t lane;
   uint64_t number; /* covers all up to this one */
 };
-void holt_ack_write(struct holt_writer *out, const struct holt_ack *ack);
 int holt_ack_read(struct holt_buf body, struct holt_ack *out, struct holt_err *err);
 
 /* "Tell me when the bytes up to here have arrived" (MARK), and the answer (ECHO): see

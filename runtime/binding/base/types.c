@@ -17,10 +17,8 @@ void holt__make_closable(lua_State *L, const char *name, const luaL_Reg *methods
   lua_newtable(L);
   luaL_setfuncs(L, methods, 0);
   lua_setfield(L, -2, "__index");
-  lua_pushcfunction(L, close);
-  lua_setfield(L, -2, "__gc");
-  lua_pushcfunction(L, close);
-  lua_setfield(L, -2, "__close");
+  holt__set_function(L, "__gc", close);
+  holt__set_function(L, "__close", close);
   lua_pop(L, 1);
 }
 

@@ -21,6 +21,26 @@ static inline void holt__push_buf(lua_State *L, struct holt_buf bytes) {
   lua_pushlstring(L, bytes.len > 0 ? (const char *)bytes.data : "", bytes.len);
 }
 
+/* These read a field of the table at `index`, and return `otherwise` if it is absent. */
+static inline uint64_t holt__option_ms(lua_State *L, int index, const char *name, uint64_t otherwise) {
+  uint64_t value = otherwise;
+  if (lua_getfield(L, index, name) != LUA_TNIL) value = holt_lua_check_seconds(L, -1);
+  lua_pop(L, 1);
+  return value;
+}
+static inline uint64_t holt__option_integer(lua_State *L, int index, const char *name, uint64_t otherwise) {
+  uint64_t value = otherwise;
+  if (lua_getfield(L, index, name) != LUA_TNIL) value = (uint64_t)luaL_checkinteger(L, -1);
+  lua_pop(L, 1);
+  return value;
+}
+static inline bool holt__option_bool(lua_State *L, int index, const char *name, bool otherwise) {
+  bool value = otherwise;
+  if (lua_getfield(L, index, name) != LUA_TNIL) value = lua_toboolean(L, -1);
+  lua_pop(L, 1);
+  return value;
+}
+
 /* These set a field of the table on top. */
 static inline void holt__set_integer(lua_State *L, const char *name, uint64_t value) {
   lua_pushinteger(L, (lua_Integer)value);
@@ -30,12 +50,23 @@ static inline void holt__set_number(lua_State *L, const char *name, double value
   lua_pushnumber(L, value);
   lua_setfield(L, -2, name);
 }
+static inline void holt__set_seconds(lua_State *L, const char *name, uint64_t ms) {
+  holt__set_number(L, name, (double)ms / 1000);
+}
 static inline void holt__set_bool(lua_State *L, const char *name, bool value) {
   lua_pushboolean(L, value);
   lua_setfield(L, -2, name);
 }
 static inline void holt__set_text(lua_State *L, const char *name, const char *text) {
   lua_pushstring(L, text);
+  lua_setfield(L, -2, name);
+}
+static inline void holt__set_buf(lua_State *L, const char *name, struct holt_buf bytes) {
+  holt__push_buf(L, bytes);
+  lua_setfield(L, -2, name);
+}
+static inline void holt__set_function(lua_State *L, const char *name, lua_CFunction function) {
+  lua_pushcfunction(L, function);
   lua_setfield(L, -2, name);
 }
 /* The field gets the 16 hexadecimal digits of `value`. */

@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "binding/base/types.h"
 #include "binding/calls/calls.h"
 #include "binding/script/trace.h"
 #include "cluster/cluster.h"
@@ -55,8 +56,7 @@ static void call_free(struct call *call) {
 
 static int push_failure(lua_State *L, const struct holt_err *err, bool may_have_run) {
   holt_lua_fail(L, err);
-  lua_pushboolean(L, may_have_run);
-  lua_setfield(L, -2, "may_have_run");
+  holt__set_bool(L, "may_have_run", may_have_run);
   return 2;
 }
 
@@ -66,10 +66,8 @@ static void set_remote(lua_State *L, struct holt_buf raised) {
   if (end == NULL) return;
   size_t message_len = (size_t)(end - raised.data);
   lua_createtable(L, 0, 2);
-  lua_pushlstring(L, (const char *)end + 1, raised.len - message_len - 1);
-  lua_setfield(L, -2, "code");
-  lua_pushlstring(L, (const char *)raised.data, message_len);
-  lua_setfield(L, -2, "message");
+  holt__set_buf(L, "code", holt_buf(end + 1, raised.len - message_len - 1));
+  holt__set_buf(L, "message", holt_buf(raised.data, message_len));
   holt_lua_mark_err(L);
   lua_setfield(L, -2, "remote");
 }
@@ -119,8 +117,7 @@ static int call_finish(lua_State *L, struct holt_wait *wait) {
   call_free(call);
   if (status == LUA_OK) return lua_gettop(L) - before;
   if (lua_type(L, -1) == LUA_TTABLE) { /* it ran, and answered what we cannot read */
-    lua_pushboolean(L, 1);
-    lua_setfield(L, -2, "may_have_run");
+    holt__set_bool(L, "may_have_run", true);
   }
   lua_pushnil(L);
   lua_insert(L, -2);
@@ -373,8 +370,7 @@ void holt__binding_calls(lua_State *L) {
                                        {"payload_close", l_payload_close},
                                        {NULL, NULL}};
   luaL_newmetatable(L, PAYLOAD);
-  lua_pushcfunction(L, l_payload_close);
-  lua_setfield(L, -2, "__gc");
+  holt__set_function(L, "__gc", l_payload_close);
   lua_pop(L, 1);
   luaL_setfuncs(L, functions, 0);
 }

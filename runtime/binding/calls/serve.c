@@ -13,6 +13,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "binding/base/types.h"
 #include "binding/binding.h"
 #include "binding/calls/calls.h"
 #include "binding/script/trace_handlers.h"
@@ -245,7 +246,7 @@ static void start(struct serving *serving) {
   serve->active++;
   serving->work.run = serve->run;
   serving->began_ns = holt__probe_ns(serve->node);
-  if (holt_task_run(serve->node->script, &serve_job, serving, NULL) != HOLT_ENOMEM) return;
+  if (holt_task_run(serve->node->script, &serve_job, serving) != HOLT_ENOMEM) return;
   serve->active--;
   holt_log(HOLT_LOG_ERROR, "no memory to run the handler of requests for '%s'", serve->subject);
   fail(serving, "no memory to run the handler");
@@ -279,16 +280,11 @@ bool holt__request_event(lua_State *L, const struct holt_task *task) {
   char boot[17];
   snprintf(boot, sizeof boot, "%016llx", (unsigned long long)request->boot);
   lua_createtable(L, 0, 5);
-  lua_pushstring(L, request->subject);
-  lua_setfield(L, -2, "subject");
-  lua_pushstring(L, request->origin);
-  lua_setfield(L, -2, "origin");
-  lua_pushstring(L, boot);
-  lua_setfield(L, -2, "boot");
-  lua_pushinteger(L, request->hops);
-  lua_setfield(L, -2, "hops");
-  lua_pushnumber(L, (lua_Number)holt_request_left_ms(request) / 1000.0);
-  lua_setfield(L, -2, "left");
+  holt__set_text(L, "subject", request->subject);
+  holt__set_text(L, "origin", request->origin);
+  holt__set_text(L, "boot", boot);
+  holt__set_integer(L, "hops", request->hops);
+  holt__set_seconds(L, "left", holt_request_left_ms(request));
   return true;
 }
 

@@ -14,27 +14,6 @@
 
 /* --- Settings ------------------------------------------------------------------------------------------ */
 
-static uint64_t field_ms(lua_State *L, const char *name, uint64_t otherwise) {
-  uint64_t value = otherwise;
-  if (lua_getfield(L, -1, name) != LUA_TNIL) value = holt_lua_check_seconds(L, -1);
-  lua_pop(L, 1);
-  return value;
-}
-
-static uint64_t field_integer(lua_State *L, const char *name, uint64_t otherwise) {
-  uint64_t value = otherwise;
-  if (lua_getfield(L, -1, name) != LUA_TNIL) value = (uint64_t)luaL_checkinteger(L, -1);
-  lua_pop(L, 1);
-  return value;
-}
-
-static bool field_bool(lua_State *L, const char *name, bool otherwise) {
-  bool value = otherwise;
-  if (lua_getfield(L, -1, name) != LUA_TNIL) value = lua_toboolean(L, -1);
-  lua_pop(L, 1);
-  return value;
-}
-
 /* The text is anchored below the table on top. */
 static const char *field_text(lua_State *L, const char *name, const char *otherwise) {
   if (lua_getfield(L, -1, name) == LUA_TNIL) {
@@ -54,20 +33,20 @@ void holt__cluster_config(lua_State *L, struct holt_node_config *node) {
     return;
   }
   luaL_checktype(L, -1, LUA_TTABLE);
-  config->election_ms = field_ms(L, "election_timeout", config->election_ms);
-  config->heartbeat_ms = field_ms(L, "heartbeat", config->heartbeat_ms);
-  config->members = (uint32_t)field_integer(L, "members", config->members);
-  config->can_lead = field_bool(L, "can_lead", config->can_lead);
-  config->is_voter = field_bool(L, "voter", config->is_voter);
-  config->may_be_one_off = !field_bool(L, "voter", false);
-  config->priority = (uint8_t)field_integer(L, "priority", config->priority);
-  config->snapshot_entries = field_integer(L, "snapshot_threshold", config->snapshot_entries);
-  config->state_bytes_max = field_integer(L, "max_state_bytes", config->state_bytes_max);
-  config->entry_bytes_max = (uint32_t)field_integer(L, "max_entry_bytes", config->entry_bytes_max);
-  config->holds_version = field_bool(L, "hold_version", false);
-  config->is_client = field_bool(L, "client", false);
-  config->has_slow_heartbeat = field_bool(L, "slow_heartbeat", false);
-  config->client_timeout_ms = field_ms(L, "client_timeout", config->client_timeout_ms);
+  config->election_ms = holt__option_ms(L, -1, "election_timeout", config->election_ms);
+  config->heartbeat_ms = holt__option_ms(L, -1, "heartbeat", config->heartbeat_ms);
+  config->members = (uint32_t)holt__option_integer(L, -1, "members", config->members);
+  config->can_lead = holt__option_bool(L, -1, "can_lead", config->can_lead);
+  config->is_voter = holt__option_bool(L, -1, "voter", config->is_voter);
+  config->may_be_one_off = !holt__option_bool(L, -1, "voter", false);
+  config->priority = (uint8_t)holt__option_integer(L, -1, "priority", config->priority);
+  config->snapshot_entries = holt__option_integer(L, -1, "snapshot_threshold", config->snapshot_entries);
+  config->state_bytes_max = holt__option_integer(L, -1, "max_state_bytes", config->state_bytes_max);
+  config->entry_bytes_max = (uint32_t)holt__option_integer(L, -1, "max_entry_bytes", config->entry_bytes_max);
+  config->holds_version = holt__option_bool(L, -1, "hold_version", false);
+  config->is_client = holt__option_bool(L, -1, "client", false);
+  config->has_slow_heartbeat = holt__option_bool(L, -1, "slow_heartbeat", false);
+  config->client_timeout_ms = holt__option_ms(L, -1, "client_timeout", config->client_timeout_ms);
   config->name = field_text(L, "name", "default");
   node->advertise = field_text(L, "address", "");
   config->directory = field_text(L, "directory", NULL);
@@ -78,10 +57,6 @@ void holt__cluster_config(lua_State *L, struct holt_node_config *node) {
 static void set_text(lua_State *L, const char *name, const char *text) {
   if (text[0] == '\0') return;
   holt__set_text(L, name, text);
-}
-
-static void set_seconds(lua_State *L, const char *name, uint64_t ms) {
-  holt__set_number(L, name, (lua_Number)ms / 1000.0);
 }
 
 static void set_hex(lua_State *L, const char *name, uint64_t value) {
@@ -113,7 +88,7 @@ static void push_member(lua_State *L, const struct holt_cluster_member *member, 
   if (member->older_version != 0) holt__set_integer(L, "older_version", member->older_version);
   if (member->has_clock) set_clock(L, member->clock_offset_ms);
   if (member->is_linked) set_health(L, member->diagnosis);
-  if (!member->is_linked || member->match > 0) set_seconds(L, "last_heard", member->last_heard_ms);
+  if (!member->is_linked || member->match > 0) holt__set_seconds(L, "last_heard", member->last_heard_ms);
   if (member->match == 0) return; /* known at the leader only */
   holt__set_integer(L, "match", member->match);
   holt__set_integer(L, "lag", last > member->match ? last - member->match : 0);
@@ -145,7 +120,7 @@ static void push_status(lua_State *L, const struct holt_cluster_status *status) 
   holt__set_integer(L, "log_bytes", status->log_bytes);
   set_hex(L, "state_hash", status->state_hash);
   holt__set_bool(L, "quorum", status->has_quorum);
-  set_seconds(L, "no_quorum", status->no_quorum_ms);
+  holt__set_seconds(L, "no_quorum", status->no_quorum_ms);
   holt__set_integer(L, "pending", status->pending);
   set_text(L, "via", status->via);
   if (status->session != 0) holt__set_integer(L, "session", status->session);
@@ -269,8 +244,7 @@ static void add_object(lua_State *L, const struct holt_object *object, lua_Integ
   holt__set_integer(L, "bytes", holt_object_bytes(object));
   holt__set_integer(L, "state_bytes", object->counted_bytes);
   holt__set_integer(L, "revision", object->revision);
-  lua_pushlstring(L, (const char *)object->options.data, object->options.len);
-  lua_setfield(L, -2, "options");
+  holt__set_buf(L, "options", object->options);
   lua_rawseti(L, -2, place);
 }
 

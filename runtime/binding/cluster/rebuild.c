@@ -107,10 +107,9 @@ static int l_state_load(lua_State *L) {
 /* state:feed(bytes), state:finish() -> true | nil, err */
 static int l_state_feed(lua_State *L) {
   struct holt_err err = {0};
-  size_t len;
   struct holt_cluster_state *state = check_state(L);
-  const char *bytes = luaL_checklstring(L, 2, &len);
-  return answer(L, holt_cluster_state_feed(state, holt_buf(bytes, len), &err), &err);
+  struct holt_buf bytes = holt__check_buf(L, 2);
+  return answer(L, holt_cluster_state_feed(state, bytes, &err), &err);
 }
 
 static int l_state_finish(lua_State *L) {

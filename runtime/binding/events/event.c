@@ -16,14 +16,12 @@ void holt__push_event(lua_State *L, const struct holt_event *event) {
   lua_createtable(L, 0, 8);
   holt__push_event_id(L, event->boot, event->sequence);
   lua_setfield(L, -2, "id");
-  lua_pushlstring(L, event->subject, event->subject_len);
-  lua_setfield(L, -2, "subject");
+  holt__set_buf(L, "subject", holt_buf(event->subject, event->subject_len));
   holt__set_text(L, "origin", event->origin);
   holt__set_text(L, "boot", boot);
   holt__set_integer(L, "sequence", event->sequence);
   holt__set_number(L, "age", (lua_Number)holt_event_age_ms(event) / 1000.0);
-  lua_pushinteger(L, event->hops);
-  lua_setfield(L, -2, "hops");
+  holt__set_integer(L, "hops", event->hops);
   holt__set_bool(L, "late", event->late);
   uint8_t flags = holt_event_flags(event);
   if ((flags & HOLT_EVENT_IMPORTED) != 0) {

@@ -174,8 +174,7 @@ static int l_off_run(lua_State *L) {
 
 static void push_handler(lua_State *L, const struct holt_handler *handler) {
   lua_createtable(L, 0, 5);
-  lua_pushlstring(L, handler->pattern, handler->pattern_len);
-  lua_setfield(L, -2, "pattern");
+  holt__set_buf(L, "pattern", holt_buf(handler->pattern, handler->pattern_len));
   holt__set_integer(L, "id", (uint64_t)handler->id);
   holt__set_bool(L, "is_once", handler->is_once);
   holt__set_bool(L, "hears_own", handler->hears_own);

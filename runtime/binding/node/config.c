@@ -1,23 +1,10 @@
 /* config.c - the options of holt.node as the settings of a node, and the codecs that it is given. */
+#include "binding/base/types.h"
 #include "binding/cluster/cluster.h"
 #include "binding/node/lua_transport.h"
 #include "binding/node/node_impl.h"
 #include "link/role.h"
 #include "transport/websocket.h"
-
-static uint64_t field_ms(lua_State *L, const char *name, uint64_t otherwise) {
-  uint64_t value = otherwise;
-  if (lua_getfield(L, 1, name) != LUA_TNIL) value = holt_lua_check_seconds(L, -1);
-  lua_pop(L, 1);
-  return value;
-}
-
-uint64_t holt__option_integer(lua_State *L, const char *name, uint64_t otherwise) {
-  uint64_t value = otherwise;
-  if (lua_getfield(L, 1, name) != LUA_TNIL) value = (uint64_t)luaL_checkinteger(L, -1);
-  lua_pop(L, 1);
-  return value;
-}
 
 /* The text stays on the stack, for it must outlive the making of the node. */
 static const char *field_text(lua_State *L, const char *name, const char *otherwise) {
@@ -26,34 +13,32 @@ static const char *field_text(lua_State *L, const char *name, const char *otherw
 
 static void read_options(lua_State *L, struct holt_node_config *config) {
   struct holt_links_config *link = &config->link;
-  link->timeout_ms = field_ms(L, "timeout", link->timeout_ms);
-  link->ack_interval_ms = field_ms(L, "ack_interval", link->ack_interval_ms);
-  link->buffer_timeout_ms = field_ms(L, "buffer_timeout", link->buffer_timeout_ms);
-  link->backoff_min_ms = field_ms(L, "backoff_min", link->backoff_min_ms);
-  link->backoff_max_ms = field_ms(L, "backoff_max", link->backoff_max_ms);
-  config->drain_timeout_ms = field_ms(L, "drain_timeout", config->drain_timeout_ms);
-  link->buffer_max = (uint32_t)holt__option_integer(L, "buffer_max", link->buffer_max);
-  link->buffer_bytes = holt__option_integer(L, "buffer_bytes", link->buffer_bytes);
-  link->window_bytes = holt__option_integer(L, "window_bytes", link->window_bytes);
-  link->frame_max = (uint32_t)holt__option_integer(L, "frame_max", link->frame_max);
-  link->max_peers = (uint32_t)holt__option_integer(L, "max_peers", link->max_peers);
-  link->max_away = (uint32_t)holt__option_integer(L, "max_away", link->max_away);
-  link->max_clients = (uint32_t)holt__option_integer(L, "max_clients", link->max_clients);
-  link->max_connections = (uint32_t)holt__option_integer(L, "max_connections", link->max_connections);
-  link->max_handshakes = (uint32_t)holt__option_integer(L, "max_handshakes", link->max_handshakes);
+  link->timeout_ms = holt__option_ms(L, 1, "timeout", link->timeout_ms);
+  link->ack_interval_ms = holt__option_ms(L, 1, "ack_interval", link->ack_interval_ms);
+  link->buffer_timeout_ms = holt__option_ms(L, 1, "buffer_timeout", link->buffer_timeout_ms);
+  link->backoff_min_ms = holt__option_ms(L, 1, "backoff_min", link->backoff_min_ms);
+  link->backoff_max_ms = holt__option_ms(L, 1, "backoff_max", link->backoff_max_ms);
+  config->drain_timeout_ms = holt__option_ms(L, 1, "drain_timeout", config->drain_timeout_ms);
+  link->buffer_max = (uint32_t)holt__option_integer(L, 1, "buffer_max", link->buffer_max);
+  link->buffer_bytes = holt__option_integer(L, 1, "buffer_bytes", link->buffer_bytes);
+  link->window_bytes = holt__option_integer(L, 1, "window_bytes", link->window_bytes);
+  link->frame_max = (uint32_t)holt__option_integer(L, 1, "frame_max", link->frame_max);
+  link->max_peers = (uint32_t)holt__option_integer(L, 1, "max_peers", link->max_peers);
+  link->max_away = (uint32_t)holt__option_integer(L, 1, "max_away", link->max_away);
+  link->max_clients = (uint32_t)holt__option_integer(L, 1, "max_clients", link->max_clients);
+  link->max_connections = (uint32_t)holt__option_integer(L, 1, "max_connections", link->max_connections);
+  link->max_handshakes = (uint32_t)holt__option_integer(L, 1, "max_handshakes", link->max_handshakes);
   link->max_connections_per_host =
-      (uint32_t)holt__option_integer(L, "max_connections_per_host", link->max_connections_per_host);
+      (uint32_t)holt__option_integer(L, 1, "max_connections_per_host", link->max_connections_per_host);
   link->max_handshakes_per_host =
-      (uint32_t)holt__option_integer(L, "max_handshakes_per_host", link->max_handshakes_per_host);
-  link->handshake_rate = (uint32_t)holt__option_integer(L, "handshake_rate", link->handshake_rate);
-  link->flood_rate = (uint32_t)holt__option_integer(L, "flood_rate", link->flood_rate);
+      (uint32_t)holt__option_integer(L, 1, "max_handshakes_per_host", link->max_handshakes_per_host);
+  link->handshake_rate = (uint32_t)holt__option_integer(L, 1, "handshake_rate", link->handshake_rate);
+  link->flood_rate = (uint32_t)holt__option_integer(L, 1, "flood_rate", link->flood_rate);
   link->handshake_rate_per_host =
-      (uint32_t)holt__option_integer(L, "handshake_rate_per_host", link->handshake_rate_per_host);
-  link->handshake_timeout_ms = field_ms(L, "handshake_timeout", link->handshake_timeout_ms);
-  link->max_link_memory = holt__option_integer(L, "max_link_memory", link->max_link_memory);
-  lua_getfield(L, 1, "insecure");
-  config->insecure = lua_toboolean(L, -1);
-  lua_pop(L, 1);
+      (uint32_t)holt__option_integer(L, 1, "handshake_rate_per_host", link->handshake_rate_per_host);
+  link->handshake_timeout_ms = holt__option_ms(L, 1, "handshake_timeout", link->handshake_timeout_ms);
+  link->max_link_memory = holt__option_integer(L, 1, "max_link_memory", link->max_link_memory);
+  config->insecure = holt__option_bool(L, 1, "insecure", false);
   static const char *const overflows[] = {"drop_oldest", "wait", "error", NULL};
   if (lua_getfield(L, 1, "overflow") != LUA_TNIL)
     link->overflow = (enum holt_overflow)luaL_checkoption(L, -1, NULL, overflows);
@@ -82,9 +67,7 @@ static void read_options(lua_State *L, struct holt_node_config *config) {
     config->tls.keys = holt_buf(keys, keys_len);
     config->tls.from = field_text(L, "keys", NULL);
   }
-  lua_getfield(L, 1, "accept_plain");
-  config->tls.accept_plain = lua_toboolean(L, -1);
-  lua_pop(L, 1);
+  config->tls.accept_plain = holt__option_bool(L, 1, "accept_plain", false);
 }
 
 struct holt_node_config holt__read_config(lua_State *L) {

@@ -18,13 +18,13 @@
 
 void holt__limits_read(lua_State *L, struct lua_node *node) {
   struct holt_calls_limits *limits = holt_calls_limits(holt_node_calls(node->node));
-  limits->calls.max = holt__option_integer(L, "max_calls", limits->calls.max);
-  limits->requests.max = holt__option_integer(L, "max_requests", limits->requests.max);
+  limits->calls.max = holt__option_integer(L, 1, "max_calls", limits->calls.max);
+  limits->requests.max = holt__option_integer(L, 1, "max_requests", limits->requests.max);
   struct holt_dispatch_limits *events = holt_dispatcher_limits(node->dispatcher);
-  events->subscriptions.max = holt__option_integer(L, "max_subscriptions", SUBSCRIPTIONS_MAX);
-  holt__services_limit(node)->max = holt__option_integer(L, "max_services", SERVICES_MAX);
-  events->handlers.max = holt__option_integer(L, "max_tasks", HOLT_TASKS_MAX);
-  holt__objects_limit(node)->max = holt__option_integer(L, "max_objects", OBJECTS_MAX);
+  events->subscriptions.max = holt__option_integer(L, 1, "max_subscriptions", SUBSCRIPTIONS_MAX);
+  holt__services_limit(node)->max = holt__option_integer(L, 1, "max_services", SERVICES_MAX);
+  events->handlers.max = holt__option_integer(L, 1, "max_tasks", HOLT_TASKS_MAX);
+  holt__objects_limit(node)->max = holt__option_integer(L, 1, "max_objects", OBJECTS_MAX);
 }
 
 /* limit_tasks(most | nil): of the whole script; nil: the default */

@@ -15,8 +15,6 @@ void holt__binding_work(lua_State *L);
 
 /* config.c. The options of the table at 1. Texts stay on the stack. May raise. */
 struct holt_node_config holt__read_config(lua_State *L);
-/* The integer `name` of the table at 1, or `otherwise` if it is absent. May raise. */
-uint64_t holt__option_integer(lua_State *L, const char *name, uint64_t otherwise);
 /* limits.c. The options max_… of the table at 1. May raise. */
 void holt__limits_read(lua_State *L, struct lua_node *node);
 

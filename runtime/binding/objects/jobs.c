@@ -24,8 +24,7 @@ static const char *const STATES[HOLT_JOB_STATES + 1] = {"all", "ready", "waiting
 
 static void set_text(lua_State *L, const char *name, struct holt_buf text) {
   if (text.len == 0) return;
-  holt__push_buf(L, text);
-  lua_setfield(L, -2, name);
+  holt__set_buf(L, name, text);
 }
 
 /* { { ago_ms, duration_ms, is_running, node, worker, error }, … } */
@@ -71,8 +70,7 @@ static void set_terms(lua_State *L, const struct holt_job_info *job) {
 
 static void push_job(lua_State *L, const struct holt_job_info *job) {
   lua_createtable(L, 0, 8);
-  holt__push_buf(L, job->body);
-  lua_setfield(L, -2, "bytes");
+  holt__set_buf(L, "bytes", job->body);
   holt__set_integer(L, "number", job->number);
   set_text(L, "state", holt_buf_text(STATES[job->state]));
   holt__set_integer(L, "priority", (uint64_t)job->priority);
@@ -259,8 +257,7 @@ static void set_times(lua_State *L, const char *name, const struct holt_job_time
     lua_pushinteger(L, (lua_Integer)times->buckets[i]);
     lua_rawseti(L, -2, i + 1);
   }
-  lua_pushnumber(L, (double)times->sum_ms / 1000);
-  lua_setfield(L, -2, "sum");
+  holt__set_seconds(L, "sum", times->sum_ms);
   lua_setfield(L, -2, name);
 }
 
@@ -583,8 +580,7 @@ static int l_queue_view(lua_State *L) {
   for (int i = 1; i < HOLT_JOB_STATES; i++) size += counts[i];
   lua_createtable(L, 0, 5);
   set_text(L, "kind", holt_buf_text(holt_kind_name(queue->kind)));
-  holt__push_buf(L, queue->options);
-  lua_setfield(L, -2, "options");
+  holt__set_buf(L, "options", queue->options);
   holt__set_bool(L, "is_paused", summary.is_paused);
   holt__set_bool(L, "has_results", holt_queue_has_results(queue));
   if (summary.pause_ms != 0) holt__set_integer(L, "pause_ms", summary.pause_ms);

@@ -31,11 +31,9 @@ static char *prepend_hex(char *at, uint64_t value) {
 }
 
 static struct holt_buf write_text(char space[TEXT_MAX], uint32_t object, uint64_t number, uint64_t fence) {
-  uint8_t numbers[16]; /* little-endian */
-  for (int i = 0; i < 8; i++) {
-    numbers[i] = (uint8_t)(number >> 8 * i);
-    numbers[8 + i] = (uint8_t)(fence >> 8 * i);
-  }
+  uint8_t numbers[16];
+  holt_put_u64(numbers, number);
+  holt_put_u64(numbers + 8, fence);
   char *at = prepend_hex(space + TEXT_MAX, holt_crc32c(object, numbers, sizeof numbers));
   *--at = '-';
   at = prepend_hex(at, fence);

@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <string.h>
 
+#include "binding/base/types.h"
 #include "binding/cluster/hand_over.h"
 #include "binding/objects/object_impl.h"
 #include "collections/range_read.h"
@@ -67,12 +68,11 @@ static int l_object_item(lua_State *L) {
 static int l_lock_has_waiter(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   luaL_argcheck(L, object->kind == HOLT_KIND_SEMAPHORE, 1, "internal error: expected a semaphore");
-  size_t len;
-  const char *key = luaL_checklstring(L, 2, &len);
+  struct holt_buf key = holt__check_buf(L, 2);
   struct holt_object *there;
   struct holt_err err;
   bool exists = holt__object_find(object, &there, &err) == 0 && there != NULL;
-  lua_pushboolean(L, exists && holt_tree_get(&there->sides[HOLT_SIDE_WAITERS], holt_buf(key, len)) != NULL);
+  lua_pushboolean(L, exists && holt_tree_get(&there->sides[HOLT_SIDE_WAITERS], key) != NULL);
   return 1;
 }
 
@@ -341,16 +341,13 @@ static int l_object_kinds(lua_State *L) {
   lua_newtable(L);
   for (int kind = 1; kind < HOLT_KINDS; kind++) {
     lua_createtable(L, 0, 3);
-    lua_pushinteger(L, kind);
-    lua_setfield(L, -2, "number");
-    lua_pushstring(L, forms[holt_kind_form((uint8_t)kind)]);
-    lua_setfield(L, -2, "form");
+    holt__set_integer(L, "number", (uint64_t)kind);
+    holt__set_text(L, "form", forms[holt_kind_form((uint8_t)kind)]);
     lua_newtable(L);
     for (int op = 1; op < HOLT_OPS; op++) {
       const struct holt_op_shape *shape = holt_op_shape(HOLT_CLUSTER_MODEL, (uint8_t)kind, (uint8_t)op);
       if (shape == NULL) continue;
-      lua_pushinteger(L, op);
-      lua_setfield(L, -2, shape->name);
+      holt__set_integer(L, shape->name, (uint64_t)op);
     }
     lua_setfield(L, -2, "ops");
     lua_setfield(L, -2, holt_kind_name((uint8_t)kind));
@@ -525,10 +522,8 @@ static int l_object_page(lua_State *L) {
   const struct holt_item *item = NULL;
   out->len = 0;
   while (out->len < (uint64_t)most && (item = next_item(view)) != NULL) {
-    holt_write_u32(out, (uint32_t)item->key_len);
-    if (item->key_len > 0) holt_write_bytes(out, holt_item_key(item).data, item->key_len);
-    holt_write_u32(out, (uint32_t)item->value_len);
-    if (item->value_len > 0) holt_write_bytes(out, holt_item_value(item).data, item->value_len);
+    holt_write_sized(out, holt_item_key(item));
+    holt_write_sized(out, holt_item_value(item));
     holt_write_u64(out, item->revision);
   }
   lua_pushlstring(L, out->len > 0 ? (const char *)out->data : "", out->len);
@@ -671,13 +666,8 @@ void holt__binding_look(lua_State *L) {
                                        {"range_now", l_range_now},
                                        {NULL, NULL}};
   luaL_newmetatable(L, LOOP);
-  lua_pushcfunction(L, l_view_close);
-  lua_setfield(L, -2, "__gc");
-  lua_pushcfunction(L, l_view_close);
-  lua_setfield(L, -2, "__close");
+  holt__set_function(L, "__gc", l_view_close);
+  holt__set_function(L, "__close", l_view_close);
   lua_pop(L, 1);
-  lua_pushvalue(L, -2);
-  lua_pushvalue(L, -2);
-  luaL_setfuncs(L, functions, 1);
-  lua_pop(L, 1);
+  holt__object_functions(L, functions);
 }

@@ -140,10 +140,8 @@ static int l_run_entries(lua_State *L) {
     lua_createtable(L, 0, 3);
     if (!holt_open_run_read(&in, &entry) || holt__value_push(L, map, entry.value, &err) != 0) return 0;
     lua_setfield(L, -2, "value");
-    holt__push_buf(L, entry.key);
-    lua_setfield(L, -2, "key");
-    lua_pushinteger(L, (lua_Integer)entry.revision);
-    lua_setfield(L, -2, "revision");
+    holt__set_buf(L, "key", entry.key);
+    holt__set_integer(L, "revision", entry.revision);
     lua_rawseti(L, -2, i);
   }
   return 1;

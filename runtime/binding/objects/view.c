@@ -94,8 +94,7 @@ static int l_object_view(lua_State *L) {
   begin_tree(view);
   lua_createtable(L, 0, 5);
   holt__set_text(L, "kind", holt_kind_name(object->kind));
-  lua_pushlstring(L, object->options.len > 0 ? (const char *)object->options.data : "", object->options.len);
-  lua_setfield(L, -2, "options");
+  holt__set_buf(L, "options", object->options);
   holt__set_integer(L, "size", object->tree.count);
   holt__set_integer(L, "marks", view->trees[ENDS].count + view->trees[INITIAL].count);
   holt__set_integer(L, "number", object->numbers[0]);
@@ -106,6 +105,5 @@ static int l_object_view(lua_State *L) {
 void holt_binding_views(lua_State *L) {
   static const luaL_Reg methods[] = {{"read", l_view_read}, {"close", l_view_close}, {NULL, NULL}};
   holt__make_closable(L, VIEW, methods, l_view_close);
-  lua_pushcfunction(L, l_object_view);
-  lua_setfield(L, -2, "object_view");
+  holt__set_function(L, "object_view", l_object_view);
 }

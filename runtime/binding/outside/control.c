@@ -118,9 +118,8 @@ static int l_control_is_there(lua_State *L) {
 static int l_control_answer(lua_State *L) {
   struct lua_control *c = check_control(L);
   uint64_t client = (uint64_t)luaL_checkinteger(L, 2);
-  size_t len;
-  const char *text = luaL_checklstring(L, 3, &len);
-  int rc = c->control == NULL ? HOLT_ECLOSED : holt_control_answer(c->control, client, holt_buf(text, len));
+  struct holt_buf text = holt__check_buf(L, 3);
+  int rc = c->control == NULL ? HOLT_ECLOSED : holt_control_answer(c->control, client, text);
   if (rc != 0) return holt_lua_fail_code(L, rc);
   lua_pushboolean(L, 1);
   return 1;
@@ -213,12 +212,6 @@ void holt__binding_control(lua_State *L) {
                                        {"control_pid", l_control_pid},
                                        {"control_find", l_control_find},
                                        {NULL, NULL}};
-  luaL_newmetatable(L, CONTROL);
-  lua_newtable(L);
-  luaL_setfuncs(L, control, 0);
-  lua_setfield(L, -2, "__index");
-  lua_pushcfunction(L, l_control_close);
-  lua_setfield(L, -2, "__gc");
-  lua_pop(L, 1);
+  holt__make_type(L, CONTROL, control, l_control_close);
   luaL_setfuncs(L, functions, 0);
 }

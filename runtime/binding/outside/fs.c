@@ -112,6 +112,5 @@ static int l_fs(lua_State *L) {
 void holt__binding_fs(lua_State *L) {
   static const luaL_Reg methods[] = {{"close", l_close}, {NULL, NULL}};
   holt__make_type(L, DESCRIPTOR, methods, l_close);
-  lua_pushcfunction(L, l_fs);
-  lua_setfield(L, -2, "fs");
+  holt__set_function(L, "fs", l_fs);
 }

@@ -15,16 +15,11 @@
 static int l_handles(lua_State *L) {
   struct holt_script *script = holt_script_of(L);
   lua_createtable(L, 0, 5);
-  lua_pushinteger(L, holt__handles.streams);
-  lua_setfield(L, -2, "streams");
-  lua_pushinteger(L, holt__handles.listeners);
-  lua_setfield(L, -2, "listeners");
-  lua_pushinteger(L, holt__handles.processes);
-  lua_setfield(L, -2, "processes");
-  lua_pushinteger(L, (lua_Integer)holt_env_timer_count(holt_script_env(script)));
-  lua_setfield(L, -2, "timers");
-  lua_pushinteger(L, (lua_Integer)holt_script_task_count(script));
-  lua_setfield(L, -2, "tasks");
+  holt__set_integer(L, "streams", (uint64_t)holt__handles.streams);
+  holt__set_integer(L, "listeners", (uint64_t)holt__handles.listeners);
+  holt__set_integer(L, "processes", (uint64_t)holt__handles.processes);
+  holt__set_integer(L, "timers", holt_env_timer_count(holt_script_env(script)));
+  holt__set_integer(L, "tasks", holt_script_task_count(script));
   return 1;
 }
 

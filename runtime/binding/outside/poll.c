@@ -77,6 +77,5 @@ static int l_poller(lua_State *L) {
 }
 
 void holt__binding_poll(lua_State *L) {
-  lua_pushcfunction(L, l_poller);
-  lua_setfield(L, -2, "poller");
+  holt__set_function(L, "poller", l_poller);
 }

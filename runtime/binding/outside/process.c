@@ -301,8 +301,7 @@ void holt__binding_process(lua_State *L) {
   luaL_setfuncs(L, process, 0);
   lua_pushcclosure(L, l_process_index, 1);
   lua_setfield(L, -2, "__index");
-  lua_pushcfunction(L, l_process_gc);
-  lua_setfield(L, -2, "__gc");
+  holt__set_function(L, "__gc", l_process_gc);
   lua_pop(L, 1);
   luaL_setfuncs(L, functions, 0);
 }

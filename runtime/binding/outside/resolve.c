@@ -75,6 +75,5 @@ static int l_resolve(lua_State *L) {
 }
 
 void holt__binding_resolve(lua_State *L) {
-  lua_pushcfunction(L, l_resolve);
-  lua_setfield(L, -2, "resolve");
+  holt__set_function(L, "resolve", l_resolve);
 }

@@ -199,8 +199,7 @@ static int l_udp(lua_State *L) {
   if (luaL_getmetatable(L, SOCKET) == LUA_TNIL) {
     holt__make_type(L, SOCKET, methods, l_gc);
     luaL_getmetatable(L, SOCKET);
-    lua_pushcfunction(L, l_rest);
-    lua_setfield(L, -2, "__close");
+    holt__set_function(L, "__close", l_rest);
   }
   struct udp_socket *s = options.arg = lua_newuserdatauv(L, sizeof *s, 0);
   *s = (struct udp_socket){.env = holt_script_env(holt_script_of(L))};
@@ -214,6 +213,5 @@ static int l_udp(lua_State *L) {
 }
 
 void holt__binding_udp(lua_State *L) {
-  lua_pushcfunction(L, l_udp);
-  lua_setfield(L, -2, "udp");
+  holt__set_function(L, "udp", l_udp);
 }

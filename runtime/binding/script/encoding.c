@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "binding/base/types.h"
 
 #define DIGITS      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 #define PIECE_BYTES (12u << 16) /* OpenSSL counts in int; whole groups of 3 bytes, and of 4 digits */
@@ -25,9 +26,8 @@ void holt__push_base64(lua_State *L, struct holt_buf bytes) {
 
 /* to_base64(bytes) -> text */
 static int l_to_base64(lua_State *L) {
-  size_t len;
-  const char *bytes = luaL_checklstring(L, 1, &len);
-  holt__push_base64(L, holt_buf(bytes, len));
+  struct holt_buf bytes = holt__check_buf(L, 1);
+  holt__push_base64(L, bytes);
   return 1;
 }
 

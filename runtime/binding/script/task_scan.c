@@ -38,8 +38,7 @@ static void push_sample(lua_State *L, const struct holt_task *task) {
   holt__set_number(L, "age", (lua_Number)holt_task_age_ms(task) / 1000);
   holt__set_text(L, "state", holt_task_activity(task));
   holt__set_text(L, "where", holt__task_where(task));
-  lua_pushinteger(L, holt_record_of_task(task));
-  lua_setfield(L, -2, "record");
+  holt__set_integer(L, "record", (uint64_t)holt_record_of_task(task));
   lua_newtable(L);
   int count = 0;
   for (lua_State *co = holt_task_stack(task); co != NULL; co = holt_coroutine_inner(co)) {

@@ -121,8 +121,6 @@ int holt__cluster_step(struct holt_cluster *c, struct holt_raft_event *event);
 void holt__cluster_after(struct holt_cluster *c);
 /* Propose an entry that belongs to no session. Returns the last index of the log after the proposal. */
 uint64_t holt__cluster_propose(struct holt_cluster *c, const uint8_t *data, uint32_t len);
-/* The position of a member in `conf`; -1: it is not there. */
-int holt__conf_place(const struct holt_raft_conf *conf, uint64_t id);
 
 /* --- notify.c ------------------------------------------------------------------------------------------ */
 

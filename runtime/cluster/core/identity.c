@@ -60,18 +60,6 @@ static void write_hold(uint8_t barred, struct holt_writer *out) {
   if (barred != 0) holt_write_u8(out, barred);
 }
 
-static int write_small(struct holt_dir *dir, const char *name, const struct holt_writer *bytes,
-                       struct holt_err *err) {
-  struct holt_file_op ops[] = {
-      {.type = HOLT_FILE_CREATE, .name = "aside"},
-      {.type = HOLT_FILE_WRITE, .name = "aside", .data = bytes->data, .len = bytes->len},
-      {.type = HOLT_FILE_SYNC, .name = "aside"},
-      {.type = HOLT_FILE_RENAME, .name = "aside", .to = name},
-      {.type = HOLT_FILE_SYNC_DIR},
-  };
-  return holt_dir_run(dir, ops, sizeof ops / sizeof ops[0], err);
-}
-
 int holt__identity_write(struct holt_dir *dir, const struct holt__identity *identity, uint64_t id,
                          struct holt_err *err) {
   HOLT_ASSERT(id != 0);
@@ -89,7 +77,7 @@ int holt__identity_write(struct holt_dir *dir, const struct holt__identity *iden
   for (uint32_t i = 0; i < identity->voided_count; i++) holt_write_u64(&bytes, identity->voided_sets[i]);
   write_hold(identity->barred_version, &bytes);
   holt_write_u32(&bytes, holt_crc32c(0, bytes.data, bytes.len));
-  int rc = write_small(dir, "identity", &bytes, err);
+  int rc = holt_dir_replace(dir, "identity", holt_buf(bytes.data, bytes.len), err);
   holt_writer_free(&bytes);
   return rc;
 }

@@ -63,7 +63,7 @@ static bool is_to_be_told(struct holt_cluster *c, const struct holt_raft_member 
 static void tell_joined(struct holt_cluster *c, const struct holt_raft_conf *now) {
   for (uint32_t i = 0; i < now->count; i++) {
     uint64_t id = now->members[i].id;
-    if (holt__conf_place(&c->reports->conf_told, id) < 0 && is_to_be_told(c, &now->members[i]))
+    if (holt_raft_conf_find(&c->reports->conf_told, id) < 0 && is_to_be_told(c, &now->members[i]))
       holt_cluster_tell(c, HOLT_CLUSTER_MEMBER_JOINED, holt_cluster_member_name(c, id), "", id);
   }
 }
@@ -83,7 +83,7 @@ static void dismiss(struct holt_cluster *c, const struct holt_raft_conf *now, co
 static void tell_left(struct holt_cluster *c, const struct holt_raft_conf *now) {
   struct holt__reports *r = c->reports;
   for (uint32_t i = 0; i < r->conf_told.count; i++) {
-    if (holt__conf_place(now, r->conf_told.members[i].id) >= 0) continue;
+    if (holt_raft_conf_find(now, r->conf_told.members[i].id) >= 0) continue;
     if (r->names_told[i][0] != '\0') dismiss(c, now, r->names_told[i]);
     holt_cluster_tell(c, HOLT_CLUSTER_MEMBER_LEFT, r->names_told[i], r->addresses_told[i],
                       r->conf_told.members[i].id);
@@ -98,7 +98,7 @@ static void remember(struct holt_cluster *c, const struct holt_raft_conf *now) {
   for (uint32_t i = 0; i < now->count; i++) {
     const struct holt_raft_member *member = &now->members[i];
     if (*holt_cluster_member_name(c, member->id) == 0) r->has_nameless = true;
-    if (holt__conf_place(&before, member->id) < 0 && !is_to_be_told(c, member)) continue;
+    if (holt_raft_conf_find(&before, member->id) < 0 && !is_to_be_told(c, member)) continue;
     snprintf(r->names_told[r->conf_told.count], sizeof r->names_told[0], "%s",
              holt_cluster_member_name(c, member->id));
     const struct holt__label *label = holt__label_of(c, member->id);

@@ -38,9 +38,3 @@ uint64_t holt__cluster_propose(struct holt_cluster *c, const uint8_t *data, uint
   holt_raft_status(c->raft, &status);
   return status.last;
 }
-
-int holt__conf_place(const struct holt_raft_conf *conf, uint64_t id) {
-  for (uint32_t i = 0; i < conf->count; i++)
-    if (conf->members[i].id == id) return (int)i;
-  return -1;
-}

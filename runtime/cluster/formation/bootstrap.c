@@ -173,7 +173,7 @@ static void pledge(struct holt_cluster *c) {
   HOLT_ASSERT(c->state == STATE_EMPTY);
   HOLT_ASSERT(!identity->was_member);
   if (!choose(c, &conf) || !can_be_led(c, &conf)) return;
-  if (holt__conf_place(&conf, c->self) < 0) return;
+  if (holt_raft_conf_find(&conf, c->self) < 0) return;
   char reason[HOLT__REASON_BYTES];
   if (holt__search_goes_on(c, reason)) return;
   HOLT__EACH_NEIGHBOUR(c, next) {

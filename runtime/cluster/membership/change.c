@@ -54,7 +54,7 @@ static int adjust(struct holt_cluster *c, const struct holt_raft_member *member,
 int holt__change_admit(struct holt_cluster *c, uint64_t id, const char *name, const char *address,
                        bool can_lead, bool is_voter, uint8_t priority, struct holt_err *err) {
   const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
-  int place = holt__conf_place(conf, id);
+  int place = holt_raft_conf_find(conf, id);
   if (place >= 0) return adjust(c, &conf->members[place], name, can_lead, priority, err);
   uint64_t replaced = 0;
   struct holt_raft_change changes[HOLT_RAFT_MEMBERS_MAX + 1];
@@ -88,7 +88,7 @@ int holt__change_admit(struct holt_cluster *c, uint64_t id, const char *name, co
 
 int holt__change_remove(struct holt_cluster *c, uint64_t id) {
   struct holt_raft_change remove = {.type = HOLT_RAFT_REMOVE, .id = id};
-  if (holt__conf_place(holt_raft_conf(c->raft), id) < 0) return HOLT_ENOTFOUND;
+  if (holt_raft_conf_find(holt_raft_conf(c->raft), id) < 0) return HOLT_ENOTFOUND;
   return change(c, &remove, 1);
 }
 
@@ -110,7 +110,7 @@ static void demote_narrow(struct holt_cluster *c) {
   HOLT__EACH_NEIGHBOUR(c, next) {
     const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
     int place = holt__neighbour_is_ours(c, next) && !holt__rights_are_full(next)
-                    ? holt__conf_place(conf, next->id)
+                    ? holt_raft_conf_find(conf, next->id)
                     : -1;
     if (place < 0 || conf->members[place].role != HOLT_RAFT_VOTER) continue;
     struct holt_raft_change demote = {.type = HOLT_RAFT_DEMOTE, .id = next->id};

@@ -68,7 +68,7 @@ int holt__incarnation_resume(struct holt_cluster *c, uint64_t cluster_id,
   if (rc != 0) return rc;
   holt__catch_up_replay_to(c, restore->count > 0 ? restore->entries[restore->count - 1].index : 0);
   holt__labels_read_log(c, restore);
-  bool is_member = holt__conf_place(holt_raft_conf(c->raft), c->self) >= 0;
+  bool is_member = holt_raft_conf_find(holt_raft_conf(c->raft), c->self) >= 0;
   holt__cluster_move(c, is_member ? STATE_MEMBER : STATE_JOINING);
   if (c->machine.applied > 0) holt__membership_applied(c);
   start_raft(c);
@@ -80,7 +80,7 @@ void holt__membership_applied(struct holt_cluster *c) {
   const struct holt_raft_conf *now = &c->machine.conf;
   holt__members_report(c);
   holt_cluster_tell(c, HOLT_CLUSTER_CONF, "", "", c->machine.applied);
-  int self = holt__conf_place(now, c->self);
+  int self = holt_raft_conf_find(now, c->self);
   if (self < 0) {
     /* Dealt with on the next tick: the core is in the middle of a step. */
     c->membership->is_out = c->is_joined;

@@ -101,7 +101,7 @@ static void ask_join(struct holt_cluster *c) {
 }
 
 static bool has_new_settings(const struct holt_cluster *c) {
-  int place = holt__conf_place(&c->machine.conf, c->self);
+  int place = holt_raft_conf_find(&c->machine.conf, c->self);
   if (c->state != STATE_MEMBER || !c->is_joined || c->is_one_off || place < 0) return false;
   const struct holt_raft_member *me = &c->machine.conf.members[place];
   return me->can_lead != c->config.can_lead || me->priority != c->config.priority;

@@ -45,7 +45,7 @@ static bool is_drawn(const char *name) {
 }
 
 static bool is_one_off(const struct holt_cluster *c, uint64_t id) {
-  int place = holt__conf_place(&c->machine.conf, id);
+  int place = holt_raft_conf_find(&c->machine.conf, id);
   if (place < 0) return false;
   const struct holt_raft_member *member = &c->machine.conf.members[place];
   if (member->role != HOLT_RAFT_LEARNER || member->will_vote || member->can_lead) return false;

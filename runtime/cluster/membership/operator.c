@@ -77,7 +77,7 @@ static bool has_other_voter(const struct holt_cluster *c, const struct holt_raft
 /* Whether other voters may count on this node, so that it must not discard its state on its own. */
 static bool needs_consent(const struct holt_cluster *c) {
   const struct holt_raft_conf *latest = holt_raft_conf(c->raft);
-  if (c->state == STATE_JOINING) return holt__conf_place(latest, c->self) >= 0;
+  if (c->state == STATE_JOINING) return holt_raft_conf_find(latest, c->self) >= 0;
   return has_other_voter(c, latest) || has_other_voter(c, &c->machine.conf);
 }
 
@@ -112,7 +112,7 @@ static void work_on_removal(struct holt_cluster *c) {
   struct holt__membership *m = c->membership;
   int rc = look_up(c, &m->to_remove);
   if (rc == HOLT_EAGAIN) return;
-  if (rc != 0 || holt__conf_place(&c->machine.conf, m->to_remove.id) < 0) {
+  if (rc != 0 || holt_raft_conf_find(&c->machine.conf, m->to_remove.id) < 0) {
     holt__membership_answer(&m->removing, rc);
   } else if (holt_cluster_is_leader(c)) {
     if (!holt__removal_lacks_quorum(c, m->to_remove.id)) holt__change_remove(c, m->to_remove.id);
@@ -137,7 +137,7 @@ void holt__operator_refuse(struct holt_cluster *c) {
 static bool is_being_removed(const struct holt_cluster *c, uint64_t id) {
   if (!c->raft) return false;
   const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
-  int place = holt__conf_place(conf, id);
+  int place = holt_raft_conf_find(conf, id);
   return place >= 0 && conf->members[place].role == HOLT_RAFT_OUTGOING;
 }
 

@@ -45,7 +45,7 @@ static bool lacks_majority(struct holt_cluster *c, uint64_t left_out) {
 bool holt__removal_lacks_quorum(struct holt_cluster *c, uint64_t id) {
   if (!c->raft) return false;
   const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
-  int place = holt__conf_place(conf, id);
+  int place = holt_raft_conf_find(conf, id);
   if (place < 0 || conf->members[place].role != HOLT_RAFT_VOTER) return false;
   return lacks_majority(c, id) || lacks_majority(c, 0);
 }

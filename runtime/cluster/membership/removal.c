@@ -97,8 +97,8 @@ void holt__removal_on_request(struct holt_cluster *c, struct holt__neighbour *fr
 }
 
 static bool is_in_any_conf(const struct holt_cluster *c, uint64_t id) {
-  return holt__conf_place(&c->machine.conf, id) >= 0 ||
-         (c->raft && holt__conf_place(holt_raft_conf(c->raft), id) >= 0);
+  return holt_raft_conf_find(&c->machine.conf, id) >= 0 ||
+         (c->raft && holt_raft_conf_find(holt_raft_conf(c->raft), id) >= 0);
 }
 
 void holt__removal_tell_strays(struct holt_cluster *c) {

@@ -55,7 +55,7 @@ bool holt__outdated_allow_receive(const struct holt_cluster *c, struct holt__nei
 
 int holt__outdated_check(const struct holt_cluster *c, struct holt__neighbour *next, struct holt_err *err) {
   if (!holt__neighbour_is_ours(c, next) || !is_outdated(c, next)) return 0;
-  if (holt__conf_place(holt_raft_conf(c->raft), next->id) < 0) return 0;
+  if (holt_raft_conf_find(holt_raft_conf(c->raft), next->id) < 0) return 0;
   return holt_err_set(err, HOLT_EVERSION,
                       "member '%s' is kept out: the cluster uses version %u of shared objects, and its holt "
                       "knows version %u; start it with the new release",

@@ -249,7 +249,7 @@ const struct holt_raft_entry *holt_cluster_committed(struct holt_cluster *c,
                                                      const struct holt_cluster_request *request) {
   struct holt__requests *r = c->requests;
   if (!c->raft || !r->is_session_open) return NULL;
-  if (holt__conf_place(holt_raft_conf(c->raft), c->self) < 0) return NULL;
+  if (holt_raft_conf_find(holt_raft_conf(c->raft), c->self) < 0) return NULL;
   if (r->looked_to < c->driver.applied || r->looked_to > c->driver.apply_to) r->looked_to = c->driver.applied;
   for (; r->looked_to < c->driver.apply_to; r->looked_to++) {
     const struct holt_raft_entry *entry = holt_raft_entry_at(c->raft, r->looked_to + 1);

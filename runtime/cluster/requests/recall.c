@@ -105,7 +105,7 @@ void holt__recall_on_message(struct holt_cluster *c, struct holt__neighbour *fro
   uint64_t session = holt_read_u64(in);
   uint64_t seq = holt_read_u64(in);
   if (in->failed || from->cluster_id != c->cluster_id) return;
-  if (holt__conf_place(&c->machine.conf, from->id) < 0) return;
+  if (holt_raft_conf_find(&c->machine.conf, from->id) < 0) return;
   if (what == ASK) on_ask(c, from, session, seq);
   if (what != ANSWER || session != c->requests->client || !holt__rights_are_full(from)) return;
   on_answer(c, seq, holt_read_bytes(in, holt_reader_left(in)));

@@ -19,7 +19,6 @@
 #include "cluster/storage/storage_impl.h"
 #include "jobs/epoch.h"
 
-enum { SEGMENT_MAX = 1 << 30 };
 enum { SKEW_S = 60, YEAR_2020_S = 1577836800 };
 static const uint64_t US_PER_S = 1000000;
 static const uint64_t EPOCH_GAP = UINT64_C(1) << 40; /* without a clock: four months at 100,000 a second */
@@ -146,26 +145,13 @@ int holt_cluster_state_finish(struct holt_cluster_state *s, struct holt_err *err
 
 /* --- … from a folder ----------------------------------------------------------------------------------- */
 
-static int files_list(void *arg, char ***names, size_t *count, struct holt_err *err) {
-  return holt_dir_list(arg, names, count, err);
-}
-
-static int files_read(void *arg, const char *name, struct holt_writer *into, struct holt_err *err) {
-  return holt_dir_read(arg, name, SEGMENT_MAX, into, err);
-}
-
-static int files_run(void *arg, const struct holt_file_op *ops, size_t count, struct holt_err *err) {
-  return holt_dir_run(arg, ops, count, err);
-}
-
 static int open_log(const struct folder *folder, struct holt_wal_files *files, struct holt_err *err) {
   char path[600];
   struct holt_dir *dir;
   snprintf(path, sizeof path, "%.500s/log-%016llx", holt_dir_path(folder->dir),
            (unsigned long long)folder->self);
   int rc = holt_dir_open(folder->env, path, &dir, err);
-  if (rc == 0)
-    *files = (struct holt_wal_files){.arg = dir, .list = files_list, .read = files_read, .run = files_run};
+  if (rc == 0) *files = holt_store_files(dir);
   return rc;
 }
 

@@ -1,12 +1,9 @@
 /* outage.c - the extras of one resend buffer: see link/outage.h. budget.c keeps the log that they come
  * from. */
 #include "base/assert.h"
+#include "base/bounds.h"
 #include "base/mem.h"
 #include "link/resend/resend_impl.h"
-
-static uint64_t less(uint64_t from, uint64_t amount) {
-  return from > amount ? from - amount : 0;
-}
 
 /* The place behind the last event before `at`. */
 static size_t behind_event(const struct holt_ring *pending, size_t at) {
@@ -21,10 +18,10 @@ static void each_extra(const struct holt__resend *resend, holt__extra_cb is_want
   const struct holt_links *links = resend->links;
   const struct holt_ring *log = &links->budget->log, *pending = &resend->out[HOLT_LANE_BUS].pending;
   if (!resend->is_in_outage) return;
-  uint64_t room_count = less(links->config.buffer_max, pending->count - pending->quiet);
+  uint64_t room_count = holt_sub_or_zero(links->config.buffer_max, pending->count - pending->quiet);
   uint64_t room_bytes =
-      less(holt__outage_bytes_max(links, resend->window), pending->bytes - pending->quiet_bytes);
-  size_t first = less(log->count, links->budget->logged - resend->outage_from);
+      holt_sub_or_zero(holt__outage_bytes_max(links, resend->window), pending->bytes - pending->quiet_bytes);
+  size_t first = holt_sub_or_zero(log->count, links->budget->logged - resend->outage_from);
   size_t at = behind_event(pending, pending->count);
   for (size_t i = log->count; i > first && room_count > 0; i--) {
     struct holt_msg *event = holt__ring_at(log, i - 1);

@@ -13,7 +13,7 @@ static void check_figures(struct holt_collections *c, const char *name, uint64_t
   if (!queue) return;
   uint64_t seen[HOLT_JOB_STATES] = {0}, counts[HOLT_JOB_STATES], letters = 0, failing = 0, age_ms = 0,
            next = 0;
-  struct holt_queue_view *view = holt_queue_view_new(queue, 0, now_ms);
+  struct holt_queue_view *view = holt_queue_view_select(queue, &(struct holt_job_filter){.state = 0}, now_ms);
   struct holt_job_info job, found;
   for (enum holt_view_step step; (step = holt_queue_view_job(view, &job)) != HOLT_VIEW_END;) {
     if (step == HOLT_VIEW_SKIPPED) continue;

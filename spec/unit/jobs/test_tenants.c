@@ -104,7 +104,8 @@ static uint64_t allowed(const struct model *m, int tenant, const uint64_t counts
 static uint64_t survey(struct model *m, struct holt_job_info *next) {
   uint64_t counts[TENANTS][HOLT_JOB_STATES] = {0}, failing[TENANTS] = {0}, available = 0, best_turn = 0;
   struct holt_job_info job;
-  struct holt_queue_view *view = holt_queue_view_new(queue_of(&m->r[0]), 0, 0);
+  struct holt_queue_view *view =
+      holt_queue_view_select(queue_of(&m->r[0]), &(struct holt_job_filter){.state = 0}, 0);
   for (enum holt_view_step step; (step = holt_queue_view_job(view, &job)) != HOLT_VIEW_END;) {
     if (step != HOLT_VIEW_FOUND) continue;
     counts[tenant_of(&job)][job.state]++;
@@ -122,7 +123,7 @@ static uint64_t survey(struct model *m, struct holt_job_info *next) {
       assert_int_equal(summary.is_paused, is_paused(m, i));
     }
   }
-  view = holt_queue_view_new(queue_of(&m->r[0]), HOLT_JOB_READY, 0);
+  view = holt_queue_view_select(queue_of(&m->r[0]), &(struct holt_job_filter){.state = HOLT_JOB_READY}, 0);
   while (holt_queue_view_job(view, &job) == HOLT_VIEW_FOUND) {
     int tenant = tenant_of(&job);
     uint64_t turn = m->lines[tenant][job.priority].turn;

@@ -241,8 +241,9 @@ static void resume_acknowledge_and_reason_come_back(void **state) {
   w.data[0] = 0; /* no session is 0 */
   assert_int_equal(holt_start_read(holt_buf(w.data, w.len), &session, NULL), HOLT_EPROTOCOL);
   w.len = 0;
-  struct holt_ack ack = {.lane = HOLT_LANE_BUS, .number = 5}, ack_back;
-  holt_ack_write(&w, &ack);
+  struct holt_ack ack_back;
+  holt_write_u8(&w, HOLT_LANE_BUS);
+  holt_write_u64(&w, 5);
   assert_int_equal(holt_ack_read(holt_buf(w.data, w.len), &ack_back, NULL), 0);
   assert_int_equal(ack_back.number, 5);
   w.data[0] = HOLT_LANE_RAFT; /* has no numbers */
