@@ -8,7 +8,6 @@ local sizes = require("holt.util.sizes")
 local status = require("holt.cli.status")
 local term = require("holt.cli.lib.term")
 
-local ask = asking.ask
 local QUOTAS = settings.RULES.max_state_bytes
 local LIST_TIMEOUT = 1 -- seconds for the list of members, which a removal needs only for its warning
 local JSON = { "json", help = "print the result as JSON" }
@@ -44,13 +43,9 @@ local function run_quota(values, size)
     bytes, problem = quota_of(size)
   end
   if problem then
-    term.say("member quota: '%s' %s", size, problem)
-    return 2
+    term.stop(2, "member quota: '%s' %s", size, problem)
   end
-  local cluster, code = ask(values, { op = "object", method = "quota", bytes = bytes }, size ~= nil)
-  if not cluster then
-    return code
-  end
+  local cluster = asking.must_ask(values, { op = "object", method = "quota", bytes = bytes }, size ~= nil)
   term.print(values.json and assert(json.encode(cluster)) or status.quota_line(cluster))
   if size then
     warn_of_quota(cluster)
@@ -60,27 +55,19 @@ end
 
 local function run_lift_hold(values, extra)
   if extra then
-    term.say("member lift-hold: '%s' is one argument too many; the hold is lifted for the whole cluster", extra)
-    return 2
+    term.stop(2, "member lift-hold: '%s' is one argument too many; the hold is lifted for the whole cluster", extra)
   end
-  local answer, code = ask(values, { op = "object", method = "lift_hold" }, true)
-  if not answer then
-    return code
-  end
+  local answer = asking.must_ask(values, { op = "object", method = "lift_hold" }, true)
   term.print(values.json and assert(json.encode(answer)) or ("the cluster has version %d"):format(answer.version))
   return 0
 end
 
 local function run_scrub(values, extra)
   if extra then
-    term.say("member scrub: '%s' is one argument too many; all members scrub their data directories", extra)
-    return 2
+    term.stop(2, "member scrub: '%s' is one argument too many; all members scrub their data directories", extra)
   end
   values.timeout = values.timeout or defaults.scrub.timeout
-  local answer, code = ask(values, { op = "object", method = "scrub" }, true)
-  if not answer then
-    return code
-  end
+  local answer = asking.must_ask(values, { op = "object", method = "scrub" }, true)
   term.print(values.json and assert(json.encode(answer)) or ("scrubbed: " .. table.concat(answer.members, ", ")))
   return 0
 end
@@ -93,14 +80,11 @@ local function is_connected(client, name)
 end
 
 local function run_remove(values, name)
-  local client, problem, code = asking.client(values)
-  local is_running = client and is_connected(client, name)
-  if client then
-    problem, code = select(2, asking.question(client, values, { op = "object", method = "member", action = "remove", name = name }, true))
-  end
+  local client = asking.connect(values)
+  local is_running = is_connected(client, name)
+  local _, problem, code = asking.question(client, values, { op = "object", method = "member", action = "remove", name = name }, true)
   if problem then
-    term.say("%s", problem)
-    return code
+    term.stop(code or 1, "%s", problem)
   elseif is_running then
     term.say("warning: %s was removed, but a running node joins again; to remove it permanently, stop it and repeat this command", name)
   end
@@ -134,8 +118,7 @@ return {
     end
     local action = arguments[1]
     if arguments[3] then
-      term.say("member: '%s' is one argument too many; see holt member --help", arguments[3])
-      return 2
+      term.stop(2, "member: '%s' is one argument too many; see holt member --help", arguments[3])
     elseif action == "quota" then
       return run_quota(values, arguments[2])
     elseif action == "lift-hold" then
@@ -143,18 +126,14 @@ return {
     elseif action == "scrub" then
       return run_scrub(values, arguments[2])
     elseif action and not MEMBER_ACTIONS[action] then
-      term.say("member: there is no action '%s'; there are: remove NAME, transfer [NAME], quota [SIZE], lift-hold, scrub", action)
-      return 2
+      term.stop(2, "member: there is no action '%s'; there are: remove NAME, transfer [NAME], quota [SIZE], lift-hold, scrub", action)
     elseif action == "remove" and not arguments[2] then
-      term.say("member remove: give the name of the member to remove")
-      return 2
+      term.stop(2, "member remove: give the name of the member to remove")
     elseif action == "remove" then
       return run_remove(values, arguments[2])
     end
-    local list, code = ask(values, { op = "object", method = "member", action = action, name = arguments[2] }, action ~= nil)
-    if not list then
-      return code
-    elseif not action and #list == 0 then
+    local list = asking.must_ask(values, { op = "object", method = "member", action = action, name = arguments[2] }, action ~= nil)
+    if not action and #list == 0 then
       term.say("this node is not a member yet: its cluster is not bootstrapped, or it is still joining; holt status says what it waits for")
     end
     for _, member in ipairs(action and {} or list) do

@@ -45,6 +45,7 @@ local function make_folders(paths)
   return nil, #lines > 0 and table.concat(lines, "; ") or "mkdir was ended by " .. tostring(signal)
 end
 
+-- Write a file and print its path, or stop the verb.
 local function write(path, text)
   local file, problem = io.open(path, "w")
   local ok = file
@@ -53,7 +54,10 @@ local function write(path, text)
     local is_closed, why = file:close() -- a full disk shows here
     ok, problem = ok and is_closed, problem or why
   end
-  return ok, problem
+  if not ok then
+    term.stop(1, "cannot write %s: %s", path, problem)
+  end
+  term.print(path)
 end
 
 -- The files that the flags ask for.
@@ -113,11 +117,7 @@ local function write_editor_settings(folder)
   elseif not text then
     term.note("%s was left out: holt's type definitions are not installed beside this program; install the whole package of holt", path)
   else
-    local ok, problem = write(path, text)
-    if not ok then
-      term.stop(1, "cannot write %s: %s", path, problem)
-    end
-    term.print(path)
+    write(path, text)
   end
 end
 
@@ -137,18 +137,13 @@ function verb.run(values, arguments)
   if not ok then
     term.stop(1, "cannot make the folder %s: %s", folder, problem)
   end
-  files = lists.joined(files, busted_settings(folder))
-  files = lists.joined(files, git_settings(folder))
+  files = lists.joined(files, busted_settings(folder), git_settings(folder))
   local name = (core.real_path(folder) or folder):match("[^/]+$") or "holt"
   for _, file in ipairs(files) do
     local path = folder .. "/" .. file.path
-    ok, problem = write(path, (file.text:gsub("PROJECT", function()
+    write(path, (file.text:gsub("PROJECT", function()
       return name
     end)))
-    if not ok then
-      term.stop(1, "cannot write %s: %s", path, problem)
-    end
-    term.print(path)
   end
   write_editor_settings(folder)
   local word = folder:find("[^%w%._/-]") and shell.quote(folder) or folder

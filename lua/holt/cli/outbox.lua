@@ -76,8 +76,7 @@ texts.resume = {
   examples = { { "holt outbox resume --node n1", "resume after the database was restored to an earlier point in time" } },
   show = function(answer)
     if not answer.was_stopped then
-      term.say("nothing to resume: this command is only for a relay that has stopped because rows are missing; see: holt outbox list")
-      return 1
+      term.stop(1, "nothing to resume: this command is only for a relay that has stopped because rows are missing; see: holt outbox list")
     end
   end,
 }

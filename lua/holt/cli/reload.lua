@@ -149,10 +149,7 @@ local function reload_remote(values)
   elseif not values.node then
     term.stop(2, "reload: which node? holt reload NODE --connect ADDRESS")
   end
-  local answer, code = asking.ask(values, { op = "node_reload", force = values.force, timeout = TIMEOUT }, true)
-  if not answer then
-    return code
-  end
+  local answer = asking.must_ask(values, { op = "node_reload", force = values.force, timeout = TIMEOUT }, true)
   tell_notes({ answer.notes })
   term.note("reloaded: %s runs %s", values.node, answer.script.digest)
   return 0
@@ -169,10 +166,7 @@ function verb.run(values, arguments)
     return reload_all(values)
   end
   values.timeout = values.timeout or TIMEOUT
-  local answer, code = asking.ask(values, { op = "eval", code = questions.RELOAD:format(values.force) }, true)
-  if not answer then
-    return code
-  end
+  local answer = asking.must_ask(values, { op = "eval", code = questions.RELOAD:format(values.force) }, true)
   tell_notes(answer)
   term.note("reloaded")
   return 0

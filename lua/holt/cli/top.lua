@@ -46,10 +46,8 @@ function verb.run(values, arguments)
     term.stop(2, "top: --interval must be from %g to %g seconds", INTERVAL_MIN, INTERVAL_MAX)
   end
   values.timeout = values.timeout or asking.TIMEOUT
-  local reading, exit = asking.ask(values, { op = "node_handlers", own = not values.via or nil })
-  if not reading then
-    return exit
-  elseif is_live(values) then
+  local reading = asking.must_ask(values, { op = "node_handlers", own = not values.via or nil })
+  if is_live(values) then
     return live.run(values, reading)
   end
   layout.sort(reading.handlers, values.sort)

@@ -115,10 +115,7 @@ local function print_life(steps)
 end
 
 function verb.run(values, arguments)
-  local answer, exit = asking.ask(values, { op = "why", event = arguments[1], own = true })
-  if not answer then
-    return exit
-  end
+  local answer = asking.must_ask(values, { op = "why", event = arguments[1], own = true })
   while values.limit and #answer.steps > values.limit do
     table.remove(answer.steps, arguments[1] and #answer.steps or 1) -- Of a list of events, the latest stay.
   end

@@ -164,15 +164,12 @@ texts.runs = {
     end
     local is_narrowed = is_search(values) or values.tenant or values.after
     if answer.runs[1] and not answer.cursor and is_narrowed then
-      term.say("this node or its member runs an older holt, which does not support --tenant or --after; restart it with this release")
-      return 1
+      term.stop(1, "this node or its member runs an older holt, which does not support --tenant or --after; restart it with this release")
     elseif not answer.runs[1] and is_narrowed then
-      term.say("workflow '%s' has no such run", request.name)
-      return 1
+      term.stop(1, "workflow '%s' has no such run", request.name)
     elseif not answer.runs[1] then
-      term.say("workflow '%s' has no %s", request.name, values.state and values.state .. " run"
+      term.stop(1, "workflow '%s' has no %s", request.name, values.state and values.state .. " run"
         or "open run; --state done, failed or canceled prints the runs that have ended")
-      return 1
     elseif values.json then
       for _, run in ipairs(answer.runs) do
         print_json(run)

@@ -62,10 +62,7 @@ end
 
 -- Dial, and end with a complaint if the first attempt fails: a name mistyped shall not wait for ever.
 local function dial(made, address, values)
-  local peer, err = made:connect(address)
-  if not peer then
-    return nil, err
-  end
+  local peer = must(made:connect(address))
   local is_up = false
   peer:on("initialized", function()
     is_up = true
@@ -81,7 +78,6 @@ local function dial(made, address, values)
       core.exit(1)
     end
   end)
-  return true
 end
 
 -- A bare port is one of this machine.
@@ -278,16 +274,12 @@ function M.problem_text(err)
   return is_placed and err.message or ("entry at position %d: %s"):format(err.position, err.message)
 end
 
----Dial the addresses of the flags. Handlers and readers stand by now, so that nothing that comes is missed.
+---Dial the addresses of the flags. Handlers and readers stand by now, so that nothing that comes is missed. A failure is raised.
 ---@param log holt.Log
 ---@param values table
----@return integer|nil exit
 function M.connect(log, values)
   for _, address in ipairs(values.connect or {}) do
-    local ok, err = dial(log.node, address, values)
-    if not ok then
-      return M.fail(err)
-    end
+    dial(log.node, address, values)
   end
 end
 

@@ -164,10 +164,7 @@ function M.run(log, values, leave)
     at_prompt:close()
   end)
   watch(log, values, state)
-  local code = open.connect(log, values)
-  if code then
-    return code
-  end
+  open.connect(log, values)
   at_prompt:run()
   return 0
 end

@@ -136,10 +136,7 @@ function M.run(log, values)
       ended:open()
     end
   end)
-  local failed = open.connect(log, values)
-  if failed then
-    return failed
-  end
+  open.connect(log, values)
   local input = {}
   core.go(function()
     emit_all(log, input, values.strict)

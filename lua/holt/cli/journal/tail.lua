@@ -31,10 +31,7 @@ local verb = {
 
 local function tail(log, values)
   local names = open.names(log, values.only)
-  local failed = open.connect(log, values)
-  if failed then
-    return failed
-  end
+  open.connect(log, values)
   local start = open.start_of_newest(log, values.lines or 10, names, values.key)
   local reader <close> = log:read({ from = start, filter = names, key = values.key, follow = values.follow })
   return (stream.print(reader, values) or 0) > 0 and 1 or 0

@@ -594,4 +594,14 @@ function M.ask(values, request, changes)
   return answer
 end
 
+---The same, but a failure stops the verb.
+---@param values table
+---@param request table
+---@param changes? boolean
+---@return any answer
+function M.must_ask(values, request, changes)
+  local answer, exit = M.ask(values, request, changes)
+  return answer or error({ exit = exit }, 0)
+end
+
 return M

@@ -182,8 +182,7 @@ M.peek = {
       term.print(values.json and assert(json.encode(job)) or jobs.line(job, nil, core.is_terminal(1)))
     end
     if #list == 0 then
-      term.say("queue '%s' has no ready job", request.name)
-      return 1
+      term.stop(1, "queue '%s' has no ready job", request.name)
     end
   end,
 }
@@ -237,8 +236,7 @@ M.jobs = {
     end
     local is_from_old_node = answer.jobs[1] and not answer.cursor
     if is_from_old_node and (values.tenant or values.after) then
-      term.say("the node or its member runs an older holt, which lacks --tenant and --after; update it")
-      return 1
+      term.stop(1, "the node or its member runs an older holt, which lacks --tenant and --after; update it")
     end
     for _, job in ipairs(answer.jobs) do
       term.print(values.json and assert(json.encode(job)) or jobs.line(job, jobs.state(job, job.holder), true))

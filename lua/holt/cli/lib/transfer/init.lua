@@ -47,12 +47,8 @@ end
 ---@param f fun(carrier: holt.Carrier): integer
 ---@return integer
 function M.run(verb, values, f)
-  local client, problem, code = asking.client(values)
-  if not client then
-    term.say("%s", problem)
-    return code
-  end
-  code = term.guard(verb, f, setmetatable({ client = client, values = values }, Carrier))
+  local client = asking.connect(values)
+  local code = term.guard(verb, f, setmetatable({ client = client, values = values }, Carrier))
   client:close()
   return code
 end
