@@ -164,11 +164,7 @@ end
 ---@param properties table<string, holt.api.Schema>
 ---@return string
 local function suggestion(name, properties)
-  local known = {}
-  for other, field in pairs(properties) do
-    known[#known + 1] = field ~= M.EXACT and other or nil
-  end
-  table.sort(known)
+  local known = lists.filter(lists.keys(properties), function(other) return properties[other] ~= M.EXACT end)
   local near = options.nearest(name, known)
   local opening = near and ("did you mean '%s'? There"):format(near) or "there"
   return ("%s are: %s"):format(opening, table.concat(known, ", "))

@@ -4,6 +4,7 @@
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local fail = require("holt.api.call").fail
 local job_fields = require("holt.jobs.fields")
 local merging = require("holt.workflow.store.merging")
 local must = require("holt.util.must")
@@ -25,10 +26,6 @@ local WRITTEN = core.constants.touch.written
 local NEVER = require("holt.objects.permission").NEVER
 
 local open, last_id = {}, 0
-
-local function fail(code, format, ...)
-  error(errors.new(code, format:format(...)), 0)
-end
 
 --- Out ---------------------------------------------------------------------------------------------------------------
 

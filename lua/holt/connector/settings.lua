@@ -62,17 +62,6 @@ function M.check_source(what, name, source)
   end
 end
 
----Check that the file of an option can be read now. Raises at the script's line.
----@param what string
----@param name string The option.
----@param path? string
-function M.check_file(what, name, path)
-  if path then
-    local file <close>, why = io.open(path, "rb")
-    arguments.refuse_if(what, not file and ("cannot read the %s file %s"):format(name, why))
-  end
-end
-
 ---The arguments of `holt.NAME(url, options)` or `holt.NAME(options)` as one checked table. Raises at the script's line.
 ---@param what string
 ---@param rules table<string, holt.OptionRule> From `M.rules`.

@@ -53,12 +53,8 @@ function M.check(what, given)
   end
   what = what .. ": in option 'tls'"
   arguments.refuse_if(what, options.problems(given, M.RULES))
-  for _, name in ipairs({ "authority", "keys" }) do
-    if given[name] then
-      local file <close>, why = io.open(given[name], "rb")
-      arguments.refuse_if(what, not file and ("cannot read the %s file %s"):format(name, why))
-    end
-  end
+  arguments.check_file(what, "authority", given.authority)
+  arguments.check_file(what, "keys", given.keys)
   return given
 end
 

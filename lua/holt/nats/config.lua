@@ -111,7 +111,7 @@ function M.read(first, second)
       arguments.refuse(WHAT, "give only one way to log in: a user with a password, a token, or credentials")
     end
   end
-  settings.check_file(WHAT, "credentials", given.credentials)
+  arguments.check_file(WHAT, "credentials", given.credentials)
   given.inbox, given.name = given.inbox or "_INBOX", given.name or given.servers[1].address
   arguments.refuse_if(WHAT .. ": in option 'inbox'", M.subject_problem(given.inbox) or #given.inbox > 255 and "it is longer than 255 bytes")
   given.timeout = math.min(given.timeout or defaults.nats.timeout, 86400)

@@ -105,14 +105,6 @@ function Connection:error(code, format, ...)
   return errors.new(code, ("NATS at %s: %s"):format(self.config.servers[self.server].address, format:format(...)))
 end
 
----Tell the listeners of the clients; without one, the log hears of an error.
----@param name "connected"|"disconnected"|"error"
----@param err? holt.Error
----@param ... any
-function Connection:tell(name, err, ...)
-  self.dialer:tell(name, err, ...)
-end
-
 ---@param self holt.NatsConnection
 ---@param is_meant fun(pending: holt.NatsPending): boolean
 ---@param err holt.Error
@@ -171,7 +163,7 @@ local function go_down(self, err)
   end_session(self, "the connection broke" .. (err.code == "connection_reset" and "" or " (" .. err.message:gsub("^.-: ", "") .. ")"))
   self.dialer:closed(err, in_doubt)
   if in_doubt > 0 then
-    self:tell("error", self.doubt)
+    self.dialer:tell("error", self.doubt)
   end
   self.server = self.server % #self.config.servers + 1
   self.for_room:wake_all(true)
@@ -236,7 +228,7 @@ function on.refused(self, code, text, ordinal)
   fail_requests(self, function(pending)
     return is_inbox or is_meant(pending.number, pending.subject, pending.key)
   end, err)
-  self:tell("error", err)
+  self.dialer:tell("error", err)
 end
 
 ---@param self holt.NatsConnection
@@ -256,7 +248,7 @@ local function hold(self, consumer, pulled)
   end
   self.stats.dropped = self.stats.dropped + 1
   if not was_full then
-    self:tell("error", self:error("buffer_full", "%d pulled messages wait for requests, and further ones of '%s' are dropped; " ..
+    self.dialer:tell("error", self:error("buffer_full", "%d pulled messages wait for requests, and further ones of '%s' are dropped; " ..
       "ask for smaller batches, or raise buffer_bytes", self.pulls.count, consumer))
   end
 end

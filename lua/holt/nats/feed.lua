@@ -333,7 +333,7 @@ end
 ---@param err holt.Error
 function Feed:tell(err)
   local text = ("journal '%s' to stream %s, at position %d: %s"):format(self.log.name, self.stream, self.position, err.message)
-  self.client.connection:tell("error", errors.new(err.code, text, { cause = err }))
+  self.client.connection.dialer:tell("error", errors.new(err.code, text, { cause = err }))
 end
 
 local COLLECTED = 1 -- Seconds between two checks whether the collector has freed the cursor of a dropped reader, which wakes no task.

@@ -146,8 +146,8 @@ function Inlet:push(subject, reply, payload, headers)
     count_dropped(self, 1)
     if not self.is_slow then
       self.is_slow = true
-      self.connection:tell("error", self.connection:error("buffer_full", "the handler of '%s' is too slow: %d messages wait, and " ..
-        "further ones are dropped; raise its concurrency or buffer_bytes", self.subject, self.last - self.first + 1))
+      self.connection.dialer:tell("error", self.connection:error("buffer_full", "the handler of '%s' is too slow: %d messages " ..
+        "wait, and further ones are dropped; raise its concurrency or buffer_bytes", self.subject, self.last - self.first + 1))
     end
     return
   end
@@ -198,7 +198,7 @@ function Inlet:refuse(cause)
   local connection, err = self.connection, errors.new(cause.code, ("no subscription to '%s': %s"):format(self.subject, cause.message))
   shut(self)
   connection.doubt = connection.doubt or err
-  connection:tell("error", err)
+  connection.dialer:tell("error", err)
 end
 
 ---@param inlet holt.NatsInlet
@@ -266,7 +266,7 @@ local SUBSCRIPTION = scope.kind({
     end
     self.inlet, self.refusal = open_inlet(self)
     if self.refusal and self.is_returned then -- a reload starts it later
-      self.client.connection:tell("error", self.refusal)
+      self.client.connection.dialer:tell("error", self.refusal)
     end
   end,
   drain = function(self)

@@ -1,5 +1,7 @@
 --- What the text of a script does, as far as its key words show. Pure.
 -- @module holt.postgres.sql
+local lists = require("holt.util.lists")
+
 local M = {}
 
 local COMMITS_ALWAYS = { call = true, ["do"] = true, vacuum = true, analyze = true, analyse = true, cluster = true, reindex = true }
@@ -367,12 +369,9 @@ end
 ---@param code string
 ---@return string[]
 function M.dotted_words(code)
-  local names, words = {}, {}
+  local names = {}
   add_candidates(names, (code:gsub('"', "")), {})
-  for name in pairs(names) do
-    words[#words + 1] = name
-  end
-  return words
+  return lists.keys(names)
 end
 
 ---Whether the code of a function calls set_config with a name that is not a constant.

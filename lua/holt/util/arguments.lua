@@ -114,4 +114,15 @@ function M.timeout_option(what, given, node)
   return nil
 end
 
+---Check that the file of an option can be read now. Raises at the script's line.
+---@param what string
+---@param name string The option.
+---@param path? string
+function M.check_file(what, name, path)
+  if path then
+    local file <close>, why = io.open(path, "rb")
+    M.refuse_if(what, not file and ("cannot read the %s file %s"):format(name, why))
+  end
+end
+
 return M

@@ -7,6 +7,7 @@ local errors = require("holt.errors")
 local jobs = require("holt.api.operations.jobs")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
+local lists = require("holt.util.lists")
 local maps = require("holt.api.operations.maps")
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
@@ -137,11 +138,8 @@ local function keys(call, request)
   elseif not request.stale then
     must(call:cluster():barrier(call.timeout))
   end
-  local list = {}
-  for _, about in ipairs(must(call:cluster():objects({ timeout = call.timeout }))) do
-    list[#list + 1] = call:may("listed", about.name) and about or nil
-  end
-  return list
+  local all = must(call:cluster():objects({ timeout = call.timeout }))
+  return lists.filter(all, function(about) return call:may("listed", about.name) end)
 end
 
 ---@param call holt.api.Call

@@ -3,6 +3,7 @@
 local arguments = require("holt.util.arguments")
 local checks = require("holt.workflow.checks")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -118,13 +119,7 @@ end
 ---@param calls holt.workflow.Call[]
 ---@return holt.workflow.Call[]
 function M.still_open(self, calls)
-  local open = {}
-  for _, call in ipairs(calls) do
-    if not self.run.records[call.name].ended then
-      open[#open + 1] = call
-    end
-  end
-  return open
+  return lists.filter(calls, function(call) return not self.run.records[call.name].ended end)
 end
 
 return M
