@@ -133,7 +133,7 @@ function verb.run(values, arguments, rest)
   core.log_level("warn")
   rawset(_G, "print", print_aside)
   function audit.on_declared(workflow)
-    workflow.is_strict = workflow.is_strict or values.strict
+    workflow._is_strict = workflow._is_strict or values.strict
     table.insert(workflows, workflow)
   end
   local ok, err = dry_run.run(chunk, path, rest)
