@@ -54,6 +54,21 @@ describe("channel:work", function()
     assert.same({ 1, 2, -3, -4 }, got)
   end)
 
+  it("makes progress while it is replaced in each turn of the loop", function()
+    local function say(number)
+      if number == 50 then
+        return gate:send(#got)
+      end
+      holt.go(say, number + 1)
+      channel:work(note)
+      channel:send(number)
+    end
+    holt.go(say, 1)
+    local count = gate:receive()
+    await_calls(49)
+    assert.is_true(count > 40, count)
+  end)
+
   for batch, expected in pairs({ [3] = { { 1, 2, 3 }, { 4, 5 } }, [100] = { { 1, 2, 3, 4 }, { 5 } } }) do
     it(("passes a batch of %d once it or the channel is full, and the rest when the channel closes"):format(batch), function()
       channel:work(note, { batch = batch, linger = 3600 })
