@@ -33,6 +33,12 @@ local function lines_of(traceback)
 end
 
 describe("a logged traceback", function()
+  it("has no frames of an earlier error that has ended a coroutine", function()
+    simulate(function(s)
+      assert.equal("1 2", lines_of(log_of(s, "n1", "coroutine.resume(coroutine.create(timed)) holt.go(refund)")))
+    end)
+  end)
+
   it("has each of the script's frames once, and none of holt", function()
     simulate(function(s)
       for _, name in ipairs({ "n1", "c1" }) do
