@@ -62,6 +62,17 @@ describe("a loop over a channel in a reload", function()
     assert.equal("1:1 1:2 1:3 1:4 2:5", rounds)
   end)
 
+  it("cancels the code after the loop, also if a stop follows during the last round", function()
+    local code = [[
+      local own = holt.channel(1)
+      holt.go(function() consume(own) work("tail") end)
+      if run == 1 then inbox:work(function() own:send(1) end, { batch = 4 }) end
+      holt.on_stop(function() holt.sleep(2) end)]]
+    local rounds, warnings = play(code, function(s) reload(s) stop(s) end)
+    assert.equal("1:1", rounds)
+    assert.matches("cancels the code after its loop", warnings[1])
+  end)
+
   it("holds up the new loop for the whole round, also after a second reload", function()
     local code = "holt.go(function() for value in inbox:values() do holt.sleep(value == 1 and 3 or 0) work(value) end end)"
     assert_quiet("1:1 3:2 3:3 3:4", play(code, function(s) reload(s) reload(s) end))
