@@ -84,6 +84,7 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@class holt.TaskContext
 ---@field role "top"|"task"|"work"
 ---@field scope? holt.Scope The run that owns what it opens.
+---@field group? holt.ResourceGroup The end of its scope waits for this work.
 ---@field is_late? boolean It began during a stop, which does not wait for it.
 ---@field is_of_module? boolean It runs the top level of the module whose part is `scope`.
 
