@@ -37,6 +37,9 @@ end
 describe("a reload runs at most five times the lines for four times as many", function()
   for name, code in pairs({
     ["workers that call holt.stopping"] = "own:work(work) own:send(1)",
+    ["idle loops"] = "holt.go(consume, own)",
+    ["busy loops"] = "holt.go(consume, own) own:send(1)",
+    ["busy loops over stashed channels"] = "holt.go(consume, kept) kept:send(1)",
   }) do
     it(name, function()
       local growth = lines_run(code, 200) / lines_run(code, 50)
