@@ -6,7 +6,6 @@ local errors = require("holt.errors")
 local indexed_list = require("holt.util.indexed_list")
 local invoke = require("holt.script.invoke")
 local log_limit = require("holt.script.log_limit")
-local tables = require("holt.util.tables")
 local trace = require("holt.trace")
 
 local M = {}
@@ -41,7 +40,7 @@ local inbox_publish, inbox_room = core.inbox_publish, core.inbox_room
 ---@field node holt.Node
 ---@field name string
 ---@field box userdata
----@field sender holt.EmitterSender All handles share this copy, whose `publish` holt.objects.emitter.serial may replace.
+---@field has_had_serial? boolean Only then does `publish` pay for the checks of holt.objects.emitter.serial.
 ---@field subscribers table<string, holt.IndexedList> By event. No list is empty.
 ---@field entries table<string, { id: integer, meta: any, is_ending?: true }> By event: the subscription that the cluster has.
 ---@field writes table<string, holt.Gate> By event: opens when the write of its subscription has ended.
@@ -124,7 +123,6 @@ function M.of(node, name)
   if not self then
     self = setmetatable({ node = node, name = name, subscribers = {}, entries = {}, writes = {}, count = 0 }, Inbox)
     self.audiences = setmetatable({}, { __index = function(_, event) return make_audience(self, event) end })
-    self.sender = tables.merged((node.backend.emitter_sender()))
     self.log_limit = log_limit.new(node, ("%s: emitter '%s'"):format(node.name, name), "warnings")
     self.box, node.inboxes[name] = core.inbox_new(self.audiences), self
   end

@@ -176,6 +176,8 @@ local function sending(method)
       local rest = #self.name + outbox.FRAME_REST
       local text = "%s: '%s' has %d bytes, at most %d fit into a frame; send it in pieces, or send where it can be fetched"
       return unsendable.pass(errors.fail("too_large", text:format(what, event, #event + #bytes + rest, self.bytes_max + rest)))
+    elseif method == "publish" and self.inbox.has_had_serial then
+      return require("holt.objects.emitter.serial").publish_unless_reentrant(self, event, bytes)
     end
     return self.sender[method](self, event, bytes)
   end
@@ -328,7 +330,7 @@ function M.new(node, name, given, level)
   self.payloads, self.inbox, self.index, self.tasks = payloads, inbox.of(node, name), { receivers = {} }, {}
   self.received, self.sent, self.dropped, self.untold, self.own_subscribers = 0, 0, 0, 0, indexed_list.new(SUBSCRIBER_INDEX)
   self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - outbox.FRAME_REST
-  self.sender = self.inbox.sender
+  self.sender = node.backend.emitter_sender()
   self.subscriptions = subscriptions.new(self)
   object.bound(self, self.subscriptions.handlers)
   node.backend.emitter_opened(node)

@@ -108,7 +108,9 @@ local function publish_to_all(self, receivers, fields, size)
     outbox.send(ready, request, self.timeout)
   end
   local wait <close> = full and room.queue(full, request)
-  if own then
+  if own and self.inbox.has_had_serial then
+    note(own.name, require("holt.objects.emitter.serial").publish_locally(self.inbox, fields[2], fields[3]))
+  elseif own then
     note(own.name, self.inbox:publish(fields[2], fields[3]))
   end
   if wait then

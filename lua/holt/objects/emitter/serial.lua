@@ -1,5 +1,5 @@
 --- Subscribers with `concurrency = 1`. Their calls begin like any other, and then wait for the one permit of their handle. So the inbox
--- bounds them, and a stop or reload waits for them. Only an emitter that has had such a subscriber pays for the checks of `publish`.
+-- bounds them, and a stop or reload waits for them.
 -- @module holt.objects.emitter.serial
 local branches = require("holt.script.branches")
 local concurrent = require("holt.script.concurrent")
@@ -43,18 +43,17 @@ function M.await_room(inbox, event, timeout)
   return true
 end
 
--- This replaces `Inbox:publish`. It has a timeout, because the call that holds the permit may be waiting for the publisher.
+---`Inbox:publish` with a timeout, because the call that holds the permit may be waiting for the publisher.
 ---@type fun(inbox: holt.Inbox, event: string, bytes: string): boolean|nil, any
-local function publish_locally(inbox, event, bytes)
-  local publish = getmetatable(inbox).publish
+function M.publish_locally(inbox, event, bytes)
   local subscriber = find_serial(inbox.subscribers[event])
   if not subscriber then
-    return publish(inbox, event, bytes)
+    return inbox:publish(event, bytes)
   end
   local deadline = core.now() + subscriber.emitter.timeout
   local ok, err = M.await_room(inbox, event, subscriber.emitter.timeout)
   if ok then
-    ok, err = concurrent.timeout(math.max(0, deadline - core.now()), publish, inbox, event, bytes)
+    ok, err = concurrent.timeout(math.max(0, deadline - core.now()), inbox.publish, inbox, event, bytes)
   end
   if ok == nil and err and err.code == "timeout" then
     err = errors.new("timeout", ("emitter '%s': '%s' was not handled in time"):format(inbox.name, event), { may_have_run = true })
@@ -63,13 +62,13 @@ local function publish_locally(inbox, event, bytes)
 end
 
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
-local function publish_unless_reentrant(self, event, bytes)
+function M.publish_unless_reentrant(self, event, bytes)
   local handle = running[branches.root_task()]
   if handle and handle.inbox == self.inbox and find_serial(handle.own_subscribers:with(event)) then
     local text = "emitter:publish: '%s' would wait for the subscriber that publishes it (concurrency = 1); call notify instead"
     return nil, errors.new("invalid", text:format(event), { may_have_run = false })
   end
-  return self.node.backend.emitter_sender().publish(self, event, bytes)
+  return self.sender.publish(self, event, bytes)
 end
 
 ---The function that the inbox calls for such a subscriber.
@@ -77,8 +76,7 @@ end
 ---@return function
 function M.wrap(subscriber)
   local self = subscriber.emitter
-  self.inbox.publish = publish_locally
-  self.inbox.sender.publish = publish_unless_reentrant
+  self.inbox.has_had_serial = true
   local permit = permits[self] or semaphore.new(1)
   permits[self] = permit
   return function(...)
