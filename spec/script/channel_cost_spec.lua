@@ -9,7 +9,7 @@ local SCRIPT = [[
   debug.sethook(function() stash.steps = stash.steps + 1 end, "l")
   local function work()
     holt.sleep(3)
-    holt.stopping()
+    for _ = 1, 20 do holt.stopping() end
   end
   local function consume(channel)
     for _ in channel:values() do work() end
