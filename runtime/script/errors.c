@@ -158,17 +158,31 @@ uint64_t holt_lua_opt_timeout(lua_State *L, int index, const char *what, uint64_
 
 /* --- Protected calls ------------------------------------------------------------------------------ */
 
-/* Whether the value at 1 is the `canceled` that the running task expects. A traceback searches all loaded
- * modules for the names of functions, which would cost most of a race. */
-static bool is_expected_cancel(lua_State *L) {
-  const struct holt_script *script = holt_script_find(L);
-  if (script == NULL || script->current == NULL) return false;
-  if (!script->current->expects_cancel || !holt__is_err(L, 1)) return false;
+/* Whether the value at 1 is `canceled`. */
+static bool is_cancellation(lua_State *L) {
+  if (!holt__is_err(L, 1)) return false;
   lua_getfield(L, 1, "code");
   lua_pushstring(L, holt_err_word(HOLT_ECANCELED));
   bool is_cancel = lua_rawequal(L, -1, -2) != 0;
   lua_pop(L, 2);
   return is_cancel;
+}
+
+/* luaL_traceback searches all loaded modules for the name of each function, which takes a millisecond. A
+ * reload may cancel thousands of tasks, so these frames have the names from their call sites. */
+static void push_cancel_traceback(lua_State *L) {
+  enum { FRAMES_MAX = 30 };
+  const struct holt_script *script = holt_script_find(L);
+  bool is_expected = script != NULL && script->current != NULL && script->current->expects_cancel;
+  lua_pushstring(L, is_expected ? "" : "stack traceback:");
+  if (is_expected) return;
+  lua_Debug frame;
+  for (int level = 1; level <= FRAMES_MAX && lua_getstack(L, level, &frame); level++) {
+    lua_getinfo(L, "Sln", &frame);
+    lua_pushfstring(L, frame.currentline > 0 ? "\n\t%s:%d:" : "\n\t%s:", frame.short_src, frame.currentline);
+    lua_pushfstring(L, frame.name != NULL ? " in %s '%s'" : " in ?", frame.namewhat, frame.name);
+    lua_concat(L, 3);
+  }
 }
 
 static bool push_hook(lua_State *L, const char *name);
@@ -178,8 +192,8 @@ int holt__failure(lua_State *L) {
   lua_createtable(L, 0, 2);
   lua_pushvalue(L, 1);
   lua_setfield(L, 2, "value");
-  if (is_expected_cancel(L))
-    lua_pushliteral(L, "");
+  if (is_cancellation(L))
+    push_cancel_traceback(L);
   else
     luaL_traceback(L, L, NULL, 1);
   if (push_hook(L, "inner_traceback") && lua_isstring(L, -1))

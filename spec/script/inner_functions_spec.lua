@@ -32,6 +32,19 @@ local function lines_of(traceback)
   return table.concat(lists.matches(traceback, "\n%s+%S*bank%.lua:(%d+): in "), " ")
 end
 
+describe("the traceback of a canceled task", function()
+  it("names functions by their call sites, without a search of the loaded modules", function()
+    local holt = require("holt")
+    local task = holt.go(function()
+      local rest = holt.sleep
+      rest(60)
+    end)
+    holt.sleep(0)
+    task:cancel()
+    assert.matches("in local 'rest'\n\t%S*inner_functions_spec.lua:%d+: in ", select(2, task:join()).traceback)
+  end)
+end)
+
 describe("a logged traceback", function()
   it("has no frames of an earlier error that has ended a coroutine", function()
     simulate(function(s)
