@@ -136,8 +136,7 @@ local ON_LEADER = scope.kind({
     M.open(self)
   end,
   work = function(self, visit)
-    local info = self.is_closed and self.current and debug.getinfo(self.f, "S")
-    return info and visit(self.current, "the on_leader function at %s:%d", info.short_src, info.linedefined)
+    return self.is_closed and self.current and visit(self.current, "the on_leader function at %s", core.place_of(self.f))
   end,
   cancel = function(self, spared)
     if not (self.current and spared[self.current]) then

@@ -1,6 +1,8 @@
 --- The code that commands send as `eval`, which every release answers. A node knows it by its exact text, and so can tell it from an
 -- operator's own code, which is audited.
 -- @module holt.control.questions
+local lists = require("holt.util.lists")
+
 local M = {}
 
 M.PING = "true"
@@ -44,12 +46,9 @@ function M.only_reads(code)
     return true
   end
   local arguments = code:match('^require%("holt%.workflow%.audit"%).-decode%("([%w+/=]*)"%)%)%)$')
-  for _, name in ipairs(arguments and EXPORTS or {}) do
-    if code == M.EXPORT:format(name, arguments) then
-      return true
-    end
-  end
-  return false
+  return lists.any(arguments and EXPORTS or {}, function(name)
+    return code == M.EXPORT:format(name, arguments)
+  end)
 end
 
 ---@param code string

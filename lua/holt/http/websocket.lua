@@ -5,6 +5,7 @@
 -- @module holt.http.websocket
 local Connection = require("holt.http.connection")
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local log_limit = require("holt.script.log_limit")
 local origins = require("holt.http.origins")
 local responses = require("holt.http.response")
@@ -71,11 +72,7 @@ end
 -- The first of the route's subprotocols that the client offers.
 local function choose(protocols, offered)
   local list = "," .. offered:gsub("[ \t]", "") .. ","
-  for _, protocol in ipairs(protocols) do
-    if list:find("," .. protocol .. ",", 1, true) then
-      return protocol
-    end
-  end
+  return lists.first(protocols, function(protocol) return list:find("," .. protocol .. ",", 1, true) end)
 end
 
 ---The handler of a route.

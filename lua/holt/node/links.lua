@@ -5,6 +5,7 @@ local cluster = require("holt.cluster")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local fields = require("holt.node.fields")
+local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local peers = require("holt.link.peers")
 local scope = require("holt.script.scope")
@@ -92,11 +93,9 @@ end
 -- What a former run of the script has opened for this address. Each run finds a listener once, for it may ask for port 0 several
 -- times.
 local function find_listener(node, address, run)
-  for _, listener in ipairs(run and node[fields.LISTENERS] or {}) do
-    if listener.wanted == address and listener.run and scope.precedes(listener.run, run) then
-      return listener
-    end
-  end
+  return lists.first(run and node[fields.LISTENERS] or {}, function(listener)
+    return listener.wanted == address and listener.run and scope.precedes(listener.run, run)
+  end)
 end
 
 ---Accept links at this address. Port 0 picks a free one. After a reload the same address gives the same listener.
@@ -188,12 +187,7 @@ local function seconds_until(deadline)
 end
 
 local function is_probing(node)
-  for _, status in ipairs(core.node_peers(node, true)) do
-    if status.probing then
-      return true
-    end
-  end
-  return false
+  return lists.any(core.node_peers(node, true), function(status) return status.probing end)
 end
 
 -- Wait until a peer may have changed, the node closes, or the deadline has come.

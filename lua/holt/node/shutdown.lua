@@ -7,6 +7,7 @@ local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local fields = require("holt.node.fields")
 local fleet = require("holt.fleet")
+local lists = require("holt.util.lists")
 local nodes = require("holt.script.nodes")
 local otlp = require("holt.otlp")
 local peers = require("holt.link.peers")
@@ -26,11 +27,7 @@ M.methods = Node
 -- Two nodes that close at once would each wait for the other to acknowledge the events that it holds back.
 local function end_hold(node)
   local function awaits_peer()
-    for _, peer in ipairs(core.node_peers(node)) do
-      if peer.up and peer.buffered > 0 then
-        return true
-      end
-    end
+    return lists.any(core.node_peers(node), function(peer) return peer.up and peer.buffered > 0 end)
   end
   while node[fields.SETTINGS].name or node[fields.KEYS] do -- no peer keeps events for a node with a random name
     core.sleep(HOLD_MAX)

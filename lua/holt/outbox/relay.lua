@@ -239,12 +239,7 @@ end
 ---@param maps holt.Map[]
 ---@return boolean
 function Relay:lacks_marks(maps)
-  for _, runs in ipairs(maps) do
-    if must(runs:get(hold.PREFIX .. self.name)) ~= self.era then
-      return true
-    end
-  end
-  return false
+  return lists.any(maps, function(runs) return must(runs:get(hold.PREFIX .. self.name)) ~= self.era end)
 end
 
 ---Whether nothing proves that the cluster remembers all that it has done.

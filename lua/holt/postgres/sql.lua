@@ -116,12 +116,7 @@ end
 ---@return boolean
 local function mentions(text, ...)
   local lower = text:lower()
-  for _, word in ipairs({ ... }) do
-    if lower:find(word, 1, true) then
-      return true
-    end
-  end
-  return false
+  return lists.any({ ... }, function(word) return lower:find(word, 1, true) end)
 end
 
 ---The text with "?" in place of each literal, and without comments.
@@ -259,12 +254,7 @@ end
 ---@return boolean
 function M.ends_with_write(text)
   local last = "( " .. (last_query(text) or "")
-  for _, pattern in ipairs(WRITES) do
-    if last:find(pattern) then
-      return true
-    end
-  end
-  return false
+  return lists.any(WRITES, function(pattern) return last:find(pattern) end)
 end
 
 ---Whether the last statement of the text takes more advisory locks of the session than it releases.
@@ -428,12 +418,9 @@ end
 ---@param text string
 ---@return boolean
 function M.controls_transaction(text)
-  for _, statement in ipairs(outline(text)) do
-    if TRANSACTION_VERBS[statement:match("^%a*")] and not statement:find("^rollback.* to ") then
-      return true
-    end
-  end
-  return false
+  return lists.any(outline(text), function(statement)
+    return TRANSACTION_VERBS[statement:match("^%a*")] and not statement:find("^rollback.* to ")
+  end)
 end
 
 return M

@@ -147,12 +147,7 @@ end
 
 -- Whether test.up or test.run has started a node that is not among these.
 local function has_others(names)
-  for _, one in ipairs(node.all()) do
-    if not one._is_direct and not lists.find(names, one.name) then
-      return true
-    end
-  end
-  return false
+  return lists.any(node.all(), function(one) return not one._is_direct and not lists.find(names, one.name) end)
 end
 
 ---Cut the links to other nodes; the group of all nodes cuts each from each. Links end at once, and new ones are refused until `heal`.

@@ -29,6 +29,27 @@ function M.find_by(list, field, value)
   end
 end
 
+---The first item that `is_wanted` accepts.
+---@generic T
+---@param list T[]
+---@param is_wanted fun(item: T): any
+---@return T|nil
+function M.first(list, is_wanted)
+  for _, item in ipairs(list) do
+    if is_wanted(item) then
+      return item
+    end
+  end
+  return nil
+end
+
+---@param list any[]
+---@param is_wanted fun(item: any): any
+---@return boolean
+function M.any(list, is_wanted)
+  return M.first(list, is_wanted) ~= nil
+end
+
 ---Take `value` out of the list, if it is there, and return it.
 ---@param list any[]
 ---@param value any

@@ -7,6 +7,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local indexed_list = require("holt.util.indexed_list")
+local lists = require("holt.util.lists")
 local semaphore = require("holt.util.semaphore")
 
 local M = {}
@@ -19,11 +20,9 @@ local running = {} ---@type table<lightuserdata, holt.SharedEmitter> By task: th
 ---@param subscribers? holt.IndexedList
 ---@return holt.Subscriber|nil
 local function find_serial(subscribers)
-  for _, subscriber in ipairs((subscribers or indexed_list.EMPTY):items()) do
-    if subscriber.is_serial and not subscriber.is_muted then
-      return subscriber
-    end
-  end
+  return lists.first((subscribers or indexed_list.EMPTY):items(), function(subscriber)
+    return subscriber.is_serial and not subscriber.is_muted
+  end)
 end
 
 ---Keep a `publish` for such a subscriber out of a full inbox, where it would overtake the events of `notify`.

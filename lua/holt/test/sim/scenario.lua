@@ -590,12 +590,7 @@ end
 Scenario.__index = Scenario
 
 local function has_open_checks(run)
-  for _, check in ipairs(run.checks) do
-    if check.due then
-      return true
-    end
-  end
-  return false
+  return lists.any(run.checks, function(check) return check.due end)
 end
 
 local LIST_JOBS = "require('holt.test.sim.recorder').list_jobs(...)"

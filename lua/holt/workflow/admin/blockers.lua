@@ -170,12 +170,7 @@ end
 ---@param info holt.RunInfo
 ---@return boolean
 local function has_signal(step, info)
-  for _, name in ipairs(step.signals or {}) do
-    if lists.find_by(info.inbox, "name", name) then
-      return true
-    end
-  end
-  return false
+  return lists.any(step.signals or {}, function(name) return lists.find_by(info.inbox, "name", name) end)
 end
 
 ---Nil while a worker has the run, and there is room. Raises the error of a reader.

@@ -90,12 +90,7 @@ end
 ---@param run holt.workflow.Run
 ---@return boolean
 function M.knows_next(run)
-  for _, note in ipairs(M.notes(run)) do
-    if note.place == run.count and note.kind ~= "function" then
-      return true
-    end
-  end
-  return false
+  return lists.any(M.notes(run), function(note) return note.place == run.count and note.kind ~= "function" end)
 end
 
 ---@param former holt.workflow.Note

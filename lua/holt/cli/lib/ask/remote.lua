@@ -132,12 +132,7 @@ end
 ---@param ... string
 ---@return boolean
 local function has_code(failures, ...)
-  for _, code in ipairs({ ... }) do
-    if lists.find_by(failures, "code", code) then
-      return true
-    end
-  end
-  return false
+  return lists.any({ ... }, function(code) return lists.find_by(failures, "code", code) end)
 end
 
 ---A plain node takes one address, or it would pass events on between them.

@@ -38,12 +38,9 @@ end
 
 -- An address in `connect` is an invitation to any node that is there.
 local function is_dialled_by_name(run, node)
-  for _, other in ipairs(run.nodes) do
-    if lists.find(other.connect, node.name) or lists.find(other.join or {}, node.name) then
-      return true
-    end
-  end
-  return false
+  return lists.any(run.nodes, function(other)
+    return lists.find(other.connect, node.name) or lists.find(other.join or {}, node.name)
+  end)
 end
 
 ---Stop a member, and run an empty node of another name at its address. That node must stay out of the cluster.

@@ -3,6 +3,7 @@
 -- @module holt.workflow.engine.branches.deadlock
 local clock = require("holt.cluster.clock")
 local links = require("holt.workflow.store.links")
+local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local store = require("holt.workflow.store")
 
@@ -48,11 +49,7 @@ end
 ---@param child holt.workflow.Record
 ---@return holt.workflow.KeyHolder|nil
 local function holder_for(holders, child)
-  for _, holder in ipairs(holders) do
-    if holder.workflow == child.target and holder.key == child.key then
-      return holder
-    end
-  end
+  return lists.first(holders, function(holder) return holder.workflow == child.target and holder.key == child.key end)
 end
 
 -- A child that was stuck and is retried has steps to undo, so it is left to an operator.
