@@ -22,6 +22,7 @@ local DESCRIBED_BY = {
   object = { "MapOptions", "RecordOptions", "QueueOptions" },
   lock = { "LockOptions" },
   work = { "WorkOptions" },
+  channel_work = { "ChannelWorkOptions" },
   job_page = { "JobPageOptions" },
   result = { "ResultOptions" },
   schedule = { "ScheduleOptions" },

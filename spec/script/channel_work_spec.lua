@@ -205,8 +205,10 @@ describe("the workers of a channel", function()
     end)
   end
 
-  it("leave the values in a stashed channel if the new script has no consumer", function()
-    assert_quiet("1:1", play("if run == 1 then inbox:work(work) end", reload))
+  it("leave the values in a stashed channel if the new script has no consumer, and say so", function()
+    local rounds, warnings = play("if run == 1 then inbox:work(work) end", reload)
+    assert.same({ "1:1", 1 }, { rounds, #warnings })
+    assert.matches("a.lua:4: .* 3 values wait", warnings[1])
   end)
 
   it("go on if a handler has started them, or if they are stashed", function()

@@ -9,6 +9,7 @@ return {
   ready = { timeout = 30 },
   scrub = { timeout = 60 },
   on = { concurrency = 1 },
+  channel_work = { workers = 1, linger = 0 },
   journal = { max_entry_bytes = MIB },
   codec = { id = 16 },
   tree = { branches = 2 },
