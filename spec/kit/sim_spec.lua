@@ -299,6 +299,7 @@ describe("a scenario", function()
     fails("its history is empty", MEMBER, {}, function(s) s:history("stock") end)
     fails("no_responder", PLAIN .. "assert(node:call('confg'))", {})
     fails("n1 exits with 3", PLAIN .. "os.exit(3)", {})
+    fails("n1 exits with 3", PLAIN .. "holt.go(error, 'ran after the exit') os.exit(3)", {})
     fails("%[codec%]", PLAIN .. "node:serve('a', function() assert(node:emit('b', print)) end) holt.sleep(1) node:call('a')", {})
   end)
 

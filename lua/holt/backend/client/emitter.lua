@@ -80,7 +80,7 @@ function M.subscribed(self, id, is_done)
   if core.cluster_self(self.node) ~= id and self.node:is_open() then
     core.go_quiet(withdraw, self, id) -- it was written in the next session, whose end would not remove it
     return
-  elseif not is_done or self.own_subscribers.count == 0 then
+  elseif not is_done or self._own_subscribers.count == 0 then
     return
   end
   if self.tasks.sentry and self.inbox.session_id ~= id then -- It starts over in each session.

@@ -40,7 +40,7 @@ local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 ---@field events table
 ---@field payloads table<string, table> The codecs of events that have their own.
 ---@field received integer The events of its subscribers that have left.
----@field own_subscribers holt.IndexedList By event and function.
+---@field _own_subscribers holt.IndexedList By event and function.
 ---@field sent integer
 ---@field dropped integer
 ---@field untold integer Dropped events that wait for their warning.
@@ -218,12 +218,12 @@ Emitter.__close = Emitter.close
 ---Counters: subscriptions, received, sent (taken by a listener), dropped (of notify: did not get there, or nobody can tell).
 function Emitter:stats()
   local stats = { subscriptions = 0, received = self.received, sent = self.sent, dropped = self.dropped }
-  for event in pairs(self.own_subscribers.by) do
+  for event in pairs(self._own_subscribers.by) do
     if subscribing.find(self, event) then
       stats.subscriptions = stats.subscriptions + 1
     end
   end
-  for _, subscriber in ipairs(self.own_subscribers:items()) do
+  for _, subscriber in ipairs(self._own_subscribers:items()) do
     stats.received = stats.received + core.subscriber_counts(subscriber.box)
   end
   return stats
@@ -328,7 +328,7 @@ function M.new(node, name, given, level)
   })
   self.events.advise = advise
   self.payloads, self.inbox, self.index, self.tasks = payloads, inbox.of(node, name), { receivers = {} }, {}
-  self.received, self.sent, self.dropped, self.untold, self.own_subscribers = 0, 0, 0, 0, indexed_list.new(SUBSCRIBER_INDEX)
+  self.received, self.sent, self.dropped, self.untold, self._own_subscribers = 0, 0, 0, 0, indexed_list.new(SUBSCRIBER_INDEX)
   self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - outbox.FRAME_REST
   self.sender = node.backend.emitter_sender()
   self.subscriptions = subscriptions.new(self)

@@ -63,7 +63,7 @@ end
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
 function M.publish_unless_reentrant(self, event, bytes)
   local handle = running[branches.root_task()]
-  if handle and handle.inbox == self.inbox and find_serial(handle.own_subscribers:with(event)) then
+  if handle and handle.inbox == self.inbox and find_serial(handle._own_subscribers:with(event)) then
     local text = "emitter:publish: '%s' would wait for the subscriber that publishes it (concurrency = 1); call notify instead"
     return nil, errors.new("invalid", text:format(event), { may_have_run = false })
   end

@@ -41,7 +41,7 @@ end
 ---@param f? function
 ---@return holt.Subscriber|nil
 function M.find(self, event, f)
-  local list = self.own_subscribers:with(event):with(f)
+  local list = self._own_subscribers:with(event):with(f)
   local first, last = list:next(), list:last()
   if first and first.is_muted then -- All were muted together. Only one can have come since, for others wait for its write.
     return not last.is_muted and last or nil
@@ -52,7 +52,7 @@ end
 ---@param subscriber holt.Subscriber
 local function add(subscriber)
   local self = subscriber.emitter
-  self.own_subscribers:add(subscriber)
+  self._own_subscribers:add(subscriber)
   self.inbox:add(subscriber)
   self.inbox:release_early(subscriber.event)
 end
@@ -61,12 +61,12 @@ end
 ---@return boolean was_last
 local function remove_one(subscriber)
   local self = subscriber.emitter
-  if not self.own_subscribers:remove(subscriber) then
+  if not self._own_subscribers:remove(subscriber) then
     return false
   end
   subscriber.has_left = true
   self.received = self.received + core.subscriber_counts(subscriber.box)
-  if self.own_subscribers.count == 0 and self.tasks.sentry then
+  if self._own_subscribers.count == 0 and self.tasks.sentry then
     self.tasks.sentry:cancel()
     self.tasks.sentry = nil
   end
@@ -450,14 +450,14 @@ end
 function M.unsubscribe(self, event, only, timeout)
   local inbox = self.inbox
   local function meant()
-    return only and { only } or self.own_subscribers:with(event):items()
+    return only and { only } or self._own_subscribers:with(event):items()
   end
   local function are_last()
     local all = inbox.subscribers[event]
     if all and only then
       return all.count == 1 and all:has(only)
     end
-    return all and all.count == self.own_subscribers:with(event).count
+    return all and all.count == self._own_subscribers:with(event).count
   end
   if are_last() then
     local on_cancel <close> = defer(function() return remove(meant()) and tidy(self, event) end)
@@ -490,7 +490,7 @@ end
 ---@param self holt.SharedEmitter
 function M.close(self)
   local unheard = {}
-  for _, subscriber in ipairs(self.own_subscribers:items()) do
+  for _, subscriber in ipairs(self._own_subscribers:items()) do
     unheard[subscriber.event] = remove_one(subscriber) or nil
   end
   if next(unheard) and self.node:is_open() then

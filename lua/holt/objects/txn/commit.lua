@@ -130,7 +130,7 @@ function M.run(t, draft, state, body, fence)
   elseif state == "reads" then
     return "committed"
   elseif t.results and state == "writes" then
-    warnings.check_commit(t.wrapped or body, t.results)
+    warnings.check_commit(t._wrapped or body, t.results)
   end
   if t.counters then
     counters.require_room(t, draft)

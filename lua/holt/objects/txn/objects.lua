@@ -19,7 +19,7 @@ local READING = lists.set({ "get", "entry", "insert", "remove", "peek", "pop", "
 ---@field series holt.TxnSeries
 ---@field draft any Its holt.Draft; false once the body has ended.
 ---@field results? table What the body has returned, packed; nil if that is nothing.
----@field wrapped? function The caller's body, if a simulation has put a function around it.
+---@field _wrapped? function The caller's body, if a simulation has put a function around it.
 ---@field revision? integer
 ---@field abortion? any The error of `t:abort`.
 ---@field unready? any What the body must wait for: a handle whose option `initial` has not taken effect, or a holt.UpdateTurn.

@@ -30,9 +30,9 @@ end)
 local time, date, exit = os.time, os.date, core.exit
 function os.time(t) return t and time(t) or math.floor(core.wall()) end
 function os.date(format, t) return date(format, t or os.time()) end
-function core.exit(code)
+function core.exit(...)
   flush()
-  return exit(code)
+  return exit(...)
 end
 local receive = require("holt.test.sim.agent").new(function(bytes) send("!", bytes) end)
 for line in function() return spec:read_line() end do

@@ -350,7 +350,7 @@ local function record_txn(own, node, body, options)
   local draft
   local results = table.pack(own(node, type(body) ~= "function" and body or function(t)
     local steps = {}
-    draft, t.wrapped = t, body
+    draft, t._wrapped = t, body
     report("ended", core.now(), nil, CONFLICT)
     local watched = watch_draft(t, steps)
     steps_of[watched] = steps

@@ -124,7 +124,7 @@ local function attempt(f, run, call, record)
   local handler = run.workflow.step_records[name] or handler_of(run.workflow, call)
   worker.step = name
   local timeout = (call.step_options or NONE).timeout
-  if timeout or worker.pool.timeout then
+  if timeout or worker.pool._timeout then
     workers.restart_timeout(worker, timeout)
   end
   local ending, outcome, why = invoke.try(handler, f, run, call, record)
