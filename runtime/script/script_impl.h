@@ -39,6 +39,14 @@ struct holt_task {
   uint8_t trace_id[HOLT_TRACE_ID_BYTES];
 };
 
+/* How much of one long run is the script's doing. */
+struct holt__blame {
+  uint64_t since_ns;      /* The start of that run. */
+  uint64_t held_ns;       /* Its length at the last look. */
+  uint64_t script_ns;     /* The same without the time in which holt has set things up. */
+  uint64_t warn_again_ns; /* Its length at which the next warning is due. */
+};
+
 /* See watch.c. What the tick looks at is volatile: it comes between any two instructions. */
 struct holt__watch {
   lua_State *volatile running; /* the innermost Lua that runs, NULL: none does */
@@ -67,8 +75,8 @@ struct holt__watch {
   bool is_asking;  /* The watchdog runs Lua of its own, which no hook of the script shall see. */
   bool is_hurried; /* it was asked twice */
   int grace_ref, ending_ref, abort_ref;
-  uint64_t aborted;        /* The serial of the task that is being aborted. */
-  uint64_t warn_again_ns;  /* The length of the present run at its next warning. */
+  uint64_t aborted; /* The serial of the task that is being aborted. */
+  struct holt__blame blame;
   struct holt_list urgent; /* of struct holt_urgent */
   uint64_t turned_ns;      /* when the hook last turned the loop */
 };

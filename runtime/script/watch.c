@@ -105,16 +105,42 @@ static void find_where(lua_State *L, char out[128]) {
   }
 }
 
+static bool is_in_script(lua_State *L, lua_Debug *at) {
+  if (!lua_getstack(L, 0, at) || !lua_getinfo(L, "Sl", at)) return false;
+  return strncmp(at->source, "@lua/holt/", 10) != 0;
+}
+
+/* Whether holt's own code runs for the top level of a script or module: it loads a module, or opens a node.
+ */
+static bool is_setting_up(lua_State *L) {
+  lua_Debug at;
+  if (is_in_script(L, &at)) return false;
+  for (int level = 0; level < 100 && lua_getstack(L, level, &at); level++)
+    if (lua_getinfo(L, "S", &at) && strcmp(at.what, "main") == 0) return true;
+  return false;
+}
+
+/* The time since the last look counts for the code that runs now. */
+static void share_time(struct holt__watch *watch, lua_State *L, uint64_t held_ns) {
+  struct holt__blame *blame = &watch->blame;
+  if (blame->since_ns != watch->since_ns) *blame = (struct holt__blame){.since_ns = watch->since_ns};
+  if (!is_setting_up(L)) blame->script_ns += held_ns - blame->held_ns;
+  blame->held_ns = held_ns;
+}
+
 static void warn(struct holt_script *script, lua_State *L, uint64_t held_ns) {
   struct holt__watch *watch = &script->watch;
+  struct holt__blame *blame = &watch->blame;
+  uint64_t limit_ns = watch->limit_ms * 1000000;
+  share_time(watch, L, held_ns);
   uint64_t since_read_ns = holt_hang_since_slow_read_ns();
   if (since_read_ns < held_ns) held_ns = since_read_ns; /* The script is not to blame for a slow disk. */
-  if (watch->limit_ms == 0 || held_ns < watch->limit_ms * 1000000) return;
-  if (watch->is_hot && held_ns < watch->warn_again_ns) return;
+  if (limit_ns == 0 || held_ns < limit_ns || held_ns < blame->warn_again_ns) return;
   if (!watch->is_hot) watch->counts.slow++;
   watch->is_hot = true;
-  watch->warn_again_ns = 2 * held_ns + (uint64_t)WARN_AGAIN_MS * 1000000;
   find_where(L, watch->where);
+  if (blame->script_ns < limit_ns) return;
+  blame->warn_again_ns = 2 * held_ns + (uint64_t)WARN_AGAIN_MS * 1000000;
   /* No line of the script caused the delay, as when a busy machine starts many nodes: there is nothing to
    * fix.
    */
@@ -176,11 +202,6 @@ static void interrupt(struct holt_script *script, lua_State *L, uint64_t now_ns,
   }
   watch->was_interrupted = true;
   holt_lua_raise(L, HOLT_ECANCELED, "%s: ended by %s because it held the loop", where, why);
-}
-
-static bool is_in_script(lua_State *L, lua_Debug *at) {
-  if (!lua_getstack(L, 0, at) || !lua_getinfo(L, "Sl", at)) return false;
-  return strncmp(at->source, "@lua/holt/", 10) != 0;
 }
 
 /* The process goes on after this error, so holt's own Lua must not be left halfway. May raise. */

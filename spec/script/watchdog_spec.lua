@@ -95,6 +95,23 @@ describe("a handler that holds the loop", function()
     assert.equal(1, select(2, n:output("stderr"):gsub("n%.lua:7 has held the loop", "")))
   end)
 
+  it("is not blamed for the time that holt takes to open things or to load its modules", function()
+    local n = nodes.start { name = "n", script = [[
+      node = require("holt").node { handler_warning = 0.5 }
+      local SPIN = "local now = require('holt').now local till = now() + 1 while now() < till do end"
+      local open_slowly = load("return function() " .. SPIN .. " end", "@lua/holt/slow.lua")()
+      open_slowly()
+      require("holt").after(0, function()
+        load(SPIN, "@lua/holt/slow.lua")()
+        open_slowly() -- line 7
+        is_over = true
+      end)
+    ]] }
+    n:wait_for("is_over")
+    n:wait_output("n%.lua:7 has held the loop")
+    assert.equal(1, select(2, n:output():gsub("has held the loop", "")))
+  end)
+
   it("is not named below the limit, nor with handler_warning = 0", function()
     local n = nodes.start { name = "n", flags = { "--handler-warning=30" }, script = [[
       holt = require "holt"
