@@ -34,4 +34,6 @@ return {
     reason = "a corrected break of 0.5.0: a canceled task has its traceback" },
   { spec = "a job that reaches a worker during a stop", failure = "has not returned from s:eval",
     reason = "the spec reads the private field node.returns, whose name belongs to scripts again" },
+  { spec = "takes expired certificates off the list", failure = "Expected objects to be the same",
+    reason = "a corrected result: a revoked node stayed linked by its expired certificate" },
 }

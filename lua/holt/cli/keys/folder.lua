@@ -206,11 +206,11 @@ local function next_number(path)
   return math.max(math.floor(core.wall()), last + 1)
 end
 
--- Expired certificates leave the list.
+-- Expired certificates stay on the list, because a link outlasts the certificate with which it was made.
 function Folder:write_list()
-  local now, revoked = core.wall(), {}
+  local revoked = {}
   for _, entry in ipairs(self.issued) do
-    if entry.revoked and entry.expires > now then
+    if entry.revoked then
       revoked[#revoked + 1] = { serial = entry.serial, at = entry.revoked }
     end
   end
@@ -228,7 +228,10 @@ function Folder:revoke(name)
   local now, count = core.wall(), 0
   for _, entry in ipairs(self.issued) do
     if entry.name == name and index.is_good(entry, now) then
-      entry.revoked, count = math.floor(now), count + 1
+      count = count + 1
+    end
+    if entry.name == name and not entry.revoked then
+      entry.revoked = math.floor(now)
     end
   end
   self:save_index()

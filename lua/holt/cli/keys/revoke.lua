@@ -5,8 +5,8 @@ local term = require("holt.cli.lib.term")
 return {
   name = "keys revoke",
   usage = "holt keys revoke NAME [--dir DIR]",
-  summary = "Revoke a node's certificates. The command adds them to revoked.crl and deletes the node's .keys file. Other nodes reject the "
-    .. "certificates once revoked.crl is next to their own .keys file.",
+  summary = "Revoke a node's certificates, including expired ones. The command adds them to revoked.crl and deletes the node's .keys "
+    .. "file. Other nodes reject the certificates once revoked.crl is next to their own .keys file.",
   examples = { { "holt keys revoke n2", "revoke n2 after it was stolen or permanently retired" } },
   flags = { folder.FLAG },
   arguments = { min = 1, max = 1, names = "NAME" },
