@@ -79,6 +79,18 @@ local function print_clients(clients)
   end
 end
 
+---@param expiring { count: integer, clients: holt.FleetClient[] }
+local function warn_of_expiring(expiring)
+  for _, client in ipairs(expiring.clients) do
+    local name = text(client.name)
+    local date = os.date("!%Y-%m-%d", math.max(0, client.certificate_expires))
+    term.say("warning: the certificate of %s is valid until %s; give it a new one with holt keys renew", name, date)
+  end
+  if expiring.count > #expiring.clients then
+    term.say("warning: the certificates of %d more clients end soon; --json shows them all", expiring.count - #expiring.clients)
+  end
+end
+
 local verb = verbs.new("fleet", {
   summary = "List a cluster's clients, including those that are offline. For each client, it shows the last contact, the script, the holt "
     .. "release, the age of its offline copies, and its unsent journal entries. The least healthy clients come first.",
@@ -119,6 +131,9 @@ local verb = verbs.new("fleet", {
     end
     if #fleet.clients < fleet.count and not values.limit then
       term.say("these are the %d least healthy of %d clients; --limit, --state and --prefix show others", #fleet.clients, fleet.count)
+    end
+    if fleet.expiring and not values.json then
+      warn_of_expiring(fleet.expiring)
     end
     for _, warning in ipairs(fleet.warnings) do
       term.say("warning: %s", text(warning))

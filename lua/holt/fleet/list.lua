@@ -30,6 +30,7 @@ local RULES = {
 }
 local BATCH = 250 -- Records between two turns of the loop.
 local VERSIONS_MAX = 100
+local EXPIRING_MAX = 10
 
 ---@param client holt.FleetClient
 ---@return holt.FleetState
@@ -175,6 +176,21 @@ local function commonest(versions)
   return list
 end
 
+---@param clients holt.FleetClient[] Those whose certificates end soon. Taken.
+---@return { count: integer, clients: holt.FleetClient[] }|nil
+local function summarise_expiring(clients)
+  if not clients[1] then
+    return nil
+  end
+  local function ends_first(a, b)
+    if a.certificate_expires ~= b.certificate_expires then
+      return a.certificate_expires < b.certificate_expires
+    end
+    return a.name < b.name
+  end
+  return { count = #clients, clients = first_of(clients, EXPIRING_MAX, ends_first) }
+end
+
 ---Why the list may lack clients, or be out of date. Only a member knows.
 ---@param node holt.Node
 ---@param map holt.Map
@@ -208,6 +224,7 @@ end
 ---@return holt.Fleet
 local function collect(node, map, wanted)
   local by_state, counts, versions, read_count = {}, {}, {}, 0
+  local expiring = {}
   local limit = wanted.limit or math.maxinteger
   for _, state in ipairs(M.STATES) do
     by_state[state], counts[state] = {}, 0
@@ -226,6 +243,9 @@ local function collect(node, map, wanted)
       end
       counts[client.state] = counts[client.state] + 1
       count_version(versions, client)
+      if client.certificate_expires and client.certificate_expires < now + layout.EXPIRY_NOTICE then
+        table.insert(expiring, client)
+      end
     end
     read_count = read_count + 1
     if read_count % BATCH == 0 then
@@ -233,6 +253,7 @@ local function collect(node, map, wanted)
     end
   end
   local fleet = { clients = {}, count = 0, counts = counts, versions = commonest(versions), warnings = warnings_of(node, map) }
+  fleet.expiring = summarise_expiring(expiring)
   for _, state in ipairs(M.STATES) do
     local clients = first_of(by_state[state], limit - #fleet.clients, is_worse)
     table.move(clients, 1, #clients, #fleet.clients + 1, fleet.clients)

@@ -11,7 +11,6 @@ local records = require("holt.fleet.records")
 local M = {}
 
 local NAMED_MAX = 50
-local SOON = 14 * 86400 -- The rule HoltClientCertificateEnds has the same time.
 local BATCH = 250 -- Records between two turns of the loop.
 local CHANGES_MAX = 1000 -- If more changes of the map wait, all records are read again.
 
@@ -134,7 +133,7 @@ function M.of(node, rules)
   if not layout.is_readable(node) or layout.is_taken(node) then
     return { failing = summarise({}, 0), expiring = summarise({}, 0) }
   end
-  local soon = math.floor((core.cluster_time(node))) + SOON
+  local soon = math.floor((core.cluster_time(node))) + layout.EXPIRY_NOTICE
   local index, most = index_of(node), rules:allow("read", layout.MAP) and NAMED_MAX or 0
   local failing = summarise(index.problems, most)
   core.sleep(0)

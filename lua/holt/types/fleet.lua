@@ -54,3 +54,4 @@
 ---@field counts table<holt.FleetState, integer> The same by state.
 ---@field versions holt.FleetVersion[] What they run: the hundred commonest versions.
 ---@field warnings string[] Why the list may be incomplete or out of date. Only a member gives them.
+---@field expiring? { count: integer, clients: holt.FleetClient[] } How many certificates end within 14 days, and the first ten.

@@ -56,6 +56,8 @@ return {
       versions = schema.list("What they run, the commonest first.",
         schema.object({ script = SCRIPT, digest = DIGEST, release = RELEASE, count = COUNT }, "count")),
       warnings = schema.list("Why the list may be incomplete or out of date.", schema.text("")),
+      expiring = schema.object({ count = schema.integer("Of the matching clients whose certificates end within 14 days, or have ended."),
+        clients = schema.list("The ten that end first.", CLIENT) }, "count", "clients"),
     }, "clients", "count", "counts", "versions", "warnings"),
     run = function(call, request)
       return (must(reach(call):fleet({ prefix = request.prefix, state = request.state, digest = request.digest, release = request.release,
