@@ -1,7 +1,8 @@
---- A rate limit for one kind of warning, so that a repeated failure or a backlog does not fill the log.
+--- The rate limits of warnings, so that a repeated failure or a backlog does not fill the log.
 --
--- - Within a minute each subject gets one line, and at most ten subjects do.
--- - One more line counts the others: after that minute, when the node closes, or when the process ends.
+-- - `is_due` is for a state that lasts, such as a full buffer. It gets one line a minute, and the repeats are not counted.
+-- - `new` is for failures that each matter. Within a minute each subject gets one line, and at most ten subjects do.
+--   One more line counts the others: after that minute, when the node closes, or when the process ends.
 -- @module holt.script.log_limit
 local at_exit = require("holt.util.at_exit")
 local core = require("holt.core")
@@ -11,6 +12,27 @@ local M = {}
 
 local PERIOD = 60 -- seconds
 local SUBJECTS_MAX = 10
+
+local next_lines = setmetatable({}, { __mode = "k" }) ---@type table<table, table<string, number>> The times, by owner and kind.
+
+---Whether the log gets a warning of this kind now. If so, the next one is due after `seconds`.
+---@param owner table What the warning is about. Its limits are collected with it.
+---@param kind string One of a bounded set, such as a format or an error code.
+---@param seconds? number The default is a minute.
+---@return boolean
+function M.is_due(owner, kind, seconds)
+  local times = next_lines[owner]
+  if not times then
+    times = {}
+    next_lines[owner] = times
+  end
+  local now = core.now()
+  if now < (times[kind] or now) then
+    return false
+  end
+  times[kind] = now + (seconds or PERIOD)
+  return true
+end
 
 ---@class holt.LogPeriod
 ---@field label string
