@@ -7,6 +7,7 @@
 #ifndef HOLT_CALLS_CALLS_IMPL_H
 #define HOLT_CALLS_CALLS_IMPL_H
 
+#include "base/log_limit.h"
 #include "calls/calls.h"
 
 #define HOLT_REPLY_WAIT_MS 60000 /* for a route or for room, if the deadline of the caller is unknown */
@@ -42,7 +43,7 @@ struct holt_calls {
   /* serve.c */
   struct holt_list serves, requests;
   struct holt_trie served;
-  uint64_t refused_told_ms; /* when the log last told of a refused request; 0: never */
+  struct holt_log_limit refusal_warning;
   /* forward.c */
   void (*loopback)(struct holt_calls *calls, const struct holt_wire_reply *reply); /* to this node */
   struct {

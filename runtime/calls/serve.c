@@ -11,8 +11,6 @@
 #include "calls/calls_impl.h"
 #include "wire/direct.h"
 
-#define REFUSED_TELL_MS 60000 /* between two log lines about refused requests */
-
 struct holt_serve {
   struct holt_list node; /* in calls->serves */
   struct holt_trie_item item;
@@ -134,9 +132,7 @@ void holt_request_fail(struct holt_request *request, const char *message, const 
 /* This node has all the requests of others that it may have. */
 static void refuse_full(struct holt_calls *calls, const struct holt_wire_call *wire) {
   unsigned long long used = calls->limits.requests.used;
-  uint64_t now = holt_env_now_ms(calls->env);
-  if (calls->refused_told_ms == 0 || now >= calls->refused_told_ms + REFUSED_TELL_MS) {
-    calls->refused_told_ms = now;
+  if (holt_log_limit_admits(&calls->refusal_warning, holt_env_now_ms(calls->env))) {
     holt_log(HOLT_LOG_WARN,
              "%s: refuses requests: its handlers work on %llu of them at once, which is the limit; "
              "let another node serve '%.*s' too, or raise the option max_requests",

@@ -2,6 +2,7 @@
 #ifndef HOLT_DISPATCH_DISPATCH_IMPL_H
 #define HOLT_DISPATCH_DISPATCH_IMPL_H
 
+#include "base/log_limit.h"
 #include "base/map.h"
 #include "dispatch/dispatch.h"
 #include "dispatch/queue.h"
@@ -19,8 +20,8 @@ struct holt_dispatcher {
   struct holt_list lanes;        /* whose next event may run */
   struct holt_list work;
   struct holt_dispatch_limits limits;
-  bool is_crowded;                   /* Events wait until a parked handler has ended. */
-  uint64_t crowded_told_ms;          /* when the log last told so; 0: never */
+  bool is_crowded; /* Events wait until a parked handler has ended. */
+  struct holt_log_limit crowded_warning;
   bool has_gap;                      /* A gap waits to be reported. */
   size_t before_gap;                 /* The number of events in the queue that came before it. */
   struct holt_dispatch_probe *probe; /* owned; NULL: nothing is measured */

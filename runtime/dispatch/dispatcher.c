@@ -7,8 +7,6 @@
 #include "base/state.h"
 #include "dispatch/dispatch_impl.h"
 
-#define TELL_MS 60000 /* between two log lines about events that wait */
-
 static const unsigned MOVES[] = {
     [DISPATCHER_RUNNING] = HOLT_TO(DISPATCHER_HELD) | HOLT_TO(DISPATCHER_CLOSED),
     [DISPATCHER_HELD] = HOLT_TO(DISPATCHER_RUNNING) | HOLT_TO(DISPATCHER_CLOSED),
@@ -94,8 +92,7 @@ static HOLT_COLD void begin_crowding(struct holt_dispatcher *dispatcher) {
   dispatcher->is_crowded = true;
   dispatcher->limits.handlers.reached++;
   uint64_t now = holt_env_now_ms(holt_script_env(dispatcher->config.script));
-  if (dispatcher->crowded_told_ms != 0 && now < dispatcher->crowded_told_ms + TELL_MS) return;
-  dispatcher->crowded_told_ms = now;
+  if (!holt_log_limit_admits(&dispatcher->crowded_warning, now)) return;
   holt_log(HOLT_LOG_WARN,
            "%s: events wait: %llu of their handlers have not ended, which is the limit; holt tasks shows "
            "what they wait for, or raise the option max_tasks",

@@ -20,6 +20,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/log_limit.h"
 #include "base/mem.h"
 #include "env/uv_impl.h"
 
@@ -27,7 +28,6 @@
 #define TURN_MAX    64 /* connections taken in one turn */
 #define PAUSE_MS    100
 #define REFUSAL_MS  2
-#define SILENCE_MS  60000
 #define PORTS_TRIED 20 /* until one is free on every address */
 
 struct listener_socket {
@@ -45,7 +45,7 @@ struct uv_listener {
   char *path; /* of a Unix socket, else NULL */
   char *address;
   struct holt_timer pause;
-  uint64_t told_ms; /* time of the last warning that descriptors are short; 0: never */
+  struct holt_log_limit shortage_warning;
   bool is_closed;
   unsigned open_count, count;
   struct listener_socket sockets[];
@@ -94,9 +94,7 @@ static bool is_for_files(const struct uv_listener *l, int fd) {
 }
 
 static void tell_shortage(struct uv_listener *l) {
-  uint64_t now = l->uv->env.now_ms;
-  if (l->told_ms != 0 && now < l->told_ms + SILENCE_MS) return;
-  l->told_ms = now | 1;
+  if (!holt_log_limit_admits(&l->shortage_warning, l->uv->env.now_ms)) return;
   struct rlimit limit = {0};
   getrlimit(RLIMIT_NOFILE, &limit);
   holt_log(HOLT_LOG_WARN,

@@ -26,6 +26,7 @@
 #ifndef HOLT_EVENTS_EVENTS_IMPL_H
 #define HOLT_EVENTS_EVENTS_IMPL_H
 
+#include "base/log_limit.h"
 #include "base/state.h"
 #include "events/events.h"
 #include "events/gate.h"
@@ -207,7 +208,7 @@ struct holt_stranded {
 struct holt_unreported {
   uint64_t count;               /* since the last warning */
   char whom[HOLT_NAME_MAX + 1]; /* the last of these neighbours */
-  uint64_t quiet_until_ms;
+  struct holt_log_limit warning;
   struct holt_timer timer;
 };
 
@@ -301,7 +302,7 @@ struct holt_events {
   struct holt_list missed; /* see backlog.c */
   size_t missed_count, missed_ranges;
   struct holt_unreported unreported;
-  uint64_t unheard_quiet_until_ms; /* see holt_events_warn_of_unheard */
+  struct holt_log_limit unheard_warning; /* see holt_events_warn_of_unheard */
   struct holt_writer scratch;
   struct holt_wire_range gap; /* the origin of lost events that are not reported yet … */
   uint64_t gap_count;         /* … and how many */

@@ -7,10 +7,9 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "base/log_limit.h"
 #include "base/mem.h"
 #include "events/events_impl.h"
-
-enum { LOG_MS = 60000 };
 
 /* --- Origins and gaps -------------------------------------------------------------------------------- */
 
@@ -71,8 +70,7 @@ void holt__on_gap(void *arg, const struct holt_origin *origin, struct holt_span 
 
 void holt_events_warn_of_unheard(struct holt_events *events, const char *origin, uint64_t count) {
   uint64_t now_ms = holt_env_now_ms(events->env);
-  if (count == 0 || now_ms < events->unheard_quiet_until_ms) return;
-  events->unheard_quiet_until_ms = now_ms + LOG_MS;
+  if (count == 0 || !holt_log_limit_admits(&events->unheard_warning, now_ms)) return;
   holt_log(HOLT_LOG_WARN,
            "%s: its subscribers may have missed up to %llu events from node '%s' (all subjects counted); no "
            "'gap' event fires, because nothing had arrived from that node before, so refresh any state that "
@@ -103,7 +101,7 @@ void holt__unreported_warn(void *arg) {
       events->overlay->name, (unsigned long long)unreported->count, unreported->count == 1 ? "" : "s",
       unreported->whom);
   unreported->count = 0;
-  unreported->quiet_until_ms = holt_env_now_ms(events->env) + LOG_MS;
+  holt_log_limit_note(&unreported->warning, holt_env_now_ms(events->env));
 }
 
 void holt__unreported_note(struct holt_events *events, const char *name, uint64_t count) {
@@ -112,10 +110,11 @@ void holt__unreported_note(struct holt_events *events, const char *name, uint64_
   if (count == 0) return;
   unreported->count += count;
   snprintf(unreported->whom, sizeof unreported->whom, "%s", name);
-  if (now_ms >= unreported->quiet_until_ms)
+  uint64_t wait_ms = holt_log_limit_wait_ms(&unreported->warning, now_ms);
+  if (wait_ms == 0)
     holt__unreported_warn(events);
   else
-    holt_timer_start(&unreported->timer, unreported->quiet_until_ms - now_ms);
+    holt_timer_start(&unreported->timer, wait_ms);
 }
 
 /* --- Slow receivers ---------------------------------------------------------------------------------- */
@@ -125,7 +124,7 @@ enum { SLOW_MAX = 64, LAG_MS = 2000, RECENT_MS = 5000 };
 struct holt_slow {
   char name[HOLT_NAME_MAX + 1];
   uint64_t boot, lag_ms, noted_ms;
-  uint64_t quiet_until_ms;
+  struct holt_log_limit warning;
 };
 
 static struct holt_slow *entry_of(struct holt_events *events, const char *name) {
@@ -136,7 +135,7 @@ static struct holt_slow *entry_of(struct holt_events *events, const char *name) 
     if (slow->noted_ms < oldest->noted_ms) oldest = slow;
   }
   /* The place stays quiet, or more than SLOW_MAX receivers would replace each other and flood the log. */
-  *oldest = (struct holt_slow){.quiet_until_ms = oldest->quiet_until_ms};
+  *oldest = (struct holt_slow){.warning = oldest->warning};
   snprintf(oldest->name, sizeof oldest->name, "%s", name);
   return oldest;
 }
@@ -158,8 +157,8 @@ void holt__slow_note(struct holt_events *events, const char *name, uint64_t lag_
   if (slow->noted_ms != now_ms) slow->boot = boot_of(events, name); /* not for each event of a burst */
   slow->lag_ms = lag_ms;
   slow->noted_ms = now_ms;
-  if (is_stalled || slow->noted_ms < slow->quiet_until_ms) return; /* `dropped` reports a stalled one */
-  slow->quiet_until_ms = slow->noted_ms + LOG_MS;
+  if (is_stalled) return; /* `dropped` reports a stalled one */
+  if (!holt_log_limit_admits(&slow->warning, now_ms)) return;
   holt_log(HOLT_LOG_WARN,
            "node '%s' is slow: it is %.1f s behind, and events for it wait at '%s'; look at its handlers and "
            "its link",

@@ -19,6 +19,7 @@
 #ifndef HOLT_SERVER_BROKER_IMPL_H
 #define HOLT_SERVER_BROKER_IMPL_H
 
+#include "base/log_limit.h"
 #include "events/restart.h"
 #include "events/summary.h"
 #include "graph/bug.h"
@@ -88,6 +89,7 @@ struct holt_party {
   struct holt_takeover *takeover; /* NULL: its events are accepted as they come */
   uint64_t handed_by; /* the boot of the member that last handed events over to it, on this connection */
   uint64_t roll;      /* the roll call that it has not answered; 0: none */
+  struct holt_log_limit subscriptions_warning;
 };
 
 /* An event that is kept for a topic, or *parked* for one client. */
@@ -139,8 +141,8 @@ struct holt_broker {
   struct holt_list topics, idle;
   size_t idle_count;
   uint64_t made, matches, turns;
-  uint64_t groups_quiet_until_ms;  /* No warning of a client with too many groups comes before then. */
-  uint64_t unheard_quiet_until_ms; /* The same for clients that may have missed events without a gap. */
+  struct holt_log_limit surplus_groups_warning;
+  struct holt_log_limit unheard_warning;
   /* Of the event that was matched last. */
   struct holt_party **takers;
   size_t taker_count, taker_cap;
@@ -157,9 +159,9 @@ struct holt_broker {
   struct holt_events_flush survey; /* the first round trip that includes another member … */
   bool knows_groups;               /* … has ended */
   struct holt_timer sweep;
-  uint64_t quiet_until_ms; /* of the warning in recent.c */
-  uint64_t roll;           /* number of the last roll call … */
-  size_t silent;           /* … and the clients that owe their answer to it */
+  struct holt_log_limit displaced_warning;
+  uint64_t roll; /* number of the last roll call … */
+  size_t silent; /* … and the clients that owe their answer to it */
   struct holt_timer roll_timer;
   struct {
     struct holt_list queue; /* of the clients that wait to read the restart log */

@@ -128,10 +128,7 @@ bool holt__fanout_listens(void *arg, struct holt_buf subject) {
 /* --- Sending -------------------------------------------------------------------------------------- */
 
 static void warn_of_surplus_groups(struct holt_broker *broker, const struct holt_party *party) {
-  enum { LOG_MS = 60000 };
-  uint64_t now_ms = holt_env_now_ms(broker->env);
-  if (now_ms < broker->groups_quiet_until_ms) return;
-  broker->groups_quiet_until_ms = now_ms + LOG_MS;
+  if (!holt_log_limit_admits(&broker->surplus_groups_warning, holt_env_now_ms(broker->env))) return;
   holt_log(HOLT_LOG_WARN,
            "more than %d groups of client '%s' match one event, and the groups beyond that limit do not get "
            "it; spread the groups over several clients",

@@ -19,7 +19,6 @@ enum {
   EVICTED_MIN = 16,
   EVICTED_MAX = HOLT_POSITIONS_MAX,
   MEMBER_EVICTED = 16384,
-  WARN_MS = 60000,
   LOSSES_BYTES = 16 * 1024, /* of one message */
 };
 
@@ -172,9 +171,7 @@ static bool lacks_displaced(const struct replay *replay, const struct holt_topic
 static void warn_of_displaced(const struct replay *replay, const struct holt_topic *topic,
                               struct holt_buf pattern) {
   struct holt_broker *broker = replay->client.broker;
-  uint64_t now_ms = holt_env_now_ms(broker->env);
-  if (now_ms < broker->quiet_until_ms) return;
-  broker->quiet_until_ms = now_ms + WARN_MS;
+  if (!holt_log_limit_admits(&broker->displaced_warning, holt_env_now_ms(broker->env))) return;
   holt_log(HOLT_LOG_WARN,
            "%s: client '%s' gets no 'gap' for up to %llu events on '%.*s' that it has missed, because this "
            "member remembers only their last %zu publishers; after any 'gap', the client should fetch again "

@@ -21,6 +21,7 @@
 #include "base/assert.h"
 #include "base/crc32c.h"
 #include "base/log.h"
+#include "base/log_limit.h"
 #include "base/mem.h"
 #include "base/rand.h"
 #include "server/server.h"
@@ -31,7 +32,6 @@
 #define LOOKS_MAX        (2 * HOLT_CALL_TRIES_MAX) /* clients that one call looks at */
 #define SHARED_MIN       512                       /* bytes of a payload from which sharing it pays */
 #define DENIALS_MAX      16 /* of one client, which has a new subject after each end of its session */
-#define WARN_AGAIN_MS    60000
 #define INSPECTION       "_holt.inspect." /* A dashboard serves it unasked; `holt why` names a missing rule. */
 
 struct holt_relay {
@@ -45,7 +45,7 @@ struct holt_relay {
   struct holt_list vacated;  /* the seats of clients that have moved … */
   struct holt_timer vacancy; /* … until their next members offer the subjects */
   bool has_warned;           /* that the annexes are full */
-  uint64_t warn_at_ms;       /* the earliest time for the next line of warn_if_barred */
+  struct holt_log_limit barred_warning;
 };
 
 /* What the relay keeps of an edge. */
@@ -167,9 +167,10 @@ static bool is_denied(const struct holt_relay *relay, const struct holt_attempt 
 static void warn_if_barred(const struct client *client, const char *subject) {
   const struct holt_overlay *overlay = client->relay->overlay;
   uint64_t now_ms = holt_env_now_ms(overlay->env);
-  if (client_id_in(holt_buf_text(subject)) == 0 || now_ms < client->relay->warn_at_ms) return;
+  if (client_id_in(holt_buf_text(subject)) == 0) return;
+  if (holt_log_limit_wait_ms(&client->relay->barred_warning, now_ms) > 0) return;
   if (holt_overlay_may_serve(overlay, holt_buf_text(subject))) return;
-  client->relay->warn_at_ms = now_ms + WARN_AGAIN_MS;
+  holt_log_limit_note(&client->relay->barred_warning, now_ms);
   holt_log(HOLT_LOG_WARN,
            "%s: its clients, such as '%s', get no emitter events from other nodes, since this member's "
            "certificate does not allow 'serve _holt.emitter.*'",

@@ -11,6 +11,7 @@
 #ifndef HOLT_SERVER_SERVER_IMPL_H
 #define HOLT_SERVER_SERVER_IMPL_H
 
+#include "base/log_limit.h"
 #include "clients/channel.h"
 #include "server/server.h"
 
@@ -68,7 +69,7 @@ struct holt_server {
   struct holt_map topics;   /* see feeds.c */
   struct holt_list behind;  /* feeds */
   uint32_t crowded_periods; /* see balance.c */
-  uint64_t warning_ms;      /* welcome.c logs no warning before this time. */
+  struct holt_log_limit old_client_warning;
   /* expiry.c */
   uint64_t timeout_ms, closes_seen, period_ms;
   struct holt_map silences; /* at the leader: a session -> periods without word of it */

@@ -186,12 +186,11 @@ static const char *find_unheard(const struct holt_broker *broker, const struct h
 /* The client reports no gap for such an origin. The member warns, so that a fleet writes one line a minute.
  */
 static void warn_of_unheard(struct holt_broker *broker, const struct holt_party *party) {
-  enum { LOG_MS = 60000 };
   uint64_t now_ms = holt_env_now_ms(broker->env);
-  if (party->connection <= 1 || now_ms < broker->unheard_quiet_until_ms) return;
+  if (party->connection <= 1 || holt_log_limit_wait_ms(&broker->unheard_warning, now_ms) > 0) return;
   const char *origin = find_unheard(broker, party);
   if (origin == NULL) return;
-  broker->unheard_quiet_until_ms = now_ms + LOG_MS;
+  holt_log_limit_note(&broker->unheard_warning, now_ms);
   holt_log(HOLT_LOG_WARN,
            "client '%s', and others that return now, may have missed events from node '%s' while they were "
            "away; no 'gap' event fires at a client that had received nothing from that node, so refresh any "

@@ -212,7 +212,8 @@ static void on_want(struct holt_broker *broker, struct holt_party *party, struct
   if (in->failed || !may_want(party, &order)) return;
   bool is_counted = party->is_client && holt_map_get(&party->wants, order.number) == NULL;
   if (is_counted && party->wants.count >= WANTS_MAX) return;
-  if (is_counted && party->wants.count == WANTS_MAX - 1)
+  bool is_last = is_counted && party->wants.count == WANTS_MAX - 1;
+  if (is_last && holt_log_limit_admits(&party->subscriptions_warning, holt_env_now_ms(broker->env)))
     holt_log(HOLT_LOG_WARN, "client '%s' has %d subscriptions, and further ones get no events; use wildcards",
              holt_link_name(party->link), WANTS_MAX);
   end_want(broker, holt_map_set(&party->wants, order.number, want_new(broker, party, &order)), 0);

@@ -10,7 +10,7 @@
 #include "link/failover.h"
 #include "server/server_impl.h"
 
-enum { BARRIER_MS = 5000, WARNING_MS = 60000 };
+enum { BARRIER_MS = 5000 };
 
 static void on_barrier(void *arg, int code, struct holt_buf answer, uint64_t number) {
   (void)answer;
@@ -44,8 +44,7 @@ static enum holt_history judge(const struct holt__connection *conn) {
 
 static void warn_of_old_client(const struct holt__connection *conn) {
   struct holt_server *s = conn->server;
-  if (holt_env_now_ms(s->env) < s->warning_ms) return;
-  s->warning_ms = holt_env_now_ms(s->env) + WARNING_MS;
+  if (!holt_log_limit_admits(&s->old_client_warning, holt_env_now_ms(s->env))) return;
   holt_log(HOLT_LOG_WARN,
            "%s: the cluster has gone back behind revision %llu, which client '%s' has seen, as after a "
            "restore; that client runs an older holt, and needs a restart",

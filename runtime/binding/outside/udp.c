@@ -6,6 +6,7 @@
  * - The peer of a connected socket refuses a datagram: the next receive says so, unless a send comes first.
  * - The socket keeps the loop alive only while a task waits for it. */
 #include "env/udp.h"
+#include "base/log_limit.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,8 +16,7 @@
 #include "base/mem.h"
 #include "binding/outside/outside.h"
 
-#define SOCKET     "holt.udp"
-#define SILENCE_MS 60000
+#define SOCKET "holt.udp"
 
 enum {
   CHECK_BYTES = 32768, /* The system is asked for its drops after so many bytes, well within one buffer. */
@@ -36,8 +36,7 @@ struct udp_socket {
   uint64_t count, bytes, count_max, bytes_max;
   uint64_t received, dropped;
   uint64_t unchecked_bytes, system_drops; /* Since the system was last asked, and its answer. */
-  uint64_t warned_ms;                     /* 0: never */
-  uint64_t system_quiet_until_ms;
+  struct holt_log_limit queue_warning, system_warning;
   int refusal;
   char address[128];
 };
@@ -47,11 +46,11 @@ static void check_system(struct udp_socket *s, size_t len) {
   if (s->unchecked_bytes < CHECK_BYTES) return;
   s->unchecked_bytes = 0;
   uint64_t now_ms = holt_env_now_ms(s->env);
-  if (now_ms < s->system_quiet_until_ms) return;
+  if (holt_log_limit_wait_ms(&s->system_warning, now_ms) > 0) return;
   uint64_t drops = holt_udp_dropped(s->udp);
   if (drops == s->system_drops) return;
   s->system_drops = drops;
-  s->system_quiet_until_ms = now_ms + SILENCE_MS;
+  holt_log_limit_note(&s->system_warning, now_ms);
   holt_log(HOLT_LOG_WARN,
            "UDP %s drops datagrams (%llu so far), as the system's receive buffer was full; send them more "
            "slowly, or raise net.core.rmem_max",
@@ -61,8 +60,7 @@ static void check_system(struct udp_socket *s, size_t len) {
 static void drop(struct udp_socket *s) {
   uint64_t now_ms = holt_env_now_ms(s->env);
   s->dropped++;
-  if (s->count_max == 0 || (s->warned_ms != 0 && now_ms < s->warned_ms + SILENCE_MS)) return;
-  s->warned_ms = now_ms | 1;
+  if (s->count_max == 0 || !holt_log_limit_admits(&s->queue_warning, now_ms)) return;
   holt_log(HOLT_LOG_WARN,
            "UDP %s drops datagrams (%llu so far), as its queue is full; read them faster, or raise max_queue "
            "and max_queue_bytes",

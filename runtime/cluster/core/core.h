@@ -20,6 +20,7 @@
 #ifndef HOLT_CLUSTER_CORE_CORE_H
 #define HOLT_CLUSTER_CORE_CORE_H
 
+#include "base/log_limit.h"
 #include "cluster/backend.h"
 #include "cluster/core/identity.h"
 #include "cluster/core/machine.h"
@@ -63,8 +64,8 @@ struct holt_cluster {
   uint64_t closing_ms;   /* when this node began to close; 0: it is not closing */
   uint64_t trip_ms;      /* The round trip to the nearest member; 0: it is not known. */
   bool is_closed;
-  uint64_t led_ms;          /* When holt__diagnose_distance last saw a leader that had committed. */
-  uint64_t distance_due_ms; /* No warning of slow round trips is repeated before this time. */
+  uint64_t led_ms; /* When holt__diagnose_distance last saw a leader that had committed. */
+  struct holt_log_limit distance_warning; /* It warns of slow round trips. */
 
   struct holt_raft *raft; /* NULL while there is no cluster */
   struct holt_raft_driver driver;

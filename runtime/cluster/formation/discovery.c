@@ -111,11 +111,9 @@ static void forget_stale_addresses(struct holt_cluster *c) {
 
 /* A node that has not joined yet reports its problem by HOLT_CLUSTER_WAITING. */
 static void warn_of_distance(struct holt_cluster *c) {
-  enum { REPEAT_MS = 60000 };
   char problem[400];
   if (!holt__diagnose_distance(c, problem, sizeof problem)) return;
-  if (!c->is_joined || holt__cluster_now(c) < c->distance_due_ms) return;
-  c->distance_due_ms = holt__cluster_now(c) + REPEAT_MS;
+  if (!c->is_joined || !holt_log_limit_admits(&c->distance_warning, holt__cluster_now(c))) return;
   holt_log(HOLT_LOG_WARN, "%s: %s", c->node_name, problem);
 }
 

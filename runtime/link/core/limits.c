@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/log_limit.h"
 #include "base/mem.h"
 #include "base/rand.h"
 #include "link/core/core.h"
@@ -20,8 +21,8 @@
 /* How often a limit was reached, and what has not been told of that. */
 struct counter {
   uint64_t count, untold;
-  uint64_t told_ms; /* 0: never */
-  char where[64];   /* the last one */
+  bool was_told;
+  char where[64]; /* the last one */
 };
 
 /* Refused connections that were told and those that were not, since a time. */
@@ -34,6 +35,7 @@ struct refusals {
 struct holt__limits {
   struct counter counters[HOLT_LIMIT_COUNT];
   struct refusals refusals;
+  struct holt_log_limit overflow_warning;
   struct holt_timer timer; /* tells what has not been told */
 };
 
@@ -100,7 +102,7 @@ static void tell(struct holt_links *links, enum holt_link_limit limit) {
   holt_err_set(&err, HOLT_ELIMIT, "this node does not take %s: reached %llu time%s, the last time by %s",
                what, (unsigned long long)limited->untold, limited->untold == 1 ? "" : "s", limited->where);
   limited->untold = 0;
-  limited->told_ms = holt_env_now_ms(links->env) | 1;
+  limited->was_told = true;
   if (links->ops->on_refused != NULL) links->ops->on_refused(links->arg, limited->where, &err);
 }
 
@@ -151,7 +153,7 @@ void holt__links_limited(struct holt_links *links, enum holt_link_limit limit, u
   limited->count += count;
   limited->untold += count;
   snprintf(limited->where, sizeof limited->where, "%.63s", where);
-  if (limited->told_ms == 0)
+  if (!limited->was_told)
     tell(links, limit);
   else if (!holt_timer_is_active(&links->limits->timer))
     holt_timer_start(&links->limits->timer, TELL_EVERY_MS);
@@ -162,14 +164,13 @@ void holt__links_overflowed(struct holt_links *links, const char *label) {
   uint64_t now = holt_env_now_ms(links->env);
   limited->count++;
   limited->untold++;
-  if (limited->told_ms != 0 && now < limited->told_ms + TELL_EVERY_MS) return;
+  if (!holt_log_limit_admits(&links->limits->overflow_warning, now)) return;
   holt_log(HOLT_LOG_WARN,
            "%s: peer '%s' is away and its buffer is full: the oldest events are dropped, %llu so far since "
            "the last such line; more may follow. The event 'dropped' reports each loss; to buffer more, "
            "raise buffer_max or buffer_bytes",
            links->config.name, label, (unsigned long long)limited->untold);
   limited->untold = 0;
-  limited->told_ms = now | 1;
 }
 
 void holt__limit_count(struct holt_links *links, enum holt_link_limit limit) {
