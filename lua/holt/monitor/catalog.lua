@@ -269,6 +269,7 @@ M.ALERTS = {
 }
 
 ---The name, the expression, and for how long it must hold. A rule may also tell of something that no node raises.
+---A rule aggregates with `without`, so that it keeps the labels of the scrape and does not mix two clusters.
 ---@type { [1]: string, [2]: string, [3]?: string, summary?: string }[]
 M.RULES = {
   { "HoltNodeDown", 'up{job="holt"} == 0', "1m" },
@@ -292,9 +293,9 @@ M.RULES = {
   { "HoltManyElections", "delta(holt_cluster_term[15m]) > 3" },
   { "HoltWrongClock", "abs(holt_cluster_clock_offset_seconds) > 3", "1m" },
   { "HoltDuplicateClients", "holt_cluster_duplicate_clients > 0" },
-  { "HoltClientFails", "max by (client, problem) (holt_fleet_failing_clients) > 0",
+  { "HoltClientFails", "max without (instance) (holt_fleet_failing_clients) > 0",
     summary = '{{ or $labels.client "Further clients" }}: {{ or $labels.problem "see holt fleet" }}' },
-  { "HoltClientCertificateEnds", "min by (client) (holt_fleet_certificate_expiry_timestamp_seconds) - time() < 14 * 86400",
+  { "HoltClientCertificateEnds", "min without (instance) (holt_fleet_certificate_expiry_timestamp_seconds) - time() < 14 * 86400",
     summary = 'The certificate of {{ or $labels.client "a further client" }} ends within 14 days' },
   { "HoltEventsLost", "increase(holt_events_lost_total[5m]) > 0" },
   { "HoltEventsDropped", "increase(holt_events_dropped_total[5m]) > 0" },
@@ -312,15 +313,15 @@ M.RULES = {
   { "HoltLimitReached", "increase(holt_limit_reached_total[5m]) > 0" },
   { "HoltJobsFail", "holt_queue_failing_jobs > 0", "5m" },
   { "HoltJobsAreLate", 'holt_queue_oldest_job_age_seconds{queue!~".*[.]dead"} > 900' },
-  { "HoltNoWorker", "min by (queue) (holt_queue_unattended_seconds) > 60" },
+  { "HoltNoWorker", "min without (instance) (holt_queue_unattended_seconds) > 60" },
   { "HoltDeadLetters", 'holt_queue_jobs{state="dead"} > 0' },
-  { "HoltRunsAreLate", "max by (workflow) (holt_workflow_oldest_ready_run_age_seconds) > 900" },
-  { "HoltRunsStuck", 'max by (workflow) (holt_workflow_runs{state="stuck"}) > 0',
+  { "HoltRunsAreLate", "max without (instance) (holt_workflow_oldest_ready_run_age_seconds) > 900" },
+  { "HoltRunsStuck", 'max without (instance, state) (holt_workflow_runs{state="stuck"}) > 0',
     summary = '"holt workflow runs {{ $labels.workflow }} --state stuck" tells why runs are stuck' },
-  { "HoltOutboxStopped", "max by (outbox) (holt_outbox_stopped) == 1", "1m" },
-  { "HoltOutboxLags", "max by (outbox) (holt_outbox_lag_seconds) >= 60" },
-  { "HoltOutboxRowsFailed", "max by (outbox) (holt_outbox_failed_rows) > 0" },
-  { "HoltOutboxRowWaits", "max by (outbox) (holt_outbox_oldest_waiting_row_age_seconds) >= 900" },
+  { "HoltOutboxStopped", "max without (instance) (holt_outbox_stopped) == 1", "1m" },
+  { "HoltOutboxLags", "max without (instance) (holt_outbox_lag_seconds) >= 60" },
+  { "HoltOutboxRowsFailed", "max without (instance) (holt_outbox_failed_rows) > 0" },
+  { "HoltOutboxRowWaits", "max without (instance) (holt_outbox_oldest_waiting_row_age_seconds) >= 900" },
   { "HoltSlowDisk", "histogram_quantile(0.99, rate(holt_sync_duration_seconds_bucket[5m])) > 0.1", "10m" },
   { "HoltCertificateInvalid", "holt_certificate_valid == 0" },
   { "HoltKeyFilesBroken", "holt_key_files_valid == 0" },
