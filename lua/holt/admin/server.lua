@@ -19,7 +19,7 @@ local FORWARDS_MAX = 256
 local LINE_MAX = 64 * 1024
 local IDLE = 60 -- seconds without an answer after which a session is void
 local WAIT_MAX = 86400
-local LOGS_MAX, LOG_PERIOD = 60, 60 -- So many refusals are logged in so many seconds.
+local LOGS_MAX = 60 -- The most refusals that are logged in a minute.
 
 ---@class holt.admin.Session
 ---@field id string
@@ -37,8 +37,7 @@ local LOGS_MAX, LOG_PERIOD = 60, 60 -- So many refusals are logged in so many se
 ---@field package piece integer
 ---@field package sessions holt.admin.Session[]
 ---@field package forwards integer
----@field package logged integer
----@field package logged_since number
+---@field package may_log fun(): boolean
 local Server = {}
 Server.__index = Server
 
@@ -55,11 +54,7 @@ end
 ---@return { code: string, message: string }
 local function refuse(self, what, why)
   local message = ("%s refuses %s: %s"):format(self.node.name, printable(what), printable(why))
-  if core.now() >= self.logged_since + LOG_PERIOD then
-    self.logged, self.logged_since = 0, core.now()
-  end
-  self.logged = self.logged + 1
-  if self.logged <= LOGS_MAX then
+  if self.may_log() then
     core.log("warn", message)
   end
   return { code = "denied", message = message }
@@ -237,7 +232,8 @@ end
 ---@return holt.admin.Server
 function M.new(node, admins)
   local piece = protocol.piece_of(node)
-  return setmetatable({ node = node, admins = admins, piece = piece, sessions = {}, forwards = 0, logged = 0, logged_since = 0 }, Server)
+  local may_log = audit.limit(LOGS_MAX, "warnings about refused remote commands")
+  return setmetatable({ node = node, admins = admins, piece = piece, sessions = {}, forwards = 0, may_log = may_log }, Server)
 end
 
 return M

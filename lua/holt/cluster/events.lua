@@ -4,6 +4,7 @@ local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
+local log_limit = require("holt.script.log_limit")
 local offices = require("holt.cluster.office")
 local peers = require("holt.link.peers")
 
@@ -43,8 +44,9 @@ local function notify(what, node)
   end
 end
 
+-- A node that the cluster refuses keeps asking, and gets the same error each time.
 local function complain(node, name, err)
-  if not node.events:fire(name, err) then
+  if not node.events:fire(name, err) and log_limit.is_due(node, err.message) then
     core.log("warn", ("%s: %s"):format(node.name, tostring(err)))
   end
 end
@@ -188,7 +190,8 @@ for _, name in ipairs({ "term", "commit", "snapshot" }) do
 end
 
 function M.tells.disk_error(node, _, told)
-  if not node.events:fire("disk_error", told.err) and told.err.code ~= "rolled_back" then -- that one is already in the log
+  local is_reported = node.events:fire("disk_error", told.err) or told.err.code == "rolled_back" -- That one is already in the log.
+  if not is_reported and log_limit.is_due(node, told.err.message) then
     core.log("warn", ("%s: %s"):format(node.name, tostring(told.err)))
   end
 end

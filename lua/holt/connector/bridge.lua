@@ -15,6 +15,7 @@ local errors = require("holt.errors")
 local handlers = require("holt.script.handlers")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
+local log_limit = require("holt.script.log_limit")
 local mapping = require("holt.connector.mapping")
 local options = require("holt.util.options")
 local scope = require("holt.script.scope")
@@ -121,7 +122,6 @@ local CODECS = {
 ---@field exports holt.Mapping[]
 ---@field memories holt.EchoMemory[] One for each import, if the broker's messages carry no origin.
 ---@field export_routes table<string, holt.BridgeRoute>[] One for each export.
----@field told table<string, number> When it has last warned, by error code.
 ---@field last_error? holt.Error
 ---@field _has_warned_of_echoes? boolean
 ---@field is_closed? boolean
@@ -137,8 +137,7 @@ function Bridge:drop(code, what, name, why)
   self.counts.dropped, self.stats.dropped = self.counts.dropped + 1, self.stats.dropped + 1
   self.last_error = errors.new(code, ("%s %q is dropped: %s"):format(what, show.cut(name, 300),
     errors.is(why) and why.message or why))
-  if core.now() >= (self.told[code] or -math.huge) + SILENCE then
-    self.told[code] = core.now()
+  if log_limit.is_due(self, code, SILENCE) then
     core.log("warn", ("%s: bridge %s: %s (%d dropped so far)")
       :format(self.node.name, self.name, self.last_error.message, self.counts.dropped))
   end
@@ -548,7 +547,7 @@ function M.new(node, client, given)
     imports = M.mappings("import", settings.import, broker.syntax, mapping.SUBJECTS),
     exports = M.mappings("export", settings.export, mapping.SUBJECTS, broker.syntax),
     counts = { imported = 0, exported = 0, echoes = 0, dropped = 0 }, stats = stats.of("bridge", name),
-    parts = {}, told = {}, memories = {}, export_routes = {},
+    parts = {}, memories = {}, export_routes = {},
   }, Bridge)
   for index in ipairs(not broker.has_origin and self.imports or {}) do
     self.memories[index] = echoes.memory()

@@ -12,6 +12,7 @@ local Connection = require("holt.http.connection")
 local Lru = require("holt.http.lru")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local log_limit = require("holt.script.log_limit")
 local read_files = require("holt.net.tls").read_all
 local responses = require("holt.http.response")
 local scope = require("holt.script.scope")
@@ -26,7 +27,6 @@ local WORDS = { work = "requests under way", waiting = "long polls and streams",
 local REFUSALS_MAX = 64 -- connections beyond the limit that are told so at a time; more are reset
 local GRACE = 0.1 -- seconds that a connection has for its request before it may have to make room
 local LAST_CALL = 0.25 -- seconds in which a connection to a shared port may begin that request
-local TOLD_EVERY = 60
 local DAY = 24 * 3600
 local SOON = 14 * DAY -- before a certificate ends; clients of ACME renew earlier
 
@@ -156,8 +156,7 @@ local function make_room(self, kind)
   end
   local now = core.now()
   local text = ("has %d %s, which is the limit (%s)"):format(limit.most, WORDS[kind], limit.remedy)
-  if now >= (self.told[kind] or -TOLD_EVERY) + TOLD_EVERY then
-    self.told[kind] = now
+  if log_limit.is_due(self, kind) then
     core.log("warn", ("%s: HTTP at %s %s"):format(self.node.name, self.address, text))
   end
   local oldest = self.evictable[kind] and self.evictable[kind]:oldest()
@@ -241,7 +240,9 @@ local function use_keys(self, pem)
   if not ok then
     return errors.new(err.code, ("%s: %s"):format(table.concat(self.key_files, " with "), err.message))
   end
-  self.pem, self.expires, self.expiry_told = pem, nil, nil
+  self.pem = pem
+  self.expires = nil
+  log_limit.reset(self, "expiry")
   for _, certificate in ipairs((core.keys_read(pem) or {}).certificates or {}) do
     if certificate.has_key and not self.expires then
       self.expires = certificate.chain_expires
@@ -260,8 +261,7 @@ end
 
 local function warn_of_expiry(self)
   local warning = self:expiry_warning()
-  if warning and core.now() >= (self.expiry_told or -DAY) + DAY then
-    self.expiry_told = core.now()
+  if warning and log_limit.is_due(self, "expiry", DAY) then
     core.log("warn", ("%s: the %s"):format(self.node.name, warning))
   end
 end
@@ -354,7 +354,7 @@ end
 ---@return holt.HttpServer|nil, holt.Error?
 function Server.new(node, settings, key_files, wire)
   local self = setmetatable({ node = node, key_files = key_files, wire = wire, connections = {}, answers = {},
-    used = { open = 0, idle = 0, work = 0, waiting = 0 }, files_max = files_max(), refusing = 0, told = {},
+    used = { open = 0, idle = 0, work = 0, waiting = 0 }, files_max = files_max(), refusing = 0,
     departed = wait_queue.new() }, Server)
   self:configure(settings)
   self.evictable = { open = Lru.new(), work = Lru.new() }

@@ -222,16 +222,12 @@ end
 
 --- Expired jobs -------------------------------------------------------------------------------------------------------
 
-local WARNING_INTERVAL = 60 -- seconds
-local quiet_until = setmetatable({}, { __mode = "k" }) ---@type table<table, number>
-
 ---A caller gets only the text of the error, which says that the job has not begun. Warn that it may have, at most once a minute.
 ---@param handle { node: holt.Node } The queue or workflow that reports the job.
 ---@param job { queue: string, id: any }
 ---@param advice string
 function M.warn_may_have_run(handle, job, advice)
-  if core.now() >= (quiet_until[handle] or 0) then
-    quiet_until[handle] = core.now() + WARNING_INTERVAL
+  if log_limit.is_due(handle, "expired job") then
     local text = "%s: queue '%s': job '%s' has expired, but an earlier attempt may have run, although its error says \"%s\"; %s"
     core.log("warn", text:format(handle.node.name, job.queue, job.id, EXPIRED, advice))
   end

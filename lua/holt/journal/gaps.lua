@@ -6,20 +6,18 @@
 -- "absent/AUTHOR" has that sequence if no later entry of the author has come either, and "absent" counts the changes of those notes.
 -- @module holt.journal.gaps
 local core = require("holt.core")
+local log_limit = require("holt.script.log_limit")
 local pending = require("holt.journal.pending")
 local quota = require("holt.cluster.quota")
 
 local M = {}
 
-local WARN_EVERY = 60 -- seconds between two warnings about the same subject
 local GATHER = 0.25 -- seconds in which the losses at linked holders add up to one warning
 local UNKNOWN_NODE = "?" -- The name of an author is known only from its entries.
 local KEEP_LONGER = "set or raise keep.time at their author (the node that wrote them), and raise any other limits of keep"
 -- A holder tells of entries that it has refused just as of those that it has dropped. No later entry follows a refused one.
 local MAY_BE_REFUSED = "either a linked holder has refused entries (then its log says why, and they come once it accepts them), or "
 
----@type table<holt.Log, table<string, number>>
-local warned_at = setmetatable({}, { __mode = "k" })
 ---@type table<holt.Place, table<string, integer>> The sequence of each author up to which a gap was reported.
 local reported = setmetatable({}, { __mode = "k" })
 ---@type table<holt.Log, table<string, integer>> The sequence of each truncated author that the next warning covers.
@@ -28,10 +26,7 @@ local gathered = setmetatable({}, { __mode = "k" })
 local checked = setmetatable({}, { __mode = "k" })
 
 local function warn(log, text, details)
-  local times = warned_at[log] or {}
-  warned_at[log] = times
-  if core.now() >= (times[text] or -math.huge) + WARN_EVERY then
-    times[text] = core.now()
+  if log_limit.is_due(log, text) then
     core.log("warn", ("%s: journal '%s': %s%s"):format(log.node.name, log.name, text, details or ""))
   end
 end

@@ -11,6 +11,7 @@ local errors = require("holt.errors")
 local gaps = require("holt.journal.gaps")
 local habits = require("holt.util.habits")
 local handlers = require("holt.journal.handlers")
+local log_limit = require("holt.script.log_limit")
 local loop = require("holt.util.loop")
 local options = require("holt.util.options")
 local peers = require("holt.journal.peers")
@@ -433,9 +434,10 @@ end
 
 --- What the node tells -----------------------------------------------------------------------------------------------
 
--- Worth a word, even if nobody listens.
+-- Listeners get every event. Without them the log gets it, but not again for each retry.
 local function say(log, event, err, ...)
-  if not log.events:fire(event, ...) and not log.node.events:fire("error", err) then
+  local is_heard = log.events:fire(event, ...) or log.node.events:fire("error", err)
+  if not is_heard and log_limit.is_due(log, err.message) then
     core.log("warn", ("%s: journal '%s': %s"):format(log.node.name, log.name, tostring(err)))
   end
 end

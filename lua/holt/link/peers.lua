@@ -2,6 +2,7 @@
 -- @module holt.link.peers
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
+local log_limit = require("holt.script.log_limit")
 local options = require("holt.util.options")
 local removed = require("holt.link.removed")
 
@@ -35,8 +36,8 @@ local PEER_EVENTS = {
 }
 
 -- An address without a link is logged after PATIENCE, so that nodes which start one after the other log nothing, and then
--- again once every SILENCE at most.
-local PATIENCE, SILENCE = 3, 60
+-- again once a minute at most.
+local PATIENCE = 3
 
 -- The field of a node with its peers, by number.
 local KEY = {}
@@ -157,7 +158,6 @@ local function log_move(node, peer)
 end
 
 local function warn(node, peer, err)
-  peer.told_at = core.now()
   local has_address = err.message:find(peer.address, 1, true)
   local hint = err.code == "connection_refused" and "; start that node, or correct the address" or ""
   core.log("warn", ("%s: %s%s%s"):format(node.name, has_address and "" or "no link to " .. peer.address .. ": ", tostring(err), hint))
@@ -165,10 +165,8 @@ end
 
 -- There is no link to this address, because of `err`, and the next attempt begins in `delay` seconds.
 local function complain(node, peer, err, delay)
-  local now = core.now()
-  local is_new = not peer.told_at or now - peer.told_at >= SILENCE
-  local is_lasting = now + delay - peer.down_since >= PATIENCE
-  if is_new and is_lasting and not removed.has(node, peer) then
+  local is_lasting = core.now() + delay - peer.down_since >= PATIENCE
+  if is_lasting and not removed.has(node, peer) and log_limit.is_due(peer, "no link") then
     warn(node, peer, err)
   end
 end
@@ -262,7 +260,8 @@ function M.tells.backoff(node, peer, told)
     is_refusal = not removed.has(node, peer)
   end
   if is_refusal and peer.refused[peer.address] ~= err.code then
-    peer.refused[peer.address], peer.told_at = err.code, core.now()
+    peer.refused[peer.address] = err.code
+    log_limit.note(peer, "no link")
     if not node.events:fire("error", err) then
       warn(node, peer, err)
     end

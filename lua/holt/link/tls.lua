@@ -5,6 +5,7 @@
 local core = require("holt.core")
 local decode = require("holt.util.text").decode
 local errors = require("holt.errors")
+local log_limit = require("holt.script.log_limit")
 local paths = require("holt.util.paths")
 local revocations = require("holt.link.revocations")
 local tidy = require("holt.util.pem").tidy
@@ -111,25 +112,22 @@ end
 
 ---Tell when the node's certificate becomes valid or invalid. Repeat each day that it is invalid or about to end.
 ---@param node holt.Node
----@param told { at: number, is_invalid: boolean } The last warning.
+---@param told { is_invalid: boolean } The last warning.
 local function tell_of_dates(node, told)
   local ends, problem = core.node_certificate(node)
   if not ends then
     return
   elseif told.is_invalid ~= (problem ~= nil) then
-    told.at, told.is_invalid = -math.huge, problem ~= nil
+    told.is_invalid = problem ~= nil
+    log_limit.reset(told, "dates")
     if not problem then
       core.log("info", ("%s: this node's certificate is valid now, so links are possible"):format(node.name))
     end
   end
   local warning = M.expiry_warning(node)
-  if core.now() < told.at + DAY then
-    return
-  elseif problem then
-    told.at = core.now()
+  if problem and log_limit.is_due(told, "dates", DAY) then
     core.log("warn", ("%s: this node cannot make or accept new links: %s"):format(node.name, problem))
-  elseif warning then
-    told.at = core.now()
+  elseif warning and log_limit.is_due(told, "dates", DAY) then
     core.log("warn", ("%s: %s"):format(node.name, warning))
   end
 end
@@ -289,7 +287,7 @@ function M.watch(node, path, text, directory)
     recall_lists(node, path, directory)
   end
   return core.go(function()
-    local told = { at = -math.huge, is_invalid = false }
+    local told = { is_invalid = false }
     while true do
       tell_of_dates(node, told)
       if directory then

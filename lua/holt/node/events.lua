@@ -7,6 +7,7 @@ local fleet = require("holt.fleet")
 local invoke = require("holt.script.invoke")
 local links = require("holt.node.links")
 local lists = require("holt.util.lists")
+local log_limit = require("holt.script.log_limit")
 local nodes = require("holt.script.nodes")
 local peers = require("holt.link.peers")
 local records = require("holt.script.records")
@@ -16,8 +17,6 @@ local tables = require("holt.util.tables")
 local watchdog = require("holt.node.watchdog")
 
 local M = {}
-
-local NO_PEER_SILENCE = 60 -- seconds between two log lines about events without a peer
 
 M.NODE_EVENTS = lists.joined({ "listening", "peer_connected", "peer_disconnected", "gap", "dropped", "error", "slow_handler", "closed" },
   cluster_events.EVENTS)
@@ -72,14 +71,13 @@ function tells.no_peer(node, _, told)
   if limits_now and limits_now.subscriptions.used > 0 and #core.node_peers(node) == 0 then
     told.err.message = told.err.message .. "; a node's own handlers do not hear its events"
   end
-  local now = core.now()
   node.unheard = (node.unheard or 0) + told.number
-  if now < (node.unheard_told or -math.huge) + NO_PEER_SILENCE then
+  if not log_limit.is_due(node, "events without a peer") then
     return
   end
   local what = node.unheard == 1 and "an event" or node.unheard .. " events"
   core.log("warn", ("%s: %s went nowhere: %s"):format(node.name, what, told.err.message))
-  node.unheard, node.unheard_told = 0, now
+  node.unheard = 0
 end
 
 function tells.refused(node, _, told)

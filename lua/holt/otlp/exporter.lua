@@ -9,6 +9,7 @@
 local at_exit = require("holt.util.at_exit")
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
+local log_limit = require("holt.script.log_limit")
 local records = require("holt.otlp.record")
 local request = require("holt.otlp.request")
 local sampled = require("holt.trace.span")
@@ -24,7 +25,6 @@ local QUEUE_BYTES_MAX = 16 * 1024 * 1024
 local BATCH_BYTES_MAX = records.BYTES_MAX
 local BACKOFF_MIN, BACKOFF_MAX = 0.5, 10 -- seconds
 local FLUSH_TIMEOUT = 2 -- seconds
-local WARNING_INTERVAL = 60 -- seconds between two warnings of one kind
 local LOSSES = {
   queue_full = "the queue was full; sample fewer traces, or raise OTEL_BSP_MAX_QUEUE_SIZE",
   too_large = "a span may take 1 MiB; set OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT",
@@ -59,7 +59,6 @@ local LOSSES = {
 ---@field exported integer
 ---@field dropped_by table<string, integer>
 ---@field losses_warned table<string, integer> The counts of LOSSES at their latest warnings.
----@field warned_at table<string, number>
 ---@field problem? string
 ---@field task holt.Task
 ---@field remove_sink fun()
@@ -83,10 +82,9 @@ end
 ---@param text string
 ---@return boolean is_logged
 local function warn(self, kind, text)
-  if core.now() < (self.warned_at[kind] or -math.huge) + WARNING_INTERVAL then
+  if not log_limit.is_due(self, kind) then
     return false
   end
-  self.warned_at[kind] = core.now()
   core.log("warn", "tracing: " .. text)
   return true
 end
@@ -334,7 +332,7 @@ function M.start(settings, node_name)
     wake = core.gate(), progress = wait_queue.new(),
     backoff = backoff.new(BACKOFF_MIN, BACKOFF_MAX, random), retry_at = 0, not_before = 0, is_stalled = false,
     exported = 0, dropped_by = { queue_full = 0, too_large = 0, expired = 0, rejected = 0 },
-    losses_warned = { queue_full = 0, too_large = 0 }, warned_at = {},
+    losses_warned = { queue_full = 0, too_large = 0 },
   }, Exporter)
   self.task = core.go(run, self)
   at_exit.set(self, warn_at_exit)

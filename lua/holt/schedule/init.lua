@@ -22,6 +22,7 @@ local errors = require("holt.errors")
 local health = require("holt.cluster.health")
 local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
+local log_limit = require("holt.script.log_limit")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
@@ -71,8 +72,6 @@ local opened = setmetatable({}, { __mode = "k" })
 ---@field private began number When the script made it, by `core.now`.
 ---@field private warned? integer The claim in the future that the log has named.
 ---@field private _first_skipped? integer The skipped due time that the log has named last.
----@field private quiet_until? number No warning of skipped due times is logged before then.
----@field private overrun_quiet_until? number The same for the warning of a run that outlasts a due time.
 ---@field private runs table<table, true> The claim and the run under way, and the removals of marks.
 ---@field private run_ended holt.WaitQueue Woken when one of `runs` ends, and when the schedule is closed.
 ---@field private owner any The run of the script that made it.
@@ -256,8 +255,7 @@ local function watch_run(self, own, due, gate)
       core.doze(LOOK, math.max(left, SAME), gate)
     else
       own.overrun = own.overrun + 1
-      if own.overrun == 1 and core.now() >= (self.overrun_quiet_until or 0) then
-        self.overrun_quiet_until = core.now() + LATE
+      if own.overrun == 1 and log_limit.is_due(self, "overrun") then
         local text = "%s: schedule '%s' is due again, but its run of %s has not ended, and this node starts no other until then; "
           .. "holt tasks shows where it waits"
         core.log("warn", text:format(self.node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", due)))
@@ -353,7 +351,8 @@ local function warn_of_missed(self, last)
   local first = cron.next(self.due, last, self.offset_of)
   local is_overrun = self.ran and first <= self.ran.to -- That has its own warning.
   if first ~= self._first_skipped and not is_overrun then
-    self._first_skipped, self.quiet_until = first, core.now() + LATE
+    self._first_skipped = first
+    log_limit.note(self, "skipped")
     local text = "%s: schedule '%s' skips the runs that it has missed, of which the first was due at %s; missed = 'all' would run each"
     core.log("warn", text:format(self.node.name, self.id, os.date("!%Y-%m-%d %H:%M:%S UTC", first)))
   end
@@ -385,13 +384,12 @@ local function warn_of_gap(self, last, due)
     return
   end
   local is_recent = clock.now(self.node) - first <= LATE
-  if is_recent and core.now() < (self.quiet_until or 0) then
+  if is_recent and log_limit.is_quiet(self, "skipped") then
     return
   end
   local sickness = self.map and health.describe(core.cluster_status(self.node) or {})
   local is_first_start = is_recent and self.found.is_new
-  if sickness and core.now() >= (self.quiet_until or 0) then
-    self.quiet_until = core.now() + LATE
+  if sickness and log_limit.is_due(self, "skipped") then
     local text = "%s: schedule '%s' skips due times, and %s; missed = 'all' would catch up on every skipped run"
     core.log("warn", text:format(self.node.name, self.id, sickness))
   elseif self.missed == "skip" and not is_first_start then

@@ -15,7 +15,6 @@ M.BOUNDS = { 0.001, 0.005, 0.025, 0.1, 0.25, 1, 2.5, 10, 60, 600 }
 ---@field ended table<string, integer> Runs, by state.
 ---@field steps table<string, holt.Buckets> By the label of the step.
 ---@field unread? integer Signals that no wait had taken when their runs ended.
----@field next_warning? number When the log may warn of such signals again.
 ---@field labels integer How many labels `steps` has.
 
 local by_node = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, table<string, holt.WorkflowFigures>>

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/log_limit.h"
 #include "base/rand.h"
 #include "unit.h"
 
@@ -117,6 +118,18 @@ static void escaped_text_is_one_string_of_json(void **state) {
   }
 }
 
+static void a_limit_admits_the_first_line_and_then_one_a_minute(void **state) {
+  (void)state;
+  struct holt_log_limit limit = {0};
+  assert_true(holt_log_limit_admits(&limit, 0));
+  assert_false(holt_log_limit_admits(&limit, 0));
+  assert_false(holt_log_limit_admits(&limit, 59999));
+  assert_int_equal(holt_log_limit_wait_ms(&limit, 45000), 15000);
+  assert_int_equal(holt_log_limit_wait_ms(&limit, 70000), 0);
+  assert_true(holt_log_limit_admits(&limit, 70000));
+  assert_false(holt_log_limit_admits(&limit, 120000));
+}
+
 int main(void) {
 #define T(name) cmocka_unit_test_setup(name, set_up)
   const struct CMUnitTest tests[] = {
@@ -125,6 +138,7 @@ int main(void) {
       T(a_line_of_text_has_nothing_that_a_terminal_obeys),
       T(a_quoted_text_cannot_pass_for_an_entry),
       T(a_line_that_is_too_long_is_cut_between_characters_and_says_so),
+      T(a_limit_admits_the_first_line_and_then_one_a_minute),
       T(escaped_text_is_one_string_of_json),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);

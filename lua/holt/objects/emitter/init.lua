@@ -45,6 +45,7 @@ local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 ---@field dropped integer
 ---@field untold integer Dropped events that wait for their warning.
 ---@field last_untold? string
+---@field _drop_limit? holt.LogLimit
 local Emitter = object.class()
 
 local function check_event(method, event)

@@ -6,6 +6,7 @@
 -- @module holt.objects.emitter.reports
 local core = require("holt.core")
 local drain = require("holt.script.drain")
+local log_limit = require("holt.script.log_limit")
 local scope = require("holt.script.scope")
 local wait_queue = require("holt.util.wait_queue")
 
@@ -88,6 +89,12 @@ function M.drop(emitter, event, name, err)
   end
   emitter.dropped = emitter.dropped + 1
   if emitter.events:fire("dropped", event, name, err) then
+    return
+  end
+  if not emitter._drop_limit then
+    emitter._drop_limit = log_limit.new(emitter.node, ("%s: emitter '%s'"):format(emitter.node.name, emitter.name), "unconfirmed events")
+  end
+  if emitter.untold == 0 and not emitter._drop_limit:admits(("%s %s"):format(name, err.code)) then
     return
   end
   emitter.untold, emitter.last_untold = emitter.untold + 1, ("'%s' to %s: %s"):format(event, name, tostring(err))

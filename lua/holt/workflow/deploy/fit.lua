@@ -5,6 +5,7 @@
 -- @module holt.workflow.deploy.fit
 local attempted = require("holt.workflow.store.attempted")
 local core = require("holt.core")
+local log_limit = require("holt.script.log_limit")
 local show = require("holt.util.show")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -17,10 +18,6 @@ local M = {}
 local PREFIX = "waits for code that fits: "
 local OLD_SUFFIX = ". Deploy code that fits and retry the run, or cancel it by force" -- Workers before cluster version 5 write this.
 local PROBLEM_MAX = 2000 -- bytes
-local WARNING_INTERVAL = 60 -- seconds
-
----@type table<holt.workflow.Handle, number>
-local quiet_until = setmetatable({}, { __mode = "k" })
 
 ---@class holt.workflow.Record
 ---@field is_skipped? boolean Code that lacks this record fits all the same.
@@ -82,8 +79,7 @@ end
 ---@return any ... As `writes.commit`.
 function M.park(run, problem)
   run.workflow.adoption:note_misfit(run)
-  if core.now() >= (quiet_until[run.workflow] or 0) then
-    quiet_until[run.workflow] = core.now() + WARNING_INTERVAL
+  if log_limit.is_due(run.workflow, "stuck run") then
     local text = "%s: run %s of workflow '%s' is stuck until a worker's code can replay it (holt workflow runs lists all such runs): %s"
     core.log("warn", text:format(run.store.node.name, run.id, run.store.name, show.cut(problem, PROBLEM_MAX)))
   end

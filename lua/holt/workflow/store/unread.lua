@@ -2,10 +2,10 @@
 -- @module holt.workflow.store.unread
 local core = require("holt.core")
 local figures = require("holt.workflow.figures")
+local log_limit = require("holt.script.log_limit")
 
 local M = {}
 
-local QUIET = 60 -- seconds between two warnings about one workflow
 local WARNING = "%s: workflow '%s': run '%s' has ended with %d %s that no wait took (no w:wait call received them); the oldest is '%s'; "
   .. "holt workflow get shows its inbox"
 
@@ -17,8 +17,7 @@ function M.report(run)
     return
   end
   local counted = figures.unread(node, name, #inbox)
-  if core.now() >= (counted.next_warning or 0) then
-    counted.next_warning = core.now() + QUIET
+  if log_limit.is_due(counted, "unread signals") then
     core.log("warn", WARNING:format(node.name, name, run.id, #inbox, #inbox == 1 and "signal" or "signals", inbox[1].name))
   end
 end
