@@ -125,7 +125,8 @@ describe("the check of the layers", function()
     plant("lua/holt/net/kafka.lua", 'require("holt.connector.dialer")')
     plant("runtime/binding/planted.c", 'static void load(void) { lua_getglobal(L, "require"); }')
     plant("examples/planted.lua", 'require("holt.core")')
-    fails_with("boundaries", "role.lua:2: asks whether its node is a client",
+    plant("lua/holt/jobs/timer.lua", "local quiet_until = 0")
+    fails_with("boundaries", "role.lua:2: asks whether its node is a client", "timer.lua:1: limits a warning with a timer of its own",
       "proxy.lua:1: uses a field that only the backend of a client has",
       "number.lua:1: copies a number of C", "code.lua: the code 'unheard_of' is not in runtime/base/err.h",
       "kafka.lua: a connector needs spec/outside/conformance/net_conformance_spec.lua", "planted.c:1: loads a Lua module",
