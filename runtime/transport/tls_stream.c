@@ -166,7 +166,7 @@ static int pass_out(struct tls_stream *s, const void *data, size_t len) {
   }
   if (len == 0) return 0;
   int rc = holt_stream_write(s->inner, data, len);
-  s->is_blocked = rc != 0;
+  s->is_blocked = rc == 1; /* No on_writable follows an error, so later writes must fail too. */
   return rc;
 }
 
