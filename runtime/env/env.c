@@ -225,6 +225,10 @@ void holt_stream_ref(struct holt_stream *stream, bool is_referenced) {
   if (stream->ops->ref != NULL) stream->ops->ref(stream, is_referenced);
 }
 
+bool holt_env_has_unsent(struct holt_env *env) {
+  return env->ops->has_unsent != NULL && env->ops->has_unsent(env);
+}
+
 void holt_stream_tune(struct holt_stream *stream, int keepalive_s) {
   if (stream->ops->tune != NULL) stream->ops->tune(stream, keepalive_s);
 }
@@ -304,6 +308,10 @@ int holt_udp_send(struct holt_udp *udp, const char *to, const char *near, struct
 
 void holt_udp_keep_alive(struct holt_udp *udp, bool is_on) {
   udp->ops->keep_alive(udp, is_on);
+}
+
+void holt_udp_receive_now(struct holt_udp *udp) {
+  if (udp->ops->receive_now != NULL) udp->ops->receive_now(udp);
 }
 
 uint64_t holt_udp_dropped(struct holt_udp *udp) {

@@ -224,9 +224,8 @@ struct holt_stream {
 int holt_stream_write(struct holt_stream *stream, const void *data, size_t len);
 /* Let go. The stream must not be used any more, no callback follows. With `abort` what is still
  * to be sent is thrown away (TCP: reset); without it is sent first, in the background, for at most five
- * seconds. On a socket that `is_patient` they count from its last progress while the system has not taken
- * all bytes, up to a minute in all, and a loss resets TCP. The input of a child has no limit until
- * holt_process_close. */
+ * seconds. On a socket that `is_patient` they count from its last progress, up to a minute in all, and a
+ * loss resets TCP. The input of a child has no limit until holt_process_close. */
 void holt_stream_close(struct holt_stream *stream, bool abort);
 
 /* While a stream is held it delivers no data, so that the sender has to wait (back-pressure). What TLS has
@@ -239,9 +238,12 @@ int holt_stream_shutdown(struct holt_stream *stream);
 void holt_stream_ref(struct holt_stream *stream, bool is_referenced);
 /* For a socket whose protocol may have neither pings nor a farewell.
  * - After `keepalive_s` of silence (0: never) TCP probes the other side, and gives up after as long again.
- * - A polite close discards what arrives until the other side has all that was written, or for five seconds.
+ * - A polite close discards what arrives until the other side has all that was written, or its time is over.
  * - When a write fails, what the system has received is delivered before the end, also while it is held. */
 void holt_stream_tune(struct holt_stream *stream, int keepalive_s);
+/* Whether a patient or tuned stream, open or closing, has bytes that an exit would put at risk. Bytes that
+ * only lack their acknowledgement do not count, and neither does the input of a child. */
+bool holt_env_has_unsent(struct holt_env *env);
 /* The process at the other end of a Unix socket, as the system tells it; else both ids are -1. */
 struct holt_peer_process holt_stream_peer_process(const struct holt_stream *stream);
 

@@ -16,6 +16,7 @@ struct holt_env_ops {
   void (*plan_reclaim)(struct holt_env *env, uint64_t delay_ms, holt_timer_cb cb, void *arg); /* or NULL */
   uint64_t (*memory_bytes)(void);            /* NULL: that of a simulated host */
   uint64_t (*rest_ms)(struct holt_env *env); /* NULL: it never rests */
+  bool (*has_unsent)(struct holt_env *env);  /* NULL: it never has */
   /* The earliest timer may have changed. */
   void (*timers_changed)(struct holt_env *env);
   int (*listen)(struct holt_env *env, const char *address, bool is_shared, holt_accept_cb cb, void *arg,
@@ -83,6 +84,7 @@ struct holt_udp_ops {
   int (*send)(struct holt_udp *udp, const char *to, const char *near, struct holt_buf data,
               struct holt_err *err);
   void (*keep_alive)(struct holt_udp *udp, bool is_on);
+  void (*receive_now)(struct holt_udp *udp); /* May be NULL. */
   uint64_t (*dropped)(struct holt_udp *udp);
   void (*close)(struct holt_udp *udp);
 };

@@ -34,6 +34,8 @@ int holt_udp_send(struct holt_udp *udp, const char *to, const char *near, struct
                   struct holt_err *err);
 /* Whether the socket keeps the loop alive; at first it does not. It receives either way. */
 void holt_udp_keep_alive(struct holt_udp *udp, bool is_on);
+/* Run the callback, inside this call, for the datagrams that wait in the system's buffer. */
+void holt_udp_receive_now(struct holt_udp *udp);
 /* Datagrams that the system dropped because this process did not read them in time. */
 uint64_t holt_udp_dropped(struct holt_udp *udp);
 /* The port is free at once, and no callback follows. */

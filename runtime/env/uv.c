@@ -171,7 +171,20 @@ static size_t count_unsent(const struct holt_uv_stream *s) {
   return s->is_handle_closing ? 0 : uv_stream_get_write_queue_size(&s->h.stream);
 }
 
+static void warn_of_unsent_in_system(struct holt_uv *uv) {
+  size_t bytes = 0;
+  HOLT_LIST_EACH(&uv->streams, node, next) {
+    bytes += holt__uv_stream_unsent_in_system(HOLT_CONTAINER(node, struct holt_uv_stream, node));
+  }
+  if (bytes > 0)
+    holt_log(HOLT_LOG_WARN,
+             "the process is exiting, and leaves %zu unsent bytes of sockets to the system; they are lost if "
+             "their slow readers send more",
+             bytes);
+}
+
 static void cut_streams(struct holt_uv *uv) {
+  warn_of_unsent_in_system(uv);
   size_t unsent = 0;
   HOLT_LIST_EACH(&uv->streams, node, next) {
     struct holt_uv_stream *s = HOLT_CONTAINER(node, struct holt_uv_stream, node);
@@ -187,6 +200,7 @@ static struct holt_list envs = {&envs, &envs};
 static __attribute__((destructor)) void warn_of_open_streams(void) {
   size_t unsent = 0;
   HOLT_LIST_EACH(&envs, at, next_env) {
+    warn_of_unsent_in_system(HOLT_CONTAINER(at, struct holt_uv, node));
     HOLT_LIST_EACH(&HOLT_CONTAINER(at, struct holt_uv, node)->streams, node, next) {
       unsent += count_unsent(HOLT_CONTAINER(node, struct holt_uv_stream, node));
     }
@@ -275,6 +289,7 @@ static const struct holt_env_ops uv_ops = {
     .dial_cancel = holt__uv_dial_cancel,
     .resolve = holt__uv_resolve,
     .resolve_cancel = holt__uv_resolve_cancel,
+    .has_unsent = holt__uv_has_unsent,
     .udp = holt__uv_udp,
     .spawn = holt__uv_spawn,
     .signal = holt__uv_signal,

@@ -5,6 +5,7 @@
 #include <time.h>
 #include <uv.h>
 
+#include "base/log_limit.h"
 #include "env/env_impl.h"
 #include "env/uv.h"
 
@@ -55,7 +56,7 @@ struct holt_uv {
   struct holt_env_uv_open open;
   bool is_closing;
   uint64_t turns;
-  uint64_t next_loss_warning_ms;           /* Until then a close drops bytes without a warning. */
+  struct holt_log_limit loss_warning;      /* for closes that leave bytes unsent */
   uint64_t loaded_ms;                      /* when a stream last had much to read */
   uint8_t read_buffer[HOLT_UV_READ_BYTES]; /* shared: callbacks borrow what was read */
 };
@@ -75,10 +76,10 @@ struct holt_uv_stream {
   uv_write_t write; /* in use while `pending` is set */
   uint8_t *pending; /* bytes that the system did not take at once */
   uv_shutdown_t shutdown;
-  uv_timer_t linger;    /* bounds a close that still sends */
-  uint64_t closed_ms;   /* when the close began */
-  uint64_t progress_ms; /* when the close began, or `unsent` last changed */
-  uint64_t talking_ms;  /* Until then, the peer of a closed stream counts as still sending. */
+  uv_timer_t linger;        /* bounds a close that still sends */
+  uint64_t closed_ms;       /* when the close began */
+  uint64_t progress_ms;     /* when the close began, or `unsent` last changed */
+  uint64_t needed_until_ms; /* Until then, the close of a tuned stream keeps the loop alive. */
   size_t unsent;
   struct holt_uv_stream **child_input; /* the field of the running child that reads this stream, or NULL */
   unsigned handles_open;
@@ -86,6 +87,7 @@ struct holt_uv_stream {
   uint64_t full_turn; /* the turn that filled the read buffer last */
   bool is_closing;    /* holt_stream_close was called */
   bool is_shutting;   /* `shutdown` is in use */
+  bool is_shut;       /* The system has been given the end of the stream. */
   bool is_looking;    /* `linger` asks whether all has arrived */
   bool is_handle_closing;
   bool is_reading;
@@ -116,6 +118,9 @@ void holt__uv_stream_open(struct holt_uv_stream *s);
 void holt__uv_stream_discard(struct holt_uv_stream *s);
 /* Close it now, also when it is lingering to send the rest. */
 void holt__uv_stream_cut(struct holt_uv_stream *s);
+/* The bytes of a patient or tuned TCP stream that the system has taken, but not sent. Others have 0. */
+size_t holt__uv_stream_unsent_in_system(const struct holt_uv_stream *s);
+bool holt__uv_has_unsent(struct holt_env *env);
 
 int holt__uv_listen(struct holt_env *env, const char *address, bool is_shared, holt_accept_cb cb, void *arg,
                     struct holt_listener **out, char actual[128], struct holt_err *err);

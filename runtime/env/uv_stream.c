@@ -8,7 +8,8 @@
  * - close: abort closes at once (TCP resets); otherwise what is pending is sent, then a shutdown, bounded by
  *   five seconds (see holt_stream_close). Memory is freed when libuv has let go of every handle.
  * - close of a tuned stream: it goes on reading until the other side has acknowledged all. The system answers
- *   data for a closed socket with a reset, and forgets what it has not sent. */
+ *   data for a closed socket with a reset, and forgets what it has not sent. If the system has all
+ *   bytes and the peer is silent, that close keeps the loop alive for five seconds only. */
 #include <errno.h>
 #include <linux/sockios.h>
 #include <netinet/tcp.h>
@@ -22,7 +23,6 @@
 
 #define LINGER_MS 5000
 #define CLOSE_MS  60000 /* A reader that trickles keeps a closed socket no longer. */
-#define WARN_MS   60000 /* between two warnings of dropped bytes */
 #define LOOK_MS   20
 #define CHECK_MS  100 /* between two checks of a close that has bytes pending */
 #define PROBES    4   /* of keep-alive, without an answer */
@@ -110,15 +110,46 @@ static bool owes_bytes(const struct holt_uv_stream *s) {
   return s->stream.is_patient && s->pending != NULL;
 }
 
-/* Whether a close has had its time. Progress on a socket that owes bytes starts that time again. So it
- * does while the peer sends: the system would answer that with a reset, and drop what it has. */
-static bool is_overdue(struct holt_uv_stream *s) {
+/* A connection that was reset has no peer. */
+static bool has_tcp_peer(const struct holt_uv_stream *s) {
+  union holt_uv_address peer;
+  int len = sizeof peer;
+  return s->h.handle.type == UV_TCP && uv_tcp_getpeername(&s->h.tcp, &peer.any, &len) == 0;
+}
+
+/* The bytes in the system's queue: SIOCOUTQ asks for the unacknowledged ones, SIOCOUTQNSD for the unsent. */
+static size_t count_queued(const struct holt_uv_stream *s, unsigned request) {
   uv_os_fd_t fd;
-  int queued = 0;
+  int bytes = 0;
+  if (uv_fileno(&s->h.handle, &fd) != 0 || ioctl(fd, request, &bytes) != 0) return 0;
+  return (size_t)bytes;
+}
+
+static bool is_of_script(const struct holt_uv_stream *s) {
+  return s->stream.is_patient || s->is_tuned;
+}
+
+size_t holt__uv_stream_unsent_in_system(const struct holt_uv_stream *s) {
+  if (!is_of_script(s) || s->is_handle_closing) return 0;
+  size_t bytes = count_queued(s, SIOCOUTQNSD);
+  if (bytes == 0 || !has_tcp_peer(s)) return 0;
+  return s->is_shut ? bytes - 1 : bytes; /* The system counts the FIN as a byte. */
+}
+
+bool holt__uv_has_unsent(struct holt_env *env) {
+  HOLT_LIST_EACH(&((struct holt_uv *)env)->streams, node, next) {
+    const struct holt_uv_stream *s = HOLT_CONTAINER(node, struct holt_uv_stream, node);
+    if (!is_of_script(s) || s->child_input != NULL) continue;
+    if (s->pending != NULL || holt__uv_stream_unsent_in_system(s) > 0) return true;
+  }
+  return false;
+}
+
+/* Whether a close has had its time. Progress on a patient stream starts that time again. */
+static bool is_overdue(struct holt_uv_stream *s) {
   if (uv_now(&s->uv->loop) - s->closed_ms >= CLOSE_MS) return true;
-  bool is_needed = owes_bytes(s) || (s->stream.is_patient && uv_now(&s->uv->loop) < s->talking_ms);
-  if (is_needed && uv_fileno(&s->h.handle, &fd) == 0 && ioctl(fd, SIOCOUTQ, &queued) == 0) {
-    size_t unsent = (size_t)queued + uv_stream_get_write_queue_size(&s->h.stream);
+  if (s->stream.is_patient) {
+    size_t unsent = count_queued(s, SIOCOUTQ) + uv_stream_get_write_queue_size(&s->h.stream);
     if (unsent != s->unsent) s->progress_ms = uv_now(&s->uv->loop);
     s->unsent = unsent;
   }
@@ -126,10 +157,15 @@ static bool is_overdue(struct holt_uv_stream *s) {
 }
 
 static void warn_of_loss(struct holt_uv_stream *s) {
-  if (uv_now(&s->uv->loop) < s->uv->next_loss_warning_ms) return;
-  s->uv->next_loss_warning_ms = uv_now(&s->uv->loop) + WARN_MS;
-  holt_log(HOLT_LOG_WARN, "a closed socket or pipe drops %zu unsent bytes, which its reader has not taken",
-           uv_stream_get_write_queue_size(&s->h.stream));
+  if (!holt_log_limit_admits(&s->uv->loss_warning, uv_now(&s->uv->loop))) return;
+  if (owes_bytes(s))
+    holt_log(HOLT_LOG_WARN, "a closed socket or pipe drops %zu unsent bytes, which its reader has not taken",
+             uv_stream_get_write_queue_size(&s->h.stream) + holt__uv_stream_unsent_in_system(s));
+  else
+    holt_log(
+        HOLT_LOG_WARN,
+        "a closed socket leaves %zu unsent bytes to the system; they are lost if its slow reader sends more",
+        holt__uv_stream_unsent_in_system(s));
 }
 
 /* The reader must not take a loss for the end. uv_tcp_close_reset refuses a stream that is shutting down. */
@@ -139,6 +175,8 @@ static void give_up(struct holt_uv_stream *s) {
   if (owes_bytes(s) && uv_fileno(&s->h.handle, &fd) == 0) {
     if (is_overdue(s)) warn_of_loss(s); /* Otherwise the reader has left. */
     (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+  } else if (holt__uv_stream_unsent_in_system(s) > 0) {
+    warn_of_loss(s);
   }
   close_handles(s);
 }
@@ -149,9 +187,9 @@ static void on_linger(uv_timer_t *timer) {
 }
 
 static void on_shutdown(uv_shutdown_t *request, int status) {
-  (void)status;
   struct holt_uv_stream *s = HOLT_CONTAINER(request, struct holt_uv_stream, shutdown);
   s->is_shutting = false;
+  if (status == 0) s->is_shut = true;
   if (s->is_closing && !s->is_looking) close_handles(s);
 }
 
@@ -163,20 +201,25 @@ static int stream_shutdown(struct holt_stream *stream) {
   return rc == 0 ? 0 : holt__uv_code(rc);
 }
 
-/* A connection that was reset has no peer. */
 static bool is_delivering(const struct holt_stream *stream) {
   const struct holt_uv_stream *s = (const struct holt_uv_stream *)stream;
-  union holt_uv_address peer;
-  uv_os_fd_t fd;
-  int bytes = 0, len = sizeof peer;
-  if (s->h.handle.type != UV_TCP || uv_fileno(&s->h.handle, &fd) != 0 || ioctl(fd, SIOCOUTQ, &bytes) != 0)
-    return false;
-  return (bytes > 0 || s->pending != NULL) && uv_tcp_getpeername(&s->h.tcp, &peer.any, &len) == 0;
+  return (s->pending != NULL || count_queued(s, SIOCOUTQ) > 0) && has_tcp_peer(s);
+}
+
+/* The close keeps the loop alive for another five seconds. */
+static void keep_loop_alive(struct holt_uv_stream *s) {
+  s->needed_until_ms = uv_now(&s->uv->loop) + LINGER_MS;
+  uv_ref((uv_handle_t *)&s->linger);
 }
 
 static void on_look(uv_timer_t *timer) {
   struct holt_uv_stream *s = timer->data;
-  if (is_overdue(s) || !is_delivering(&s->stream)) give_up(s);
+  if (is_overdue(s) || !is_delivering(&s->stream))
+    give_up(s);
+  else if (owes_bytes(s))
+    keep_loop_alive(s);
+  else if (uv_now(&s->uv->loop) >= s->needed_until_ms)
+    uv_unref((uv_handle_t *)timer);
 }
 
 static void stream_hold(struct holt_stream *stream, bool is_held);
@@ -188,6 +231,8 @@ static void stream_close(struct holt_stream *stream, bool abort) {
   s->closed_ms = s->progress_ms = uv_now(&s->uv->loop);
   if (s->is_tuned && !abort && !s->uv->is_closing && is_delivering(stream)) {
     s->is_looking = true;
+    uv_unref(&s->h.handle);
+    keep_loop_alive(s);
     stream_hold(stream, false);
     (void)stream_shutdown(stream); /* fails if that half is closed already */
     uv_timer_start(&s->linger, on_look, 1, LOOK_MS);
@@ -233,7 +278,7 @@ static void on_read(uv_stream_t *handle, ssize_t count, const uv_buf_t *buf) {
   if (count == sizeof s->uv->read_buffer) s->full_turn = s->uv->turns;
   if (count >= HOLT_UV_READ_BYTES / 8) s->uv->loaded_ms = s->uv->env.now_ms;
   if (count > 0) {
-    if (s->is_closing) s->talking_ms = uv_now(&s->uv->loop) + LINGER_MS;
+    if (s->is_closing) keep_loop_alive(s);
     if (s->stream.on_data != NULL)
       s->stream.on_data(s->stream.arg, (const uint8_t *)buf->base, (size_t)count);
   } else if (count < 0) {

@@ -16,6 +16,7 @@
 
 #define SYSTEM_BUFFER_BYTES (4 << 20) /* asked for; the system cuts it to net.core.rmem_max */
 #define BATCH               32        /* datagrams of one socket in one turn of the loop */
+#define BUFFERED_MAX        32768     /* The system's buffer holds fewer datagrams than this. */
 
 struct uv_udp {
   struct holt_udp udp;
@@ -106,6 +107,11 @@ static void on_readable(uv_poll_t *handle, int status, int events) {
   for (int i = 0; i < BATCH && u->fd >= 0 && receive(u); i++) continue;
 }
 
+static void udp_receive_now(struct holt_udp *udp) {
+  struct uv_udp *u = (struct uv_udp *)udp;
+  for (int i = 0; i < BUFFERED_MAX && u->fd >= 0 && receive(u); i++) continue;
+}
+
 static void set_control(struct msghdr *message, int level, int type, const void *data, size_t size) {
   message->msg_controllen = CMSG_SPACE(size);
   struct cmsghdr *c = message->msg_control;
@@ -180,8 +186,11 @@ static void udp_close(struct holt_udp *udp) {
   u->fd = -1;
 }
 
-static const struct holt_udp_ops udp_ops = {
-    .send = udp_send, .keep_alive = udp_keep_alive, .dropped = udp_dropped, .close = udp_close};
+static const struct holt_udp_ops udp_ops = {.send = udp_send,
+                                            .keep_alive = udp_keep_alive,
+                                            .receive_now = udp_receive_now,
+                                            .dropped = udp_dropped,
+                                            .close = udp_close};
 
 static bool set_option(int fd, int level, int name, int value) {
   return setsockopt(fd, level, name, &value, sizeof value) == 0;

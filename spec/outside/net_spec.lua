@@ -471,6 +471,27 @@ print(writer.wait(), count)
     assert.equal("0 1500000\n", result.stdout, result.stderr)
   end)
 
+  it("stays for a slow reader that first speaks after over five seconds, while the process runs #tool", function()
+    local writer = test.write("writer.lua", WRITER .. ' require("holt").sleep(20)')
+    local reader = test.write("reader.py", READER .. [[
+for _ in range(60):
+    count += len(stream.read(10000))
+    time.sleep(0.1)
+connection.send(b"k")
+print(count + len(stream.read()))
+writer.terminate()
+writer.wait()
+]])
+    local result = assert(holt.process.run({ "python3", reader, PROGRAM, "run", writer, "--" }, SLOW_CHILD))
+    assert.equal("1500000\n", result.stdout, result.stderr)
+  end)
+
+  it("warns when it leaves them to the system, because the reader has stalled", function()
+    local server <close> = assert(net.listen(":0"))
+    local writer = test.holt("run", test.write("writer.lua", WRITER .. ' require("holt").sleep(3600)'), "--", server.address)
+    writer:wait_output("a closed socket leaves %d+ unsent bytes", SLOW_CHILD.timeout)
+  end)
+
   it("warns when it drops them", function()
     local listener = assert(core.listen("127.0.0.1:0"))
     finally(function() listener:close() end)

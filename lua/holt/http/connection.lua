@@ -34,6 +34,7 @@ local STATUSES = {
 ---@class holt.HttpConnection
 ---@field server holt.HttpServer
 ---@field stream holt.Stream
+---@field is_detached? boolean Its WebSocket closes the stream, and the server does not.
 ---@field state "idle"|"reading"|"handling"|"sending"|"streaming"|"leaving"
 ---@field since number When it came into that state; while a body arrives, when it last made a step.
 ---@field since_request number When its latest request began to arrive.
@@ -363,7 +364,9 @@ function Connection:serve()
     self:enter("idle")
     local request, keeps_alive = read_request(self, parser)
   until not (request and answer(self, request, keeps_alive)) or server.is_closed
-  self:write("") -- waits until the system has the last bytes
+  if not self.is_detached then
+    self:write("") -- waits until the system has the last bytes
+  end
 end
 
 ---@param server holt.HttpServer

@@ -87,7 +87,9 @@ end
 --- Connections --------------------------------------------------------------------------------------------------------
 
 local function forget(self, connection)
-  connection.stream:close()
+  if not connection.is_detached then
+    connection.stream:close()
+  end
   if self.connections[connection] then
     local used, place = self.used, self.connections[connection]
     self.connections[connection], used.open, used[place] = nil, used.open - 1, used[place] - 1

@@ -14,6 +14,7 @@ local defaults = require("holt.util.defaults")
 local errors = require("holt.errors")
 local invoke = require("holt.script.invoke")
 local lists = require("holt.util.lists")
+local log_limit = require("holt.script.log_limit")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
@@ -23,7 +24,6 @@ local M = {}
 
 local SILENCE = 0.5 -- seconds that a drain waits for more of a request
 local LOOK = 0.02 -- seconds between two looks of a drain at the connections
-local TOLD_EVERY = 60 -- seconds between two warnings
 local RULES = Connection.rules({ tls = { "string|table" }, insecure = { "boolean" }, max_connections = { "integer", min = 1 } })
 
 ---A listening socket and its connections, over all runs.
@@ -34,7 +34,6 @@ local RULES = Connection.rules({ tls = { "string|table" }, insecure = { "boolean
 ---@field run? holt.Scope The latest run that asked for it.
 ---@field sessions table<holt.Session, true>
 ---@field count integer Of the sessions.
----@field told table<string, number> When each warning was last logged.
 ---@field is_closed? boolean
 ---@field waiting table<holt.ConnectionState, true> Of a TLS server without a handler: in their handshake, or in `shaken`.
 ---@field waiting_count integer
@@ -71,8 +70,7 @@ local ports = {} ---@type holt.Port[] The open ones.
 ---@param format string
 ---@param ... any
 local function warn(port, format, ...)
-  if core.now() >= (port.told[format] or -math.huge) + TOLD_EVERY then
-    port.told[format] = core.now()
+  if log_limit.is_due(port, format) then
     core.log("warn", ("the server at %s %s"):format(port.listener:address(), format:format(...)))
   end
 end
@@ -371,7 +369,7 @@ local function port_at(address)
   if not listener then
     return nil, err
   end
-  ports[#ports + 1] = { wanted = address, listener = listener, run = run, sessions = {}, count = 0, told = {},
+  ports[#ports + 1] = { wanted = address, listener = listener, run = run, sessions = {}, count = 0,
     waiting = {}, waiting_count = 0, shaken = {}, changed = core.gate() }
   return ports[#ports]
 end

@@ -5,6 +5,7 @@
 --
 -- - A port has one task that gives its datagrams to the handler, one at a time and in order, also across a reload.
 -- - The process stops, or the next run does not listen there: the port takes nothing new, and the handler works off the queue.
+--   A warning at its close counts the datagrams that have come since.
 -- - The socket is in `holt.stash`: it outlives the reload as it is.
 -- - A port on all addresses sends to a peer from the address that this peer has asked last: a connected peer hears no other.
 -- @module holt.net.udp
@@ -48,6 +49,7 @@ local LISTEN_RULES = tables.merged(CONNECT_RULES, { insecure = { "boolean" } })
 ---@field working? holt.UdpSocketState The socket whose handler runs now, in the task `current`.
 ---@field current? lightuserdata
 ---@field is_sealed? boolean It takes nothing new.
+---@field drops_at_seal integer The number of datagrams that it had dropped when it was last sealed.
 ---@field near table<string, string> The IP address that each peer has asked.
 ---@field older_near table<string, string> The same for the peers before those.
 ---@field peers integer Entries of `near`.
@@ -155,6 +157,35 @@ function serve(port, server)
   end
 end
 
+---@param port holt.UdpPort
+local function seal(port)
+  if not port.is_sealed then
+    port.is_sealed = true
+    port.drops_at_seal = select(3, port.handle:counts())
+    port.handle:limit(0, 0)
+  end
+end
+
+---Count what a sealed port has dropped, with the datagrams in the system's buffer. The port then closes, or gets new limits.
+---@param port holt.UdpPort
+---@return integer
+local function end_seal(port)
+  if not port.is_sealed then
+    return 0
+  end
+  port.is_sealed = false
+  port.handle:collect()
+  return select(3, port.handle:counts()) - port.drops_at_seal
+end
+
+---@param port holt.UdpPort
+local function warn_of_late(port)
+  local dropped = end_seal(port)
+  if dropped > 0 then
+    core.log("warn", ("UDP %s has dropped %d datagrams that arrived during the stop or reload"):format(port.address, dropped))
+  end
+end
+
 ---@param self holt.UdpSocketState
 local function release(self)
   local port = self.port
@@ -163,6 +194,7 @@ local function release(self)
     serve(port, nil)
   end
   if not next(port.sockets) then
+    warn_of_late(port)
     port.handle:close()
     ports[port] = nil
     count(port)
@@ -172,9 +204,13 @@ end
 ---A connected socket has only answers, which its owner may not want.
 ---@param port holt.UdpPort
 local function warn_of_unread(port)
-  local waiting = port.handle:counts()
-  if port.asked and waiting > 0 then
-    core.log("warn", ("UDP %s closes, and drops %d datagrams that the script has not read"):format(port.address, waiting))
+  if not port.asked then
+    return
+  end
+  seal(port)
+  local unread = port.handle:counts() + end_seal(port)
+  if unread > 0 then
+    core.log("warn", ("UDP %s closes, and drops %d datagrams that the script has not read"):format(port.address, unread))
   end
 end
 
@@ -201,7 +237,7 @@ end
 
 ---@param self holt.UdpSocketState
 local function set_limits(self)
-  self.port.is_sealed = false
+  warn_of_late(self.port)
   self.port.handle:limit(self.settings.max_queue or defaults.udp.max_queue, self.settings.max_queue_bytes or defaults.udp.max_queue_bytes)
 end
 
@@ -232,8 +268,8 @@ UDP = scope.kind({
   end,
   drain = function(self, reason)
     if self.port.server == self and not outlives(self, reason) then
-      self.port.is_sealed = true
-      self.port.handle:limit(0, 0)
+      self.port.handle:collect()
+      seal(self.port)
     end
   end,
   work = function(self, visit)
@@ -255,7 +291,7 @@ UDP = scope.kind({
     if self.port.sockets[self] and outlives(self, reason) then
       register(self, scope.process)
     else
-      local is_last = tables.count(self.port.sockets) == 1
+      local is_last = self.port.sockets[self] and tables.count(self.port.sockets) == 1
       if is_last and not self.port.is_sealed then -- The drain names what a handler leaves.
         warn_of_unread(self.port)
       end
@@ -407,7 +443,8 @@ local function open(address, is_connected, name)
     return nil, own --[[@as holt.Error]]
   end
   local port = setmetatable({ handle = handle, address = own, asked = not is_connected and address or nil, sockets = {}, sent = 0,
-    near = {}, older_near = {}, peers = 0, row = stats.of("udp", name), counted = { waiting = 0, received = 0, dropped = 0 } }, Port)
+    near = {}, older_near = {}, peers = 0, drops_at_seal = 0, row = stats.of("udp", name),
+    counted = { waiting = 0, received = 0, dropped = 0 } }, Port)
   ports[port] = true
   at_exit.set(M, warn_at_exit)
   return port

@@ -21,10 +21,15 @@ function core.fs(op, subject, bytes, offset, size) end
 ---@return holt.Error? err
 function core.poller(descriptor) end
 
+---Whether a socket of the script, open or closing, has bytes that have not left this machine's queues.
+---@return boolean
+function core.has_unsent() end
+
 ---@class holt.CoreUdp
 ---@field receive fun(self: holt.CoreUdp, timeout?: number): string|nil, string|holt.Error, string? Hold it as `<close>` meanwhile.
 ---@field send fun(self: holt.CoreUdp, data: string, to?: string, near?: string): true|nil, holt.Error? `near` comes from `receive`.
 ---@field limit fun(self: holt.CoreUdp, count: integer, bytes: integer) Of its queue; both begin as 0.
+---@field collect fun(self: holt.CoreUdp) The datagrams in the system's buffer enter the queue, or count as dropped.
 ---@field counts fun(self: holt.CoreUdp): integer, integer, integer Queued, received and dropped datagrams.
 ---@field close fun(self: holt.CoreUdp)
 

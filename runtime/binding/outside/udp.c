@@ -158,6 +158,13 @@ static int l_limit(lua_State *L) {
   return 0;
 }
 
+/* socket:collect(): the datagrams in the system's buffer enter the queue, or count as dropped. */
+static int l_collect(lua_State *L) {
+  struct udp_socket *s = luaL_checkudata(L, 1, SOCKET);
+  if (s->udp != NULL) holt_udp_receive_now(s->udp);
+  return 0;
+}
+
 /* socket:counts() -> queued, received, dropped */
 static int l_counts(lua_State *L) {
   struct udp_socket *s = luaL_checkudata(L, 1, SOCKET);
@@ -190,8 +197,9 @@ static int l_gc(lua_State *L) {
 
 /* udp(address, is_connected) -> socket, its address | nil, err */
 static int l_udp(lua_State *L) {
-  static const luaL_Reg methods[] = {{"receive", l_receive}, {"send", l_send},   {"limit", l_limit},
-                                     {"counts", l_counts},   {"close", l_close}, {NULL, NULL}};
+  static const luaL_Reg methods[] = {
+      {"receive", l_receive}, {"send", l_send},       {"limit", l_limit}, {"counts", l_counts},
+      {"close", l_close},     {"collect", l_collect}, {NULL, NULL}};
   struct holt_udp_options options = {
       .address = luaL_checkstring(L, 1), .is_connected = lua_toboolean(L, 2), .cb = on_datagram};
   if (luaL_getmetatable(L, SOCKET) == LUA_TNIL) {
