@@ -3,6 +3,7 @@
 -- @module holt.json
 local core = require("holt.core")
 local errors = require("holt.errors")
+local json_keys = require("holt.util.json_keys")
 local options = require("holt.util.options")
 local reader = require("holt.util.json_reader")
 
@@ -43,9 +44,11 @@ end
 ---@return string|nil text
 ---@return holt.Error? err `codec`: NaN, infinity, a cycle, a function and their like have no JSON form.
 function M.encode(value)
-  local text, problem = core.json_encode(value, 1)
+  local text, problem, collision = core.json_encode(value, 1)
   if not text then
     return errors.fail("codec", "json: " .. problem:gsub("^argument 1[:,] ", "", 1))
+  elseif collision then
+    json_keys.warn_of_collision(collision)
   end
   return text
 end
@@ -68,9 +71,11 @@ end
 function M.encode_values(...)
   local parts = {}
   for i = 1, select("#", ...) do
-    local text, problem = core.json_encode((select(i, ...)), i)
+    local text, problem, collision = core.json_encode((select(i, ...)), i)
     if not text then
       return errors.fail("codec", "json: " .. problem)
+    elseif collision then
+      json_keys.warn_of_collision(collision)
     end
     parts[i] = text
   end

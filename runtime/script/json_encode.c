@@ -3,7 +3,9 @@
  * - Every number is read back bit for bit, and a whole float keeps its ".0".
  * - A table whose keys are all integers from 1 on is an array, with null in its gaps. If most of it would
  *   be gaps, it is an object. An empty table is an object, unless it is marked as an array.
+ * - If a table has both an integer and its text as keys, only the integer's value is written.
  * - Strings are written as they are, apart from the escapes that JSON demands. */
+#include <errno.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,6 +27,7 @@ struct encoder {
   lua_State *L;
   struct holt_writer *out;
   struct holt_err *err;
+  struct holt_json_collision *collision;
   size_t estimate_bytes;
   int extra_depth;
 };
@@ -180,11 +183,35 @@ static int encode_key(struct encoder *e, const struct holt_codec_path *path) {
   return count_bytes(e, SCALAR_BYTES, path);
 }
 
+/* Whether the key above the table is the text of an integer that is a key too. If so, it is recorded. */
+static bool find_collision(struct encoder *e, int table) {
+  if (lua_type(e->L, table + 1) != LUA_TSTRING) return false;
+  size_t len;
+  const char *text = lua_tolstring(e->L, table + 1, &len);
+  char first_digit = text[text[0] == '-' ? 1 : 0];
+  if (first_digit > '9' || first_digit < '0') return false;
+  if (first_digit == '0' && len > 1) return false;
+  char *end;
+  errno = 0;
+  lua_Integer number = strtoll(text, &end, 10);
+  if (errno != 0 || end != text + len) return false;
+  bool is_key = lua_rawgeti(e->L, table, number) != LUA_TNIL;
+  lua_pop(e->L, 1);
+  if (!is_key) return false;
+  if (!e->collision->is_found || number < e->collision->key)
+    *e->collision = (struct holt_json_collision){.is_found = true, .key = number};
+  return true;
+}
+
 /* The first key and its value lie above the table. */
 static int encode_object(struct encoder *e, int table, const struct holt_codec_path *path) {
   struct holt_codec_path inner = {.outer = path, .L = e->L, .key = table + 1};
   char separator = '{';
   do {
+    if (find_collision(e, table)) {
+      lua_pop(e->L, 1);
+      continue;
+    }
     put_char(e->out, separator);
     separator = ',';
     int rc = encode_key(e, &inner);
@@ -231,8 +258,13 @@ static int encode(struct encoder *e, int at, struct holt_codec_path *path) {
 }
 
 static int encode_top(lua_State *L, lua_Integer argument, int depth_max, struct holt_writer *out,
-                      struct holt_err *err) {
-  struct encoder e = {.L = L, .out = out, .err = err, .extra_depth = depth_max - HOLT_CODEC_DEPTH_MAX};
+                      struct holt_json_collision *collision, struct holt_err *err) {
+  *collision = (struct holt_json_collision){0};
+  struct encoder e = {.L = L,
+                      .out = out,
+                      .err = err,
+                      .collision = collision,
+                      .extra_depth = depth_max - HOLT_CODEC_DEPTH_MAX};
   struct holt_codec_path path = {.L = L, .index = argument};
   int top = lua_gettop(L);
   int rc = encode(&e, top, &path);
@@ -241,12 +273,12 @@ static int encode_top(lua_State *L, lua_Integer argument, int depth_max, struct 
 }
 
 int holt_json_encode(lua_State *L, lua_Integer argument, int depth_max, struct holt_writer *out,
-                     struct holt_err *err) {
-  int rc = encode_top(L, argument, depth_max, out, err);
+                     struct holt_json_collision *collision, struct holt_err *err) {
+  int rc = encode_top(L, argument, depth_max, out, collision, err);
   if (rc != HOLT_EAGAIN) return rc;
   rc = holt_lua_resolve_proxies(L, -1, err);
   out->len = 0;
-  if (rc == 0) rc = encode_top(L, argument, depth_max, out, err);
+  if (rc == 0) rc = encode_top(L, argument, depth_max, out, collision, err);
   return rc == HOLT_EAGAIN ? holt_lua_refuse_proxy(err) : rc;
 }
 

@@ -267,3 +267,44 @@ it("json writes a table with gaps so that nothing of it is lost", function()
   assert.same({ ["1"] = "a", x = true }, round({ "a", x = true }))
   assert.same({ ["1000000"] = "far" }, round({ [1000000] = "far" }))
 end)
+
+describe("a table with a number and its text as keys", function()
+  it("has the number's value in JSON, and the name once", function()
+    for _, number in ipairs({ 0, 1, -7, 4711, math.maxinteger, math.mininteger }) do
+      local both = { [number] = "number", [tostring(number)] = "text" }
+      assert.equal(('[{"%d":"number"}]'):format(number), json.encode({ both }))
+      assert.same({ [tostring(number)] = "number" }, require("holt.util.jsonable").value(both))
+    end
+  end)
+
+  it("keeps every other spelling of the number", function()
+    for _, text in ipairs({ "07", "7.0", "+7", " 7", "7 ", "7\0", "-0", "-", "", "0x7", "9223372036854775808" }) do
+      assert.equal("text", round({ [0] = 0, [7] = 7, [math.maxinteger] = 1, [text] = "text" })[text])
+    end
+  end)
+
+  it("gets one warning for each line, also in a simulation", function()
+    local script = nodes.write("cart.lua", [[local json = require("holt.json")
+      for id = 21, 23 do text = json.encode({ [id] = 2, [tostring(id)] = 1 }) end
+      json.encode_values({ [5] = 2, ["5"] = 1 })
+      proxied = json.encode(setmetatable({}, { __pairs = function() return pairs({ a = 1 }) end }))
+      node = require("holt").node {}]])
+    nodes.sim("a cart", { script = script, nodes = 1, seeds = 1 }, function(s)
+      assert.equal('{"23":2}', s:eval("n1", "text"))
+      assert.equal('{"a":1}', s:eval("n1", "proxied"))
+      assert.same({ "2", "3" }, require("holt.util.lists").matches(s:output("n1"), "cart.lua:(%d+): a table has a number and its text"))
+    end)
+  end)
+
+  it("has the number's value in the export of a journal", function()
+    local data = "--data=" .. nodes.folder() .. "/data"
+    local script = nodes.write("write.lua", [[local node = require("holt").node {}
+      assert(node:journal("j", { codec = "msgpack" }):emit("Cart", { [7] = 2, ["7"] = 1 }))
+      node:close()]])
+    assert.equal(0, nodes.holt("run", script, "--name=a", data):wait())
+    local export = nodes.holt("journal", "export", "--name=j", data)
+    assert.equal(0, export:wait(), export:output())
+    assert.matches('{"7":2}', export:output("stdout"), 1, true)
+    assert.matches("a number and its text", export:output("stderr"))
+  end)
+end)

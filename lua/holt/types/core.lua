@@ -418,6 +418,7 @@ function core.msgpack_decode(bytes) end
 ---@param depth_max? integer Tables within tables. Default: 100.
 ---@return string|nil text
 ---@return string problem Only without a text.
+---@return integer? collision A key whose text was a key of the same table, and was left out.
 function core.json_encode(value, number, depth_max) end
 
 ---@param parse function The `decode` of lua-cjson.

@@ -7,6 +7,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local json_keys = require("holt.util.json_keys")
 local json_reader = require("holt.util.json_reader")
 local must = require("holt.util.must")
 local term = require("holt.cli.lib.term")
@@ -89,7 +90,14 @@ local function text_of_object(value, depth)
   local names, values = {}, {}
   for key, item in next, value do
     local name = key_of(key)
-    names[#names + 1], values[name] = name, item
+    if values[name] == nil then
+      names[#names + 1] = name
+      values[name] = item
+    elseif json_keys.is_shadowed(value, tostring(key)) then
+      local number = tonumber(key) --[[@as integer]]
+      values[name] = value[number]
+      json_keys.warn_of_collision(number)
+    end
   end
   table.sort(names)
   for i, name in ipairs(names) do

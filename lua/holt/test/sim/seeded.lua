@@ -3,6 +3,7 @@
 -- luacheck: ignore 121 122
 local core = require("holt.core")
 local dice = require("holt.test.sim.dice")
+local json_keys = require("holt.util.json_keys")
 local tables = require("holt.util.tables")
 
 local WEAK = { __mode = "k" }
@@ -82,31 +83,17 @@ local function order_keys(host)
   end
 end
 
--- An encoder of JSON writes fields in the order of Lua's own `next`. The returned one follows the seed.
-local function ordered_encoder(encode)
-  local function ordered(value, ...)
-    local text, problem = encode(value, ...)
-    if not text then
-      return nil, problem
-    elseif type(value) ~= "table" or not text:find("{", 1, true) then
-      return text
-    end
-    local is_list, length, parts = text:sub(1, 1) == "[", 0, {}
-    for key, item in next, value do
-      local place = is_list and key or length + 1
-      parts[place], length = (is_list and "" or encode(tostring(key)) .. ":") .. ordered(item, ...), math.max(length, place)
-    end
-    for i = 1, length do
-      parts[i] = parts[i] or "null"
-    end
-    return text:sub(1, 1) .. table.concat(parts, ",") .. text:sub(-1)
+-- The fields that an encoder of JSON writes, in the order of the seed. Only a table without fields of its own can be a proxy.
+local function encoded_pairs(t)
+  if next(t) == nil then
+    return pairs(t)
   end
-  return ordered
+  return next, t
 end
 
 local function in_order(cjson)
   local new = cjson.new
-  cjson.encode = ordered_encoder(cjson.encode)
+  cjson.encode = json_keys.ordered_encoder(cjson.encode, encoded_pairs)
   function cjson.new()
     return in_order(new())
   end
@@ -114,7 +101,7 @@ local function in_order(cjson)
 end
 
 local function order_json()
-  core.json_encode = ordered_encoder(core.json_encode)
+  core.json_encode = json_keys.ordered_encoder(core.json_encode, encoded_pairs)
   local loadlib = package.loadlib
   function package.preload.cjson()
     return in_order(assert(loadlib(assert(package.searchpath("cjson", package.cpath)), "luaopen_cjson"))())
