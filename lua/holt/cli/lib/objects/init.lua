@@ -3,6 +3,7 @@
 -- @module holt.cli.lib.objects
 local jobs = require("holt.cli.lib.terminal.jobs")
 local json = require("holt.json")
+local sorted_json = require("holt.cli.lib.sorted_json")
 local term = require("holt.cli.lib.term")
 local verbs = require("holt.cli.lib.objects.verbs")
 local wide = require("holt.util.wide")
@@ -42,7 +43,7 @@ local function show(value, is_json)
   if type(value) == "string" and not is_json then
     term.print(value)
   else
-    term.print(assert(json.encode(value)))
+    term.print(assert(sorted_json.encode(value)))
   end
 end
 

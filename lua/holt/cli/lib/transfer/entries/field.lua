@@ -5,6 +5,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
+local sorted_json = require("holt.cli.lib.sorted_json")
 
 local M = {}
 
@@ -52,7 +53,7 @@ end
 -- The value as JSON, or nil if JSON would lose information.
 local function text_of(codec, bytes)
   local value = value_of(codec, bytes)
-  local text = value ~= nil and json.encode(value)
+  local text = value ~= nil and sorted_json.encode(value)
   if not text or not utf8.len(text) then
     return nil
   end

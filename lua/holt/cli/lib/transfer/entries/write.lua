@@ -3,9 +3,9 @@
 local contents = require("holt.objects.contents")
 local core = require("holt.core")
 local field = require("holt.cli.lib.transfer.entries.field")
-local json = require("holt.json")
 local queue_contents = require("holt.jobs.contents")
 local show = require("holt.util.show")
+local sorted_json = require("holt.cli.lib.sorted_json")
 
 local M = {}
 
@@ -57,7 +57,7 @@ function M.head(name, about)
   if settings and settings.dead and not utf8.len(settings.dead) then
     parts[#parts + 1], settings.dead = part("dead", settings.dead), nil
   end
-  parts[#parts + 1] = settings and '"settings":' .. assert(json.encode(settings))
+  parts[#parts + 1] = settings and '"settings":' .. assert(sorted_json.encode(settings))
   parts[#parts + 1] = about.declared and part("declared", about.declared)
   return line(parts)
 end
@@ -94,7 +94,7 @@ function M.jobs(about, jobs)
         attempt[name] = attempt[name] and show.utf8(attempt[name])
       end
     end
-    parts[#parts + 1] = job.history and '"history":' .. assert(json.encode(job.history))
+    parts[#parts + 1] = job.history and '"history":' .. assert(sorted_json.encode(job.history))
     list[i] = line(parts)
   end
   return table.concat(list)
