@@ -236,25 +236,6 @@ describe("a reload of a node with a journal", function()
     end)
   end)
 
-  it("reports once that a codec of the script's own is left out, and not a stored one", function()
-    local script = test.write("codecs.lua", [[
-      holt = require("holt")
-      node = holt.node {}
-      assert(node:journal("own", holt.stash.given or { codec = { encode = tostring, decode = tonumber } }))
-      assert(node:journal("own"))
-      assert(node:journal("stored", holt.stash.given or { codec = "json" }))]])
-    local RELOAD = "holt.stash.given = ... return assert(require('holt.script.reload').run())"
-    test.sim("codecs", { script = script, seeds = 1, nodes = 1 }, function(s)
-      s:run(1)
-      for _, given in ipairs({ {}, { keep = { entries = 5 } } }) do
-        assert.same({}, s:eval("n1", RELOAD, false))
-        local notes = s:eval("n1", RELOAD, given)
-        assert.equal(1, #notes)
-        assert.matches("'own' keeps the codec .* only until a restart", notes[1])
-      end
-    end)
-  end)
-
   it("changes announce and redial", function()
     simulate_pair(function(s)
       local ANNOUNCED = "local entry = log:read { filter = 'EventPeer' }:next() return entry and entry.payload.addresses[1]"

@@ -10,6 +10,11 @@ local versioned = require("holt.script.versioned")
 
 local M = {}
 
+-- The note "codec" cannot hold this, because every release takes its text as the name of a built-in codec.
+local CUSTOM_NOTE = "custom_codec"
+local CUSTOM_LEFT_OUT = "journal '%s' had a custom codec, and is opened without it, so its entries may be misread; "
+  .. "give node:journal that codec again, or name the built-in codec or the schema that replaces it"
+
 -- The schema that is asked for, else the one that is kept; nil when there is none, nil and an error when it is broken.
 local function find_schema(box, given)
   if type(given) == "table" then
@@ -78,10 +83,14 @@ local function keep(box, given, schema)
     return
   elseif given.schema then
     set_note(box, "codec", nil)
+    set_note(box, CUSTOM_NOTE, nil)
     history.load(box):store(schema)
   elseif type(given.codec) == "string" then
     set_note(box, "schema", nil)
+    set_note(box, CUSTOM_NOTE, nil)
     set_note(box, "codec", given.codec)
+  elseif given.codec then
+    set_note(box, CUSTOM_NOTE, "1")
   end
 end
 
@@ -99,6 +108,9 @@ local function plan(box, name, given, may_yield)
   end
   if err then
     return nil, err
+  end
+  if type(given.codec) ~= "table" and core.journal_note(box, CUSTOM_NOTE) then
+    core.log("warn", CUSTOM_LEFT_OUT:format(name))
   end
   return wanted
 end

@@ -2,7 +2,6 @@
 -- @module holt.journal.reopen
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
-local lists = require("holt.util.lists")
 local payloads = require("holt.journal.payloads")
 local peers = require("holt.journal.peers")
 local reload = require("holt.script.reload")
@@ -14,8 +13,6 @@ local versioned = require("holt.script.versioned")
 local OTHER = "'%s' is open already, with another option '%s'"
 local LIFTED = "journal '%s' takes the entries of all authors, because the script leaves out the option '%s'"
 local UNCHANGED = "journal '%s' still has the option '%s', because the script gives it no options; to remove it, give %s = %s"
-local CODEC_LEFT_OUT = "journal '%s' keeps the codec that the script has left out only until a restart; give it again, so that its "
-  .. "entries stay readable"
 local DEFAULTS = { authors = {}, fetch = true, keep = {} }
 
 -- Whether the calls of this run decide the settings: its top level does, or its tasks if a task has opened the journal.
@@ -112,17 +109,6 @@ local function note_unchanged(log, run)
   end
 end
 
--- The name of a built-in codec is stored with the journal, but a script's own functions are not.
----@param log table
----@param run holt.Scope
-local function note_missing_codec(log, run)
-  local is_left_out = type(log.given.codec) == "table" and not (log.asked[run] or {}).codec
-  local note = CODEC_LEFT_OUT:format(log.name)
-  if is_left_out and not lists.find(run.notes, note) then
-    table.insert(run.notes, note)
-  end
-end
-
 ---@param log table
 ---@param given table
 ---@param run holt.Scope
@@ -180,9 +166,6 @@ return function(log, given, addresses)
     return take_over(log, given, run, addresses)
   end
   local is_new_run = run.number ~= log.run
-  if is_new_run and log.is_of_top_level then
-    scope.before_active(function() note_missing_codec(log, run) end)
-  end
   if is_new_run and next(given) then
     return open_in_new_run(log, given, run, addresses)
   elseif is_new_run and log.is_of_top_level then
