@@ -1,12 +1,14 @@
 --- Schemas: protobuf messages from a .proto text or file, read at run time.
 -- The C side never touches a file: it says which import it lacks, and this module reads it.
 -- @module holt.schema
+local absent_fields = require("holt.util.absent_fields")
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local digest = require("holt.script.digest")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
+local safe_defaults = require("holt.util.safe_defaults")
 local texts = require("holt.util.text")
 
 local M = {}
@@ -35,8 +37,24 @@ local function check_bytes(what, bytes)
   arguments.expect(what, bytes, "string", "bytes, a string")
 end
 
+---@param schema table
+---@param number integer
+---@param name string
+---@param bytes string
+---@return table|nil
+---@return holt.Error?
+local function decode_keeping_absent(schema, number, name, bytes)
+  local message, err = schema.handle:decode(number, bytes, false)
+  if not message then
+    return nil, err
+  end
+  return absent_fields.complete(schema._layouts, name, message)
+end
+
 local function new_message(schema, number, described)
   local handle = schema.handle
+  schema._layouts = schema._layouts or absent_fields.layouts(schema:describe())
+  local has_optional_scalars = absent_fields.has_optional_scalars(schema._layouts, described.full_name)
   return setmetatable({
     name = described.name,
     full_name = described.full_name,
@@ -46,12 +64,16 @@ local function new_message(schema, number, described)
       return handle:encode(number, value)
     end,
     decode = function(bytes, opts)
-      local has_defaults = true
+      local has_defaults
       check_bytes("message.decode", bytes)
       if opts ~= nil then
-        has_defaults = options.check("message.decode", opts, DECODE_RULES).defaults ~= false
+        has_defaults = options.check("message.decode", opts, DECODE_RULES).defaults
       end
-      return handle:decode(number, bytes, has_defaults)
+      local may_keep_absent = has_optional_scalars and has_defaults == nil
+      if may_keep_absent and safe_defaults.is_on("absent_stays_absent") then
+        return decode_keeping_absent(schema, number, described.full_name, bytes)
+      end
+      return handle:decode(number, bytes, has_defaults ~= false)
     end,
     check = function(bytes)
       check_bytes("message.check", bytes)

@@ -12,7 +12,8 @@ Times are seconds.]],
 
   safe_defaults = [[
 A new release of holt does not change what an existing program does. Where a release has a safer behaviour, you turn it on with the option
-`defaults`, which selects all safe defaults up to that release. Set it in every new program: `holt.node { defaults = "0.6" }`.]],
+`defaults`, which selects all safe defaults up to that release. Set it in every new program: `holt.node { defaults = "0.7" }`.
+What the manual says of `defaults = "0.6"` therefore holds for `"0.7"` too.]],
 
   safe_defaults_rules = [[
 ## Where the option applies
@@ -21,12 +22,13 @@ A new release of holt does not change what an existing program does. Where a rel
   or the script. A change needs a restart.
 - Each node has its own value, so you can turn it on one node at a time. If a process makes several nodes, those that set no value take
   that of the first.
-- Calls that belong to no node, such as `holt.all` and `holt.process.spawn`, follow the oldest open node. While no node is open, they
-  follow the flag, the variable or the topology file.
+- Calls that belong to no node, such as `holt.all`, `holt.process.spawn` and the decoding of protobuf, follow the oldest open node. While
+  no node is open, they follow the flag, the variable or the topology file.
 - A call's own option overrides it: `retry_returned = false`, `strict = false` or `cluster.protect_offline_maps = false`.
 - A surplus argument never raises an error, because functions such as `gsub` and `assert` return extra values. A table of options for a
   call that takes none counts as a surplus argument, and gets a warning.
 - `holt workflow check` reads the script and the variable. If only a flag or a topology file sets the option, give the check `--strict`.
+- holt 0.6 rejects the value `"0.7"`, also in the variable. Set it [at the end of an upgrade](../run/upgrade.md#to-07).
 - holt 0.5 rejects the option and the flag, but ignores the variable. Use the variable while you may still
   [roll back](../run/upgrade.md#the-hold).]],
 

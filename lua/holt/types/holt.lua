@@ -358,6 +358,7 @@ holt.errors = errors
 ---   control socket, `holt set` and `holt journal` refuse to round it.
 --- - `null` is `holt.null`, and nil as an argument of an event.
 --- - A decoded list stays a list, even when it is emptied. Small gaps in a list become `null`; with wide gaps it becomes an object.
+--- - The integer keys of an object are read back as strings. If a table has both `7` and `"7"`, the number wins, with a warning.
 --- - Strings are written unchanged, though other programs expect UTF-8.
 --- - NaN, infinity, cycles, functions, threads, userdata, and keys other than strings and whole numbers give `codec`, with their place.
 ---@class holt.Json
@@ -425,7 +426,8 @@ holt.json = json
 ---@field full_name string
 ---@field schema holt.Schema
 ---@field encode fun(value: table): string|nil, holt.Error? A table as bytes; the same table gives the same bytes.
----@field decode fun(bytes: string, options?: { defaults?: boolean }): table|nil, holt.Error? `defaults = false` leaves absent fields out.
+---`defaults = false` leaves absent fields out. `defaults = true` puts their defaults into the table itself, whatever the safe defaults say.
+---@field decode fun(bytes: string, options?: { defaults?: boolean }): table|nil, holt.Error?
 ---Whether stored bytes fit this schema. It refuses unknown fields, fields of another type, and numbers outside their enum or range.
 ---@field check fun(bytes: string): true|nil, holt.Error?
 

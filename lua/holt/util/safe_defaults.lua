@@ -5,7 +5,7 @@
 local M = {}
 
 ---The values of the option, the oldest first. A release includes the rows of those before it.
-M.RELEASES = { "0.6" }
+M.RELEASES = { "0.6", "0.7" }
 
 ---@class holt.SafeDefault
 ---@field name string
@@ -46,6 +46,9 @@ M.ROWS = {
     without = "one audit line follows it, unless the node is killed first", with = "a line with the outcome `started` also precedes it" },
   { name = "options_raise", since = "0.6", when = "a call gets an option that it would ignore",
     without = "a warning", with = "an error" },
+  { name = "absent_stays_absent", since = "0.7", when = "a decoded proto2 message lacks an optional scalar field",
+    without = "the table holds the default, so encoding it again sets the field",
+    with = "the field stays absent, and a metatable supplies its default" },
 }
 
 ---The rule of the option.

@@ -1,5 +1,7 @@
 --- Values as a person reads them: tables with their keys in order, cut where they are large, cycles named. Pure.
 -- @module holt.util.show
+local absent_fields = require("holt.util.absent_fields")
+
 local M = {}
 
 local DEEPEST = 6
@@ -146,6 +148,8 @@ local function object_text(value)
     return meta ~= nil and text_of(value) or nil
   elseif rawget(meta, "__tostring") then
     return text_of(value)
+  elseif absent_fields.is_message(value) then
+    return nil
   end
   local kind, name = rawget(value, "kind"), rawget(value, "name")
   if rawget(meta, "__index") and type(kind) == "string" and type(name) == "string" then

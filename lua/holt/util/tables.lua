@@ -16,8 +16,10 @@ function M.equal(a, b, is_same, context)
       return false
     end
   end
-  for key in pairs(b) do
+  for key, value in pairs(b) do
     if a[key] == nil then
+      return false
+    elseif rawget(a, key) == nil and not is_same(a[key], value, context, key) then -- A metatable supplies this field.
       return false
     end
   end

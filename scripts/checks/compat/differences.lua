@@ -36,4 +36,8 @@ return {
     reason = "the spec reads the private field node.returns, whose name belongs to scripts again" },
   { spec = "takes expired certificates off the list", failure = "Expected objects to be the same",
     reason = "a corrected result: a revoked node stayed linked by its expired certificate" },
+  { spec = "the option defaults says what to write for a wrong value", failure = "Expected strings to match",
+    reason = "the words of an error about misuse: they name the defaults of 0.7" },
+  { spec = "reports once that a codec of the script's own is left out", failure = "Expected objects",
+    reason = "a log line: the warning comes when the journal is opened without its codec" },
 }

@@ -2,6 +2,7 @@
 -- A function travels to the node with copies of the locals that it uses; a module by its name.
 -- On the way back, what is not data becomes text.
 -- @module holt.test.sim.parcel
+local absent_fields = require("holt.util.absent_fields")
 local core = require("holt.core")
 local walks = require("holt.util.walk")
 
@@ -46,11 +47,19 @@ local function function_to_node(f, name, within)
   end
 end
 
+local function can_be_copied(value)
+  if type(value) ~= "table" then
+    return type(value) == "function"
+  end
+  local is_object = (getmetatable(value) or DATA).__index
+  return not is_object or absent_fields.is_message(value)
+end
+
 function to_node(value, name, depth)
   local kind = type(value)
   if DATA[kind] or value == core.null then
     return value
-  elseif depth > DEPTH_MAX or kind ~= "function" and (kind ~= "table" or (getmetatable(value) or DATA).__index) then
+  elseif depth > DEPTH_MAX or not can_be_copied(value) then
     local advice = name == "node" and "rename this local variable, which hides the global 'node'" or "use it outside that function"
     error(("'%s' cannot go to a node: only plain data and functions can be copied there; %s"):format(name, advice), 0)
   elseif kind == "function" then
