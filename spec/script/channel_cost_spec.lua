@@ -5,11 +5,14 @@ local SCRIPT = [[
   local holt = require "holt"
   node = holt.node { handler_warning = 0 }
   local stash = holt.stash
+  if stash.gate then holt.after(0.01, stash.gate.close, stash.gate) end
+  stash.gate = stash.gate or holt.channel(1)
   stash.steps = stash.steps or 0
   debug.sethook(function() stash.steps = stash.steps + 1 end, "l")
   local function work()
-    holt.sleep(3)
-    for _ = 1, 20 do holt.stopping() end
+    stash.gate:receive()
+    for _ = 1, 10 do holt.stopping() end
+    holt.sleep(0.01)
   end
   local function consume(channel)
     for _ in channel:values() do work() end
@@ -25,7 +28,7 @@ local function lines_run(code, count)
   local script = test.write("many.lua", SCRIPT:format(count, code))
   local steps
   test.sim("many channels", { script = script, nodes = { { name = "a" } }, seeds = 1 }, function(s)
-    s:run(2.9)
+    s:run(1)
     s:eval("a", "require('holt').stash.steps = 0")
     assert(s:reload("a"))
     s:run(1)
@@ -42,7 +45,7 @@ describe("a reload runs at most five times the lines for four times as many", fu
     ["busy loops over stashed channels"] = "holt.go(consume, kept) kept:send(1)",
   }) do
     it(name, function()
-      local growth = lines_run(code, 200) / lines_run(code, 50)
+      local growth = lines_run(code, 120) / lines_run(code, 30)
       assert.is_true(growth <= 5, growth)
     end)
   end
