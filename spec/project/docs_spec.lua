@@ -266,13 +266,13 @@ describe("the documentation", function()
 
   it("would fail for a page that names a missing file", function()
     local page = nodes.write("page.md", table.concat({
-      "Wrong are scripts/absent, `lua/holt/absent/`, `spec/*/absent_*.lua` and lua/init.lua.",
+      "Wrong are scripts/absent, `lua/holt/absent/`, `spec/*/missing_*.lua` and lua/init.lua.",
       "So are `absent.c`, `util/absent`, `absent_spec` and `til/lists.lua`.",
       "Right are scripts/test, `spec/*/docs_*.lua`, `kind.h`, `util/lists`, `env/` and `docs_spec`.",
       "No files of the repository are `spec/AREA/x.lua`, `build/release/holt`, `/etc/x.lua`, https://example.com/docs/x and and/or.",
       "The reader saves spec/own_spec.lua.",
     }, "\n"))
-    local from_the_root = { "scripts/absent", "lua/holt/absent", "spec/*/absent_*.lua", "lua/init.lua" }
+    local from_the_root = { "scripts/absent", "lua/holt/absent", "spec/*/missing_*.lua", "lua/init.lua" }
     assert.same(from_the_root, named_files.missing(page, false))
     local in_short = { "absent.c", "util/absent", "absent_spec", "til/lists.lua" }
     assert.same(lists.joined(from_the_root, in_short), named_files.missing(page, true))
