@@ -97,7 +97,7 @@ local function add_series(all, series, labels, values)
     values = values .. "x20"
   end
   for _, node in ipairs({ "n1", "n2" }) do
-    table.insert(all, { series = ('%s{%s,instance="%s",%s}'):format(metric, labels, node, own_labels), values = values })
+    table.insert(all, { series = ('%s{%s,instance="%s",pod="%s",%s}'):format(metric, labels, node, node, own_labels), values = values })
   end
 end
 
