@@ -27,6 +27,16 @@ describe("a journal with a custom codec", function()
     assert.same({ 0, 1, 1, 0 }, warning_counts({ "custom", "none", "none", "custom" }))
   end)
 
+  it("gives no warning to a command, which cannot have that codec", function()
+    warning_counts({ "custom" })
+    for _, command in ipairs({ "verify", "export" }) do
+      local program = test.holt("journal", command, "--name=doors", "--data=" .. test.folder() .. "/data")
+      assert.equal(0, program:wait(), program:output())
+      assert.not_matches("custom codec", program:output())
+    end
+    assert.same({ 1 }, warning_counts({ "none" }))
+  end)
+
   it("warns once if a built-in codec replaces it", function()
     assert.same({ 0, 0, 1, 0 }, warning_counts({ "json", "custom", "json", "none" }))
   end)

@@ -15,6 +15,9 @@ local CUSTOM_NOTE = "custom_codec"
 local CUSTOM_LEFT_OUT = "journal '%s' had a custom codec, and is opened without it, so its entries may be misread; "
   .. "give node:journal that codec again, or name the built-in codec or the schema that replaces it"
 
+---A command clears this, because it cannot be given a custom codec.
+M.warns_of_custom_codec = true
+
 -- The schema that is asked for, else the one that is kept; nil when there is none, nil and an error when it is broken.
 local function find_schema(box, given)
   if type(given) == "table" then
@@ -109,7 +112,8 @@ local function plan(box, name, given, may_yield)
   if err then
     return nil, err
   end
-  if type(given.codec) ~= "table" and core.journal_note(box, CUSTOM_NOTE) then
+  local lacks_codec = type(given.codec) ~= "table" and core.journal_note(box, CUSTOM_NOTE)
+  if lacks_codec and M.warns_of_custom_codec then
     core.log("warn", CUSTOM_LEFT_OUT:format(name))
   end
   return wanted

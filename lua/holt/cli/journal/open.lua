@@ -7,6 +7,7 @@ local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local node = require("holt.node")
 local progress_bar = require("holt.util.progress")
+local payloads = require("holt.journal.payloads")
 local schemas = require("holt.schema")
 local secret = require("holt.util.secret")
 local term = require("holt.cli.lib.term")
@@ -141,6 +142,7 @@ local function begin(values, is_old)
   if is_old then
     check_name(made, values.db, values.name or M.DEFAULT_NAME)
   end
+  payloads.warns_of_custom_codec = schema ~= nil or values.codec ~= nil -- Either one replaces a custom codec.
   local is_live = values.is_live or false
   local log, err = made:journal(values.name or M.DEFAULT_NAME, {
     schema = schema,
