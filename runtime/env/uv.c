@@ -184,6 +184,7 @@ static void warn_of_unsent_in_system(struct holt_uv *uv) {
 }
 
 static void cut_streams(struct holt_uv *uv) {
+  holt__uv_warn_of_unreported(uv);
   warn_of_unsent_in_system(uv);
   size_t unsent = 0;
   HOLT_LIST_EACH(&uv->streams, node, next) {
@@ -200,6 +201,7 @@ static struct holt_list envs = {&envs, &envs};
 static __attribute__((destructor)) void warn_of_open_streams(void) {
   size_t unsent = 0;
   HOLT_LIST_EACH(&envs, at, next_env) {
+    holt__uv_warn_of_unreported(HOLT_CONTAINER(at, struct holt_uv, node));
     warn_of_unsent_in_system(HOLT_CONTAINER(at, struct holt_uv, node));
     HOLT_LIST_EACH(&HOLT_CONTAINER(at, struct holt_uv, node)->streams, node, next) {
       unsent += count_unsent(HOLT_CONTAINER(node, struct holt_uv_stream, node));

@@ -56,8 +56,9 @@ struct holt_uv {
   struct holt_env_uv_open open;
   bool is_closing;
   uint64_t turns;
-  struct holt_log_limit loss_warning;      /* for closes that leave bytes unsent */
-  uint64_t loaded_ms;                      /* when a stream last had much to read */
+  struct holt_log_limit loss_warning; /* for closes that leave bytes unsent */
+  size_t unreported_bytes;            /* The unsent bytes of the closes that this limit kept from the log. */
+  uint64_t loaded_ms;                 /* when a stream last had much to read */
   uint8_t read_buffer[HOLT_UV_READ_BYTES]; /* shared: callbacks borrow what was read */
 };
 
@@ -120,6 +121,8 @@ void holt__uv_stream_discard(struct holt_uv_stream *s);
 void holt__uv_stream_cut(struct holt_uv_stream *s);
 /* The bytes of a patient or tuned TCP stream that the system has taken, but not sent. Others have 0. */
 size_t holt__uv_stream_unsent_in_system(const struct holt_uv_stream *s);
+/* Log `unreported_bytes`, if there are any. */
+void holt__uv_warn_of_unreported(struct holt_uv *uv);
 bool holt__uv_has_unsent(struct holt_env *env);
 
 int holt__uv_listen(struct holt_env *env, const char *address, bool is_shared, holt_accept_cb cb, void *arg,

@@ -156,16 +156,29 @@ static bool is_overdue(struct holt_uv_stream *s) {
   return uv_now(&s->uv->loop) - s->progress_ms >= LINGER_MS;
 }
 
+void holt__uv_warn_of_unreported(struct holt_uv *uv) {
+  if (uv->unreported_bytes == 0) return;
+  holt_log(HOLT_LOG_WARN,
+           "further sockets or pipes were closed with %zu unsent bytes since the last such warning",
+           uv->unreported_bytes);
+  uv->unreported_bytes = 0;
+}
+
 static void warn_of_loss(struct holt_uv_stream *s) {
-  if (!holt_log_limit_admits(&s->uv->loss_warning, uv_now(&s->uv->loop))) return;
+  size_t bytes = uv_stream_get_write_queue_size(&s->h.stream) + holt__uv_stream_unsent_in_system(s);
+  if (!holt_log_limit_admits(&s->uv->loss_warning, uv_now(&s->uv->loop))) {
+    s->uv->unreported_bytes += bytes;
+    return;
+  }
+  holt__uv_warn_of_unreported(s->uv);
   if (owes_bytes(s))
     holt_log(HOLT_LOG_WARN, "a closed socket or pipe drops %zu unsent bytes, which its reader has not taken",
-             uv_stream_get_write_queue_size(&s->h.stream) + holt__uv_stream_unsent_in_system(s));
+             bytes);
   else
     holt_log(
         HOLT_LOG_WARN,
         "a closed socket leaves %zu unsent bytes to the system; they are lost if its slow reader sends more",
-        holt__uv_stream_unsent_in_system(s));
+        bytes);
 }
 
 /* The reader must not take a loss for the end. uv_tcp_close_reset refuses a stream that is shutting down. */

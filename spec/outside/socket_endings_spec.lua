@@ -150,3 +150,17 @@ for _, ending in ipairs(ENDINGS) do
     end
   end)
 end
+
+describe("a stop beside frozen readers #slow", function()
+  it("counts the unsent bytes of every socket", function()
+    local server <close> = assert(holt.net.listen(":0"))
+    local source = ("for _ = 1, 3 do send_all(holt.net.connect(%q)) end stop() holt.sleep(3600)"):format(server.address)
+    local program = start({ finish = "socket:close()" }, source)
+    assert.equal(0, (program:wait(TIMEOUT + 5)))
+    local total = 0
+    for bytes in program:output():gmatch("(%d+) unsent bytes") do
+      total = total + tonumber(bytes)
+    end
+    assert.is_true(total > BACKLOG * 12000, program:output()) -- This is all that one socket has written.
+  end)
+end)
