@@ -225,8 +225,8 @@ void holt_stream_ref(struct holt_stream *stream, bool is_referenced) {
   if (stream->ops->ref != NULL) stream->ops->ref(stream, is_referenced);
 }
 
-bool holt_env_has_unsent(struct holt_env *env) {
-  return env->ops->has_unsent != NULL && env->ops->has_unsent(env);
+size_t holt_env_unsent_bytes(struct holt_env *env) {
+  return env->ops->unsent_bytes != NULL ? env->ops->unsent_bytes(env) : 0;
 }
 
 void holt_stream_tune(struct holt_stream *stream, int keepalive_s) {

@@ -241,9 +241,9 @@ void holt_stream_ref(struct holt_stream *stream, bool is_referenced);
  * - A polite close discards what arrives until the other side has all that was written, or its time is over.
  * - When a write fails, what the system has received is delivered before the end, also while it is held. */
 void holt_stream_tune(struct holt_stream *stream, int keepalive_s);
-/* Whether a patient or tuned stream, open or closing, has bytes that an exit would put at risk. Bytes that
+/* Roughly the bytes of patient or tuned streams, open or closing, that an exit would put at risk. Bytes that
  * only lack their acknowledgement do not count, and neither does the input of a child. */
-bool holt_env_has_unsent(struct holt_env *env);
+size_t holt_env_unsent_bytes(struct holt_env *env);
 /* The process at the other end of a Unix socket, as the system tells it; else both ids are -1. */
 struct holt_peer_process holt_stream_peer_process(const struct holt_stream *stream);
 

@@ -123,7 +123,7 @@ void holt__uv_stream_cut(struct holt_uv_stream *s);
 size_t holt__uv_stream_unsent_in_system(const struct holt_uv_stream *s);
 /* Log `unreported_bytes`, if there are any. */
 void holt__uv_warn_of_unreported(struct holt_uv *uv);
-bool holt__uv_has_unsent(struct holt_env *env);
+size_t holt__uv_unsent_bytes(struct holt_env *env);
 
 int holt__uv_listen(struct holt_env *env, const char *address, bool is_shared, holt_accept_cb cb, void *arg,
                     struct holt_listener **out, char actual[128], struct holt_err *err);

@@ -136,13 +136,16 @@ size_t holt__uv_stream_unsent_in_system(const struct holt_uv_stream *s) {
   return s->is_shut ? bytes - 1 : bytes; /* The system counts the FIN as a byte. */
 }
 
-bool holt__uv_has_unsent(struct holt_env *env) {
+size_t holt__uv_unsent_bytes(struct holt_env *env) {
+  size_t bytes = 0;
   HOLT_LIST_EACH(&((struct holt_uv *)env)->streams, node, next) {
     const struct holt_uv_stream *s = HOLT_CONTAINER(node, struct holt_uv_stream, node);
     if (!is_of_script(s) || s->child_input != NULL) continue;
-    if (s->pending != NULL || holt__uv_stream_unsent_in_system(s) > 0) return true;
+    /* A write counts until its callback has run, because the stream's owner may then have more. */
+    if (s->pending != NULL) bytes += 1 + uv_stream_get_write_queue_size(&s->h.stream);
+    bytes += holt__uv_stream_unsent_in_system(s);
   }
-  return false;
+  return bytes;
 }
 
 /* Whether a close has had its time. Progress on a patient stream starts that time again. */

@@ -152,11 +152,21 @@ for _, ending in ipairs(ENDINGS) do
 end
 
 describe("a stop beside frozen readers #slow", function()
+  it("gives up on a WebSocket long before drain_timeout", function()
+    local source = "print('address ' .. node:http { listen = ':0', idle_timeout = 3600 }:websocket('/', send_all).address)"
+    local program = start({ finish = "stop()" }, source)
+    local _ <close> = assert(holt.http.websocket("ws://" .. address_of(program), { proxy = "", idle_timeout = 3600 }))
+    assert.equal(0, (program:wait(TIMEOUT + 5)))
+    assert.matches(UNCONFIRMED, program:output())
+  end)
+
   it("counts the unsent bytes of every socket", function()
     local server <close> = assert(holt.net.listen(":0"))
-    local source = ("for _ = 1, 3 do send_all(holt.net.connect(%q)) end stop() holt.sleep(3600)"):format(server.address)
+    local source = ("for _ = 1, 3 do send_all(holt.net.connect(%q)) end holt.sleep(3600)"):format(server.address)
     local program = start({ finish = "socket:close()" }, source)
-    assert.equal(0, (program:wait(TIMEOUT + 5)))
+    program:wait_output(UNSENT, TIMEOUT + 5)
+    program:stop()
+    assert.equal(0, (program:wait()))
     local total = 0
     for bytes in program:output():gmatch("(%d+) unsent bytes") do
       total = total + tonumber(bytes)

@@ -21,9 +21,9 @@ function core.fs(op, subject, bytes, offset, size) end
 ---@return holt.Error? err
 function core.poller(descriptor) end
 
----Whether a socket of the script, open or closing, has bytes that have not left this machine's queues.
----@return boolean
-function core.has_unsent() end
+---The bytes of the script's sockets, open or closing, that have not left this machine's queues.
+---@return integer
+function core.unsent_bytes() end
 
 ---@class holt.CoreUdp
 ---@field receive fun(self: holt.CoreUdp, timeout?: number): string|nil, string|holt.Error, string? Hold it as `<close>` meanwhile.

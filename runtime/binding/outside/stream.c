@@ -470,8 +470,8 @@ static int l_address_is_local(lua_State *L) {
   return 1;
 }
 
-static int l_has_unsent(lua_State *L) {
-  lua_pushboolean(L, holt_env_has_unsent(holt_script_env(holt_script_of(L))));
+static int l_unsent_bytes(lua_State *L) {
+  lua_pushinteger(L, (lua_Integer)holt_env_unsent_bytes(holt_script_env(holt_script_of(L))));
   return 1;
 }
 
@@ -511,7 +511,7 @@ void holt__binding_stream(lua_State *L) {
   static const luaL_Reg functions[] = {{"connect", l_connect},
                                        {"listen", l_listen},
                                        {"stdio", l_stdio},
-                                       {"has_unsent", l_has_unsent},
+                                       {"unsent_bytes", l_unsent_bytes},
                                        {"address_is_local", l_address_is_local},
                                        {NULL, NULL}};
   holt__make_type(L, STREAM, stream, l_stream_gc);
