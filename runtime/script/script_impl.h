@@ -45,6 +45,7 @@ struct holt__blame {
   uint64_t held_ns;       /* Its length at the last look. */
   uint64_t script_ns;     /* The same without the time in which holt has set things up. */
   uint64_t warn_again_ns; /* Its length at which the next warning is due. */
+  bool was_setup;         /* At the last look holt was setting things up. */
 };
 
 /* See watch.c. What the tick looks at is volatile: it comes between any two instructions. */

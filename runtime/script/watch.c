@@ -120,11 +120,13 @@ static bool is_setting_up(lua_State *L) {
   return false;
 }
 
-/* The time since the last look counts for the code that runs now. */
+/* The time between two looks is the script's, unless holt was setting things up at either of them. */
 static void share_time(struct holt__watch *watch, lua_State *L, uint64_t held_ns) {
   struct holt__blame *blame = &watch->blame;
   if (blame->since_ns != watch->since_ns) *blame = (struct holt__blame){.since_ns = watch->since_ns};
-  if (!is_setting_up(L)) blame->script_ns += held_ns - blame->held_ns;
+  bool is_setup = watch->limit_ms == 0 || is_setting_up(L); /* The first node sets the limit. */
+  if (!is_setup && !blame->was_setup) blame->script_ns += held_ns - blame->held_ns;
+  blame->was_setup = is_setup;
   blame->held_ns = held_ns;
 }
 
