@@ -237,6 +237,13 @@ describe("the workers of a channel", function()
     assert.matches("a.lua:4: .* cut off: 1; values that were left: 2;", warnings[#warnings])
   end)
 
+  it("have the tasks that they start after the hooks canceled, with a warning that says so", function()
+    local code = "inbox:work(function(value) holt.go(work, value) end) holt.on_stop(function() inbox:send('last') end)"
+    local rounds, warnings = play(code, stop)
+    assert.same({ ALL, 1 }, { rounds, #warnings })
+    assert.matches("this later work is canceled: the task at ", warnings[1])
+  end)
+
   it("do not hold up node:close", function()
     assert_quiet("closed " .. ALL, play("inbox:work(work)", function(s) s:eval("a", "assert(node:close()) print('@ closed')") end))
   end)
