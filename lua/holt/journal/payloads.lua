@@ -18,6 +18,12 @@ local CUSTOM_LEFT_OUT = "journal '%s' had a custom codec, and is opened without 
 ---A command clears this, because it cannot be given a custom codec.
 M.warns_of_custom_codec = true
 
+---@param log table
+---@return boolean
+function M.had_custom_codec(log)
+  return core.journal_note(log[1], CUSTOM_NOTE) ~= nil
+end
+
 -- The schema that is asked for, else the one that is kept; nil when there is none, nil and an error when it is broken.
 local function find_schema(box, given)
   if type(given) == "table" then

@@ -157,6 +157,7 @@ local function begin(values, is_old)
 end
 
 local MISSING = "Missing schema: give the .proto file of its messages%s, or --codec json; with --data FOLDER it is saved for later runs"
+local CUSTOM = "This journal has a custom codec, which only its script knows, so write the entries there with log:emit"
 
 ---Stop the verb with a message and its usage.
 ---@param verb holt.Verb
@@ -180,8 +181,9 @@ function M.typed(values, verb)
   end
   local log = M.open(values, values.needs_stored, values.needs_stored and { not_found = MISSING:format(place) } or nil)
   if not log.codecs.is_typed then
+    local problem = payloads.had_custom_codec(log) and CUSTOM or MISSING
     M.leave(log, 2)
-    M.misuse(verb, MISSING, place)
+    M.misuse(verb, problem, place)
   end
   return log
 end
