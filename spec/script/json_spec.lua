@@ -283,6 +283,19 @@ describe("a table with a number and its text as keys", function()
     end
   end)
 
+  it("gets a warning for each line of map:update at a client", function()
+    local script = nodes.write("cart.lua", [[node = require("holt").node { cluster = { members = 1 } }
+      function fill(carts, cart)
+        assert(carts:update("a", function() return cart end))
+        assert(carts:update("b", function() return cart end))
+      end]])
+    nodes.sim("carts", { script = script, nodes = 1, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      s:eval("c1", "fill(node:map('carts', { codec = 'json' }), { [21] = 2, ['21'] = 1 })")
+      assert.same({ "3", "4" }, require("holt.util.lists").matches(s:output("c1"), "cart.lua:(%d+): a table has a number"))
+    end)
+  end)
+
   it("gets one warning for each line, also in a simulation", function()
     local script = nodes.write("cart.lua", [[local json = require("holt.json")
       for id = 21, 23 do text = json.encode({ [id] = 2, [tostring(id)] = 1 }) end

@@ -126,6 +126,10 @@ function core.cancel_at_next_wait(observer) end
 ---@return boolean
 function core.has_waited() end
 
+---The outermost coroutine of the running task, or the main thread.
+---@return thread
+function core.task_thread() end
+
 ---Call this before a take that may need no wait. It raises a forced cancel.
 function core.before_take() end
 

@@ -1,5 +1,6 @@
 --- The keys of a table as the names of a JSON object: their order, and what happens if two keys have the same name.
 -- @module holt.util.json_keys
+local core = require("holt.core")
 local options = require("holt.util.options")
 
 local M = {}
@@ -22,7 +23,8 @@ end
 ---Warn that the value under the text of this number was dropped, once for each line of the script.
 ---@param number integer
 function M.warn_of_collision(number)
-  options.warn(COLLISION:format(number, number), options.script_line() or "json")
+  local place = options.script_line() or options.script_line(core.task_thread()) -- A client's update runs in a coroutine of holt.
+  options.warn(COLLISION:format(number, number), place or "json")
 end
 
 ---Wrap an encoder, which writes fields in the order of their hashes, so that it writes them in the order of `pairs_of`.

@@ -269,10 +269,11 @@ function M.is_own(f)
 end
 
 ---The nearest line of the script on the stack, also behind a function of C such as `ipairs`.
+---@param thread? thread By default the running coroutine.
 ---@return string|nil place "file:line"
-function M.script_line()
-  for level = 2, math.maxinteger do
-    local frame = debug.getinfo(level, "Slf")
+function M.script_line(thread)
+  for level = 1, math.maxinteger do
+    local frame = debug.getinfo(thread or coroutine.running(), level, "Slf")
     if not frame then
       break
     elseif frame.currentline > 0 and not M.is_own(frame.func) then
