@@ -456,8 +456,9 @@ function core.node_reachable(node, address) end
 ---@return string|nil problem
 function core.address_problem(address) end
 
+---@param surplus? any A table of options gets a warning.
 ---@return holt.Event|nil
-function core.event() end
+function core.event(surplus) end
 
 -- Transports written in Lua; for lua/holt/link/transport.lua ----------------------------------------------------------------
 

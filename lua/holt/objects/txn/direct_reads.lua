@@ -12,7 +12,7 @@ M.txn = false ---@type holt.TxnRun|false
 ---@param box holt.Box
 ---@param key any
 function M.note(box, key)
-  local t = assert(M.txn)
+  local t = assert(M.txn) --[[@as holt.TxnRun]]
   local caller = debug.getinfo(3, "f")
   local is_of_script = caller and not options.is_own(caller.func)
   local bytes = is_of_script and core.object_encode(box, key, true)
