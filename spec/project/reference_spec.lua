@@ -61,9 +61,11 @@ describe("docs/reference", function()
 
   it("names each field under its class", function()
     local sections = {}
-    for _, text in pairs(texts) do
+    for name, text in pairs(texts) do
       for heading, start in text:gmatch("\n## ([^\n]+)()") do
-        sections[heading] = sections[heading] or text:sub(start, (text:find("\n## ", start, true)))
+        if name ~= "api-operations.md" then -- Its section "Fleet" is not that of the class.
+          sections[heading] = sections[heading] or text:sub(start, (text:find("\n## ", start, true)))
+        end
       end
     end
     local count = 0
