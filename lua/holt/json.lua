@@ -3,7 +3,6 @@
 -- @module holt.json
 local core = require("holt.core")
 local errors = require("holt.errors")
-local json_keys = require("holt.util.json_keys")
 local options = require("holt.util.options")
 local reader = require("holt.util.json_reader")
 
@@ -48,7 +47,7 @@ function M.encode(value)
   if not text then
     return errors.fail("codec", "json: " .. problem:gsub("^argument 1[:,] ", "", 1))
   elseif collision then
-    json_keys.warn_of_collision(collision)
+    require("holt.util.json_keys").warn_of_collision(collision)
   end
   return text
 end
@@ -75,7 +74,7 @@ function M.encode_values(...)
     if not text then
       return errors.fail("codec", "json: " .. problem)
     elseif collision then
-      json_keys.warn_of_collision(collision)
+      require("holt.util.json_keys").warn_of_collision(collision)
     end
     parts[i] = text
   end

@@ -1,7 +1,6 @@
 --- Schemas: protobuf messages from a .proto text or file, read at run time.
 -- The C side never touches a file: it says which import it lacks, and this module reads it.
 -- @module holt.schema
-local absent_fields = require("holt.util.absent_fields")
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local digest = require("holt.script.digest")
@@ -48,11 +47,12 @@ local function decode_keeping_absent(schema, number, name, bytes)
   if not message then
     return nil, err
   end
-  return absent_fields.complete(schema._layouts, name, message)
+  return require("holt.util.absent_fields").complete(schema._layouts, name, message)
 end
 
 local function new_message(schema, number, described)
   local handle = schema.handle
+  local absent_fields = require("holt.util.absent_fields")
   schema._layouts = schema._layouts or absent_fields.layouts(schema:describe())
   local has_optional_scalars = absent_fields.has_optional_scalars(schema._layouts, described.full_name)
   return setmetatable({

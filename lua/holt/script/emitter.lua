@@ -12,7 +12,6 @@ local log_limit = require("holt.script.log_limit")
 local options = require("holt.util.options")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
-local semaphore = require("holt.util.semaphore")
 local spawn = require("holt.script.spawn")
 
 local M = {}
@@ -122,7 +121,7 @@ end
 ---@param self holt.Emitter
 ---@param listener table
 local function make_serial(self, listener)
-  local serial = self.serial or { permit = semaphore.new(1), latest = {} }
+  local serial = self.serial or { permit = require("holt.util.semaphore").new(1), latest = {} }
   self.serial = serial
   listener.waiting = 0
   function listener.call(...)

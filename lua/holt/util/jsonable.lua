@@ -13,7 +13,6 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
-local json_keys = require("holt.util.json_keys")
 local reader = require("holt.util.json_reader")
 local show = require("holt.util.show")
 local walks = require("holt.util.walk")
@@ -68,7 +67,7 @@ local function convert_table(value, depth, walk)
   else
     for key, item in next, value do
       local name = show.utf8(type(key) == "string" and key or text_of(key))
-      if result[name] == nil or not json_keys.is_shadowed(value, key) then
+      if result[name] == nil or not require("holt.util.json_keys").is_shadowed(value, key) then
         result[name] = convert(item, depth + 1, walk)
       end
     end

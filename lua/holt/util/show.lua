@@ -1,7 +1,5 @@
 --- Values as a person reads them: tables with their keys in order, cut where they are large, cycles named. Pure.
 -- @module holt.util.show
-local absent_fields = require("holt.util.absent_fields")
-
 local M = {}
 
 local DEEPEST = 6
@@ -148,7 +146,7 @@ local function object_text(value)
     return meta ~= nil and text_of(value) or nil
   elseif rawget(meta, "__tostring") then
     return text_of(value)
-  elseif absent_fields.is_message(value) then
+  elseif require("holt.util.absent_fields").is_message(value) then
     return nil
   end
   local kind, name = rawget(value, "kind"), rawget(value, "name")

@@ -83,8 +83,7 @@ static int l_begin(lua_State *L) {
 static int end_body(lua_State *L, int status, lua_KContext context) {
   (void)context;
   const struct lua_draft *self = lua_touserdata(L, 1);
-  lua_remove(L, 3);
-  int count = lua_gettop(L) - 2;
+  int count = lua_gettop(L) - 3;
   luaL_checkstack(L, 3, NULL);
   if (status != LUA_OK && status != LUA_YIELD) {
     lua_pushliteral(L, "raised");
@@ -93,7 +92,7 @@ static int end_body(lua_State *L, int status, lua_KContext context) {
   }
   if (count > 0) {
     lua_createtable(L, count, 1);
-    lua_insert(L, 3);
+    lua_replace(L, 3);
     for (int i = count; i > 0; i--) lua_rawseti(L, 3, i);
     lua_pushinteger(L, count);
     lua_setfield(L, 3, "n");
