@@ -8,6 +8,14 @@ local test = require("holt.test")
 -- On an overloaded machine a node really is silent for longer than a timeout, and these warnings are true.
 local OF_OVERLOAD = { "lost contact with the majority", "has a majority again", "no member has answered yet", "gave no answer within" }
 
+-- Two addresses may lead to the same peer.
+local COUNT_PEERS = [[
+  local names = {}
+  for _, peer in ipairs(node:status().peers) do
+    if peer.up then names[peer.name] = true end
+  end
+  return require("holt.util.tables").count(names)]]
+
 local function is_undeserved(warning)
   return not lists.any(OF_OVERLOAD, function(words) return warning:find(words, 1, true) end)
 end
@@ -49,7 +57,8 @@ describe("the template", function()
         table.insert(logs, each:output("stderr"))
         each:restart()
         each:eval("assert(node:ready(60))")
-        each:wait_links(each.name:find("^fridge") and 1 or 2) -- Otherwise the next stop could really take its majority.
+        local needed = each.name:find("^fridge") and 1 or 2 -- With fewer peers, the next stop could really take its majority.
+        each:wait_for(function() return each:eval(COUNT_PEERS) >= needed end)
       end
       nodes:stop()
       for _, each in ipairs(nodes) do
