@@ -5,7 +5,7 @@ local test = require("holt.test")
 
 local SCRIPT = [[
   holt = require "holt"
-  node = holt.node { cluster = { members = 1 }, request_timeout = 30 }
+  node = holt.node { cluster = { members = 1, election_timeout = 2 }, request_timeout = 30 } -- A stall must cause no failover.
   log, sizes, connects = assert(node:journal("log", { codec = "json" })), {}, 0
   node.events:on("peer_connected", function() connects = connects + 1 end)
   log:on("Text", function(message, entry) sizes[entry.node] = (sizes[entry.node] or 0) + #message.text end)
