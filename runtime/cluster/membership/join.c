@@ -153,6 +153,7 @@ static void pass_join_on(struct holt_cluster *c, const struct holt__neighbour *f
                          const struct holt_reader *rest, size_t flags_at) {
   struct holt_writer body = {0};
   holt_write_bytes(&body, rest->at, holt_reader_left(rest));
+  HOLT_ASSERT(body.data != NULL); /* The caller has read the flags from these bytes. */
   if (!holt__rights_are_full(from)) body.data[flags_at] &= (uint8_t)~HOLT__IS_VOTER;
   struct holt_reader changed = holt_reader(holt_buf(body.data, body.len));
   holt__neighbour_forward(c, HOLT__JOIN, &changed);
