@@ -7,7 +7,6 @@ local digest = require("holt.script.digest")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
-local safe_defaults = require("holt.util.safe_defaults")
 local texts = require("holt.util.text")
 
 local M = {}
@@ -53,6 +52,7 @@ end
 local function new_message(schema, number, described)
   local handle = schema.handle
   local absent_fields = require("holt.util.absent_fields")
+  local safe_defaults = require("holt.util.safe_defaults")
   schema._layouts = schema._layouts or absent_fields.layouts(schema:describe())
   local has_optional_scalars = absent_fields.has_optional_scalars(schema._layouts, described.full_name)
   return setmetatable({
