@@ -96,16 +96,39 @@ describe("a test run", function()
     assert.equal(1, (plain_busted(specs)))
   end)
 
-  it("names the seed whose finally fails, and keeps the finally of the spec", function()
+  it("names the seed whose finally fails, also if the next seed resets what it checks", function()
     local code, report = holt_test(KIT .. [[
-      it("simulates", function()
-        finally(function() print "the spec's own" end)
-        test.sim("balances", { script = "node.lua", nodes = 1, seeds = 3 }, function(s)
-          finally(function() assert.is_true(s.seed ~= 2, "money is missing") end)
-        end)
+      local missing
+      test.sim("balances", { script = "node.lua", nodes = 1, seeds = 3 }, function(s)
+        missing = s.seed == 2 and 5 or 0
+        finally(function() assert.equal(0, missing, "money is missing") end)
       end)]])
     assert.equal(1, code)
-    assert.matches("the spec's own.*seed 2 fails.*in finally: [^\n]*money is missing", report)
+    assert.matches("seed 2 fails in finally: [^\n]*money is missing", report)
+  end)
+
+  it("lets the finally of a scenario close or check what all seeds share", function()
+    local code, report, log = holt_test(KIT .. [[
+      local options = { script = "node.lua", nodes = 1, seeds = 3 }
+      it("closes", function()
+        local file = io.tmpfile()
+        test.sim("writes", options, function(s)
+          file:write(s.seed)
+          finally(function() file:close() end)
+        end)
+        assert(file:write "still open")
+      end)
+      local path = os.tmpname()
+      test.sim("removes", options, function()
+        finally(function() assert(os.remove(path)) end)
+      end)
+      local seen, latest = {}, nil
+      test.sim("checks", options, function(s)
+        seen[s.seed], latest = true, s.seed
+        finally(function() assert.same({ 3, s.seed }, { #seen, latest }) end)
+      end)]])
+    assert.equal(0, code, report)
+    assert.equal(2, select(2, log:gsub("not checked with every seed", "")))
   end)
 
   it("lets a scenario replace or cancel its finally, as a spec can", function()

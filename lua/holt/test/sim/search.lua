@@ -23,6 +23,7 @@ local CAUSES = "The runs depend on something that the seed does not control: an 
 ---@field events integer
 ---@field hash integer
 ---@field trace string
+---@field finalizer? function What the scenario has given to busted's `finally`.
 
 -- One run, with the faults of the seed or those of a schedule.
 local function once(settings, f, seed, schedule, trace)
@@ -34,18 +35,13 @@ local function once(settings, f, seed, schedule, trace)
   end)
   local later = math.random(0)
   math.randomseed(seed)
-  local finalizer, ok, raised = finally.capture(scenario.play, run, seed, f)
+  local finalizer, ok, raised = finally.observe(scenario.play, run, seed, f)
   math.randomseed(later)
   if not ok then
     run:fail(errors.text(raised))
   end
   run.events, run.hash, run.trace = machines:close()
-  if finalizer then
-    ok, raised = pcall(finalizer)
-    if not ok then
-      run:fail("in finally: " .. errors.text(raised))
-    end
-  end
+  run.finalizer = finalizer
   return run
 end
 
@@ -183,6 +179,7 @@ function M.run(settings, f)
   end
   local quietly, doubts = setmetatable({ on_story = false }, { __index = settings }), {}
   local is_compared = not settings.is_real and (settings.strict or next(settings.allowed) == nil)
+  local seeds_with_finally = {}
   for seed = first, first + count - 1 do
     local run = once(settings, f, seed, nil, is_compared)
     local parted
@@ -190,6 +187,9 @@ function M.run(settings, f)
       parted = divergence(quietly, f, seed, run)
     end
     add_up(report, run)
+    if run.finalizer then
+      table.insert(seeds_with_finally, seed)
+    end
     for doubt, is_disproved in pairs(run.doubts) do
       doubts[doubt] = doubts[doubt] or is_disproved
     end
@@ -201,6 +201,9 @@ function M.run(settings, f)
   end
   show(nil)
   report.failure = report.failure or missed_mark(settings, report) or empty_check(doubts)
+  if not report.failure then
+    finally.check_at_end(seeds_with_finally, function(seed) return once(quietly, f, seed) end)
+  end
   report.took, report.hash = core.now() - began, ("%016x"):format(report.hash)
   return report
 end
