@@ -2,12 +2,14 @@
 --
 -- A trial charges, sleeps for `lead` seconds, and waits for the signal "quit". With the signal it refunds, and without it it delivers.
 -- The application writes the start and the signal into the outbox. The signal comes near the deadline, and the deadline near the trouble.
+-- Some trials are children. The application starts the parent, which may start the trial after its signal and after its deadline.
 -- All times are those of the simulation.
 local dice = require("holt.test.sim.dice")
 
 local TRIALS = 8
 local CALM = 2.5 -- Seconds before the trouble begins.
 local LONG_OUTAGE = 65 -- Seconds; without the safe defaults, a wait gives the relay a minute.
+local IS_RESTORE = { backup = true, directories = true }
 local PHASES = { "before the run", "before the wait", "during the wait" } -- When the trouble begins, which for a restore is its backup.
 
 ---@class Trouble
@@ -61,12 +63,23 @@ function Draw:signal(trial, deadline)
   return { written = written, commits = written + self:any { 0, 0, 0, self:between(0, 1) } }
 end
 
-function Draw:trial(id, trouble)
+-- A parent sleeps until the trial is due to start, and then spends `pricing` seconds in a step.
+function Draw:parent(trial, trouble)
+  local starts = self:between(self.now, math.min(trial.starts, trouble.begins - 1))
+  return { starts = starts, pricing = self:any { 0, self:between(0, 1), self:between(1, 4) } }
+end
+
+function Draw:trial(id, trouble, conditions)
   local trial = { id = id, phase = self:any(PHASES), has_fixed_deadline = self:one_in(5) }
   local starts, waits = self:beginning(trial.phase, trouble)
   local deadline = self:between(math.max(waits + 0.5, trouble.begins - 0.5), math.min(trouble.ends, trouble.begins + 7) + 1.5)
   trial.starts, trial.lead, trial.timeout = starts, waits - starts, deadline - waits
   trial.signal = not self:one_in(8) and self:signal(trial, deadline) or nil
+  if conditions.is_unlisted or self:one_in(2) then
+    trial.parent = self:parent(trial, trouble)
+    -- A child that starts again after a restore looks new, so only `at` keeps its deadline.
+    trial.has_fixed_deadline = IS_RESTORE[trouble.way] or not self:one_in(4)
+  end
   trial.rounds = { { { id = id .. "/charge", undo_failures = 0 }, { id = id .. "/delivery" } } } -- For the provider.
   return trial
 end
@@ -80,7 +93,7 @@ return function(seed, conditions, now)
   local draw = setmetatable({ random = dice(seed, 102), now = now }, Draw)
   local trouble, trials = draw:trouble(conditions), {}
   for number = 1, TRIALS do
-    trials[number] = draw:trial("t" .. number, trouble)
+    trials[number] = draw:trial("t" .. number, trouble, conditions)
   end
   return trials, trouble
 end

@@ -1,11 +1,12 @@
 --- What may have become of the trials of generator.lua. Each complaint names a promise:
 --
---   ends      Each run ends once the trouble is over, or it is stuck and names its signal or its wait.
+--   ends      Each run ends once the trouble is over, or it is stuck and names its signal or its wait. A parent ends with its child.
 --   ledger    A trial is charged once. Then it is delivered or refunded, and never both.
 --   timely    A signal that is committed before the deadline is taken, whatever was down.
 --   late      A signal that is written after the deadline is not taken. After a restore, that is the first deadline that the wait had.
 --   unseen    The same for a signal that had no number at the restore, if the run had acted on its timeout by then.
 --   stuck     A run is stuck only after a restore, and only if its signal is later than the earliest deadline that its wait can have had.
+--             A wait with `at` keeps its deadline, so its run is never stuck. Neither is a parent.
 --
 -- A signal that is written before the deadline and committed after it may be taken or not.
 local MARGIN = 0.02 -- Seconds by which the clock of a relay or a worker may seem to differ from that of the simulation.
@@ -16,7 +17,8 @@ local function describe(trial, run, trouble)
   local function add(text, time)
     parts[#parts + 1] = time and text:format(time)
   end
-  add("its start was written at %.3f s", trial.starts)
+  add("its parent's start was written at %.3f s", trial.parent and trial.parent.starts)
+  add("it was due to start at %.3f s", trial.starts)
   add("its signal was written at %.3f s", trial.signal and trial.signal.written)
   add("committed at %.3f s", trial.signal and trial.signal.commits)
   add("the deadline before the restore was %.3f s", run.former_deadline)
@@ -53,6 +55,7 @@ local function check_stuck(expect, trial, run, is_restored)
   local earliest = trial.starts + trial.timeout
   local may_be_late = trial.signal and trial.signal.commits > earliest - MARGIN
   expect(is_restored and may_be_late, "stuck", "it was stuck: " .. run.stuck)
+  expect(not trial.has_fixed_deadline, "stuck", "it was stuck, although its deadline is fixed: " .. run.stuck)
   expect(run.stuck:find("quit") or run.stuck:find("cooling off"), "ends", "it was stuck, and does not say why: " .. run.stuck)
 end
 
@@ -71,6 +74,10 @@ return function(trials, trouble, seen)
     end
     local has_ended = run.state == "done" or run.state == "failed"
     expect(has_ended, "ends", ("it is %s (%s)"):format(run.state or "missing", run.error or run.held_by))
+    if trial.parent then
+      expect(run.parent_state ~= "stuck", "stuck", "its parent is stuck")
+      expect(run.parent_state == "done", "ends", ("its parent is %s"):format(run.parent_state or "missing"))
+    end
     if run.stuck then
       check_stuck(expect, trial, run, seen.is_restored)
     end

@@ -13,16 +13,20 @@ local TIMEOUT = 60 -- Seconds in which the runs must end after the trouble.
 
 local RELAY_AWAY = { "relay stopped", "relay crashed", "relay frozen", "relay without cluster", "relay without database" }
 local QUORUM_LOST = { "majority crashed", "majority frozen", "members cut off", "all members stopped" }
+local ALL_DOWN = { "all members stopped", "all members crashed" }
 
 local M = {}
 
 ---`relays` and `workers` are patterns for the names of nodes. Each seed draws one of the `ways`.
+---With `is_unlisted`, all trials are children, and the option `feeds` lacks their workflow.
 M.CONDITIONS = {
   ["no trouble"] = { members = 1, relays = "n", workers = "n", ways = { "none" } },
   ["an absent relay, at members"] = { members = 1, clients = 1, relays = "c1", workers = "n", ways = RELAY_AWAY, may_last = true },
   ["an absent relay, at clients"] = { members = 1, clients = 2, relays = "c1", workers = "c2", ways = RELAY_AWAY, may_last = true },
   ["a lost quorum, at members"] = { members = 3, relays = "n", workers = "n", ways = QUORUM_LOST },
   ["a lost quorum, at clients"] = { members = 3, clients = 2, relays = "c1", workers = "c2", ways = QUORUM_LOST },
+  ["unlisted children, at one member"] = { members = 1, relays = "n", workers = "n", ways = ALL_DOWN, is_unlisted = true },
+  ["unlisted children, at three members"] = { members = 3, relays = "n", workers = "n", ways = ALL_DOWN, is_unlisted = true },
   ["a restored backup, at members"] = { members = 1, relays = "n", workers = "n", ways = { "backup" } },
   ["a restored backup, at clients"] = { members = 1, clients = 2, relays = "c1", workers = "c2", ways = { "backup" } },
   ["restored directories, at members"] = { members = 3, relays = "n", workers = "n", ways = { "directories" } },
@@ -32,6 +36,7 @@ M.CONDITIONS = {
 ---The options of `test.sim` under these conditions, with `more` added.
 function M.options(conditions, more)
   local env = { MEMBERS = tostring(conditions.members), RELAYS = conditions.relays, WORKERS = conditions.workers }
+  env.FEEDS = conditions.is_unlisted and "plan" or "trial"
   return tables.merged({ script = SCRIPT, nodes = conditions.members, clients = conditions.clients, env = env }, more)
 end
 
@@ -57,8 +62,14 @@ function Play:write(trial)
   if trial.has_fixed_deadline then
     wait = { at = self.epoch + trial.starts + trial.lead + trial.timeout }
   end
-  s:at(trial.starts, function()
-    self.db:commit(function(outbox) outbox:start("trial", trial.id, { lead = trial.lead, wait = wait }) end)
+  local workflow = "trial"
+  local input = { lead = trial.lead, wait = wait }
+  if trial.parent then
+    workflow = "plan"
+    input = { at = self.epoch + trial.starts, pricing = trial.parent.pricing, trial = input }
+  end
+  s:at((trial.parent or trial).starts, function()
+    self.db:commit(function(outbox) outbox:start(workflow, trial.id, input) end)
     if signal then
       self:run_until(signal.written)
       self.db:commit(function(outbox)
@@ -76,6 +87,7 @@ local LOOK = [[
     local run = trials:get(id) or { steps = {} }
     local wait = require("holt.util.lists").find_by(run.steps, "kind", "wait") or {}
     found[id] = { state = run.state, error = run.error, held_by = run.held_by and run.held_by.kind, due = wait.due }
+    found[id].parent_state = (plans:get(id) or {}).state
   end
   return found]]
 
@@ -109,7 +121,9 @@ function Play:see_to_end()
       if run.state == "stuck" then
         self:decide(trial.id, run.error)
       end
-      if run.state ~= "done" and run.state ~= "failed" then
+      local is_open = run.state ~= "done" and run.state ~= "failed"
+      local has_open_parent = trial.parent and run.parent_state ~= "done"
+      if is_open or has_open_parent then
         open = open + 1
       end
     end
@@ -181,6 +195,7 @@ WAYS["relay without cluster"] = outage("cut", "heal", relays)
 WAYS["majority crashed"] = outage("crash", "restart", majority)
 WAYS["majority frozen"] = outage("pause", "resume", majority)
 WAYS["all members stopped"] = outage("stop", "restart", members)
+WAYS["all members crashed"] = outage("crash", "restart", members)
 
 WAYS["relay without database"] = function(self)
   self.s:cut(self.relays, self.db)
