@@ -102,6 +102,22 @@ describe("the outbox's database", function()
     test.stop_all()
   end)
 
+  it("wakes a relay that has started before the promotion of its standby", function()
+    local standby = postgres.start { standby_of = server }
+    finally(function() standby:kill() end)
+    local client = keep(holt.postgres(standby.url))
+    local listen = spy.on(client, "listen")
+    relay(client, 3600)
+    test.wait_until("the standby has refused the listener", function() return listen.returnvals[1] end)
+    standby:psql("select pg_promote()")
+    test.wait_until("the relay listens", function()
+      return assert(client:query("select from pg_stat_activity where query like 'LISTEN%' and state = 'idle'"))[1]
+    end)
+    standby:psql("select holt.put('mail', '1')")
+    assert.same({ 1 }, await_jobs(1))
+    assert.spy(listen).was.called(2)
+  end)
+
   it("is read at the primary, behind a balancer that gives a lagging standby all that it accepts", function()
     local standby = postgres.start { standby_of = server }
     finally(function() standby:kill() end)

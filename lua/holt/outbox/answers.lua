@@ -13,6 +13,8 @@ local store = require("holt.workflow.store")
 
 local M = {}
 
+local LATEST = { linearizable = true } -- An answer also counts for a run whose start this node has not applied yet.
+
 ---@class holt.outbox.Feed
 ---@field store holt.workflow.Store
 ---@field is_asked boolean It may have an ask.
@@ -64,7 +66,7 @@ local function retry_signals(relay, of, only_signals)
       lanes[store.head_key(id)] = name
     end
   end
-  for key in pairs(next(lanes) and must(of.runs:get_all(lists.keys(lanes))) or {}) do
+  for key in pairs(next(lanes) and must(of.runs:get_all(lists.keys(lanes), LATEST)) or {}) do
     relay.lanes:hurry(lanes[key])
   end
   while relay.lanes:is_hurried() do

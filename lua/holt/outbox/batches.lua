@@ -47,6 +47,7 @@ local OF_SIZE = lists.set({ "contended", "full" }) -- Fewer rows may pass, but t
 ---@field overtaken string[] The ids of the rows whose receipts are removed.
 ---@field passed table<string, integer> By lane: how many of its rows have left it.
 ---@field is_blocked table<string, true> By lane.
+---@field is_undefined table<string, true> By workflow.
 
 ---Whether an earlier row of this lane stays set aside.
 ---@param relay holt.outbox.Relay
@@ -72,14 +73,39 @@ end
 ---@param t holt.Txn
 ---@param draft holt.outbox.Draft
 ---@param row holt.outbox.Row
-local function note_relayed(relay, t, draft, row)
+local function feed(relay, t, draft, row)
   local state = draft.state
-  draft.relayed = draft.relayed + 1
   if effects.IS_OF_RUN[row.kind] and not lists.find(state.feeds, row.target) then
     state.feeds = lists.joined(state.feeds, { row.target })
     local runs = relay.targets.workflows[row.target].store.runs
     t:set(runs, hold.PREFIX .. relay.name, relay.has_caught_up and relay.era or hold.BEHIND)
     asks.announce(t, runs, relay.name, state.fence)
+  end
+end
+
+---@param relay holt.outbox.Relay
+---@param t holt.Txn
+---@param draft holt.outbox.Draft
+---@param row holt.outbox.Row
+local function note_relayed(relay, t, draft, row)
+  draft.relayed = draft.relayed + 1
+  feed(relay, t, draft, row)
+end
+
+---The run that a signal waits for must ask the relay before it times out. But feeding a misspelled workflow would create its map.
+---@param relay holt.outbox.Relay
+---@param t holt.Txn
+---@param draft holt.outbox.Draft
+---@param row holt.outbox.Row
+local function feed_if_defined(relay, t, draft, row)
+  if draft.is_undefined[row.target] or lists.find(draft.state.feeds, row.target) then
+    return
+  end
+  local queues = relay.node:queues({ prefix = store.names(row.target).jobs }) -- If this fails, the row's next attempt asks again.
+  if queues and queues[1] then
+    feed(relay, t, draft, row)
+  else
+    draft.is_undefined[row.target] = true
   end
 end
 
@@ -129,6 +155,7 @@ local function attempt(relay, t, draft, row, lane)
   end
   local effect, reason = apply(relay, t, draft, row)
   if effect == "waiting" then
+    feed_if_defined(relay, t, draft, row)
     return "waiting", "waiting: " .. reason
   end
   note_last(draft.state, row)
@@ -179,7 +206,7 @@ local function transact(relay, fill)
       return t:abort(M.OVERTAKEN)
     end
     draft = { state = tables.merged(relay.state), relayed = 0, set = {}, removed = {}, started = {}, overtaken = {}, passed = {},
-      is_blocked = {}, warnings = {}, ineffective = {} }
+      is_blocked = {}, is_undefined = {}, warnings = {}, ineffective = {} }
     if fill(t, draft) then
       draft.state.started = lists.joined(relay.started, lists.pluck(draft.started, "number"))
       draft.state.read, draft.state.db_clock = relay.outbox._read, relay.outbox._db_clock
@@ -210,7 +237,8 @@ local function send(relay, rows, position)
     for _, row in ipairs(rows) do
       add(relay, t, draft, row)
     end
-    return position > relay.state.position or #draft.set + #draft.removed > 0
+    local has_moved_rows = position > relay.state.position or #draft.set + #draft.removed > 0
+    return has_moved_rows or draft.state.feeds ~= relay.state.feeds
   end)
 end
 

@@ -5,6 +5,7 @@
 --   sql.lua           the schema, and the statements of the relay
 --   state.lua         what the cluster stores, and what operators do
 --   server.lua        what a member tells a worker about the relay
+--   startup.lua       how long this node defers timeouts after a start
 --   lanes.lua         the rows that are set aside
 --   db_clock.lua      the changes of the database's clock
 --   signal_times.lua  the time from which a signal counts for deadlines
@@ -37,6 +38,7 @@ local relay = require("holt.outbox.relay")
 local scope = require("holt.script.scope")
 local show = require("holt.util.show")
 local sql = require("holt.outbox.sql")
+local startup = require("holt.outbox.startup")
 local states = require("holt.outbox.state")
 local store = require("holt.workflow.store")
 local trace = require("holt.trace")
@@ -67,6 +69,9 @@ local OF_SIZE = lists.set({ "timeout", "too_large", "unknown" }) -- A smaller ba
 ---@field relayed integer
 ---@field news holt.WaitQueue Woken by each notification, and by each ask of a wait.
 ---@field _woken_at number The `core.now()` of the last of those.
+---@field _startup holt.outbox.Startup
+---@field _is_working? boolean The relay has finished a turn since it got the lock, and since its last problem.
+---@field _recovered holt.WaitQueue Woken by the first such turn.
 ---@field _read? holt.outbox.Read
 ---@field _db_clock? holt.outbox.DbClock
 ---@field _db_error? holt.Error The last error of a statement of the relay.
@@ -113,6 +118,7 @@ local function note_problem(self, problem)
     core.log(is_stopped and "error" or "warn", ("%s: outbox '%s' relays nothing: %s"):format(self.node.name, self.name, problem.message))
   end
   self.problem, self.logged_code = problem, problem.code
+  self._is_working = false
   local lock, text = self.lock, show.utf8(problem.message)
   if lock then
     pcall(states.change, self.node, self.name, function(state) -- The cluster itself may be the problem.
@@ -145,6 +151,10 @@ function Outbox:note_progress()
   end
   self.problem, self.logged_code = nil, nil
   self.pauses:reset()
+  if not self._is_working then
+    self._is_working = true
+    self._recovered:wake_all()
+  end
 end
 
 ---Call `f`. If it raises, note that, and pause.
@@ -164,6 +174,9 @@ local function attempt(self, f, ...)
   end
   note_problem(self, problem)
   local is_of_database = raised == self._db_error or problem.code == "compacted"
+  if is_of_database or not errors.is_transient(problem) then
+    self._startup:finish()
+  end
   if is_of_database and self.lock and self.lock:is_held() then
     pcall(report_failure, self, self.lock)
   end
@@ -173,16 +186,23 @@ end
 --- The tasks ----------------------------------------------------------------------------------------------------------
 
 ---Notifications only shorten the wait. A pooler in transaction mode refuses the listener, and the relay then polls.
+---Other refusals can end, as when a standby is promoted. Each is logged, so the relay tries again only when it begins to work.
 ---@param self holt.outbox.Handle
 local function listen(self)
   local _ <close> = trace.suppress()
   local function wake()
     self:_wake()
   end
-  local listener <close> = self.db:listen(sql.CHANNEL, wake, { on_gap = wake })
-  if listener then
-    wake()
-    core.gate():wait()
+  while true do
+    local recovery <close> = self._recovered:push()
+    local listener <close>, err = self.db:listen(sql.CHANNEL, wake, { on_gap = wake })
+    if listener then
+      wake()
+      core.gate():wait()
+    elseif err and err.code == "unsupported" then
+      return
+    end
+    recovery:wait()
   end
 end
 
@@ -195,6 +215,7 @@ local function lead(self)
     self.lock, self.lanes, self.scan, self.oldest, self.problem = nil, nil, nil, nil, nil
   end)
   self.lock, self.oldest = lock, core.now()
+  self._is_working = false
   while lock:is_held() do
     attempt(self, relay.run, self, lock)
   end
@@ -204,6 +225,7 @@ end
 local function compete(self)
   local _ <close> = trace.suppress()
   while audit.await_ready(self.node) do
+    self._startup:begin()
     self.problem = nil
     attempt(self, lead, self)
   end
@@ -322,7 +344,8 @@ function M.new(node, db, opts)
   local self = setmetatable({ node = node, db = db, name = name, keep = math.min(opts.keep or defaults.outbox.keep, KEEP_MAX),
     poll = opts.poll or defaults.outbox.poll, batch = batch, limit = batch, relayed = 0, news = wait_queue.new(), pauses = backoff.new(),
     ttl = opts.ttl or defaults.outbox.ttl, feeds = feeds, marks_changed = wait_queue.new(), tasks = {}, log_limits = {},
-    _woken_at = -math.huge }, Outbox)
+    _woken_at = -math.huge, _recovered = wait_queue.new() }, Outbox)
+  self._startup = startup.new(node, name, self.ttl)
   scope.add(OUTBOX, self, node)
   return self --[[@as holt.Outbox]]
 end

@@ -44,8 +44,8 @@ local GATHER = 0.025 -- seconds after a batch of several rows, in which a notifi
 local WITNESS_TIME = 1 -- seconds in which a member that has stayed up renews the marks
 local NAMED_RUNS_MAX = 10
 local NO_READ = { at = 0, number = 0 }
-local DELAYED = "%d signal(s) were relayed up to %.0f s after they were written. That is harmless if all workers have "
-  .. 'defaults = "0.6" and you have not run holt outbox release. Otherwise a w:wait may have timed out in between, so check the runs '
+local DELAYED = "%d signal(s) were relayed up to %.0f s after they were written. In between, their workflow was not fed yet (see the "
+  .. "option `feeds`), or its waits went on without the relay. A w:wait may have timed out, so check the runs "
   .. "of rows %d to %d, such as %s"
 local FORGOTTEN_TIMEOUTS = "the cluster seems to have been restored, and waits may have timed out since its backup. %s can now take a "
   .. "signal that would have been too late, so check those runs. A restart of all members can look like a restore"
@@ -304,13 +304,30 @@ function Relay:number_backlog(last)
   end
 end
 
+---The time until which the waits of a workflow could time out without an answer of the relay.
+---@param workflow string
+---@return number
+function Relay:unasked_until(workflow)
+  local notes = lists.find(self.state.feeds, workflow) and must(store.open(self.node, workflow).runs:get(asks.NOTES))
+  local note = notes and notes[self.name]
+  if not note then
+    return math.huge
+  end
+  return math.max(note.fed_at or 0, note.passed_at or 0)
+end
+
 ---Warn of the signals that may have missed a deadline, because the runs went on while their rows were not relayed.
 ---@param rows holt.outbox.Row[]
 function Relay:report_delays(rows)
   local delayed, names, longest = {}, {}, 0
+  local unasked_until = {} ---@type table<string, number> By workflow.
   for _, row in ipairs(rows) do
-    local is_exposed = row.kind == "signal" and not (row.was_held or row.failure)
-    if is_exposed and row.dated - row.written > self.outbox.poll + DELAY_MAX then
+    local is_signal = row.kind == "signal" and not row.failure
+    local is_delayed = is_signal and row.dated - row.written > self.outbox.poll + DELAY_MAX
+    if is_delayed and not unasked_until[row.target] then
+      unasked_until[row.target] = self:unasked_until(row.target)
+    end
+    if is_delayed and row.written <= unasked_until[row.target] then
       table.insert(delayed, row)
       longest = math.max(longest, row.dated - row.written)
     end
@@ -411,6 +428,14 @@ function Relay:turn()
   return is_settled
 end
 
+---All committed rows are relayed or set aside, so no node needs to defer timeouts any longer: see startup.lua.
+function Relay:end_startup()
+  self.outbox._startup:finish()
+  if not self.state.feeds[1] and self.state.idle_era ~= self.era then
+    self:update({ idle_era = self.era })
+  end
+end
+
 ---Wait for the next turn.
 ---@param notification holt.Waiter It has waited since before the last turn.
 ---@param began number The `core.now()` at which that turn began.
@@ -504,6 +529,7 @@ function M.run(outbox, lock)
     local is_idle = self:turn()
     outbox:note_progress()
     if is_idle then
+      self:end_startup()
       outbox.oldest = nil
       self:rest(notification, began)
       outbox.oldest = core.now()

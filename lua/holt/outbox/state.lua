@@ -42,6 +42,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field db_clock? holt.outbox.DbClock
 ---@field restore? holt.outbox.Restore The last one.
 ---@field checked_era? string The last era in which a relay has looked for a restore while the workflows were held.
+---@field idle_era? string The last era in which a relay has caught up while it fed no workflow, and so had no mark to show that.
 ---@field is_released? boolean An operator has renewed the marks, so they do not prove that nothing was restored.
 
 ---@class holt.outbox.Aside

@@ -7,6 +7,7 @@
 -- The relay watches the asks, writes how far it has read into its note, and wakes the runs. A worker's write depends on the notes and on
 -- the head of its run, so it misses neither an answer nor a signal.
 -- @module holt.workflow.store.outbox_asks
+local clock = require("holt.cluster.clock")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local quota = require("holt.cluster.quota")
@@ -28,6 +29,7 @@ local WAKE_RUNS = 200 -- in one transaction
 
 ---@class holt.workflow.RelayNote
 ---@field fence integer Of the relay's lock.
+---@field fed_at? number When the note was created. Earlier timeouts have not asked the relay. Release 0.6 does not set it.
 ---@field read_at? number The relay has read all that was committed before this time.
 ---@field passed_at? number The waits that were due before this time do not wait for the relay. No later row counts from before it.
 ---@field is_failing? boolean The relay has a problem with its database.
@@ -57,7 +59,7 @@ function M.note(t, runs, name, fields)
   if not (notes[name] or fields.fence) then
     return
   end
-  local note = tables.merged(notes[name] or {})
+  local note = tables.merged(notes[name] or { fed_at = clock.now(runs.node) })
   for field, value in pairs(fields) do
     note[field] = value or nil
   end

@@ -116,12 +116,16 @@ local function time_out(run, call, record, now)
     return nil, problem
   end
   local changes = { awaited = false } ---@type table
-  if plan.awaited[1] then
-    record.asked, record.outbox, changes.awaited = plan.time, plan.awaited[1], call.signals
+  record.outbox = plan.awaited[1] or plan.starting[1]
+  if record.outbox then
+    record.asked = plan.time
+    changes.awaited = call.signals
   else
-    record.asked, record.outbox, record.ended = nil, nil, now
+    record.asked = nil
+    record.ended = now
   end
-  local _ <close> = plan.revision and quota.use_reserve() or nil
+  local has_outbox = plan.revision or record.outbox
+  local _ <close> = has_outbox and quota.use_reserve() or nil
   local ok, err = commit(run, call, record, changes, plan)
   if ok == false then
     run.store.may_have_relays = true

@@ -1,5 +1,6 @@
 --- A wait times out only after the relays that feed its workflow have read all that was committed before its deadline.
--- See holt.workflow.store.outbox_asks.
+-- See holt.workflow.store.outbox_asks. An outbox of this node that has just started defers the timeouts of the other workflows too:
+-- see holt.outbox.startup.
 -- @module holt.workflow.engine.waits.relays
 local ask = require("holt.backend.client.ask")
 local asks = require("holt.workflow.store.outbox_asks")
@@ -32,15 +33,36 @@ local TICK = 0.001 -- seconds
 ---@field revision? integer Of the notes, if there are any.
 ---@field awaited string[] Unless it is empty, the wait goes on.
 ---@field passed string[] The wait does without their answers.
+---@field starting string[] They do not feed the workflow yet, and cannot be asked. Unless it is empty, the wait goes on.
 ---@field replaced string[] Their relay does not answer asks.
 ---@field pause number
 
 ---A time that lies ahead is from before the clocks were set back.
----@param plan holt.workflow.TimeoutPlan
 ---@param time? number
+---@param needed number
+---@param now number
 ---@return boolean
-local function is_covered_by(plan, time)
-  return time ~= nil and plan.time < time and time < plan.now + writes.SET_BACK
+local function is_after(time, needed, now)
+  return time ~= nil and needed < time and time < now + writes.SET_BACK
+end
+
+---The time after which a relay must have answered. An answer from before the run existed has left the run's signals set aside.
+---The first record proves that it existed. The start time does not, because it is read before the start commits.
+---@param run holt.workflow.LeasedRun
+---@param record holt.workflow.Record
+---@return number
+local function time_to_ask(run, record)
+  local due = assert(record.due)
+  local first_began = record.began
+  if first_began <= due then
+    return due
+  end
+  for _, other in pairs(run.records) do
+    if other.place == 1 then
+      first_began = other.began
+    end
+  end
+  return math.max(due, first_began)
 end
 
 ---Whether a relay of release 0.5 has taken over. It leaves the note as it is, and answers no ask. Raises error tables.
@@ -70,21 +92,35 @@ local function time_left(self, name, note)
   return must(self.runs:ttl_of(asks.TIMER .. name)) or 0
 end
 
+---@param plan holt.workflow.TimeoutPlan
+---@param node holt.Node
+local function add_starting(plan, node)
+  for _, outbox in ipairs(node.outboxes or {}) do
+    local pause = not plan.notes[outbox.name] and outbox._startup:deferral()
+    if pause then
+      table.insert(plan.starting, outbox.name)
+      plan.pause = math.min(plan.pause, pause)
+    end
+  end
+end
+
 ---Raises error tables.
----@param self holt.workflow.Store
+---@param run holt.workflow.LeasedRun
 ---@param record holt.workflow.Record
 ---@param now number
 ---@return holt.workflow.TimeoutPlan
-local function make_plan(self, record, now)
+local function make_plan(run, record, now)
+  local self = run.store
   local entry = self.may_have_relays and must(self.runs:entry(asks.NOTES)) or {}
-  local time = math.min(record.asked or assert(record.due), now)
+  local time = math.min(record.asked or time_to_ask(run, record), now)
+  local due = math.min(assert(record.due), time)
   local pause = record.asked and math.max(PAUSE_MIN, PAUSE_FACTOR * (now - time)) or PAUSE_MIN
   local plan = { time = time, now = now, notes = entry.value or {}, revision = entry.revision, awaited = {}, passed = {}, replaced = {},
-    pause = math.min(pause, asks.PAUSE_MAX) }
+    starting = {}, pause = math.min(pause, asks.PAUSE_MAX) }
   self.may_have_relays = entry.revision ~= nil
   for _, name in ipairs(lists.keys(plan.notes)) do
     local note = plan.notes[name]
-    if not (is_covered_by(plan, note.read_at) or is_covered_by(plan, note.passed_at)) then
+    if not (is_after(note.read_at, time, now) or is_after(note.passed_at, due, now)) then
       local left = time_left(self, name, note)
       if record.asked and is_replaced(self, name, note) then
         table.insert(plan.replaced, name)
@@ -96,6 +132,7 @@ local function make_plan(self, record, now)
       end
     end
   end
+  add_starting(plan, self.node)
   return plan
 end
 
@@ -105,7 +142,7 @@ end
 ---@return holt.workflow.TimeoutPlan|nil
 ---@return holt.Error? err
 function M.plan(run, record, now)
-  return writes.retrying(run.job, function() return object.caught(pcall(make_plan, run.store, record, now)) end)
+  return writes.retrying(run.job, function() return object.caught(pcall(make_plan, run, record, now)) end)
 end
 
 ---@param t holt.Txn
@@ -126,7 +163,7 @@ function M.write(t, run, plan)
       asks.note(t, runs, name, { is_asked = true })
     end
   end
-  if plan.awaited[1] then
+  if plan.awaited[1] or plan.starting[1] then
     t:snooze(run.job, plan.pause)
   end
 end
