@@ -4,7 +4,7 @@ local holt = require "holt"
 local node = holt.node { defaults = "0.7" }
 local db = holt.postgres(os.getenv "DATABASE_URL" or "postgres:///shop")
 local mail = node:queue("mail", { attempts = 10 })
-node:outbox(db)
+node:outbox(db, { feeds = { "order" } })
 
 local CHARGE = "insert into payments values ($1, $2, $3) on conflict (key) do nothing"
 local REFUND = "delete from payments where order_id = $1"
