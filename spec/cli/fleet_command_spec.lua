@@ -77,6 +77,7 @@ describe("the fleet", function()
 
     local page = browser(("http://any:%s@%s"):format(token("admin"), address))
     page:screen(360, 1400, "light")
+    page:view("fleet")
     page:wait_text("#fleet", "shop1\taway\t%d+ s ago\t3\t.*shop2\tok\tnow\t0\tcurrent\t<img src=x")
     page:wait_text("#alerts", "2 live clients have the name 'shop2'")
     assert.same({ 0, 360 }, page:eval("[document.images.length, document.documentElement.scrollWidth]"))

@@ -48,10 +48,10 @@ function Browser:press(text)
   self:send("/actions", { actions = { { type = "key", id = "keyboard", actions = actions } } })
 end
 
----The id of the element that has the focus, or else its text.
+---The id of the element that has the focus, or else its label or text.
 ---@return string
 function Browser:focused()
-  return self:eval("document.activeElement.id || document.activeElement.innerText")
+  return self:eval("document.activeElement.id || document.activeElement.ariaLabel || document.activeElement.innerText")
 end
 
 ---Press Tab until the element with this id or text has the focus.
@@ -64,6 +64,12 @@ function Browser:tab_to(name)
     self:press("{Tab}")
   end
   error("the keyboard does not reach " .. name)
+end
+
+---Go to a view of the dashboard.
+---@param name string
+function Browser:view(name)
+  self:eval(("document.getElementById('tab-%s').click()"):format(name))
 end
 
 ---@param width integer

@@ -167,6 +167,7 @@ describe("the dashboard's actions", function()
     confirm(page, "is resumed")
     page:wait_text("#run-list-actions", "Pause tenant acme")
 
+    page:view("queues")
     page:tab_to("first")
     await_refresh(page, node, "earlier") -- Its row comes before the one with the focus.
     page:press("{Enter}")

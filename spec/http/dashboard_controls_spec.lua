@@ -60,10 +60,11 @@ local PROBE = [[(() => {
     return `${place}: ${name || control.textContent}`.replace(/\d+/g, "N");
   };
   const all = root => [...root.querySelectorAll("a, button, summary")];
-  const visible = () => all(document.querySelector("dialog[open]") ?? document).filter(control => control.checkVisibility());
+  const visible = () => all(document.querySelector("dialog[open]") ?? document)
+    .filter(control => control.checkVisibility() && !control.disabled);
   const turn = () => new Promise(resolve => setTimeout(resolve));
   window.probe = {
-    fixed: () => all(document).filter(control => control.id !== "confirmed" && !control.closest("table, #alerts")).map(keyOf),
+    fixed: () => all(document).filter(control => control.id !== "confirmed" && !control.closest("table, #alerts, .selection")).map(keyOf),
     visible: () => visible().map(keyOf),
     async use(key, fields) {
       const control = visible().find(each => keyOf(each) === key);
@@ -88,6 +89,7 @@ local ACTIONS = {
   ["job-list"] = { "Pause queue", "Resume queue", "Pause tenant acme", "Resume tenant acme" },
 }
 
+local OVERVIEW = "tabs: tab-overview"
 local TYPED = ('{ "search-tenant": "acme", "run-tenant": "", "job-tenant": "", signal: "note", token: %q }'):format(TOKEN)
 
 describe("the dashboard", function()
@@ -151,9 +153,9 @@ describe("the dashboard", function()
       if use(node, key) then
         return true
       end
-      return shown_by[key] ~= "start" and reach(shown_by[key]) and use(node, key)
+      return key ~= OVERVIEW and reach(shown_by[key]) and use(node, key)
     end
-    discover("start")
+    discover(OVERVIEW)
     while stack[1] do
       local key = table.remove(stack)
       if reach(key) then
@@ -174,7 +176,8 @@ describe("the dashboard", function()
     local fixed = page:eval("probe.fixed()")
     local used, missed = crawl(node)
     assert.same({}, missed)
-    assert.same({ "page: forget", "action: back" }, lists.filter(fixed, function(key) return not used[key] end))
+    assert.same({ "page: forget", "tabs: tab-fleet", "of-report: close-report", "action: back" },
+      lists.filter(fixed, function(key) return not used[key] end))
     for _, key in ipairs({ "objects: prices map", "run-list: #name=order&id=stuck", "timeline: parcel-N" }) do
       assert.is_true(used[key], key)
     end

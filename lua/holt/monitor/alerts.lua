@@ -1,6 +1,7 @@
 --- What needs a person's attention at a node, each with its advice. Every kind of alert has an entry in holt.monitor.catalog.
 -- @module holt.monitor.alerts
 local WAY_OUT = require("holt.util.advice")
+local alert_link = require("holt.monitor.pages.alert_links")
 local backlog = require("holt.jobs.counts")
 local catalog = require("holt.monitor.catalog")
 local clock = require("holt.cluster.clock")
@@ -160,7 +161,7 @@ end
 ---@param status table As the visitor may see it, with `workflows` apart from `queues`.
 ---@param seen table The caller keeps it between calls: when each counter last rose.
 ---@param rules holt.Rules Of the visitor.
----@return { level: "error"|"warning", code: string, message: string, explain?: string, count?: integer }[]
+---@return { level: "error"|"warning", code: string, message: string, explain?: string, count?: integer, link?: string }[]
 return function(node, status, seen, rules)
   local list, told, now = {}, {}, core.now()
   local counts, last_places = {}, {} -- by code
@@ -174,11 +175,13 @@ return function(node, status, seen, rules)
     local omitted = counts[code] - ALERTS_MAX
     if omitted <= 1 then
       list[#list + 1] = { level = level, code = code, message = message, explain = WAY_OUT[code] or advice }
+      list[#list].link = alert_link(kind, message, (...))
       last_places[code] = #list
     else
       local rest = list[last_places[code]]
       rest.message = ("%d more alerts of this kind; `holt status` and /metrics have them all"):format(omitted)
       rest.count = omitted
+      rest.link = rest.link and rest.link:match("^%a+") -- It leads to the view, and no longer to one list.
       if level == "error" then
         rest.level = level
       end

@@ -202,7 +202,7 @@ local function is_visible(handler, rules)
   return not OBJECT_KINDS[handler.kind] or rules:allow_all("read")
 end
 
-local function state(node, kept, rules)
+local function state(node, kept, rules, has_actions)
   local status, graph = privacy.status(node, rules), inspect.graph(node)
   local flows, queues = workflows.split(status.queues or {})
   status.workflows = lists.filter(node.backend.holds_state(node) and flows or asked_workflows(node, kept), function(workflow)
@@ -218,14 +218,22 @@ local function state(node, kept, rules)
   return jsonable.value({ name = status.name, boot = status.boot, version = core.version, now = core.now(), stats = status.stats,
     memory = status.memory, cluster = status.cluster, members = status.members, nodes = nodes, links = links,
     alerts = json.array(alerts(node, status, kept.seen, rules)), queues = queues_of(status), journals = status.journals,
-    groups = status.groups, workflows = workflows_of(status.workflows), handlers = handlers,
+    groups = status.groups, workflows = workflows_of(status.workflows), handlers = handlers, has_actions = has_actions,
     outboxes = outboxes_of(node, kept, status.outboxes or {}, rules) })
 end
 
 --- Objects ------------------------------------------------------------------------------------------------------------
 
+---@param name string Of an object.
+---@return "holt"|"user"
+local function owner_of(name)
+  local is_own = name:find("^holt%.") or store.workflow_of(name)
+  return is_own and "holt" or "user"
+end
+
 -- The first objects that have `word` in their names, and the number of all objects that the visitor may read.
-local function objects(node, word, rules)
+-- With `owner`, it lists only holt's own objects, or only the others.
+local function objects(node, word, owner, rules)
   local list, count = json.array(), 0
   local reads_all = rules == privacy.ALL
   for page in object_pages(node, true) do
@@ -233,7 +241,8 @@ local function objects(node, word, rules)
       local name = page[i]
       if reads_all or rules:allow("read", name) then
         count = count + 1
-        if #list < LISTED_MAX and name:find(word, 1, true) then
+        local is_found = #list < LISTED_MAX and name:find(word, 1, true)
+        if is_found and (not owner or owner == owner_of(name)) then
           list[#list + 1] = { name = show.utf8(name), kind = page[i + 1], size = page[i + 2] }
         end
       end
@@ -243,7 +252,7 @@ local function objects(node, word, rules)
       break
     end
   end
-  return { list = list, count = count }
+  return { list = list, count = count, is_cut = #list == LISTED_MAX or nil }
 end
 
 local function text_of(value)
@@ -349,10 +358,10 @@ return function(node, has_actions)
       return require("holt.monitor.page")()
     end,
     ["/dashboard/state"] = function(_, rules)
-      return 200, state(node, kept, rules), NO_STORE
+      return 200, state(node, kept, rules, has_actions), NO_STORE
     end,
     ["/dashboard/objects"] = function(request, rules)
-      return 200, objects(node, request.query.find or "", rules), NO_STORE
+      return 200, objects(node, request.query.find or "", request.query.owner, rules), NO_STORE
     end,
     ["/dashboard/object"] = looking(object_page),
     ["/dashboard/fleet"] = looking(fleet_page),

@@ -15,20 +15,30 @@ const MAY_BE_DONE = "It may have been done all the same: go back, and check the 
  * @property {string} done
  * @property {string} path
  * @property {Record<string, unknown>} body
- * @property {"cancel" | "signal" | "pause"} [form]
+ * @property {"cancel" | "signal" | "pause" | "skip"} [form]
  * @property {boolean} [is_risky]
  * @property {string} [signal]
+ * @property {string[]} [steps]
  * @property {string} [next]
  */
 
 /** @typedef {{ status: number, answer: Record<string, any> }} Reply The status is 0 if the node has not answered. */
+
+/**
+ * @typedef {object} Confirmation
+ * @property {string} title
+ * @property {string} label
+ * @property {Content[]} effect
+ * @property {Action[]} actions
+ * @property {(replies: Map<Action, Reply>) => void} conclude An action without a reply was not sent.
+ */
 
 const dialog = /** @type {HTMLDialogElement} */ ($("confirm"));
 
 /** @type {Map<string, Action[]>} By the id of the element that has their buttons. */
 const offered = new Map();
 
-/** @type {{ action: Action, signalId: string, isSending: boolean } | undefined} A refresh does not change what is being confirmed. */
+/** @type {Confirmation & { signalId: string, isSending: boolean } | undefined} A refresh does not change what is being confirmed. */
 let pending;
 let token = "", outcomeTimer = 0;
 
@@ -36,9 +46,12 @@ let token = "", outcomeTimer = 0;
 const keyOf = action => `${action.label} ${action.object}`;
 
 /** @param {Action} action */
-function styleOf(action) {
+const isSkip = action => action.verb.startsWith("Skip");
+
+/** @type {(action: Action, all: Action[]) => string} Where a skip is offered too, neither choice is recommended. */
+function styleOf(action, all) {
   if (action.is_risky) return "risky";
-  return action.verb === "Retry" ? "solid" : "";
+  return action.verb === "Retry" && !all.some(isSkip) ? "solid" : "";
 }
 
 /** @param {string} text */
@@ -52,7 +65,7 @@ const randomId = () => crypto.getRandomValues(new Uint32Array(4)).join("-");
  */
 function showActions(id, actions = []) {
   offered.set(id, actions);
-  show(id, ...actions.map(action => make("button", { "data-action": keyOf(action), class: styleOf(action) }, action.label)));
+  show(id, ...actions.map(action => make("button", { "data-action": keyOf(action), class: styleOf(action, actions) }, action.label)));
 }
 
 /** @type {(level: string, text: string) => void} */
@@ -79,16 +92,19 @@ function keepToken(secret) {
   showFields($("of-token"), !token);
 }
 
-/** @param {Action} action */
-function askToConfirm(action) {
-  pending = { action, signalId: randomId(), isSending: false };
+/** @param {Confirmation} confirmation */
+function askToConfirm(confirmation) {
+  const action = confirmation.actions.find(each => each.form) ?? confirmation.actions[0];
+  pending = { ...confirmation, signalId: randomId(), isSending: false };
   /** @type {HTMLFormElement} */ ($("action")).reset();
   for (const fieldset of dialog.querySelectorAll("[data-form]")) showFields(fieldset, fieldset.getAttribute("data-form") === action.form);
   field("signal").value = action.signal ?? "";
-  show("question", `${action.verb} ${action.object}?`);
-  show("effect", action.effect);
+  show("skip", ...(action.steps ?? []).map(name => make("option", { value: name }, name)));
+  field("skip").value = String(action.body.skip ?? "");
+  show("question", `${confirmation.title}?`);
+  show("effect", ...confirmation.effect);
   show("refusal");
-  show("confirmed", action.label);
+  show("confirmed", confirmation.label);
   $("confirmed").classList.toggle("risky", Boolean(action.is_risky));
   $("confirmed").ariaDisabled = "false";
   dialog.showModal();
@@ -105,6 +121,7 @@ function bodyOf(action, signalId) {
   const body = { ...action.body };
   if (action.form === "cancel") Object.assign(body, { reason: field("reason").value || undefined, force: field("force").checked });
   if (action.form === "pause") body.seconds = Number(field("seconds").value) || undefined;
+  if (action.form === "skip") body.skip = field("skip").value;
   if (action.form !== "signal") return JSON.stringify(body);
   const text = JSON.stringify({ ...body, signal: field("signal").value, signal_id: signalId }), value = field("value").value.trim();
   if (!value) return text;
@@ -142,51 +159,83 @@ function refusalText({ status, answer }) {
   return reason;
 }
 
+/** @param {Reply["answer"]} answer */
+function unchangedText(answer) {
+  if (answer.is_open === false) return "had already ended";
+  return answer.is_new === false ? "is open already" : undefined;
+}
+
+/** @type {(action: Action) => Confirmation} */
+const confirmationOf = action => ({
+  title: `${action.verb} ${action.object}`,
+  label: action.label,
+  effect: [action.effect],
+  actions: [action],
+  conclude(replies) {
+    const unchanged = unchangedText(replies.get(action)?.answer ?? {});
+    if (unchanged) return showOutcome("warning", `${capitalized(action.object)} ${unchanged}. Nothing was changed.`);
+    showOutcome("good", `${capitalized(action.object)} ${action.done}.`);
+    dispatchEvent(new CustomEvent("succeeded", { detail: action }));
+  },
+});
+
 /**
- * @param {Action} action
- * @param {Reply["answer"]} answer
+ * Sends the actions in order. It stops at a failure that the others would have too, and when the user goes back.
+ * @param {Confirmation} confirmation
+ * @param {string[]} bodies
+ * @param {string} secret
  */
-function conclude(action, answer) {
-  const object = capitalized(action.object);
-  if (answer.is_open === false) showOutcome("warning", `${object} had already ended. Nothing was changed.`);
-  else if (answer.is_new === false) showOutcome("warning", `${object} is open already. Nothing was changed.`);
-  else showOutcome("good", `${object} ${action.done}.`);
-  dispatchEvent(new CustomEvent("acted", { detail: action }));
+async function postAll(confirmation, bodies, secret) {
+  /** @type {Map<Action, Reply>} */
+  const replies = new Map();
+  for (const [i, action] of confirmation.actions.entries()) {
+    const reply = await post(action.path, bodies[i], secret);
+    replies.set(action, reply);
+    if ([0, 401].includes(reply.status) || reply.status >= 500) break;
+    if (!dialog.open || pending !== confirmation) break;
+  }
+  return replies;
 }
 
 async function confirmAction() {
   const own = pending, secret = token || field("token").value.trim();
   if (!own || own.isSending) return;
   if (!/^[\w.~+/=-]+$/.test(secret)) return show("refusal", "Enter only the token, without its name and its rules.");
-  let body;
+  let bodies;
   try {
-    body = bodyOf(own.action, own.signalId);
+    bodies = own.actions.map(action => bodyOf(action, own.signalId));
   } catch {
     return show("refusal", 'The value is not JSON. Put a text in quotes, as in "yes", or write an object, as in {"amount": 5}.');
   }
   own.isSending = true;
   $("confirmed").ariaDisabled = "true";
   show("refusal");
-  const reply = await post(own.action.path, body, secret);
-  const isShown = dialog.open && pending === own, lacksPermission = reply.status === 401 || reply.status === 403;
+  dispatchEvent(new Event("acting"));
+  const replies = await postAll(own, bodies, secret);
+  const [reply] = replies.values();
+  const isShown = dialog.open && pending === own;
+  const refusals = [...replies.values()].filter(each => each.status === 401 || each.status === 403);
+  const lacksPermission = refusals.length === replies.size;
+  const needsReport = own.actions.length > 1 && !lacksPermission;
   own.isSending = false;
-  keepToken(lacksPermission ? "" : secret);
-  if (reply.status === 200) {
+  keepToken(refusals.length > 0 ? "" : secret);
+  if (reply.status === 200 || needsReport) {
     if (isShown) dialog.close();
-    conclude(own.action, reply.answer);
+    own.conclude(replies);
+    dispatchEvent(new Event("acted"));
   } else if (isShown) {
     $("confirmed").ariaDisabled = "false";
     show("refusal", refusalText(reply));
     $(lacksPermission ? "token" : "confirmed").focus();
   } else {
-    showOutcome("error", `${own.action.verb} ${own.action.object}: ${refusalText(reply)}`);
+    showOutcome("error", `${own.title}: ${refusalText(reply)}`);
   }
 }
 
 document.addEventListener("click", event => {
   const button = targetOf(event);
   const action = offered.get(button.parentElement?.id ?? "")?.find(each => keyOf(each) === button.dataset.action);
-  if (action) askToConfirm(action);
+  if (action) askToConfirm(confirmationOf(action));
 });
 $("action").addEventListener("submit", event => {
   event.preventDefault();

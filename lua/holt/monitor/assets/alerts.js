@@ -1,5 +1,5 @@
 // The alerts. Those of one code fold into one line, and the gravest come first.
-/* global $, counted, make, marked, show, withCode */
+/* global $, counted, make, marked, show, showBadges, withCode */
 /* exported showAlerts */
 
 /**
@@ -8,6 +8,7 @@
  * @property {string} code
  * @property {string} message
  * @property {string} [explain]
+ * @property {string} [link] The fragment of the view or list that it refers to.
  * @property {number} [count] The number of omitted alerts that this one stands for.
  */
 
@@ -24,6 +25,14 @@ function severity(alert) {
 /** @param {Alert[]} alerts */
 const alertCount = alerts => alerts.reduce((total, alert) => total + (alert.count ?? 1), 0);
 
+/** @param {Alert} alert */
+function alertLink({ link }) {
+  if (!link) return "";
+  const [target, filter] = link.split("?");
+  const noun = target === "queues" ? "jobs" : "runs";
+  return make("a", { href: `#${link}` }, `Show ${filter ? noun : target}`);
+}
+
 /**
  * @param {Alert[]} alerts Of one code.
  * @param {boolean} isOpen
@@ -31,12 +40,12 @@ const alertCount = alerts => alerts.reduce((total, alert) => total + (alert.coun
 function alertCard([first, ...others], isOpen) {
   const title = make("b", {}, ...withCode(first.message));
   const advice = make("p", { class: "dim" }, `${first.code}: `, ...withCode(first.explain ?? "an error of the script"));
-  if (others.length === 0) return make("section", { class: first.level }, make("p", {}, title), advice);
+  if (others.length === 0) return make("section", { class: first.level }, make("p", {}, title), advice, alertLink(first));
   const details = make("details", { "data-code": first.code },
     make("summary", {}, title, ` (and ${alertCount(others)} more of this kind)`),
-    make("ul", { class: "scrolls" }, ...others.map(alert => make("li", {}, ...withCode(alert.message)))));
+    make("ul", { class: "scrolls" }, ...others.map(alert => make("li", {}, ...withCode(alert.message), " ", alertLink(alert)))));
   details.toggleAttribute("open", isOpen);
-  return make("section", { class: first.level }, details, advice);
+  return make("section", { class: first.level }, details, advice, alertLink(first));
 }
 
 /** @param {Alert[]} alerts */
@@ -45,5 +54,6 @@ function showAlerts(alerts) {
   const codes = [...new Set(sorted.map(alert => alert.code))];
   const openCodes = [...$("alerts").querySelectorAll("details[open]")].map(details => details.getAttribute("data-code"));
   show("alerts", ...codes.map(code => alertCard(sorted.filter(alert => alert.code === code), openCodes.includes(code))));
+  showBadges(sorted);
   show("verdict", sorted.length ? marked(sorted[0].level, counted(alertCount(sorted), "alert")) : marked("good", "All is well"));
 }

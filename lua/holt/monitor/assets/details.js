@@ -1,7 +1,10 @@
 // The details of one run or job. The fragment of the page's address names it, so it has a link, and the browser's history leads back.
 // The details stand below the list that they were opened from. Closing them returns the focus to that list.
-/* global $, OBJECTS_MS, dialog, get, marked, repeat, show, showActions, targetOf */
-/* exported DetailsView */
+/* global $, OBJECTS_MS, Reader, capitalized, dialog, isSkip, marked, navigate, offered, pending, repeat, show, showActions, showOutcome */
+/* global targetOf, viewFragment */
+/* exported DetailsView, openDetails, showDetails */
+
+/** @typedef {{ run?: Run, job?: Job, note?: string, actions?: Action[] }} Details */
 
 /** @type {DetailsView[]} */
 const detailsViews = [];
@@ -9,11 +12,26 @@ const detailsViews = [];
 /** @type {{ control: HTMLElement, section: HTMLElement } | undefined} */
 let openedFrom;
 
+/** @param {Details} page A dead letter is a ready job of another queue. */
+function stateOf({ run, job }) {
+  if (job?.from && job.state === "ready") return "dead";
+  return (run ?? job)?.state;
+}
+
+/** @type {(action: Action, state: string) => void} */
+function showConsequence(action, state) {
+  const object = capitalized(action.object);
+  const isStuck = state === "stuck" || state === "dead";
+  const wasRetried = action.verb === "Retry" || isSkip(action);
+  if (isStuck && wasRetried) showOutcome("stuck", `${object} was retried, but is ${state} now. Its error tells why.`);
+  else showOutcome(isStuck || state === "failed" ? "stuck" : "good", `${object} ${action.done}. Its state is now: ${state}.`);
+}
+
 class DetailsView {
   /**
    * @param {"run" | "job"} kind The path of its page, and the beginning of the ids of its elements.
    * @param {string} idField The field of a link that has the id.
-   * @param {(page: any) => string | undefined} draw Returns the state.
+   * @param {(page: any) => void} draw
    */
   constructor(kind, idField, draw) {
     this.kind = kind;
@@ -21,8 +39,9 @@ class DetailsView {
     this.draw = draw;
     this.section = $(`of-${kind}`);
     this.link = "";
-    this.requests = 0;
-    this.answered = 0; // The latest request that was answered.
+    this.reader = new Reader(kind);
+    /** @type {Action | undefined} The last action on this run or job. */
+    this.action = undefined;
     /** @type {string | undefined} */
     this.state = undefined;
     detailsViews.push(this);
@@ -33,38 +52,57 @@ class DetailsView {
     const query = new URLSearchParams(link), id = query.get(this.idField);
     this.link = id === null ? "" : link;
     this.state = undefined;
+    this.action = undefined;
+    this.reader.cancel();
     this.section.hidden = !this.link;
     if (!this.link) return;
     this.fill({ note: "Loading…" }); // The buttons of the former run or job must not stand below this title.
     show(`${this.kind}-title`, `${this.kind === "run" ? "Run" : "Job"} ${id} of ${query.get("name")}`);
+    if (openedFrom?.section.closest("[hidden]")) openedFrom = undefined;
     (openedFrom?.section ?? $("of-search")).after(this.section);
     $(`${this.kind}-title`).focus({ preventScroll: true });
     await this.refresh();
     this.section.scrollIntoView({ block: "nearest" });
   }
 
-  /** @param {{ note?: string, actions?: Action[] }} page */
+  /** @param {Details} page */
   fill(page) {
     show(`${this.kind}-note`, page.note ?? "");
     showActions(`${this.kind}-actions`, page.actions);
-    return this.draw(page);
+    this.draw(page);
   }
 
+  // While an action is in flight, an answer could be from before or after it, and the job may have moved.
   async refresh() {
-    const link = this.link, request = ++this.requests;
-    if (!link) return;
-    const page = await get(this.kind, link).catch(() => null);
-    if (link !== this.link || request < this.answered) return;
-    this.answered = request;
-    if (!page) return show(`${this.kind}-note`, marked("error", "The node does not answer."));
+    if (!this.link || pending?.isSending) return;
+    const onFailure = () => show(`${this.kind}-note`, marked("error", "The node does not answer."));
+    await this.reader.read(this.link, page => this.receive(page), onFailure);
+  }
+
+  /** @param {Details} page */
+  receive(page) {
     const former = this.state;
-    this.state = this.fill(page) ?? "absent";
-    if (former && former !== this.state) dispatchEvent(new Event("changed"));
+    this.fill(page);
+    this.state = stateOf(page) ?? "absent";
+    if (former === this.state) return;
+    if (this.action && stateOf(page)) showConsequence(this.action, this.state);
+    if (former || this.action) dispatchEvent(new Event("changed"));
+  }
+
+  /** @param {Action} action It has succeeded. If it is one of these details, they report each state from now on. */
+  follow(action) {
+    const isOwn = this.link && offered.get(`${this.kind}-actions`)?.some(each => each.object === action.object);
+    this.action = undefined;
+    if (!isOwn) return;
+    if (action.next) navigate(action.next, location.search);
+    this.action = action;
+    this.state = undefined;
   }
 }
 
-const openLinked = () => detailsViews.forEach(view => view.open(location.hash.slice(1)));
-const refreshDetails = () => Promise.all(detailsViews.map(view => view.refresh()));
+/** @param {string} link */
+const showDetails = link => detailsViews.forEach(view => view.open(link));
+const refreshDetails = () => Promise.all(detailsViews.filter(view => !view.reader.request).map(view => view.refresh()));
 
 /**
  * @param {string} link
@@ -73,32 +111,22 @@ const refreshDetails = () => Promise.all(detailsViews.map(view => view.refresh()
 function openDetails(link, control) {
   const section = control.closest("section");
   if (section && !section.matches(".details")) openedFrom = { control, section };
-  if (location.hash === "#" + link) openLinked();
-  else location.hash = link;
+  navigate(link, location.search);
 }
 
 function closeDetails() {
-  history.pushState(null, "", location.pathname + location.search);
-  openLinked();
+  navigate(viewFragment, location.search);
   if (openedFrom?.control.isConnected) openedFrom.control.focus();
   else (openedFrom?.section ?? $("of-search")).querySelector("h2")?.focus();
 }
 
 document.addEventListener("click", event => {
-  const control = targetOf(event), link = control.dataset.link ?? control.getAttribute("href")?.match(/^#(.+)/)?.[1];
-  if (control.matches(".close")) return closeDetails();
-  if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
-  event.preventDefault();
-  openDetails(link, control);
+  if (targetOf(event).matches(".close")) closeDetails();
 });
 document.addEventListener("keydown", event => {
   if (event.key === "Escape" && !dialog.open && targetOf(event).closest(".details")) closeDetails();
 });
-addEventListener("acted", event => {
-  const { next } = /** @type {CustomEvent<Action>} */ (event).detail;
-  if (next) location.hash = next;
-  else refreshDetails();
-});
-addEventListener("hashchange", openLinked);
-addEventListener("DOMContentLoaded", openLinked);
+addEventListener("acting", () => detailsViews.forEach(view => view.reader.cancel()));
+addEventListener("succeeded", event => detailsViews.forEach(view => view.follow(/** @type {CustomEvent<Action>} */ (event).detail)));
+addEventListener("acted", refreshDetails);
 repeat(refreshDetails, OBJECTS_MS);

@@ -1,5 +1,5 @@
 // The table of the cluster's clients, the worst first.
-/* global $, counted, field, get, make, marked, repeat, show, span, table */
+/* global $, Reader, counted, field, make, marked, offerView, repeat, show, span, table */
 const FLEET_MS = 5000;
 
 /** @type {Record<string, string>} */
@@ -29,12 +29,12 @@ function versionLine({ count, script, digest, release }) {
   return make("li", {}, `${count} × ${script ?? "no script"} `, make("code", {}, digest ?? ""), `, holt ${release}`);
 }
 
-async function showFleet() {
-  const filter = () => ({ prefix: field("fleet-prefix").value, state: field("fleet-state").value });
-  const asked = filter(), { fleet, note } = await get("fleet", asked);
-  if (JSON.stringify(asked) !== JSON.stringify(filter())) return;
+/** @param {Figures} page */
+function showFleet({ fleet, note }) {
+  const isFiltered = field("fleet-prefix").value !== "" || field("fleet-state").value !== "";
+  if (fleet) $("of-fleet").hidden = fleet.count + fleet.warnings.length === 0 && !isFiltered;
+  offerView("fleet", "clients", !$("of-fleet").hidden);
   if (!fleet) return show("fleet-note", note ?? "");
-  $("of-fleet").hidden = fleet.count + fleet.warnings.length === 0 && !asked.prefix && !asked.state;
   const states = Object.keys(FLEET_LEVELS).filter(state => fleet.counts[state] > 0);
   show("fleet-counts", counted(fleet.count, "client"),
     ...states.flatMap(state => [" · ", marked(FLEET_LEVELS[state], `${fleet.counts[state]} ${state}`)]));
@@ -46,7 +46,9 @@ async function showFleet() {
   show("fleet-note", omitted, ...warnings.map(warning => marked("warning", ` Note: ${warning}.`)));
 }
 
-const refreshFleet = () => showFleet().catch(() => {}); // refreshState tells of a node that is gone
+const fleetReader = new Reader("fleet");
+const fleetFilter = () => ({ prefix: field("fleet-prefix").value, state: field("fleet-state").value });
+const refreshFleet = () => fleetReader.read(fleetFilter(), showFleet, () => showFleet({ note: "The list cannot be read now." }));
 
 $("find-client").addEventListener("input", refreshFleet);
 $("find-client").addEventListener("submit", event => event.preventDefault());

@@ -1,5 +1,6 @@
 // Queues, their jobs, and the details of one job.
 /* global $, DetailsView, ListView, brief, code, duration, facts, make, marked, short, show, span, stateMark, table, targetOf, timeText */
+/* global selectable, stateOf */
 /* exported showQueues */
 const FLOW_S = 10;
 
@@ -66,7 +67,7 @@ const jobList = new ListView("jobs", "job", "queue", page => {
   show("queue-options", stored.length ? `Stored options: ${stored.join(", ")}` : "");
   const head = ["id", "state", ...hasTenants ? ["tenant"] : [], "attempts", "body", ...hasErrors ? ["error"] : []];
   table("job-list", head, page.rows.map(job => [
-    make("button", { "data-link": job.link }, job.id), stateMark(job.state), ...hasTenants ? [job.tenant] : [],
+    selectable(job, make("button", { "data-link": job.link }, job.id)), stateMark(job.state), ...hasTenants ? [job.tenant] : [],
     make("span", { class: "attempts" }, job.attempts ?? 0), code(job.body), ...hasErrors ? [brief(job.error)] : []]));
 });
 
@@ -75,7 +76,7 @@ function jobFacts(job) {
   /** @type {(words: string, seconds?: number) => string | null} */
   const after = (words, seconds) => seconds ? `${words} ${span(seconds)}` : null;
   return {
-    state: stateMark(job.from && job.state === "ready" ? "dead" : job.state), holder: job.holder, lease: after("ends in", job.lease),
+    state: stateMark(stateOf({ job }) ?? ""), holder: job.holder, lease: after("ends in", job.lease),
     error: job.error && marked("error", job.error), ready: job.at ? timeText(job.at) : after("in", job.delay),
     tenant: job.tenant, key: job.key, priority: job.priority || null, attempts: job.attempts, age: job.age && span(job.age),
     from: job.from, trace: code(job.trace_id), body: code(job.body), result: code(job.result),
@@ -90,7 +91,6 @@ new DetailsView("job", "job", (/** @type {{ job?: Job }} */ { job }) => {
   table("history", ["attempt by", "started", "ran", "error"], history.map(attempt =>
     [[attempt.node, attempt.worker].filter(Boolean).join("/"), timeText(attempt.started), duration(attempt.duration),
       brief(attempt.error)]));
-  return job?.state;
 });
 
 $("queues").addEventListener("click", event => {

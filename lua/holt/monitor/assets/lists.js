@@ -1,8 +1,9 @@
 // Lists of runs and jobs, in pages. A search may pass over many of them, so a list is read only on demand, after an action, and when
 // the state of the open run or job changes.
-/* global $, field, get, marked, openDetails, show, showActions */
+/* global $, RowSelection, field, get, marked, navigate, openDetails, show, showActions */
 /* exported ListView, Pager */
 const PAGE_ROWS = 50, PAGE_REQUESTS = 25, LIST_MS = 15000;
+const LIST_FIELDS = ["state", "tenant", "prefix"];
 
 /**
  * @typedef {object} Row
@@ -42,6 +43,7 @@ class Pager {
     this.path = path;
     this.noun = noun;
     this.draw = draw;
+    this.selection = new RowSelection(noun);
     /** @type {Record<string, string> | undefined} */
     this.query = undefined;
     this.cursors = [""]; // Where each page up to the current one begins.
@@ -64,6 +66,7 @@ class Pager {
   search(query) {
     this.query = query;
     this.draw({ rows: [] }); // The buttons and rows of the former search must not stand below the new title.
+    this.selection.reset();
     $(`${this.noun}-list`).hidden = $(`more-${this.noun}s`).hidden = $(`back-${this.noun}s`).hidden = true;
     show(`${this.noun}-list-note`, "Searching…");
     return this.load([""]);
@@ -89,7 +92,7 @@ class Pager {
     const problems = new Set();
     for (let requests = 1; ; requests++) {
       /** @type {Page} */
-      const part = await get(this.path, { ...this.query, after }, LIST_MS)
+      const part = await get(this.path, { ...this.query, after }, AbortSignal.timeout(LIST_MS))
         .catch(() => ({ rows: [], note: "The node does not answer. Search again, or use the dashboard of another node." }));
       if (load !== this.loads) return null;
       for (const each of part.rows) rows.set(each.link, each);
@@ -117,6 +120,7 @@ class Pager {
     const count = page.rows.length, isShort = count < PAGE_ROWS, cursors = this.cursors;
     this.next = page.cursor ?? "";
     this.draw(page);
+    this.selection.keep(page.rows);
     $(`${this.noun}-list`).hidden = count === 0;
     $(`more-${this.noun}s`).hidden = !page.cursor;
     $(`back-${this.noun}s`).hidden = cursors.length === 1;
@@ -139,7 +143,10 @@ class ListView {
   constructor(path, noun, owner, draw) {
     this.noun = noun;
     this.owner = owner;
+    this.view = `${owner}s`;
     this.name = "";
+    /** @type {string | undefined} The filter in the address that the rows belong to. */
+    this.filter = undefined;
     this.pager = new Pager(path, noun, page => {
       show(`${noun}-list-paused`, page.paused ?? "");
       showActions(`${noun}-list-actions`, page.actions);
@@ -155,22 +162,34 @@ class ListView {
   }
 
   search() {
-    const [state, tenant, prefix] = ["state", "tenant", "prefix"].map(name => field(`${this.noun}-${name}`).value);
-    return this.pager.search({ name: this.name, state, tenant, prefix });
+    const fields = LIST_FIELDS.map(name => [name, field(`${this.noun}-${name}`).value]).filter(([, value]) => value);
+    this.filter = undefined; // The same search reads the list again.
+    navigate(`${this.view}?${new URLSearchParams([["name", this.name], ...fields])}`);
   }
 
   /**
    * @param {string} name
    * @param {string} state
    */
-  async open(name, state) {
-    const section = $(`of-${this.owner}`);
+  open(name, state) {
     this.name = name;
     field(`${this.noun}-state`).value = state;
-    section.hidden = false;
-    show(this.owner, `${this.noun === "run" ? "Runs" : "Jobs"} of ${name}`);
-    $(this.owner).focus({ preventScroll: true });
-    await this.search();
-    section.scrollIntoView({ block: "nearest" });
+    this.search();
+  }
+
+  /** @param {URLSearchParams} filter From the address. Without a name, the list is closed. */
+  async follow(filter) {
+    if (String(filter) === this.filter) return;
+    const section = $(`of-${this.owner}`);
+    const query = Object.fromEntries(LIST_FIELDS.map(name => [name, filter.get(name) ?? ""]));
+    this.filter = String(filter);
+    this.name = filter.get("name") ?? "";
+    for (const name of LIST_FIELDS) field(`${this.noun}-${name}`).value = query[name];
+    section.hidden = !this.name;
+    if (!this.name) return this.pager.search(undefined);
+    show(this.owner, `${this.noun === "run" ? "Runs" : "Jobs"} of ${this.name}`);
+    if (!section.contains(document.activeElement)) $(this.owner).focus({ preventScroll: true });
+    await this.pager.search({ ...query, name: this.name });
+    if (document.activeElement === $(this.owner)) section.scrollIntoView({ block: "nearest" });
   }
 }

@@ -1,6 +1,7 @@
-// Polls the node, and shows its state and objects.
-/* global $, counted, duration, field, make, marked, short, show, sizeText, table, targetOf, withCode */
-/* global showAlerts, showHandlers, showQueues, showWorkflows */
+// Polls the node, and shows its state.
+/* global $, counted, duration, make, marked, short, show, sizeText, table, withCode */
+/* global offerView, showAlerts, showHandlers, showQueues, showWorkflows */
+/* exported OBJECTS_MS, Reader */
 
 /** @typedef {Record<string, any>} Figures A part of `holt status --json`. */
 
@@ -11,6 +12,7 @@
  * @property {string} version
  * @property {number} now
  * @property {number} memory
+ * @property {boolean} [has_actions]
  * @property {Figures} stats
  * @property {Figures} [cluster]
  * @property {Figures[]} [members]
@@ -26,7 +28,6 @@
  */
 
 const STATE_MS = 250, OBJECTS_MS = 1000, ANSWER_MS = 2000, POINTS = 60, DRAWN_MAX = 60;
-const KINDS_WITH_CONTENTS = new Set(["map", "queue", "record", "counter"]);
 
 /** @type {(key: string) => (a: Figures, b: Figures) => number} */
 const by = key => (a, b) => String(a[key]).localeCompare(b[key], "en", { numeric: true });
@@ -36,11 +37,44 @@ const by = key => (a, b) => String(a[key]).localeCompare(b[key], "en", { numeric
  * @param {string | Record<string, string>} query A string goes as it is, since it may carry bytes that are no text.
  * @returns {Promise<any>}
  */
-async function get(path, query = {}, timeout = ANSWER_MS) {
+async function get(path, query = {}, signal = AbortSignal.timeout(ANSWER_MS)) {
   const fields = new URLSearchParams(query), url = `${location.origin}${location.pathname}/${path}?`;
-  const response = await fetch(url + (typeof query === "string" ? query : fields), { signal: AbortSignal.timeout(timeout) });
+  const response = await fetch(url + (typeof query === "string" ? query : fields), { signal });
   if (!response.ok && !(fields.has("name") && response.status === 403)) throw new Error(`status ${response.status}`);
   return response.json(); // an object that is denied has a note
+}
+
+// Reads one route repeatedly. Each read cancels the one before it, so an old answer never replaces a newer one.
+class Reader {
+  /** @param {string} path */
+  constructor(path) {
+    this.path = path;
+    /** @type {AbortController | undefined} Of the read in flight. */
+    this.request = undefined;
+  }
+
+  cancel() {
+    this.request?.abort();
+    this.request = undefined;
+  }
+
+  /**
+   * @param {string | Record<string, string>} query
+   * @param {(answer: any) => void} onAnswer
+   * @param {() => void} [onFailure] Without it, only the header tells of a node that is gone.
+   */
+  async read(query, onAnswer, onFailure) {
+    const request = new AbortController();
+    this.cancel();
+    this.request = request;
+    const timer = setTimeout(() => request.abort(), ANSWER_MS);
+    const answer = await get(this.path, query, request.signal).catch(() => null);
+    clearTimeout(timer);
+    if (request !== this.request) return;
+    this.request = undefined;
+    if (answer) onAnswer(answer);
+    else onFailure?.();
+  }
 }
 
 /** @type {{ title: string, unit: string, read: (state: State) => number, isLevel?: boolean, values: number[] }[]} */
@@ -144,7 +178,8 @@ function showState(state) {
     + (isMember ? `state ${sizeText(cluster.state_bytes)} of ${sizeText(cluster.max_state_bytes)} · ` : "")
     + `holt ${state.version}`);
   for (const part of document.querySelectorAll(".of-cluster")) part.toggleAttribute("hidden", !cluster);
-  for (const part of document.querySelectorAll(".of-member")) part.toggleAttribute("hidden", !isMember);
+  $("of-graph").classList.toggle("wide", !cluster);
+  document.body.classList.toggle("has-actions", Boolean(state.has_actions));
   table("members", ["member", "role", "link", "lag"], members.map(member => [
     member.name ?? member.id, leader && member.name === leader ? "leader" : member.role,
     member.health_reason ? marked(member.health === "slow" ? "warning" : "error", member.health)
@@ -157,6 +192,10 @@ function showState(state) {
   table("groups", ["group", "patterns"], state.groups.map(group => [group.name, group.patterns.join(", ")]));
   table("links", ["peer", "state", "buffered", "dropped"], state.links.filter(link => link.from === state.name).sort(by("to")).map(link => [
     link.to, link.up ? marked("good", "up") : marked("error", "down"), link.buffered, link.dropped]));
+  offerView("objects", "journals", state.journals.length > 0);
+  offerView("queues", "queues", state.queues.count + state.outboxes.length > 0);
+  offerView("workflows", "workflows", state.workflows.count > 0);
+  offerView("handlers", "handlers", state.handlers.count + state.groups.length + state.links.length > 0);
   showAlerts(state.alerts);
   showHandlers(state.handlers);
   showWorkflows(state.workflows);
@@ -166,28 +205,6 @@ function showState(state) {
   showGraph(state, leader);
   showCharts(state);
 }
-
-/** @type {{ name: string, kind: string } | undefined} */
-let chosen;
-
-async function showObjects() {
-  /** @type {{ list: { name: string, kind: string, size: number }[], count: number }} */
-  const { list, count } = await get("objects", { find: field("find-object").value });
-  table("objects", ["name", "kind", "size"], list.sort(by("name")).map(({ name, kind, size }) =>
-    [KINDS_WITH_CONTENTS.has(kind) ? make("button", { "data-name": name, "data-kind": kind }, name) : name, kind,
-      kind === "counter" ? null : size]));
-  show("objects-note", list.length < count ? `${list.length} of ${count} objects.` : "");
-  const asked = chosen;
-  if (!asked) return;
-  const { rows, note, jobs } = await get("object", { ...asked, find: field("find-row").value });
-  if (asked !== chosen) return;
-  const counts = jobs ? ["ready", "leased", "delayed", "waiting"].map(state => `${jobs[state]} ${state}`).join(", ") + ". " : "";
-  show("object", `${asked.kind} ${asked.name}`);
-  show("rows-note", counts + (jobs?.is_paused ? "Paused. " : "") + (note ?? ""));
-  table("rows", jobs ? ["place", "item"] : ["key", "value"], rows);
-}
-
-const refreshObjects = () => showObjects().catch(() => {}); // refreshState tells of a node that is gone
 
 async function refreshState() {
   const state = await get("state").catch(() => null);
@@ -208,14 +225,4 @@ async function repeat(refresh, pause) {
   }
 }
 
-$("objects").addEventListener("click", async event => {
-  const { name, kind } = targetOf(event).dataset;
-  if (!name || !kind) return;
-  chosen = { name, kind };
-  Object.assign($("find-row"), { hidden: false, value: "" });
-  await refreshObjects();
-  $("object").scrollIntoView({ block: "nearest" });
-});
-for (const id of ["find-object", "find-row"]) $(id).addEventListener("input", refreshObjects);
 repeat(refreshState, STATE_MS);
-repeat(refreshObjects, OBJECTS_MS);

@@ -1,6 +1,6 @@
 // Workflows, their runs, and the details of one run.
 /* global $, DetailsView, ListView, brief, code, duration, facts, make, marked, show, showTimeline, span, stateMark, table, targetOf */
-/* global timeText, unfolded */
+/* global isSkip, selectable, timeText, unfolded */
 /* exported showWorkflows */
 
 /**
@@ -49,8 +49,8 @@ function showWorkflows({ list, count }) {
 const runList = new ListView("runs", "run", "workflow", page => {
   table("run-list", ["id", "state", "started", "took", "error", "tenant"], page.rows.map(run => {
     const started = run.started ?? 0;
-    return [detailsLink(run.link, run.id), stateMark(run.state), timeText(started), run.ended && duration(run.ended - started),
-      errorCell(run), run.tenant];
+    return [selectable(run, detailsLink(run.link, run.id)), stateMark(run.state), timeText(started),
+      run.ended && duration(run.ended - started), errorCell(run), run.tenant];
   }));
 });
 
@@ -70,12 +70,13 @@ function runFacts(run) {
   };
 }
 
-const runDetails = new DetailsView("run", "id", (/** @type {{ run?: Run, now: number }} */ { run, now }) => {
+const runDetails = new DetailsView("run", "id", (/** @type {Details & { now: number }} */ { run, now, actions = [] }) => {
+  const choices = run?.state === "stuck" ? actions.filter(action => action.verb === "Retry" || isSkip(action)) : [];
+  show("choices", ...choices.flatMap(action => [make("dt", {}, action.label), make("dd", {}, action.effect)]));
   $("steps").hidden = !run;
   facts("run", run ? runFacts(run) : {});
   if (run) showTimeline(run, now);
   else unfolded.clear();
-  return run?.state;
 });
 
 $("workflows").addEventListener("click", event => {

@@ -1,13 +1,16 @@
 // The search in all workflows and queues. The query of the page's address has its fields, so a search has a link and outlasts a reload.
-/* global $, Pager, detailsLink, dialog, errorCell, field, jobList, make, marked, openLinked, runList, show, span, stateMark, table */
-/* global targetOf */
+/* global $, Pager, detailsLink, dialog, errorCell, field, jobList, make, marked, navigate, runList, show, span, stateMark, table */
+/* global selectable, targetOf, viewFragment */
+/* exported searchByAddress */
 const SEARCH_FIELDS = ["id", "tenant", "state"];
-let searched = ""; // The query of the address that the results belong to.
+
+/** @type {string | undefined} The query of the address that the results belong to. */
+let searched;
 
 /** @param {Row} result */
 function resultCells(result) {
   const owner = make("button", { "data-owner": result.name ?? "", "data-of": result.kind ?? "" }, result.name ?? "");
-  return [detailsLink(result.link, result.id), stateMark(result.state),
+  return [selectable(result, detailsLink(result.link, result.id)), stateMark(result.state),
     make("span", {}, marked("dim", result.kind === "run" ? "workflow " : "queue "), owner), result.tenant,
     result.age === undefined ? null : marked("dim", `${span(result.age)} ago`), errorCell(result)];
 }
@@ -18,6 +21,7 @@ const results = new Pager("search", "result", page => {
 });
 
 function searchByAddress() {
+  if (location.search === searched) return;
   const given = new URLSearchParams(location.search), isSearch = SEARCH_FIELDS.some(name => given.has(name));
   const query = { id: given.get("id") ?? "", tenant: given.get("tenant") ?? "", state: given.get("state") ?? "any" };
   for (const [name, value] of Object.entries(query)) field(`search-${name}`).value = value;
@@ -30,9 +34,8 @@ function searchByAddress() {
 /** @param {string[][]} fields */
 function searchFor(fields) {
   const query = fields.length > 0 ? `?${new URLSearchParams(fields)}` : "";
-  history.pushState(null, "", location.pathname + query);
-  openLinked(); // The details belong to the former search.
-  searchByAddress();
+  searched = undefined; // The same search reads the results again.
+  navigate(viewFragment, query);
 }
 
 const searchByForm = () => searchFor(SEARCH_FIELDS.map(name => [name, field(`search-${name}`).value.trim()]).filter(([, value]) => value));
@@ -57,5 +60,3 @@ document.addEventListener("keydown", event => {
   event.preventDefault();
   $("search-id").focus();
 });
-addEventListener("popstate", () => location.search !== searched && searchByAddress());
-searchByAddress();

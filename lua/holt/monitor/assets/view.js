@@ -6,6 +6,7 @@
 /** @typedef {Content | null | undefined} Cell */
 
 const LEVELS = new Map([["done", "good"], ["failed", "error"], ["stuck", "error"], ["dead", "error"], ["canceled", "dim"]]);
+const CONTROLS = "a, button, input, summary";
 const SVG = new Set(["svg", "polyline", "path", "rect", "line", "circle", "text", "title"]);
 
 /** @param {string} id */
@@ -56,7 +57,7 @@ function show(id, ...children) {
   const parent = $(id), focused = document.activeElement;
   update(parent, children);
   if (!focused || focused.isConnected) return;
-  const twin = [...parent.querySelectorAll("a, button, summary")].find(each => each.cloneNode().isEqualNode(focused.cloneNode()));
+  const twin = [...parent.querySelectorAll(CONTROLS)].find(each => each.cloneNode().isEqualNode(focused.cloneNode()));
   const successor = /** @type {HTMLElement | null | undefined} */ (twin ?? parent.closest("section")?.querySelector("h2"));
   if (!successor) return;
   if (!twin) successor.tabIndex = -1;

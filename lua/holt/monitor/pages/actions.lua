@@ -7,6 +7,7 @@ local jsonable = require("holt.util.jsonable")
 local places = require("holt.api.places")
 local show = require("holt.util.show")
 local store = require("holt.workflow.store")
+local stuck = require("holt.monitor.pages.stuck")
 local syntax = require("holt.http.syntax")
 local tables = require("holt.util.tables")
 local texts = require("holt.monitor.pages.texts")
@@ -18,7 +19,7 @@ local M = {}
 ---@field verb string The question is the verb and the object.
 ---@field effect string
 ---@field done string The object and these words report the success.
----@field form? "cancel"|"signal"|"pause" The further fields that the confirmation asks for.
+---@field form? "cancel"|"signal"|"pause"|"skip" The further fields that the confirmation asks for.
 ---@field is_risky? boolean
 
 ---@class holt.Action: holt.ActionWords
@@ -26,12 +27,25 @@ local M = {}
 ---@field path string Below the root of the server.
 ---@field body table
 ---@field signal? string The one that the run waits for.
+---@field steps? string[] Those that can be skipped. The body has the one that the error blames.
 ---@field next? string The link of the job after the action, if that differs.
 
 ---@type table<string, holt.ActionWords>
 local WORDS = {
   retry_run = { label = "Retry", verb = "Retry", done = "continues",
     effect = "The run continues at the step that failed. Steps that are recorded do not run again." },
+  retry_mismatch = { label = "Retry", verb = "Retry", done = "was retried",
+    effect = "A worker replays the run. It gets stuck again unless that worker's code matches its history. "
+      .. "Once you deploy such code, the run resumes without a retry." },
+  retry_newer = { label = "Retry", verb = "Retry", done = "was retried",
+    effect = "The run gets stuck again unless a worker has its version. Once you start such a worker, the run resumes without a retry." },
+  take_signal = { label = "Retry with the signal", verb = "Retry", done = "takes the signal",
+    effect = "The wait takes the signal as if it had come in time. This is right only if the wait had not timed out before the restore." },
+  skip_wait = { label = "Skip the wait", verb = "Skip the wait of", done = "lets its wait time out",
+    effect = "The wait times out, and does not take the signal. This is right only if the wait had timed out before the restore." },
+  skip_step = { label = "Skip a step", verb = "Skip a step of", done = "was retried with the skip", form = "skip",
+    effect = "The run is retried, and code that lacks the step may go on. The step's effects are not undone, "
+      .. "and its child or job keeps running. Check those effects first." },
   rerun = { label = "Run again", verb = "Rerun", done = "was started again", is_risky = true,
     effect = "A new run with the same id and input replaces this one. Every step runs again, with new idempotency keys, "
       .. "so payments and other effects happen again." },
@@ -39,6 +53,8 @@ local WORDS = {
     effect = "The signal goes into the run's inbox, and cannot be taken back." },
   cancel_run = { label = "Cancel run", verb = "Cancel", done = "is being canceled", form = "cancel", is_risky = true,
     effect = "The run compensates its steps, cancels its children and jobs, and ends." },
+  cancel_mismatch = { label = "Cancel run", verb = "Cancel", done = "is being canceled", form = "cancel", is_risky = true,
+    effect = "The run can compensate its steps and end only at a worker whose code matches it. Until then, only a forced cancel ends it." },
   promote = { label = "Retry now", verb = "Retry", done = "is due now",
     effect = "The next attempt starts without the rest of its backoff." },
   begin = { label = "Run now", verb = "Run", done = "is due now", effect = "The job is ready at once, without the rest of its delay." },
@@ -50,6 +66,9 @@ local WORDS = {
     effect = "Workers finish what they have, and take nothing more of it. New work is still accepted." },
   resume = { label = "Resume", verb = "Resume", done = "is resumed", effect = "Workers take its work again." },
 }
+
+-- The words of a retry, by the cause for which the run is stuck.
+local RETRIES = { operator = "retry_run", code = "retry_mismatch", version = "retry_newer", late_signal = "take_signal" }
 
 -- The operations that pause and resume, by the kind of the object.
 local PAUSES = {
@@ -133,6 +152,23 @@ local function awaited_signal(run)
   return nil
 end
 
+---@param run table From an answer of the API. It is stuck.
+---@param target holt.ActionTarget
+---@return holt.Action|nil skip Nil where a skip would change nothing.
+local function skipping(run, target)
+  local cause = stuck.cause(run)
+  if cause == "late_signal" then
+    local skip = action("skip_wait", "workflow_retry", target)
+    skip.body.skip = stuck.wait(run)
+    return skip.body.skip and skip
+  elseif cause == "code" then
+    local skip = action("skip_step", "workflow_retry", target)
+    skip.steps, skip.body.skip = stuck.steps(run)
+    return skip.steps[1] and skip
+  end
+  return nil
+end
+
 ---@param run table From an answer of the API.
 ---@return holt.Action[]
 function M.of_run(run)
@@ -143,7 +179,8 @@ function M.of_run(run)
     list[1] = not run.is_trimmed and action("rerun", "workflow_rerun", target) or nil
     return list
   elseif run.state == "stuck" then
-    list[1] = action("retry_run", "workflow_retry", target)
+    list[1] = action(RETRIES[stuck.cause(run)], "workflow_retry", target)
+    list[2] = skipping(run, target)
   elseif hold.kind == "backoff" then
     list[1] = action("promote", "job_promote", { object = target.object, name = store.names(name).jobs, fields = { job = id } })
   elseif hold.kind == "pause" and type(hold.tenant) ~= "table" then
@@ -152,7 +189,7 @@ function M.of_run(run)
   local signal = action("signal", "workflow_signal", target)
   signal.signal = awaited_signal(run)
   table.insert(list, signal)
-  table.insert(list, action("cancel_run", "workflow_cancel", target))
+  table.insert(list, action(hold.kind == "code" and "cancel_mismatch" or "cancel_run", "workflow_cancel", target))
   return list
 end
 
