@@ -49,6 +49,41 @@ local function outage(method, name, meanwhile)
   s:ready()
 end
 
+-- The run waits, the quota is used up, and the node crashes. The first row is a job that does not fit.
+local function crash_at_full_quota()
+  s:eval("n1", "assert(trial:start('r', { at = node:time() + 15 }))")
+  s:run(1)
+  assert.equal("full", s:eval("n1", [[
+    assert(node:set_quota(256 << 10))
+    local ballast = node:map("ballast")
+    for _, size in ipairs { 20000, 1000, 1 } do
+      repeat until not ballast:set(ballast:size(), ("x"):rep(size))
+    end
+    return select(2, ballast:set("more", ("x"):rep(100))).code]]))
+  s:crash("n1")
+  db:commit(function(outbox) outbox:put("mail", ("x"):rep(1000)) end)
+end
+
+local function outcome_after_restart()
+  s:run(20)
+  s:restart("n1")
+  s:ready()
+  return outcome_after(12)
+end
+
+local function release()
+  s:eval("n1", "require('holt.outbox.state').release(node, 'main')")
+end
+
+-- The outbox starts anew and cannot get its lock, and a wait is due.
+local function start_without_relay(ttl)
+  s:eval("n1", [[
+    outbox:close()
+    lock = assert(node:lock("holt.outbox.main", { wait = 5 }))
+    node:outbox(holt.postgres "postgres://db/shop", { ttl = ... })
+    assert(trial:start("r", { timeout = 0 }))]], ttl)
+end
+
 describe("after a start, a wait of an unlisted workflow", function()
   scenario("takes the first signal, although the lock of the crashed relay has to expire", "n1", function()
     outage("crash", "n1", function() signal("trial") end)
@@ -71,13 +106,37 @@ describe("after a start, a wait of an unlisted workflow", function()
   end)
 
   scenario("names the outbox while no relay works, and times out after twice the ttl", "n1", function()
-    s:eval("n1", [[
-      outbox:close()
-      lock = assert(node:lock("holt.outbox.main", { wait = 5 }))
-      node:outbox(holt.postgres "postgres://db/shop", { ttl = 3 })
-      assert(trial:start("r", { timeout = 0 }))]])
+    start_without_relay(3)
     assert.equal("outbox", outcome_after(5))
     assert.equal("charged", outcome_after(2))
+  end)
+
+  scenario("times out after a release, but not for one from before the start", "n1", function()
+    release()
+    s:run(1)
+    start_without_relay(30)
+    assert.equal("outbox", outcome_after(2))
+    release()
+    assert.equal("charged", outcome_after(2))
+  end)
+
+  scenario("takes the first signal at a full quota", "n1", function()
+    crash_at_full_quota()
+    signal("trial")
+    assert.equal("quit", outcome_after_restart())
+  end)
+
+  scenario("times out at a full quota", "n1", function()
+    crash_at_full_quota()
+    assert.equal("charged", outcome_after_restart())
+  end)
+
+  scenario("is not deferred again by a reload", "n1", function()
+    s:eval("n1", "holt.go(function() lock = node:lock('holt.outbox.main', { wait = 60 }) end)")
+    s:reload("n1")
+    s:run(1)
+    s:eval("n1", "assert(not outbox:status().is_relaying and trial:start('r', { timeout = 0 }))")
+    assert.equal("charged", outcome_after(1))
   end)
 end)
 

@@ -345,7 +345,8 @@ function M.new(node, db, opts)
     poll = opts.poll or defaults.outbox.poll, batch = batch, limit = batch, relayed = 0, news = wait_queue.new(), pauses = backoff.new(),
     ttl = opts.ttl or defaults.outbox.ttl, feeds = feeds, marks_changed = wait_queue.new(), tasks = {}, log_limits = {},
     _woken_at = -math.huge, _recovered = wait_queue.new() }, Outbox)
-  self._startup = startup.new(node, name, self.ttl)
+  local former = lists.find_by(node.outboxes or {}, "name", name) -- A reload neither restarts nor ends the deferral.
+  self._startup = former and former._startup or startup.new(node, name, self.ttl)
   scope.add(OUTBOX, self, node)
   return self --[[@as holt.Outbox]]
 end

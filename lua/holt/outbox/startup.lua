@@ -1,7 +1,8 @@
 --- After a start, the table may have the first signal for a workflow that the outbox does not feed yet. The waits of that workflow ask no
 -- relay. So the workers of a node with an outbox defer their timeouts until the relay has caught up or failed, or for twice the `ttl`.
--- In that time the lock of a crashed relay expires, and its successor catches up.
+-- In that time the lock of a crashed relay expires, and its successor catches up. `holt outbox release` also ends the deferral.
 -- @module holt.outbox.startup
+local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local hold = require("holt.workflow.store.outbox_hold")
 local lists = require("holt.util.lists")
@@ -26,19 +27,34 @@ Startup.__index = Startup
 ---Whether another node relays, and has caught up or failed. Raises error tables.
 ---@param node holt.Node
 ---@param name string
+---@param state holt.outbox.State
 ---@return boolean
-local function is_settled_elsewhere(node, name)
+local function is_settled_elsewhere(node, name, state)
   local relay = must(node:holders(states.lock_name(name)))[1]
   if not relay or relay == node.name then
     return false
-  end
-  local state = states.read(node, name)
-  if state.problem then
+  elseif state.problem then
     return true
   elseif not state.feeds[1] then
     return state.idle_era == hold.era(node)
   end
   return not lists.any(state.feeds, function(workflow) return hold.holder(store.open(node, workflow)) ~= nil end)
+end
+
+---Whether an operator or another node has ended the deferral. Raises error tables.
+---@param node holt.Node
+---@param name string
+---@param began number The `core.now()` at which the deferral began.
+---@return boolean
+local function is_ended(node, name, began)
+  local state = states.read(node, name)
+  if state.released_at then
+    local age = clock.now(node) - state.released_at -- It is negative if the clocks were set back since.
+    if age >= 0 and age <= core.now() - began then
+      return true
+    end
+  end
+  return is_settled_elsewhere(node, name, state)
 end
 
 ---The node has its cluster. The time before that does not count.
@@ -57,7 +73,7 @@ function Startup:deferral()
   local elapsed = core.now() - self.began
   if self.is_over or elapsed >= self.duration then
     return nil
-  elseif object.caught(pcall(is_settled_elsewhere, self.node, self.name)) then
+  elseif object.caught(pcall(is_ended, self.node, self.name, self.began)) then
     self:finish()
     return nil
   end

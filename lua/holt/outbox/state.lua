@@ -43,6 +43,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field restore? holt.outbox.Restore The last one.
 ---@field checked_era? string The last era in which a relay has looked for a restore while the workflows were held.
 ---@field idle_era? string The last era in which a relay has caught up while it fed no workflow, and so had no mark to show that.
+---@field released_at? number The time of the last `holt outbox release`.
 ---@field is_released? boolean An operator has renewed the marks, so they do not prove that nothing was restored.
 
 ---@class holt.outbox.Aside
@@ -180,6 +181,7 @@ function M.release(node, name, forgets)
   local feeds, now = {}, must(clock.time(node))
   M.change(node, name, function(state, t)
     feeds = state.feeds
+    state.released_at = now
     for _, workflow in ipairs(feeds) do
       local runs = store.open(node, workflow).runs
       if forgets then
