@@ -48,6 +48,9 @@ const keyOf = action => `${action.label} ${action.object}`;
 /** @param {Action} action */
 const isSkip = action => action.verb.startsWith("Skip");
 
+/** @param {Action} action The ways to let a run or job go on stand together, before the other actions. */
+const isRetryOrSkip = action => action.verb === "Retry" || isSkip(action);
+
 /** @type {(action: Action, all: Action[]) => string} Where a skip is offered too, neither choice is recommended. */
 function styleOf(action, all) {
   if (action.is_risky) return "risky";
@@ -65,7 +68,8 @@ const randomId = () => crypto.getRandomValues(new Uint32Array(4)).join("-");
  */
 function showActions(id, actions = []) {
   offered.set(id, actions);
-  show(id, ...actions.map(action => make("button", { "data-action": keyOf(action), class: styleOf(action, actions) }, action.label)));
+  const ordered = [...actions.filter(isRetryOrSkip), ...actions.filter(action => !isRetryOrSkip(action))];
+  show(id, ...ordered.map(action => make("button", { "data-action": keyOf(action), class: styleOf(action, actions) }, action.label)));
 }
 
 /** @type {(level: string, text: string) => void} */

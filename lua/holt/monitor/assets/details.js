@@ -1,7 +1,7 @@
 // The details of one run or job. The fragment of the page's address names it, so it has a link, and the browser's history leads back.
 // The details stand below the list that they were opened from. Closing them returns the focus to that list.
-/* global $, OBJECTS_MS, Reader, capitalized, dialog, isSkip, marked, navigate, offered, pending, repeat, show, showActions, showOutcome */
-/* global targetOf, viewFragment */
+/* global $, OBJECTS_MS, Reader, capitalized, dialog, isRetryOrSkip, marked, navigate, offered, pending, repeat, show, showActions */
+/* global showOutcome, targetOf, viewFragment */
 /* exported DetailsView, openDetails, showDetails */
 
 /** @typedef {{ run?: Run, job?: Job, note?: string, actions?: Action[] }} Details */
@@ -22,8 +22,7 @@ function stateOf({ run, job }) {
 function showConsequence(action, state) {
   const object = capitalized(action.object);
   const isStuck = state === "stuck" || state === "dead";
-  const wasRetried = action.verb === "Retry" || isSkip(action);
-  if (isStuck && wasRetried) showOutcome("stuck", `${object} was retried, but is ${state} now. Its error tells why.`);
+  if (isStuck && isRetryOrSkip(action)) showOutcome("stuck", `${object} was retried, but is ${state} now. Its error tells why.`);
   else showOutcome(isStuck || state === "failed" ? "stuck" : "good", `${object} ${action.done}. Its state is now: ${state}.`);
 }
 

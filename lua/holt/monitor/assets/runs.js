@@ -1,6 +1,6 @@
 // Workflows, their runs, and the details of one run.
 /* global $, DetailsView, ListView, brief, code, duration, facts, make, marked, show, showTimeline, span, stateMark, table, targetOf */
-/* global isSkip, selectable, timeText, unfolded */
+/* global isRetryOrSkip, selectable, timeText, unfolded */
 /* exported showWorkflows */
 
 /**
@@ -71,7 +71,7 @@ function runFacts(run) {
 }
 
 const runDetails = new DetailsView("run", "id", (/** @type {Details & { now: number }} */ { run, now, actions = [] }) => {
-  const choices = run?.state === "stuck" ? actions.filter(action => action.verb === "Retry" || isSkip(action)) : [];
+  const choices = run?.state === "stuck" ? actions.filter(isRetryOrSkip) : [];
   show("choices", ...choices.flatMap(action => [make("dt", {}, action.label), make("dd", {}, action.effect)]));
   $("steps").hidden = !run;
   facts("run", run ? runFacts(run) : {});

@@ -1,7 +1,7 @@
 // Retries or cancels the selected rows of a list. Each row gets the action that its details offer, as a request of its own.
 // A report beside the list shows what has become of each.
 /* global $, OBJECTS_MS, askToConfirm, brief, counted, detailsLink, dialog, field, get, make, marked, refusalText, repeat, show */
-/* global showOutcome, stateMark, stateOf, table, targetOf, unchangedText */
+/* global LIST_MS, showOutcome, stateMark, stateOf, table, targetOf, unchangedText */
 /* exported RowSelection, selectable */
 const ENDED = new Set(["done", "failed", "canceled"]);
 const NAMED_MAX = 8; // The most ids that a confirmation names for one effect.
@@ -28,8 +28,8 @@ let followed = [];
 /** @param {string} link */
 const kindOf = link => new URLSearchParams(link).has("job") ? "job" : "run";
 
-/** @type {(link: string) => Promise<Details>} */
-const readDetails = link => get(kindOf(link), link).catch(() => ({ note: "The node does not answer." }));
+/** @type {(link: string) => Promise<Details>} It waits as long as a list does, because a row without an answer is left out. */
+const readDetails = link => get(kindOf(link), link, AbortSignal.timeout(LIST_MS)).catch(() => ({ note: "The node does not answer." }));
 
 /** @type {(row: Row, label: Element) => Element} The first cell of a row. */
 function selectable(row, label) {

@@ -180,7 +180,6 @@ function M.of_run(run)
     return list
   elseif run.state == "stuck" then
     list[1] = action(RETRIES[stuck.cause(run)], "workflow_retry", target)
-    list[2] = skipping(run, target)
   elseif hold.kind == "backoff" then
     list[1] = action("promote", "job_promote", { object = target.object, name = store.names(name).jobs, fields = { job = id } })
   elseif hold.kind == "pause" and type(hold.tenant) ~= "table" then
@@ -190,6 +189,9 @@ function M.of_run(run)
   signal.signal = awaited_signal(run)
   table.insert(list, signal)
   table.insert(list, action(hold.kind == "code" and "cancel_mismatch" or "cancel_run", "workflow_cancel", target))
+  if run.state == "stuck" then
+    list[#list + 1] = skipping(run, target) -- It comes last, because programs may rely on the positions of the others.
+  end
   return list
 end
 

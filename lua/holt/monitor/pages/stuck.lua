@@ -2,12 +2,11 @@
 -- @module holt.monitor.pages.stuck
 local attempted = require("holt.workflow.store.attempted")
 local fit = require("holt.workflow.deploy.fit")
+local lateness = require("holt.workflow.engine.waits.lateness")
 local lists = require("holt.util.lists")
 local texts = require("holt.monitor.pages.texts")
 
 local M = {}
-
-local DOUBT = "^after a restore, the signal '" -- A full state keeps only the start of an error.
 
 ---@param run table From an answer of the API.
 ---@return string
@@ -19,7 +18,7 @@ end
 ---@return "version"|"code"|"late_signal"|"operator"
 function M.cause(run)
   local why = error_of(run)
-  if why:find(DOUBT) then
+  if lateness.is_doubt(why) then
     return "late_signal"
   end
   return fit.awaited(why)

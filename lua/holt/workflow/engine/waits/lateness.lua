@@ -10,7 +10,8 @@ local lists = require("holt.util.lists")
 
 local M = {}
 
-local DOUBT = "after a restore, the signal '%s' may have been too late for the wait '%s': it came %.1f s after the earliest "
+local DOUBT_PREFIX = "after a restore, the signal " -- A full state keeps only the start of an error.
+local DOUBT = DOUBT_PREFIX .. "'%s' may have been too late for the wait '%s': it came %.1f s after the earliest "
   .. "deadline that this wait can have had before the restore. A restart of all members can look like a restore"
 
 ---@class holt.workflow.Head
@@ -130,6 +131,13 @@ function M.doubt(run, call, record, signal)
   end
   local deadline = (earliest_arrival(run, signal) or math.huge) + (record.due - record.began)
   return deadline < cutoff and DOUBT:format(signal.name, call.name, M.time_of(signal) - deadline) or nil
+end
+
+---Whether a run with this error is stuck at a signal that may have been late.
+---@param why string
+---@return boolean
+function M.is_doubt(why)
+  return why:sub(1, #DOUBT_PREFIX) == DOUBT_PREFIX
 end
 
 return M
