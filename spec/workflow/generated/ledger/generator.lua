@@ -8,6 +8,8 @@
 --   stuck     The same, and the step has only one attempt.
 --   crash     It takes the payment, and the worker crashes.
 --   freeze    It takes the payment, and the worker freezes until its lease has ended.
+--
+-- With an `undo_death`, the worker crashes or freezes at the first request for the refund.
 local RECIPES = require("spec.workflow.generated.ledger.recipes")
 local dice = require("holt.test.sim.dice")
 local lists = require("holt.util.lists")
@@ -38,6 +40,9 @@ function Draw:call(order, kind, name)
   else
     call.failures, call.undo_failures = self.random(4), self:any { 0, 0, 1, 4 }
     call.fate = self:one_in(5) and self:any(FATES) or nil
+    if self.conditions.is_harmless and self:one_in(2) then
+      call.undo_death = self:any(DEATHS)
+    end
   end
   return call
 end
@@ -78,6 +83,8 @@ end
 function Draw:recipe()
   if self.orders.is_hasty and self:one_in(2) then
     return self:any { "insert", "remove", "rename" }
+  elseif self.conditions.is_harmless then
+    return "rename" -- The first script makes this payment like any other.
   elseif self.conditions.follows_death and self:one_in(2) then
     return self:any { "insert_unguarded", "remove_unguarded" }
   elseif self.conditions.is_rolling and self:one_in(3) then
@@ -114,12 +121,16 @@ end
 ---@param seed integer
 ---@param conditions table One of the `CONDITIONS` of scenario.lua.
 ---@return table orders A list, and also by id. An order has a time at which it `starts`, or is the `successor` of one with its run id.
---- `last_script` is 3 if the deploy is rolled back, and else 2. With `has_old_backup`, a restore's backup is older than the deploy.
+--- `last_script` is 3 if the deploy is rolled back, 1 if it is harmless, and else 2.
+--- With `has_old_backup`, a restore's backup is older than the deploy.
 --- With `is_hasty`, the rollback follows the deploy before a lost lease can end.
 return function(seed, conditions)
   local draw = setmetatable({ random = dice(seed, 101), conditions = conditions, orders = {} }, Draw)
-  local rolls_back = draw:one_in(3)
+  local rolls_back = not conditions.is_harmless and draw:one_in(3)
   draw.orders.last_script = rolls_back and 3 or 2
+  if conditions.is_harmless then
+    draw.orders.last_script = 1
+  end
   draw.orders.is_hasty = rolls_back and draw:one_in(2)
   local span = conditions.is_rolling and 5 or 3 -- Seconds in which orders start.
   if conditions.restores or rolls_back and not draw.orders.is_hasty then

@@ -6,6 +6,8 @@
 --             Without `strict`, a warning that names the run excuses a payment whose worker has died before a deploy without a guard.
 --   recipes   A run needs no skip of a step and no forced cancel, and no reload is refused, if the deploy follows the manual.
 --             A run that starts after a deploy makes just the payments of the new script, and no crash makes it stuck.
+--   fits      The death of a worker leaves no run stuck if the deploy is harmless or follows the manual. A worker that has died between
+--             two steps is excused, because the record of the first may name another step than the run would have taken.
 local RECIPES = require("spec.workflow.generated.ledger.recipes")
 
 local UNTOUCHED = { charges = 0, is_standing = false }
@@ -30,7 +32,7 @@ local function is_due(call, run)
   return is_paid[run.only_script] and "yes" or "no"
 end
 
--- The name of a step whose worker has died is not stored. If no guard tells newer code of it, the operator is told to check its effect.
+-- If newer code does not reach the step in which a worker has died, the operator is told to check its effect.
 local function is_excused(order, run, call)
   if run.is_forced then
     return true
@@ -60,6 +62,10 @@ local function check_order(model, order, run)
   model:expect(not run.state or run.state == order.ending or is_rightly_canceled, "recipes", order, "the run is %s", run.state)
   local has_known_one_script = run.only_script ~= nil
   model:expect(not (has_known_one_script and run.has_lost_step), "recipes", order, "a crash without a deploy has made the run stuck")
+  model:expect(not run.stuck_child, "fits", order, "the child %s is stuck, although its workflow has not changed", run.stuck_child)
+  if not RECIPES[order.recipe].is_unguarded then
+    model:expect(not run.stuck_by_death, "fits", order, "the run is stuck, although its code fits: %s", run.stuck_by_death)
+  end
   for round, calls in ipairs(order.rounds) do
     for _, call in ipairs(calls) do
       if call.kind ~= "sleep" then

@@ -70,6 +70,9 @@ function Provider:fate(path, payment)
   local call, requests = self.calls[payment], self:entry(payment).requests
   requests[path] = (requests[path] or 0) + 1
   if path == "/refunds" then
+    if call.undo_death and requests[path] == 1 and self:may_crash() then
+      return call.undo_death
+    end
     return requests[path] <= call.undo_failures and "lost" or "answered"
   elseif IS_DEATH[call.fate] and not self.is_crashing then
     return "answered"
@@ -93,7 +96,9 @@ function Provider:answer(request)
   elseif self.is_used[body.key] then
     self:entry(body.payment).keys[body.key] = self.s:now()
   end
-  self.last_payments[body.payment:match("^[^/]+")] = body.payment
+  local order_id = body.payment:match("^[^/]+")
+  self.last_payments[order_id] = body.payment
+  self.last_fates[order_id] = fate
   if IS_DEATH[fate] then
     self:strike(body.worker, fate)
   end
@@ -103,10 +108,11 @@ end
 ---@param s holt.Scenario
 ---@param orders table
 ---@return table provider It crashes workers only while `is_crashing`, and counts those `crashes`. By the id of an order,
---- `last_payments` has the payment of its last request.
+--- `last_payments` has the payment of its last request, and `last_fates` what has happened to that request.
 return function(s, orders)
   local provider = setmetatable({ s = s, calls = {}, ledger = {}, is_used = {}, crashes = 0, down = 0, is_crashing = true }, Provider)
   provider.last_payments = {}
+  provider.last_fates = {}
   provider:expect(orders)
   s:stand_in("http://pay.example", function(request) return provider:answer(request) end)
   return provider

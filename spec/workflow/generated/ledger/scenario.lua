@@ -10,7 +10,8 @@ local new_provider = require("spec.workflow.generated.ledger.provider")
 local tables = require("holt.util.tables")
 
 local FOLDER = "spec/workflow/generated/ledger/"
-local SCRIPTS = { FOLDER .. "node.lua", FOLDER .. "deploy.lua", FOLDER .. "rollback.lua" }
+local SCRIPTS = { FOLDER .. "node.lua", FOLDER .. "deploy.lua", FOLDER .. "rollback.lua", FOLDER .. "harmless.lua" }
+local HARMLESS = 4 -- The number of that script.
 local POLL = 0.7 -- Seconds between two looks at a run.
 local OVERLAP = 3 -- Seconds in which a rolling deploy has old and new workers.
 local HASTE = 0.2 -- Seconds between a deploy and its hasty rollback.
@@ -21,11 +22,12 @@ local TIMEOUT = 60 -- Seconds in which a run must end after the last change.
 local M = {}
 
 ---With `is_rolling`, old and new workers run side by side. `has_operator` adds unguarded deploys, forced cancels and reused ids.
----With `follows_death`, the deploy comes just after a worker has crashed or frozen.
+---With `follows_death`, the deploy comes just after a worker has crashed or frozen. With `is_harmless`, it changes no workflow.
 M.CONDITIONS = {
   deploys = { members = 1 },
   ["rolling deploys"] = { members = 1, is_rolling = true },
   elections = { members = 3, is_rolling = true, faults = { "crash", "drop", every = 3 } },
+  ["harmless deploys after crashes"] = { members = 1, follows_death = true, is_harmless = true },
   ["lost leases"] = { members = 1, has_operator = true, follows_death = true },
   ["lost leases in rolling deploys"] = { members = 1, has_operator = true, follows_death = true, is_rolling = true },
   operators = { members = 1, has_operator = true },
@@ -66,7 +68,7 @@ local GET = [[
   if not run then return {} end
   local child = require("holt.util.lists").find_by(run.steps, "is_stuck", true) or {}
   return { order = run.input.order.id, round = run.input.round, state = run.state, error = run.error, ended = run.ended,
-    stuck_child = child.id, steps = require("holt.util.lists").pluck(run.steps, "name") }]]
+    last_kind = (run.steps[#run.steps] or {}).kind, stuck_child = child.id, steps = require("holt.util.lists").pluck(run.steps, "name") }]]
 
 local SKIP = [[
   local name, id, skip = ...
@@ -95,7 +97,11 @@ function Play:release(order, run, workflow, id)
 end
 
 -- The operator checks the last request that the provider has had from this order, as the run's error says.
-function Play:skip_unknown(order, run)
+function Play:skip_unknown(order, run, found)
+  local is_between_steps = found.last_kind == "step" and self.provider.last_fates[order.id] == "answered"
+  if not is_between_steps then
+    run.stuck_by_death = found.error
+  end
   run.checked[self.provider.last_payments[order.id] or ""] = true
   self:release(order, run, order.workflow, order.run_id)
 end
@@ -115,13 +121,14 @@ function Play:steer(order, run, found)
   if is_cancel_due and not run.is_canceled then
     self:cancel(order, run, order.is_forced)
   elseif found.stuck_child and self.settled then
+    run.stuck_child = found.stuck_child
     self:release(order, run, "cashier", found.stuck_child)
   elseif found.state ~= "stuck" or not self.has_deployed then
     return
   elseif found.error:find("the provider has failed") and not found.error:find("^waits for code") then
     self:insist(self.members, REQUEST, order.workflow, "retry", order.run_id)
   elseif found.error:find("--skip unknown", 1, true) and self.settled then
-    self:skip_unknown(order, run)
+    self:skip_unknown(order, run, found)
   elseif RECIPES[order.recipe].is_unguarded and self.settled then
     self:rescue(order, run)
   end
@@ -322,7 +329,7 @@ function Play:change()
   if self.orders.has_old_backup then
     self:back_up()
   end
-  self:deploy(2)
+  self:deploy(self.conditions.is_harmless and HARMLESS or 2)
   if self.orders.last_script == 3 then
     self:insist(self.workers, "return node:ready()") -- As the manual says, the guards of a rollback are for code that has run.
     self:deploy(3)
