@@ -275,14 +275,14 @@ describe("a strict run whose worker has died", function()
   end)
 
   for remedy, expected in pairs({ ["the code of that worker"] = OLD, ["a skip"] = false }) do
-    it("is stuck at the guard of a rollback that has come before the end of its lease, also without strict, until " .. remedy, function()
+    it("is stuck at the guard of a second deploy that lacks its step, also without strict, until " .. remedy, function()
       local renamed = [[step("open"); step(w:began(%q) and %q or %q)]]
       local function lenient(body) return script(body, "strict = false, visibility = 20") end
       scenario(lenient(OLD), function(s)
         start(s, "charge")
         replace(s, lenient(renamed:format("charge", "charge", "pay")))
         s:run(1)
-        replace(s, lenient(renamed:format("pay", "pay", "charge")))
+        replace(s, lenient(renamed:format("pay", "pay", "bill")))
         s:run(20)
         assert_stuck(s)
         if expected then
@@ -291,10 +291,21 @@ describe("a strict run whose worker has died", function()
           assert.equal(1, s:eval("c1", "flow:retry { skip = 'unknown' }"))
         end
         flows.await(s, "c1", "r", "done")
-        assert.same({ "open", "charge", "charge" }, flows.done(s))
+        assert.same({ "open", "charge", expected and "charge" or "bill" }, flows.done(s))
       end, { HOLT_DEFAULTS = "0.6" })
     end)
   end
+
+  it("goes on at the guard of a rollback that has come before the end of its lease", function()
+    scenario(script(OLD, "visibility = 20"), function(s)
+      start(s, "charge")
+      replace(s, script([[step("open"); step(w:began("charge") and "charge" or "pay")]]))
+      s:run(1)
+      replace(s, script([[step("open"); step(w:began("pay") and "pay" or "charge")]]))
+      flows.await(s, "c1", "r", "done")
+      assert.same({ "open", "charge", "charge" }, flows.done(s))
+    end, { HOLT_DEFAULTS = "0.6" })
+  end)
 
   it("takes a guard that is deployed after it has got stuck, under the safe defaults", function()
     scenario(script(OLD), function(s)

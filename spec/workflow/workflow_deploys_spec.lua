@@ -63,7 +63,7 @@ describe("a deploy", function()
     end)
   end)
 
-  it("of older code tells of the runs that it cannot work on", function()
+  it("of older code tells of the runs that it cannot work on, and logs no warning", function()
     flows.at_member(VERSIONED, function(s, at)
       s:eval(at, "flow:start('r')")
       flows.await(s, at, "r", "waiting")
@@ -71,9 +71,12 @@ describe("a deploy", function()
       for _, name in ipairs(s.nodes) do
         assert.matches("run 'r' has version 2", s:reload(name, { script = flows.script("old.lua", OLD) })[1], 1, true)
       end
+      s:restart(at)
+      s:ready()
+      s:run(1)
       s:eval(at, "flow:signal('r', 'go')")
-      s:run(60)
-      assert.matches("run 'r' needs version 2, and this node has 1", s:output("n1") .. s:output("n2") .. s:output("n3"), 1, true)
+      assert.matches("run 'r' needs version 2, and this node has 1", flows.await(s, at, "r", "stuck").error, 1, true)
+      assert.not_matches("warn[^\n]*version 2", s:output("n1") .. s:output("n2") .. s:output("n3"))
     end)
   end)
 

@@ -50,7 +50,7 @@ describe("a misfit", function()
           assert.equal(at, flows.await(s, "n1", "r" .. i, "done").result.node)
         end
         assert.equal(150, #flows.done(s))
-        assert.is_true(revision(s) - before < 6 * 150)
+        assert.is_true(revision(s) - before < 7 * 150)
       end)
     end)
   end

@@ -316,7 +316,7 @@ M.RULES = {
   { "HoltNoWorker", "min without (instance, pod) (holt_queue_unattended_seconds) > 60" },
   { "HoltDeadLetters", 'holt_queue_jobs{state="dead"} > 0' },
   { "HoltRunsAreLate", "max without (instance, pod) (holt_workflow_oldest_ready_run_age_seconds) > 900" },
-  { "HoltRunsStuck", 'max without (instance, pod, state) (holt_workflow_runs{state="stuck"}) > 0',
+  { "HoltRunsStuck", 'max without (instance, pod, state) (holt_workflow_runs{state="stuck"}) > 0', "1m",
     summary = '"holt workflow runs {{ $labels.workflow }} --state stuck" tells why runs are stuck' },
   { "HoltOutboxStopped", "max without (instance, pod) (holt_outbox_stopped) == 1", "1m" },
   { "HoltOutboxLags", "max without (instance, pod) (holt_outbox_lag_seconds) >= 60" },

@@ -28,6 +28,7 @@ local defaults = require("holt.util.defaults")
 local deletion = require("holt.workflow.admin.deletion")
 local equal_by = require("holt.util.equal_by")
 local errors = require("holt.errors")
+local next_step = require("holt.workflow.engine.steps.next_step")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local queue_values = require("holt.jobs.option_values")
@@ -128,7 +129,8 @@ local function hire(self, count)
   local settings = { count = count, supplier = self.adoption, report_failure = attempts.report_failure, give_back = attempts.give_back }
   settings.tracer = spans
   self.signature = attempted.signature(self.version, self.node.name)
-  self.request = { attempts = 0, worker = recall.lease_name(self) }
+  self.request = { attempts = 0, worker = recall.lease_name(self) .. next_step.MARK }
+  self.successors = {}
   self.step_records, self.owner = {}, scope.current() or scope.process
   settings.workflow, settings.record = self.name, records.of(self.node, "workflow", self.name, self.f)
   self.workers[1] = reserve.hire(self.store.jobs, settings, self.request, function(_, job)

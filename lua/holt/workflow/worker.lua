@@ -17,6 +17,7 @@ local crashes = require("holt.workflow.engine.steps.crashes")
 local defer = require("holt.util.defer")
 local fit = require("holt.workflow.deploy.fit")
 local jobs = require("holt.jobs.job")
+local next_step = require("holt.workflow.engine.steps.next_step")
 local object = require("holt.objects.object")
 local outbox_hold = require("holt.workflow.store.outbox_hold")
 local queue_options = require("holt.jobs.options")
@@ -198,6 +199,9 @@ function M.work(workflow, job)
     end
     if BEGINS_WORK[call.kind] and workers.is_draining(run.worker) then
       return nil, select(2, writes.give_back(job, 0))
+    end
+    if run.last_step then
+      next_step.learn(run, call)
     end
     err = run.replay.new_guards and recall.announce(run, call)
     if not err then

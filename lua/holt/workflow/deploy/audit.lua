@@ -23,6 +23,7 @@ local TOP_LEVEL_SECONDS = 5 -- The check of a start waits this long for a top le
 local READY_WAIT, READY_PAUSE = 3600, 0.2 -- seconds
 local ERROR_BYTES = 220 -- enough for the name of a step
 local FINDINGS = { "misfit", "passed", "newer", "partial" }
+local LOG_LEVELS = { misfit = "warn", passed = "warn", newer = "info", partial = "info" }
 local EXPORT_BYTES = 256 << 10
 local REMEDY = ". Keep the old steps for such runs, with `if w:began(NAME)`, or with `if w.version <= %d` and a higher option 'version'"
 local PASSING_REMEDY = ". Keep the old path for such runs with `if w:began(%q)`"
@@ -290,7 +291,7 @@ local function check_start(workflow)
   local found = replay_sample(workflow, sample, false)
   for _, kind in ipairs(FINDINGS) do
     if found[kind] then
-      core.log(kind == "partial" and "info" or "warn", ("%s: %s"):format(node.name, found[kind]))
+      core.log(LOG_LEVELS[kind], ("%s: %s"):format(node.name, found[kind]))
     end
   end
 end

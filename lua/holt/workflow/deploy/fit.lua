@@ -73,28 +73,35 @@ function M.skip(t, self, id, name)
   return true
 end
 
----Leave a run to other code.
 ---@param run holt.workflow.LeasedRun
 ---@param problem string
 ---@return any ... As `writes.commit`.
-function M.park(run, problem)
+local function park(run, problem)
   run.workflow.adoption:note_misfit(run)
-  if log_limit.is_due(run.workflow, "stuck run") then
-    local text = "%s: run %s of workflow '%s' is stuck until a worker's code can replay it (holt workflow runs lists all such runs): %s"
-    core.log("warn", text:format(run.store.node.name, run.id, run.store.name, show.cut(problem, PROBLEM_MAX)))
-  end
   return writes.commit(run, false, function(t)
     txn_jobs.park(t, run.job, PREFIX .. show.cut(problem, PROBLEM_MAX))
   end)
 end
 
----Leave a run to code with a higher version.
+---Leave a run to other code.
+---@param run holt.workflow.LeasedRun
+---@param problem string
+---@return any ... As `writes.commit`.
+function M.park(run, problem)
+  if log_limit.is_due(run.workflow, "stuck run") then
+    local text = "%s: run %s of workflow '%s' is stuck until a worker's code can replay it (holt workflow runs lists all such runs): %s"
+    core.log("warn", text:format(run.store.node.name, run.id, run.store.name, show.cut(problem, PROBLEM_MAX)))
+  end
+  return park(run, problem)
+end
+
+---Leave a run to code with a higher version. That is a normal part of a rolling deploy, so it logs no warning.
 ---@param run holt.workflow.LeasedRun
 ---@return any ... As `writes.commit`.
 function M.park_newer(run)
   local workflow = run.workflow
   local text = "%s: run '%s' needs version %d, and this node has %d"
-  return M.park(run, text:format(workflow.node.name, run.id, run.version, workflow.version))
+  return park(run, text:format(workflow.node.name, run.id, run.version, workflow.version))
 end
 
 return M

@@ -18,7 +18,7 @@ local ACTIONS = {}
 ---@return any ...
 local function end_round(run, next_round, is_too_large)
   local changes = { input = next_round.input, version = run.workflow.version, keep = run.workflow.keep, round = (run.head.round or 0) + 1,
-    attempted = false, lost = false, trace = next_round.trace, round_began = lateness.of_next_round(run) or false }
+    attempted = false, lost = false, next_step = false, trace = next_round.trace, round_began = lateness.of_next_round(run) or false }
   return writes.change_head(run, changes, function(t)
     store.drop_records(t, run, "again")
     if run.workflow.archive then

@@ -7,6 +7,7 @@ local errors = require("holt.errors")
 local invoke = require("holt.script.invoke")
 local jobs = require("holt.jobs.job")
 local keys = require("holt.workflow.store.keys")
+local next_step = require("holt.workflow.engine.steps.next_step")
 local quota = require("holt.cluster.quota")
 local records = require("holt.script.records")
 local replays = require("holt.workflow.engine.replay")
@@ -297,12 +298,34 @@ local function traced(action, run, call)
   return ok, err
 end
 
--- An action that begins only under a lease that is held.
+-- Store the name of a call, and heed a stop or a cancel that has come meanwhile.
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@return boolean may_begin
+---@return any err
+local function store_name(run, call)
+  local err = next_step.store(run, call)
+  if err or run.job.is_over then
+    return false, err
+  end
+  local is_canceled = call.label and run.head.cancel
+  local is_stopping = not call.undo and workers.is_draining(run.worker)
+  return not (is_canceled or is_stopping), nil
+end
+
+-- An action that begins only under a lease that is held, and after its name is stored. A transaction has no effect without its record,
+-- so it needs no stored name.
 ---@param action holt.workflow.Action
 ---@return holt.workflow.Action
 local function under_lease(action)
   return function(run, call)
     local job = run.job
+    if call.kind ~= "txn" and next_step.find(run) ~= call.name then
+      local may_begin, err = store_name(run, call)
+      if not may_begin then
+        return nil, err
+      end
+    end
     local problem = job.excused and crashes.note_limit(run, (call.step_options or NONE).attempts)
     if problem then
       return nil, problem
@@ -317,6 +340,7 @@ local function under_lease(action)
     end
     if ok then
       job.call = nil
+      run.last_step = call.label
       workers.restart_timeout(run.worker)
     end
     return ok, err

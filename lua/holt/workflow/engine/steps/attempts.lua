@@ -67,6 +67,7 @@ function M.begin(run, call)
   if note and note.count > 0 then
     record.failed = note
   end
+  record.next_step = call.label and run.workflow.successors[call.name] -- Undos and their calls have no label.
   record.by, run.worker.step_began, run.job.call = run.workflow.signature, record.began, call
   return record
 end

@@ -1,7 +1,11 @@
 --- Attempts that their worker could not note: it has lost its lease, has found the state full, or runs release 0.4.
 --
 -- After a lost lease, the step after the last record counts as begun. The next worker keeps the lease in the head at once, and turns it
--- into a note when its replay has come to that step. If the code asks `w:began` there, the answers decide which step that is:
+-- into a note when its replay has come to that step. Other code fits if it reaches the step that the worker has stored
+-- (next_step.lua), or if that worker has stored none and so has begun none.
+--
+-- The rest is for code that reaches another call, and for workers that store no names. If the code asks `w:began` after the last record,
+-- the answers decide which step had begun:
 --
 -- - Code that has got the answer false *announces* its next step before it begins. So a lost lease without such a note belongs to
 --   code without that guard, and the step is the one for which the guard asks.
@@ -22,6 +26,7 @@ local crashes = require("holt.workflow.engine.steps.crashes")
 local digest = require("holt.script.digest")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
+local next_step = require("holt.workflow.engine.steps.next_step")
 local quota = require("holt.cluster.quota")
 local replays = require("holt.workflow.engine.replay")
 local safe_defaults = require("holt.util.safe_defaults")
@@ -40,6 +45,7 @@ local GUESS_WARNING = "%s: run '%s' of workflow '%s' lost its lease at a worker 
 local UNKNOWN = "its worker has died under other code, and no guard shows which step it had begun; this code would go on with %s. "
   .. "Deploy %s; or check the effect of that worker's step, and retry the run with --skip " .. attempted.UNKNOWN
 local GAP_REMEDY = "the dead worker's code again (two other releases have started since, and a withdrawn canary counts as one)"
+local HAS_STORED_NAME = { step = true, undo = true }
 local IS_WAIT, IS_HALT = { sleep = true, wait = true, each = true }, { stuck = true, raised = true }
 
 ---@class holt.workflow.Head
@@ -124,8 +130,10 @@ local function write(run, change)
   if is_saved or err then
     return err or select(2, writes.refresh(run))
   end
-  run.head = tables.merged(run.head)
-  change(run.head)
+  local head = tables.merged(run.head)
+  change(head)
+  head.next_step = run.head.next_step -- This field must tell what the cluster has.
+  run.head = head
 end
 
 ---@param run holt.workflow.Run
@@ -300,15 +308,47 @@ local function is_known(replay, call, lease, is_lax)
   return replay.has_read_version or is_lax -- They also count on another version alone, in runs that have not come to its guard.
 end
 
+-- Replay a run whose lost lease has stored the names of its steps.
+---@param run holt.workflow.LeasedRun
+---@return holt.workflow.Replay
+---@return holt.workflow.Call|nil call Nil if the code does not reach the stored step.
+local function replay_stored(run)
+  local name, undo = next_step.find(run)
+  local replay = replays.new(run.workflow.f, run)
+  if not attempted.knows_next(run) then -- A note proves that its step has begun, which a stored name does not.
+    replay.assumed = name
+  end
+  local call = replay:next()
+  local is_reached = HAS_STORED_NAME[call.kind] and call.name == (undo or name)
+  if name and not is_reached then
+    return replay, nil
+  end
+  return replay, call
+end
+
+---@param run holt.workflow.LeasedRun
+---@param lease holt.Attempt
+---@return string
+local function stored_words(run, lease)
+  local name = next_step.is_promised(lease) and next_step.find(run)
+  return name and (", but the run has stored '%s' as its next step"):format(name) or ""
+end
+
 ---Replay a run as far as the step that its lost lease may have begun. Code that cannot know that step may not fit.
 ---@param run holt.workflow.LeasedRun It need not be leased.
 ---@return holt.workflow.Replay
 ---@return holt.workflow.Call
+---@return boolean? is_certain The lease had other code, and the stored name shows that it has begun no other step.
 function M.replay(run)
   local lease = M.pending_lease(run)
   if not lease then
     local replay = replays.new(run.workflow.f, run)
     return replay, replay:next()
+  elseif next_step.is_promised(lease) and not has_same_code(lease, run.workflow) then
+    local replay, call = replay_stored(run)
+    if call then
+      return replay, call, true
+    end
   end
   local is_lax = not safe_defaults.is_on("strict_workflows", run.store.node) -- Such code is not among the stored ones.
   local has_gap = run.head.lost.has_gap and not (is_lax or has_same_code(lease, run.workflow))
@@ -319,7 +359,7 @@ function M.replay(run)
   end
   if is_unknown and not (run.head.lost.is_skipped or IS_HALT[call.kind]) then
     local remedy = has_gap and GAP_REMEDY or "the former code, a guard, or strict = false to insert a step"
-    call = { kind = "stuck", is_misfit = true, error = UNKNOWN:format(replays.words(call), remedy) }
+    call = { kind = "stuck", is_misfit = true, error = UNKNOWN:format(replays.words(call) .. stored_words(run, lease), remedy) }
     replay.ending = call
   end
   return replay, call
@@ -345,12 +385,12 @@ function M.attribute(run)
   if not lease then
     return nil
   end
-  local call, note
-  run.replay, call = M.replay(run)
+  local call, is_certain, note
+  run.replay, call, is_certain = M.replay(run)
   if IS_HALT[call.kind] then -- Other code may know the step.
     return nil
   end
-  local is_guess = not has_same_code(lease, run.workflow)
+  local is_guess = not (is_certain or has_same_code(lease, run.workflow))
   if is_guess then
     core.log("warn", GUESS_WARNING:format(run.store.node.name, run.id, run.store.name, replays.words(call)))
   end
@@ -358,6 +398,10 @@ function M.attribute(run)
     local version = version_of(lease)
     note = attempts.note_of(run, call, span_of(run, lease), is_guess and GUESSED or crashes.LEASE_ENDED)
     note.by = version and attempted.signature(version, lease.node or "")
+  end
+  local name, undo = next_step.find(run)
+  if is_certain and undo then -- The replay does not enter an undo, but a guard in there must know of its step.
+    note = tables.merged(note, { name = name, kind = "step", undo = undo })
   end
   run.replay = nil
   return write(run, function(head)
@@ -389,7 +433,10 @@ function M.announce(run, call)
     return nil
   end
   local note = tables.merged(attempts.note_of(run, call), { is_announced = is_announced })
-  return write(run, function(head) attempted.add(head, run, note) end)
+  return write(run, function(head)
+    attempted.add(head, run, note)
+    next_step.set(head, run, call)
+  end)
 end
 
 return M
