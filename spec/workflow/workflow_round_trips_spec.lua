@@ -19,7 +19,7 @@ describe("w:job at a client", function()
       s:delay(ROUND_TRIP / 2, at)
       s:eval(at, "assert(flow:start('r'))")
       local seconds = flows.await(s, at, "r", "done").result
-      assert.equal(1 + 6, math.floor(seconds / ROUND_TRIP + 0.5)) -- The first one records the step before.
+      assert.equal(1 + 6 + 1, math.floor(seconds / ROUND_TRIP + 0.5)) -- One records the step before, and one names the step after.
     end)
   end)
 

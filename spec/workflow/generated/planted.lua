@@ -15,6 +15,12 @@ local function wrap(module, name, wrapper)
   functions[name] = function(...) return wrapper(real, ...) end
 end
 
+-- Workers store no names of steps, as when the quota leaves no room. The names and their writes would hide some faults.
+local function store_no_names()
+  wrap("workflow.engine.steps.next_step", "store", function() end)
+  wrap("workflow.engine.steps.next_step", "is_promised", function() return false end)
+end
+
 fault("ends", "a signal wakes no run", function()
   wrap("workflow.engine.writes", "change_head", function(real, run, changes, ...)
     return real(run, tables.merged(changes, { awaited = false }), ...)
@@ -54,7 +60,7 @@ fault("steps", "a step begins without a look at the lease", function()
     end
     return real(run, call)
   end)
-end, "freezes", 7)
+end, "freezes", 22)
 
 fault("keys", "the key of a step is the same in each round", function()
   wrap("workflow.engine.actions.steps", "step", function(real, run, call)
@@ -109,6 +115,7 @@ fault("turns", "a start forgets the key", function()
 end, nil, 5)
 
 fault("cancels", "the record of a step does not look for a cancel", function()
+  store_no_names()
   local commit = require("holt.workflow.engine.writes").commit
   wrap("workflow.engine.writes", "insist", function(_, run, body)
     return commit(run, false, function(t) body(t, true) end)
@@ -144,6 +151,8 @@ fault("undone", "other code goes on after a worker has died", function()
   end)
 end, "lost leases")
 
+fault("fits", "the name of a step is not stored", store_no_names, "harmless deploys after crashes", 3)
+
 fault("once", "only a record fixes the version", function()
   wrap("workflow.store.attempted", "change", function(real, t, run, change)
     return real(t, run, function(head)
@@ -165,6 +174,7 @@ fault("recipes", "w:began sees only records", function()
 end, "deploys", 10)
 
 fault("once", "the cluster forgets which code was deployed", function()
+  store_no_names()
   wrap("workflow.engine.steps.recall", "note_release", function() end)
 end, "lost leases", 56)
 
