@@ -16,6 +16,7 @@ local M = {}
 
 M.MARK = " +"
 local NO_MARK = " -"
+local ANY_MARK = " [+-]"
 local NONE = {}
 
 ---The name holds while the run has this round, this number of records and this place of a cancel.
@@ -46,6 +47,13 @@ local NONE = {}
 ---@return boolean
 function M.is_promised(lease)
   return (lease.worker or ""):find(M.MARK, 1, true) ~= nil
+end
+
+---A copy of a lease that lacks the mark.
+---@param lease holt.Attempt
+---@return holt.Attempt
+function M.without_promise(lease)
+  return tables.merged(lease, { worker = lease.worker and lease.worker:gsub(ANY_MARK, NO_MARK) })
 end
 
 ---@param run holt.workflow.LeasedRun
@@ -150,7 +158,7 @@ end
 ---@param workflow holt.workflow.Handle
 ---@param mark string
 local function set_mark(workflow, mark)
-  workflow.request.worker = assert(workflow.request.worker):gsub(" [+-]", mark)
+  workflow.request.worker = assert(workflow.request.worker):gsub(ANY_MARK, mark)
   workflow.lacks_mark = mark == NO_MARK
 end
 

@@ -143,19 +143,22 @@ local function position_of(run)
 end
 
 -- The first of the last `most` leases that were lost in a row. The workers of the later ones died before they could store it in
--- the head, so they have begun no step.
+-- the head, so they have begun no step, unless the quota has refused that write.
 ---@param history holt.Attempt[] The last one is the lease of this worker.
 ---@param most integer
 ---@return holt.Attempt|nil
+---@return boolean are_promised Each of these workers has stored the names of its steps.
 local function first_lost(history, most)
   local first
+  local are_promised = true
   for i = #history - 1, math.max(1, #history - most), -1 do
     if history[i].error ~= crashes.LEASE_ENDED then
       break
     end
     first = history[i]
+    are_promised = are_promised and next_step.is_promised(first)
   end
-  return first
+  return first, are_promised
 end
 
 ---@param run holt.workflow.LeasedRun
@@ -174,8 +177,12 @@ local function keep_lost_lease(run)
     return err or problem
   end
   local history = info and info.history or NONE
-  local lease = noted.lease or first_lost(history, math.max(1, job.attempts - noted.attempt))
+  local first, are_promised = first_lost(history, math.max(1, job.attempts - noted.attempt))
+  local lease = noted.lease or first
   lease = lease or { started = clock.now(run.store.node), duration = 0 } -- A full state keeps no history.
+  if not are_promised then
+    lease = next_step.without_promise(lease)
+  end
   local version = not run.version and version_of(lease) or nil
   run.version = run.version or version
   local former = releases and releases[1]
