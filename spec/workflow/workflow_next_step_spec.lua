@@ -71,6 +71,8 @@ describe("a run goes on without a warning after a crash and a new comment", func
     ["in parallel children"] = { [[w:join { w:start("a", item, input), w:start("b", item, input) }]] },
     ["in an item of a fan-out"] = { [[w:each("all", item, { input })]] },
     ["in an undo"] = { IN_UNDO:format([[effect("pay", input)()]]), state = "failed" },
+    ["in an undo of its second round"] = {
+      [[if input == "pay" then w:again("again") end; ]] .. IN_UNDO:format([[effect("pay", "pay")()]]), state = "failed" },
     ["in a step of an undo"] = { IN_UNDO:format([[step("pay")]]), state = "failed" },
     ["after a step of an undo"] = { IN_UNDO:format([[step("ask"); effect("pay", input)()]]), state = "failed" },
   }) do
@@ -123,6 +125,31 @@ describe("the stored name of a step", function()
       replace(s, [[if w:began("coupon") then step("coupon") end; step("pay")]])
       flows.await(s, "c1", "r", "done")
       assert.same({ "pay", "pay" }, flows.done(s))
+    end)
+  end)
+
+  it("binds old code to the step that a guard has chosen after a crash between two steps, also without strict", function()
+    local function lenient(name, body)
+      return test.write(name, (script(body):gsub("workers = 1", "workers = 1, strict = false")))
+    end
+    local old = lenient("old.lua", [[step("open"); step("pay")]])
+    local new = lenient("new.lua", [[step("open"); w:step(w:began("pay") and "pay" or "repay", function() return nil, "no answer" end)]])
+    test.sim("next step", { script = old, nodes = 1, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      s:delay(0.2, "c1")
+      s:eval("n1", "assert(node:workflow('flow'):start('r'))")
+      repeat
+        s:run(0.05)
+      until s:eval("n1", "node:workflow('flow'):get('r').steps[1]")
+      s:crash("c1")
+      s:heal()
+      assert(s:deploy(new, { by = "restart", nodes = "c1" }))
+      s:restart("c1")
+      s:wait_until("the new step has failed", function() return s:output("c1"):find("step 'repay': no answer") end)
+      assert(s:deploy(old, { by = "restart", nodes = "c1" }))
+      s:ready()
+      flows.await(s, "c1", "r", "stuck")
+      assert.same({ "open" }, flows.done(s))
     end)
   end)
 

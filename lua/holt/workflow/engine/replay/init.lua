@@ -237,6 +237,15 @@ local function ending_of(self, has_returned, value, why)
     or { kind = "stuck", error = "its result: " .. assert(err).message }
 end
 
+---The newest undo that has no record.
+---@return holt.workflow.Call|nil
+function Replay:next_undo()
+  while self.undos[1] and self.run.records[self.undos[#self.undos].name] do
+    self.undos[#self.undos] = nil
+  end
+  return self.undos[#self.undos]
+end
+
 -- What comes next in a run that has failed or is canceled: its children and jobs end, and then its undos run.
 ---@param self holt.workflow.Replay
 ---@param ending holt.workflow.Call
@@ -246,10 +255,7 @@ local function unwind(self, ending)
   if abandon then
     return abandon
   end
-  while self.undos[1] and self.run.records[self.undos[#self.undos].name] do
-    self.undos[#self.undos] = nil
-  end
-  return self.undos[#self.undos] or ending
+  return self:next_undo() or ending
 end
 
 ---Words for code that has come to `call`, and has passed over this attempted step.

@@ -326,6 +326,9 @@ local function replay_stored(run)
     replay.assumed = name
   end
   local call = replay:next()
+  if name and call.kind == "abandon" then -- Each lease checks the branches of earlier rounds again, before the next undo.
+    call = replay:next_undo() or call
+  end
   local is_reached = HAS_STORED_NAME[call.kind] and call.name == (undo or name)
   if name and not is_reached then
     return replay, nil
@@ -383,6 +386,16 @@ local function span_of(run, lease)
   return { began = began, ended = ended, due = ended }
 end
 
+---@param run holt.workflow.LeasedRun
+---@param call holt.workflow.Call
+---@return boolean
+local function is_first_attempt(run, call)
+  if call.kind ~= "step" or run.head.cancel then
+    return false
+  end
+  return not attempted.find(run, call.name)
+end
+
 ---Give the lost lease that the head keeps to its step. This calls the run's function. If that cannot go on, the run keeps its replay.
 ---@param run holt.workflow.LeasedRun
 ---@return any err
@@ -405,6 +418,10 @@ function M.attribute(run)
     local version = version_of(lease)
     note = attempts.note_of(run, call, span_of(run, lease), is_guess and GUESSED or crashes.LEASE_ENDED)
     note.by = version and attempted.signature(version, lease.node or "")
+    local follows_guard = (run.replay.new_guards or NONE)[1] ~= nil
+    if follows_guard and is_first_attempt(run, call) then -- This note takes the place of the one that `announce` writes.
+      note.is_announced = true
+    end
   end
   local name, undo = next_step.find(run)
   if is_certain and undo then -- The replay does not enter an undo, but a guard in there must know of its step.
@@ -434,7 +451,7 @@ function M.announce(run, call)
     end
   end
   run.replay.new_guards = nil
-  if call.kind ~= "step" or run.head.cancel or attempted.find(run, call.name) then
+  if not is_first_attempt(run, call) then
     return nil
   elseif not (is_announced or safe_defaults.is_on("strict_workflows", run.store.node)) then
     return nil
