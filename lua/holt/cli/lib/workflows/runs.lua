@@ -223,7 +223,7 @@ local function advice(run)
   elseif not run.priority then
     return "This node runs an older holt, which does not report what blocks a run."
   end
-  return "A worker is executing the run."
+  return "A worker is executing the run. If it has died, another continues when the lease has expired."
 end
 
 ---@param run holt.RunInfo
