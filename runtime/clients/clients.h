@@ -64,6 +64,7 @@ bool holt_client_has_member(const struct holt_client *client);
 const char *holt_client_cluster_name(const struct holt_client *client);
 /* It rises when the cluster has gone back or was replaced: earlier revisions and fences mean nothing. */
 uint32_t holt_client_era(const struct holt_client *client);
+uint64_t holt_client_cluster_id(const struct holt_client *client); /* 0: none yet */
 /* Take or drop a pin. A client with pins stays at its member when that asks it to move. */
 void holt_client_pin(struct holt_client *client, bool is_pinned);
 /* A lease begins or ends. A client with leases is not idle. */

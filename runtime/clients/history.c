@@ -56,6 +56,10 @@ void holt__history_go_back(struct holt_client *c, enum holt_history history) {
   holt__history_begin_era(c);
 }
 
+uint64_t holt_client_cluster_id(const struct holt_client *c) {
+  return c->cluster_id;
+}
+
 uint32_t holt_client_era(const struct holt_client *c) {
   return c->era;
 }

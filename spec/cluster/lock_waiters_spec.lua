@@ -175,6 +175,29 @@ describe("a holder whose ticket a new cluster has given to another", function()
 end)
 
 describe("a live waiter", function()
+  test.sim("builds no status, and polls only near the front of the queue", options { seeds = 1 }, function(s)
+    s:ready()
+    s:eval("n1", "lock = assert(take()) for i = 1, 60 do line_up(i) end")
+    s:run(0.5)
+    s:eval("n1", [[
+      local core = require "holt.core"
+      callers = {}
+      for _, name in ipairs { "cluster_status", "object_item" } do
+        local f, seen = core[name], {}
+        callers[name] = 0
+        core[name] = function(...)
+          callers[name] = callers[name] + (seen[coroutine.running()] and 0 or 1)
+          seen[coroutine.running()] = true
+          return f(...)
+        end
+      end
+    ]])
+    s:run(3)
+    assert.same({ cluster_status = 0, object_item = 17 }, s:eval("n1", "callers"))
+    s:eval("n1", "lock:close()")
+    s:wait_until("all have had the lock", function() return s:eval("n1", "turns:size() == 60") end)
+  end)
+
   for what, hinder in pairs {
     ["is paused"] = function(s, name) s:pause(name, 5 * TTL) end,
     ["is cut off"] = function(s, name)

@@ -4,6 +4,7 @@
 -- - A lease is lost, as in a partition: the waiter's gate opens, and its task returns to the queue with the same ticket.
 -- - Only the first waiters are *active*, and renew their leases. The others return with their tickets when they move up, well before
 --   their turn. So the number of renewals does not grow with the number of waiting tasks.
+-- - Only active waiters poll for a missed event. Whatever they find makes them leave, so the others move up and find it too.
 -- @module holt.objects.lock_waiter
 local core = require("holt.core")
 local wait_queue = require("holt.util.wait_queue")
@@ -28,6 +29,7 @@ Waiters.__index = Waiters
 ---@field package ends number When its lease ends at the earliest. The loop moves it.
 ---@field package is_over boolean
 ---@field package is_active boolean
+---@field package is_parked? boolean Its task is in `await_activation`.
 ---@field package ttl number
 ---@field package deadline number The end of the wait.
 ---@field package box holt.Box
@@ -79,6 +81,22 @@ function Waiter:needs_lease()
   return may_ask and self.ends <= now and now < self.deadline
 end
 
+---Whether it has nothing to do until it moves up. A waiter that has never had a lease must keep asking for one.
+---@return boolean
+function Waiter:is_passive()
+  return self.is_leased and not self.is_active
+end
+
+---Wait until it becomes active, or its gate opens.
+---@param timeout number
+---@return boolean is_gate_open
+function Waiter:await_activation(timeout)
+  self.is_parked = true
+  self.gate:wait(timeout)
+  self.is_parked = false
+  return core.doze(0, 0, self.gate)
+end
+
 ---Stop renewing; the next waiter moves up. It may be called twice.
 function Waiter:close()
   if self.is_over then
@@ -97,6 +115,9 @@ function Waiter:close()
   if successor then
     waiters.passive:remove(successor)
     activate(successor.waiter)
+    if successor.waiter.is_parked then
+      core.gate_wake(successor.waiter.gate)
+    end
   end
 end
 

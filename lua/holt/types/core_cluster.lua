@@ -36,6 +36,10 @@ function core.cluster_member(node, which) end
 function core.cluster_self(node) end
 
 ---@param node holt.Node
+---@return integer|nil id The id of its cluster. Nil while the node is in none.
+function core.cluster_id(node) end
+
+---@param node holt.Node
 ---@param name? string Only this object.
 ---@param is_needed? boolean A client that may not read it gets `denied`.
 ---@param kind? integer Only objects of this kind, in the order of their names. A member of release 0.3 gives its clients all objects.

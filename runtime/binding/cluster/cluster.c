@@ -10,6 +10,7 @@
 #include "binding/cluster/scrub.h"
 #include "binding/script/determinism.h"
 #include "clients/clients.h"
+#include "cluster/proxy.h"
 #include "collections/catalog.h"
 
 /* --- Settings ------------------------------------------------------------------------------------------ */
@@ -226,6 +227,18 @@ static int l_member(lua_State *L) {
   return 1;
 }
 
+/* cluster_id(node) -> id of the cluster, as an integer | nil */
+static int l_id(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  const struct holt_cluster *cluster = holt__open_cluster(node, NULL);
+  if (cluster == NULL) return 0;
+  const struct holt_client *client = holt_node_client(node->node);
+  uint64_t id = client != NULL ? holt_client_cluster_id(client) : holt_cluster_id(cluster);
+  if (id == 0) return 0;
+  lua_pushinteger(L, (lua_Integer)id);
+  return 1;
+}
+
 /* cluster_self(node) -> id of this member, as an integer | nil */
 static int l_self(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(holt__check_node(L, 1), NULL);
@@ -321,6 +334,7 @@ void holt__binding_cluster(lua_State *L) {
                                        {"cluster_is_needed", l_is_needed},
                                        {"cluster_has_state", l_has_state},
                                        {"cluster_member", l_member},
+                                       {"cluster_id", l_id},
                                        {"cluster_self", l_self},
                                        {"cluster_objects", l_objects},
                                        {"cluster_rejoin", l_rejoin},

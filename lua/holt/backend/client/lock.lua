@@ -68,7 +68,7 @@ end
 ---@return boolean
 function Place:has_leases(timeout)
   local node = self.door.node
-  local cluster, known = (core.cluster_status(node) or {}).id, answers[node]
+  local cluster, known = core.cluster_id(node), answers[node]
   if known and known.cluster == cluster and core.now() < known.ends then
     return known.has_leases
   end
