@@ -123,6 +123,41 @@ describe("the updates of one key", function()
     end)
   end
 
+  -- Run code at n2 while c1 has the turn. Then c2 asks for a turn, and c1 ends its own.
+  local function queue_between_clients(s, code)
+    s:ready()
+    s:eval("c1", "turn = require('holt.objects.turns').new(map, 'k') turn:ready(5)")
+    s:eval("n2", "assert(node:barrier()) " .. code)
+    s:run(0.1)
+    s:go("c2", "assert(map:update('k', function(count) found = count return count end))")
+    s:run(0.1)
+    s:eval("c1", "local _ <close> = turn")
+    s:run(0.5)
+  end
+
+  test.sim("share a turn with those that wait on the same handle, but not with later ones", options(2), function(s)
+    queue_between_clients(s, "for _ = 1, 3 do holt.go(function() add() add() end) end")
+    assert.equal(3, s:eval("c2", "found"))
+    assert.same({ 6, false }, { stored(s), (s:eval("n1", "holder()")) })
+  end)
+
+  test.sim("share a turn for a bounded time #slow", options(2), function(s)
+    queue_between_clients(s, "for _ = 1, 300 do holt.go(add) end")
+    local found = s:eval("c2", "found")
+    assert.is_true(found > 1 and found < 300)
+  end)
+
+  for what, code in pairs {
+    ["is canceled"] = "holt.go(map.update, map, 'k', function() holt.go(second.cancel, second) return 1 end) second = holt.go(add)",
+    ["raises"] = "holt.go(add) holt.go(pcall, map.update, map, 'k', error)",
+    ["writes nothing"] = "holt.go(add) holt.go(map.update, map, 'k', function() end)",
+  } do
+    test.sim("end a shared turn if the next update " .. what .. " #slow", options(2), function(s)
+      queue_between_clients(s, code)
+      assert.same({ 1, false }, { s:eval("c2", "found"), (s:eval("n1", "holder()")) })
+    end)
+  end
+
   test.sim("lose nothing when the leader dies in a crowd #slow", options(8, 2), function(s)
     s:ready()
     local leader = s:eval("n1", "node:leader()")

@@ -41,10 +41,19 @@ local turns -- The module is loaded by the first update of a map.
 ---@field slice_began number
 ---@field last_ended number
 ---@field last_took number
+---@field shared_turn? holt.UpdateTurn The turn that an update leaves to the next one.
 
 ---By handle: the keys with updates in progress, and the one that has become idle last, because a loop comes back to that.
 ---@type table<table, { by_key: table<any, holt.KeyUpdates>, idle?: holt.KeyUpdates }>
 local of_handles = setmetatable({}, { __mode = "k" })
+
+---@param updates holt.KeyUpdates It has a shared turn.
+---@return holt.UpdateTurn turn The caller closes it.
+local function inherit_turn(updates)
+  local turn = assert(updates.shared_turn)
+  updates.shared_turn = nil
+  return turn:inherit()
+end
 
 ---@param map table
 ---@param key any
@@ -68,6 +77,9 @@ local function join(map, key)
         own.by_key[own.idle.key] = nil
       end
       own.idle = updates
+      if updates.shared_turn then -- The updates that it was left to were canceled or have timed out.
+        local _ <close> = inherit_turn(updates)
+      end
     end
   end)
 end
@@ -129,12 +141,12 @@ function M.decide(update, present)
   return decision(update, core.unblockable(update.f, present))
 end
 
----Run `write(map, key, update)` when the earlier updates of this key have ended.
+---Run `write(map, key, update, updates)` when the earlier updates of this key have ended.
 ---@param map table
 ---@param key any
 ---@param f any
 ---@param opts { timeout?: number, fence?: integer, ttl?: number, keep_ttl?: boolean } Checked.
----@param write fun(map: table, key: any, update: holt.Update): ...
+---@param write fun(map: table, key: any, update: holt.Update, updates: holt.KeyUpdates): ...
 ---@return boolean|nil is_done
 ---@return any value Or the error.
 function M.run(map, key, f, opts, write)
@@ -147,9 +159,11 @@ function M.run(map, key, f, opts, write)
   if not permit then
     return object.fail(map, "contended", "earlier updates of this key have not ended before the deadline; nothing was written")
   end
-  give_way(updates, deadline)
+  if not updates.shared_turn then
+    give_way(updates, deadline)
+  end
   local began = core.now()
-  local is_done, value = write(map, key, update)
+  local is_done, value = write(map, key, update, updates)
   updates.last_ended = core.now()
   updates.last_took = updates.last_ended - began
   return is_done, value
@@ -173,11 +187,12 @@ end
 ---@param map holt.Map|holt.Object
 ---@param key any
 ---@param update holt.Update
+---@param updates holt.KeyUpdates
 ---@return boolean|nil is_done
 ---@return any value Or the error.
-function M.in_txn(map, key, update)
+function M.in_txn(map, key, update, updates)
   turns = turns or require("holt.objects.turns")
-  local turn <close> = turns.new(map, key)
+  local turn <close> = updates.shared_turn and inherit_turn(updates) or turns.new(map, key)
   local is_kept, has_written
   local function body(t)
     t._turn = turn
@@ -187,6 +202,9 @@ function M.in_txn(map, key, update)
       return
     end
     local wish, value = M.decide(update, present)
+    if updates.count > 1 or updates.shared_turn then
+      updates.shared_turn = turn:share(updates.count - 1) and turn or nil
+    end
     has_written = wish == "set"
     if wish == "fail" then
       t:abort(value)
@@ -194,7 +212,7 @@ function M.in_txn(map, key, update)
       or_abort(t, pcall(t.set, t, map, key, value, NO_TTL))
       t.draft:keep_ttl()
     elseif wish == "set" then
-      or_abort(t, pcall(t.set, t, map, key, value, { ttl = update.ttl }))
+      or_abort(t, pcall(t.set, t, map, key, value, update.ttl and { ttl = update.ttl }))
     elseif wish == "remove" then
       has_written = t:remove(map, key)
     end

@@ -2,6 +2,7 @@
 --
 -- - An update asks for a turn after a conflict, or before its first try if a turn of its key is out. Otherwise it sends nothing.
 -- - Its write ends the turn. If it does not write, because it fails or is canceled, a command of its own does.
+-- - The updates that wait behind it on its handle when it uses the turn share that turn, for a bounded time. The last one ends it.
 -- - A turn is advice. So an update that gets none tries without: after any error, after a lapse, and after half of its remaining time.
 -- @module holt.objects.turns
 local core = require("holt.core")
@@ -13,6 +14,7 @@ local M = {}
 local OP = object.ops("map")
 local VERSION = 7
 local LAPSE = core.constants.turn.lapse_ms / 1000 -- seconds
+local SHARE_MAX = 0.05 -- Seconds after which a turn goes to no further update. Each node in the wait queue may take so long.
 local NONE = {}
 
 ---Close it when the update ends.
@@ -23,6 +25,9 @@ local NONE = {}
 ---@field package key_bytes? string
 ---@field package ticket? integer
 ---@field package held_until? number
+---@field package shared_until? number
+---@field package shares_left? integer Number of further updates that it may serve.
+---@field package is_shared? boolean It outlasts the present update.
 local Turn = {}
 Turn.__index = Turn
 
@@ -75,14 +80,36 @@ function Turn:ready(timeout)
   local deadline = now + timeout / 2
   if ask(self, deadline) and self.map.node.backend.await_turn(self.map, self.key_bytes, self.ticket, deadline) then
     self.held_until = core.now() + LAPSE
+    self.shared_until = core.now() + SHARE_MAX
+    self.shares_left = nil
   end
   return true
+end
+
+---Decide whether the next update of the handle gets this turn. If so, neither the commit nor closing ends it before `inherit`.
+---@param waiting_count integer Number of the updates that wait behind the present one.
+---@return boolean is_shared
+function Turn:share(waiting_count)
+  if not self.shared_until then
+    return false
+  end
+  self.shares_left = math.min(self.shares_left or waiting_count, waiting_count)
+  self.is_shared = self.shares_left > 0 and core.now() < self.shared_until
+  return self.is_shared
+end
+
+---Take over a shared turn, and the duty to close it.
+---@return holt.UpdateTurn
+function Turn:inherit()
+  self.is_shared = false
+  self.shares_left = self.shares_left and self.shares_left - 1
+  return self
 end
 
 ---Let the commit of this transaction, which writes the key, end the turn.
 ---@param t holt.TxnRun
 function Turn:end_with(t)
-  if self.state == "queued" then
+  if self.state == "queued" and not self.is_shared then
     local draft, place = txn_objects.enter(t, self.map, "set", txn_objects.KEYED)
     draft:operate(place, OP.end_turn, nil, nil, self.ticket, self.key_bytes)
   end
@@ -90,13 +117,14 @@ end
 
 ---The transaction of `end_with` has committed.
 function Turn:note_commit()
-  if self.state == "queued" then
+  if self.state == "queued" and not self.is_shared then
     self.state = "ended"
   end
 end
 
 function Turn:__close()
-  if self.state == "queued" or self.state == "unsure" then
+  local may_be_queued = self.state == "queued" or self.state == "unsure"
+  if may_be_queued and not self.is_shared then
     core.go_uncounted(function()
       submit(self, OP.end_turn, core.now() + self.map.timeout) -- If this fails, the turn lapses.
     end)
