@@ -19,6 +19,7 @@ local registry = require("holt.objects.registry")
 local M = {
   may_lead = true,
   reads_locally = true, -- false: a read is a round trip to a member
+  concurrent_reruns = 1, -- This many transactions that have lost a conflict on one key run again at once.
   has_one_link = false, -- true: it has one link at a time, and is no vertex of the graph
   words = { -- level and text for the log; a text gets the name of the cluster
     joined = { "info", "joined the cluster '%s'" },

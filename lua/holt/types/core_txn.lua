@@ -100,6 +100,16 @@ function Draft:fence(place, fence) end
 ---@return any note
 function Draft:condition(number) end
 
+---@param number integer The number of a condition that has failed.
+---@return holt.TxnConflict
+function Draft:conflict(number) end
+
+---Whether it writes this key, or without a key anything, of the object with this name.
+---@param name string
+---@param key? string As bytes.
+---@return boolean
+function Draft:has_write(name, key) end
+
 ---Look a key up among the writes. This, `set` and `put` raise the error of a codec.
 ---@param place integer
 ---@param box holt.Box

@@ -2,7 +2,10 @@
  * describes them. */
 #include "binding/objects/txn.h"
 
+#include <string.h>
+
 #include "binding/base/types.h"
+#include "collections/range_read.h"
 #include "jobs/forms.h"
 #include "jobs/produce.h"
 
@@ -210,6 +213,41 @@ static int l_condition(lua_State *L) {
   lua_pushinteger(L, (lua_Integer)condition->revision);
   holt__txn_push_note(L, CONDITION_NOTES, (size_t)number);
   return 4;
+}
+
+/* conflict(number) -> { name, key, prefix } */
+static int l_conflict(lua_State *L) {
+  const struct draft *draft = &holt__txn_check(L)->draft;
+  lua_Integer number = luaL_checkinteger(L, 2);
+  luaL_argcheck(L, number > 0 && (size_t)number <= draft->condition_count, 2, "internal error: no condition");
+  const struct draft_condition *condition = &draft->conditions[number - 1];
+  struct holt_buf bytes = holt__draft_bytes(draft, condition->bytes);
+  lua_createtable(L, 0, 2);
+  holt__set_text(L, "name", draft->objects[condition->object].handle->name);
+  if (condition->type == HOLT_IF_RANGE) {
+    holt__push_buf(L, holt_range_read_prefix(bytes));
+    lua_setfield(L, -2, "prefix");
+  } else if (condition->type != HOLT_IF_UNCHANGED) {
+    holt__push_buf(L, bytes);
+    lua_setfield(L, -2, "key");
+  }
+  return 1;
+}
+
+/* has_write(name, key | nil) */
+static int l_has_write(lua_State *L) {
+  const struct draft *draft = &holt__txn_check(L)->draft;
+  const char *name = luaL_checkstring(L, 2);
+  bool has_key = !lua_isnoneornil(L, 3);
+  struct holt_buf key = to_bytes(L, 3);
+  bool is_found = false;
+  for (size_t i = 0; i < draft->op_count && !is_found; i++) {
+    const struct draft_op *op = &draft->ops[i];
+    if (strcmp(draft->objects[op->object].handle->name, name) != 0) continue;
+    is_found = !has_key || holt_buf_is_equal(holt__draft_bytes(draft, op->key), key);
+  }
+  lua_pushboolean(L, is_found);
+  return 1;
 }
 
 /* --- Entries ------------------------------------------------------------------------------------------- */
@@ -456,6 +494,8 @@ const luaL_Reg holt__txn_building[] = {{"enter", l_enter},
                                        {"lease", l_lease},
                                        {"fence", l_fence},
                                        {"condition", l_condition},
+                                       {"conflict", l_conflict},
+                                       {"has_write", l_has_write},
                                        {"find", l_find},
                                        {"find_blind_write", l_find_blind_write},
                                        {"writes", l_writes},

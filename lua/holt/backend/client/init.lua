@@ -14,6 +14,7 @@ local targets = require("holt.backend.client.target")
 return {
   may_lead = false,
   reads_locally = false,
+  concurrent_reruns = 16, -- Reads take a round trip, so a single rerun would leave the key idle for most of the time.
   has_one_link = true,
   words = {
     joined = { "info", "is a client of the cluster '%s'" },

@@ -76,6 +76,7 @@ local function refused(t, draft, number)
   elseif note ~= nil then
     return "failed", unexpected(handle, note, type == IF.revision and revision or nil)
   end
+  t._conflict = draft:conflict(number)
   return "again"
 end
 

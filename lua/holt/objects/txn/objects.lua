@@ -26,6 +26,7 @@ local READING = lists.set({ "get", "entry", "insert", "remove", "peek", "pop", "
 ---@field _raised? any What the body has raised, at `_traceback`.
 ---@field _traceback? string
 ---@field _direct_reads? table<holt.Box, table<string, string>> The script's line for each key that it has read without `t`.
+---@field _conflict? holt.TxnConflict Why its commit was refused.
 ---@field _turn? holt.UpdateTurn An update waits for it after a conflict.
 ---@field wanted? integer The highest cluster version that it uses and could do without.
 ---@field sizes? table<integer, integer> By place, the stored sizes of the objects that must not change.
