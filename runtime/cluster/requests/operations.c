@@ -31,6 +31,14 @@ static void free_command(struct holt_cluster *c, struct holt__op *op) {
   op->len = 0;
 }
 
+static struct holt__op *op_at(struct holt_list *node) {
+  return HOLT_CONTAINER(node, struct holt__op, node);
+}
+
+static size_t large_answer_bytes(const struct holt__op *op) {
+  return op->answer.len > SMALL_BYTES ? op->answer.len : 0;
+}
+
 static void op_free(struct holt_cluster *c, struct holt__op *op) {
   struct holt__requests *r = c->requests;
   holt_map_remove(&r->op_by_seq, op->seq);
@@ -38,6 +46,10 @@ static void op_free(struct holt_cluster *c, struct holt__op *op) {
   holt__outbox_remove(c, op);
   HOLT_ASSERT(r->op_count > 0);
   r->op_count--;
+  if (op->is_answered) {
+    r->answered.count--;
+    r->answered.large_bytes -= large_answer_bytes(op);
+  }
   free_command(c, op);
   free((void *)(uintptr_t)op->answer.data);
   free(op);
@@ -118,17 +130,29 @@ uint64_t holt__op_relay(struct holt_cluster *c, struct holt_cluster_request *req
 
 /* --- Ending -------------------------------------------------------------------------------------------- */
 
+static void move_to_answered(struct holt__requests *r, struct holt__op *op) {
+  HOLT_ASSERT(!op->is_answered);
+  op->is_answered = true;
+  struct holt_list *successor = &r->answered.ops;
+  while (successor->prev != &r->answered.ops && op_at(successor->prev)->seq > op->seq)
+    successor = successor->prev;
+  holt_list_remove(&op->node);
+  holt_list_push(successor, &op->node);
+  r->answered.count++;
+  r->answered.large_bytes += large_answer_bytes(op);
+}
+
 void holt__op_end(struct holt_cluster *c, struct holt__op *op, int code, struct holt_buf answer) {
   struct holt__requests *r = c->requests;
   struct holt_cluster_request *request = op->request;
   uint64_t seq = op->seq;
   op->request = NULL;
   if (!request && !op->is_relayed && !op->is_forgotten && code != HOLT_EUNKNOWN) {
-    op->is_answered = true;
     op->code = code;
     uint8_t *copy = holt_alloc(answer.len + 1);
     if (answer.len > 0) memcpy(copy, answer.data, answer.len);
     op->answer = holt_buf(copy, answer.len);
+    move_to_answered(r, op);
     holt__outbox_remove(c, op);
     free_command(c, op);
     struct holt_list *at = r->outcomes.next;
@@ -166,7 +190,7 @@ void holt__ops_end_sent(struct holt_cluster *c) {
   while (at != &r->ops) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, node);
     at = at->next;
-    if (op->is_answered || (op->tries_open == 0 && !op->is_relayed)) continue;
+    if (op->tries_open == 0 && !op->is_relayed) continue;
     struct holt_cluster_request *request = op->request;
     uint64_t seq = op->seq;
     op_free(c, op);
@@ -185,6 +209,7 @@ void holt__ops_fail(struct holt_cluster *c, int code) {
     op_free(c, op);
     if (request) holt_cluster_request_end(request, how, holt_buf(NULL, 0), seq);
   }
+  HOLT_LIST_EACH(&r->answered.ops, at, next) op_free(c, op_at(at));
 }
 
 void holt__outcomes_fail(struct holt_cluster *c) {
@@ -311,26 +336,43 @@ void holt__ops_expire(struct holt_cluster *c, uint64_t now) {
   holt_writer_free(&due);
 }
 
-/* Forget the oldest operations without a caller: those answered, and beyond a bound the others too. Those on
- * their way to a leader stay, and keep their part of the window. */
-void holt__ops_forget_orphans(struct holt_cluster *c) {
-  size_t orphans = 0;
-  uint64_t answer_bytes = 0;
-  for (struct holt_list *at = c->requests->ops.prev; at != &c->requests->ops;) {
-    struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, node);
-    at = at->prev;
-    if (op->request) continue;
-    bool is_too_old = ++orphans > ORPHANS_MAX;
-    if (op->answer.len > SMALL_BYTES) {
-      is_too_old = is_too_old || answer_bytes > holt_cluster_write_bytes_max(c);
-      answer_bytes += op->answer.len;
+/* Forget the oldest operations without a caller beyond ORPHANS_MAX, answered or not. Those on their way to a
+ * leader stay, and keep their part of the window. */
+static void bound_orphan_count(struct holt_cluster *c) {
+  struct holt__requests *r = c->requests;
+  size_t orphans = r->answered.count;
+  HOLT_LIST_EACH(&r->ops, at, next)
+    if (!op_at(at)->request) orphans++;
+  struct holt_list *open = r->ops.next;
+  while (orphans > ORPHANS_MAX) {
+    struct holt__op *oldest = holt_list_is_empty(&r->answered.ops) ? NULL : op_at(r->answered.ops.next);
+    if (!oldest || (open != &r->ops && op_at(open)->seq < oldest->seq)) {
+      oldest = op_at(open);
+      open = open->next;
     }
-    if (is_too_old && (op->place == OP_HERE || c->leader == 0)) op_free(c, op);
+    if (oldest->request) continue;
+    orphans--;
+    if (oldest->place == OP_HERE || c->leader == 0) op_free(c, oldest);
   }
 }
 
+/* Forget a large answer if the newer ones alone exceed the bound. */
+static void bound_answer_bytes(struct holt_cluster *c) {
+  struct holt__requests *r = c->requests;
+  HOLT_LIST_EACH(&r->answered.ops, at, next) {
+    size_t bytes = large_answer_bytes(op_at(at));
+    if (r->answered.large_bytes - bytes <= holt_cluster_write_bytes_max(c)) return;
+    if (bytes > 0) op_free(c, op_at(at));
+  }
+}
+
+void holt__ops_forget_orphans(struct holt_cluster *c) {
+  bound_orphan_count(c);
+  bound_answer_bytes(c);
+}
+
 size_t holt__ops_count(const struct holt_cluster *c) {
-  return c->requests->op_count;
+  return c->requests->op_count - c->requests->answered.count;
 }
 
 bool holt__ops_have_caller(const struct holt_cluster *c) {

@@ -69,7 +69,7 @@ void holt_cluster_line_up(struct holt_cluster *c) {
   for (struct holt_list *at = r->ops.next; at != &r->ops; at = at->next) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, node);
     holt_list_remove(&op->queue);
-    if (op->place == OP_HERE && !op->is_answered) holt_list_push(&r->unsent, &op->queue);
+    if (op->place == OP_HERE) holt_list_push(&r->unsent, &op->queue);
   }
 }
 
@@ -87,11 +87,10 @@ void holt__outbox_restart(struct holt_cluster *c) {
 
 uint64_t holt__outbox_lowest(const struct holt_cluster *c) {
   const struct holt__requests *r = c->requests;
-  for (const struct holt_list *at = r->ops.next; at != &r->ops; at = at->next) {
-    const struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, node);
-    if (!op->is_answered) return op->seq;
-  }
-  return r->next_seq;
+  if (holt_list_is_empty(&r->ops)) return r->next_seq;
+  const struct holt__op *oldest = HOLT_CONTAINER(r->ops.next, struct holt__op, node);
+  HOLT_ASSERT(!oldest->is_answered);
+  return oldest->seq;
 }
 
 static bool has_room_for_answers(const struct holt__requests *r) {

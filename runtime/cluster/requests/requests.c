@@ -8,6 +8,7 @@ void holt__requests_init(struct holt_cluster *c) {
   c->requests = holt_alloc(sizeof *c->requests);
   holt__session_reset(c);
   holt_list_init(&c->requests->ops);
+  holt_list_init(&c->requests->answered.ops);
   holt_list_init(&c->requests->unsent);
   holt_list_init(&c->requests->reads);
   holt_list_init(&c->requests->ready);

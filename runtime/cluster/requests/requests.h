@@ -28,6 +28,7 @@ void holt__requests_carry_over(struct holt_cluster *c);
 /* Take a new id for this node's session, which the next operation opens. */
 void holt__session_reset(struct holt_cluster *c);
 
+/* The number of operations without an answer. */
 size_t holt__ops_count(const struct holt_cluster *c);
 /* Whether a caller waits for any operation. */
 bool holt__ops_have_caller(const struct holt_cluster *c);

@@ -9,7 +9,7 @@ enum holt__op_place { OP_HERE, OP_SENT, OP_APPENDED };
 
 /* An operation of this node, from submit to its answer. */
 struct holt__op {
-  struct holt_list node;                /* in ops, in order of seq */
+  struct holt_list node;                /* in ops or answered.ops, in order of seq */
   struct holt_list queue;               /* in unsent, while it waits to be proposed */
   struct holt_cluster_request *request; /* NULL: no caller waits */
   uint64_t seq, deadline_ms, sent_ms;
@@ -76,6 +76,13 @@ struct holt__requests {
   struct holt_list ops, unsent; /* struct holt__op, by `node` and by `queue` */
   struct holt_map op_by_seq;
   size_t op_count;
+  /* Operations that were answered after their callers had left. They only keep their outcomes, and have their
+   * own list so that no write or tick passes over them. `op_count` includes them. */
+  struct {
+    struct holt_list ops;
+    size_t count;
+    uint64_t large_bytes; /* The total size of the large answers. */
+  } answered;
   uint64_t own_bytes;        /* of the commands of this node's own operations */
   bool has_too_large;        /* among `unsent` */
   uint64_t looked_to;        /* holt_cluster_committed has read the log up to this index */
