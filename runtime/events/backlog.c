@@ -155,6 +155,7 @@ static void make_room(struct holt_events *events) {
     if (events->missed_ranges < SHARED_RANGES) return;
     if (missed->is_trimmed) continue;
     holt_summaries_shrink(&missed->summaries, HOLT_SUMMARIES_MAX, MISSED_RANGES);
+    holt_summaries_compact(&missed->summaries);
     events->missed_ranges -= missed->range_count - missed->summaries.count;
     missed->range_count = missed->summaries.count;
     missed->is_trimmed = true;
@@ -177,6 +178,7 @@ static void keep_missed(struct holt_events_link *el) {
   struct missed *missed = holt_alloc(sizeof *missed);
   snprintf(missed->name, sizeof missed->name, "%s", name);
   holt_summaries_move(&missed->summaries, &el->drops);
+  holt_summaries_compact(&missed->summaries);
   missed->range_count = missed->summaries.count;
   missed->lost = holt_summaries_lost(&missed->summaries);
   holt_list_push(&events->missed, &missed->node);

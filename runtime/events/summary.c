@@ -127,6 +127,23 @@ void holt_summaries_shrink(struct holt_summaries *list, size_t lossy_max, size_t
   *list = kept;
 }
 
+void holt_summaries_compact(struct holt_summaries *list) {
+  if (list->count == 0) return;
+  for (size_t i = 1; i < list->count; i++) {
+    struct holt_audience *previous = list->items[i - 1].audience;
+    struct holt_audience *own = list->items[i].audience;
+    if (!holt_audience_is_equal(own, previous)) continue;
+    list->items[i].audience = holt_audience_retain(previous);
+    holt_audience_release(own);
+  }
+  /* This copies, because mimalloc's realloc keeps a block that stays at least half full. */
+  size_t bytes = list->count * sizeof *list->items;
+  struct holt_summary *items = memcpy(holt_alloc(bytes), list->items, bytes);
+  free(list->items);
+  list->items = items;
+  list->cap = list->count;
+}
+
 static int compare(const void *a, const void *b) {
   const struct holt_summary *left = a, *right = b;
   if (left->range.boot != right->range.boot) return left->range.boot < right->range.boot ? -1 : 1;

@@ -1,4 +1,6 @@
 /* Nodes that are not here: how long a closing node waits for them, and what is kept and told of them. */
+#include <malloc.h>
+
 #include "base/log.h"
 #include "link/stations.h"
 
@@ -492,6 +494,41 @@ static void forgotten_peers_that_lost_nothing_displace_none_that_did(void **stat
   assert_true(n1.lost >= 1);
 }
 
+static size_t heap_bytes(void) {
+  struct mallinfo2 info = mallinfo2();
+  return info.uordblks + info.hblkhd;
+}
+
+/* Each peer dies, is passed over by one event of each node of the crowd, and is forgotten. */
+static void forget_bystanders(const char *prefix, int count) {
+  for (int i = 0; i < count; i++) {
+    char name[32];
+    snprintf(name, sizeof name, "%s%d", prefix, i);
+    start_client(&n1, name);
+    holt_events_subscribe(holt_node_events(n1.node), "other", 5, on_event, &n1);
+    holt_sim_run(room, 300);
+    kill_station(&n1);
+    holt_sim_run(room, 50);
+    crowd_emits(1);
+  }
+  holt_sim_run(room, 70000); /* The nodes forget the subscriptions of departed peers after a minute. */
+}
+
+/* A range takes 120 bytes. The rest allows for the peer's name and its simulated host. */
+static void a_forgotten_peer_takes_under_190_bytes_for_each_origin(void **state) {
+  (void)state;
+  enum { PEERS = 30 };
+  start_forgetful();
+  holt_log_set_sink(NULL, NULL);
+  start_crowd("origin");
+  forget_bystanders("early", PEERS);
+  size_t before = heap_bytes();
+  forget_bystanders("late", PEERS);
+  size_t after = heap_bytes();
+  kill_crowd();
+  assert_in_range(after, 0, before + (size_t)PEERS * CROWD * 190);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       T(a_closing_node_delivers_to_one_that_it_still_dials),
@@ -518,6 +555,7 @@ int main(void) {
       T(a_forgotten_peer_that_subscribes_while_away_learns_of_all_new_origins),
       T(a_warning_counts_the_losses_beyond_a_thousand_forgotten_peers),
       T(forgotten_peers_that_lost_nothing_displace_none_that_did),
+      T(a_forgotten_peer_takes_under_190_bytes_for_each_origin),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
