@@ -54,12 +54,17 @@ enum {
   HOLT__KEEPS_MARK = 4,
   HOLT__TAKES_REFERRAL = 8,
   HOLT__TAKES_RUNS = 16
-};                                                                             /* of HELLO */
-enum { HOLT__TAKES_CONTEXTS = 1, HOLT__SHARES = 2, HOLT__TAKES_DRAINING = 4 }; /* of FEATURES */
-enum { HOLT__IS_CLAIM = 1, HOLT__MAY_SHARE = 2 };                              /* of OPERATION */
-enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };                                 /* of CHANGE */
-enum { HOLT__LIVE = 1, HOLT__BEHIND, HOLT__MISSED };                           /* of FOLLOWING */
-enum { HOLT__BACKLOG_MAX = 256 << 20 }; /* bytes for one client, or its connection is cut */
+}; /* of HELLO */
+enum {
+  HOLT__TAKES_CONTEXTS = 1,
+  HOLT__SHARES = 2,
+  HOLT__TAKES_DRAINING = 4,
+  HOLT__TAKES_LOOKUPS = 8
+};                                                   /* of FEATURES */
+enum { HOLT__IS_CLAIM = 1, HOLT__MAY_SHARE = 2 };    /* of OPERATION */
+enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };       /* of CHANGE */
+enum { HOLT__LIVE = 1, HOLT__BEHIND, HOLT__MISSED }; /* of FOLLOWING */
+enum { HOLT__BACKLOG_MAX = 256 << 20 };              /* bytes for one client, or its connection is cut */
 
 /* For holt_links_set_tag; `cluster_id` 0: the node is in no cluster yet. */
 static inline uint32_t holt_tag_of(uint64_t cluster_id) {

@@ -50,6 +50,8 @@ void holt_client_attach(struct holt_client *client, void (*on_missed)(void *arg,
  * End it early with holt_cluster_cancel. */
 void holt_client_ask(struct holt_client *client, struct holt_cluster_request *request,
                      struct holt_buf question, uint64_t timeout_ms, uint64_t slack_ms, bool is_passive);
+/* Whether its latest member has said that it answers lookups (lookup.h). */
+bool holt_client_may_look_up(const struct holt_client *client);
 /* A question without a reply, for the present member alone: without one it is dropped. */
 void holt_client_notify(struct holt_client *client, struct holt_buf question);
 /* An item whose value is the entries (runs/open_run.h) that came with the lease of this fence, or NULL. The

@@ -48,6 +48,11 @@ struct holt_writer *holt__answer(struct holt__connection *conn, uint8_t kind, ui
   return out;
 }
 
+struct holt_writer *holt__connection_reply(struct holt__connection *conn, uint64_t tag) {
+  if (conn == NULL || conn->state == HOLT__CUT) return NULL;
+  return holt_map_remove(&conn->questions, tag) ? holt__answer(conn, HOLT__M_REPLY, tag, 0) : NULL;
+}
+
 bool holt__connection_is_behind(const struct holt__connection *conn, size_t bytes) {
   bool is_crowded = conn->is_held_up && conn->server->backlog_bytes > BACKLOGS_BYTES;
   return holt_channel_backlog(&conn->channel) > (is_crowded ? CROWDED_BYTES : bytes);

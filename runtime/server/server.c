@@ -96,9 +96,8 @@ static bool on_withdraw(struct holt__connection *conn, struct holt_reader *in) {
 
 /* Not to a connection that is cut: a member that has lost the state may have answered from an empty one. */
 void holt_server_reply(struct holt_server *s, uint64_t connection, uint64_t tag, struct holt_buf reply) {
-  struct holt__connection *conn = holt_map_get(&s->by_number, connection);
-  if (conn && conn->state != HOLT__CUT && holt_map_remove(&conn->questions, tag))
-    holt_write_bytes(holt__answer(conn, HOLT__M_REPLY, tag, 0), reply.data, reply.len);
+  struct holt_writer *out = holt__connection_reply(holt_map_get(&s->by_number, connection), tag);
+  if (out != NULL) holt_write_bytes(out, reply.data, reply.len);
 }
 
 bool holt_server_is_choked(struct holt_server *s, uint64_t connection) {

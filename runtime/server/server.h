@@ -35,6 +35,9 @@ void holt_server_attach(struct holt_server *server, const struct holt_server_ops
                         uint64_t objects_max);
 /* `reply` is copied. Without effect when the question was withdrawn, or the connection has ended. */
 void holt_server_reply(struct holt_server *server, uint64_t connection, uint64_t tag, struct holt_buf reply);
+/* The same for a lookup (clients/lookup.h), whose reply the server makes. `question` is borrowed. */
+void holt_server_look_up(struct holt_server *server, uint64_t connection, uint64_t tag,
+                         struct holt_buf question);
 /* Whether the client is behind with taking what it was sent: wait before you answer it more. */
 bool holt_server_is_choked(struct holt_server *server, uint64_t connection);
 /* The link of a client, borrowed until the loop turns; NULL when the connection has ended. */

@@ -6,6 +6,7 @@
  *   expiry.c      the end of sessions
  *   duplicates.c  two clients of one name
  *   proposals.c   sessions, operations and barriers
+ *   lookups.c     reads of entries by their keys
  *   feeds.c       changes of objects
  *   connection.c  the states of one connection, and what waits to be sent */
 #ifndef HOLT_SERVER_SERVER_IMPL_H
@@ -83,6 +84,8 @@ void holt__connection_cut(struct holt__connection *conn); /* harmless if it is c
 struct holt_writer *holt__to_client(struct holt__connection *conn, uint8_t kind);
 /* The same for an answer, which begins with the number of what it answers and one byte. */
 struct holt_writer *holt__answer(struct holt__connection *conn, uint8_t kind, uint64_t number, int byte);
+/* The same for the reply to a question. Returns NULL if nobody waits for it. `conn` may be NULL. */
+struct holt_writer *holt__connection_reply(struct holt__connection *conn, uint64_t tag);
 /* Whether more than `bytes` wait for the client. While much waits for all clients together, less suffices. */
 bool holt__connection_is_behind(const struct holt__connection *conn, size_t bytes);
 bool holt__connection_is_choked(const struct holt__connection *conn);

@@ -55,6 +55,9 @@ function M.with_keys(map, keys, f)
   return f(map, keys)
 end
 
+---The same for an `f` that returns the values by key. A client may get that result without `f`.
+M.get_all = M.with_keys
+
 ---Run `f(node, list)`, which opens a view of each listed object, on one state.
 ---@type fun(node: holt.Node, list: table[], f: function): ...
 function M.with_views(node, list, f)

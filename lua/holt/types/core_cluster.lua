@@ -119,6 +119,41 @@ function core.cluster_wait(node, what, timeout, name) end
 ---@return holt.Error? err
 function core.client_ask(node, timeout, bytes, slack, is_passive, box) end
 
+---At a client: the question for the entry under a key. See runtime/clients/lookup.h.
+---@param box holt.Box
+---@param key any
+---@return string|nil question Nil without an error: the member takes no lookups.
+---@return holt.Error? err
+function core.lookup_of_key(box, key) end
+
+---The same for several keys. There is no question for none, or for too many.
+---@param box holt.Box
+---@param keys any[]
+---@param copy any[] It receives the keys.
+---@return string|nil question
+---@return holt.Error? err
+function core.lookup_of_keys(box, keys, copy) end
+
+---Whether the reply to a lookup has the entries.
+---@param reply string
+---@return boolean
+function core.lookup_is_answered(reply) end
+
+---The entry in the reply to `lookup_of_key`.
+---@param box holt.Box
+---@param reply string
+---@return integer|nil revision
+---@return any value Or the error.
+function core.lookup_item(box, reply) end
+
+---The values in the reply to `lookup_of_keys`, by key.
+---@param box holt.Box
+---@param reply string
+---@param keys any[]
+---@return table|nil values
+---@return holt.Error? err
+function core.lookup_values(box, reply, keys) end
+
 ---At a client: a question without a reply, for its present member.
 ---@param node holt.Node
 ---@param bytes string
@@ -158,6 +193,13 @@ function core.client_cluster_name(node) end
 ---@param tag integer
 ---@param bytes string
 function core.client_reply(node, connection, tag, bytes) end
+
+---At a member: answer a lookup.
+---@param node holt.Node
+---@param connection integer
+---@param tag integer
+---@param question string
+function core.client_look_up(node, connection, tag, question) end
 
 ---Whether the client is behind with taking what it was sent.
 ---@param node holt.Node

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "binding/base/types.h"
 #include "binding/cluster/cluster.h"
+#include "clients/lookup.h"
 #include "link/rights.h"
 #include "server/server.h"
 
@@ -39,7 +40,8 @@ static void queue(struct lua_node *node, const char *kind, uint64_t connection, 
 }
 
 static void on_question(void *arg, uint64_t connection, uint64_t tag, struct holt_buf question) {
-  queue(arg, "question", connection, tag, question);
+  bool is_lookup = tag != 0 && holt_is_lookup(question);
+  queue(arg, is_lookup ? "lookup" : "question", connection, tag, question);
 }
 
 static void on_withdrawn(void *arg, uint64_t connection, uint64_t tag) {
@@ -111,6 +113,16 @@ static int l_reply(lua_State *L) {
   uint64_t connection = (uint64_t)luaL_checkinteger(L, 2), tag = (uint64_t)luaL_checkinteger(L, 3);
   struct holt_buf reply = holt__check_buf(L, 4);
   if (server != NULL) holt_server_reply(server, connection, tag, reply);
+  return 0;
+}
+
+/* client_look_up(node, connection, tag, question): the same for a lookup */
+static int l_look_up(lua_State *L) {
+  struct holt_server *server = open_server(L);
+  uint64_t connection = (uint64_t)luaL_checkinteger(L, 2);
+  uint64_t tag = (uint64_t)luaL_checkinteger(L, 3);
+  struct holt_buf question = holt__check_buf(L, 4);
+  if (server != NULL) holt_server_look_up(server, connection, tag, question);
   return 0;
 }
 
@@ -220,6 +232,7 @@ static int l_client_cluster_name(lua_State *L) {
 
 void holt__binding_questions(lua_State *L) {
   static const luaL_Reg functions[] = {{"client_reply", l_reply},
+                                       {"client_look_up", l_look_up},
                                        {"client_is_choked", l_is_choked},
                                        {"client_identity", l_identity},
                                        {"client_may_read", l_may_read},

@@ -166,6 +166,7 @@ void holt_binding_objects(lua_State *L) {
   lua_createtable(L, 0, 1);
   holt_lua_set_finalizer(L, l_box_gc);
   holt__binding_look(L); /* with the same metatable as upvalue */
+  holt__binding_lookups(L);
   holt__binding_writes(L);
   holt__binding_reserves(L);
   holt__binding_commands(L);

@@ -92,6 +92,7 @@ void holt__subscription_push(lua_State *L, struct holt_buf key);
 void holt__object_functions(lua_State *L, const luaL_Reg *functions);
 /* Each does that for the functions of its file. */
 void holt__binding_look(lua_State *L);
+void holt__binding_lookups(lua_State *L);
 void holt__binding_writes(lua_State *L);
 void holt__binding_reserves(lua_State *L);
 void holt__binding_commands(lua_State *L);

@@ -33,6 +33,7 @@ return {
     return results and results[1], err
   end,
   with_keys = reads.with_keys,
+  get_all = reads.get_all,
   with_views = reads.with_views,
   with_contents = reads.with_contents,
   check = reads.check,

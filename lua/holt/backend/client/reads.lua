@@ -68,6 +68,21 @@ local function read_key(box, reader, key)
   return read(targets.of(box), reader, bytes)
 end
 
+---Ask for entries with a lookup (runtime/clients/lookup.h), which is much cheaper than the general reads.
+---@param target holt.Target
+---@param is_one_key boolean
+---@param question? string
+---@param err? holt.Error Why there is no question.
+---@return string|nil reply Nil without an error: the caller uses the general reads.
+---@return holt.Error? err
+local function look_up(target, is_one_key, question, err)
+  if not question then
+    return nil, err
+  end
+  views.tidy()
+  return snapshots.look_up(target, question, is_one_key)
+end
+
 --- Values and figures -------------------------------------------------------------------------------------------------
 
 ---@param box holt.Box
@@ -75,6 +90,15 @@ end
 ---@return integer|nil revision
 ---@return any value
 function M.object_item(box, key)
+  local target = targets.of(box)
+  if not snapshots.of(target.node) then
+    local reply, err = look_up(target, true, core.lookup_of_key(box, key))
+    if reply then
+      return core.lookup_item(box, reply)
+    elseif err then
+      return nil, err
+    end
+  end
   return item_of(box, read_key(box, "object_item", key))
 end
 
@@ -283,6 +307,26 @@ function M.with_keys(map, keys, f)
     reads[i] = read_of(target, "object_item", bytes)
   end
   return together(target, reads, f, map, keys)
+end
+
+---The values of these keys, by key.
+---@param map holt.Map
+---@param keys any[]
+---@param get_each function It computes the result where no lookup does, as `f` of `with_keys`.
+---@return any ...
+function M.get_all(map, keys, get_each)
+  local box = map[1]
+  local target = targets.of(box)
+  if not (target.copy or snapshots.of(target.node)) then
+    local asked = {} -- Another task may change `keys` before the reply comes.
+    local reply, err = look_up(target, false, core.lookup_of_keys(box, keys, asked))
+    if reply then
+      return core.lookup_values(box, reply, asked)
+    elseif err then
+      return nil, err
+    end
+  end
+  return M.with_keys(map, keys, get_each)
 end
 
 ---Run `f(node, list)`, which opens a view of each listed object.

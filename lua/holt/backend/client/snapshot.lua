@@ -1,4 +1,4 @@
---- Reads of a client that see one state: the body of a transaction, an export, `get_all`.
+--- Reads of a client that see one state: the body of a transaction, an export, a large `get_all`.
 --
 -- - A function runs in a *snapshot read*. It must not wait, but its reads do.
 -- - All reads so far hold at the snapshot's revision. When a read finds something newer, the member checks the stamps of the earlier ones.
@@ -135,6 +135,27 @@ function M.ask(target, name, ...)
   direct_reads.txn = false
   core.forbid_waits(false)
   return come_back(snapshot, pcall(call, target, deadline and math.max(0, deadline - core.now()) or timeout, name, ...))
+end
+
+---Outside a snapshot read: ask a lookup, which sees one state by itself.
+---@param target holt.Target
+---@param question string
+---@param is_one_key boolean Its read is one question also if the member declines, so both share one timeout.
+---@return string|nil reply Nil without an error: the member has declined, and the caller uses the general reads.
+---@return holt.Error? err
+function M.look_up(target, question, is_one_key)
+  local is_limited = is_one_key or limits[coroutine.running()] ~= nil
+  local timeout = take_timeout(target)
+  local deadline = core.now() + timeout
+  local reply, err = core.client_ask(target.node, timeout, question)
+  if not reply then
+    return blamed(target, nil, err)
+  elseif core.lookup_is_answered(reply) then
+    return reply
+  elseif is_limited then
+    M.limit(target.name, math.max(0, deadline - core.now()))
+  end
+  return nil
 end
 
 ---The state of a snapshot read is not available any more. Outside of one, raise the error.

@@ -3,6 +3,7 @@
 -- - A function of the part's table `now` runs at once, and must not wait. One of `later` runs in a task, which is canceled when the
 --   client withdraws its question or goes.
 -- - Each gets the asker, then the client's arguments, which may be anything. It returns values; it fails by raising or returning an error.
+-- - A lookup, which reads entries by their keys, is answered in C.
 -- - The client is behind with taking its replies: its further questions wait, in their order.
 -- @module holt.backend.server
 local core = require("holt.core")
@@ -147,6 +148,31 @@ end
 function M.question(node, connection, tag, bytes)
   if node:is_open() then
     begin(asker_of(node, connection), tag, decode(bytes))
+  end
+end
+
+---@param asker holt.Asker
+---@param tag integer
+---@param bytes string
+local function look_up_in_turn(asker, tag, bytes)
+  asker:await_room()
+  core.client_look_up(asker.node, asker.connection, tag, bytes)
+  asker.tasks[tag] = nil
+end
+
+---@param node holt.Node
+---@param connection integer
+---@param tag integer
+---@param bytes string
+function M.lookup(node, connection, tag, bytes)
+  if not node:is_open() then
+    return
+  end
+  local asker = asker_of(node, connection)
+  if is_behind(asker) then
+    asker.tasks[tag] = core.go_uncounted(look_up_in_turn, asker, tag, bytes)
+  else
+    core.client_look_up(node, connection, tag, bytes)
   end
 end
 
