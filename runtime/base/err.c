@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/assert.h"
 #include "base/utf8.h"
 
 static const struct {
@@ -60,7 +61,14 @@ int holt_err_set(struct holt_err *err, int code, const char *format, ...) {
 }
 
 int holt_err_code(struct holt_err *err, int code) {
-  return holt_err_set(err, code, "%s", holt_err_text(code));
+  if (err == NULL) return code;
+  const char *text = holt_err_text(code); /* Each read of a client comes here, so nothing is formatted. */
+  size_t len = strlen(text);
+  HOLT_ASSERT(len < sizeof err->message);
+  memcpy(err->message, text, len + 1);
+  err->code = code;
+  err->node[0] = '\0';
+  return code;
 }
 
 int holt_err_prefix(struct holt_err *err, const char *format, ...) {

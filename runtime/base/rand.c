@@ -9,6 +9,8 @@ uint64_t holt_hash_u64(uint64_t v) {
   return v ^ (v >> 31);
 }
 
+#define FNV_BASIS 0xcbf29ce484222325u
+
 /* FNV-1a in a step of eight bytes, folded so that high bits count too. */
 static inline uint64_t hash_word(uint64_t hash, const uint8_t *at) {
   uint64_t word;
@@ -19,12 +21,24 @@ static inline uint64_t hash_word(uint64_t hash, const uint8_t *at) {
 
 uint64_t holt_hash_bytes(uint64_t seed, const void *data, size_t len) {
   const uint8_t *at = data;
-  uint64_t hash = 0xcbf29ce484222325u ^ seed;
+  uint64_t hash = FNV_BASIS ^ seed;
   for (; len >= 32; at += 32, len -= 32)
     hash = hash_word(hash_word(hash_word(hash_word(hash, at), at + 8), at + 16), at + 24);
   for (; len >= 8; at += 8, len -= 8) hash = hash_word(hash, at);
   for (size_t i = 0; i < len; i++) hash = (hash ^ at[i]) * 0x100000001b3u;
   return holt_hash_u64(hash);
+}
+
+void holt_hash_pair(uint64_t hashes[2], struct holt_buf first, struct holt_buf second) {
+  size_t common = (first.len < second.len ? first.len : second.len) / 8 * 8;
+  uint64_t a = FNV_BASIS ^ hashes[0];
+  uint64_t b = FNV_BASIS ^ hashes[1];
+  for (size_t at = 0; at < common; at += 8) {
+    a = hash_word(a, first.data + at);
+    b = hash_word(b, second.data + at);
+  }
+  hashes[0] = holt_hash_bytes(FNV_BASIS ^ a, first.data + common, first.len - common);
+  hashes[1] = holt_hash_bytes(FNV_BASIS ^ b, second.data + common, second.len - common);
 }
 
 void holt_rand_seed(struct holt_rand *r, uint64_t seed) {

@@ -5,6 +5,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/buf.h"
+
 /* xoshiro256** (Blackman and Vigna, "Scrambled linear pseudorandom number generators", 2018). */
 struct holt_rand {
   uint64_t state[4];
@@ -21,5 +23,7 @@ double holt_rand_unit(struct holt_rand *r);
 uint64_t holt_hash_u64(uint64_t v);
 /* FNV-1a with a final mix; chain by passing the last result as `seed`. */
 uint64_t holt_hash_bytes(uint64_t seed, const void *data, size_t len);
+/* Replace two seeds by holt_hash_bytes of each buffer. The processor works on both at the same time. */
+void holt_hash_pair(uint64_t hashes[2], struct holt_buf first, struct holt_buf second);
 
 #endif /* HOLT_BASE_RAND_H */

@@ -9,6 +9,10 @@
 
 static inline bool holt_utf8_is_valid(const uint8_t *at, size_t len) {
   const unsigned char *end = at + len;
+  for (uint64_t words[4]; end - at >= 32; at += 32) { /* Leading ASCII is skipped in long steps. */
+    memcpy(words, at, sizeof words);
+    if ((words[0] | words[1] | words[2] | words[3]) & UINT64_C(0x8080808080808080)) break;
+  }
   while (at < end) {
     uint64_t eight;
     if (end - at >= 8) {

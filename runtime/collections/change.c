@@ -27,8 +27,14 @@ struct holt_item *holt__run_replace(struct holt__run *run, struct holt_object *o
                                     struct holt_buf key, struct holt_item *now) {
   struct holt_tree *tree = side < 0 ? &object->tree : &object->sides[side];
   struct holt_item *old = now ? holt_tree_put(tree, now) : holt_tree_remove(tree, key);
-  if (now) object->items_hash += holt__item_hash(object, side, now);
-  if (old) object->items_hash -= holt__item_hash(object, side, old);
+  enum { LARGE_BYTES = 512 };
+  bool is_large_update = old && now && now->value_len >= LARGE_BYTES;
+  if (is_large_update) {
+    object->items_hash += holt__item_hash_change(object, side, old, now);
+  } else {
+    if (now) object->items_hash += holt__item_hash(object, side, now);
+    if (old) object->items_hash -= holt__item_hash(object, side, old);
+  }
   holt__run_changed(run, object);
   return old;
 }

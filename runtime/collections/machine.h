@@ -122,6 +122,9 @@ void holt__object_weigh(struct holt_collections *c, struct holt_object *object, 
  * state's hash. */
 uint64_t holt__item_hash(const struct holt_object *object, int side, const struct holt_item *item);
 uint64_t holt__object_hash(const struct holt_object *object);
+/* The share of `now` minus that of `old`. For large items it is faster than two calls of holt__item_hash. */
+uint64_t holt__item_hash_change(const struct holt_object *object, int side, const struct holt_item *old,
+                                const struct holt_item *now);
 /* The object's share of the hash has changed. */
 void holt__object_changed(struct holt_collections *c, struct holt_object *object);
 

@@ -91,10 +91,21 @@ uint64_t holt_collections_ended(const struct holt_collections *c) {
 
 /* --- One object ----------------------------------------------------------------------------------------- */
 
-uint64_t holt__item_hash(const struct holt_object *object, int side, const struct holt_item *item) {
+static inline uint64_t item_seed(const struct holt_object *object, int side, const struct holt_item *item) {
   uint64_t seed = holt_hash_u64(item->revision ^ holt_hash_u64(object->number + 1));
-  seed = holt_hash_u64(seed ^ item->key_len ^ (uint64_t)(side + 1) << 32);
-  return holt_hash_bytes(seed, item->bytes, item->key_len + item->value_len);
+  return holt_hash_u64(seed ^ item->key_len ^ (uint64_t)(side + 1) << 32);
+}
+
+uint64_t holt__item_hash(const struct holt_object *object, int side, const struct holt_item *item) {
+  return holt_hash_bytes(item_seed(object, side, item), item->bytes, item->key_len + item->value_len);
+}
+
+uint64_t holt__item_hash_change(const struct holt_object *object, int side, const struct holt_item *old,
+                                const struct holt_item *now) {
+  uint64_t hashes[2] = {item_seed(object, side, old), item_seed(object, side, now)};
+  holt_hash_pair(hashes, holt_buf(old->bytes, old->key_len + old->value_len),
+                 holt_buf(now->bytes, now->key_len + now->value_len));
+  return hashes[1] - hashes[0];
 }
 
 uint64_t holt__object_hash(const struct holt_object *object) {

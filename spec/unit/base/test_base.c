@@ -4,6 +4,7 @@
 #include "base/heap.h"
 #include "base/map.h"
 #include "base/rand.h"
+#include "base/utf8.h"
 #include "unit.h"
 
 static void a_map_agrees_with_an_array_under_random_operations(void **state) {
@@ -111,6 +112,32 @@ static void an_error_gets_its_prefix_on_the_way_up(void **state) {
   assert_string_equal(err.message, "log 3: no space left on /dev/x");
 }
 
+static void a_pair_has_the_hashes_of_its_buffers(void **state) {
+  (void)state;
+  uint8_t bytes[200];
+  for (size_t i = 0; i < sizeof bytes; i++) bytes[i] = (uint8_t)(i * 37);
+  for (size_t first = 0; first < 100; first++) {
+    for (size_t second = 0; second < 100; second++) {
+      uint64_t hashes[2] = {3, 5};
+      holt_hash_pair(hashes, holt_buf(bytes, first), holt_buf(bytes + 99, second));
+      assert_int_equal(hashes[0], holt_hash_bytes(3, bytes, first));
+      assert_int_equal(hashes[1], holt_hash_bytes(5, bytes + 99, second));
+    }
+  }
+}
+
+static void half_a_character_is_found_at_each_place_of_a_text(void **state) {
+  (void)state;
+  uint8_t text[100];
+  for (size_t i = 0; i + 1 < sizeof text; i++) {
+    memset(text, 'x', sizeof text);
+    text[i] = 0xc3;
+    assert_false(holt_utf8_is_valid(text, sizeof text));
+    text[i + 1] = 0xa4;
+    assert_true(holt_utf8_is_valid(text, sizeof text));
+  }
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(a_map_agrees_with_an_array_under_random_operations),
@@ -120,6 +147,8 @@ int main(void) {
       cmocka_unit_test(chance_below_a_bound_reaches_every_number_and_no_other),
       cmocka_unit_test(every_error_has_a_word_of_its_own),
       cmocka_unit_test(an_error_gets_its_prefix_on_the_way_up),
+      cmocka_unit_test(a_pair_has_the_hashes_of_its_buffers),
+      cmocka_unit_test(half_a_character_is_found_at_each_place_of_a_text),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
