@@ -9,6 +9,7 @@ enum {
   FRAME_BYTES = 64 << 10,
   POSTED_BYTES = 256 << 10, /* that the link holds at most, so that its other lanes get their turns */
   KEPT_BYTES = 4 << 10,     /* of an empty buffer */
+  RESERVED_BYTES_MAX = 8 << 20,
 };
 
 void holt_channel_free(struct holt_channel *channel) {
@@ -17,8 +18,16 @@ void holt_channel_free(struct holt_channel *channel) {
   *channel = (struct holt_channel){0};
 }
 
+/* A buffer that was freed begins with the size that it needed last time, because growing copies it. */
+static void reserve(struct holt_writer *buffer, size_t *peak) {
+  if (buffer->cap > 0) return;
+  holt_writer_enlarge(buffer, *peak < RESERVED_BYTES_MAX ? *peak : RESERVED_BYTES_MAX);
+  *peak = 0;
+}
+
 /* Drop the first `len` bytes. */
-static void consume(struct holt_writer *buffer, size_t len) {
+static void consume(struct holt_writer *buffer, size_t len, size_t *peak) {
+  if (buffer->len > *peak) *peak = buffer->len;
   buffer->len -= len;
   if (buffer->len > 0 && len > 0) memmove(buffer->data, buffer->data + len, buffer->len);
   if (buffer->len == 0 && buffer->cap > KEPT_BYTES) holt_writer_free(buffer);
@@ -32,6 +41,7 @@ static void end_record(struct holt_channel *channel) {
 }
 
 struct holt_writer *holt_channel_record(struct holt_channel *channel, uint8_t kind) {
+  reserve(&channel->out, &channel->out_peak);
   if (channel->out.len == channel->sealed)
     holt_writer_grow(&channel->out, BATCH_HEAD);
   else
@@ -67,7 +77,7 @@ enum holt_flow holt_channel_flush(struct holt_channel *channel, uint64_t index) 
   }
   bool has_moved = channel->sent > before;
   if (channel->sent >= channel->sealed - channel->sent) {
-    consume(&channel->out, channel->sent);
+    consume(&channel->out, channel->sent, &channel->out_peak);
     channel->sealed = channel->out.len;
     channel->sent = 0;
   }
@@ -94,6 +104,7 @@ static bool read_records(struct holt_buf records, void *arg, holt_record_cb cb) 
 bool holt_channel_feed(struct holt_channel *channel, struct holt_buf bytes, size_t batch_max, void *arg,
                        holt_record_cb record_cb, void (*batch_cb)(void *arg, uint64_t index)) {
   struct holt_writer *in = &channel->in;
+  reserve(in, &channel->in_peak);
   holt_write_bytes(in, bytes.data, bytes.len);
   size_t at = 0;
   while (in->len - at >= BATCH_HEAD) {
@@ -104,7 +115,7 @@ bool holt_channel_feed(struct holt_channel *channel, struct holt_buf bytes, size
     if (batch_cb != NULL) batch_cb(arg, holt_get_u64(in->data + at + 4));
     at += BATCH_HEAD + len;
   }
-  consume(in, at);
+  consume(in, at, &channel->in_peak);
   return true;
 }
 

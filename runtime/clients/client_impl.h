@@ -112,7 +112,8 @@ static inline bool holt__is_served(const struct holt_client *c) {
 
 /* The writer of a record for the member, which is sent at the end of the turn. */
 static inline struct holt_writer *holt__to_member(struct holt_client *c, uint8_t kind) {
-  if (c->channel.out.len - c->channel.sealed >= 1 << 20) holt_channel_seal(&c->channel, 0);
+  enum { BATCH_BYTES = 64 << 10 }; /* The member buffers a batch until it is whole. */
+  if (c->channel.out.len - c->channel.sealed >= BATCH_BYTES) holt_channel_seal(&c->channel, 0);
   holt_cluster_stir(c->end.cluster);
   return holt_channel_record(&c->channel, kind);
 }

@@ -249,6 +249,7 @@ static int queue_post(struct holt_conn *conn, enum holt_wire_type type, struct h
   struct holt_bulk *bulk = &conn->bulk;
   resume_flight(conn);
   if (holt__bulk_backlog(bulk) == 0 && body.len <= step_of(bulk) && has_room(bulk) && !conn->is_blocked) {
+    if (conn->control.len + body.len > HOLT_CONTROL_MAX) holt__conn_borrow_buffer(conn);
     holt__put_frame(&conn->control, type, HOLT_LANE_RAFT, 0, body.data, body.len);
     count_sent(conn, &conn->control, holt__cost(body.len));
   } else {

@@ -134,6 +134,9 @@ void holt__put_frame(struct holt_writer *out, enum holt_wire_type type, enum hol
                      const void *body, size_t len);
 /* The buffers of the connection have changed: count their memory. */
 void holt__conn_weigh(struct holt_conn *conn);
+/* Until the next flush, keep the control frames in the shared write buffer if that is larger. This saves
+ * growing and copying them. Do not call it during a flush. */
+void holt__conn_borrow_buffer(struct holt_conn *conn);
 /* Queue a PING or a PONG, unless many control frames wait already. */
 void holt__conn_offer(struct holt_conn *conn, enum holt_wire_type type);
 
