@@ -140,9 +140,12 @@ local function tell_journal(node, kind, told)
   end
 end
 
+local server ---@type table|nil It is loaded with the first question of a client.
+
 function M.dispatch(node, kind, told, ...)
   if kind == "client" then
-    return require("holt.backend.server")[told](node, ...)
+    server = server or require("holt.backend.server")
+    return server[told](node, ...)
   end
   local peer = told.peer ~= 0 and peers.of(node, told.peer, told) or nil
   if peer or kind == "closed" then

@@ -72,9 +72,10 @@ local askers = setmetatable({}, { __mode = "k" })
 ---@return holt.Asker
 local function asker_of(node, connection)
   local all = askers[node] or {}
-  askers[node] = all
-  all[connection] = all[connection]
-    or setmetatable({ node = node, connection = connection, kept = {}, tasks = {}, held = semaphore.new(1) }, Asker)
+  if not all[connection] then
+    askers[node] = all
+    all[connection] = setmetatable({ node = node, connection = connection, kept = {}, tasks = {}, held = semaphore.new(1) }, Asker)
+  end
   return all[connection]
 end
 
@@ -165,7 +166,7 @@ end
 ---@param tag integer
 ---@param bytes string
 function M.lookup(node, connection, tag, bytes)
-  if not node:is_open() then
+  if not core.node_is_open(node) then
     return
   end
   local asker = asker_of(node, connection)

@@ -42,8 +42,11 @@ end
 function M.of(asker, text)
   local node = asker.node
   known[node] = known[node] or setmetatable({}, { __mode = "v" })
-  local target = known[node][text] or new(node, text)
-  known[node][text] = string.unpack("s1", text) ~= ANY and target or nil
+  local target = known[node][text]
+  if not target then
+    target = new(node, text)
+    known[node][text] = string.unpack("s1", text) ~= ANY and target or nil
+  end
   must(asker:may_read(target.name))
   return target
 end

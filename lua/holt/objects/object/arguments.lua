@@ -50,7 +50,10 @@ function M.check_keys(self, method, keys)
   local count, most = 0, 0
   for place in pairs(keys) do
     if math.type(place) == "integer" and place > 0 then
-      count, most = count + 1, math.max(most, place)
+      count = count + 1
+      if place > most then
+        most = place
+      end
     elseif place ~= "n" then -- of table.pack
       local text = "%s:%s: expected a list of keys, { 'a', 'b' }, but got a table with the key %s"
       error(text:format(self.kind, method, tostring(place)), 3)
