@@ -35,6 +35,19 @@ local function run(...)
 end
 
 describe("a client with rules", function()
+  it("reads by key only what it may read, and does not learn whether another map exists", function()
+    keys("init")
+    local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }
+    local panel = start("panel", hub, "", keys("issue", "panel", "use shop", "read open"))
+    hub:eval([[assert(node:map("open"):set("a", 1) and node:map("secret"):set("a", 2))]])
+    assert.same({ a = 1 }, (panel:eval([[node:map("open"):get_all { "a" }]])))
+    for _, name in ipairs({ "secret", "absent" }) do
+      for _, read in ipairs({ "get('a')", "entry('a')", "get_all { 'a' }" }) do
+        assert.equal("denied", panel:eval(("select(2, node:map(%q):%s).code"):format(name, read)))
+      end
+    end
+  end)
+
   it("subscribes and publishes without a warning, and leaves the subscription of a live namesake alone", function()
     keys("init")
     local m1 = test.start { name = "m1", script = MEMBER, args = { "2" }, flags = { keys("issue", "m1") } }

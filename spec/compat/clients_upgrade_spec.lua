@@ -16,6 +16,20 @@ local CLIENT = [[
 local BURST = 10
 
 describe("clients of two releases", function()
+  releases.one("HOLT_OLD", "read and write by key at a member of the other release", function(OLD, NEW)
+    for i, programs in ipairs { { member = OLD, client = NEW }, { member = NEW, client = OLD } } do
+      local script = "node = require('holt').node { cluster = { members = 1 } }"
+      local member = test.start { name = "m" .. i, program = programs.member, script = script }
+      test.executable = programs.client
+      local client = test.run(test.write("client.lua", CLIENT), { name = "c" .. i, client = true, connect = member })
+      test.executable = NEW
+      client:wait_for("node:ready(1)")
+      assert.same({ 100000, { a = 1, b = false } }, client:eval([[local map = node:map "m"
+        assert(map:set_all { a = 1, b = false, large = ("x"):rep(100000) })
+        return { #map:get("large"), map:get_all { "a", "absent", "b" } }]]))
+    end
+  end)
+
   releases.one("HOLT_OLD", "tell their own exports from foreign messages at an older member", function(OLD, NEW)
     local member = test.start { name = "m", program = OLD, script = "node = require('holt').node { cluster = { members = 1 } }" }
     test.executable = NEW

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "clients/client_impl.h"
+#include "clients/lookup.h"
 #include "env/sim.h"
 #include "node/node.h"
 #include "runs/open_run.h"
@@ -127,6 +128,18 @@ static void take_runs(struct holt_client *client) {
   HOLT_ASSERT((client->leased_runs.count == 0) == (client->leased_run_bytes == 0));
 }
 
+static void on_question(void *server, uint64_t connection, uint64_t tag, struct holt_buf question) {
+  if (tag != 0 && holt_is_lookup(question)) holt_server_look_up(server, connection, tag, question);
+}
+
+static void on_withdrawn(void *server, uint64_t connection, uint64_t tag) {
+  (void)server, (void)connection, (void)tag;
+}
+
+static void on_gone(void *server, uint64_t connection) {
+  (void)server, (void)connection;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   if (size == 0) return 0;
@@ -135,6 +148,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   struct holt_sim *room = holt_sim_new(&config);
   struct holt_node *member = start(room, "n0", false), *node = start_writer(room, "c0");
   struct holt_client *client = holt_node_client(node);
+  static const struct holt_server_ops ops = {
+      .on_question = on_question, .on_withdrawn = on_withdrawn, .on_gone = on_gone};
+  holt_server_attach(holt_node_server(member), &ops, holt_node_server(member), UINT64_MAX);
   struct request write, question;
   write_key(node, &write);
   holt_client_ask(client, prepare(&question), holt_buf_text("?"), 5000, 0, false);

@@ -1,0 +1,137 @@
+-- A client reads entries by their keys with one question, and falls back to the general reads where its member declines.
+-- Tags: asan
+local cluster = require("spec.helper.cluster")
+local core = require("holt.core")
+local holt = require("holt")
+local test = require("holt.test")
+
+describe("a client that reads by key", function()
+  local client_ask = core.client_ask
+  local member, client, map, asked, on_reply
+  cluster.guard(before_each, after_each)
+  before_each(function()
+    member = cluster.start(1)[1]
+    client = cluster.client("c")
+    map = client:map("m")
+    assert(map:set_all({ a = 1, b = false, [2] = "", [false] = { 3 }, null = holt.null }))
+    asked = {}
+    on_reply = nil
+    function core.client_ask(node, timeout, question, ...)
+      local _, name = assert(core.msgpack_decode(question))
+      asked[#asked + 1] = name:match("^reads%.(.*)")
+      local reply, err = client_ask(node, timeout, question, ...)
+      if on_reply and name == "reads.get" then
+        reply = on_reply(reply) or reply
+      end
+      return reply, err
+    end
+  end)
+  after_each(function()
+    core.client_ask = client_ask
+  end)
+
+  local function code_of(result, err)
+    assert.is_nil(result)
+    return err.code
+  end
+
+  it("asks once for keys of all types, also repeated and absent ones, and not at all for none", function()
+    assert.same({ a = 1, b = false, [2] = "", [false] = { 3 }, null = holt.null }, map:get_all({ "a", "no", false, "b", "a", 2.0, "null" }))
+    assert.same({}, map:get_all({}))
+    assert.same({}, client:map("absent"):get_all({ "a" }))
+    assert.same({ n = 1, false }, table.pack(map:get("b")))
+    assert.same({ n = 1 }, table.pack(map:get("no")))
+    assert.same({ "get", "get", "get", "get" }, asked)
+  end)
+
+  it("sees its own writes with their revisions, and no expired entry", function()
+    for _, size in ipairs({ 1, 100000, 2, 300000, 100000 }) do
+      local value = ("x"):rep(size)
+      local _, _, revision = assert(map:set("a", value, { with_revision = true }))
+      assert.same({ key = "a", value = value, revision = revision }, map:entry("a"))
+    end
+    assert(map:set("a", 1, { ttl = 0.001 }))
+    test.wait_until("the expiry", function() return member:map("m"):get("a") == nil end)
+    assert.same({ b = false }, map:get_all({ "a", "b" }))
+  end)
+
+  it("runs its own codecs, which may use the node, and returns their errors", function()
+    local function reverse(text)
+      assert(core.object_encode(map[1], "this overwrites the node's buffer"))
+      return text ~= "bad" and text:reverse() or error("refused")
+    end
+    local own = client:map("own", { key_codec = { reverse, reverse, canonical = true }, value_codec = { reverse, reverse } })
+    local long = ("key"):rep(300)
+    assert(own:set_all({ ab = "cd", [long] = "ef", unreadable = "dab" }))
+    assert.same({ ab = "cd", [long] = "ef" }, own:get_all({ long, long, "ab" }))
+    for _, key in ipairs({ "bad", "unreadable" }) do
+      assert.equal("codec", code_of(own:get(key)))
+      assert.equal("codec", code_of(own:get_all({ "ab", key })))
+    end
+  end)
+
+  it("gets the error of a member for another kind or codec", function()
+    local counter, raw = client:map("counter"), client:map("raw")
+    assert(member:counter("counter"):add() and member:map("raw", { codec = "raw" }):set("a", "1"))
+    assert.equal("wrong_kind", code_of(counter:get("a")))
+    assert.equal("wrong_kind", code_of(counter:get_all({ "a" })))
+    assert.equal("option_conflict", code_of(raw:get("a")))
+    assert.equal("option_conflict", code_of(raw:get_all({ "a" })))
+  end)
+
+  it("gets a large result whole", function()
+    local keys, all = {}, {}
+    for i = 1, 10 do
+      keys[i] = i
+      all[i] = tostring(i % 10):rep(500000)
+      assert(map:set(i, all[i]))
+    end
+    assert.same(all, map:get_all(keys))
+    assert.same({ "get", "all", "all" }, asked)
+  end)
+
+  it("uses the general reads for more than 4,096 keys, and in a transaction", function()
+    local keys = {}
+    for i = 1, 4096 do
+      keys[i] = i
+    end
+    assert.same({ [2] = "" }, map:get_all(keys))
+    keys[4097] = "a"
+    assert.same({ [2] = "", a = 1 }, map:get_all(keys))
+    assert.same({ true, { a = 1 }, "" }, { client:txn(function() return map:get_all({ "a" }), map:get(2) end) })
+    assert.same({ "get", "all", "all", "all", "all" }, asked)
+  end)
+
+  it("asks again if a move has brought its question to an older member", function()
+    function on_reply()
+      return core.msgpack_encode(false, "wrong_version", "member 'm' does not know what this client asks")
+    end
+    assert.equal(1, map:get("a"))
+    assert.same({ a = 1 }, map:get_all({ "a" }))
+    assert.same({ "get", "one", "get", "all" }, asked)
+  end)
+
+  it("keeps each value with its key if the list changes meanwhile, and fails if the handle is closed meanwhile", function()
+    local keys = { "a", "b" }
+    function on_reply()
+      table.insert(keys, table.remove(keys, 1))
+    end
+    assert.same({ a = 1, b = false }, map:get_all(keys))
+    function on_reply()
+      map:close()
+    end
+    assert.equal("closed", code_of(map:get_all(keys)))
+  end)
+
+  it("gets an error for each reply that is cut short, and survives damaged bytes", function()
+    local keys = {}
+    local reply = assert(client_ask(client, 30, core.lookup_of_keys(map[1], { "a", "no", false }, keys)))
+    for length = 1, #reply - 1 do
+      assert.equal("protocol", code_of(core.lookup_values(map[1], reply:sub(1, length), keys)))
+      for byte = 0, 255, 15 do
+        local values, err = core.lookup_values(map[1], reply:sub(1, length) .. string.char(byte) .. reply:sub(length + 2), keys)
+        assert(values or err.code)
+      end
+    end
+  end)
+end)
