@@ -137,6 +137,8 @@ void holt__conn_weigh(struct holt_conn *conn);
 /* Until the next flush, keep the control frames in the shared write buffer if that is larger. This saves
  * growing and copying them. Do not call it during a flush. */
 void holt__conn_borrow_buffer(struct holt_conn *conn);
+/* Begin `out` with the control frames. A connection keeps no large buffer: that becomes the shared one. */
+void holt__conn_take_control(struct holt_conn *conn, struct holt_writer *out);
 /* Queue a PING or a PONG, unless many control frames wait already. */
 void holt__conn_offer(struct holt_conn *conn, enum holt_wire_type type);
 

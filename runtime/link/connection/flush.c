@@ -15,35 +15,10 @@ static void put_acks(struct holt_conn *conn, struct holt_writer *out) {
   }
 }
 
-static void move_buffer(struct holt_writer *to, struct holt_writer *from) {
-  holt_writer_free(to);
-  *to = *from;
-  *from = (struct holt_writer){0};
-}
-
-void holt__conn_borrow_buffer(struct holt_conn *conn) {
-  struct holt_writer *out = &conn->links->conns->out;
-  if (out->cap <= HOLT_CONTROL_MAX || out->cap <= conn->control.cap) return;
-  out->len = 0;
-  holt_write_bytes(out, conn->control.data, conn->control.len);
-  move_buffer(&conn->control, out);
-}
-
-/* Begin `out` with the control frames. A connection keeps no large buffer: that becomes the shared one. */
-static void take_control(struct holt_conn *conn, struct holt_writer *out) {
-  if (conn->control.cap > HOLT_CONTROL_MAX) {
-    move_buffer(out, &conn->control);
-    return;
-  }
-  out->len = 0;
-  holt_write_bytes(out, conn->control.data, conn->control.len);
-  conn->control.len = 0;
-}
-
 void holt__conn_flush(struct holt_conn *conn) {
   struct holt_writer *out = &conn->links->conns->out;
   while (!conn->is_blocked && conn->state != HOLT_CONN_CLOSED) {
-    take_control(conn, out);
+    holt__conn_take_control(conn, out);
     if (conn->state == HOLT_CONN_UP) {
       put_acks(conn, out);
       holt__bulk_put(conn, out);

@@ -31,6 +31,30 @@ void holt__conn_weigh(struct holt_conn *conn) {
   if (links->conns->memory > holt__links_half_memory(links)) holt_env_post(links->env, &links->eviction);
 }
 
+static void move_buffer(struct holt_writer *to, struct holt_writer *from) {
+  holt_writer_free(to);
+  *to = *from;
+  *from = (struct holt_writer){0};
+}
+
+void holt__conn_borrow_buffer(struct holt_conn *conn) {
+  struct holt_writer *out = &conn->links->conns->out;
+  if (out->cap <= HOLT_CONTROL_MAX || out->cap <= conn->control.cap) return;
+  out->len = 0;
+  holt_write_bytes(out, conn->control.data, conn->control.len);
+  move_buffer(&conn->control, out);
+}
+
+void holt__conn_take_control(struct holt_conn *conn, struct holt_writer *out) {
+  if (conn->control.cap > HOLT_CONTROL_MAX) {
+    move_buffer(out, &conn->control);
+    return;
+  }
+  out->len = 0;
+  holt_write_bytes(out, conn->control.data, conn->control.len);
+  conn->control.len = 0;
+}
+
 /* The features of a hello and the progress in a pong take the place of the frame's age. */
 static void queue_control(struct holt_conn *conn, enum holt_wire_type type, uint32_t features,
                           const struct holt_writer *body) {
