@@ -31,11 +31,13 @@ end
 
 -- The names of the questions that are asked while `f` runs.
 local function questions_during(f)
-  local call, names = ask.call, {}
-  local _ <close> = setmetatable({}, { __close = function() ask.call = call end })
-  function ask.call(node, timeout, name, ...)
-    names[#names + 1] = name
-    return call(node, timeout, name, ...)
+  local client_ask, names = core.client_ask, {}
+  local _ <close> = setmetatable({}, { __close = function() core.client_ask = client_ask end })
+  function core.client_ask(node, timeout, question, slack, is_passive, box)
+    if not is_passive then
+      names[#names + 1] = select(2, core.msgpack_decode(question))
+    end
+    return client_ask(node, timeout, question, slack, is_passive, box)
   end
   f()
   return names

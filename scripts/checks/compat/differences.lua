@@ -72,4 +72,6 @@ return {
     reason = "the spec counts commits: a step after a wait takes one more, which stores its name" },
   { spec = "takes 6 round trips from one step to the next", failure = "(number) 8",
     reason = "the spec counts round trips: a step after a job takes one more, which stores its name" },
+  { spec = "gets a range, many keys and a small export", failure = "(number) 2",
+    reason = "the spec counts calls of a private function, which the one question of get_all does not pass" },
 }
