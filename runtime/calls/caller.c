@@ -38,6 +38,7 @@ struct holt_call {
   size_t tried_count;                  /* 0: it is not sent; else the last one tried has it … */
   bool is_indirect;                    /* … and is a relay that chooses the responder */
   bool is_patient, is_trial;
+  bool is_unsent;     /* It counts in `unsent_calls` of its shared payload. */
   uint64_t turn;      /* of a patient call: it chooses among equally near responders */
   uint64_t order_key; /* of a patient call: the hash of its subject, for calls->last_sent */
   uint64_t via;       /* the boot of the first node on the way of the last try … */
@@ -71,6 +72,12 @@ static void set_node(struct holt_call *call, struct holt_buf name) {
   call->node[name.len] = '\0';
 }
 
+static void uncount_unsent(struct holt_call *call) {
+  if (!call->is_unsent) return;
+  call->is_unsent = false;
+  call->shared->users.unsent_calls--;
+}
+
 /* --- Ending ------------------------------------------------------------------------------------------ */
 
 /* The call is not in flight any more, so it holds back no later one. */
@@ -91,6 +98,8 @@ static void detach(struct holt_call *call) {
   holt_timer_stop(&call->timer);
   holt_post_cancel(&call->post);
   if (call->context != NULL) free(call->context);
+  if (call->shared == NULL) return;
+  uncount_unsent(call);
   holt_msg_release(call->shared);
 }
 
@@ -248,6 +257,7 @@ static void note_try(struct holt_call *call, const struct holt_call_way *way) {
   set_node(call, holt_buf_text(way->name));
   call->tried[call->tried_count++] = call->wire.target = way->boot;
   call->is_indirect = way->is_indirect;
+  uncount_unsent(call);
 }
 
 /* The first link of the way takes it. A relayed call may wait for room there, as a forwarded one does. */
@@ -474,7 +484,11 @@ static struct holt_call *call_new(struct holt_calls *calls, const struct holt_wi
   call->wire.id = ++calls->next_id;
   call->wire.subject.data = memcpy(call->bytes, wire->subject.data, wire->subject.len);
   call->wire.payload.data = shared != NULL ? shared->data : call->bytes + wire->subject.len;
-  if (shared != NULL) call->shared = holt_msg_retain(shared);
+  if (shared != NULL) {
+    call->shared = holt_msg_retain(shared);
+    call->is_unsent = true;
+    shared->users.unsent_calls++;
+  }
   if (copied_len > 0) memcpy(call->bytes + wire->subject.len, wire->payload.data, copied_len);
   call->deadline_ms = holt_env_now_ms(calls->env) + wire->left_ms;
   holt_map_set(&calls->open, call->wire.id, call);

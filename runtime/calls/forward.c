@@ -25,13 +25,13 @@ struct held {
   struct holt_list node; /* in the queue of an edge, or in unrouted */
   uint64_t to;           /* boot */
   uint64_t until_ms;
-  size_t size; /* Its part of held.bytes. A shared payload counts once: its tag[0] counts the entries. */
+  size_t size; /* Its part of held.bytes. A shared payload counts once: see its held_calls. */
   struct holt_msg *msg;
 };
 
 static void let_go(struct holt_calls *calls, struct held *h) {
   struct holt_msg *shared = h->msg->shared;
-  if (shared != NULL && --shared->tag[0] == 0) calls->held.bytes -= shared->len;
+  if (shared != NULL && --shared->users.held_calls == 0) calls->held.bytes -= shared->len;
   calls->held.bytes -= h->size;
   holt_list_remove(&h->node);
   holt_msg_release(h->msg);
@@ -181,7 +181,7 @@ void holt__held_send(struct holt_calls *calls, uint64_t to, struct holt_msg *msg
   *h = (struct held){.to = to, .until_ms = until_ms, .size = holt_msg_head(msg).len + EXTRA, .msg = msg};
   holt_list_init(&h->node);
   calls->held.bytes += h->size;
-  if (msg->shared != NULL && msg->shared->tag[0]++ == 0) calls->held.bytes += msg->shared->len;
+  if (msg->shared != NULL && msg->shared->users.held_calls++ == 0) calls->held.bytes += msg->shared->len;
   if (is_full && msg->type == HOLT_WIRE_CALL)
     give_back(calls, h);
   else if (calls->held.bytes > 2 * (uint64_t)HOLT_HELD_MAX)

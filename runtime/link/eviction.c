@@ -11,8 +11,8 @@
  * - Beyond it, connections of stalled peers (holt_link_is_stalled) are cut, the one that takes most first;
  *   they are away then.
  *
- * The other half is for the buffers of connections: frames that have come in part, and control bytes to be
- * sent. A batch of messages that the system does not take at once is not counted.
+ * The other half is for the buffers of connections: frames that have come in part, kept payloads, and
+ * control bytes to be sent. A batch of messages that the system does not take at once is not counted.
  * - Beyond it, connections are cut: those whose frame does not move, the one silent for longest first; then
  *   the one with the largest buffers. */
 #include "link/eviction.h"

@@ -95,10 +95,17 @@ struct holt_msg {
   uint32_t refs;
   uint8_t type; /* enum holt_wire_type */
   uint8_t flags;
-  bool is_quiet;           /* housekeeping: takes no room from others; only on_dropped tells of its loss */
-  bool is_reported;        /* for the owner, who may set it later: a gap of this node has counted the event */
-  uint64_t born_ms;        /* loop time at which it was (or seems to have been) emitted */
-  uint64_t tag[2];         /* for the owner: the bus keeps origin boot and sequence here */
+  bool is_quiet;    /* housekeeping: takes no room from others; only on_dropped tells of its loss */
+  bool is_reported; /* for the owner, who may set it later: a gap of this node has counted the event */
+  uint64_t born_ms; /* loop time at which it was (or seems to have been) emitted */
+  union {
+    uint64_t tag[2]; /* for the owner: the bus keeps origin boot and sequence here */
+    struct {
+      uint32_t held_calls;   /* These wait at a forwarding node. */
+      uint32_t unsent_calls; /* These have yet to find a link with room. */
+      uint32_t connections;  /* Their other side keeps the payload. Each has one reference. */
+    } users;                 /* Only a shared payload has these. */
+  };
   uint32_t queued;         /* for link/: how many rings hold it */
   uint32_t len;            /* of the whole body */
   struct holt_msg *shared; /* The end of the body, which other calls have too (one reference); or NULL. */

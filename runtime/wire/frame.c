@@ -11,11 +11,11 @@ void holt_frame_write(uint8_t out[HOLT_WIRE_HEADER], const struct holt_frame *fr
 }
 
 static bool type_fits_lane(uint8_t type, uint8_t lane) {
-  if (lane == HOLT_LANE_CONTROL) return type >= HOLT_WIRE_HELLO && type <= HOLT_WIRE_ECHO;
+  if (lane == HOLT_LANE_CONTROL) return type >= HOLT_WIRE_HELLO && type <= HOLT_WIRE_FORGET;
   if (type == HOLT_WIRE_PIECE) return lane == HOLT_LANE_RAFT || holt_lane_is_numbered((enum holt_lane)lane);
   if (type == HOLT_WIRE_EMPTY) return lane < HOLT_LANE_COUNT && holt_lane_is_numbered((enum holt_lane)lane);
   if (lane == HOLT_LANE_BUS) return type >= HOLT_WIRE_EVENT && type <= HOLT_WIRE_PRUNE;
-  if (lane == HOLT_LANE_CALL) return type >= HOLT_WIRE_ROUTE && type <= HOLT_WIRE_KNOWN;
+  if (lane == HOLT_LANE_CALL) return type >= HOLT_WIRE_ROUTE && type <= HOLT_WIRE_CALL_SAME;
   if (lane == HOLT_LANE_JOURNAL) return type == HOLT_WIRE_JOURNAL;
   if (lane == HOLT_LANE_RAFT) return type >= HOLT_WIRE_RAFT && type <= HOLT_WIRE_CLIENT;
   return false;

@@ -45,6 +45,7 @@ enum holt_wire_type {
   HOLT_WIRE_PROOF = 10,
   HOLT_WIRE_MARK = 11, /* this one and the next two: only where the cluster's hello allows pieces */
   HOLT_WIRE_ECHO = 12,
+  HOLT_WIRE_FORGET = 13, /* It ends the effect of a CALL_KEEP. */
   /* any lane but control: the next bytes of a frame of that lane */
   HOLT_WIRE_PIECE = 14,
   /* any numbered lane: stands for a message that was dropped after it had got its number */
@@ -64,6 +65,8 @@ enum holt_wire_type {
   HOLT_WIRE_CALL = 33,
   HOLT_WIRE_REPLY = 34,
   HOLT_WIRE_KNOWN = 35,
+  HOLT_WIRE_CALL_KEEP = 36, /* These two need HOLT_WIRE_KEEPS_PAYLOADS: see link/connection/payloads.c. */
+  HOLT_WIRE_CALL_SAME = 37,
   /* raft lane: never numbered, never kept */
   HOLT_WIRE_RAFT = 64,
   HOLT_WIRE_CLUSTER = 65,
@@ -97,6 +100,7 @@ int holt_frame_read(const uint8_t header[HOLT_WIRE_HEADER], uint32_t len_max, st
 #define HOLT_WIRE_FALLS_BACK     8u  /* a client that dials again as a plain node if it finds no member */
 #define HOLT_WIRE_TAKES_PIECES   16u /* also those of a journal between those of other lanes */
 #define HOLT_WIRE_TAKES_CONTEXTS 32u
+#define HOLT_WIRE_KEEPS_PAYLOADS 64u
 #define HOLT_WIRE_TAG_SHIFT      8 /* the bits from here on stand for the cluster of a member */
 
 /* First message of each side. */

@@ -40,6 +40,9 @@ describe("emitters of two releases", function()
     for _, node in ipairs(nodes) do
       assert.same({ true, { c1 = 100, c2 = 100, c3 = 100, c4 = 100, new = 100, old = 100 } }, { node:eval("return is_ordered, last") })
     end
+    for _, node in ipairs(nodes) do -- A payload of this size is shared by relays too, and goes in pieces.
+      assert.same(names, (node:eval("news:publish('count', node.name, 101, ('x'):rep(100000))")))
+    end
     assert.same(names, (nodes[2]:eval("news:publish('fail')")))
     assert.equal("no pump", nodes[1]:eval("select(4, news:publish('fail')).c1"))
     all:eval("assert(news:unsubscribe('count'))")

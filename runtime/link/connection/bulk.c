@@ -91,37 +91,39 @@ static void put_body(struct holt_writer *out, const struct holt_msg *msg, size_t
 /* The next piece of the side's frame; the first one has `header` in front. */
 static void put_piece(struct holt_bulk *bulk, struct holt_cut *cut, struct holt_buf header,
                       struct holt_writer *out) {
-  size_t left = cut->msg->len - cut->sent, room = bulk->flight.step - header.len;
+  size_t left = cut->len - cut->sent, room = bulk->flight.step - header.len;
   size_t len = left < room ? left : room;
   struct holt_frame piece = {.len = (uint32_t)(header.len + len), .type = HOLT_WIRE_PIECE, .lane = cut->lane};
   holt_frame_write(holt_writer_grow(out, HOLT_WIRE_HEADER), &piece);
   holt_write_bytes(out, header.data, header.len);
   put_body(out, cut->msg, cut->sent, len);
   cut->sent += (uint32_t)len;
-  if (cut->sent < cut->msg->len) return;
+  if (cut->sent < cut->len) return;
   holt_msg_release(cut->msg);
   cut->msg = NULL;
 }
 
 /* The whole message, or its first piece, which ends the turn. */
-static void put_message(struct holt_bulk *bulk, enum holt_lane lane, struct holt_msg *msg, uint64_t age_ms,
+static void put_message(struct holt_conn *conn, enum holt_lane lane, struct holt_msg *msg, uint64_t age_ms,
                         struct holt_writer *out) {
+  struct holt_bulk *bulk = &conn->bulk;
   struct holt_frame frame = {.len = msg->len,
                              .type = msg->type,
                              .lane = (uint8_t)lane,
                              .age_ms = age_ms > UINT32_MAX ? UINT32_MAX : (uint32_t)age_ms};
-  if (!bulk->is_cutting || msg->len <= bulk->flight.step) {
-    struct holt_buf head = holt_msg_head(msg);
-    uint8_t *at = holt_writer_grow(out, HOLT_WIRE_HEADER + msg->len);
+  if (msg->shared != NULL) holt__payloads_shorten(conn, msg, &frame);
+  if (!bulk->is_cutting || frame.len <= bulk->flight.step) {
+    size_t own_len = holt_msg_head(msg).len;
+    uint8_t *at = holt_writer_grow(out, HOLT_WIRE_HEADER + frame.len);
     holt_frame_write(at, &frame);
-    memcpy(at + HOLT_WIRE_HEADER, head.data, head.len);
-    if (msg->shared != NULL) memcpy(at + HOLT_WIRE_HEADER + head.len, msg->shared->data, msg->shared->len);
+    memcpy(at + HOLT_WIRE_HEADER, msg->data, own_len);
+    if (msg->shared != NULL) memcpy(at + HOLT_WIRE_HEADER + own_len, msg->shared->data, frame.len - own_len);
     return;
   }
   uint8_t header[HOLT_WIRE_HEADER];
   holt_frame_write(header, &frame);
   struct holt_cut *cut = &bulk->cuts[bulk->turn];
-  *cut = (struct holt_cut){.msg = holt_msg_retain(msg), .lane = (uint8_t)lane};
+  *cut = (struct holt_cut){.msg = holt_msg_retain(msg), .lane = (uint8_t)lane, .len = frame.len};
   put_piece(bulk, cut, holt_buf(header, sizeof header), out);
 }
 
@@ -132,11 +134,11 @@ static bool has_journal_side(const struct holt_conn *conn) {
 
 /* These two fill `out` until it has `limit` bytes. False: the side had less to send. */
 
-static bool put_posts(struct holt_bulk *bulk, struct holt_writer *out, size_t limit) {
+static bool put_posts(struct holt_conn *conn, struct holt_writer *out, size_t limit) {
   while (out->len < limit) {
-    struct holt_msg *msg = holt__ring_shift(&bulk->posts);
+    struct holt_msg *msg = holt__ring_shift(&conn->bulk.posts);
     if (msg == NULL) return false;
-    put_message(bulk, HOLT_LANE_RAFT, msg, 0, out);
+    put_message(conn, HOLT_LANE_RAFT, msg, 0, out);
     holt_msg_release(msg);
   }
   return true;
@@ -150,7 +152,7 @@ static bool put_numbered(struct holt_conn *conn, struct holt_writer *out, size_t
     if (is_apart != (conn->bulk.turn == HOLT_BULK_JOURNAL)) continue;
     if (HOLT_NUMBERED[i] == HOLT_LANE_BUS && conn->is_bus_paused) continue;
     for (struct holt_msg *msg; (msg = holt__resend_next(conn->resend, HOLT_NUMBERED[i])) != NULL;) {
-      put_message(&conn->bulk, HOLT_NUMBERED[i], msg, now - msg->born_ms, out);
+      put_message(conn, HOLT_NUMBERED[i], msg, now - msg->born_ms, out);
       if (out->len >= limit) return true;
     }
     if (holt__resend_take_ping(conn->resend, HOLT_NUMBERED[i])) holt__conn_ping(conn);
@@ -167,7 +169,7 @@ static bool take_turn(struct holt_conn *conn, struct holt_writer *out) {
   if (cut->msg != NULL)
     put_piece(bulk, cut, holt_buf(NULL, 0), out);
   else
-    has_more = bulk->turn == HOLT_BULK_RAFT ? put_posts(bulk, out, limit) : put_numbered(conn, out, limit);
+    has_more = bulk->turn == HOLT_BULK_RAFT ? put_posts(conn, out, limit) : put_numbered(conn, out, limit);
   if (out->len > before) count_sent(conn, out, out->len - before);
   return has_more;
 }
@@ -187,7 +189,7 @@ static bool pass_turn(struct holt_bulk *bulk, const bool has_more[HOLT_BULK_SIDE
 static bool wants_portion(const struct holt_conn *conn) {
   const struct holt_cut *cut = &conn->bulk.cuts[HOLT_BULK_JOURNAL];
   uint64_t bytes = holt__resend_pending_bytes(conn->resend, HOLT_LANE_JOURNAL);
-  if (cut->msg != NULL) bytes += cut->msg->len - cut->sent;
+  if (cut->msg != NULL) bytes += cut->len - cut->sent;
   return bytes < conn->bulk.flight.window;
 }
 
@@ -204,6 +206,7 @@ void holt__bulk_put(struct holt_conn *conn, struct holt_writer *out) {
   size_t limit = holt__bulk_batch(bulk);
   while (out->len < limit && has_room(bulk) && pass_turn(bulk, has_more))
     has_more[bulk->turn] = take_turn(conn, out);
+  if (conn->payloads.sent != NULL) holt__payloads_put_forget(conn, out);
   if (bulk->is_portion_owed && wants_portion(conn)) {
     bulk->is_portion_owed = false;
     holt_env_post(conn->links->env, &conn->links->room);

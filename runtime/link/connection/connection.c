@@ -17,6 +17,7 @@ static void free_conn(struct holt_conn *conn) {
   holt_writer_free(&conn->in);
   holt_writer_free(&conn->control);
   holt__bulk_free(&conn->bulk);
+  holt__payloads_free(&conn->payloads);
   conn->owner_ops->on_free(conn->owner);
   free(conn);
 }

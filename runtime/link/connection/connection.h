@@ -15,7 +15,7 @@ struct holt_conn;
 struct holt_greeting {
   struct holt_hello hello;
   uint32_t tag; /* See failover.h. */
-  bool takes_choices, takes_contexts, takes_pieces, takes_clients, is_client, falls_back;
+  bool takes_choices, takes_contexts, takes_pieces, takes_clients, keeps_payloads, is_client, falls_back;
 };
 
 /* How a connection has ended. All is borrowed. */

@@ -25,7 +25,7 @@ enum holt_bulk_side { HOLT_BULK_RAFT, HOLT_BULK_NUMBERED, HOLT_BULK_JOURNAL, HOL
 struct holt_cut {
   struct holt_msg *msg; /* one reference; NULL: none */
   uint8_t lane;
-  uint32_t sent; /* bytes of its body */
+  uint32_t len, sent; /* bytes of its body */
 };
 
 /* Zero-initialised: frames go whole, and there is no window. */
@@ -67,6 +67,13 @@ static inline size_t holt__bulk_batch(const struct holt_bulk *bulk) {
   return bulk->is_cutting && bulk->flight.step < HOLT_STEP_MIN ? bulk->flight.step : HOLT_OUT_BATCH;
 }
 
+/* See payloads.c. */
+struct holt_payloads {
+  struct holt_msg *sent;   /* The payload that the other side keeps (one reference), or NULL. */
+  struct holt_writer kept; /* The body of the last restored call, at most frame_max bytes; or empty. */
+  size_t head_len;         /* The bytes of `kept` in front of its payload. */
+};
+
 /* See throttle.c. */
 struct holt_throttle {
   /* Received since the peer showed that it reads. */
@@ -101,6 +108,7 @@ struct holt_conn {
   bool is_held;       /* holt_link_hold */
   bool is_bus_paused; /* holt_link_pause_bus */
   struct holt_bulk bulk;
+  struct holt_payloads payloads;
   struct holt_throttle throttle;
 
   /* See keepalive.c. */
@@ -154,6 +162,16 @@ void holt__bulk_free(struct holt_bulk *bulk);
 void holt__bulk_put(struct holt_conn *conn, struct holt_writer *out);
 /* Posts run before and after the script has its turn: see holt_link_post_with_next. */
 void holt__bulk_linger(void *conn);
+
+/* payloads.c */
+void holt__payloads_free(struct holt_payloads *payloads);
+/* A call with a shared payload is written next: choose the type and the length of its frame. */
+void holt__payloads_shorten(struct holt_conn *conn, const struct holt_msg *call, struct holt_frame *frame);
+/* The other side keeps a payload: add a FORGET to `out`, unless a further call may have that payload. */
+void holt__payloads_put_forget(struct holt_conn *conn, struct holt_writer *out);
+/* Make `kept` the CALL for which a CALL_KEEP or a CALL_SAME stands. 0, or HOLT_EPROTOCOL with a sentence. */
+int holt__payloads_restore(struct holt_conn *conn, uint8_t type, struct holt_buf body, struct holt_err *err);
+void holt__payloads_forget(struct holt_payloads *payloads);
 
 /* keepalive.c */
 void holt__keepalive_init(struct holt_conn *conn);

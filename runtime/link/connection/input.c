@@ -36,11 +36,15 @@ static void on_control_while_up(struct holt_conn *conn, const struct holt_frame 
     holt__throttle_answered(conn, 0); /* against silence, any byte is an answer */
     if (frame->age_ms != 0) conn->link_ops->on_progress(conn->link, frame->age_ms & 0xff, frame->age_ms >> 8);
     break;
+  case HOLT_WIRE_FORGET:
+    holt__payloads_forget(&conn->payloads);
+    break;
   case HOLT_WIRE_MARK:
   case HOLT_WIRE_ECHO:
     if (holt__pieces_on_mark(conn, (uint8_t)type, body, &err) != 0) holt__conn_refuse(conn, &err);
     break;
   default:
+    if (type == HOLT_WIRE_START) holt__payloads_forget(&conn->payloads); /* The window begins anew. */
     conn->link_ops->on_control(conn->link, type, body);
   }
 }
@@ -82,12 +86,27 @@ static HOLT_INLINE void on_numbered(struct holt_conn *conn, const struct holt_fr
     links->ops->on_message(links->arg, conn->link, &message);
 }
 
+static HOLT_NOINLINE void on_shared_call(struct holt_conn *conn, struct holt_frame frame,
+                                         struct holt_buf body) {
+  struct holt_err err;
+  if (holt__payloads_restore(conn, frame.type, body, &err) != 0) {
+    holt__conn_fail(conn, &err);
+    return;
+  }
+  frame.type = HOLT_WIRE_CALL;
+  frame.len = (uint32_t)conn->payloads.kept.len;
+  on_numbered(conn, &frame, holt_buf(conn->payloads.kept.data, frame.len));
+}
+
 static HOLT_INLINE void on_frame(struct holt_conn *conn, const struct holt_frame *frame,
                                  struct holt_buf body) {
   if (frame->lane == HOLT_LANE_CONTROL) {
     on_control(conn, frame, body);
   } else if (conn->state == HOLT_CONN_UP && holt_lane_is_numbered((enum holt_lane)frame->lane)) {
-    on_numbered(conn, frame, body);
+    if (frame->type == HOLT_WIRE_CALL_KEEP || frame->type == HOLT_WIRE_CALL_SAME)
+      on_shared_call(conn, *frame, body);
+    else
+      on_numbered(conn, frame, body);
   } else if (conn->state == HOLT_CONN_UP && frame->lane == HOLT_LANE_RAFT) {
     struct holt_link_message message = {.type = frame->type, .lane = HOLT_LANE_RAFT, .body = body};
     holt__throttle_answered(conn, 1); /* a member leaves pongs out while such frames wait to be sent */

@@ -26,6 +26,7 @@ void holt__conn_weigh(struct holt_conn *conn) {
   uint64_t bytes = conn->in.len + conn->control.len + (conn->unsent > 2 * HOLT_OUT_BATCH ? conn->unsent : 0);
   bytes += holt__bulk_backlog(&conn->bulk);
   bytes += holt__bulk_joined(&conn->bulk);
+  bytes += conn->payloads.kept.len;
   links->conns->memory += bytes - conn->memory;
   conn->memory = bytes;
   if (links->conns->memory > holt__links_half_memory(links)) holt_env_post(links->env, &links->eviction);

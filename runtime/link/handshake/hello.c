@@ -16,6 +16,7 @@ void holt_links_fall_back(struct holt_links *links) {
 
 static uint32_t features_of(const struct holt_links *links) {
   uint32_t features = HOLT_WIRE_TAKES_CHOICES | HOLT_WIRE_TAKES_PIECES | HOLT_WIRE_TAKES_CONTEXTS;
+  features |= HOLT_WIRE_KEEPS_PAYLOADS;
   features |= links->handshakes->tag << HOLT_WIRE_TAG_SHIFT;
   if (links->config.takes_clients) features |= HOLT_WIRE_TAKES_CLIENTS;
   if (links->config.is_client) features |= HOLT_WIRE_IS_CLIENT;
@@ -55,6 +56,7 @@ int holt__handshake_receive_hello(struct holt__handshake *handshake, uint32_t fe
   greeting.takes_choices = (features & HOLT_WIRE_TAKES_CHOICES) != 0;
   greeting.takes_contexts = greeting.takes_choices && (features & HOLT_WIRE_TAKES_CONTEXTS) != 0;
   greeting.takes_pieces = (features & HOLT_WIRE_TAKES_PIECES) != 0;
+  greeting.keeps_payloads = (features & HOLT_WIRE_KEEPS_PAYLOADS) != 0;
   greeting.takes_clients = (features & HOLT_WIRE_TAKES_CLIENTS) != 0;
   greeting.is_client = handshake->peer == NULL && (features & HOLT_WIRE_IS_CLIENT) != 0;
   greeting.falls_back = greeting.is_client && (features & HOLT_WIRE_FALLS_BACK) != 0;

@@ -18,6 +18,10 @@ bool holt__resend_receive(struct holt__resend *resend, enum holt_lane lane, size
   return true;
 }
 
+uint64_t holt__resend_unacked_cost(const struct holt__resend *resend, enum holt_lane lane) {
+  return holt__lane_in_cost(&resend->in[lane]);
+}
+
 bool holt__resend_consume(struct holt__resend *resend, enum holt_lane lane, uint64_t number) {
   struct holt_lane_in *in = &resend->in[lane];
   if (number >> NUMBER_BITS != in->epoch) return false;

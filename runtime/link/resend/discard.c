@@ -32,11 +32,12 @@ size_t holt__resend_drop_before(struct holt__resend *resend, uint64_t limit_ms, 
   return count;
 }
 
-/* A call that nobody waits for: only buffers hold its shared payload, or its time is over. */
+/* A call that nobody waits for: only links hold its shared payload, or its time is over. */
 static bool is_abandoned(const struct holt__resend *resend, const struct holt_msg *msg) {
   struct holt_wire_call call;
   if (msg->type != HOLT_WIRE_CALL || holt_wire_call_read(holt_msg_head(msg), &call, NULL) != 0) return false;
-  if (msg->shared != NULL && msg->shared->refs == msg->shared->queued) return true;
+  const struct holt_msg *payload = msg->shared;
+  if (payload != NULL && payload->refs == payload->queued + payload->users.connections) return true;
   return msg->born_ms + call.left_ms < holt_env_now_ms(resend->links->env);
 }
 

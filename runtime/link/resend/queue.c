@@ -176,6 +176,17 @@ struct holt_msg *holt__resend_next(struct holt__resend *resend, enum holt_lane l
   return msg;
 }
 
+const struct holt_msg *holt__resend_next_payload(const struct holt__resend *resend) {
+  const struct holt_lane_out *out = &resend->out[HOLT_LANE_CALL];
+  size_t numbered = out->unacked.count;
+  for (size_t i = out->written; i < numbered + out->pending.count; i++) {
+    const struct holt_msg *msg =
+        i < numbered ? holt__ring_at(&out->unacked, i) : holt__ring_at(&out->pending, i - numbered);
+    if (msg->shared != NULL) return msg->shared;
+  }
+  return NULL;
+}
+
 bool holt__resend_has_unsent(const struct holt__resend *resend, enum holt_lane lane) {
   const struct holt_lane_out *out = &resend->out[lane];
   return out->pending.count > 0 || out->written < out->unacked.count;

@@ -70,6 +70,8 @@ struct holt_msg *holt__resend_take(struct holt__resend *resend, enum holt_lane l
 /* The next message to write, or NULL without one or without credit. It stays the buffer's. */
 struct holt_msg *holt__resend_next(struct holt__resend *resend, enum holt_lane lane);
 bool holt__resend_has_unsent(const struct holt__resend *resend, enum holt_lane lane);
+/* The shared payload of the next call to be written that has one, or NULL. Borrowed. */
+const struct holt_msg *holt__resend_next_payload(const struct holt__resend *resend);
 /* What the received messages that this side cannot acknowledge yet take of the window. */
 uint64_t holt__resend_open_cost(const struct holt__resend *resend, enum holt_lane lane);
 /* A notice is due in the bus lane, in front of the waiting messages or behind them. */
@@ -117,6 +119,8 @@ int64_t holt__resend_on_ack(struct holt__resend *resend, const struct holt_ack *
 /* Count a message that has come, and set the number to consume it by. False: the remote exceeds its
  * window. */
 bool holt__resend_receive(struct holt__resend *resend, enum holt_lane lane, size_t len, uint64_t *number);
+/* What the messages that this side has received and not acknowledged take of the window. */
+uint64_t holt__resend_unacked_cost(const struct holt__resend *resend, enum holt_lane lane);
 /* The message has been dealt with. False: it belongs to a session that is over. */
 bool holt__resend_consume(struct holt__resend *resend, enum holt_lane lane, uint64_t number);
 /* Make an acknowledgement due if much has been consumed, or if the remote waits. Returns whether it did. */
