@@ -10,7 +10,6 @@
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
-local lists = require("holt.util.lists")
 local outbox = require("holt.objects.emitter.outbox")
 local reports = require("holt.objects.emitter.reports")
 local room = require("holt.objects.emitter.room")
@@ -29,7 +28,9 @@ local OVERDUE = 1 -- seconds after which a round shows that the member is silent
 ---@class holt.EventLease
 ---@field emitter holt.SharedEmitter
 ---@field event string
----@field receivers holt.Receiver[] As of the latest answer.
+---@field receivers holt.Receivers As of the latest answer.
+---@field room number The least room in the outboxes of the receivers, as it was last measured.
+---@field pool_bytes? integer The bytes in all outboxes at that time.
 ---@field is_used boolean
 ---@field has_ended? boolean
 
@@ -77,48 +78,46 @@ end
 
 ---@param self holt.SharedEmitter
 ---@param event string
----@param receivers holt.Receiver[]
+---@param receivers holt.Receivers
 ---@return holt.EventLease
 local function take_lease(self, event, receivers)
   leases[self] = leases[self] or {}
   local lease = leases[self][event]
   if not lease then
-    lease, last_id = { emitter = self, event = event, receivers = receivers, is_used = false }, last_id + 1
+    lease, last_id = { emitter = self, event = event, receivers = receivers, room = 0, is_used = false }, last_id + 1
     leases[self][event], self.tasks[lease] = lease, core.go_uncounted(hold, lease, last_id)
   end
   lease.receivers = receivers
+  lease.room = 0
   return lease
 end
 
 --- Rounds --------------------------------------------------------------------------------------------------------------
 
----@param receivers holt.Receiver[]
----@return holt.Receiver[]
-local function other_nodes(receivers)
-  return lists.filter(receivers, function(receiver) return receiver.outbox end)
+-- The handle may have been closed since its `notify`, so this does not ask through the handle.
+---@type fun(self: holt.SharedEmitter, only: holt.SubscriptionFilter): any, holt.Error?
+local function fetch(self, only)
+  return ask.call(self.node, self.timeout, "emitters.list", self.name, self.agreement, only)
 end
 
 ---@class holt.Lookup
 ---@field over holt.Gate
----@field receivers holt.Receiver[] Other nodes; after a failure, those that were known before.
+---@field receivers holt.Receivers Other nodes; after a failure, those that were known before.
 ---@field err? holt.Error
 
--- Ask which other nodes subscribe to a lease's event. The handle may have been closed since its `notify`.
+-- Ask which other nodes subscribe to a lease's event.
 ---@param lease holt.EventLease
 ---@param lookup holt.Lookup
 local function look_up(lease, lookup)
   local _ <close> = defer(lookup.over.open, lookup.over)
-  local self, receivers = lease.emitter, {}
-  local list, err = ask.call(self.node, self.timeout, "emitters.list", self.name, self.agreement, { event = lease.event })
-  if not list then
+  local receivers, err = subscriptions.receivers(lease.emitter, lease.event, lease.receivers, fetch)
+  if not receivers then
     forget(lease)
-    lookup.receivers, lookup.err = other_nodes(lease.receivers), err
-    return
   end
-  for i = 1, #list, 4 do
-    table.insert(receivers, subscriptions.receiver(self.node, list[i + 1], list[i + 2] or nil))
-  end
-  lease.receivers, lookup.receivers = receivers, other_nodes(receivers)
+  lease.receivers = receivers or lease.receivers
+  lease.room = 0
+  lookup.receivers = lease.receivers.others
+  lookup.err = err
 end
 
 -- Ask for the leases of a round side by side, and wait for all answers.
@@ -130,7 +129,7 @@ local function look_up_all(items)
   for i = 1, #items, 2 do
     local lease = items[i]
     if not by_lease[lease] then
-      by_lease[lease] = { over = core.gate(), receivers = {} }
+      by_lease[lease] = { over = core.gate(), receivers = { others = {} } }
       table.insert(in_order, by_lease[lease])
       core.go_lasting(look_up, lease, by_lease[lease])
     end
@@ -221,29 +220,33 @@ local function notify_under(lease, bytes, size)
   join_round(lease, bytes, size)
   if self.inbox.subscribers[event] then
     local own = { id = core.cluster_self(self.node) or 0, name = self.node.name }
-    return sending.notify_all(self, { own }, event, bytes)
+    return sending.notify_all(self, { own, own = own, others = {} }, event, bytes)
   end
   return true
 end
 
 -- Whether the event can wait in a round. If not, its caller must wait for room, and learn of a node that takes nothing.
+-- The outboxes are measured again only after a change, so a burst measures them once.
 ---@param lease holt.EventLease
 ---@param size integer
 ---@return boolean
 local function has_room(lease, size)
   local round, receivers = last_rounds[lease.emitter.node], lease.receivers
   size = size + (round and round.size or 0)
-  for i = 1, #receivers do
-    local box = receivers[i].outbox
-    if box and not box:has_room(size) then
-      return false
+  local pool = lease.emitter.node._emitter_pool
+  local pool_bytes = pool and pool.bytes or 0
+  if size > lease.room or pool_bytes ~= lease.pool_bytes then
+    lease.room = ROUND_BYTES
+    lease.pool_bytes = pool_bytes
+    for i = 1, pool_bytes > 0 and #receivers.others or 0 do
+      lease.room = math.min(lease.room, receivers.others[i].outbox:room())
     end
   end
   local inbox = lease.emitter.inbox
   if inbox.subscribers[lease.event] and not core.inbox_room(inbox.box) then
     return false
   end
-  return size <= ROUND_BYTES and receivers[1] ~= nil
+  return size <= lease.room and receivers[1] ~= nil
 end
 
 -- Whether a round can be expected to get its answer soon.
@@ -278,7 +281,7 @@ function M.notify(self, event, bytes)
   end
   local may_wait = not snapshots.of(self.node) -- In the body of a transaction only a question can wait.
   local before = last_rounds[self.node]
-  local receivers, err = subscriptions.receivers(self, event) -- This comes first, so that an outage costs one timeout.
+  local receivers, err = subscriptions.receivers(self, event, lease and lease.receivers) -- It comes first: an outage costs one timeout.
   if not receivers then
     return nil, err
   elseif not receivers[1] then

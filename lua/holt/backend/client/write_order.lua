@@ -7,10 +7,13 @@ local core = require("holt.core")
 
 local M = {}
 
+local SILENT = 0.25 -- seconds without an answer after which writes do not wait for a node
+local TICK = 0.001 -- seconds; timers are no finer than this
+
 ---@class holt.WriteHold
 ---@field package node holt.Node
 ---@field package first_write integer The number of the first write that it keeps back.
----@field package count integer Its owner, and the nodes whose answers it awaits. At 0 it has ended.
+---@field package count integer Its owner, and the tasks that await answers. At 0 it has ended.
 ---@field package after? holt.WriteHold
 local Hold = {}
 Hold.__index = Hold
@@ -34,7 +37,7 @@ function M.hold(node)
   return hold
 end
 
----Its owner has sent the events, or a node has answered them.
+---Its owner has sent the events, or their receivers have answered them.
 function Hold:release()
   local node = self.node
   self.count = self.count - 1
@@ -46,22 +49,38 @@ end
 
 Hold.__close = Hold.release
 
+-- The silence of all nodes counts from one start, so they share one wait. A silent node is not waited for until it answers again.
 ---@param hold holt.WriteHold
----@param box holt.EmitterOutbox
-local function await_answers(hold, box)
-  local _ <close> = hold
-  box:await_answers()
-end
-
----The hold lasts until these nodes have answered the events that are in their outboxes.
 ---@param receivers holt.Receiver[]
-function Hold:extend(receivers)
-  for _, receiver in ipairs(receivers) do
-    if receiver.outbox then
-      self.count = self.count + 1
-      core.go_lasting(await_answers, self, receiver.outbox)
+local function await_answers(hold, receivers)
+  local _ <close> = hold
+  local posted = {}
+  for i = 1, #receivers do
+    local box = receivers[i].outbox ---@cast box -nil
+    if box.batch then
+      box.batch:flush()
+    end
+    posted[i] = box.posted
+  end
+  local began = core.now()
+  for i = #receivers, 1, -1 do -- The last node tends to answer last, so the task seldom waits twice.
+    local box = receivers[i].outbox ---@cast box -nil
+    while box.settled < posted[i] and box.silent_at ~= box.answers do
+      local deadline = math.max(began, box.progress_at) + SILENT
+      if deadline - core.now() < TICK then
+        box.silent_at = box.answers
+      else
+        box.progress:wait(deadline)
+      end
     end
   end
+end
+
+---The hold lasts until the other nodes among these have answered the events that are in their outboxes.
+---@param receivers holt.Receivers
+function Hold:extend(receivers)
+  self.count = self.count + 1
+  core.go_lasting(await_answers, self, receivers.others)
 end
 
 return M

@@ -23,16 +23,20 @@ local RULES = {
   end,
 }
 
----The subscriptions, as `core.emitter_list` gives them.
+---The subscriptions, as `core.emitter_list` gives them; "unchanged" if `only.unless` is their digest. A member of 0.6 ignores that.
 ---@param asker holt.Asker
 ---@param name string
 ---@param agreement string
 ---@param only holt.SubscriptionFilter
----@return any[]|nil
+---@return any[]|"unchanged"|nil
 ---@return holt.Error? err
 function M.later.list(asker, name, agreement, only)
   local box = wait_queues.box(asker, RULES, name, agreement)
-  return core.emitter_list(box, only.event, only.id or only.node, only.one_per, only.has_meta)
+  local list, err = core.emitter_list(box, only.event, only.id or only.node, only.one_per, only.has_meta)
+  if only.unless and only.unless == core.sha256_hex(assert(core.msgpack_encode(list))) then
+    return "unchanged"
+  end
+  return list, err
 end
 
 ---Whether it is certain that no node answers for the subscriptions under this id. The member calls, so the client needs no right to.

@@ -17,8 +17,7 @@ local EVENT_COST, CALL_COST = outbox.EVENT_COST, outbox.CALL_COST
 ---@field size integer
 ---@field package emitter holt.SharedEmitter
 ---@field package receivers holt.Receiver[] Other nodes.
----@field package list? holt.Receiver[] A list of subscribers that has exactly these other nodes …
----@field package own? holt.Receiver … and this node, if it subscribes.
+---@field package list? holt.Receiver[] The list of the latest event, which has exactly these nodes.
 ---@field package events? string[] The name and the bytes of each, until they are sent.
 ---@field package contexts? table<integer, string> By the number of the event.
 ---@field package size_max integer
@@ -128,7 +127,6 @@ end
 ---@param list holt.Receiver[]
 ---@param event string
 ---@param bytes string
----@return holt.Receiver|nil own This node, if it is in the list.
 ---@return holt.Receiver[]|nil full Those without room.
 function M.add(emitter, list, event, bytes)
   local context = trace.is_on and trace.current()
@@ -138,21 +136,19 @@ function M.add(emitter, list, event, bytes)
   if batch and batch.list == list then ---@cast pool -nil
     if batch.size + size <= batch.size_max and pool.bytes < pool.bytes_max then
       append(batch, event, bytes, size, context)
-      return batch.own
+      return nil
     end
   end
-  local ready, own, full, is_idle = outbox.sort_out(list, size)
-  if not ready[1] then
-    return own, full
-  elseif is_idle then
+  local ready, full, is_idle = outbox.sort_out(list, size)
+  if ready[1] and is_idle then
     send_all(ready, outbox.single(emitter, event, bytes, context))
-    return own, full
+  elseif ready[1] then
+    batch = place(emitter, ready, event, bytes, size, context)
+    if batch and not full then
+      batch.pool.batch, batch.list = batch, list
+    end
   end
-  batch = place(emitter, ready, event, bytes, size, context)
-  if batch and not full then
-    batch.pool.batch, batch.list, batch.own = batch, list, own
-  end
-  return own, full
+  return full
 end
 
 return M

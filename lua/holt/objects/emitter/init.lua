@@ -34,7 +34,7 @@ local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 ---@field internal table
 ---@field inbox holt.Inbox
 ---@field sender holt.EmitterSender
----@field index { revision?: integer, receivers: table<string, holt.Receiver[]> } At a member: by event, as of that revision.
+---@field index { revision?: integer, receivers: table<string, holt.Receivers>, latest?: holt.Receivers } See `subscriptions.receivers`.
 ---@field bytes_max integer An event's name and values fit into a frame up to this size.
 ---@field tasks table<any, holt.Task> Those of a client's backend; they end with the handle.
 ---@field events table
@@ -45,6 +45,7 @@ local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 ---@field dropped integer
 ---@field untold integer Dropped events that wait for their warning.
 ---@field last_untold? string
+---@field _may_still_arrive? boolean One of those events may have run, or may yet.
 ---@field _drop_limit? holt.LogLimit
 local Emitter = object.class()
 

@@ -18,6 +18,7 @@
 -- @module holt.objects.emitter.outbox
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local reports = require("holt.objects.emitter.reports")
 local wait_queue = require("holt.util.wait_queue")
 
@@ -29,7 +30,6 @@ local BYTES_MAX = 16 * 1024 * 1024
 local EVENT_COST = 256 -- bytes of memory that an event takes beside its name and its values
 local CALL_COST = 1536 -- bytes of memory that a call takes beside its events
 local STALLED = 1 -- seconds of waiting without an answer
-local SILENT = 0.25 -- seconds without an answer after which a client's writes do not wait for the node
 local ENDS_BACKLOG = { closed = true, denied = true, stalled = true } -- These errors of a probe hold for the events behind it.
 local OVERTAKEN = "events of notify have reached %s out of order, because the route to it changed or broke while they were in flight"
 local BARRED = "if that node is running but gets no events, check that its certificate allows 'serve _holt.emitter.*'; "
@@ -68,8 +68,9 @@ M.FRAME_REST = 512 -- bytes of a frame beside the event and the names
 ---@field lagged_at? integer The value of `answers` when a sender last gave up keeping pace with the node.
 ---@field posted integer The events of `notify` that were sent.
 ---@field settled integer Those of them that were answered, or given up.
----@field package progress holt.WaitQueue|false It is woken when `settled` rises.
----@field package silent_at? integer The value of `answers` when the node was last found silent.
+---@field progress holt.WaitQueue It is woken when `settled` rises.
+---@field progress_at number When a call was last answered, or one of `notify` last failed.
+---@field silent_at? integer The value of `answers` when the node was last found silent.
 ---@field package takes_batches? boolean|integer
 ---@field package last_post integer The number of the latest call of `notify` that was answered.
 ---@field package last_arrival integer That of its reply.
@@ -105,51 +106,38 @@ function M.clock(pool)
   return pool.waiting == 0 and pool.clock or pool.clock + core.now() - pool.since
 end
 
----Whether there is room for `size` bytes now.
----@param size integer
----@return boolean
-function Outbox:has_room(size)
+---The bytes for which there is room now.
+---@return number
+function Outbox:room()
   if self.waiters.count > 0 or self.pool.bytes >= self.pool.bytes_max then
-    return false
+    return 0
   end
   local bytes = self.batch and self.bytes + self.batch.size or self.bytes
-  return bytes == 0 or bytes + size <= self.bytes_max
+  return bytes == 0 and math.huge or self.bytes_max - bytes
 end
 
----Sort the subscribers of an event by whether they have room for it.
+---Sort the other nodes that subscribe to an event by whether they have room for it.
 ---@param list holt.Receiver[]
 ---@param size integer
 ---@return holt.Receiver[] ready
----@return holt.Receiver|nil own This node.
 ---@return holt.Receiver[]|nil full
 ---@return boolean is_idle Nothing is on its way to any of them.
 function M.sort_out(list, size)
-  local own, full, is_idle = nil, nil, true
+  if not list[1] or list[1].outbox.pool.bytes == 0 then
+    return list, nil, true
+  end
+  local is_idle = true
   for i = 1, #list do
-    local receiver = list[i]
-    local box = receiver.outbox
-    if not box then
-      own = receiver
-    elseif box.bytes > 0 or box.batch or box.pool.bytes >= box.pool.bytes_max then -- Any other box has no waiters.
+    local box = list[i].outbox ---@cast box -nil
+    if box.bytes > 0 or box.batch or box.pool.bytes >= box.pool.bytes_max then -- Any other box has no waiters.
       is_idle = false
-      if not box:has_room(size) then
-        full = full or {}
-        table.insert(full, receiver)
+      if box:room() < size then
+        local ready = lists.filter(list, function(receiver) return receiver.outbox:room() >= size end)
+        return ready, lists.filter(list, function(receiver) return receiver.outbox:room() < size end), false
       end
     end
   end
-  if not (own or full) then
-    return list, nil, nil, is_idle
-  end
-  local ready, next_full = {}, 1
-  for i = 1, #list do
-    if full and list[i] == full[next_full] then
-      next_full = next_full + 1
-    elseif list[i] ~= own then
-      ready[#ready + 1] = list[i]
-    end
-  end
-  return ready, own, full, is_idle
+  return list, nil, is_idle
 end
 
 -- Those that waited longest get what room there is.
@@ -267,9 +255,7 @@ local function charge(receivers, request)
       expect_answer(box, clock)
     end
     box.bytes = bytes + cost
-    if count > 0 then
-      box.posted = box.posted + count
-    end
+    box.posted = box.posted + count
     if box.takes_batches and not box.backlog then
       subjects[i] = box.subject
     else
@@ -290,6 +276,7 @@ local function end_call(self, pool, size, heard, takes_batches)
   self.bytes, pool.bytes = self.bytes - size - CALL_COST, pool.bytes - CALL_COST
   if heard ~= nil then
     self.answers, self.takes_batches = self.answers + 1, takes_batches or false
+    self.progress_at = core.now()
     self.heard, self.bytes_max = pool.waiting == 0 and pool.clock or M.clock(pool), BYTES_MAX
   elseif self.bytes_max == 0 then
     self.failed_at = core.now()
@@ -315,7 +302,8 @@ local function release(self, request, heard, err, takes_batches)
       end_probe(self, heard == nil and err or nil)
     end
     self.settled = self.settled + count
-    if self.progress then
+    self.progress_at = heard == nil and core.now() or self.progress_at
+    if self.progress.first then
       self.progress:wake_all(true)
     end
     settle(self.node.pending_events, count)
@@ -509,44 +497,6 @@ function Outbox:publish(fields, size, timeout)
   return is_heard, err
 end
 
---- Answers -------------------------------------------------------------------------------------------------------------
-
----The number of events of `notify` that were sent, and are not answered.
----@return integer
-function Outbox:count_unanswered()
-  return self.posted - self.settled
-end
-
----Wait until a call of `notify` ends.
----@param deadline number
----@return true|nil has_ended
-function Outbox:await_progress(deadline)
-  self.progress = self.progress or wait_queue.new()
-  return (self.progress:wait(deadline))
-end
-
----Wait until the node has answered the events of `notify` so far. A node that falls silent is not waited for until it answers again.
-function Outbox:await_answers()
-  if self.batch then
-    self.batch:flush()
-  end
-  local posted = self.posted
-  while self.settled < posted and self.silent_at ~= self.answers do
-    local answers = self.answers
-    if not self:await_progress(core.now() + SILENT) then
-      self.silent_at = answers
-    end
-  end
-end
-
----Wait until the probe has ended, and skip it at the deadline.
----@param deadline number
-function Outbox:await_probe(deadline)
-  self.progress = self.progress or wait_queue.new()
-  self.progress:wait_until(function() return not self.probe end, deadline)
-  self:skip_probe()
-end
-
 ---The outbox for the node with this id. Its events, and the lists of subscribers, keep it alive.
 ---@param node holt.Node
 ---@param id integer
@@ -563,10 +513,10 @@ function M.of(node, id)
   local self = node._emitter_outboxes[id]
   if not self then
     self = setmetatable({ node = node, pool = node._emitter_pool, subject = M.SUBJECT:format(id), bytes = 0,
-      bytes_max = BYTES_MAX }, Outbox)
+      bytes_max = BYTES_MAX, progress = wait_queue.new(), progress_at = 0 }, Outbox)
     self.heard, self.failed_at, self.answers, self.posted, self.settled = 0, 0, 0, 0, 0
     self.last_post, self.last_arrival = 0, 0
-    self.waiters, self.batch, self.probe, self.backlog, self.progress = wait_queue.new(), false, false, false, false
+    self.waiters, self.batch, self.probe, self.backlog = wait_queue.new(), false, false, false
     node._emitter_outboxes[id] = self
   end
   return self

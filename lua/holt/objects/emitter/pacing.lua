@@ -60,7 +60,7 @@ function M.pace(emitter, receivers, size)
       break
     end
     local emptiest, answers = survey(boxes)
-    emptiest:await_progress(math.min(deadline, core.now() + outbox.STALLED / POLLS))
+    emptiest.progress:wait(math.min(deadline, core.now() + outbox.STALLED / POLLS))
     polls = select(2, survey(boxes)) == answers and polls + 1 or 0
   end
   for _, box in ipairs(boxes) do

@@ -98,15 +98,18 @@ function M.drop(emitter, event, name, err)
     return
   end
   emitter.untold, emitter.last_untold = emitter.untold + 1, ("'%s' to %s: %s"):format(event, name, tostring(err))
+  emitter._may_still_arrive = emitter._may_still_arrive or err.may_have_run
   if emitter.untold > 1 then
     return
   end
   core.go_quiet(function()
     core.sleep(WARNING_PERIOD)
     local events = emitter.untold == 1 and "1 event" or ("%d events"):format(emitter.untold)
-    local text = "%s: emitter '%s': the delivery of %s was not confirmed; the latest was %s"
-    core.log("warn", text:format(emitter.node.name, emitter.name, events, emitter.last_untold))
+    local text = "%s: emitter '%s': the delivery of %s was not confirmed; the latest was %s%s"
+    local doubt = emitter._may_still_arrive and "; unconfirmed events may still arrive, also out of order" or ""
+    core.log("warn", text:format(emitter.node.name, emitter.name, events, emitter.last_untold, doubt))
     emitter.untold = 0
+    emitter._may_still_arrive = false
   end)
 end
 

@@ -201,7 +201,8 @@ end
 function M.await_probes(node, timeout)
   local deadline = core.now() + math.min(timeout, STALLED)
   for _, box in ipairs(M.held_back(node)) do
-    box:await_probe(deadline)
+    box.progress:wait_until(function() return not box.probe end, deadline)
+    box:skip_probe()
   end
 end
 

@@ -25,14 +25,15 @@ end
 
 ---Notify these nodes. It waits for room at all of them at once, for the handle's time-out in all.
 ---@param self holt.SharedEmitter
----@param receivers holt.Receiver[]
+---@param receivers holt.Receivers
 ---@param event string
 ---@param bytes string
 ---@return boolean|nil has_receivers
 ---@return holt.Error? err Of the last node that was left out.
 function M.notify_all(self, receivers, event, bytes)
   local count, lost = #receivers, nil
-  local own, full = batches.add(self, receivers, event, bytes)
+  local own = receivers.own
+  local full = batches.add(self, receivers.others, event, bytes)
   local wait <close> = full and room.queue(full, outbox.single(self, event, bytes, trace.is_on and trace.current()))
   if own then
     local is_heard, err = self.inbox:notify(event, bytes, self.timeout)
@@ -48,7 +49,7 @@ function M.notify_all(self, receivers, event, bytes)
       lost = leave_out(self, event, name, err)
     end)
   end
-  if #receivers > (own and 3 or 2) then -- The limits of their outboxes pace one or two other nodes.
+  if #receivers.others > 2 then -- The limits of their outboxes pace one or two other nodes.
     pacing.pace(self, receivers, #event + #bytes)
   end
   if lost then
@@ -72,7 +73,7 @@ end
 
 -- Wait for the replies of any number of nodes side by side.
 ---@param self holt.SharedEmitter
----@param receivers holt.Receiver[]
+---@param receivers holt.Receivers
 ---@param fields any[]
 ---@param size integer
 ---@return any ... As `emitter:publish`.
@@ -97,7 +98,8 @@ local function publish_to_all(self, receivers, fields, size)
   end
   local context = trace.is_on and trace.current()
   local request = { emitter = self, fields = fields, size = size, calls = 0, count = 0, context = context, on_reply = note }
-  local ready, own, full, is_idle = outbox.sort_out(receivers, size)
+  local own = receivers.own
+  local ready, full, is_idle = outbox.sort_out(receivers.others, size)
   for i = 1, is_idle and 0 or #ready do
     local batch = ready[i].outbox.batch
     if batch then
@@ -144,7 +146,7 @@ function M.publish(self, event, bytes)
     return publish_to_all(self, receivers, fields, size)
   end
   local is_behind_others = box.batch or box.backlog
-  if is_behind_others or not box:has_room(size) then
+  if is_behind_others or box:room() < size then
     return publish_to_all(self, receivers, fields, size)
   end
   -- For one other node this task makes the call itself, at three quarters of the cost.

@@ -14,10 +14,12 @@ local M = {}
 local object_size = core.object_size
 
 local EVENTS = { "added", "updated", "removed", "resync" }
+local DIGEST_MIN = 4 -- A list of fewer subscribers is hardly longer than its digest.
 local UNNAMED = "^" .. ("%x"):rep(16) .. "$" -- A node whose name is not known is shown by its id.
 
 ---With `one_per`, the first subscription of each event or node is enough. A member of 0.5 gives the others too.
----@alias holt.SubscriptionFilter { event?: string, node?: string, id?: integer, one_per?: "event"|"node", has_meta?: boolean }
+---@alias holt.SubscriptionFilter
+---| { event?: string, node?: string, id?: integer, one_per?: "event"|"node", has_meta?: boolean, unless?: string }
 
 ---@class holt.Subscriptions
 local Subscriptions = { __name = "holt.subscriptions" }
@@ -60,24 +62,23 @@ end
 ---@field name string
 ---@field outbox? holt.EmitterOutbox None for this node.
 
----@param node holt.Node
----@param id integer
----@param name? string
----@return holt.Receiver
-function M.receiver(node, id, name)
-  local receiver = { id = id, name = name or name_of(node, id) }
-  if id ~= core.cluster_self(node) then
-    receiver.outbox = outbox.of(node, id)
-  end
-  return receiver
-end
+---The subscribers of an event. Many events share a list, so it must not be changed.
+---@class holt.Receivers
+---@field [integer] holt.Receiver
+---@field others holt.Receivers The list without this node.
+---@field own? holt.Receiver This node.
+---@field self_id? integer The id of this node when the list was made. A client has another in each session.
+---@field source? any[] The list as the member sent it.
+---@field digest? string A member does not send this list again to a client that names its digest.
 
----The nodes that subscribe to an event. A member keeps each list until the emitter changes, so the caller must not change it.
+---The nodes that subscribe to an event. A member keeps each list until the emitter changes. A client asks each time.
 ---@param shared holt.SharedEmitter
 ---@param event string
----@return holt.Receiver[]|nil
+---@param known? holt.Receivers An earlier result, which is returned if it is still right. The default is the latest with a digest.
+---@param fetch? function It takes the place of the backend's `subscriptions`.
+---@return holt.Receivers|nil
 ---@return holt.Error? err
-function M.receivers(shared, event)
+function M.receivers(shared, event, known, fetch)
   local index, size, revision = shared.index, object_size(shared[1], true)
   if not size or revision ~= index.revision then
     index.revision, index.receivers = size and revision, {}
@@ -86,16 +87,35 @@ function M.receivers(shared, event)
   if kept[event] then
     return kept[event]
   end
-  local list, err = shared.node.backend.subscriptions(shared, { event = event })
+  known = known or index.latest
+  local list, err = (fetch or shared.node.backend.subscriptions)(shared, { event = event, unless = known and known.digest })
+  local self_id = core.cluster_self(shared.node)
   if not list then
     return nil, err
+  elseif list == "unchanged" then ---@cast known -nil
+    if known.self_id == self_id then
+      return known
+    end
+    list = known.source
   end
-  local receivers = {}
-  for i = 1, #list, 4 do
-    receivers[#receivers + 1] = M.receiver(shared.node, list[i + 1], list[i + 2] or nil)
+  local receivers = { others = {}, self_id = self_id }
+  receivers.others.others = receivers.others
+  for _, id, name in entries(shared.node, list) do
+    local receiver = { id = id, name = name }
+    table.insert(receivers, receiver)
+    if id == self_id then
+      receivers.own = receiver
+    else
+      receiver.outbox = outbox.of(shared.node, id)
+      table.insert(receivers.others, receiver)
+    end
   end
   if size and receivers[1] then
     kept[event] = receivers
+  elseif #receivers >= DIGEST_MIN then
+    receivers.source = list
+    receivers.digest = core.sha256_hex(assert(core.msgpack_encode(list)))
+    index.latest = receivers
   end
   return receivers
 end
