@@ -69,6 +69,7 @@ static void shake_hands(struct holt_sim *room, struct holt_stream *stream, bool 
                              .connection = 7,
                              .timeout_ms = 60000,
                              .frame_max = 1 << 20,
+                             .window = 1024,
                              .name = "x",
                              .channel = "holt"};
   struct holt_resume resume = {0};
