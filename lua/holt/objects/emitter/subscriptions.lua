@@ -98,18 +98,19 @@ function M.receivers(shared, event, known, fetch)
     end
     list = known.source
   end
-  local receivers = { others = {}, self_id = self_id }
-  receivers.others.others = receivers.others
-  for _, id, name in entries(shared.node, list) do
-    local receiver = { id = id, name = name }
-    table.insert(receivers, receiver)
+  local receivers = { self_id = self_id, others = nil } ---@type any
+  for i = 1, #list, 4 do
+    local id = list[i + 1]
+    local receiver = { id = id, name = list[i + 2] or name_of(shared.node, id), outbox = nil }
+    receivers[#receivers + 1] = receiver
     if id == self_id then
       receivers.own = receiver
     else
       receiver.outbox = outbox.of(shared.node, id)
-      table.insert(receivers.others, receiver)
     end
   end
+  receivers.others = receivers.own and lists.filter(receivers, function(receiver) return receiver.outbox end) or receivers
+  receivers.others.others = receivers.others
   if size and receivers[1] then
     kept[event] = receivers
   elseif #receivers >= DIGEST_MIN then
