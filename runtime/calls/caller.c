@@ -74,6 +74,7 @@ static void set_node(struct holt_call *call, struct holt_buf name) {
 
 static void uncount_unsent(struct holt_call *call) {
   if (!call->is_unsent) return;
+  HOLT_ASSERT(call->shared != NULL);
   call->is_unsent = false;
   call->shared->users.unsent_calls--;
 }
