@@ -18,10 +18,13 @@ void holt_channel_free(struct holt_channel *channel) {
   *channel = (struct holt_channel){0};
 }
 
-/* A buffer that was freed begins with the size that it needed last time, because growing copies it. */
-static void reserve(struct holt_writer *buffer, size_t *peak) {
-  if (buffer->cap > 0) return;
-  holt_writer_enlarge(buffer, *peak < RESERVED_BYTES_MAX ? *peak : RESERVED_BYTES_MAX);
+/* A buffer that fills a frame grows at once to the size of its last burst, because each growth copies it.
+ * A smaller one does not, since a member writes some small records to all its clients in one turn. */
+static void reserve(struct holt_writer *buffer, size_t added_bytes, size_t *peak) {
+  if (buffer->len + added_bytes < FRAME_BYTES) return;
+  size_t wanted_bytes = *peak < RESERVED_BYTES_MAX ? *peak : RESERVED_BYTES_MAX;
+  if (wanted_bytes <= buffer->cap) return;
+  holt_writer_enlarge(buffer, wanted_bytes - buffer->len);
   *peak = 0;
 }
 
@@ -41,7 +44,7 @@ static void end_record(struct holt_channel *channel) {
 }
 
 struct holt_writer *holt_channel_record(struct holt_channel *channel, uint8_t kind) {
-  reserve(&channel->out, &channel->out_peak);
+  reserve(&channel->out, RECORD_HEAD, &channel->out_peak);
   if (channel->out.len == channel->sealed)
     holt_writer_grow(&channel->out, BATCH_HEAD);
   else
@@ -104,7 +107,7 @@ static bool read_records(struct holt_buf records, void *arg, holt_record_cb cb) 
 bool holt_channel_feed(struct holt_channel *channel, struct holt_buf bytes, size_t batch_max, void *arg,
                        holt_record_cb record_cb, void (*batch_cb)(void *arg, uint64_t index)) {
   struct holt_writer *in = &channel->in;
-  reserve(in, &channel->in_peak);
+  reserve(in, bytes.len, &channel->in_peak);
   holt_write_bytes(in, bytes.data, bytes.len);
   size_t at = 0;
   while (in->len - at >= BATCH_HEAD) {

@@ -77,7 +77,7 @@ struct holt_channel {
   struct holt_writer out, in;
   size_t sent, sealed; /* of `out`: so much the link has, and so much is whole batches */
   size_t record_at;
-  size_t out_peak, in_peak; /* The most bytes that each buffer has held since it was last allocated. */
+  size_t out_peak, in_peak; /* The most bytes that each buffer has held since room was last reserved. */
 };
 
 enum holt_flow { HOLT__FLOW_DONE, HOLT__FLOW_MOVING, HOLT__FLOW_STUCK };
