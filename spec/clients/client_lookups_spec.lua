@@ -3,7 +3,40 @@
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local holt = require("holt")
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
+
+local WORDS = { "", "\0", "\0\0\0\0", "\xff\xff\xff\xff", "\xff\xff\xff\x7f" }
+
+local function mutated(bytes)
+  for _ = 1, math.random(3) do
+    local at = math.random(0, #bytes)
+    local choices = { string.char(math.random(0, 255)), WORDS[math.random(#WORDS)], bytes:sub(math.random(0, #bytes)) }
+    local inserted = choices[math.random(#choices)]
+    local removed_count = math.random(2) == 1 and #inserted or math.random(0, 4)
+    bytes = bytes:sub(1, at) .. inserted .. bytes:sub(at + removed_count + 1)
+  end
+  return bytes
+end
+
+-- `is_accepted` gets seeded mutations of the sample. It must accept some and reject some.
+local function fuzz(sample, runs, is_accepted)
+  math.randomseed(seeds.first)
+  local inputs = {}
+  for i = 1, runs do
+    inputs[i] = mutated(sample)
+  end
+  math.randomseed()
+  local outcomes = {}
+  for _, input in ipairs(inputs) do
+    local ok, outcome = pcall(is_accepted, input)
+    if not ok then
+      error(("seed %d, input %q: %s"):format(seeds.first, input, outcome))
+    end
+    outcomes[outcome] = true
+  end
+  assert.same({ [true] = true, [false] = true }, outcomes)
+end
 
 describe("a client that reads by key", function()
   local client_ask = core.client_ask
@@ -123,15 +156,36 @@ describe("a client that reads by key", function()
     assert.equal("closed", code_of(map:get_all(keys)))
   end)
 
-  it("gets an error for each reply that is cut short, and survives damaged bytes", function()
+  it("gets an error for each reply that is cut short", function()
     local keys = {}
     local reply = assert(client_ask(client, 30, core.lookup_of_keys(map[1], { "a", "no", false }, keys)))
     for length = 1, #reply - 1 do
       assert.equal("protocol", code_of(core.lookup_values(map[1], reply:sub(1, length), keys)))
-      for byte = 0, 255, 15 do
-        local values, err = core.lookup_values(map[1], reply:sub(1, length) .. string.char(byte) .. reply:sub(length + 2), keys)
-        assert(values or err.code)
-      end
     end
+  end)
+
+  it("gets values or an error from each mutated reply", function()
+    local keys = {}
+    local sample = assert(client_ask(client, 30, core.lookup_of_keys(map[1], { false, "no", "a", 2, "null" }, keys)))
+    local is_expected = { protocol = true, codec = true }
+    fuzz(sample, seeds.sample_of(100000, 3000), function(reply)
+      if not core.lookup_is_answered(reply) then
+        return false
+      end
+      local revision, problem = core.lookup_item(map[1], reply)
+      if not revision and problem then
+        assert(is_expected[problem.code], problem)
+      end
+      local values, err = core.lookup_values(map[1], reply, keys)
+      assert(values or is_expected[err.code], err)
+      return values ~= nil
+    end)
+  end)
+
+  it("gets a reply to each mutated question", function()
+    fuzz(core.lookup_of_keys(map[1], { false, "no", "a" }, {}), seeds.sample_of(10000, 500), function(question)
+      return core.lookup_is_answered(assert(client_ask(client, 30, question)))
+    end)
+    assert.equal(1, map:get("a"))
   end)
 end)

@@ -40,6 +40,7 @@ describe("clients that wait", function()
   cluster.guard(before_each, after_each)
 
   local question, asked, is_deaf = serving.question, {}, nil
+  local lookup = serving.lookup
   before_each(function()
     asked, is_deaf = setmetatable({ all = 0 }, { __index = function() return 0 end }), nil
     function serving.question(node, connection, tag, bytes)
@@ -49,9 +50,14 @@ describe("clients that wait", function()
       end
       question(node, connection, is_deaf and is_deaf(name) and tag + (1 << 40) or tag, bytes) -- a reply under this tag is dropped
     end
+    function serving.lookup(...)
+      asked.all = asked.all + 1
+      lookup(...)
+    end
   end)
   after_each(function()
     serving.question = question
+    serving.lookup = lookup
   end)
 
   local function await_questions(name, count)

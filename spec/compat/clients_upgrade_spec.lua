@@ -30,6 +30,19 @@ describe("clients of two releases", function()
     end
   end)
 
+  releases.one("HOLT_OLD", "get their entries if a failover brings a lookup to an older member", function(OLD, NEW)
+    local member = test.start { name = "m", program = OLD, script = "node = require('holt').node { cluster = { members = 1 } }" }
+    test.executable = NEW
+    local client = test.run(test.write("client.lua", CLIENT), { name = "c", client = true, connect = member })
+    client:wait_for("node:ready(1)")
+    assert.equal(1, client:eval([[local map = node:map "m"
+      assert(map:set("a", 1))
+      require("holt.core").lookup_of_key = function() -- The client made this question while a newer member served it.
+        return "\xa9reads.get\xc6" .. string.pack(">s4", string.pack("<Bs1s4s4", 1, "m", "", "\xa1a"))
+      end
+      return map:get("a")]]))
+  end)
+
   releases.one("HOLT_OLD", "tell their own exports from foreign messages at an older member", function(OLD, NEW)
     local member = test.start { name = "m", program = OLD, script = "node = require('holt').node { cluster = { members = 1 } }" }
     test.executable = NEW
