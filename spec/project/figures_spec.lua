@@ -98,6 +98,30 @@ tell "${1:-apples}" "${HOLT##*/}_$BENCH_SECONDS" "${values[$(wc -l <"$work/runs"
     assert.matches("The measure broken failed", output)
   end)
 
+  it("shows its progress on the standard error", function()
+    local progress = run("HOLT=./other scripts/bench 2 1 fresh >results")
+    assert.matches("fresh %(run 1 of 2%)\n.* measured apples\n.*fresh %(run 2 of 2%)\n", progress)
+    assert.not_matches("measured", read(copy .. "/results"))
+  end)
+
+  for signal, status in pairs { INT = 130, TERM = 143 } do
+    it("prints the figures that it has after SIG" .. signal .. ", and measures no more", function()
+      add_program("scripts/measures/stopped", ([[
+. scripts/measures/lib/measure.sh
+tell plums weight 5 kg
+bash -c 'trap "exit 0" INT TERM; kill -%s -- "-$GROUP"'
+tell cherries weight 6 kg
+]]):format(signal))
+      -- With job control the run has a process group of its own, as in a terminal.
+      add_program("grouped", "GROUP=$$ HOLT=./other TMPDIR=$PWD/build exec env --default-signal scripts/bench 2 1 fresh stopped")
+      local code, output = shell("set -m; ./grouped & set +m; wait $!")
+      assert.equal(status, code, output)
+      assert.matches("incomplete.*\napples [^\n]* 70%.00\nplums [^\n]* 5%.00", output)
+      assert.not_matches("cherries", output)
+      assert.equal("", run("ls build"))
+    end)
+  end
+
   it("has a place in the pages for each of its tables", function()
     for verb, files in pairs { manual = { "tables.md", "figures.txt" }, details = { "details.md", "details.txt" } } do
       local tables = copy .. "/scripts/measures/manual/" .. files[1]
@@ -157,6 +181,14 @@ compare ours absent jobs
       local readme = read(copy .. "/README.md")
       assert.matches("holt 9.9.9: 30 10 20\n", readme, 1, true)
       assert.matches("manual 1 1 workflows`, with holt 10.0.0.\n.*manual 1 1 bus`, with holt 10.0.0.\n", readme)
+    end)
+
+    it("prints the figures of a run that breaks off, and changes no page", function()
+      local before = read(copy .. "/README.md")
+      add_program("scripts/measures/tls", "exit 3")
+      local _, output = shell("VALUE=20 " .. MANUAL .. " bus tls")
+      assert.matches("incomplete.*\nbus +m +20%.00", output)
+      assert.equal(before, read(copy .. "/README.md"))
     end)
 
     it("keeps the last run if a measure fails, was not in that run, or has another peer", function()

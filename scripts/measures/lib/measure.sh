@@ -4,6 +4,19 @@ set -euo pipefail
 work=${BENCH_WORK:?run this as scripts/bench NAME}
 programs=scripts/measures/programs
 
+# Without this trap, bash would go on after a program that handles Ctrl-C itself, as holt does.
+trap 'exit 130' INT
+
+check_counts() { # ARGUMENT...
+  local count
+  for count; do
+    if [[ ! $count =~ ^[1-9][0-9]*$ ]]; then
+      echo "Each argument is a whole number above 0, not '$count'." >&2
+      exit 2
+    fi
+  done
+}
+
 tell() { # WORKLOAD METRIC VALUE UNIT
   printf '{"workload":"%s","metric":"%s","value":%s,"unit":"%s"}\n' "$@"
 }
@@ -78,6 +91,11 @@ stop_servers() {
   servers=()
 }
 
+kill_servers() { # they need not hand over
+  kill -KILL "${servers[@]}"
+  stop_servers
+} 2>/dev/null
+
 is_open() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
 start() { # PORT COMMAND...: a server in an empty folder, until it listens
@@ -98,6 +116,11 @@ start() { # PORT COMMAND...: a server in an empty folder, until it listens
   cat "$folder.log" >&2
   echo "$2 does not listen on port $1." >&2
   return 1
+}
+
+start_member() { # a cluster of one member, in memory
+  echo 'node = require("holt").node { cluster = { members = 1 } }' >"$work/only_member.lua"
+  start 14735 "$HOLT" run "$work/only_member.lua" --name member --listen 127.0.0.1:14735 --control none --log-level error
 }
 
 start_nats() { start 14222 nats-server -a 127.0.0.1 -p 14222 "$@"; }
@@ -142,6 +165,9 @@ beside_sync() { # the floor of one caller: append an entry's bytes, and sync the
 }
 
 # --- One script in the program ----------------------------------------------------------------------------------------
+
+# run_program FILE [ARGUMENT...]: run $programs/FILE in HOLT.
+run_program() { "$HOLT" run --control none --log-level error "$programs/$1" -- "${@:2}"; }
 
 # script SIZES: run the Lua on standard input in HOLT, with the sizes in BENCH_SIZES.
 script() {

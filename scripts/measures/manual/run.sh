@@ -1,15 +1,13 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # scripts/bench sets runs and repeated
-# What `scripts/bench manual` measures for tables.md, and `scripts/bench details` for details.md. With 3 runs of 1 second, each must fit
-# into ten minutes on two cores.
-PATH=$PATH:$PWD/build/tools # scripts/setup --test puts servers there
+# What `scripts/bench manual` measures for tables.md, and `scripts/bench details` for details.md. With 3 runs of 1 second, each takes
+# about ten minutes on two cores.
 
 # In the lines of a run, `measure: NAME` precedes what that measure has printed. The conditions come last.
 step() { # NAME [ARGUMENT...]
   [ ${#repeated[@]} = 0 ] || [[ " ${repeated[*]} " = *" $1 "* ]] || return 0
-  printf '%4d s  %s\n' $((SECONDS - began)) "$*" >&2
   echo "measure: $1" >>"$BENCH_WORK/lines"
-  measure "$@" >>"$BENCH_WORK/lines"
+  measure "$@"
 }
 
 has_http_servers() {
@@ -45,7 +43,6 @@ conditions() { # VERB
 }
 
 begin_run() { # VERB
-  began=$SECONDS
   mkdir -p build
   conditions "$1" >"$BENCH_WORK/conditions"
   version nats NATS nats-server --version
@@ -79,11 +76,11 @@ end_run() {
     echo "again: A later run replaced some rows: \`$(condition command) ${repeated[*]}\`, with $(condition build)."
   fi >>"$BENCH_WORK/lines"
   cp "$BENCH_WORK/lines" "$raw"
-  printf '%4d s  done; the lines are in %s\n' $((SECONDS - began)) "$raw" >&2
+  progress "done; the lines are in $raw"
 }
 
 measure_manual() {
-  local run began name raw=build/figures.txt
+  local run name raw=build/figures.txt
   prepare
   . scripts/measures/lib/measure.sh
   check_installed nats zeromq etcd bullmq
@@ -103,13 +100,13 @@ measure_manual() {
     step members
     step emitter
     step tls bus_raw_64B bus_call_64B
-    for name in client-sets client-jobs node-jobs workflows; do step "$name"; done
+    for name in client-sets client-jobs node-jobs workflows client-maps deliveries contention; do step "$name"; done
   done
   end_run
 }
 
 measure_details() {
-  local run began name raw=build/details.txt
+  local run name raw=build/details.txt
   prepare expire
   . scripts/measures/lib/measure.sh
   check_installed nats redis http_servers connectors

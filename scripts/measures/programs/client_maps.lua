@@ -1,0 +1,77 @@
+-- client_maps.lua map|redis SERVER_PID: the callers of scripts/measures/client-maps.
+local holt = require("holt")
+local report = require("holt.cli.bench.report")
+local usage = dofile("scripts/measures/lib/usage.lua")
+
+local CALLERS = 64
+local SMALL = ("x"):rep(64)
+local LARGE = ("x"):rep(100000)
+local SECONDS = tonumber(os.getenv("BENCH_SECONDS"))
+
+local system = arg[1]
+local server_pid = arg[2]
+local open = {}
+
+function open.map()
+  local node = holt.node { connect = "127.0.0.1:14735", cluster = { client = true }, request_timeout = report.PATIENCE }
+  assert(node:ready(report.PATIENCE))
+  local map = node:map("bench")
+  return {
+    get = function(key) return map:get(key) end,
+    set = function(key, value) return map:set(key, value) end,
+    last_of_all = function(keys) return assert(map:get_all(keys))[keys[#keys]] end,
+  }
+end
+
+function open.redis()
+  local redis = holt.redis { url = "redis://127.0.0.1:16379", timeout = report.PATIENCE }
+  return {
+    get = function(key) return redis:call("GET", key) end,
+    set = function(key, value) return redis:call("SET", key, value) end,
+    last_of_all = function(keys) return assert(redis:call("MGET", table.unpack(keys)))[#keys] end,
+  }
+end
+
+local store = open[system]()
+
+local function fill(count, value)
+  local keys = {}
+  for i = 1, count do
+    keys[i] = ("user:%011d"):format(i)
+    assert(store.set(keys[i], value))
+  end
+  return keys
+end
+
+-- Returns the number of operations, all of which have ended.
+local function repeat_for(seconds, operation)
+  local count = 0
+  local deadline = holt.now() + seconds
+  report.join(report.start(CALLERS, function()
+    repeat
+      count = count + 1
+      operation(count)
+    until holt.now() >= deadline
+  end))
+  return count
+end
+
+local function measure(workload, operation)
+  local name = system .. "_" .. workload
+  repeat_for(math.min(SECONDS, report.WARM_UP), operation)
+  local server_before = usage.cpu_seconds(server_pid)
+  local client_before = os.clock()
+  local count = repeat_for(SECONDS, operation)
+  report.result(name, "client_cpu", (os.clock() - client_before) / count * 1e6, "us")
+  report.result(name, "server_cpu", (usage.cpu_seconds(server_pid) - server_before) / count * 1e6, "us")
+end
+
+local keys = fill(1000, SMALL)
+local hundred_keys = table.move(keys, 1, 100, 1, {})
+measure("get", function(i) assert(assert(store.get(keys[i % #keys + 1])) == SMALL) end)
+measure("get_all", function() assert(store.last_of_all(hundred_keys) == SMALL) end)
+
+keys = fill(CALLERS, LARGE)
+measure("get_100kB", function(i) assert(#assert(store.get(keys[i % #keys + 1])) == #LARGE) end)
+measure("set_100kB", function(i) assert(store.set(keys[i % #keys + 1], LARGE)) end)
+os.exit(0)

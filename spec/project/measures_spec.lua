@@ -1,0 +1,40 @@
+-- Measures of scripts/bench, at their smallest sizes. The specs check which figures they print, and no times.
+-- Tags: alone server redis
+local program = require("holt.test.program")
+
+local function measure(...)
+  local folder = require("holt.test").folder()
+  local started = program.start { "env", "HOLT=" .. program.holt, "BENCH_SECONDS=0.1", "BENCH_WORK=" .. folder, "LC_ALL=C", ... }
+  assert.equal(0, started:wait(), started:output())
+  return dofile("scripts/measures/lib/figures.lua").read(started:output():gmatch("[^\n]+"), function() end)
+end
+
+-- The workloads of the manual end in their size, which is 1 here.
+local function assert_fills_table(name, figures)
+  local file <close> = assert(io.open("scripts/measures/manual/tables.md"))
+  local rows = assert(file:read("a"):match("\n## " .. name .. "\n\n(.-)\n\n"))
+  for workload, metric in rows:gmatch("{(%S+) (%S+)}") do
+    local key = workload:gsub("_%d+$", "_1") .. " " .. metric
+    assert.is_table(figures[key], key)
+  end
+end
+
+describe("the measure", function()
+  it("contention fills its table, and finds no conflict of a task that is alone", function()
+    local figures = measure("scripts/measures/contention", "1", "1", "1")
+    assert_fills_table("contention", figures)
+    assert.equal(1, figures["payments_1 runs"].median)
+    assert.equal(0, figures["purchases_1 failed"].median)
+  end)
+
+  it("client-maps fills its table", function()
+    assert_fills_table("maps", measure("scripts/measures/client-maps"))
+  end)
+
+  it("deliveries fills its table, and counts one uploaded payload for one subscriber", function()
+    local figures = measure("scripts/measures/deliveries", "1", "1")
+    assert_fills_table("deliveries", figures)
+    assert.near(50000, figures["notify_upload_1 uploaded"].median, 2000)
+    assert.near(50000, figures["nats_upload_1 uploaded"].median, 2000)
+  end)
+end)
