@@ -35,7 +35,8 @@ struct room {
   uint32_t segment_bytes, keep_entries;                                    /* of logs; 0: as usual */
   void (*on_cluster)(void *arg, const struct holt_cluster_notice *notice); /* NULL: only printed */
   uint32_t block_bytes;
-  uint64_t election_ms; /* of the nodes that start from now on; 0: as usual */
+  void (*on_host)(struct holt_env *env); /* If set, it runs before each node starts. */
+  uint64_t election_ms;                  /* of the nodes that start from now on; 0: as usual */
   struct station stations[NODES_MAX];
   int count;
 };
@@ -91,6 +92,7 @@ static inline void start(struct room *room, int i, uint32_t members) {
   s->is_closed = false;
   snprintf(s->name, sizeof s->name, "n%d", i + 1);
   s->env = holt_sim_host(room->sim, s->name);
+  if (room->on_host != NULL) room->on_host(s->env);
   struct holt_node_config config = holt_node_defaults();
   config.link.name = s->name;
   config.insecure = true;
