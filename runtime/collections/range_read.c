@@ -50,10 +50,10 @@ static bool parse(struct holt_buf value, struct holt_range_query *query, struct 
   return !in.failed && holt_reader_left(&in) == 0 && flags <= ALL_FLAGS;
 }
 
-struct holt_buf holt_range_read_prefix(struct holt_buf value) {
+struct holt_key_filter holt_range_read_filter(struct holt_buf value) {
   struct holt_range_query query;
   struct holt_range_summary read;
-  return parse(value, &query, &read) ? query.filter.prefix : holt_buf(NULL, 0);
+  return parse(value, &query, &read) ? query.filter : (struct holt_key_filter){.form = HOLT_KEYS_OPAQUE};
 }
 
 bool holt_range_read_holds(const struct holt_tree *tree, struct holt_buf value) {

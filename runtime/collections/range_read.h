@@ -33,7 +33,7 @@ void holt_range_read_write(struct holt_writer *out, const struct holt_range_quer
 /* Whether the query in such a value still has its summary; false for malformed bytes. It walks at most one
  * entry more than was read. */
 bool holt_range_read_holds(const struct holt_tree *tree, struct holt_buf value);
-/* The prefix of the query in such a value, borrowed from it. It is empty if the query has none. */
-struct holt_buf holt_range_read_prefix(struct holt_buf value);
+/* The filter of the query in such a value, with a borrowed prefix. For other bytes it passes all keys. */
+struct holt_key_filter holt_range_read_filter(struct holt_buf value);
 
 #endif /* HOLT_COLLECTIONS_RANGE_READ_H */

@@ -64,6 +64,7 @@ describe("transactions that have lost a conflict", function()
   for what, body in pairs {
     ["have different keys"] = "add(t, 'k' .. i % 100)",
     ["have different prefixes"] = "local p = i % 100 .. '/' for _ in t:pairs(map, { prefix = p }) do end t:set(map, p .. i, 1)",
+    ["only read the range"] = "for _ in t:pairs(map, { prefix = '1/' }) do end t:set(map, i .. '/', 1)",
     ["only read the key"] = "t:get(map, 'k1') t:set(map, 'k' .. i, 1)",
   } do
     test.sim("run side by side if they " .. what, OPTIONS, function(s)

@@ -104,11 +104,12 @@ function Draft:condition(number) end
 ---@return holt.TxnConflict
 function Draft:conflict(number) end
 
----Whether it writes this key, or without a key anything, of the object with this name.
+---Whether it writes to the object with this name.
 ---@param name string
----@param key? string As bytes.
+---@param key? string Only a write of this key counts. It is given as bytes.
+---@param range? string Only a write under the prefix of this range counts. It comes from `conflict`.
 ---@return boolean
-function Draft:has_write(name, key) end
+function Draft:has_write(name, key, range) end
 
 ---Look a key up among the writes. This, `set` and `put` raise the error of a codec.
 ---@param place integer

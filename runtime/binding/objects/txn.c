@@ -215,7 +215,7 @@ static int l_condition(lua_State *L) {
   return 4;
 }
 
-/* conflict(number) -> { name, key, prefix } */
+/* conflict(number) -> { name, key, prefix, range } */
 static int l_conflict(lua_State *L) {
   const struct draft *draft = &holt__txn_check(L)->draft;
   lua_Integer number = luaL_checkinteger(L, 2);
@@ -225,7 +225,9 @@ static int l_conflict(lua_State *L) {
   lua_createtable(L, 0, 2);
   holt__set_text(L, "name", draft->objects[condition->object].handle->name);
   if (condition->type == HOLT_IF_RANGE) {
-    holt__push_buf(L, holt_range_read_prefix(bytes));
+    holt__push_buf(L, bytes);
+    lua_setfield(L, -2, "range");
+    holt__push_buf(L, holt_range_read_filter(bytes).prefix);
     lua_setfield(L, -2, "prefix");
   } else if (condition->type != HOLT_IF_UNCHANGED) {
     holt__push_buf(L, bytes);
@@ -234,17 +236,19 @@ static int l_conflict(lua_State *L) {
   return 1;
 }
 
-/* has_write(name, key | nil) */
+/* has_write(name, key | nil, range | nil) */
 static int l_has_write(lua_State *L) {
   const struct draft *draft = &holt__txn_check(L)->draft;
   const char *name = luaL_checkstring(L, 2);
   bool has_key = !lua_isnoneornil(L, 3);
   struct holt_buf key = to_bytes(L, 3);
+  struct holt_key_filter filter = holt_range_read_filter(to_bytes(L, 4));
   bool is_found = false;
   for (size_t i = 0; i < draft->op_count && !is_found; i++) {
     const struct draft_op *op = &draft->ops[i];
     if (strcmp(draft->objects[op->object].handle->name, name) != 0) continue;
-    is_found = !has_key || holt_buf_is_equal(holt__draft_bytes(draft, op->key), key);
+    struct holt_buf written = holt__draft_bytes(draft, op->key);
+    is_found = has_key ? holt_buf_is_equal(written, key) : holt_key_filter_passes(&filter, written);
   }
   lua_pushboolean(L, is_found);
   return 1;

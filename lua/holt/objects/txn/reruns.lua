@@ -20,6 +20,7 @@ local queues = setmetatable({}, { __mode = "v" })
 ---@field name string The name of the object.
 ---@field key? string As bytes.
 ---@field prefix? string The prefix of a range.
+---@field range? string The condition on that range, as bytes.
 
 ---The place of one transaction. Close it when the transaction ends.
 ---@class holt.RerunPlace
@@ -65,10 +66,10 @@ end
 ---@param draft holt.Draft It has been committed.
 function Place:note_commit(draft)
   local conflict = self.conflict
-  self.has_written = conflict and draft:has_write(conflict.name, conflict.key)
+  self.has_written = conflict and draft:has_write(conflict.name, conflict.key, conflict.range)
 end
 
-function Place:__close()
+function Place:close()
   if self.permit and not self.has_written then
     self.permit:dismiss()
   end
