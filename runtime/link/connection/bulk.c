@@ -111,7 +111,7 @@ static void put_message(struct holt_conn *conn, enum holt_lane lane, struct holt
                              .type = msg->type,
                              .lane = (uint8_t)lane,
                              .age_ms = age_ms > UINT32_MAX ? UINT32_MAX : (uint32_t)age_ms};
-  if (msg->shared != NULL) holt__payloads_shorten(conn, msg, &frame);
+  if (msg->shared != NULL) holt__payloads_shorten(conn, msg, &frame, out);
   if (!bulk->is_cutting || frame.len <= bulk->flight.step) {
     size_t own_len = holt_msg_head(msg).len;
     uint8_t *at = holt_writer_grow(out, HOLT_WIRE_HEADER + frame.len);

@@ -165,8 +165,10 @@ void holt__bulk_linger(void *conn);
 
 /* payloads.c */
 void holt__payloads_free(struct holt_payloads *payloads);
-/* A call with a shared payload is written next: choose the type and the length of its frame. */
-void holt__payloads_shorten(struct holt_conn *conn, const struct holt_msg *call, struct holt_frame *frame);
+/* A call with a shared payload is written next: choose the type and the length of its frame.
+ * If its payload replaces a kept one, a FORGET is added to `out`. */
+void holt__payloads_shorten(struct holt_conn *conn, const struct holt_msg *call, struct holt_frame *frame,
+                            struct holt_writer *out);
 /* The other side keeps a payload: add a FORGET to `out`, unless a further call may have that payload. */
 void holt__payloads_put_forget(struct holt_conn *conn, struct holt_writer *out);
 /* Make `kept` the CALL for which a CALL_KEEP or a CALL_SAME stands. 0, or HOLT_EPROTOCOL with a sentence. */

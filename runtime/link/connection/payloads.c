@@ -17,7 +17,13 @@ static void release_sent(struct holt_payloads *payloads) {
   payloads->sent = NULL;
 }
 
-void holt__payloads_shorten(struct holt_conn *conn, const struct holt_msg *call, struct holt_frame *frame) {
+static void put_forget(struct holt_payloads *payloads, struct holt_writer *out) {
+  release_sent(payloads);
+  holt__put_frame(out, HOLT_WIRE_FORGET, HOLT_LANE_CONTROL, 0, NULL, 0);
+}
+
+void holt__payloads_shorten(struct holt_conn *conn, const struct holt_msg *call, struct holt_frame *frame,
+                            struct holt_writer *out) {
   struct holt_msg *payload = call->shared;
   /* A client passes no calls on, so it gets each payload once anyway. */
   if (!conn->greeting.keeps_payloads || conn->greeting.is_client) return;
@@ -26,7 +32,8 @@ void holt__payloads_shorten(struct holt_conn *conn, const struct holt_msg *call,
     frame->len -= payload->len;
   } else if (payload->users.unsent_calls > 0 || holt__resend_next_payload(conn->resend) == payload) {
     frame->type = HOLT_WIRE_CALL_KEEP;
-    release_sent(&conn->payloads);
+    /* Otherwise the receiver would hold two payloads while this one arrives. */
+    if (conn->payloads.sent != NULL) put_forget(&conn->payloads, out);
     conn->payloads.sent = holt_msg_retain(payload);
     payload->users.connections++;
   }
@@ -38,8 +45,7 @@ void holt__payloads_put_forget(struct holt_conn *conn, struct holt_writer *out) 
   if (in_pieces != NULL && in_pieces->shared == payload) return;
   if (payload->users.unsent_calls > 0) return;
   if (payload->queued > 0 && holt__resend_has_unsent(conn->resend, HOLT_LANE_CALL)) return;
-  release_sent(&conn->payloads);
-  holt__put_frame(out, HOLT_WIRE_FORGET, HOLT_LANE_CONTROL, 0, NULL, 0);
+  put_forget(&conn->payloads, out);
 }
 
 /* --- Receiving ----------------------------------------------------------------------------------------- */

@@ -102,6 +102,20 @@ static void each_call_arrives_once_with_its_own_payload_wherever_the_connection_
   }
 }
 
+static void a_payload_is_forgotten_before_the_next_one_arrives(void **state) {
+  (void)state;
+  start_both(4 << 20);
+  holt_sim_throttle(room, "n1", "n0", 100000);
+  holt_link_adapt(holt_links_first(holt_node_links(n1.node)));
+  call_all(1, 0);
+  call_all(2, 0);
+  for (int i = 0; i < 500; i++) {
+    holt_sim_run(room, 10);
+    assert_in_range(memory_of(&n0), 0, SIZE + SIZE / 2);
+  }
+  assert_int_equal(answered, 2 * CALLS);
+}
+
 /* --- Raw frames --- */
 
 static struct holt_writer frames;
@@ -202,6 +216,7 @@ int main(void) {
                                       teardown),
       cmocka_unit_test_setup_teardown(
           each_call_arrives_once_with_its_own_payload_wherever_the_connection_breaks, setup, teardown),
+      cmocka_unit_test_setup_teardown(a_payload_is_forgotten_before_the_next_one_arrives, setup, teardown),
       cmocka_unit_test_setup_teardown(a_forgotten_payload_cannot_be_repeated, setup, teardown),
       cmocka_unit_test_setup_teardown(a_new_connection_has_no_payload, setup, teardown),
       cmocka_unit_test_setup_teardown(a_call_has_only_one_payload, setup, teardown),
