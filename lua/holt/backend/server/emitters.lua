@@ -33,10 +33,12 @@ local RULES = {
 function M.later.list(asker, name, agreement, only)
   local box = wait_queues.box(asker, RULES, name, agreement)
   local list, err = core.emitter_list(box, only.event, only.id or only.node, only.one_per, only.has_meta)
-  if only.unless and only.unless == core.sha256_hex(assert(core.msgpack_encode(list))) then
+  if not list then
+    return nil, err
+  elseif only.unless and only.unless == core.sha256_hex(assert(core.msgpack_encode(list))) then
     return "unchanged"
   end
-  return list, err
+  return list
 end
 
 ---Whether it is certain that no node answers for the subscriptions under this id. The member calls, so the client needs no right to.

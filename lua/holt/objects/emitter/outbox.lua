@@ -302,7 +302,9 @@ local function release(self, request, heard, err, takes_batches)
       end_probe(self, heard == nil and err or nil)
     end
     self.settled = self.settled + count
-    self.progress_at = heard == nil and core.now() or self.progress_at
+    if heard == nil then
+      self.progress_at = core.now()
+    end
     if self.progress.first then
       self.progress:wake_all(true)
     end
