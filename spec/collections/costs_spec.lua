@@ -223,6 +223,6 @@ describe("the table of costs", function()
       return lists.matches(table.concat(faults_of("map", { row }, nodes, { dimension }), "\n"), "its (%a+ at %w+) grow")
     end
     assert.same({ "bytes at n1", "instructions at n1" }, refused({ "map:set(key, other)", "payload" }, { "n1" }, "listeners"))
-    assert.same({ "bytes at c1", "bytes at n1" }, refused({ "map:get(key)", "entries" }, { "c1", "n1" }, "payload"))
+    assert.same({ "bytes at c1", "bytes at n1" }, refused({ "map:page { prefix = key, limit = 1 }", "entries" }, { "c1", "n1" }, "payload"))
   end)
 end)

@@ -74,4 +74,6 @@ return {
     reason = "the spec counts round trips: a step after a job takes one more, which stores its name" },
   { spec = "gets a range, many keys and a small export", failure = "(number) 2",
     reason = "the spec counts calls of a private function, which the one question of get_all does not pass" },
+  { spec = "refuses a row that declares too little", failure = "bytes at n1",
+    reason = "a lower cost: a member answers a client's get without Lua, so it allocates nothing there" },
 }
