@@ -220,7 +220,8 @@ local function notify_under(lease, bytes, size)
   join_round(lease, bytes, size)
   if self.inbox.subscribers[event] then
     local own = { id = core.cluster_self(self.node) or 0, name = self.node.name }
-    return sending.notify_all(self, { own, own = own, others = {} }, event, bytes)
+    local nobody = {} ---@type table
+    return sending.notify_all(self, { own, own = own, others = nobody }, event, bytes)
   end
   return true
 end
