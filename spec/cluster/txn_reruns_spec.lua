@@ -25,7 +25,11 @@ local SCRIPT = [[
           run = run + 1
           body(t, i, run)
         end, options)
-        table.insert(results, has_returned and (ok and i or err.code) or "raised")
+        local result = "raised"
+        if has_returned then
+          result = ok and i or err.code
+        end
+        table.insert(results, result)
       end)
     end
   end

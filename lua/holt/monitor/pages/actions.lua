@@ -163,7 +163,9 @@ local function skipping(run, target)
     return skip.body.skip and skip
   elseif cause == "code" then
     local skip = action("skip_step", "workflow_retry", target)
-    skip.steps, skip.body.skip = stuck.steps(run)
+    local steps, blamed = stuck.steps(run)
+    skip.steps = steps
+    skip.body.skip = blamed
     return skip.steps[1] and skip
   end
   return nil

@@ -145,7 +145,8 @@ function M.add(emitter, list, event, bytes)
   elseif ready[1] then
     batch = place(emitter, ready, event, bytes, size, context)
     if batch and not full then
-      batch.pool.batch, batch.list = batch, list
+      batch.pool.batch = batch
+      batch.list = list
     end
   end
   return full

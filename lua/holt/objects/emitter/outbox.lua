@@ -518,7 +518,10 @@ function M.of(node, id)
       bytes_max = BYTES_MAX, progress = wait_queue.new(), progress_at = 0 }, Outbox)
     self.heard, self.failed_at, self.answers, self.posted, self.settled = 0, 0, 0, 0, 0
     self.last_post, self.last_arrival = 0, 0
-    self.waiters, self.batch, self.probe, self.backlog = wait_queue.new(), false, false, false
+    self.waiters = wait_queue.new()
+    self.batch = false
+    self.probe = false
+    self.backlog = false
     node._emitter_outboxes[id] = self
   end
   return self

@@ -405,8 +405,9 @@ function M.attribute(run)
   if not lease then
     return nil
   end
-  local call, is_certain, note
-  run.replay, call, is_certain = M.replay(run)
+  local note
+  local replay, call, is_certain = M.replay(run)
+  run.replay = replay
   if IS_HALT[call.kind] then -- Other code may know the step.
     return nil
   end
