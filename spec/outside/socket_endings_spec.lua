@@ -162,7 +162,7 @@ describe("a stop beside frozen readers #slow", function()
 
   it("counts the unsent bytes of every socket", function()
     local server <close> = assert(holt.net.listen(":0"))
-    local source = ("for _ = 1, 3 do send_all(holt.net.connect(%q)) end holt.sleep(3600)"):format(server.address)
+    local source = ("for _ = 1, 12 do send_all(holt.net.connect(%q)) end holt.sleep(3600)"):format(server.address)
     local program = start({ finish = "socket:close()" }, source)
     program:wait_output(UNSENT, TIMEOUT + 5)
     program:stop()
