@@ -181,7 +181,7 @@ return function(node, status, seen, rules)
       local rest = list[last_places[code]]
       rest.message = ("%d more alerts of this kind; `holt status` and /metrics have them all"):format(omitted)
       rest.count = omitted
-      rest.link = rest.link and rest.link:match("^%a+") -- It leads to the view, and no longer to one list.
+      rest.link = rest.link and rest.link:match("^%a+") -- A summary of several alerts links to their view.
       if level == "error" then
         rest.level = level
       end

@@ -122,7 +122,7 @@ class RowSelection {
     if (reportedList === this.section) $("of-report").hidden = true;
   }
 
-  /** @param {Row[]} rows What the list now shows. A row that has left it is no longer selected. */
+  /** @param {Row[]} rows What the list now shows. Only these rows stay selected. */
   keep(rows) {
     this.rows = rows.filter(row => !ENDED.has(row.state));
     this.select(this.selected());
