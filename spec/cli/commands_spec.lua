@@ -276,6 +276,12 @@ describe("the command line", function()
     assert.matches('"workload":"bus_tls_rtt_64B","metric":"p50","value":%d', out)
   end)
 
+  it("ends without a warning of lost events", function()
+    local code, _, err = output_of("bench", "bus", "--seconds", "0.1", "--only", "bus_rtt_64B")
+    assert.same(0, code)
+    assert.does_not.match("may be lost", err)
+  end)
+
   it("measures a cluster and its jobs from a client in a fourth process #slow", function()
     for workload, row in pairs { cluster_durable_c64 = 'cluster_client_durable_c64","metric":"sets',
       queue_work_c64 = 'queue_client_work_c64","metric":"jobs' } do

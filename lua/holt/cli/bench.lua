@@ -242,6 +242,7 @@ local function be_source(values)
   if not values.only or values.only == "bus_subjects" then
     report.attempt("bus_subjects", nil, bench_subjects.be_source, node, function(...) measure("bus_subjects", flow, ...) end)
   end
+  node:close()
   return 0
 end
 
