@@ -76,4 +76,6 @@ return {
     reason = "the spec counts calls of a private function, which the one question of get_all does not pass" },
   { spec = "refuses a row that declares too little", failure = "bytes at n1",
     reason = "a lower cost: a member answers a client's get without Lua, so it allocates nothing there" },
+  { spec = "tells of an unknown option, and of an argument too many", failure = "there are: concurrency",
+    reason = "a log line: on and once take options, so the warning about an ignored table names its unknown option" },
 }
