@@ -37,6 +37,19 @@ describe("wait_output with since_restart", function()
   end)
 end)
 
+describe("wait_links", function()
+  it("counts one link between two nodes that have dialled each other", function()
+    local script = 'node = require("holt").node {}'
+    local a = test.start { name = "a", script = script }
+    local b = test.start { name = "b", script = script, connect = { a } }
+    a:wait_links(1)
+    a:eval(("node:connect(%q) return true"):format(b:address()))
+    a:wait_for("local peers = node:status().peers return #peers == 2 and peers[1].up and peers[2].up")
+    a:wait_links(1)
+    assert.error_matches(function() a:wait_links(2, 0.1) end, "for 2 links; it has 1")
+  end)
+end)
+
 describe("cut", function()
   it("refuses an unknown name in pedantic mode only", function()
     local nodes = up("", { "ada", "bob" })

@@ -341,6 +341,18 @@ function Node:wait_for(condition, opts)
   end)
 end
 
+-- Two nodes that have dialled each other may have two peers for their one link.
+local COUNT_LINKS = [[
+  local count, is_counted = 0, {}
+  for _, peer in ipairs(node:status().peers) do
+    if peer.up and not is_counted[peer.boot] then
+      is_counted[peer.boot] = true
+      count = count + 1
+    end
+  end
+  return count
+]]
+
 ---Wait until exactly this many of its links are up.
 ---@param count integer
 ---@param opts? holt.Timeout
@@ -348,7 +360,7 @@ function Node:wait_links(count, opts)
   local timeout = arguments.unwrap_timeout("node:wait_links", opts)
   local up
   waiting.until_true(function()
-    up = self:eval("local up = 0 for _, peer in ipairs(node:status().peers) do up = up + (peer.up and 1 or 0) end return up")
+    up = self:eval(COUNT_LINKS)
     return up == count
   end, timeout, function()
     return ("node %s: waited %s for %d links; it has %d"):format(self.name, waiting.seconds(timeout), count, up)
