@@ -295,11 +295,13 @@ static void on_arrival(void *arg, struct holt_origin *origin, uint64_t number, u
     uplink->woken_ms = now;
   }
   uplink->heard_ms = now;
-  if (position_of(origin)->is_bounded) return;
-  if (origin->highest == 0 && uplink->connections > 1) succeed_namesakes(uplink, origin);
-  extend_doubt(uplink, origin, number - 1);
-  clear_next(uplink, position_of(origin), number);
-  position_of(origin)->is_bounded = age_ms < now - uplink->up_ms;
+  struct position *position = position_of(origin);
+  if (!position->is_bounded) {
+    if (origin->highest == 0 && uplink->connections > 1) succeed_namesakes(uplink, origin);
+    extend_doubt(uplink, origin, number - 1);
+    position->is_bounded = age_ms < now - uplink->up_ms;
+  }
+  clear_next(uplink, position, number); /* The member's LAST may also cover events beyond the bound. */
 }
 
 /* Of `count` lost events in the range, as many as can lie above `seen`. */

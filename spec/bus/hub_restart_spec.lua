@@ -90,6 +90,15 @@ for _, kind in ipairs { "plain", "client" } do
       assert.same({ range(1, 26), 0 }, { s:eval("display", "return heard, missed") })
     end)
 
+    scenario("reports no gap for the events that are emitted while it reconnects", star(kind), function(s)
+      restart_without(s, "display")
+      s:heal()
+      s:delay(0.05, "display")
+      s:eval("meter", "for _ = 1, 300 do send(1) require('holt').sleep(0.01) end")
+      s:run(10)
+      assert.same({ range(1, 301), 0 }, { s:eval("display", "return heard, missed") })
+    end)
+
     scenario("gets the hub's own events", star(kind), function(s)
       restart_without(s, "display")
       s:eval("hub", "sent = 1 send(5)")
