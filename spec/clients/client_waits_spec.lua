@@ -286,9 +286,11 @@ describe("clients that wait", function()
       assert.equal(idle, entries(members))
       local before = asked.all
       for i = 1, 30 do
+        local waits = asked["queues.wait"]
         gate:shut()
         assert(queue:put(i))
         assert(gate:wait(PATIENCE))
+        await_questions("queues.wait", waits + 1) -- Otherwise one busy client can take every job without waiting.
       end
       return entries(members) - idle, asked.all - before
     end
