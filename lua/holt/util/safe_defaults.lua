@@ -5,7 +5,7 @@
 local M = {}
 
 ---The values of the option, the oldest first. A release includes the rows of those before it.
-M.RELEASES = { "0.6", "0.7" }
+M.RELEASES = { "0.6", "0.7", "0.8" }
 
 ---@class holt.SafeDefault
 ---@field name string
@@ -49,6 +49,10 @@ M.ROWS = {
   { name = "absent_stays_absent", since = "0.7", when = "a decoded proto2 message lacks an optional scalar field",
     without = "the table holds the default, so encoding it again sets the field",
     with = "the field stays absent, and a metatable supplies its default" },
+  { name = "skip_absent", since = "0.8", when = "a node that subscribes to an emitter is absent",
+    without = "each `publish` waits for its whole timeout", with = "`publish` skips that node, as with `skip_absent = true`" },
+  { name = "presence_shows_boot", since = "0.8", when = "a client restarts before `node:presence` has shown it as offline",
+    without = "its entry stays as it is", with = "entries have `boot`, and the restart changes `boot` and `since`" },
 }
 
 ---The rule of the option.
