@@ -24,6 +24,7 @@
 #include "wire/direct.h"
 
 enum { RETRY_MS = 10 };
+enum { NESTED_WAIT_MS = 500 }; /* for a way at a relay that closes; its caller leaves after a second */
 
 struct holt_call {
   struct holt_calls *calls;
@@ -38,6 +39,7 @@ struct holt_call {
   size_t tried_count;                  /* 0: it is not sent; else the last one tried has it … */
   bool is_indirect;                    /* … and is a relay that chooses the responder */
   bool is_patient, is_trial;
+  bool is_nested;     /* holt_call_nest */
   bool is_unsent;     /* It counts in `unsent_calls` of its shared payload. */
   uint64_t turn;      /* of a patient call: it chooses among equally near responders */
   uint64_t order_key; /* of a patient call: the hash of its subject, for calls->last_sent */
@@ -64,6 +66,10 @@ static struct holt_call *call_at(const struct holt_list *place) {
 
 static bool is_for_annex(const struct holt_call *call) {
   return call->relayed != NULL && call->relayed->is_for_annex;
+}
+
+static bool is_at_closing_relay(const struct holt_call *call) {
+  return call->relayed != NULL && holt_overlay_is_closed(call->calls->overlay);
 }
 
 static void set_node(struct holt_call *call, struct holt_buf name) {
@@ -170,6 +176,18 @@ void holt_call_stall(struct holt_call *call) {
   holt_call_fail(call, HOLT_ESTALLED, call->tried_count > 0, "its responder is silent, and memory is short");
 }
 
+void holt_call_expire(struct holt_call *call) {
+  if (call->tried_count > 0)
+    holt_call_fail(call, HOLT_ETIMEOUT, true, "its responder is absent; it may have run, or may yet");
+  else
+    holt_call_fail(call, HOLT_ETIMEOUT, false, "its responder is absent; it did not run");
+}
+
+static void fail_gone(struct holt_call *call) {
+  call->node[0] = '\0';
+  holt_call_fail(call, HOLT_ETIMEOUT, false, "the session of its responder has ended; it did not run");
+}
+
 void holt_call_abandon(struct holt_call *call) {
   HOLT_ASSERT(call->relayed != NULL);
   if (call->tried_count > 0)
@@ -237,10 +255,11 @@ static struct holt_call_way choose_way(struct holt_calls *calls, const struct ho
                                        bool uses_graph) {
   struct holt_call_way way = {0};
   if (attempt->tried_count == HOLT_CALL_TRIES_MAX) return way;
-  const struct holt_vertex *server =
-      uses_graph ? holt_graph_nearest(calls->overlay->graph, attempt->wire->subject, attempt->tried,
-                                      attempt->tried_count, attempt->turn)
-                 : NULL;
+  struct holt_nearest nearest = {0};
+  if (uses_graph)
+    nearest = holt_graph_nearest(calls->overlay->graph, attempt->wire->subject, attempt->tried,
+                                 attempt->tried_count, attempt->turn);
+  const struct holt_vertex *server = nearest.server;
   if (server != NULL) {
     struct holt_way route =
         holt_graph_way(calls->overlay->graph, server, HOLT_OFFER_SERVICE, attempt->wire->subject);
@@ -248,7 +267,8 @@ static struct holt_call_way choose_way(struct holt_calls *calls, const struct ho
                                  .boot = server->boot,
                                  .name = server->name,
                                  .hops = route.hops,
-                                 .is_indirect = holt_graph_is_annex(server)};
+                                 .is_indirect = holt_graph_is_annex(server),
+                                 .is_silent = nearest.is_silent};
   }
   if (calls->gateway.choose != NULL) calls->gateway.choose(calls->gateway_arg, attempt, &way);
   return way;
@@ -308,7 +328,7 @@ static bool is_closing(const struct holt_wire_reply *reply) {
 
 /* Whether a call without a way waits for a responder or a caller that moves. */
 static bool awaits_move(struct holt_call *call, const struct holt_wire_reply *refusal) {
-  bool is_turned_away = refusal != NULL && call->is_indirect && is_closing(refusal);
+  bool is_refused = refusal != NULL && call->is_indirect && is_closing(refusal);
   struct holt_calls *calls = call->calls;
   uint64_t now = holt_env_now_ms(calls->env);
   uint64_t lost_ms = holt_graph_annex_lost_ms(calls->overlay->graph, call->wire.subject);
@@ -316,7 +336,7 @@ static bool awaits_move(struct holt_call *call, const struct holt_wire_reply *re
   if (call->tried_count > 0)
     is_moving =
         is_moving && call->is_indirect && holt_graph_route(calls->overlay->graph, call->wire.target) == NULL;
-  if (is_for_annex(call) || !(is_turned_away || is_moving)) return false;
+  if (is_for_annex(call) || !(is_refused || is_moving)) return false;
   if (call->move_until_ms == 0) call->move_until_ms = now + HOLT_MOVE_MS;
   return now < call->move_until_ms;
 }
@@ -380,14 +400,19 @@ static bool try_next(struct holt_call *call, const struct holt_wire_reply *refus
                                  .turn = call->is_patient ? call->turn : calls->turn,
                                  .tried = call->tried,
                                  .tried_count = call->tried_count,
-                                 .is_patient = call->is_patient};
+                                 .is_patient = call->is_patient,
+                                 .is_nested = call->is_nested};
   struct holt_call_way way = choose_way(calls, &attempt, !is_for_annex(call));
   if (way.is_denied) {
     holt_call_fail(call, HOLT_EDENIED, false, "its responder may not serve it (rules of its certificate)");
     return true;
   }
   if (way.edge == NULL) {
-    if (call->is_patient || awaits_move(call, refusal)) return false;
+    if (way.is_gone && (call->relayed == NULL || call->relayed->takes_gone)) {
+      fail_gone(call);
+      return true;
+    }
+    if (call->is_patient || is_at_closing_relay(call) || awaits_move(call, refusal)) return false;
     fail_without_way(call, refusal);
     return true;
   }
@@ -411,13 +436,20 @@ static struct queue *queue_of(const struct holt_call *call) {
   return item == NULL ? NULL : HOLT_CONTAINER(item, struct queue, item);
 }
 
+/* Whether a call without a way goes back to its caller, because this relay closes. A nested call first
+ * waits a moment, since its responder may be a client that is just leaving this relay. */
+static bool is_turned_away(const struct holt_call *call) {
+  if (!is_at_closing_relay(call)) return false;
+  return !call->is_nested || holt_env_now_ms(call->calls->env) >= call->calls->closed_ms + NESTED_WAIT_MS;
+}
+
 /* The tries so far do not count. */
 static void enqueue(struct holt_call *call) {
   struct holt_calls *calls = call->calls;
   bool is_refused = call->tried_count > 0;
   call->tried_count = 0;
   call->node[0] = '\0';
-  if (holt_overlay_is_closed(calls->overlay) && call->relayed != NULL) {
+  if (is_turned_away(call)) {
     holt_call_abandon(call);
     return;
   }
@@ -448,6 +480,9 @@ void holt__caller_retry(void *arg) {
     if (first == NULL) {
       holt_trie_remove(&calls->queue_by_subject, &queue->item);
       free(queue);
+    } else if (is_turned_away(call_at(first))) {
+      holt_call_abandon(call_at(first));
+      holt_list_push(&untried, node);
     } else if (try_next(call_at(first), NULL)) {
       holt_list_push(&untried, node);
     } else {
@@ -498,6 +533,14 @@ static struct holt_call *call_new(struct holt_calls *calls, const struct holt_wi
   holt_timer_start(&call->timer, wire->left_ms);
   holt_post_init(&call->post, begin, call);
   return call;
+}
+
+size_t holt_call_size(const struct holt_call *call) {
+  return holt_wire_call_size(&call->wire);
+}
+
+void holt_call_nest(struct holt_call *call) {
+  call->is_nested = true;
 }
 
 void holt_call_set_context(struct holt_call *call, struct holt_buf context) {
@@ -587,8 +630,13 @@ struct holt_call *holt_calls_call_shared(struct holt_calls *calls, struct holt_b
 
 /* It surely did not run. */
 static void try_again(struct holt_call *call, const struct holt_wire_reply *refusal) {
+  if (call->is_patient && code_of(refusal) == HOLT_ETIMEOUT) { /* Its relay has called fail_gone. */
+    fail_gone(call);
+    return;
+  }
   land(call);
   call->turn++;
+  call->is_nested = false; /* If its relay closes, it waits for the next one. */
   if (call->is_patient || holt_overlay_is_closed(call->calls->overlay) || !try_next(call, refusal))
     enqueue(call);
 }
@@ -636,6 +684,7 @@ void holt__caller_hear(struct holt_calls *calls, const struct holt_wire_reply *r
 /* --- Life -------------------------------------------------------------------------------------------- */
 
 void holt_calls_close(struct holt_calls *calls) {
+  calls->closed_ms = holt_env_now_ms(calls->env);
   uint64_t *ids = holt_alloc((calls->open.count + 1) * sizeof *ids);
   size_t cursor = 0, count = 0;
   void *value;

@@ -157,6 +157,17 @@ struct holt_calls_limits *holt_calls_limits(struct holt_calls *calls) {
   return &calls->limits;
 }
 
+enum holt_route_state holt_calls_route_state(struct holt_calls *calls, struct holt_buf subject) {
+  const struct holt_overlay *overlay = calls->overlay;
+  if (overlay->phase == HOLT_PHASE_OPEN && holt_calls_serves(calls, subject)) return HOLT_ROUTE_HEARD;
+  if (calls->gateway.reaches != NULL && calls->gateway.reaches(calls->gateway_arg, subject))
+    return HOLT_ROUTE_HEARD;
+  struct holt_nearest nearest = holt_graph_nearest(overlay->graph, subject, NULL, 0, 0);
+  if (nearest.server == NULL || nearest.is_silent) return HOLT_ROUTE_LOST;
+  unsigned direct_hops = holt_graph_is_annex(nearest.server) ? 2 : 1;
+  return nearest.server->way[HOLT_VIEW_ROUTES].hops > direct_hops ? HOLT_ROUTE_UNKNOWN : HOLT_ROUTE_HEARD;
+}
+
 bool holt_calls_are_bound(const struct holt_edge *edge) {
   return !holt_list_is_empty(&holt__calls_edge(edge)->bound);
 }

@@ -80,6 +80,13 @@ struct holt_call *holt_calls_call_shared(struct holt_calls *calls, struct holt_b
                                          void *arg, struct holt_err *err);
 /* Give up on a responder that is silent: `cb` gets HOLT_ESTALLED, before this returns. */
 void holt_call_stall(struct holt_call *call);
+/* Give up on a responder that is absent: `cb` gets HOLT_ETIMEOUT, before this returns. */
+void holt_call_expire(struct holt_call *call);
+/* The handler of a request has made this call, which has not begun yet. A relay that closes still takes such
+ * a call, because it waits for the answer to that request. */
+void holt_call_nest(struct holt_call *call);
+/* The bytes of its request on a link. */
+size_t holt_call_size(const struct holt_call *call);
 /* Give a call that was made on this turn a trace context (copied), once. It is left out if the request does
  * not fit into a frame with it. */
 void holt_call_set_context(struct holt_call *call, struct holt_buf context);
@@ -103,6 +110,8 @@ struct holt_call_way {
   unsigned hops;          /* 0: it is no route of the graph, so the call ends with the session of the edge */
   bool is_indirect;       /* the target is a relay, which chooses the responder */
   bool is_denied;         /* there is no way, because the certificate of the responder lacks a rule */
+  bool is_gone;           /* there is no way, because the responder is a client whose session has ended */
+  bool is_silent;         /* see link/silence.h */
 };
 
 /* One attempt of a call to find a way. */
@@ -112,13 +121,16 @@ struct holt_attempt {
   size_t tried_count;
   uint64_t turn; /* chooses among equally near responders */
   bool is_patient;
-  bool is_probe; /* nothing will be sent: take no turn, and give a way only if the call is sure to take it */
+  bool is_nested; /* see holt_call_nest */
+  bool is_probe;  /* nothing will be sent: take no turn, and give a way only if the call is sure to take it */
 };
 
 /* Ways that the graph does not know. Each function may be NULL. */
 struct holt_calls_gateway {
   /* `way` is the route to the nearest responder, and may be replaced. */
   void (*choose)(void *arg, const struct holt_attempt *attempt, struct holt_call_way *way);
+  /* Whether `choose` has a responder of its own for the subject that is not silent. */
+  bool (*reaches)(void *arg, struct holt_buf subject);
   /* The link towards a boot to which no route leads, or NULL. */
   struct holt_link *(*link_to)(void *arg, uint64_t boot);
   /* NULL, or why `choose` has no way for the subject, and since when. */
@@ -138,6 +150,7 @@ struct holt_relayed {
   char name[HOLT_NAME_MAX + 1];
   size_t bytes;      /* its memory; holt_calls_relay adds that of the call */
   bool is_for_annex; /* only the ways of the gateway count */
+  bool takes_gone;   /* The caller ends a patient call when it is told that the responder is gone. */
   void (*on_end)(struct holt_relayed *relayed);
 };
 /* `relayed` is borrowed until its on_end. `shared` (retained) has the bytes of the payload, which the caller
@@ -153,6 +166,13 @@ void holt_call_abandon(struct holt_call *call);
 void holt_calls_tell_closing(struct holt_edge *edge);
 
 bool holt_calls_serves(const struct holt_calls *calls, struct holt_buf subject);
+/* What a node that is no client knows of the nearest responder of a subject. */
+enum holt_route_state {
+  HOLT_ROUTE_HEARD,
+  HOLT_ROUTE_LOST,   /* There is none, or it is silent. */
+  HOLT_ROUTE_UNKNOWN /* It is too far away for its silence to be known here. */
+};
+enum holt_route_state holt_calls_route_state(struct holt_calls *calls, struct holt_buf subject);
 /* Whether handlers are at work on requests, or calls wait for replies that only this edge can bring. */
 bool holt_calls_need(const struct holt_calls *calls, const struct holt_edge *edge);
 /* Whether calls wait for replies that only this edge can bring. */

@@ -28,6 +28,7 @@ static inline struct holt_calls_edge *holt__calls_edge(const struct holt_edge *e
 struct holt_calls {
   struct holt_overlay *overlay;
   struct holt_env *env;
+  uint64_t closed_ms; /* when holt_calls_close was called */
   struct holt_calls_gateway gateway;
   void *gateway_arg;
   struct holt_calls_limits limits;

@@ -79,7 +79,12 @@ void holt_client_count_lease(struct holt_client *client, bool is_held);
 
 /* The body of a WANT: a subscription of a client, or a topic of a member. */
 enum { HOLT_WANT_GROUP = 1, HOLT_WANT_LEAVING = 2 };
-enum { HOLT_RESET_RELEASES = 1 }; /* a flag of RESET: its sender knows RELEASED */
+/* The flags of RESET say what its sender knows. */
+enum {
+  HOLT_RESET_RELEASES = 1, /* RELEASED */
+  HOLT_RESET_ARRIVALS = 2, /* of a member: ARRIVED */
+  HOLT_RESET_GONE = 4,     /* of a client: see `takes_gone` of struct holt_relayed */
+};
 struct holt_want_order {
   uint64_t number, age_ms, group;
   uint8_t flags;

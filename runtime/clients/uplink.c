@@ -357,7 +357,8 @@ static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind k
 static void choose(void *arg, const struct holt_attempt *attempt, struct holt_call_way *way) {
   const struct holt_uplink *uplink = arg;
   struct holt_buf subject = attempt->wire->subject;
-  if (!uplink->takes_calls || attempt->tried_count > 0) return;
+  if (uplink->edge == NULL || attempt->tried_count > 0) return;
+  if (!uplink->takes_calls && !attempt->is_nested) return;
   if (!holt_link_may(uplink->edge->link, HOLT_MAY_SERVE, (const char *)subject.data, subject.len)) {
     way->is_denied = holt_emitter_subject_id(subject) != 0;
     return;
@@ -458,7 +459,7 @@ static void greet(struct holt_uplink *uplink, struct holt_edge *edge) {
   uplink->up_ms = holt_env_now_ms(uplink->env);
   uplink->told = 0;
   holt_events_keep_origins(uplink->events, uplink->up_ms + HOLT_RECENT_MS);
-  holt_edge_say(uplink->edge, HOLT_GOSSIP_RESET, HOLT_RESET_RELEASES);
+  holt_edge_say(uplink->edge, HOLT_GOSSIP_RESET, HOLT_RESET_RELEASES | HOLT_RESET_GONE);
   tell_new(uplink);
   resume(uplink);
   uplink->former = holt_link_boot(edge->link);

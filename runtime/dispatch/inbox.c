@@ -238,6 +238,11 @@ void holt_sender_start(struct holt_sender *sender, struct holt_inbox *inbox, siz
   if (timeout_ms != UINT64_MAX) holt_timer_start(&sender->timer, timeout_ms);
 }
 
+bool holt_sender_awaits_calls(const struct holt_sender *sender) {
+  if (holt_list_is_empty(&sender->messages)) return false;
+  return HOLT_CONTAINER(sender->messages.next, struct holt_inbox_message, of_sender)->is_publication;
+}
+
 int64_t holt_sender_stop(struct holt_sender *sender) {
   int64_t first = 0;
   for (struct holt_list *at; (at = holt_list_shift(&sender->messages)) != NULL;) {

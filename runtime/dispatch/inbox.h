@@ -85,6 +85,8 @@ void holt_sender_start(struct holt_sender *sender, struct holt_inbox *inbox, siz
                        uint64_t timeout_ms);
 /* Removes its events of notify that have not begun. Returns the number of the first of them, or 0. */
 int64_t holt_sender_stop(struct holt_sender *sender);
+/* Whether the sender has published an event whose calls have not all ended. */
+bool holt_sender_awaits_calls(const struct holt_sender *sender);
 
 /* Whether the task is the call of a subscriber. */
 bool holt_inbox_is_call(const struct holt_task *task);

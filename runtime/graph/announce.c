@@ -358,13 +358,18 @@ static struct holt_offer *offer(struct holt_graph *graph, struct holt_vertex *ve
   return holt__offer_add(graph, vertex, text, fields);
 }
 
-void holt_graph_revoke(struct holt_graph *graph, struct holt_offer *own) {
+static void revoke_one(struct holt_graph *graph, struct holt_offer *own) {
   char room[256];
   HOLT_ASSERT(own->vertex->is_local);
   own->vertex->offered_bytes -= 1 + holt_trie_pattern(&own->item, room).len;
   own->vertex->has_changed = true;
   holt__offer_remove(graph, own);
   holt__announce_route_in(graph, 0);
+}
+
+void holt_graph_revoke(struct holt_graph *graph, struct holt_offer *own) {
+  if (own->mark != NULL) revoke_one(graph, own->mark);
+  revoke_one(graph, own);
 }
 
 struct holt_offer *holt_graph_serve(struct holt_graph *graph, struct holt_buf subject) {
@@ -409,6 +414,18 @@ void holt_graph_weigh(struct holt_graph *graph, struct holt_offer *own, size_t s
   own->is_leaving = staying == 0;
   own->sole = sole;
   own->is_retired = false;
+}
+
+void holt_graph_mark(struct holt_graph *graph, struct holt_offer *own, bool is_silent, uint64_t sole_heard) {
+  char room[256];
+  HOLT_ASSERT(own->vertex->is_local);
+  own->sole_heard = sole_heard;
+  if (is_silent && own->mark == NULL) {
+    own->mark = holt_graph_serve_for_clients(graph, holt__mark_of(own, room));
+  } else if (!is_silent && own->mark != NULL) {
+    revoke_one(graph, own->mark);
+    own->mark = NULL;
+  }
 }
 
 void holt_graph_retire(struct holt_graph *graph, struct holt_offer *own) {

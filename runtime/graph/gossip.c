@@ -194,6 +194,7 @@ void holt_graph_link_up(struct holt_graph *graph, struct holt_neighbour *neighbo
     holt__reshape(graph);
   neighbour->last = *handshake;
   neighbour->is_up = true;
+  neighbour->is_silent = false;
   holt__routes_outdate(graph);
   if (graph->is_client) {
     move(graph, neighbour, HOLT_SYNC_SYNCED);

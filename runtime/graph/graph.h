@@ -68,12 +68,15 @@ struct holt_offer {
   struct holt_list node;
   struct holt_vertex *vertex;
   enum holt_offer_kind kind;
+  bool is_mark;            /* it says that another offer is silent: see silence.c */
+  struct holt_offer *mark; /* of an own offer for clients that are all silent; else NULL */
   /* Of a membership: */
   bool is_pool;                /* it stands for the node's clients in that group */
   bool is_leaving, is_retired; /* see holt_graph_weigh and holt_graph_retire */
   uint64_t group, member;      /* see holt_graph_id */
   uint64_t weight;
-  uint64_t sole; /* of an own pool with one client to choose: the boot of that client */
+  uint64_t sole;       /* of an own pool with one client to choose: the boot of that client */
+  uint64_t sole_heard; /* see holt_graph_mark */
 };
 
 /* One boot of one node. */
@@ -136,6 +139,7 @@ struct holt_neighbour {
   enum holt_sync state;
   struct holt_handshake last;
   bool is_up, knows_trees;
+  bool is_silent;   /* see holt_graph_set_silent */
   bool is_bypassed; /* see limited.c */
   bool needs_hello; /* a message to it was lost */
   uint64_t up_ms;
@@ -199,6 +203,8 @@ void holt_graph_remove(struct holt_graph *graph, struct holt_neighbour *neighbou
 void holt_graph_link_up(struct holt_graph *graph, struct holt_neighbour *neighbour,
                         const struct holt_handshake *handshake, uint64_t now_ms);
 void holt_graph_link_down(struct holt_graph *graph, struct holt_neighbour *neighbour, uint64_t now_ms);
+/* The offers behind a silent neighbour lose ties. A link that comes up is not silent. */
+void holt_graph_set_silent(struct holt_neighbour *neighbour, bool is_silent);
 /* The answer of `is_expected` may have changed for some link. */
 void holt_graph_links_changed(struct holt_graph *graph, uint64_t now_ms);
 /* Whether the neighbour has told the subscriptions and groups of its side of the graph. */
@@ -261,6 +267,10 @@ struct holt_offer *holt_graph_join(struct holt_graph *graph, uint64_t group, str
 void holt_graph_weigh(struct holt_graph *graph, struct holt_offer *own, size_t staying, uint64_t sole);
 /* Until it is weighed again, a pool is neither announced nor chosen. Earlier choices still name it. */
 void holt_graph_retire(struct holt_graph *graph, struct holt_offer *own);
+/* Announce whether all clients of a pool, or of a service for clients, are silent. The offer stays, and loses
+ * ties. If all but one are silent, `sole_heard` may be the boot of that one, for whose own events the pool
+ * then counts as silent; else it is 0. */
+void holt_graph_mark(struct holt_graph *graph, struct holt_offer *own, bool is_silent, uint64_t sole_heard);
 
 /* Send pending changes of subscriptions now; with holt_graph_hurry those of offers and links too. */
 void holt_graph_announce(struct holt_graph *graph);
@@ -385,9 +395,13 @@ const struct holt_vertex *holt_graph_route(struct holt_graph *graph, uint64_t bo
 struct holt_way holt_graph_way(struct holt_graph *graph, const struct holt_vertex *to,
                                enum holt_offer_kind kind, struct holt_buf subject);
 /* The nearest other node that serves `subject` and is not among the boots of `tried`; `turn` chooses among
- * equally near nodes. NULL: there is none. */
-const struct holt_vertex *holt_graph_nearest(struct holt_graph *graph, struct holt_buf subject,
-                                             const uint64_t *tried, size_t tried_count, uint64_t turn);
+ * equally near nodes, and takes a silent one only if all of them are. */
+struct holt_nearest {
+  const struct holt_vertex *server; /* NULL: there is none. */
+  bool is_silent;
+};
+struct holt_nearest holt_graph_nearest(struct holt_graph *graph, struct holt_buf subject,
+                                       const uint64_t *tried, size_t tried_count, uint64_t turn);
 /* Since when no route leads to a boot, or to the member of that annex. 0: a route does. 1: it is unknown. */
 uint64_t holt_graph_lost_ms(struct holt_graph *graph, uint64_t boot);
 /* When the last annex that serves `subject` went out of reach; 0: none did. */

@@ -4,6 +4,7 @@
  *   lsa.c       the encodings of a vertex
  *   vertices.c  the vertices, their indexes and their bound; deadlines; sending and flooding
  *   formers.c   the former boots of this node
+ *   silence.c   which offers are silent
  *   paths.c     the search, and the questions of calls
  *   branches.c  which nodes are behind which links, and the links of a subject
  *   groups.c    the choice in a group
@@ -29,6 +30,7 @@
 #define HOLT_TIDY_MS      5000
 #define HOLT_KEYS_MAX     8192 /* of one vertex */
 #define HOLT_ANNEXES_MAX  2048
+#define HOLT_MARK_PREFIX  "_holt.silent."
 #define HOLT_ANY_NODE     0 /* among the links of an interest: a neighbour that wants everything */
 
 enum { HOLT_LSA_HELLO = 1, HOLT_LSA_SYNCED, HOLT_LSA_ADVERT }; /* first byte of HOLT_GRAPH_GOSSIP */
@@ -62,6 +64,7 @@ struct holt_graph {
   struct holt_map by_boot;   /* without the local ones */
   struct holt_key_index keys;
   struct holt_trie offers[HOLT_OFFER_KINDS];
+  size_t mark_count; /* among the offers */
   struct {
     uint64_t changes;
     size_t cost;
@@ -138,6 +141,7 @@ void holt__advert_write(struct holt_writer *out, const struct holt__update *upda
 /* The nearest weight that a ROUTE can express. */
 uint64_t holt__weight_round(size_t count);
 uint64_t holt__annex_boot(uint64_t member, size_t index);
+bool holt__is_annex_of(uint64_t member, uint64_t boot);
 
 /* --- vertices.c ----------------------------------------------------------------------------------- */
 
@@ -188,12 +192,30 @@ void holt__formers_remember(struct holt_graph *graph, struct holt_set queue);
 /* --- paths.c, branches.c -------------------------------------------------------------------------- */
 
 struct holt_reach holt__search(struct holt_graph *graph, enum holt_graph_view view);
-bool holt__is_annex_of(uint64_t member, uint64_t boot);
 void holt__routes_refresh(struct holt_graph *graph);
 void holt__routes_outdate(struct holt_graph *graph);
 /* Whether the vertices here tell what is wanted behind this link. */
 bool holt__neighbour_is_known(const struct holt_graph *graph, const struct holt_neighbour *neighbour);
 void holt__branches_reset(struct holt_graph *graph);
+
+/* --- silence.c ------------------------------------------------------------------------------------ */
+
+/* The subject of the mark for an offer; it lies in `room`. */
+struct holt_buf holt__mark_of(const struct holt_offer *offer, char room[256]);
+bool holt__is_marked(const struct holt_graph *graph, const struct holt_offer *offer);
+
+/* These two need routes that are up to date. */
+
+/* Whether the node's link to this one has fallen, and the node has not announced that by another way. */
+static inline bool holt__is_suspect(const struct holt_graph *graph, const struct holt_vertex *vertex) {
+  return vertex->way[HOLT_VIEW_ROUTES].hops > 1 && holt__lsa_lists(vertex, HOLT_LSA_ROUTE, graph->self->boot);
+}
+
+static inline bool holt__is_silent(const struct holt_graph *graph, const struct holt_offer *offer) {
+  const struct holt_neighbour *first = offer->vertex->way[HOLT_VIEW_ROUTES].first;
+  if (first != NULL && first->is_silent) return true;
+  return graph->mark_count > 0 && holt__is_marked(graph, offer);
+}
 
 /* --- announce.c ----------------------------------------------------------------------------------- */
 

@@ -16,6 +16,15 @@ uint64_t holt__annex_boot(uint64_t member, size_t index) {
   return member ^ ANNEX_MASK ^ index;
 }
 
+bool holt__is_annex_of(uint64_t member, uint64_t boot) {
+  return (holt__annex_boot(member, 0) ^ boot) < HOLT_ANNEXES_MAX;
+}
+
+bool holt_graph_is_annex(const struct holt_vertex *vertex) {
+  const struct holt_set *links = &vertex->lsa[HOLT_LSA_ROUTE].links;
+  return links->count == 1 && holt__is_annex_of(links->items[0], vertex->boot);
+}
+
 /* --- Offers --------------------------------------------------------------------------------------- */
 
 static uint64_t weight_of(int sign) {

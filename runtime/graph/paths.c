@@ -157,15 +157,6 @@ const struct holt_vertex *holt_graph_next(struct holt_graph *graph, const struct
   return NULL;
 }
 
-bool holt__is_annex_of(uint64_t member, uint64_t boot) {
-  return (holt__annex_boot(member, 0) ^ boot) < HOLT_ANNEXES_MAX;
-}
-
-bool holt_graph_is_annex(const struct holt_vertex *vertex) {
-  const struct holt_set *links = &vertex->lsa[HOLT_LSA_ROUTE].links;
-  return links->count == 1 && holt__is_annex_of(links->items[0], vertex->boot);
-}
-
 bool holt_graph_is_own_annex(const struct holt_graph *graph, uint64_t boot) {
   return holt__is_annex_of(graph->self->boot, boot);
 }
@@ -200,28 +191,39 @@ static unsigned hops_to(struct holt_graph *graph, const struct holt_vertex *serv
   return graph->ops->may(graph->arg, best.first, HOLT_OFFER_SERVICE, subject, false) ? best.hops : 0;
 }
 
-const struct holt_vertex *holt_graph_nearest(struct holt_graph *graph, struct holt_buf subject,
-                                             const uint64_t *tried, size_t tried_count, uint64_t turn) {
+/* Twice the hops, and one more for a silent server, so that silence only breaks ties. 0: as for hops_to. */
+static unsigned cost_of(struct holt_graph *graph, const struct holt_trie_item *item, struct holt_buf subject,
+                        const uint64_t *tried, size_t tried_count) {
+  unsigned hops = hops_to(graph, server_of(item), subject, tried, tried_count);
+  if (hops == 0) return 0;
+  const struct holt_offer *service = HOLT_CONTAINER(item, struct holt_offer, item);
+  return 2 * hops + (holt__is_silent(graph, service) || holt__is_suspect(graph, service->vertex));
+}
+
+struct holt_nearest holt_graph_nearest(struct holt_graph *graph, struct holt_buf subject,
+                                       const uint64_t *tried, size_t tried_count, uint64_t turn) {
+  struct holt_nearest none = {0};
   uint64_t boot = holt_direct_boot(subject);
   if (boot != 0) {
     const struct holt_vertex *named = holt_graph_route(graph, boot);
-    return named != NULL && hops_to(graph, named, subject, tried, tried_count) > 0 ? named : NULL;
+    if (named == NULL || hops_to(graph, named, subject, tried, tried_count) == 0) return none;
+    return (struct holt_nearest){named, named->way[HOLT_VIEW_ROUTES].first->is_silent};
   }
   struct holt_trie_item *first = first_service(graph, subject);
-  unsigned nearest = UINT32_MAX;
+  unsigned least = UINT32_MAX;
   uint64_t count = 0;
   for (struct holt_trie_item *item = first; item != NULL; item = holt_trie_next(item)) {
-    unsigned hops = hops_to(graph, server_of(item), subject, tried, tried_count);
-    if (hops == 0 || hops > nearest) continue;
-    count = hops < nearest ? 1 : count + 1;
-    nearest = hops;
+    unsigned cost = cost_of(graph, item, subject, tried, tried_count);
+    if (cost == 0 || cost > least) continue;
+    count = cost < least ? 1 : count + 1;
+    least = cost;
   }
-  if (count == 0) return NULL;
+  if (count == 0) return none;
   turn %= count;
   for (struct holt_trie_item *item = first; item != NULL; item = holt_trie_next(item))
-    if (hops_to(graph, server_of(item), subject, tried, tried_count) == nearest && turn-- == 0)
-      return server_of(item);
-  return NULL;
+    if (cost_of(graph, item, subject, tried, tried_count) == least && turn-- == 0)
+      return (struct holt_nearest){server_of(item), least % 2 == 1};
+  return none;
 }
 
 uint64_t holt_graph_annex_lost_ms(struct holt_graph *graph, struct holt_buf subject) {
@@ -250,6 +252,6 @@ void holt_graph_services(const struct holt_graph *graph, void (*each)(void *arg,
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     if (vertex == graph->self) continue;
     HOLT_EACH(struct holt_offer, service, &vertex->offers[HOLT_OFFER_SERVICE])
-      each(arg, (const char *)holt_trie_pattern(&service->item, room).data);
+      if (!service->is_mark) each(arg, (const char *)holt_trie_pattern(&service->item, room).data);
   }
 }

@@ -34,17 +34,25 @@ uint64_t holt_graph_id(const char *name) {
   return holt_hash_bytes(0, name, strlen(name));
 }
 
+static bool is_mark(struct holt_buf text) {
+  size_t len = strlen(HOLT_MARK_PREFIX);
+  return text.len > len && memcmp(text.data, HOLT_MARK_PREFIX, len) == 0;
+}
+
 struct holt_offer *holt__offer_add(struct holt_graph *graph, struct holt_vertex *vertex, struct holt_buf text,
                                    struct holt_offer offer) {
   struct holt_offer *added = memcpy(holt_alloc(sizeof offer), &offer, sizeof offer);
   added->vertex = vertex;
   added->member = holt_graph_id(vertex->name) + offer.is_pool;
+  added->is_mark = is_mark(text);
+  graph->mark_count += added->is_mark;
   holt_list_push(&vertex->offers[offer.kind], &added->node);
   holt_trie_add(&graph->offers[offer.kind], (const char *)text.data, text.len, &added->item);
   return added;
 }
 
 void holt__offer_remove(struct holt_graph *graph, struct holt_offer *offer) {
+  graph->mark_count -= offer->is_mark;
   holt_trie_remove(&graph->offers[offer->kind], &offer->item);
   holt_list_remove(&offer->node);
   free(offer);

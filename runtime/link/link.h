@@ -182,6 +182,8 @@ struct holt_links_ops {
   void (*on_credit)(void *arg, struct holt_link *link, uint64_t bytes);
   /* Bytes of the bus lane move towards a present peer, or towards a node `hops` links behind it. */
   void (*on_progress)(void *arg, struct holt_link *link, unsigned hops);
+  /* holt_link_is_silent has changed, and the link is up. */
+  void (*on_silence)(void *arg, struct holt_link *link);
   /* An incoming connection was refused, or refused us, before any peer could be named. */
   void (*on_refused)(void *arg, const char *where, const struct holt_err *err);
 };

@@ -189,6 +189,10 @@ static void on_progress(void *arg, struct holt_link *link, unsigned hops) {
   holt_events_progress(edge_of(arg, link), hops);
 }
 
+static void on_silence(void *arg, struct holt_link *link) {
+  holt_overlay_link_silence(((struct holt_node *)arg)->overlay, link);
+}
+
 static void on_merged(void *arg, struct holt_link *link) {
   holt_events_merged(edge_of(arg, link));
 }
@@ -219,6 +223,7 @@ static const struct holt_links_ops links_ops = {.on_peer = on_peer,
                                                 .on_room = on_room,
                                                 .on_credit = on_credit,
                                                 .on_progress = on_progress,
+                                                .on_silence = on_silence,
                                                 .on_merged = on_merged,
                                                 .on_refused = on_refused};
 static void on_cluster(void *arg, const struct holt_cluster_notice *notice) {
@@ -632,6 +637,10 @@ bool holt_node_hurry_events(struct holt_node *node, const struct holt_set *ignor
 uint64_t holt_node_undelivered(const struct holt_node *node, const char **whom) {
   *whom = node->undelivered_to;
   return node->undelivered;
+}
+
+bool holt_node_is_closed(const struct holt_node *node) {
+  return node->is_closed;
 }
 
 bool holt_node_is_closing(const struct holt_node *node) {

@@ -74,6 +74,8 @@ bool holt_node_hurry_events(struct holt_node *node, const struct holt_set *ignor
  * names. */
 uint64_t holt_node_undelivered(const struct holt_node *node, const char **whom);
 bool holt_node_is_closing(const struct holt_node *node);
+/* Whether its close has come so far that its links and its cluster are closed. */
+bool holt_node_is_closed(const struct holt_node *node);
 /* Frees the node, closed or not; no callbacks from then on. */
 void holt_node_free(struct holt_node *node);
 

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "link/silence.h"
 
 enum {
   PART_HEAD = 16, /* zero boot, length of the message, offset of this part */
@@ -242,6 +243,19 @@ void holt_overlay_link_down(struct holt_overlay *overlay, struct holt_link *link
   if (edge->is_neighbour)
     holt_graph_link_down(overlay->graph, &edge->neighbour, holt_env_now_ms(overlay->env));
   tell_edge(edge, HOLT_EDGE_DOWN);
+}
+
+void holt_overlay_link_silence(struct holt_overlay *overlay, struct holt_link *link) {
+  struct holt_edge *edge = holt_overlay_edge(overlay, link);
+  bool is_silent = holt_link_is_silent(link);
+  if (edge->is_neighbour) {
+    holt_graph_set_silent(&edge->neighbour, is_silent);
+    return;
+  }
+  for (size_t i = 0; i < HOLT_LAYERS; i++) {
+    const struct holt_layer_ops *ops = overlay->layers[i].ops;
+    if (ops != NULL && ops->on_silence != NULL) ops->on_silence(overlay->layers[i].arg, edge, is_silent);
+  }
 }
 
 void holt_overlay_link_gone(struct holt_link *link) {

@@ -28,7 +28,8 @@ enum holt_gossip_kind {
   HOLT_GOSSIP_DOUBT,
   HOLT_GOSSIP_RELEASED,
   HOLT_GOSSIP_KEEP, /* events/checkpoint.c */
-  HOLT_GOSSIP_CHECKPOINT
+  HOLT_GOSSIP_CHECKPOINT,
+  HOLT_GOSSIP_ARRIVED /* server/arrivals.c */
 };
 
 /* --- Layers ------------------------------------------------------------------------------------------ */
@@ -86,6 +87,8 @@ struct holt_layer_ops {
   void (*on_gossip)(void *arg, struct holt_edge *from, enum holt_gossip_kind kind, struct holt_reader in);
   /* See struct holt_links_ops. */
   void (*on_dropped)(void *arg, struct holt_edge *edge, struct holt_msg *msg, bool was_sent);
+  /* A client has fallen silent (link/silence.h), or is heard again on the same connection. */
+  void (*on_silence)(void *arg, struct holt_edge *client, bool is_silent);
 };
 
 /* --- The overlay ------------------------------------------------------------------------------------- */
@@ -159,6 +162,7 @@ struct holt_edge *holt_overlay_client(const struct holt_overlay *overlay, uint64
 void holt_overlay_link_unnamed(struct holt_overlay *overlay, struct holt_link *link);
 void holt_overlay_link_up(struct holt_overlay *overlay, struct holt_link *link);
 void holt_overlay_link_down(struct holt_overlay *overlay, struct holt_link *link);
+void holt_overlay_link_silence(struct holt_overlay *overlay, struct holt_link *link);
 void holt_overlay_link_gone(struct holt_link *link);
 void holt_overlay_link_dropped(struct holt_overlay *overlay, struct holt_link *link, struct holt_msg *msg,
                                bool was_sent);

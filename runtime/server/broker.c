@@ -44,6 +44,7 @@ static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind k
   struct holt_broker *broker = arg;
   struct holt_party *party = holt__party_of(from);
   if (kind == HOLT_GOSSIP_RESET && party->is_client) holt_events_cancel_give_back(from); /* It may close. */
+  if (kind == HOLT_GOSSIP_ARRIVED || kind == HOLT_GOSSIP_MOVED) holt__arrivals_hear(broker, party, in);
   if (kind == HOLT_GOSSIP_RESET || kind == HOLT_GOSSIP_WANT || kind == HOLT_GOSSIP_UNWANT)
     holt__topics_hear(broker, party, kind, &in);
   else if (kind == HOLT_GOSSIP_HANDOVER || kind == HOLT_GOSSIP_MOVED || kind == HOLT_GOSSIP_RELEASED)
@@ -52,6 +53,7 @@ static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind k
     holt__takeover_begin(broker, party, in);
   else if (kind == HOLT_GOSSIP_FLUSHED && party->is_client && holt_read_u64(&in) == party->roll)
     excuse(broker, party);
+  if (kind == HOLT_GOSSIP_RESET) holt__arrivals_repeat(broker, party);
   holt_events_tell_gap(broker->events);
 }
 
@@ -74,6 +76,7 @@ static void on_peer(struct holt_broker *broker, struct holt_party *peer, enum ho
     return;
   }
   peer->has_greeted = peer->releases = false;
+  peer->takes_arrivals = false;
   holt__topics_drop(broker, peer, true);
   holt__handover_peer_down(broker, peer);
   HOLT_LIST_EACH(&broker->clients, node, next)
@@ -125,7 +128,8 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
                                               .on_edge = on_edge,
                                               .on_change = on_change,
                                               .on_gossip = on_gossip,
-                                              .on_dropped = holt__fanout_dropped};
+                                              .on_dropped = holt__fanout_dropped,
+                                              .on_silence = holt__topics_on_silence};
   static const struct holt_events_gateway gateway = {.match = holt__fanout_match,
                                                      .taker = holt__fanout_taker,
                                                      .send = holt__fanout_send,

@@ -4,6 +4,7 @@
  *   fanout.c    which clients get an event
  *   handover.c  events of a group follow their client to the next member
  *   takeover.c  a client connects: what it has missed, and which member accepts its events
+ *   arrivals.c  the other members learn that a client has moved here
  *   topics.c    the subscriptions of clients, counted by pattern
  *   recent.c    the latest events of each topic, for clients that return
  *   catch_up.c  the events of the restart log, for the same clients
@@ -41,6 +42,7 @@ struct holt_topic {
   struct holt_list idle;      /* in broker->idle, or alone */
   struct holt_list wants;     /* of clients; in a group, the one chosen last is at the end */
   size_t standbys, staying;   /* wants of other members; wants of clients that do not leave */
+  size_t silent;              /* those of `staying` whose clients are silent */
   uint64_t number, made_ms;
   uint64_t until_ms; /* it outlives its wants until then */
   bool is_told;      /* other members stand by for it */
@@ -65,6 +67,7 @@ struct holt_want {
   uint64_t since_ms; /* events that were emitted later are for it */
   uint64_t turn;     /* when its group chose it last */
   bool is_leaving;
+  bool is_silent; /* It is in a group and stays, and its client is silent. */
 };
 
 /* What the broker keeps of an edge: a client, or a peer, which may be another member. */
@@ -81,6 +84,8 @@ struct holt_party {
   bool moved;                     /* another member has taken over: events that still come are not accepted */
   bool has_greeted;               /* of a member: it has said RESET on this connection, … */
   bool releases;                  /* … and that it knows RELEASED; a client says that too */
+  bool takes_arrivals;            /* of a member: it has said that it knows ARRIVED */
+  uint64_t arrived_ms;            /* when the client became live */
   uint64_t acknowledged;          /* members have passed on its events up to this number */
   uint64_t offered;               /* a restarted member would repeat its events up to this number */
   uint64_t repeats_below;         /* what this closing member has told it of such events; 0: there are none */
@@ -253,10 +258,21 @@ void holt__topics_hear(struct holt_broker *broker, struct holt_party *party, enu
 void holt__topics_greet(struct holt_broker *broker, struct holt_party *party);
 /* End all wants of the party. If its link `is_lost`, their topics wait for clients that return. */
 void holt__topics_drop(struct holt_broker *broker, struct holt_party *party, bool is_lost);
+/* See struct holt_layer_ops. */
+void holt__topics_on_silence(void *broker, struct holt_edge *client, bool is_silent);
 /* End the topics that have waited long enough. */
 void holt__topics_sweep(struct holt_broker *broker);
 /* End all topics, or those of groups. They have no wants. */
 void holt__topics_end(struct holt_broker *broker, bool only_pools);
+
+/* --- arrivals.c -------------------------------------------------------------------------------------- */
+
+/* The client has become live. */
+void holt__arrivals_announce(struct holt_broker *broker, struct holt_party *client);
+/* The member has greeted: announce the recent arrivals to it. */
+void holt__arrivals_repeat(struct holt_broker *broker, const struct holt_party *member);
+/* `in` is the body of an ARRIVED, or of a MOVED, which has the same fields. */
+void holt__arrivals_hear(struct holt_broker *broker, const struct holt_party *from, struct holt_reader in);
 
 /* --- takeover.c ----------------------------------------------------------------------------------- */
 

@@ -1,4 +1,5 @@
 /* connection.c - one client at its member: its states, and the records that wait for it. */
+#include "link/silence.h"
 #include "server/server_impl.h"
 
 enum { BACKLOGS_BYTES = 64 << 20, CROWDED_BYTES = 64 << 10 }; /* of all clients; beyond that, of one */
@@ -26,6 +27,12 @@ static void mark_dirty(struct holt__connection *conn) {
   if (!holt_list_is_empty(&conn->dirty)) return;
   holt_list_push(&conn->server->dirty, &conn->dirty);
   holt_cluster_stir(conn->server->end.cluster);
+}
+
+void holt__connection_set_idle(struct holt__connection *conn, bool is_idle) {
+  uint64_t period_ms = conn->server->view.election_ms / 2; /* Four pings fit into two election timeouts. */
+  conn->is_idle = is_idle;
+  holt_link_expect_pings(conn->channel.link, is_idle ? 0 : period_ms);
 }
 
 void holt__connection_cut(struct holt__connection *conn) {

@@ -33,7 +33,7 @@ static void add_taker(struct holt_broker *broker, struct holt_party *party) {
 
 /* 0 is best. */
 static int rank_of(const struct holt_want *want) {
-  return 2 * holt_link_is_stalled(want->party->link, HOLT_LANE_BUS) + want->is_leaving;
+  return 4 * holt_link_is_stalled(want->party->link, HOLT_LANE_BUS) + 2 * want->is_leaving + want->is_silent;
 }
 
 static bool is_better(const struct holt_want *want, const struct holt_want *other) {

@@ -5,7 +5,10 @@
  * nodes in an *annex*; they hear only of the first client that comes and the last that goes.
  * - A request for an annex is relayed in the same way, to one of the member's clients.
  * - The member closes: it tells its clients, and stops naming its annexes, so that no further calls come.
- * Calls under way may end. It turns the others away, and their callers wait for the client to move.
+ * Calls under way may end, and a client that handles one may still make calls. The member turns the others
+ * away, and their callers wait for the client to move.
+ * - A client is silent: it gets only the calls that no equally near responder can take. A pool of silent
+ * clients is marked in the graph.
  * - A client wants to move: it gets only the calls that no other client can take, and is released once no
  * call is under way. Its pools stay for HOLT_MOVE_MS; one without a client turns calls away in the same way.
  * - Calls of one caller with the same large payload, as an emitter makes them, hold and count it once.
@@ -24,6 +27,7 @@
 #include "base/log_limit.h"
 #include "base/mem.h"
 #include "base/rand.h"
+#include "cluster/proxy.h"
 #include "server/server.h"
 #include "wire/direct.h"
 
@@ -57,6 +61,8 @@ struct client {
   struct holt_list seats;   /* one for each subject that it serves */
   unsigned denials;         /* among its seats */
   enum { STAYING, DRAINING, RELEASED } state;
+  bool has_moved;  /* holt_relay_forget */
+  bool takes_gone; /* see struct holt_relayed */
 };
 
 /* A payload of relayed calls. */
@@ -81,6 +87,7 @@ struct seat {
   struct holt_list node, of_client; /* in pool->seats until the client is released, in client->seats */
   struct pool *pool;
   struct client *client;
+  bool is_silent;
 };
 
 /* The clients that serve one subject. */
@@ -88,6 +95,7 @@ struct pool {
   struct holt_trie_item item; /* in relay->pools */
   struct holt_list seats;     /* the first one is asked next */
   size_t count;               /* with the seats of released clients: one at least */
+  size_t silent_count;        /* among these */
   uint64_t turn;
   struct holt_offer *service;
 };
@@ -97,6 +105,31 @@ struct pool {
 static struct pool *find_pool(const struct holt_relay *relay, struct holt_buf subject) {
   struct holt_trie_item *item = holt_trie_exact(&relay->pools, (const char *)subject.data, subject.len);
   return item == NULL ? NULL : HOLT_CONTAINER(item, struct pool, item);
+}
+
+static bool is_silent(const struct pool *pool) {
+  return pool->silent_count == pool->count;
+}
+
+static void mark_if_silent(struct holt_relay *relay, const struct pool *pool) {
+  HOLT_ASSERT(pool->silent_count <= pool->count);
+  holt_graph_mark(relay->overlay->graph, pool->service, is_silent(pool), 0);
+}
+
+static void on_silence(void *relay, struct holt_edge *edge, bool is_client_silent) {
+  struct client *client = edge->data[HOLT_LAYER_RELAY];
+  HOLT_LIST_EACH(&client->seats, node, next) {
+    struct seat *seat = HOLT_CONTAINER(node, struct seat, of_client);
+    seat->pool->silent_count -= seat->is_silent;
+    seat->is_silent = is_client_silent;
+    seat->pool->silent_count += seat->is_silent;
+    mark_if_silent(relay, seat->pool);
+  }
+}
+
+static bool reaches(void *relay, struct holt_buf subject) {
+  const struct pool *pool = find_pool(relay, subject);
+  return pool != NULL && !is_silent(pool);
 }
 
 /* NULL: the subject cannot be offered. */
@@ -140,7 +173,7 @@ static bool has_denial(const struct holt_relay *relay, uint64_t id) {
   char room[64];
   struct holt_buf denial = holt_buf_text(denial_of(id, holt_cluster_member_name(*relay->cluster, id), room));
   return find_pool(relay, denial) != NULL ||
-         holt_graph_nearest(relay->overlay->graph, denial, NULL, 0, 0) != NULL;
+         holt_graph_nearest(relay->overlay->graph, denial, NULL, 0, 0).server != NULL;
 }
 
 static bool is_member_barred(const struct holt_relay *relay, uint64_t id, struct holt_buf subject) {
@@ -162,6 +195,15 @@ static bool is_denied(const struct holt_relay *relay, const struct holt_attempt 
   if (!holt_cluster_is_client_id(id)) return is_member_barred(relay, id, subject);
   if (has_denial(relay, id)) return true;
   return attempt->tried_count == 0 && holt_graph_bars_annex(relay->overlay->graph, subject);
+}
+
+/* Whether the event of an emitter is for a client whose session has ended. The id of a session never returns.
+ * A member that is still catching up may only not know the session yet. */
+static bool is_gone(const struct holt_relay *relay, const struct holt_attempt *attempt) {
+  uint64_t id = client_id_in(attempt->wire->subject);
+  struct holt_cluster *cluster = *relay->cluster;
+  if (id == 0 || !attempt->is_patient || cluster == NULL) return false;
+  return holt_cluster_is_ready(cluster) && holt_cluster_member_name(cluster, id)[0] == '\0';
 }
 
 static void warn_if_barred(const struct client *client, const char *subject) {
@@ -197,6 +239,7 @@ static void take_seat(void *arg, const char *subject) {
   if (client->state != RELEASED) holt_list_push(&pool->seats, &seat->node);
   holt_list_push(&client->seats, &seat->of_client);
   pool->count++;
+  mark_if_silent(client->relay, pool);
 }
 
 static void leave_all(struct holt_relay *relay, struct holt_list *seats) {
@@ -204,8 +247,12 @@ static void leave_all(struct holt_relay *relay, struct holt_list *seats) {
     struct seat *seat = HOLT_CONTAINER(node, struct seat, of_client);
     struct pool *pool = seat->pool;
     holt_list_remove(&seat->node);
+    pool->silent_count -= seat->is_silent;
     free(seat);
-    if (--pool->count > 0) continue;
+    if (--pool->count > 0) {
+      mark_if_silent(relay, pool);
+      continue;
+    }
     holt_graph_revoke(relay->overlay->graph, pool->service);
     holt_trie_remove(&relay->pools, &pool->item);
     free(pool);
@@ -241,6 +288,15 @@ bool holt_relay_release(struct holt_edge *edge, bool wants_to_move) {
   return client->state == RELEASED;
 }
 
+void holt_relay_forget(struct holt_edge *edge) {
+  struct client *client = edge->data[HOLT_LAYER_RELAY];
+  client->has_moved = true;
+  if (holt_list_is_empty(&client->seats)) return;
+  client->state = RELEASED;
+  holt_relay_release(edge, true);
+  pools_leave(client);
+}
+
 static const char *outage(void *relay, struct holt_buf subject, uint64_t *since_ms) {
   const struct pool *pool = find_pool(relay, subject);
   if (pool == NULL || !holt_list_is_empty(&pool->seats)) return NULL;
@@ -254,7 +310,8 @@ static void on_gossip(void *relay, struct holt_edge *from, enum holt_gossip_kind
                       struct holt_reader in) {
   struct client *client = from->data[HOLT_LAYER_RELAY];
   struct holt_list old;
-  if (kind != HOLT_GOSSIP_SERVICES || !holt_link_is_up(from->link)) return;
+  if (kind == HOLT_GOSSIP_RESET) client->takes_gone = (holt_read_u64(&in) & HOLT_RESET_GONE) != 0;
+  if (kind != HOLT_GOSSIP_SERVICES || !holt_link_is_up(from->link) || client->has_moved) return;
   holt_list_init(&old);
   holt_list_move(&old, &client->seats);
   client->denials = 0;
@@ -270,45 +327,68 @@ static bool is_tried(const struct holt_attempt *attempt, uint64_t boot) {
   return false;
 }
 
-/* The client whose turn it is, but none that was tried; if possible one that stays and has room. Or NULL. */
+/* The client whose turn it is, but none that was tried; if possible one that is heard, stays and
+ * has room. Or NULL. */
 static struct client *next_client(struct pool *pool, const struct holt_attempt *attempt) {
   struct client *busy = NULL;
-  for (size_t i = 0; i < pool->count && i < LOOKS_MAX; i++) {
+  struct client *silent = NULL;
+  bool skips_silent = !is_silent(pool);
+  for (size_t i = 0, looks = 0; i < pool->count && looks < LOOKS_MAX; i++) {
     struct holt_list *first = holt_list_shift(&pool->seats);
     holt_list_push(&pool->seats, first);
-    struct client *client = HOLT_CONTAINER(first, struct seat, node)->client;
+    const struct seat *seat = HOLT_CONTAINER(first, struct seat, node);
+    struct client *client = seat->client;
     if (is_tried(attempt, client->edge->boot)) continue;
+    if (seat->is_silent && skips_silent) {
+      silent = client;
+      continue;
+    }
+    looks++;
     int rc = holt_link_room(client->edge->link, HOLT_LANE_CALL, holt_wire_call_size(attempt->wire));
     if (rc == 0 && client->state == STAYING) return client;
     if (busy == NULL || rc != HOLT_ESTALLED) busy = client;
   }
-  return busy;
+  return busy != NULL ? busy : silent;
 }
 
 /* A direct subject may name a client of this node. */
 static void choose_named(const struct holt_relay *relay, uint64_t boot, struct holt_call_way *way) {
   struct holt_edge *edge = holt_overlay_client(relay->overlay, boot);
-  if (edge != NULL && holt_link_is_up(edge->link))
+  if (edge == NULL || !holt_link_is_up(edge->link)) return;
+  const struct client *client = edge->data[HOLT_LAYER_RELAY];
+  if (!client->has_moved)
     *way = (struct holt_call_way){.edge = edge, .boot = boot, .name = holt_link_name(edge->link)};
 }
 
-/* The clients of this node take turns with its neighbours. */
-static void choose(void *relay, const struct holt_attempt *attempt, struct holt_call_way *way) {
+/* The clients of this node take turns with its neighbours, unless only one of the two sides is silent. */
+static bool is_neighbours_turn(struct pool *pool, const struct holt_attempt *attempt,
+                               const struct holt_call_way *way) {
+  if (way->hops != 1) return false;
+  if (way->is_silent != is_silent(pool)) return !way->is_silent;
+  pool->turn++;
+  uint64_t turn = attempt->is_patient ? attempt->turn : pool->turn;
+  return turn % (pool->count + 1) == 0;
+}
+
+static void choose(void *arg, const struct holt_attempt *attempt, struct holt_call_way *way) {
+  struct holt_relay *relay = arg;
+  if (holt_overlay_is_closed(relay->overlay)) return; /* Its clients expect no further request. */
   uint64_t boot = holt_direct_boot(attempt->wire->subject);
   if (boot != 0) {
     if (attempt->tried_count == 0) choose_named(relay, boot, way);
     return;
   }
   struct pool *pool = find_pool(relay, attempt->wire->subject);
-  if (pool == NULL && way->edge == NULL) way->is_denied = is_denied(relay, attempt);
+  if (pool == NULL && way->edge == NULL) {
+    way->is_denied = is_denied(relay, attempt);
+    way->is_gone = is_gone(relay, attempt);
+  }
   if (pool == NULL || holt_list_is_empty(&pool->seats)) return;
   if (attempt->is_probe) {
     way->edge = NULL;
     return;
   }
-  pool->turn += way->hops == 1;
-  uint64_t turn = attempt->is_patient ? attempt->turn : pool->turn;
-  if (way->hops == 1 && turn % (pool->count + 1) == 0) return;
+  if (is_neighbours_turn(pool, attempt, way)) return;
   struct client *client = next_client(pool, attempt);
   if (client != NULL)
     *way = (struct holt_call_way){
@@ -367,6 +447,7 @@ static void on_request(void *arg, struct holt_edge *from, const struct holt_wire
                                        .target = wire->target,
                                        .bytes = sizeof *relayed,
                                        .is_for_annex = client == NULL,
+                                       .takes_gone = client != NULL && client->takes_gone,
                                        .on_end = on_end},
                               .relay = relay,
                               .client = client};
@@ -384,8 +465,11 @@ static void on_request(void *arg, struct holt_edge *from, const struct holt_wire
     holt_list_push(&client->relayed, &relayed->of_client);
     client->bytes += bytes;
   }
-  if (holt_overlay_is_closed(relay->overlay) ||
-      (client == NULL && outage(relay, wire->subject, &(uint64_t){0}) != NULL))
+  bool is_closed = holt_overlay_is_closed(relay->overlay);
+  bool is_nested = is_closed && client != NULL && holt_calls_are_bound(from);
+  bool has_outage = client == NULL && outage(relay, wire->subject, &(uint64_t){0}) != NULL;
+  if (is_nested) holt_call_nest(relayed->call);
+  if ((is_closed && !is_nested) || has_outage)
     holt_call_abandon(relayed->call);
   else if (is_full)
     holt_call_fail(relayed->call, HOLT_ELIMIT, false,
@@ -418,6 +502,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     holt_list_init(&client->relayed);
     holt_list_init(&client->seats);
   }
+  if (change == HOLT_EDGE_GREETING) client->has_moved = false;
   bool has_ended = change == HOLT_EDGE_LEAVING ||
                    (change == HOLT_EDGE_GREETING && edge->boot != holt_link_boot(edge->link));
   if (has_ended || change == HOLT_EDGE_DOWN) pools_leave(client);
@@ -428,10 +513,12 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
 
 struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_calls *calls,
                                   struct holt_cluster *const *cluster) {
-  static const struct holt_layer_ops layer = {
-      .edge_bytes = sizeof(struct client), .on_edge = on_edge, .on_gossip = on_gossip};
+  static const struct holt_layer_ops layer = {.edge_bytes = sizeof(struct client),
+                                              .on_edge = on_edge,
+                                              .on_gossip = on_gossip,
+                                              .on_silence = on_silence};
   static const struct holt_calls_gateway gateway = {
-      .choose = choose, .link_to = link_to, .outage = outage, .on_request = on_request};
+      .choose = choose, .reaches = reaches, .link_to = link_to, .outage = outage, .on_request = on_request};
   struct holt_relay *relay = holt_alloc(sizeof *relay);
   *relay = (struct holt_relay){.overlay = overlay, .calls = calls, .cluster = cluster, .pools.is_flat = true};
   holt_list_init(&relay->relayed);

@@ -168,7 +168,7 @@ static bool on_moving(struct holt__connection *conn, struct holt_reader *in) {
 }
 
 static bool on_idle(struct holt__connection *conn, struct holt_reader *in) {
-  conn->is_idle = holt_read_u8(in) != 0;
+  holt__connection_set_idle(conn, holt_read_u8(in) != 0);
   return !in->failed;
 }
 

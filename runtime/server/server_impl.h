@@ -80,6 +80,8 @@ struct holt_server {
 
 void holt__connection_enter(struct holt__connection *conn, enum holt__connection_state state);
 void holt__connection_cut(struct holt__connection *conn); /* harmless if it is cut */
+/* A client that is not idle (clients/idle.c) owes pings. */
+void holt__connection_set_idle(struct holt__connection *conn, bool is_idle);
 /* The writer of a record for the client, which is sent at the end of the turn. */
 struct holt_writer *holt__to_client(struct holt__connection *conn, uint8_t kind);
 /* The same for an answer, which begins with the number of what it answers and one byte. */

@@ -318,6 +318,7 @@ static void admit(struct holt_broker *broker, struct holt_party *party) {
   struct holt_reader positions = holt_reader(holt_buf(takeover->positions.data, takeover->positions.len));
   holt__gaps_repeat(broker, party, positions, takeover->former, takeover->absent_ms);
   holt__recent_replay(broker, party, positions);
+  holt__arrivals_announce(broker, party);
   if (party->connection > 1 && holt_graph_has_groups(broker->overlay->graph)) {
     holt__tell_moved(broker, party);
     HOLT_LIST_EACH(&broker->peers, node, next) {

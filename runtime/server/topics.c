@@ -10,6 +10,7 @@
  */
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "server/broker_impl.h"
@@ -38,7 +39,7 @@ static void set_told(struct holt_broker *broker, struct holt_topic *topic, bool 
 
 void holt__topics_greet(struct holt_broker *broker, struct holt_party *party) {
   if (!holt_link_joins_members(party->link)) return;
-  holt_edge_say(party->edge, HOLT_GOSSIP_RESET, HOLT_RESET_RELEASES);
+  holt_edge_say(party->edge, HOLT_GOSSIP_RESET, HOLT_RESET_RELEASES | HOLT_RESET_ARRIVALS);
   HOLT_LIST_EACH(&broker->topics, node, next) {
     const struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
     if (topic->is_told) tell(party, topic);
@@ -123,15 +124,46 @@ static uint64_t sole_of(const struct holt_broker *broker, const struct holt_topi
   return 0;
 }
 
+/* The boot of the pool's only staying client that is heard while others are silent; else 0. */
+static uint64_t sole_heard_of(const struct holt_topic *topic) {
+  if (topic->silent == 0 || topic->silent + 1 != topic->staying) return 0;
+  HOLT_LIST_EACH(&topic->wants, node, next) {
+    const struct holt_want *want = HOLT_CONTAINER(node, struct holt_want, node);
+    if (!want->is_leaving && !want->is_silent) return holt_link_boot(want->party->link);
+  }
+  return 0;
+}
+
+static void mark_if_silent(struct holt_broker *broker, const struct holt_topic *topic) {
+  HOLT_ASSERT(topic->silent <= topic->staying);
+  bool is_silent = topic->silent > 0 && topic->silent == topic->staying;
+  holt_graph_mark(broker->overlay->graph, topic->pool, is_silent, sole_heard_of(topic));
+}
+
+void holt__topics_on_silence(void *broker, struct holt_edge *client, bool is_silent) {
+  uint64_t number;
+  void *value;
+  for (size_t cursor = 0; holt_map_next(&holt__party_of(client)->wants, &cursor, &number, &value);) {
+    struct holt_want *want = value;
+    if (want->topic->pool == NULL || want->is_leaving) continue;
+    want->topic->silent -= want->is_silent;
+    want->is_silent = is_silent;
+    want->topic->silent += want->is_silent;
+    mark_if_silent(broker, want->topic);
+  }
+}
+
 /* The wants of the topic have changed. */
 static void review(struct holt_broker *broker, struct holt_topic *topic) {
   bool is_empty = holt_list_is_empty(&topic->wants);
   set_idle(broker, topic, is_empty);
   if (topic->pool == NULL) return;
-  if (is_empty && topic->until_ms <= holt_env_now_ms(broker->env))
+  if (is_empty && topic->until_ms <= holt_env_now_ms(broker->env)) {
     end_topic(broker, topic);
-  else
-    holt_graph_weigh(broker->overlay->graph, topic->pool, topic->staying, sole_of(broker, topic));
+    return;
+  }
+  holt_graph_weigh(broker->overlay->graph, topic->pool, topic->staying, sole_of(broker, topic));
+  mark_if_silent(broker, topic);
 }
 
 static void end_want(struct holt_broker *broker, struct holt_want *want, uint64_t linger_ms) {
@@ -142,6 +174,7 @@ static void end_want(struct holt_broker *broker, struct holt_want *want, uint64_
     topic->standbys--;
   else if (!want->is_leaving)
     topic->staying--;
+  topic->silent -= want->is_silent;
   holt_list_remove(&want->node);
   free(want);
   if (until_ms > topic->until_ms && topic->pool == NULL) topic->until_ms = until_ms;
@@ -226,7 +259,9 @@ void holt__topics_hear(struct holt_broker *broker, struct holt_party *party, enu
   if (kind == HOLT_GOSSIP_RESET) {
     holt__topics_drop(broker, party, false);
     party->has_greeted = true;
-    party->releases = (holt_read_u64(in) & HOLT_RESET_RELEASES) != 0;
+    uint64_t flags = holt_read_u64(in);
+    party->releases = (flags & HOLT_RESET_RELEASES) != 0;
+    party->takes_arrivals = !party->is_client && (flags & HOLT_RESET_ARRIVALS) != 0;
   }
   if (kind == HOLT_GOSSIP_WANT) on_want(broker, party, in);
   if (kind == HOLT_GOSSIP_UNWANT)

@@ -58,6 +58,7 @@ static void welcome(struct holt__connection *conn, enum holt_history history) {
     conn->session = 0;
   holt__welcome_cancel(conn);
   holt__connection_enter(conn, HOLT__WELCOMED);
+  holt__connection_set_idle(conn, false);
   struct holt_writer *out = holt__to_client(conn, HOLT__M_WELCOME);
   holt_write_u8(out, conn->session != 0);
   holt_write_text8(out, s->name);

@@ -235,6 +235,9 @@ local function link_line(peer, is_client)
     return ("link     %s %s removed: %s"):format(peer.name or "?", peer.address, peer.problem)
   end
   local line = ("link     %s %s %s"):format((peer.up or not is_client) and peer.name or "?", peer.address, peer.up and "up" or "down")
+  if peer.silent then
+    line = line .. ", SILENT"
+  end
   if peer.up and peer.encrypted then
     return line .. os.date("!, TLS, certificate until %Y-%m-%d", peer.certificate_until)
   end
@@ -306,8 +309,13 @@ local function node_line(status)
   for _, peer in ipairs(links) do
     up = up + (peer.up and 1 or 0)
   end
-  return ("%-16s %8s %9s  %-9s %s"):format(status.name or "?", status.pid, ("%d of %d"):format(up, #links), status.role or "",
+  local line = ("%-16s %8s %9s  %-9s %s"):format(status.name or "?", status.pid, ("%d of %d"):format(up, #links), status.role or "",
     status.leader or "")
+  local silent = lists.filter(links, function(peer) return peer.silent end)
+  if silent[1] then
+    return line .. "  SILENT: " .. table.concat(lists.pluck(silent, "name"), ", ")
+  end
+  return line
 end
 
 local function run_for_all(values)
@@ -342,8 +350,8 @@ local function run_for_clients(values)
   else
     term.print(("%-32s %-22s %8s  %s"):format("CLIENT", "ADDRESS", "BUFFERED", "CERTIFICATE"))
     for _, client in ipairs(list) do
-      term.print(("%-32s %-22s %8d  %s"):format(jobs.text(client.name), client.address, client.buffered,
-        client.encrypted and os.date("!until %Y-%m-%d", client.certificate_until) or "-"))
+      term.print(("%-32s %-22s %8d  %s%s"):format(jobs.text(client.name), client.address, client.buffered,
+        client.encrypted and os.date("!until %Y-%m-%d", client.certificate_until) or "-", client.silent and "  SILENT" or ""))
     end
   end
   return 0

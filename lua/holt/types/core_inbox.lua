@@ -39,10 +39,11 @@ function core.inbox_notify(inbox, event, bytes, timeout) end
 ---@param event string
 ---@param bytes string
 ---@param origin? string|false The node that has sent it.
+---@param timeout? number After it there is no result, and the subscribers go on.
 ---@return integer heard
 ---@return table? failures
 ---@return true? has_overtaken It has begun before an earlier event of that origin.
-function core.inbox_publish(inbox, event, bytes, origin) end
+function core.inbox_publish(inbox, event, bytes, origin, timeout) end
 
 ---@param inbox userdata
 ---@return boolean has_room

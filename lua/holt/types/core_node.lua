@@ -145,6 +145,10 @@ function core.node_unserve(node, number) end
 ---@return number
 function core.cap_timeout(seconds) end
 
+---The limit of cap_timeout, in seconds; nothing if there is none.
+---@return number|nil
+function core.caller_time_left() end
+
 ---Subjects and patterns that this node listens to, serves or emitted lately, and what others serve; some more than once.
 ---@param node table
 ---@param only_served? boolean
@@ -245,8 +249,9 @@ function core.node_call(node, subject, timeout, request) end
 ---@param subject string
 ---@param timeout number
 ---@param request? any
+---@param absence_max? number See node_expire_calls.
 ---@return any ...
-function core.node_call_patiently(node, subject, timeout, request) end
+function core.node_call_patiently(node, subject, timeout, request, absence_max) end
 
 ---The same for each subject, without waiting. After `true`, the callback gets the place and the results of each call on a later turn.
 ---@param node table
@@ -255,9 +260,10 @@ function core.node_call_patiently(node, subject, timeout, request) end
 ---@param callback fun(...) It must not wait.
 ---@param context string|false|nil Of its trace.
 ---@param payload userdata|table Or the request itself.
+---@param absence_max? number See node_expire_calls.
 ---@return true|nil ok
 ---@return holt.Error? err
-function core.node_post(node, subjects, timeout, callback, context, payload) end
+function core.node_post(node, subjects, timeout, callback, context, payload, absence_max) end
 
 ---A request in MessagePack, which posted calls share.
 ---@param node table
@@ -277,6 +283,22 @@ function core.payload_close(payload) end
 ---@param node table
 ---@param subject string
 function core.node_stall_calls(node, subject) end
+
+---End the calls of these subjects with `timeout`, if they have an `absence_max` that the absence has reached.
+---@param node table
+---@param absences table<string, number> By subject, the seconds for which its responder has been absent.
+function core.node_expire_calls(node, absences) end
+
+---By subject, the bytes of the requests that wait for their answers.
+---@param node table
+---@return table<string, integer>
+function core.node_request_bytes(node) end
+
+---What a member knows of the nearest responder of a subject.
+---@param node table
+---@param subject string
+---@return "heard"|"lost"|"unknown"
+function core.node_route_state(node, subject) end
 
 ---Run the callbacks of the posted calls that have ended.
 ---@param node table

@@ -371,6 +371,7 @@ function Peer:close() end
 ---The state of the link: `up`, `address`, `name`, `id`, `boot`, `buffered`, `buffered_bytes`, `acknowledged`, `received`, `dropped`,
 ---`attempts`, `connects`, `encrypted`, and `certificate_until`, the earliest end in the other node's chain, in seconds since 1970.
 ---`self` is true if the address is this node's own, and `probing` while further addresses of its name are tried for the first time.
+---`silent` is true while the link is up, and the other node leaves a ping unanswered.
 ---@return table|nil
 ---@return holt.Error? err closed
 function Peer:status() end

@@ -126,6 +126,7 @@ void holt__node_release(struct lua_node *node) {
 
 struct holt_node *holt__open_node(const struct lua_node *node, struct holt_err *err) {
   if (node->node != NULL && !holt_node_is_closing(node->node)) return node->node;
+  if (node->node != NULL && node->is_answering && !holt_node_is_closed(node->node)) return node->node;
   holt_err_set(err, HOLT_ECLOSED, "the node is closed");
   return NULL;
 }

@@ -31,11 +31,12 @@ struct lua_node {
   struct holt_script_source source;
   enum lua_node_state state; /* only holt__node_move changes it */
   unsigned refs;
-  bool is_tcp;      /* addresses are host:port, and looked at before they are dialled */
-  int self_ref;     /* the node's Lua table, anchored while the node is open */
-  const void *self; /* that table's address; NULL while it is not anchored */
-  int dispatch_ref; /* the Lua function that takes notices */
-  int readers_ref;  /* of a client: the table of the Lua functions that read for it */
+  bool is_tcp;       /* addresses are host:port, and looked at before they are dialled */
+  bool is_answering; /* It answers a client just now, for which it counts as open while it closes. */
+  int self_ref;      /* the node's Lua table, anchored while the node is open */
+  const void *self;  /* that table's address; NULL while it is not anchored */
+  int dispatch_ref;  /* the Lua function that takes notices */
+  int readers_ref;   /* of a client: the table of the Lua functions that read for it */
   struct lua_codecs *codecs;
   struct holt_dispatcher *dispatcher;
   struct holt_dispatch_probe *probe; /* borrowed from the dispatcher; NULL: nothing is measured */

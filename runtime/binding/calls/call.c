@@ -16,9 +16,16 @@
 #include "binding/calls/calls.h"
 #include "binding/script/trace.h"
 #include "cluster/cluster.h"
+#include "dispatch/inbox.h"
 
 #define PAYLOAD    "holt.payload"
 #define RAISED_MAX 400 /* bytes of what a handler raised, as serve.c sends it */
+
+/* See l_expire_calls. */
+struct expiry {
+  int is_set;
+  lua_Number absence_max;
+};
 
 struct call {
   struct holt_wait wait;
@@ -27,6 +34,7 @@ struct call {
   struct holt_call *call; /* NULL once answered */
   int callback_ref;       /* of a posted call; else LUA_NOREF */
   lua_Integer place;      /* of a posted call, in the list of its subjects */
+  struct expiry expiry;
   struct holt_err err;
   bool may_have_run;
   uint8_t codec;
@@ -243,6 +251,23 @@ static int fail_closed(lua_State *L) {
   return push_failure(L, &err, false);
 }
 
+/* Remove the optional last argument `absence_max`, so that the request is on top. */
+static struct expiry take_expiry(lua_State *L, int at) {
+  struct expiry expiry = {0};
+  if (lua_gettop(L) < at) return expiry;
+  expiry.absence_max = lua_tonumberx(L, at, &expiry.is_set);
+  lua_settop(L, at - 1);
+  return expiry;
+}
+
+/* Whether the running task handles a request, or an event for which its publisher waits. */
+static bool is_in_handler(const struct lua_node *node) {
+  const struct holt_task *task = holt_task_current(node->script);
+  if (task == NULL) return false;
+  if (holt_inbox_is_call(task)) return holt_inbox_call_sender(holt_task_arg(task)) != NULL;
+  return holt__handles_request(task);
+}
+
 /* Patient calls come from holt's own modules, which always use MessagePack. */
 static int call_by(lua_State *L, bool is_patient) {
   struct lua_node *node = holt__check_node(L, 1);
@@ -254,6 +279,8 @@ static int call_by(lua_State *L, bool is_patient) {
     return luaL_argerror(L, 2, err.message);
   if (node->node == NULL) return fail_closed(L);
   holt_wait_check(L);
+  struct expiry expiry = {0};
+  if (is_patient) expiry = take_expiry(L, 5);
   uint8_t codec = is_patient ? HOLT_CODEC_MSGPACK : holt__codec_of(node->codecs, subject);
   int rc = holt__values_encode(L, node->codecs, codec, 4, "node:call", 3, &payload, &err);
   if (rc > 0) { /* [4] is nil, [5] what the codec says */
@@ -272,6 +299,8 @@ static int call_by(lua_State *L, bool is_patient) {
     call_free(call);
     return push_failure(L, &err, false);
   }
+  call->expiry = expiry;
+  if (is_in_handler(node)) holt_call_nest(call->call);
   if (holt_script_is_traced(node->script)) holt_call_set_context(call->call, holt__trace_current(L));
   holt_wait_init(&call->wait, L, call_finish, call_cancel);
   return holt_wait_park(L, &call->wait);
@@ -282,15 +311,16 @@ static int l_call(lua_State *L) {
   return call_by(L, false);
 }
 
-/* call_patiently(node, subject, timeout, request?): the same, but waits for a responder with room. For holt's
- * own modules; always in MessagePack. */
+/* call_patiently(node, subject, timeout, request?, absence_max?): the same, but waits for a responder with
+ * room. For holt's own modules; always in MessagePack. */
 static int l_call_patiently(lua_State *L) {
   return call_by(L, true);
 }
 
 /* The calls of l_post. All fail, or none. */
 static int post_all(lua_State *L, struct lua_node *node, struct holt_msg *payload, uint64_t timeout_ms,
-                    struct holt_err *err) {
+                    struct expiry expiry, struct holt_err *err) {
+  bool is_nested = expiry.is_set && is_in_handler(node); /* A handler does not wait for other posts. */
   struct holt_buf subject, context = {0};
   if (lua_type(L, 5) == LUA_TSTRING) context.data = (const uint8_t *)lua_tolstring(L, 5, &context.len);
   for (lua_Integer place = 1; lua_rawgeti(L, 2, place) != LUA_TNIL; place++) {
@@ -308,24 +338,27 @@ static int post_all(lua_State *L, struct lua_node *node, struct holt_msg *payloa
       call_free(call);
       return err->code;
     }
+    call->expiry = expiry;
+    if (is_nested) holt_call_nest(call->call);
     if (context.len > 0) holt_call_set_context(call->call, context);
   }
   return 0;
 }
 
-/* post(node, subjects, timeout, callback, context | nil, payload | request) -> true | nil, err. As
- * call_patiently for each of a list of subjects of one length, which may have false in places, but it returns
- * at once. After true, `callback` gets the place and the results of each call; it must not wait. The calls
- * name their context, since one task may post for others. */
+/* post(node, subjects, timeout, callback, context | nil, payload | request, absence_max?) -> true | nil, err.
+ * As call_patiently for each of a list of subjects of one length, which may have false in places, but it
+ * returns at once. After true, `callback` gets the place and the results of each call; it must not wait. The
+ * calls name their context, since one task may post for others. */
 static int l_post(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   luaL_checktype(L, 2, LUA_TTABLE);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
   if (node->node == NULL) return fail_closed(L);
+  struct expiry expiry = take_expiry(L, 7);
   struct holt_msg *payload =
       lua_istable(L, 6) ? encode_payload(L, node, 6) : holt_msg_retain(*check_payload(L, 6));
   struct holt_err err;
-  int rc = post_all(L, node, payload, timeout_ms, &err);
+  int rc = post_all(L, node, payload, timeout_ms, expiry, &err);
   holt_msg_release(payload);
   if (rc != 0) return push_failure(L, &err, false);
   lua_pushboolean(L, 1);
@@ -341,6 +374,47 @@ static int l_stall_calls(lua_State *L) {
     if (strcmp(call->subject, subject) == 0) holt_call_stall(call->call);
   }
   return 0;
+}
+
+/* expire_calls(node, { [subject] = seconds }): the responders of these subjects have been absent for so long.
+ * Their calls end with `timeout`, if they have an `absence_max` that is no longer. */
+static int l_expire_calls(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  luaL_checktype(L, 2, LUA_TTABLE);
+  HOLT_LIST_EACH(&node->calls->waiting, at, next) {
+    struct call *call = HOLT_CONTAINER(at, struct call, node_list);
+    if (!call->expiry.is_set) continue;
+    bool is_absent = lua_getfield(L, 2, call->subject) == LUA_TNUMBER;
+    if (is_absent && lua_tonumber(L, -1) >= call->expiry.absence_max) holt_call_expire(call->call);
+    lua_pop(L, 1);
+  }
+  return 0;
+}
+
+/* request_bytes(node) -> { [subject] = the bytes of the requests that wait for their answers } */
+static int l_request_bytes(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  lua_newtable(L);
+  HOLT_LIST_EACH(&node->calls->waiting, at, next) {
+    const struct call *call = HOLT_CONTAINER(at, struct call, node_list);
+    lua_getfield(L, -1, call->subject);
+    uint64_t bytes = (uint64_t)lua_tointeger(L, -1) + holt_call_size(call->call);
+    lua_pop(L, 1);
+    holt__set_integer(L, call->subject, bytes);
+  }
+  return 1;
+}
+
+/* route_state(node, subject) -> see holt_calls_route_state */
+static int l_route_state(lua_State *L) {
+  static const char *const NAMES[] = {
+      [HOLT_ROUTE_HEARD] = "heard", [HOLT_ROUTE_LOST] = "lost", [HOLT_ROUTE_UNKNOWN] = "unknown"};
+  struct lua_node *node = holt__check_node(L, 1);
+  struct holt_buf subject = holt__check_buf(L, 2);
+  enum holt_route_state state = HOLT_ROUTE_UNKNOWN;
+  if (node->node != NULL) state = holt_calls_route_state(holt_node_calls(node->node), subject);
+  lua_pushstring(L, NAMES[state]);
+  return 1;
 }
 
 /* take_answers(node): run the callbacks of the posted calls that have ended. An exit needs this, because it
@@ -365,6 +439,9 @@ void holt__binding_calls(lua_State *L) {
                                        {"node_take_answers", l_take_answers},
                                        {"node_frame_max", l_frame_max},
                                        {"node_stall_calls", l_stall_calls},
+                                       {"node_expire_calls", l_expire_calls},
+                                       {"node_request_bytes", l_request_bytes},
+                                       {"node_route_state", l_route_state},
                                        {"payload_new", l_payload_new},
                                        {"payload_bytes", l_payload_bytes},
                                        {"payload_close", l_payload_close},

@@ -300,19 +300,32 @@ static int l_request_context(lua_State *L) {
   return 1;
 }
 
-/* cap_timeout(seconds) -> the time-out of an operation that has none of its own: `seconds`; in the handler of
- * a request at most so long that its caller still hears why it failed. */
-static int l_cap_timeout(lua_State *L) {
+/* The seconds that the running task may wait so that its caller still hears why it failed. False: it handles
+ * no request, or the caller hears nothing any more. */
+static bool find_time_left(lua_State *L, lua_Number *seconds) {
   const struct holt_task *task = holt_task_current(holt_script_of(L));
-  lua_settop(L, 1);
-  if (task == NULL || holt_task_job(task) != &serve_job) return 1;
+  if (task == NULL || holt_task_job(task) != &serve_job) return false;
   const struct serving *serving = holt_task_arg(task);
   uint64_t left_ms = serving->request == NULL ? 0 : holt_request_left_ms(serving->request);
   uint64_t reply_ms = left_ms / 10 < REPLY_MS ? left_ms / 10 : REPLY_MS;
-  lua_Number most = (lua_Number)(left_ms - reply_ms) / 1000.0;
-  bool is_late = left_ms < LATE_MS; /* the caller hears nothing any more: the operation has its full time */
-  if (is_late || most >= luaL_checknumber(L, 1)) return 1;
-  lua_pushnumber(L, most);
+  *seconds = (lua_Number)(left_ms - reply_ms) / 1000.0;
+  return left_ms >= LATE_MS;
+}
+
+/* caller_time_left() -> those seconds | nothing */
+static int l_caller_time_left(lua_State *L) {
+  lua_Number seconds;
+  if (!find_time_left(L, &seconds)) return 0;
+  lua_pushnumber(L, seconds);
+  return 1;
+}
+
+/* cap_timeout(seconds) -> the time-out of an operation that has none of its own: `seconds`; in the handler of
+ * a request at most so long that its caller still hears why it failed. */
+static int l_cap_timeout(lua_State *L) {
+  lua_Number most;
+  lua_settop(L, 1);
+  if (find_time_left(L, &most) && most < luaL_checknumber(L, 1)) lua_pushnumber(L, most);
   return 1;
 }
 
@@ -458,8 +471,12 @@ void holt__services_each(const struct lua_node *node, void (*cb)(void *arg, cons
 }
 
 void holt__binding_services(lua_State *L) {
-  static const luaL_Reg functions[] = {{"node_serve", l_serve},        {"node_unserve", l_unserve},
-                                       {"node_reserve", l_reserve},    {"request_context", l_request_context},
-                                       {"cap_timeout", l_cap_timeout}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"node_serve", l_serve},
+                                       {"node_unserve", l_unserve},
+                                       {"node_reserve", l_reserve},
+                                       {"request_context", l_request_context},
+                                       {"cap_timeout", l_cap_timeout},
+                                       {"caller_time_left", l_caller_time_left},
+                                       {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
 }

@@ -83,8 +83,10 @@ bool holt__questions_run(struct lua_node *node) {
     struct asked *asked = HOLT_CONTAINER(holt_list_shift(&node->questions->waiting), struct asked, node);
     struct telling telling = {.node = node, .asked = asked};
     struct holt_err err = {0};
+    node->is_answering = true;
     if (node->self_ref != LUA_NOREF && holt_lua_call(node->script, tell, &telling, &err) != 0)
       holt_log(HOLT_LOG_ERROR, "a request of a client failed: %s", err.message);
+    node->is_answering = false;
     free(asked);
   }
   return !holt_list_is_empty(&node->questions->waiting);
@@ -107,7 +109,8 @@ static struct holt_client *open_client(lua_State *L) {
   return holt__open_cluster(node, NULL) != NULL ? holt_node_client(node->node) : NULL;
 }
 
-/* client_reply(node, connection, tag, bytes). A member that is closing is silent: its clients move on. */
+/* client_reply(node, connection, tag, bytes). A member that is closing drops the replies of tasks: the
+ * next member of the client gets the same question. */
 static int l_reply(lua_State *L) {
   struct holt_server *server = open_server(L);
   uint64_t connection = (uint64_t)luaL_checkinteger(L, 2), tag = (uint64_t)luaL_checkinteger(L, 3);

@@ -172,8 +172,18 @@ static void sender_free(struct sender *sender) {
   free(sender);
 }
 
+static void sender_cancel(struct holt_wait *wait) {
+  struct sender *sender = HOLT_CONTAINER(wait, struct sender, base.wait);
+  holt_sender_stop(&sender->base);
+  sender_free(sender);
+}
+
 static int sender_finish(lua_State *L, struct holt_wait *wait) {
   struct sender *sender = HOLT_CONTAINER(wait, struct sender, base.wait);
+  if (holt_sender_awaits_calls(&sender->base)) {
+    sender_cancel(wait);
+    return 0;
+  }
   if (sender->failures_ref == LUA_NOREF)
     lua_pushnil(L);
   else
@@ -190,12 +200,6 @@ static int sender_finish(lua_State *L, struct holt_wait *wait) {
   if (first_late == 0) return 2;
   lua_pushinteger(L, first_late);
   return 3;
-}
-
-static void sender_cancel(struct holt_wait *wait) {
-  struct sender *sender = HOLT_CONTAINER(wait, struct sender, base.wait);
-  holt_sender_stop(&sender->base);
-  sender_free(sender);
 }
 
 /* The hash of the node's name at `index`; 0 if there is no name. */
@@ -273,15 +277,17 @@ static int l_notify(lua_State *L) {
   return await(L, inbox, enqueue_one(L, inbox, false), timeout_ms, 0);
 }
 
-/* inbox_publish(inbox, event, bytes, origin | nil): the same, but it waits until the calls have ended. The
- * third result is true if the event has overtaken an earlier one of that origin. */
+/* inbox_publish(inbox, event, bytes, origin | nil, timeout | nil): the same, but it waits until the calls
+ * have ended. The third result is true if the event has overtaken an earlier one of that origin. After the
+ * timeout the calls go on, and there is no result. */
 static int l_publish(lua_State *L) {
   struct holt_inbox *inbox = check_box(L, 1, INBOX_TYPE);
   luaL_checkany(L, 3);
   uint64_t origin = origin_at(L, 4);
+  uint64_t timeout_ms = lua_isnoneornil(L, 5) ? UINT64_MAX : holt_lua_check_seconds(L, 5);
   int count = enqueue_one(L, inbox, true);
   if (count > 0) holt_wait_check(L);
-  return await(L, inbox, count, UINT64_MAX, origin);
+  return await(L, inbox, count, timeout_ms, origin);
 }
 
 /* inbox_room(inbox) -> whether inbox_notify would return at once, the calls that are parked */

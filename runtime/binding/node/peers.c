@@ -8,6 +8,7 @@
 #include "link/metrics.h"
 #include "link/role.h"
 #include "link/seeds.h"
+#include "link/silence.h"
 #include "server/server.h"
 #include "transport/websocket.h"
 
@@ -123,6 +124,7 @@ static void push_peer(lua_State *L, struct holt_peer *peer) {
   if (holt_link_is_client(link)) holt__set_bool(L, "client", true);
   if (holt_peer_is_own(peer)) holt__set_bool(L, "self", true);
   if (holt_peer_is_probing(peer)) holt__set_bool(L, "probing", true);
+  if (holt_link_is_silent(link)) holt__set_bool(L, "silent", true);
   if (status.id != 0) holt__set_hex(L, "id", status.id);
   if (status.boot != 0) holt__set_hex(L, "boot", status.boot);
   holt__set_integer(L, "buffered", status.buffered);

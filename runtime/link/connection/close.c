@@ -39,6 +39,7 @@ void holt__conn_close(struct holt_conn *conn, const struct holt_err *err, bool i
   if (is_polite) send_last_words(conn);
   holt_stream_close(conn->stream, !is_polite);
   holt_timer_stop(&conn->timer);
+  holt_timer_stop(&conn->silence.timer);
   holt_post_cancel(&conn->linger);
   holt_timer_stop(&conn->throttle.pause);
   holt_list_remove(&conn->dirty);

@@ -106,6 +106,7 @@ static struct holt_conn *open_conn(struct holt_links *links, struct holt_stream 
   holt_post_init(&conn->linger, holt__bulk_linger, conn);
   holt__throttle_init(conn);
   holt__keepalive_init(conn);
+  holt__silence_init(conn);
   stream->on_data = holt__conn_on_data;
   stream->on_end = on_end;
   stream->on_writable = on_writable;

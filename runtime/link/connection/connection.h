@@ -166,6 +166,12 @@ void holt__conn_skip(struct holt_conn *conn, uint64_t skipped_ms);
 /* Ping, unless a probe is under way. on_alive follows with the next bytes. */
 void holt__conn_probe(struct holt_conn *conn);
 
+/* --- silence.c ----------------------------------------------------------------------------------------- */
+
+/* These are as the holt_link_* of the same names, and need a connection that is up. */
+bool holt__conn_is_silent(const struct holt_conn *conn);
+void holt__conn_expect_pings(struct holt_conn *conn, uint64_t period_ms);
+
 /* --- throttle.c ---------------------------------------------------------------------------------------- */
 
 /* The other side has shown that it reads; with that it has acknowledged or sent so many messages. */

@@ -83,6 +83,19 @@ struct holt_throttle {
   struct holt_timer pause; /* runs while the stream is held */
 };
 
+/* See silence.c. Any byte leads back to HEARD.
+ *
+ *   HEARD ──a write──> EXPECTING ──no byte──> PINGED ──no byte──> SILENT
+ *     └────────an owed ping is late─────────────┘
+ */
+struct holt_silence {
+  enum { HOLT_SILENCE_HEARD, HOLT_SILENCE_EXPECTING, HOLT_SILENCE_PINGED, HOLT_SILENCE_SILENT } state;
+  uint64_t expected_ms;    /* When it entered EXPECTING. */
+  uint64_t ping_period_ms; /* holt_link_expect_pings */
+  uint64_t check_ms;       /* When the timer is due. */
+  struct holt_timer timer;
+};
+
 struct holt_conn {
   struct holt_links *links;
   struct holt_list node;  /* in `open` or `closed` */
@@ -110,6 +123,7 @@ struct holt_conn {
   struct holt_bulk bulk;
   struct holt_payloads payloads;
   struct holt_throttle throttle;
+  struct holt_silence silence;
 
   /* See keepalive.c. */
   struct holt_timer timer;
@@ -180,6 +194,12 @@ void holt__keepalive_init(struct holt_conn *conn);
 void holt__keepalive_established(struct holt_conn *conn);
 /* An echo has come, so the limit for silence may have changed. */
 void holt__keepalive_measured(struct holt_conn *conn);
+
+/* silence.c */
+void holt__silence_init(struct holt_conn *conn);
+/* At `said_ms`, this side has written something that the other side will answer. The connection is up. */
+void holt__silence_expect(struct holt_conn *conn);
+void holt__silence_heard(struct holt_conn *conn);
 
 /* throttle.c */
 void holt__throttle_init(struct holt_conn *conn);

@@ -15,6 +15,12 @@ static void put_acks(struct holt_conn *conn, struct holt_writer *out) {
   }
 }
 
+static bool awaits_ack(const struct holt_conn *conn) {
+  if (conn->state != HOLT_CONN_UP) return false;
+  return holt__resend_cost(conn->resend, HOLT_LANE_CALL) > 0 ||
+         holt__resend_cost(conn->resend, HOLT_LANE_BUS) > 0;
+}
+
 void holt__conn_flush(struct holt_conn *conn) {
   struct holt_writer *out = &conn->links->conns->out;
   while (!conn->is_blocked && conn->state != HOLT_CONN_CLOSED) {
@@ -25,6 +31,7 @@ void holt__conn_flush(struct holt_conn *conn) {
     }
     if (out->len == 0) return;
     conn->said_ms = holt_env_now_ms(conn->links->env);
+    if (awaits_ack(conn)) holt__silence_expect(conn);
     int rc = holt_stream_write(conn->stream, out->data, out->len);
     conn->is_blocked = rc != 0; /* below 0: on_end follows on a later turn */
     conn->unsent = rc == 1 ? out->len : 0;

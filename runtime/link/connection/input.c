@@ -207,6 +207,7 @@ void holt__conn_on_data(void *arg, const uint8_t *data, size_t len) {
   struct holt_conn *conn = arg;
   conn->heard_ms = holt_env_now_ms(conn->links->env);
   conn->has_answered = true;
+  holt__silence_heard(conn);
   if (len == 0 && conn->state == HOLT_CONN_OPENING) {
     conn->has_answered_tls = true;
     return;

@@ -64,6 +64,7 @@ static void ping(struct holt_conn *conn, uint64_t now) {
   const struct holt_flight *flight = &conn->bulk.flight;
   conn->said_ms = conn->pinged_ms = now;
   holt__conn_offer(conn, HOLT_WIRE_PING);
+  holt__silence_expect(conn);
   if (conn->heartbeat == HOLT_HEARTBEAT_ON_SILENCE)
     holt__resend_ack_all(conn->resend); /* It saves a packet. */
   if (!conn->links->config.is_client || !flight->is_adaptive || conn->heartbeat != HOLT_HEARTBEAT_FAST)

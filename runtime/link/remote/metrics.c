@@ -4,6 +4,7 @@
 #include "link/failover.h"
 #include "link/outage.h"
 #include "link/remote/remote_impl.h"
+#include "link/silence.h"
 
 uint64_t holt_link_window(const struct holt_link *link) {
   return holt__resend_window(link->resend);
@@ -15,6 +16,14 @@ uint64_t holt_link_lag_ms(struct holt_link *link) {
 
 uint64_t holt_link_heard_ms(const struct holt_link *link) {
   return link->conn != NULL ? holt__conn_activity(link->conn).heard_ms : 0;
+}
+
+bool holt_link_is_silent(const struct holt_link *link) {
+  return holt_link_is_up(link) && holt__conn_is_silent(link->conn);
+}
+
+void holt_link_expect_pings(struct holt_link *link, uint64_t period_ms) {
+  if (holt_link_is_up(link)) holt__conn_expect_pings(link->conn, period_ms);
 }
 
 uint64_t holt_link_traffic(const struct holt_link *link) {

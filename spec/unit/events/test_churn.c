@@ -160,7 +160,8 @@ static void a_new_service_is_announced_at_once_after_many_clients(void **state) 
   holt_sim_run(room, 1000);
   holt_calls_serve(holt_node_calls(n1.node), "stock", 5, on_request, NULL);
   holt_sim_run(room, 200);
-  assert_non_null(holt_graph_nearest(holt_node_overlay(n0.node)->graph, holt_buf_text("stock"), NULL, 0, 0));
+  assert_non_null(
+      holt_graph_nearest(holt_node_overlay(n0.node)->graph, holt_buf_text("stock"), NULL, 0, 0).server);
 }
 
 static void the_extras_of_many_absent_peers_are_kept_once(void **state) {

@@ -150,7 +150,7 @@ static unsigned links_for(const char *subject) {
 
 static uint64_t nearest(const char *subject, uint64_t tried, uint64_t turn) {
   const struct holt_vertex *server =
-      holt_graph_nearest(hosts[0].graph, holt_buf_text(subject), &tried, 1, turn);
+      holt_graph_nearest(hosts[0].graph, holt_buf_text(subject), &tried, 1, turn).server;
   return server != NULL ? server->boot : 0;
 }
 

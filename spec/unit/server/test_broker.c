@@ -220,6 +220,7 @@ static void draw_message(struct holt_rand *rand, uint64_t client, struct holt_wr
   static const char *const patterns[] = {"a", "a.*", ">", "a.>", "", "a..b"};
   uint8_t kind =
       (uint8_t)(HOLT_GOSSIP_RESET + holt_rand_below(rand, HOLT_GOSSIP_DOUBT - HOLT_GOSSIP_RESET + 1));
+  if (holt_rand_below(rand, 8) == 0) kind = HOLT_GOSSIP_ARRIVED;
   if (holt_rand_below(rand, 2) == 0) kind = HOLT_GOSSIP_WANT;
   holt_write_u8(out, kind);
   holt_write_u64(out, kind >= HOLT_GOSSIP_HANDOVER ? client : holt_rand_below(rand, 6));

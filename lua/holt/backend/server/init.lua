@@ -5,9 +5,11 @@
 -- - Each gets the asker, then the client's arguments, which may be anything. It returns values; it fails by raising or returning an error.
 -- - A lookup, which reads entries by their keys, is answered in C.
 -- - The client is behind with taking its replies: its further questions wait, in their order.
+-- - The member closes: it answers the reads that need no wait. The client asks its next member all other questions.
 -- @module holt.backend.server
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local parts = require("holt.backend.server.parts")
 local semaphore = require("holt.util.semaphore")
 
@@ -16,6 +18,8 @@ local M = {}
 -- Seconds between two checks of a client that is behind. Its room depends on the backlogs of all clients, so a notice would need a
 -- check at each acknowledgement.
 local ROOM_POLL = 0.005
+
+local READS = lists.set({ "reads.one", "reads.all", "views.page", "views.keep", "views.close", "emitters.list", "emitters.routes" })
 
 local encode, decode = core.msgpack_encode, core.msgpack_decode
 
@@ -142,6 +146,24 @@ local function begin(asker, tag, is_decoded, name, ...)
   end
 end
 
+-- Whether a member that closes can still answer a read of this client at once.
+---@param node holt.Node
+---@param connection integer
+---@return boolean
+local function may_read_while_closing(node, connection)
+  return core.cluster_has_state(node) and not is_behind(asker_of(node, connection))
+end
+
+---@param asker holt.Asker
+---@param tag integer
+---@param is_decoded boolean|nil
+---@param name any
+local function answer_if_read(asker, tag, is_decoded, name, ...)
+  if is_decoded and READS[name] then
+    answer(asker, tag, find(name) or unknown, ...)
+  end
+end
+
 ---@param node holt.Node
 ---@param connection integer
 ---@param tag integer
@@ -149,6 +171,8 @@ end
 function M.question(node, connection, tag, bytes)
   if node:is_open() then
     begin(asker_of(node, connection), tag, decode(bytes))
+  elseif may_read_while_closing(node, connection) then
+    answer_if_read(asker_of(node, connection), tag, decode(bytes))
   end
 end
 
@@ -166,7 +190,7 @@ end
 ---@param tag integer
 ---@param bytes string
 function M.lookup(node, connection, tag, bytes)
-  if not core.node_is_open(node) then
+  if not (core.node_is_open(node) or may_read_while_closing(node, connection)) then
     return
   end
   local asker = asker_of(node, connection)

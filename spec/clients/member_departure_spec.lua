@@ -1,0 +1,80 @@
+-- The services of a client whose member stops, or is out of reach.
+-- Tags: sample=4
+local departures = require("spec.helper.departures")
+
+local at, sim = departures.at, departures.sim
+
+describe("a client that has failed over", function()
+  local SHAPE = { members = 3, clients = { c1 = "n1" } }
+
+  local function assert_reached(s)
+    for _, member in ipairs { "n1", "n2", "n3" } do
+      assert.same({ c1 = 4 }, s:eval(member, "send(4)"))
+      assert.same({ "c1" }, s:eval(member, "publish()").handled)
+    end
+  end
+
+  sim("is not called through its dead link", SHAPE, function(s)
+    at(s, { "c1" }, "subscribe() node:serve('name', function() return node.name end)")
+    s:cut("c1", "n1")
+    s:run(4)
+    assert_reached(s)
+  end)
+
+  sim("is reached by a former member that was cut off during the move", SHAPE, function(s)
+    at(s, { "c1" }, "subscribe() node:serve('name', function() return node.name end)")
+    s:cut("n1")
+    s:run(4)
+    s:heal("n1", { "n2", "n3" })
+    s:run(4)
+    assert_reached(s)
+  end)
+
+  sim("is reached when it has returned to its former member", SHAPE, function(s)
+    at(s, { "c1" }, "subscribe() node:serve('name', function() return node.name end)")
+    s:cut("c1", "n1")
+    s:run(4)
+    s:heal()
+    s:cut("c1", { "n2", "n3" })
+    s:run(8)
+    assert_reached(s)
+  end)
+end)
+
+describe("while its member stops, a client", function()
+  local CLIENTS = { c1 = "n1", c2 = "n1" }
+
+  for what, case in pairs({
+    ["reads a key"] = { "node:map('prices'):get('tea')", 3 },
+    ["reads a key linearizably"] = { "node:map('prices'):get('tea', { linearizable = true })", 3, needs_log = true },
+    ["reads a size"] = { "node:map('prices'):size()", 1 },
+    ["updates a key"] = { "node:map('prices'):update('tea', function() return 4 end) and 'updated'", "updated", needs_log = true },
+    ["calls another member"] = { "node:call('n2')", "n2" },
+    ["calls another client of that member"] = { "node:call('c2')", "c2" },
+    ["publishes"] = { "table.concat(publish().handled, ' ')", "c2 n2" },
+  }) do
+    for _, data in ipairs(case.needs_log and { true } or { true, false }) do -- Without data, the member leaves the cluster at once.
+      local name = ("answers a request that %s, %s data directories"):format(what, data and "with" or "without")
+      sim(name, { members = 3, clients = CLIENTS, data = data }, function(s)
+        at(s, { "n2", "c2" }, "subscribe() node:serve(node.name, function() return node.name end) node:map('prices'):set('tea', 3)")
+        at(s, { "c1" }, ("node:serve('ask', function() holt.sleep(0.3) return %s end)"):format(case[1]))
+        s:go("n3", "answer, problem = node:call('ask')")
+        s:run(0.1)
+        s:stop("n1")
+        s:run(5)
+        assert.equal(case[2], s:eval("n3", "answer or tostring(problem)"))
+      end)
+    end
+  end
+
+  sim("keeps an unrelated call for its next member, so the move does not cut it off", { members = 3, clients = CLIENTS }, function(s)
+    at(s, { "n2" }, "node:serve('slow', function() holt.sleep(2) return 'done' end)")
+    at(s, { "c1" }, "node:serve('ask', function() holt.sleep(0.8) end)")
+    s:go("n3", "node:call('ask')")
+    s:go("c1", "holt.sleep(0.4) answer = node:call('slow')")
+    s:run(0.1)
+    s:stop("n1")
+    s:run(5)
+    assert.equal("done", s:eval("c1", "answer"))
+  end)
+end)
