@@ -104,6 +104,12 @@ function M.subscriptions(shared, only)
   return core.emitter_list(shared[1], only.event, only.id or only.node, only.one_per, only.has_meta)
 end
 
+---The state of the route to each subscribed node with one of these ids; nil if a client's member has not answered.
+---@type fun(node: holt.Node, ids: integer[], timeout: number): holt.RouteState[]|nil
+function M.subscriber_routes(node, ids)
+  return require("holt.objects.emitter.absence").routes_to(node, ids)
+end
+
 ---The subjects with this prefix that other nodes serve, and that `core.node_subjects` lacks.
 ---@type fun(node: holt.Node, prefix: string): string[]
 function M.further_subjects()

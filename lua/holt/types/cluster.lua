@@ -236,9 +236,9 @@ function Node:queue(name, options) end
 ---@return holt.Record
 function Node:record(name, options) end
 
----Open a shared emitter.
+---Open a shared emitter. With `skip_absent`, which the defaults of 0.8 turn on, `publish` does not wait for an absent node.
 ---@param name string
----@param options? { codecs?: table<string, string|table>, request_timeout?: number, events_max?: integer }
+---@param options? { codecs?: table<string, string|table>, request_timeout?: number, events_max?: integer, skip_absent?: boolean }
 ---@return holt.SharedEmitter
 function Node:emitter(name, options) end
 

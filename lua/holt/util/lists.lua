@@ -132,4 +132,17 @@ function M.matches(text, pattern)
   return found
 end
 
+---A list of what `convert` returns for each item.
+---@generic T, U
+---@param list T[]
+---@param convert fun(item: T): U
+---@return U[]
+function M.map(list, convert)
+  local results = {}
+  for i, item in ipairs(list) do
+    results[i] = convert(item)
+  end
+  return results
+end
+
 return M

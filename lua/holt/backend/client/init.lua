@@ -4,6 +4,7 @@ local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local emitters = require("holt.backend.client.emitter")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local producer = require("holt.backend.client.producer")
 local reads = require("holt.backend.client.reads")
 local registry = require("holt.objects.registry")
@@ -54,6 +55,13 @@ return {
     return ask.call(target.node, timeout or core.cap_timeout(target.timeout), "locks.holders", target.name)
   end,
   subscriptions = emitters.subscriptions,
+  subscriber_routes = function(node, ids, timeout)
+    local routes, err = ask.call(node, timeout, "emitters.routes", ids)
+    if errors.has_code(err, "wrong_version") then -- A member of 0.7 or earlier cannot tell.
+      return lists.map(ids, function() return "unknown" end)
+    end
+    return routes
+  end,
   further_subjects = function(node, prefix)
     return ask.call(node, 1, "subjects.served", prefix) or {}
   end,

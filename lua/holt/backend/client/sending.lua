@@ -10,6 +10,7 @@
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local errors = require("holt.errors")
 local outbox = require("holt.objects.emitter.outbox")
 local reports = require("holt.objects.emitter.reports")
 local room = require("holt.objects.emitter.room")
@@ -311,8 +312,10 @@ end
 
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
 function M.publish(self, event, bytes)
-  if not snapshots.of(self.node) then
-    M.await_rounds(self.node)
+  local timeout = self._skips_absent and core.caller_time_left() or nil
+  if not snapshots.of(self.node) and not M.await_rounds(self.node, timeout) then
+    local text = "emitter:publish: '%s' was not sent before the deadline of the request, because earlier events of notify still wait"
+    return nil, errors.new("timeout", text:format(event), { may_have_run = false })
   end
   return sending.publish(self, event, bytes)
 end

@@ -1,5 +1,6 @@
 --- What a client needs to know of an emitter: its subscriptions with the names of their nodes, which only members have.
 -- @module holt.backend.server.emitters
+local absence = require("holt.objects.emitter.absence")
 local core = require("holt.core")
 local wait_queues = require("holt.backend.server.wait_queue")
 local leases = require("holt.backend.server.subscriber_leases")
@@ -39,6 +40,14 @@ function M.later.list(asker, name, agreement, only)
     return "unchanged"
   end
   return list
+end
+
+---The state of the route to each subscribed node with one of these ids.
+---@param asker holt.Asker
+---@param ids integer[]
+---@return holt.RouteState[]
+function M.now.routes(asker, ids)
+  return absence.routes_to(asker.node, ids)
 end
 
 ---Whether it is certain that no node answers for the subscriptions under this id. The member calls, so the client needs no right to.

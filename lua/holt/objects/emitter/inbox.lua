@@ -218,11 +218,14 @@ end
 ---Take an event of this node's `publish`, and wait for its subscribers.
 ---@param event string
 ---@param bytes string
+---@param timeout? number After it the subscribers go on.
 ---@return boolean|nil is_heard
 ---@return string|holt.Error|nil err With true: the first error of a subscriber, encoded.
-function Inbox:publish(event, bytes)
-  local heard, failures = inbox_publish(self.box, event, bytes)
-  if failures and failures.refused then
+function Inbox:publish(event, bytes, timeout)
+  local heard, failures = inbox_publish(self.box, event, bytes, nil, timeout)
+  if not heard then
+    return nil, errors.new("timeout", ("emitter '%s': '%s' was not handled in time"):format(self.name, event), { may_have_run = true })
+  elseif failures and failures.refused then
     failures.refused[1].may_have_run = false
     return nil, failures.refused[1]
   end

@@ -1,5 +1,6 @@
 --- Shared emitters: `node:emitter(name)`. Who listens to what is replicated; events go straight to those who do.
 -- @module holt.objects.emitter
+local absence = require("holt.objects.emitter.absence")
 local arguments = require("holt.util.arguments")
 local callable = require("holt.util.callable")
 local codec = require("holt.codec")
@@ -11,6 +12,7 @@ local indexed_list = require("holt.util.indexed_list")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local outbox = require("holt.objects.emitter.outbox")
+local safe_defaults = require("holt.util.safe_defaults")
 local subscribing = require("holt.objects.emitter.subscribing")
 local subscriptions = require("holt.objects.emitter.subscriptions")
 local trace = require("holt.trace")
@@ -22,7 +24,7 @@ local OP = object.ops("emitter")
 local MSGPACK = codec.msgpack
 local closed, note_send = subscribing.fail_closed, core.note_send
 
-local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 } }
+local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 }, skip_absent = { "boolean" } }
 local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" }, concurrency = { "integer", min = 1, max = 1 } }
 local HAS_RULES = { own = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local EVENTS = { "dropped", "close" }
@@ -34,6 +36,9 @@ local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 ---@field internal table
 ---@field inbox holt.Inbox
 ---@field sender holt.EmitterSender
+---@field _skips_absent boolean
+---@field _absence_max number `publish` gives up on a node that has been absent for so many seconds.
+---@field _detector holt.AbsenceDetector
 ---@field index { revision?: integer, receivers: table<string, holt.Receivers>, latest?: holt.Receivers } See `subscriptions.receivers`.
 ---@field bytes_max integer An event's name and values fit into a frame up to this size.
 ---@field tasks table<any, holt.Task> Those of a client's backend; they end with the handle.
@@ -310,6 +315,18 @@ end
 switch_tracing(trace.is_on)
 trace.on_switch(switch_tracing)
 
+---@param self holt.SharedEmitter
+---@param skips_absent? boolean The option.
+local function limit_absence(self, skips_absent)
+  if skips_absent == nil then
+    skips_absent = safe_defaults.is_on("skip_absent", self.node)
+  end
+  self._skips_absent = skips_absent
+  self._absence_max = skips_absent and self.timeout / 2 or math.huge
+  self._detector = absence.of(self.node)
+  self._detector:add_limit(self._absence_max)
+end
+
 ---Get or create; returns at once.
 function M.new(node, name, given, level)
   given = options.check("node:emitter", given, RULES)
@@ -333,6 +350,7 @@ function M.new(node, name, given, level)
   self.received, self.sent, self.dropped, self.untold, self._own_subscribers = 0, 0, 0, 0, indexed_list.new(SUBSCRIBER_INDEX)
   self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - outbox.FRAME_REST
   self.sender = node.backend.emitter_sender()
+  limit_absence(self, given.skip_absent)
   self.subscriptions = subscriptions.new(self)
   object.bound(self, self.subscriptions.handlers)
   node.backend.emitter_opened(node)

@@ -38,6 +38,7 @@ local BARRED = "if that node is running but gets no events, check that its certi
 M.SUBJECT = "_holt.emitter.%016x"
 M.EVENT_COST, M.CALL_COST, M.STALLED = EVENT_COST, CALL_COST, STALLED
 M.FRAME_REST = 512 -- bytes of a frame beside the event and the names
+M.ROLL_REQUEST = { "", "", "", true } -- Any node answers a `publish` for an emitter that it does not have.
 
 ---What the outboxes of a node share. Its clock runs only while a sender waits for room, since a busy sender reads no answers.
 ---@class holt.OutboxPool
@@ -55,6 +56,7 @@ M.FRAME_REST = 512 -- bytes of a frame beside the event and the names
 ---@class holt.EmitterOutbox
 ---@field node holt.Node
 ---@field pool holt.OutboxPool
+---@field id integer Of the receiving node.
 ---@field subject string
 ---@field bytes integer
 ---@field bytes_max integer 0 while the node is left out. An empty box has room for anything.
@@ -96,6 +98,7 @@ Outbox.__index = Outbox
 ---@field context? string|false Of the call.
 ---@field contexts? table<integer, string> Those of a batch, by the number of the event.
 ---@field singles? holt.EmitterRequest[] One for each event of a batch.
+---@field absence_max? number Of a `publish`: see holt.objects.emitter.absence.
 ---@field on_reply? fun(to: string, is_heard: boolean|nil, err: any) Of a `publish`. It must not wait.
 
 --- Room ----------------------------------------------------------------------------------------------------------------
@@ -381,7 +384,7 @@ local function post(receivers, subjects, request, timeout)
       end
     end
     return finish(receiver, request, heard, err, arrival)
-  end, request.context, request.payload or request.fields)
+  end, request.context, request.payload or request.fields, request.absence_max)
   for i = 1, ok and 0 or #receivers do
     if subjects[i] then
       finish(receivers[i], request, nil, problem)
@@ -428,6 +431,40 @@ function end_probe(self, err)
   if not self.probe then
     self.backlog = false
   end
+end
+
+-- The entries of a queue whose `publish` gives up on a node that has been absent for so long.
+---@param queue holt.WaitQueue|false
+---@param absence number
+---@return table[]
+local function expired_in(queue, absence)
+  local expired = {}
+  local entry = queue and queue.first
+  while entry do
+    local absence_max = entry.request.absence_max
+    if absence_max and absence >= absence_max then
+      table.insert(expired, entry)
+    end
+    entry = entry.after
+  end
+  return expired
+end
+
+---The node has been absent for so many seconds: refuse the unsent events of each `publish` that waits no longer.
+---@param absence number
+---@param error_for fun(name: string): holt.Error
+function Outbox:refuse_unsent(absence, error_for)
+  for _, waiter in ipairs(expired_in(self.waiters, absence)) do
+    self.waiters:wake(waiter, true)
+    waiter.request.on_reply(waiter.receiver.name, nil, error_for(waiter.receiver.name))
+  end
+  for _, entry in ipairs(expired_in(self.backlog, absence)) do
+    if entry.queue then -- The room that an earlier one has left may have sent it.
+      entry.queue:remove(entry)
+      finish(entry.receiver, entry.request, nil, error_for(entry.receiver.name))
+    end
+  end
+  admit(self)
 end
 
 ---Do not wait for the reply to the probe: send each event by itself, which any node takes.
@@ -482,16 +519,17 @@ local Call = {
 ---@param fields any[]
 ---@param size integer
 ---@param timeout number
+---@param absence_max number
 ---@return boolean|nil is_heard
 ---@return string|holt.Error|nil err With true: the error of a subscriber, encoded.
-function Outbox:publish(fields, size, timeout)
+function Outbox:publish(fields, size, timeout, absence_max)
   local pool, bytes, cost = self.pool, self.bytes, size + CALL_COST
   if bytes == 0 then
     expect_answer(self, pool.waiting == 0 and pool.clock or M.clock(pool))
   end
   self.bytes, pool.bytes = bytes + cost, pool.bytes + cost
   local call <close> = setmetatable({ self, size, nil, nil }, Call)
-  local is_heard, err, takes_batches = node_call_patiently(self.node, self.subject, timeout, fields)
+  local is_heard, err, takes_batches = node_call_patiently(self.node, self.subject, timeout, fields, absence_max)
   call[3], call[4] = is_heard, takes_batches
   if is_heard == nil then
     explain_timeout(self, err)
@@ -514,7 +552,7 @@ function M.of(node, id)
   end
   local self = node._emitter_outboxes[id]
   if not self then
-    self = setmetatable({ node = node, pool = node._emitter_pool, subject = M.SUBJECT:format(id), bytes = 0,
+    self = setmetatable({ node = node, pool = node._emitter_pool, id = id, subject = M.SUBJECT:format(id), bytes = 0,
       bytes_max = BYTES_MAX, progress = wait_queue.new(), progress_at = 0 }, Outbox)
     self.heard, self.failed_at, self.answers, self.posted, self.settled = 0, 0, 0, 0, 0
     self.last_post, self.last_arrival = 0, 0

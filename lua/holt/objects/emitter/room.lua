@@ -17,7 +17,6 @@ local M = {}
 local STALLED = outbox.STALLED
 local POLL = 0.25 -- seconds; a node falls silent without any notice
 local ROLL_POLLS, ROLL_TIMEOUT = 20, 5 -- polls in a second without an answer; seconds
-local ROLL_REQUEST = { "", "", "", true } -- Any node answers a `publish` for an emitter that it does not have.
 
 ---@param box holt.EmitterOutbox
 ---@return boolean
@@ -73,7 +72,8 @@ end
 -- Make room in the pool for a waiter. The roll call lasts while further nodes answer, since they may share a slow link.
 ---@param node holt.Node
 ---@param pool holt.OutboxPool
-local function call_roll(node, pool, waiter)
+---@param deadline number
+local function call_roll(node, pool, waiter, deadline)
   pool.is_calling_roll = true
   local _ <close> = defer(function() pool.is_calling_roll = false end)
   local boxes, answers = select_boxes(node, function(box) return box.bytes > 0 end), {}
@@ -81,12 +81,12 @@ local function call_roll(node, pool, waiter)
     answers[box] = box.answers
     core.node_post(node, { box.subject }, ROLL_TIMEOUT, function(_, is_heard)
       box.answers = box.answers + (is_heard == nil and 0 or 1)
-    end, nil, ROLL_REQUEST)
+    end, nil, outbox.ROLL_REQUEST)
   end
   local polls = 0
   while boxes[1] and polls < ROLL_POLLS do
-    waiter:wait(math.min(waiter.deadline, core.now() + STALLED / ROLL_POLLS))
-    if not waiter.queue or core.now() >= waiter.deadline then
+    waiter:wait(math.min(deadline, core.now() + STALLED / ROLL_POLLS))
+    if not waiter.queue or core.now() >= deadline then
       return
     end
     local absent = lists.filter(boxes, function(box) return box.bytes > 0 and box.answers == answers[box] end)
@@ -163,7 +163,9 @@ end
 
 ---Wait until the request is sent to each node, or refused.
 ---@param on_refusal fun(to: string, err: holt.Error) buffer_full, stalled
-function Wait:await(on_refusal)
+---@param caller_deadline? number It ends the wait before the handle's timeout.
+function Wait:await(on_refusal, caller_deadline)
+  local deadline = math.min(self[1].deadline, caller_deadline or math.huge)
   local request = self[1].request
   local node, is_hasty = request.emitter.node, not request.on_reply
   local pool, roll_at = assert(node._emitter_pool), core.now() + POLL
@@ -175,14 +177,14 @@ function Wait:await(on_refusal)
       local is_given_up = is_hasty and not box.has_turn and is_silent(box)
       if not waiter.queue then
         break
-      elseif core.now() >= waiter.deadline or is_given_up then
+      elseif core.now() >= deadline or is_given_up then
         waiter.queue:remove(waiter)
         on_refusal(waiter.receiver.name, refusal(box))
         box:admit()
       elseif box.has_turn and core.now() >= roll_at and not pool.is_calling_roll then
-        call_roll(node, pool, waiter)
+        call_roll(node, pool, waiter, deadline)
       else
-        waiter:wait(math.min(waiter.deadline, core.now() + POLL))
+        waiter:wait(math.min(deadline, core.now() + POLL))
       end
     end
   end

@@ -1,7 +1,9 @@
 --- `publish` and `notify`: an encoded event goes to each node that subscribes to it.
 -- @module holt.objects.emitter.sending
+local absence = require("holt.objects.emitter.absence")
 local batches = require("holt.objects.emitter.batches")
 local core = require("holt.core")
+local errors = require("holt.errors")
 local inbox = require("holt.objects.emitter.inbox")
 local outbox = require("holt.objects.emitter.outbox")
 local pacing = require("holt.objects.emitter.pacing")
@@ -13,6 +15,9 @@ local trace = require("holt.trace")
 local M = {}
 
 local receivers_of, EVENT_COST = subscriptions.receivers, outbox.EVENT_COST
+local caller_time_left = core.caller_time_left
+
+local TICK = 0.001 -- seconds; timers are no finer than this
 
 ---@param self holt.SharedEmitter
 ---@param err holt.Error
@@ -71,25 +76,72 @@ function M.notify(self, event, bytes)
   return M.notify_all(self, receivers, event, bytes)
 end
 
+---@param deadline number
+---@return number
+local function time_until(deadline)
+  return math.max(0, deadline - core.now())
+end
+
+-- Report the absent nodes, and return the others.
+---@param receivers holt.Receiver[]
+---@param absent table<holt.EmitterOutbox, true>
+---@param on_reply function
+---@return holt.Receiver[]
+local function skip(receivers, absent, on_reply)
+  local present = {}
+  for _, receiver in ipairs(receivers) do
+    if absent[receiver.outbox] then
+      on_reply(receiver.name, nil, absence.not_sent(receiver.name))
+    else
+      table.insert(present, receiver)
+    end
+  end
+  return present
+end
+
+-- The publisher's caller cannot wait any longer: report the nodes that owe a reply. Their events stay on their way.
+---@param request holt.EmitterRequest
+---@param receivers holt.Receivers
+---@param reply_counts table<string, integer> By name, which two clients may share.
+local function abandon(request, receivers, reply_counts)
+  local on_reply = assert(request.on_reply)
+  local receiver_counts = {}
+  request.on_reply = function() end
+  for _, receiver in ipairs(receivers) do
+    local name = receiver.name
+    receiver_counts[name] = (receiver_counts[name] or 0) + 1
+    if receiver_counts[name] > (reply_counts[name] or 0) then
+      local text = "'%s' has not answered before the deadline of the request that publishes; it may have run, or may yet"
+      on_reply(name, nil, errors.new("timeout", text:format(name), { node = name, may_have_run = true }))
+    end
+  end
+end
+
 -- Wait for the replies of any number of nodes side by side.
 ---@param self holt.SharedEmitter
 ---@param receivers holt.Receivers
 ---@param fields any[]
 ---@param size integer
+---@param absent? table<holt.EmitterOutbox, true> These nodes are skipped.
+---@param deadline? number That of the publisher's caller.
 ---@return any ... As `emitter:publish`.
-local function publish_to_all(self, receivers, fields, size)
-  local handled, silent, why, errors = {}, {}, nil, nil
+local function publish_to_all(self, receivers, fields, size, absent, deadline)
+  local handled, silent, why, failures = {}, {}, nil, nil
+  local reply_counts = deadline and {}
   local left, answered = #receivers, core.gate()
   local function note(name, is_heard, err)
     if is_heard then
       handled[#handled + 1], self.sent = name, self.sent + 1
       if err then
-        errors = errors or {}
-        errors[name] = inbox.decode_error(err)
+        failures = failures or {}
+        failures[name] = inbox.decode_error(err)
       end
     elseif is_heard == nil then
       why = why or {}
       silent[#silent + 1], why[name] = name, err
+    end
+    if reply_counts then
+      reply_counts[name] = (reply_counts[name] or 0) + 1
     end
     left = left - 1
     if left == 0 then
@@ -97,9 +149,11 @@ local function publish_to_all(self, receivers, fields, size)
     end
   end
   local context = trace.is_on and trace.current()
-  local request = { emitter = self, fields = fields, size = size, calls = 0, count = 0, context = context, on_reply = note }
+  local request = { emitter = self, fields = fields, size = size, calls = 0, count = 0, context = context, on_reply = note,
+    absence_max = self._absence_max }
   local own = receivers.own
-  local ready, full, is_idle = outbox.sort_out(receivers.others, size)
+  local others = absent and skip(receivers.others, absent, note) or receivers.others
+  local ready, full, is_idle = outbox.sort_out(others, size)
   for i = 1, is_idle and 0 or #ready do
     local batch = ready[i].outbox.batch
     if batch then
@@ -110,23 +164,26 @@ local function publish_to_all(self, receivers, fields, size)
     outbox.send(ready, request, self.timeout)
   end
   local wait <close> = full and room.queue(full, request)
+  local timeout = deadline and time_until(deadline)
   if own and self.inbox.has_had_serial then
-    note(own.name, require("holt.objects.emitter.serial").publish_locally(self.inbox, fields[2], fields[3]))
+    note(own.name, require("holt.objects.emitter.serial").publish_locally(self.inbox, fields[2], fields[3], timeout))
   elseif own then
-    note(own.name, self.inbox:publish(fields[2], fields[3]))
+    note(own.name, self.inbox:publish(fields[2], fields[3], timeout))
   end
   if wait then
-    wait:await(function(name, err) note(name, nil, err) end)
+    wait:await(function(name, err) note(name, nil, err) end, deadline)
   end
-  if left > 0 then
-    answered:wait()
+  if left > 0 and not answered:wait(deadline and time_until(deadline)) then
+    abandon(request, receivers, assert(reply_counts))
+  elseif absent and not others[1] then
+    core.sleep(TICK) -- A loop that repeats the event must let this node learn that the others are back.
   end
   table.sort(handled)
   if why then
     table.sort(silent)
   end
-  if errors then
-    return handled, silent, why, errors
+  if failures then
+    return handled, silent, why, failures
   end
   return handled, silent, why
 end
@@ -136,21 +193,28 @@ end
 ---@param bytes string
 ---@return any ... As `emitter:publish`.
 function M.publish(self, event, bytes)
+  local skips_absent = self._skips_absent
+  local time_left = skips_absent and caller_time_left()
+  local deadline = time_left and core.now() + time_left or nil
   local receivers, problem = receivers_of(self, event)
   if not receivers then
     return nil, problem
   end
   local fields, size, only = { self.name, event, bytes, true, true }, #event + #bytes + EVENT_COST, receivers[1]
+  local absent
+  if skips_absent and not self._detector.is_quiet then
+    absent = self._detector:find_absent(receivers.others, self._absence_max, core.cap_timeout(self.timeout))
+  end
   local box = #receivers == 1 and only.outbox
-  if not box then
-    return publish_to_all(self, receivers, fields, size)
+  if absent or deadline or not box then
+    return publish_to_all(self, receivers, fields, size, absent, deadline)
   end
   local is_behind_others = box.batch or box.backlog
   if is_behind_others or box:room() < size then
     return publish_to_all(self, receivers, fields, size)
   end
   -- For one other node this task makes the call itself, at three quarters of the cost.
-  local is_heard, err = box:publish(fields, size, self.timeout)
+  local is_heard, err = box:publish(fields, size, self.timeout, self._absence_max)
   if is_heard == nil then
     return {}, { only.name }, { [only.name] = err }
   elseif not is_heard then

@@ -2,7 +2,6 @@
 -- bounds them, and a stop or reload waits for them.
 -- @module holt.objects.emitter.serial
 local branches = require("holt.script.branches")
-local concurrent = require("holt.script.concurrent")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -43,21 +42,19 @@ function M.await_room(inbox, event, timeout)
 end
 
 ---`Inbox:publish` with a timeout, because the call that holds the permit may be waiting for the publisher.
----@type fun(inbox: holt.Inbox, event: string, bytes: string): boolean|nil, any
-function M.publish_locally(inbox, event, bytes)
+---@type fun(inbox: holt.Inbox, event: string, bytes: string, timeout?: number): boolean|nil, any
+function M.publish_locally(inbox, event, bytes, timeout)
   local subscriber = find_serial(inbox.subscribers[event])
   if not subscriber then
-    return inbox:publish(event, bytes)
+    return inbox:publish(event, bytes, timeout)
   end
-  local deadline = core.now() + subscriber.emitter.timeout
-  local ok, err = M.await_room(inbox, event, subscriber.emitter.timeout)
-  if ok then
-    ok, err = concurrent.timeout(math.max(0, deadline - core.now()), inbox.publish, inbox, event, bytes)
+  timeout = math.min(subscriber.emitter.timeout, timeout or math.huge)
+  local deadline = core.now() + timeout
+  local ok, err = M.await_room(inbox, event, timeout)
+  if not ok then
+    return nil, err
   end
-  if ok == nil and err and err.code == "timeout" then
-    err = errors.new("timeout", ("emitter '%s': '%s' was not handled in time"):format(inbox.name, event), { may_have_run = true })
-  end
-  return ok, err
+  return inbox:publish(event, bytes, math.max(0, deadline - core.now()))
 end
 
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...

@@ -1,0 +1,354 @@
+--- Finds the subscribed nodes that are absent, so that `publish` can stop waiting for them.
+--
+-- - A node owes a reply, and has given none between two checks: it becomes a *suspect*, and is probed. A running node answers a probe
+--   at once, however slow its subscribers are. Any reply ends the suspicion.
+-- - A probe waits behind earlier events, perhaps on a narrow link. So the route decides how much of its wait counts as absence.
+-- - A `publish` gives up on a node whose absence exceeds the handle's `absence_max`, and later ones skip that node.
+-- - In the last second of a drain, every `publish` gives up on the nodes that have been absent for a second.
+-- - This node has stood still: that time does not count.
+--
+-- One task for each node does all checks, so a `publish` whose replies come in time needs no timer of its own.
+-- @module holt.objects.emitter.absence
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local drain = require("holt.script.drain")
+local errors = require("holt.errors")
+local lists = require("holt.util.lists")
+local outbox = require("holt.objects.emitter.outbox")
+local scope = require("holt.script.scope")
+
+local M = {}
+
+local POLL = 0.1 -- seconds between two checks; a node falls silent without any notice
+local OWN_DELAY = 1 -- seconds between two checks that show that this node has stood still
+local PROBE_TIMEOUT = 5 -- seconds, at least
+local PROBE_PAUSE = 1 -- seconds in which a node that has answered a probe gets no further one
+local PROBE_FOR = 60 -- seconds for which a suspect is probed after the last event for it
+local KEEP_FOR = 600 -- seconds for which a suspect without a route is remembered after that event
+local NARROW_LINK = 8000 -- bytes per second
+local LAST_MOMENT = 1 -- seconds: the last part of a drain, and the absence that is enough then
+local UNANSWERED = { timeout = true, unreachable = true, stalled = true, closed = true }
+
+---"heard": bytes come from the node. "lost": it has no route, is silent, or is stopping. "unknown": the member cannot tell.
+---@alias holt.RouteState "heard"|"lost"|"unknown"
+
+---@class holt.Suspect
+---@field box holt.EmitterOutbox
+---@field answers integer Those of the outbox when the suspicion began.
+---@field since number The time of the first probe.
+---@field transfer_time number Seconds that the events ahead of that probe would take on a narrow link.
+---@field wanted_at number When there was last an event for the node.
+---@field route? holt.RouteState
+---@field is_probed? boolean A probe is in flight.
+
+---@class holt.AbsenceDetector
+---@field is_quiet boolean The checks run, and there is no suspect. So a `publish` need not call `find_absent`.
+---@field package node holt.Node
+---@field package suspects table<holt.EmitterOutbox, holt.Suspect>
+---@field package owing table<holt.EmitterOutbox, integer> The outboxes that awaited a reply at the last check, with their `answers`.
+---@field package probed_at table<holt.EmitterOutbox, number> When each last answered a probe.
+---@field package absence_min number No `publish` gives up after a shorter absence.
+---@field package checked_at number
+---@field package task? holt.Task It runs the checks.
+---@field package drain_task? holt.Task
+local Detector = {}
+Detector.__index = Detector
+
+---@class holt.Node
+---@field _absence_detector? holt.AbsenceDetector
+
+---The error of an event that was not sent to an absent node.
+---@param name string
+---@return holt.Error
+function M.not_sent(name)
+  return errors.new("timeout", ("'%s' is absent; the event was not sent"):format(name), { node = name, may_have_run = false })
+end
+
+---At a member: the state of the route to each subscribed node.
+---@param node holt.Node
+---@param ids integer[]
+---@return holt.RouteState[]
+function M.routes_to(node, ids)
+  return lists.map(ids, function(id) return core.node_route_state(node, outbox.SUBJECT:format(id)) end)
+end
+
+--- Suspects ------------------------------------------------------------------------------------------------------------
+
+---@param self holt.AbsenceDetector
+---@param suspect holt.Suspect
+---@return boolean
+local function is_suspected(self, suspect)
+  return self.suspects[suspect.box] == suspect and suspect.answers == suspect.box.answers
+end
+
+---@param self holt.AbsenceDetector
+---@param suspect holt.Suspect
+local function forget(self, suspect)
+  if self.suspects[suspect.box] == suspect then
+    self.suspects[suspect.box] = nil
+  end
+end
+
+---@param suspect holt.Suspect
+---@return number seconds
+local function absence_of(suspect)
+  local waited = core.now() - suspect.since
+  if suspect.route == "lost" then
+    return waited
+  elseif suspect.route == "unknown" then
+    return waited - suspect.transfer_time
+  end
+  return (waited - suspect.transfer_time) / 2 -- A node that runs has the whole timeout: its script may be computing.
+end
+
+---@param self holt.AbsenceDetector
+---@param suspect holt.Suspect
+local function probe(self, suspect)
+  local function on_reply(_, is_heard, err)
+    suspect.is_probed = false
+    if is_heard ~= nil or not UNANSWERED[err.code] then
+      self.probed_at[suspect.box] = core.now()
+      forget(self, suspect)
+    end
+  end
+  local timeout = math.max(PROBE_TIMEOUT, 2 * self.absence_min)
+  suspect.is_probed = core.node_post(self.node, { suspect.box.subject }, timeout, on_reply, nil, outbox.ROLL_REQUEST)
+end
+
+---@param before? holt.RouteState
+---@param now holt.RouteState
+---@return boolean
+local function has_improved(before, now)
+  if before == "lost" then
+    return now ~= "lost"
+  end
+  return before == "unknown" and now == "heard"
+end
+
+-- Look up the routes, for which a client waits. A client that gets no answer from its member knows nothing of other nodes.
+---@param self holt.AbsenceDetector
+---@param suspects holt.Suspect[]
+---@param timeout number
+---@return holt.Suspect[] remaining
+local function update_routes(self, suspects, timeout)
+  if not suspects[1] then
+    return suspects
+  end
+  local ids = lists.map(suspects, function(suspect) return suspect.box.id end)
+  local routes = self.node.backend.subscriber_routes(self.node, ids, timeout)
+  for i, suspect in ipairs(suspects) do
+    if routes and not has_improved(suspect.route, routes[i]) then
+      suspect.route = routes[i]
+    else
+      forget(self, suspect)
+    end
+  end
+  return lists.filter(suspects, function(suspect) return is_suspected(self, suspect) end)
+end
+
+--- Checks --------------------------------------------------------------------------------------------------------------
+
+---@param self holt.AbsenceDetector
+local function forgive_own_delay(self)
+  local delay = core.now() - self.checked_at
+  if delay < OWN_DELAY then
+    return
+  end
+  self.checked_at = core.now()
+  for _, suspect in pairs(self.suspects) do
+    suspect.since = suspect.since + delay
+  end
+end
+
+---@param self holt.AbsenceDetector
+---@param box holt.EmitterOutbox
+---@return boolean
+local function is_late(self, box)
+  local probed_at = self.probed_at[box]
+  if probed_at and core.now() < probed_at + PROBE_PAUSE then
+    return false
+  end
+  return self.owing[box] == box.answers
+end
+
+---@param self holt.AbsenceDetector
+local function add_suspects(self)
+  local now = core.now()
+  local owing = {}
+  local request_bytes ---@type table<string, integer>|nil
+  for _, box in pairs(self.node._emitter_outboxes or {}) do
+    if box.bytes > 0 then
+      owing[box] = box.answers
+      if self.suspects[box] then
+        self.suspects[box].wanted_at = now
+      elseif is_late(self, box) then
+        request_bytes = request_bytes or core.node_request_bytes(self.node)
+        local transfer_time = (request_bytes[box.subject] or 0) / NARROW_LINK
+        self.suspects[box] = { box = box, answers = box.answers, since = now, transfer_time = transfer_time, wanted_at = now }
+      end
+    end
+  end
+  self.owing = owing
+end
+
+-- The suspects that need probes or have events in flight. They are sorted, so that a simulation repeats itself.
+---@param self holt.AbsenceDetector
+---@return holt.Suspect[]
+local function select_suspects(self)
+  local selected = {}
+  for box, suspect in pairs(self.suspects) do
+    local is_lost = suspect.route == "lost"
+    local kept_until = suspect.wanted_at + (is_lost and KEEP_FOR or PROBE_FOR)
+    if core.now() > kept_until or not is_suspected(self, suspect) then
+      forget(self, suspect)
+    elseif box.bytes > 0 or not is_lost then
+      table.insert(selected, suspect)
+    end
+  end
+  table.sort(selected, function(a, b) return a.box.id < b.box.id end)
+  return selected
+end
+
+-- End the calls of `publish` that have waited long enough for these nodes.
+---@param self holt.AbsenceDetector
+---@param suspects holt.Suspect[]
+local function give_up(self, suspects)
+  local is_last_moment = core.now() >= drain.work_deadline_of(self.node) - LAST_MOMENT
+  local absences = {}
+  for _, suspect in ipairs(suspects) do
+    local absence = absence_of(suspect)
+    local is_unheard = suspect.route ~= "heard" and absence >= LAST_MOMENT
+    if is_last_moment and is_unheard then
+      absence = math.huge
+    end
+    absences[suspect.box.subject] = absence
+    suspect.box:refuse_unsent(absence, M.not_sent)
+  end
+  if suspects[1] then
+    core.node_expire_calls(self.node, absences)
+  end
+end
+
+---@param self holt.AbsenceDetector
+---@return boolean has_work A further check is needed.
+local function check(self)
+  forgive_own_delay(self)
+  self.checked_at = core.now()
+  add_suspects(self)
+  local suspects = select_suspects(self)
+  self.is_quiet = next(self.suspects) == nil
+  local overdue = {}
+  for _, suspect in ipairs(suspects) do
+    if not suspect.is_probed and suspect.route ~= "lost" then
+      probe(self, suspect)
+    end
+    local needs_route = suspect.box.bytes > 0 or not suspect.route
+    if needs_route and core.now() >= suspect.since + self.absence_min then
+      table.insert(overdue, suspect)
+    end
+  end
+  give_up(self, update_routes(self, overdue, PROBE_TIMEOUT))
+  return suspects[1] ~= nil or next(self.owing) ~= nil
+end
+
+---@param self holt.AbsenceDetector
+local function run_checks(self)
+  local _ <close> = defer(function()
+    self.task = nil
+    self.is_quiet = false
+  end)
+  repeat
+    core.sleep(POLL)
+  until not (self.node:is_open() and check(self))
+end
+
+---@param self holt.AbsenceDetector
+local function start_checks(self)
+  if not self.task then
+    self.checked_at = core.now()
+    self.is_quiet = next(self.suspects) == nil
+    self.task = core.go_uncounted(run_checks, self)
+  end
+end
+
+---A handle gives up on nodes that have been absent for so long.
+---@param seconds number
+function Detector:add_limit(seconds)
+  self.absence_min = math.min(self.absence_min, seconds)
+end
+
+---A `publish` with `skip_absent` is about to send: watch its replies. A client may wait here.
+---@param receivers holt.Receiver[] Other nodes.
+---@param absence_max number
+---@param timeout number
+---@return table<holt.EmitterOutbox, true>|nil absent The nodes to skip, if there are any.
+function Detector:find_absent(receivers, absence_max, timeout)
+  start_checks(self)
+  forgive_own_delay(self)
+  local overdue = {}
+  for _, receiver in ipairs(receivers) do
+    local suspect = self.suspects[receiver.outbox]
+    if suspect and core.now() >= suspect.since + absence_max then
+      suspect.wanted_at = core.now()
+      table.insert(overdue, suspect)
+    end
+  end
+  local absent
+  for _, suspect in ipairs(update_routes(self, overdue, timeout)) do
+    if absence_of(suspect) >= absence_max then
+      absent = absent or {}
+      absent[suspect.box] = true
+    end
+  end
+  start_checks(self) -- They may have ended during the wait.
+  return absent
+end
+
+--- The end of the node -------------------------------------------------------------------------------------------------
+
+-- The checks begin early enough to know the absent nodes when the last moment comes.
+---@param self holt.AbsenceDetector
+local function check_during_drain(self)
+  local lead = 2 * LAST_MOMENT + 3 * POLL
+  core.sleep(math.max(0, drain.work_deadline_of(self.node) - lead - core.now()))
+  self:add_limit(LAST_MOMENT)
+  while self.node:is_open() do
+    start_checks(self)
+    core.sleep(POLL)
+  end
+end
+
+local DETECTOR = scope.kind({
+  name = "subscriber",
+  drain = function(self)
+    self.drain_task = core.go_uncounted(check_during_drain, self)
+  end,
+  close = function(self)
+    if self.drain_task then
+      self.drain_task:cancel()
+    end
+    if self.task then
+      self.task:cancel()
+    end
+  end,
+})
+
+---@param node holt.Node
+---@return holt.AbsenceDetector
+function M.of(node)
+  if not node._absence_detector then
+    node._absence_detector = setmetatable({
+      node = node,
+      is_quiet = false,
+      suspects = {},
+      owing = {},
+      probed_at = setmetatable({}, { __mode = "k" }),
+      absence_min = math.huge,
+      checked_at = 0,
+    }, Detector)
+    scope.add_to(scope.process, DETECTOR, node._absence_detector, node)
+  end
+  return node._absence_detector
+end
+
+return M

@@ -1,0 +1,154 @@
+-- What `publish` does when a subscribed member or client is absent. All times are simulated.
+-- Tags: sample=8
+local departures = require("spec.helper.departures")
+
+local at, sim = departures.at, departures.sim
+
+local CLIENTS = { c1 = "n1", c2 = "n2" }
+local SKIPPING = { members = 3, clients = CLIENTS, options = { defaults = "0.8" } }
+local WAITING = { members = 3, clients = CLIENTS, options = { defaults = "0.7" } }
+
+local function assert_publish(s, publisher, code, expected, least, most)
+  local result, seconds = s:eval(publisher, code)
+  assert.same(expected, result)
+  assert(seconds >= least and seconds <= most, ("it took %g s, not %g to %g"):format(seconds, least, most))
+end
+
+local function unsent(name, handled)
+  return { handled = handled or {}, silent = { name }, code = "timeout", may_have_run = false }
+end
+
+for _, publisher in ipairs { "n1", "c1" } do
+  describe("publish with skip_absent at " .. publisher, function()
+    for _, case in ipairs { { "stop", "n3" }, { "crash", "n3" }, { "pause", "n3" }, { "crash", "c2" }, { "pause", "c2" } } do
+      local fault, absent = table.unpack(case)
+      sim(("waits once after the %s of %s, and then skips it"):format(fault, absent), SKIPPING, function(s)
+        at(s, { "n2", absent }, "subscribe()")
+        s[fault](s, absent)
+        s:run(2)
+        local first, seconds = s:eval(publisher, "publish()")
+        assert.same({ absent }, first.silent)
+        assert.near(2.75, seconds, 0.25)
+        assert_publish(s, publisher, "publish()", unsent(absent, { "n2" }), 0, 0.1)
+        s:run(15)
+        assert_publish(s, publisher, "publish()", unsent(absent, { "n2" }), 0, 0.1)
+      end)
+    end
+
+    sim("reaches a node with the first event after its return, and with no skipped one", SKIPPING, function(s)
+      at(s, { "n3" }, "subscribe()")
+      s:pause("n3")
+      s:run(3)
+      s:eval(publisher, "publish() holt.sleep(3) publish()")
+      s:resume("n3")
+      s:run(3)
+      assert_publish(s, publisher, "publish()", { handled = { "n3" }, silent = {} }, 0, 0.1)
+      assert.equal(1, s:eval("n3", "handled"))
+    end)
+
+    sim("yields in a loop that repeats until all have responded", SKIPPING, function(s)
+      at(s, { "c2" }, "subscribe()")
+      s:pause("c2", 3.5)
+      assert.is_true(s:eval(publisher, "local rounds = 0 repeat rounds = rounds + 1 until #publish().silent == 0 return rounds") > 2)
+    end)
+
+    sim("awaits a slow subscriber", SKIPPING, function(s)
+      at(s, { "n3", "c2" }, "subscribe { concurrency = 1 }")
+      assert_publish(s, publisher, "publish(4.5)", { handled = { "c2", "n3" }, silent = {} }, 4.5, 5)
+    end)
+
+    sim("skips no subscriber behind a link of 64 kbit/s, also if another publisher fills it", SKIPPING, function(s)
+      at(s, { "c2" }, "subscribe()")
+      s:throttle(8000, "c2")
+      for _ = 1, 3 do
+        s:go("n3", "large = publish(nil, ('x'):rep(30000))")
+        s:run(0.1)
+        assert_publish(s, publisher, "publish()", { handled = { "c2" }, silent = {} }, 3, 5)
+        assert.same({ "c2" }, s:eval("n3", "holt.sleep(0.1) return large.handled"))
+      end
+    end)
+
+    sim("skips no subscriber after a pause of its own", SKIPPING, function(s)
+      at(s, { "c2" }, "subscribe()")
+      s:delay(0.15, "c2")
+      s:go(publisher, "publish(1)")
+      s:run(0.3)
+      s:pause(publisher, 8)
+      s:run(8)
+      assert.not_equal(false, s:eval(publisher, "publish()").may_have_run)
+    end)
+
+    for what, earlier in pairs({
+      ["a first notify"] = "news:notify('sold')",
+      ["a full outbox"] = "for _ = 1, 17 do news:notify('sold', nil, ('x'):rep(1000000)) end",
+    }) do
+      sim("does not wait longer behind " .. what, SKIPPING, function(s)
+        at(s, { "n3" }, "subscribe()")
+        s:stop("n3")
+        s:eval(publisher, "news = node:emitter('news') " .. earlier)
+        assert_publish(s, publisher, "publish(nil, ('x'):rep(1000000))", unsent("n3"), 2.5, 3)
+      end)
+    end
+
+    for _, options in ipairs { "{}", "{ concurrency = 1 }" } do
+      sim("returns before the deadline of its caller, while subscribers with " .. options .. " go on", SKIPPING, function(s)
+        at(s, { publisher, "n2" }, "subscribe " .. options)
+        at(s, { publisher }, "node:serve('sell', publish)")
+        local late = { handled = {}, silent = { publisher, "n2" }, code = "timeout", may_have_run = true }
+        assert_publish(s, "n3", "return node:call('sell', 2, { timeout = 1 })", late, 0.8, 1)
+        s:run(2)
+        assert.equal(2, s:count("handled == 1"))
+      end)
+    end
+
+    sim("returns before the deadline of its caller from the wait for room", SKIPPING, function(s)
+      at(s, { "n2" }, "subscribe()")
+      at(s, { publisher }, [[
+        local large = ("x"):rep(1000000)
+        for _ = 1, 16 do holt.go(publish, 4, large) end
+        node:serve("sell", function() return publish(nil, large) end)]])
+      local refused = s:eval("n3", "assert(node:call('sell', nil, { timeout = 0.5 }))")
+      assert.same({ handled = {}, silent = { "n2" }, code = "buffer_full", may_have_run = false }, refused)
+    end)
+
+    sim("leaves the whole timeout to a handle without the option", SKIPPING, function(s)
+      at(s, { "n3" }, "subscribe()")
+      s:pause("n3", 6)
+      s:run(2)
+      s:go(publisher, "patient = node:emitter('news', { skip_absent = false }):publish('sold')")
+      assert.same({ "n3" }, s:eval(publisher, "publish()").silent)
+      s:run(3)
+      assert.same({ "n3" }, s:eval(publisher, "patient"))
+    end)
+  end)
+
+  describe("publish with the defaults of 0.7 at " .. publisher, function()
+    sim("waits for an absent node each time, unless the handle has skip_absent", WAITING, function(s)
+      at(s, { "n3" }, "subscribe()")
+      s:stop("n3")
+      assert.near(5, s:eval(publisher, "publish() return select(2, publish())"), 0.1)
+      s:eval(publisher, "news = node:emitter('news', { skip_absent = true }) publish()")
+      assert_publish(s, publisher, "publish()", unsent("n3"), 0, 0.1)
+    end)
+
+    sim("stops waiting for a client when its session ends", WAITING, function(s)
+      at(s, { "c2" }, "subscribe() holt.on_stop(function() holt.sleep(1) end)")
+      s:go(publisher, "holt.sleep(0.5) result, seconds = publish()")
+      s:stop("c2")
+      s:run(5)
+      assert_publish(s, publisher, "return result, seconds", unsent("c2"), 0.4, 1)
+    end)
+
+    sim("gives up on an absent node in the last second of a drain, but not on a slow one", WAITING, function(s)
+      at(s, { "n2", "c2" }, "subscribe()")
+      s:pause("c2")
+      s:eval(publisher, [[
+        news = node:emitter("news", { request_timeout = 30 })
+        node:queue("mail"):work(function() print("handled by " .. table.concat(publish(5).handled)) end)
+        assert(node:queue("mail"):put(1))]])
+      s:run(0.5)
+      s:stop(publisher)
+      assert.matches("handled by n2\n", s:output(publisher))
+    end)
+  end)
+end
