@@ -5,15 +5,18 @@
 -- - A client has linked here, or is linked and recorded as offline: it is recorded as online at this member.
 -- - A client is recorded at this member and is not linked, as after a restart: it is recorded as offline.
 -- - The leader does the same for the clients of a member that is not linked to it.
--- - A write fails: the member compares again, after growing pauses.
+-- - With the defaults of 0.8, a client is linked with another boot than the recorded one: it is recorded as online since now.
+-- - A write fails: the member compares again, after growing pauses. A change of the links or of the quorum cuts the pause short.
 -- @module holt.node.presence
 local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local log_limit = require("holt.script.log_limit")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 local peers_of = require("holt.monitor.peers")
+local safe_defaults = require("holt.util.safe_defaults")
 local tasks = require("holt.script.tasks")
 
 local M = {}
@@ -31,15 +34,15 @@ local MAP_EVENTS = { "insert", "update", "remove", "clear", "resync" }
 ---@field prefix string
 ---@field arrived table<string, true> The clients whose latest link to this member is not recorded yet.
 ---@field pauses holt.Backoff
----@field is_due? boolean A timer for the next comparison runs.
+---@field planned? { timer: holt.Timer, due_at: number } The next comparison.
 
 ---@param self holt.Presence
----@return table<string, true>
+---@return table<string, { boot?: string }> peers By name.
 local function linked_clients(self)
   local names = {}
   for _, peer in ipairs(select(2, peers_of(self.node))) do
     if peer.up and peer.name:sub(1, #self.prefix) == self.prefix then
-      names[peer.name] = true
+      names[peer.name] = peer
     end
   end
   return names
@@ -47,7 +50,7 @@ end
 
 ---Returns a function that gives the record that a client should get, or nil if its record is right.
 ---@param self holt.Presence
----@param linked table<string, true>
+---@param linked table<string, { boot?: string }>
 ---@return fun(name: string, record: any): table|nil
 local function corrector(self, linked)
   local node, is_in_touch, is_leader = self.node, {}, false
@@ -59,20 +62,35 @@ local function corrector(self, linked)
       is_leader = member.leader
     end
   end
+  local shows_boot = safe_defaults.is_on("presence_shows_boot", node)
   return function(name, record)
+    local boot ---@type string|nil
+    if shows_boot and linked[name] then
+      boot = linked[name].boot
+    end
     local is_online = type(record) == "table" and record.online
     if not is_online then
-      return linked[name] and { online = true, member = node.name, since = os.time() }
+      return linked[name] and { online = true, member = node.name, since = os.time(), boot = boot }
     end
     local is_here = record.member == node.name
     local is_orphan = is_leader and not is_in_touch[record.member]
     if not linked[name] then
       if is_here or is_orphan then
-        return { online = false, since = os.time() }
+        return { online = false, since = os.time(), boot = record.boot }
       end
-    elseif not is_here and (self.arrived[name] or is_orphan) then
-      return { online = true, member = node.name, since = record.since }
+      return nil
     end
+    local has_other_boot = boot ~= nil and boot ~= record.boot
+    local is_outdated = has_other_boot
+    if not is_here then
+      is_outdated = self.arrived[name] or is_orphan
+    end
+    if not is_outdated then
+      return nil
+    elseif has_other_boot and record.boot then
+      return { online = true, member = node.name, since = os.time(), boot = boot }
+    end
+    return { online = true, member = node.name, since = record.since, boot = boot }
   end
 end
 
@@ -109,22 +127,33 @@ end
 ---@param self holt.Presence
 ---@param delay number
 local function compare_after(self, delay)
-  if self.is_due or not self.node:is_open() then
+  if self.planned or not self.node:is_open() then
     return
   end
-  self.is_due = true
-  tasks.after(delay, function()
-    self.is_due = false
+  local timer = tasks.after(delay, function()
+    self.planned = nil
     local ok, err = pcall(compare, self)
     if ok then
       return self.pauses:reset()
     elseif not errors.is(err) then
       error(err, 0)
-    elseif not errors.is_transient(err, "canceled", "closed", "contended") then
+    elseif not errors.is_transient(err, "canceled", "closed", "contended") and log_limit.is_due(self, err.code) then
       core.log("warn", ("%s: this node's presence could not be recorded: %s"):format(self.node.name, tostring(err)))
     end
     compare_after(self, self.pauses:next_delay())
   end)
+  self.planned = { timer = timer, due_at = core.now() + delay }
+end
+
+---The links or the quorum have changed, so a comparison that has failed may succeed now.
+---@param self holt.Presence
+local function compare_soon(self)
+  self.pauses:reset()
+  if self.planned and self.planned.due_at > core.now() + DELAY then
+    self.planned.timer:cancel()
+    self.planned = nil
+  end
+  compare_after(self, DELAY)
 end
 
 ---@param node holt.Node
@@ -144,13 +173,13 @@ function M.open(node, name, opts)
   end
   node.events:on("peer_connected", function(peer)
     self.arrived[peer.name] = true
-    on_change()
+    compare_soon(self)
   end)
   node.events:on("peer_disconnected", function(peer)
     self.arrived[peer.name or ""] = nil
   end)
   for _, event in ipairs(EVENTS) do
-    node.events:on(event, on_change)
+    node.events:on(event, function() compare_soon(self) end)
   end
   for _, event in ipairs(MAP_EVENTS) do
     map:on(event, on_change)
