@@ -95,3 +95,62 @@ describe("a reload of a script that listens in a task", function()
       late_listeners(s))
   end)
 end)
+
+describe("a refused reload", function()
+  local script = test.write("refused.lua", [[
+    local holt = require "holt"
+    node = holt.node {}
+    if writer then
+      local gate = holt.channel(1)
+      holt.go(function()
+        local _ <close> = setmetatable({}, { __close = function() writer = "clean-up" end })
+        holt.sleep(60)
+      end)
+      holt.go(function()
+        holt.go(function() gate:send(true) end)
+        gate:receive()
+        writer = "woken task"
+        holt.go(function()
+          holt.sleep(0.5)
+          writer = "its child"
+        end)
+      end)
+    end
+    writer = "top level"
+  ]])
+
+  test.sim("restores the globals after its tasks have ended", { script = script, nodes = 1, seeds = 1 }, function(s)
+    s:ready()
+    assert.is_nil((s:reload("n1", { fail = true })))
+    s:run(2)
+    assert.equal("top level", s:eval("n1", "writer"))
+  end)
+end)
+
+describe("a service that a task offers long after a reload", function()
+  local script = test.write("standby.lua", [[
+    local holt = require "holt"
+    node = holt.node { cluster = { members = 1 } }
+    local delay = has_run and 8 or 0
+    has_run = true
+    holt.go(function()
+      holt.sleep(delay)
+      node:serve(node.name .. ".shared", os.time)
+      node:serve(node.name .. ".own", os.time)
+    end)
+  ]])
+
+  test.sim("is named only if no other node has offered it", { script = script, nodes = 1, clients = 1, seeds = 1 }, function(s)
+    s:ready()
+    for _, pair in ipairs { { "n1", "c1" }, { "c1", "n1" } } do
+      local name, standby = table.unpack(pair)
+      s:reload(name)
+      s:eval(standby, "service = node:serve(..., os.time)", name .. ".shared")
+      s:run(4)
+      s:eval(standby, "service:close()")
+      s:run(5)
+      assert.matches("own' only now", s:output(name))
+      assert.not_matches("shared' only now", s:output(name))
+    end
+  end)
+end)

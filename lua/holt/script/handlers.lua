@@ -7,6 +7,7 @@
 --   their callers try another responder.
 -- - Handlers with a `group` leave it before either, and at `off`: they take the events that origins have chosen them for.
 -- @module holt.script.handlers
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
@@ -20,6 +21,8 @@ local M = {}
 local FLUSH_TIMEOUT = 1 -- seconds for which a node that leaves its groups waits for a silent one
 local RETURN_TIMEOUT = 300 -- seconds for which a client without a member keeps a leaving handler, for the events that wait there
 local QUIET = 0.05 -- seconds, besides a round trip, in which it must hear no event from before it left
+-- After a reload, a node polls for this many seconds whether others offer its ended services, since a client gets no notice of offers.
+local TAKEOVER_TIMEOUT = 30
 local EVENT, REQUEST = "the event '%s'", "the request '%s'" -- These name a subject in the log.
 local NOTED_INDEX = { field = "pattern", next = { field = "f" } }
 
@@ -322,6 +325,31 @@ function M.unserve(node, service)
   return service.scope.state == "preparing" and lists.remove(service.noted, service) ~= nil
 end
 
+---Find out which of the services that a reload has ended are offered by another node, such as a standby that gets their lock.
+---@param node holt.Node
+---@param run holt.Scope The run that the reload has begun.
+---@param subjects string[]
+local function watch_takeovers(node, run, subjects)
+  local deadline = core.now() + TAKEOVER_TIMEOUT
+  local pauses = backoff.new(nil, nil, false)
+  core.node_flush(node, FLUSH_TIMEOUT) -- A client's member must first learn that the client's own offers have ended.
+  while run == scope.latest and node:is_open() do
+    local offered = lists.set(core.node_subjects(node, true))
+    local remaining = {}
+    for _, subject in ipairs(subjects) do
+      if offered[subject] or lists.find(node.backend.further_subjects(node, subject), subject) then
+        scope.note_takeover(run, node, REQUEST, subject)
+      else
+        table.insert(remaining, subject)
+      end
+    end
+    subjects = remaining
+    if not subjects[1] or not pauses:sleep(deadline) then
+      return
+    end
+  end
+end
+
 local SERVICE = scope.kind({
   name = "service",
   start = function(group)
@@ -337,11 +365,16 @@ local SERVICE = scope.kind({
     if reason == "stop" or reason == "close" then
       return core.node_withdraw(group.node)
     end
+    local ended = {}
     for _, service in pairs(served[group.node]) do
       if service.scope == group.scope then
         scope.note_ended_listener(group.node, REQUEST, service.subject)
         M.unserve(group.node, service)
+        table.insert(ended, service.subject)
       end
+    end
+    if ended[1] then
+      core.go_quiet(watch_takeovers, group.node, scope.latest, ended)
     end
   end,
   work = function(group, visit, is_serving)

@@ -3,7 +3,7 @@
 -- - The new scope prepares while the former one goes on.
 -- - Its top level returns: within one turn of the loop it becomes active and the former one begins to drain, so no event and no request
 --   is missed or handled twice.
--- - Its top level raises: it is closed, and globals and the script's modules are as before.
+-- - Its top level raises: it is closed, and once its tasks have ended, globals and the script's modules are as before.
 -- @module holt.script.reload
 local core = require("holt.core")
 local digest = require("holt.script.digest")
@@ -201,6 +201,7 @@ local function prepare(run, chunk)
     local problem = "%s: the new script still computes after %g s; end this loop, or put it into holt.go with a call that waits"
     return errors.fail("timeout", problem:format(limits[run].exceeded_at, M.TOP_LEVEL_MAX))
   elseif not ok and task:cancel() then
+    task:join(SETTLING) -- It unwinds before the globals are restored.
     local problem = "the top level of %s has not returned within %g s; put a loop into holt.go, and do not wait there for a timer, "
       .. "an event or a job: a reload starts these when the top level has returned"
     return errors.fail("timeout", problem:format(script.path, M.TOP_LEVEL_MAX))
@@ -233,14 +234,19 @@ local function reload(new, chunk, path, source)
   end
   local ok, err = prepare(new, chunk)
   digest.conclude(ok)
+  local closing ---@type holt.Task|nil
+  if not ok and new.state == "preparing" then
+    closing = drain.refuse(new)
+    drain.await_refused(new, SETTLING) -- A canceled task runs up to its next wait, and may set globals on the way.
+  end
   preparing = nil
   if not ok then
     restore(_G, globals)
     restore(package.loaded, tables.merged(loaded, loader.own_modules()))
     modules.restore()
     look_back()
-    if new.state == "preparing" then
-      drain.refuse(new):join(SETTLING)
+    if closing then
+      closing:join(SETTLING)
     end
     err.message = err.message .. "; nothing was changed"
     return nil, err

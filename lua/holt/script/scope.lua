@@ -328,6 +328,15 @@ function M.note_ended_listener(node, format, ...)
   subjects[words] = subjects[words] or "unheard"
 end
 
+---Another node has taken over from a listener that a reload has ended, so a later listener of this run gets no warning.
+---@param run holt.Scope
+---@param node holt.Node
+---@param format string
+---@param ... string
+function M.note_takeover(run, node, format, ...)
+  run.subjects[listening(node, format, ...)] = "heard"
+end
+
 ---The running code sets up a listener. If it comes too late to take over from the former run, the gap is logged.
 ---@param node holt.Node
 ---@param format string With the further arguments, it names the subject.
