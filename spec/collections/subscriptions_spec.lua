@@ -40,6 +40,28 @@ describe("the subscriptions of an emitter", function()
     assert.is_true(all:has("b", "ann"))
   end)
 
+  it("show the namesake that was written last, and the other one when that ends", function()
+    local members = cluster.start(2)
+    local first = cluster.client("ann"):emitter("rooms")
+    local second = cluster.client("ann", 2):emitter("rooms")
+    local all = members[1]:emitter("rooms").subscriptions
+    local story = {}
+    for _, what in ipairs { "added", "updated", "removed" } do
+      all:on(what, function(_, _, ...) table.insert(story, table.concat({ what, ... }, " ")) end)
+    end
+    assert(first:subscribe("a", os.time, { meta = 1 }))
+    assert(second:subscribe("a", os.time, { meta = 2 }))
+    assert.same({ ann = 2 }, second.subscriptions:get("a"))
+    assert(first:update_meta("a", 3))
+    assert.same({ ann = 3 }, first.subscriptions:get("a"))
+    assert(members[1]:barrier())
+    assert.same({ ann = 3 }, all:get("a"))
+    assert(first:update_meta("a", 3))
+    assert(first:unsubscribe("a"))
+    test.wait_until("the last event", function() return story[7] end)
+    assert.same({ "added 1", "removed 1", "added 2", "updated 3 2", "updated 3 3", "removed 3", "added 2" }, story)
+  end)
+
   it("have a node whose name is not known under its id", function()
     local member = cluster.start(1)[1]
     local rooms, set = member:emitter("rooms"), require("holt.objects.object").ops("emitter").set

@@ -101,7 +101,7 @@ end
 ---The subscriptions, as `core.emitter_list` gives them.
 ---@type fun(shared: holt.SharedEmitter, only: holt.SubscriptionFilter): any[]|nil, holt.Error?
 function M.subscriptions(shared, only)
-  return core.emitter_list(shared[1], only.event, only.id or only.node, only.one_per, only.has_meta)
+  return require("holt.objects.emitter.namesakes").list(shared[1], only)
 end
 
 ---The state of the route to each subscribed node with one of these ids; nil if a client's member has not answered.

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local wait_queues = require("holt.backend.server.wait_queue")
 local leases = require("holt.backend.server.subscriber_leases")
 local must = require("holt.util.must")
+local namesakes = require("holt.objects.emitter.namesakes")
 local outbox = require("holt.objects.emitter.outbox")
 
 local M = { now = {}, later = {} }
@@ -33,7 +34,7 @@ local RULES = {
 ---@return holt.Error? err
 function M.later.list(asker, name, agreement, only)
   local box = wait_queues.box(asker, RULES, name, agreement)
-  local list, err = core.emitter_list(box, only.event, only.id or only.node, only.one_per, only.has_meta)
+  local list, err = namesakes.list(box, only)
   if not list then
     return nil, err
   elseif only.unless and only.unless == core.sha256_hex(assert(core.msgpack_encode(list))) then

@@ -1,11 +1,14 @@
 --- Who listens to what at a shared emitter: `emitter.subscriptions`.
 -- @module holt.objects.emitter.subscriptions
 local arguments = require("holt.util.arguments")
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
+local errors = require("holt.errors")
 local habits = require("holt.util.habits")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
+local namesakes = require("holt.objects.emitter.namesakes")
 local object = require("holt.objects.object")
 local outbox = require("holt.objects.emitter.outbox")
 
@@ -123,11 +126,48 @@ end
 
 --- Changes -------------------------------------------------------------------------------------------------------------
 
+-- Fetch a short list for the listeners. The task of `tell_later` waits out an outage, since it would report ids in place of names.
+---@param only holt.SubscriptionFilter
+---@return any[]|nil
+local function fetch_list(self, only)
+  local pauses = backoff.new()
+  while true do
+    local list, err = self.emitter.node.backend.subscriptions(self.emitter, only)
+    local may_retry = self.untold ~= nil and errors.is_transient(err)
+    if list or not may_retry then
+      return list
+    end
+    pauses:sleep()
+  end
+end
+
 -- The cluster forgets the name of a client together with its subscriptions, so `names` keeps it for each subscription until `removed`.
-local function learn_names(self, only)
-  local node = self.emitter.node
-  for event, id, name in entries(node, node.backend.subscriptions(self.emitter, only) or {}) do
+---@param event string
+---@param id integer
+local function learn_name(self, event, id)
+  for its_event, its_id, name in entries(self.emitter.node, fetch_list(self, { event = event, id = id }) or {}) do
+    self.names[its_event .. "\0" .. its_id] = name
+  end
+end
+
+-- The whole list is not retried without end, because a slow link may never deliver it in time.
+---@return any[]|nil
+local function fetch_all(self)
+  local fetch = self.emitter.node.backend.subscriptions
+  local list = fetch(self.emitter, { has_meta = true })
+  if list then
+    return list
+  end
+  fetch_list(self, { event = "" }) -- No event has this name, so the call only waits for the end of an outage.
+  return fetch(self.emitter, { has_meta = true }) or fetch(self.emitter, {})
+end
+
+local function learn_all(self)
+  self.names = {}
+  self.namesakes = {}
+  for event, id, name, bytes in entries(self.emitter.node, fetch_all(self) or {}) do
     self.names[event .. "\0" .. id] = name
+    namesakes.add(self.namesakes, event, name, { id = id, meta = object.decode(self.emitter[1], bytes) })
   end
 end
 
@@ -146,26 +186,49 @@ local function copy_all(event, name, first, second)
   return event, name, copy(first)
 end
 
+-- Listeners see only the newest subscription of an event and name. The list of `learn_all` may contain this change already.
+local function tell_newest(self, type, event, name, old, new, id, bytes)
+  local function fire(what, ...)
+    self.handlers:fire_encoded(bytes, what, copy_all, event, name, ...)
+  end
+  local shown = namesakes.newest(self.namesakes, event, name)
+  namesakes.remove(self.namesakes, event, name, id)
+  local other = namesakes.newest(self.namesakes, event, name)
+  if type ~= "remove" then
+    namesakes.add(self.namesakes, event, name, { id = id, meta = new })
+  end
+  if type == "insert" then
+    if other then
+      fire("removed", other.meta)
+    end
+    fire("added", new)
+  elseif shown and shown.id ~= id then
+    if type == "update" then
+      fire("updated", new, shown.meta)
+    end
+  elseif type == "update" then
+    fire("updated", new, old)
+  else
+    fire("removed", old)
+    if other then
+      fire("added", other.meta)
+    end
+  end
+end
+
 local function tell(self, type, event, old, new, id, bytes)
   local handlers, shared = self.handlers, self.emitter
   if type ~= "insert" and type ~= "update" and type ~= "remove" then
-    self.names = {}
-    learn_names(self, {})
+    learn_all(self)
     return type ~= "begin" and handlers:miss(type == "resync" and id or nil)
   end
   local key = event .. "\0" .. id
   if type ~= "remove" and not self.names[key] and not core.cluster_member(shared.node, id) then
-    learn_names(self, { event = event, id = id })
+    learn_name(self, event, id)
   end
   local name = self.names[key] or name_of(shared.node, id)
   self.names[key] = type ~= "remove" and name or nil
-  if type == "insert" then
-    handlers:fire_encoded(bytes, "added", copy_all, event, name, new)
-  elseif type == "update" then
-    handlers:fire_encoded(bytes, "updated", copy_all, event, name, new, old)
-  else
-    handlers:fire_encoded(bytes, "removed", copy_all, event, name, old)
-  end
+  tell_newest(self, type, event, name, old, new, id, bytes)
 end
 
 -- Asking for a name waits, so one task tells the changes, in their order.
