@@ -27,7 +27,7 @@ local closed, note_send = subscribing.fail_closed, core.note_send
 local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 }, skip_absent = { "boolean" } }
 local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" }, concurrency = { "integer", min = 1, max = 1 } }
 local HAS_RULES = { own = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
-local EVENTS = { "dropped", "close" }
+local EVENTS = { "dropped", "resync", "close" }
 local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 
 ---@class holt.SharedEmitter: holt.Object

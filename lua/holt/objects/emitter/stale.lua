@@ -6,6 +6,7 @@ local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local early = require("holt.objects.emitter.early")
+local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local startup = require("holt.script.startup")
@@ -71,6 +72,24 @@ local function try(node, emitter, events)
     ok = ok and withdraw_from(node, found)
   end
   return ok
+end
+
+---Wait until the writes that this node has sent are applied. A barrier can overtake them, so this sends a write whose condition fails.
+---@param emitter holt.SharedEmitter It may be closed.
+---@param event string
+function M.await_earlier_writes(emitter, event)
+  local node = emitter.node
+  while node:is_open() do
+    local box = core.object_new(node, object.number("emitter"), emitter.name, emitter.agreement, codecs.raw.core, codecs.raw.core)
+    local _ <close> = defer(core.object_close, box)
+    local key = core.subscription_key(core.cluster_self(node) or 0, event)
+    local never = { 1, object.IF.revision, key, false, math.maxinteger }
+    local _, err = core.command(node, math.huge, false, { box }, never, { 1, object.ops("emitter").remove, key, false, false })
+    if not errors.is_transient(err) then
+      return
+    end
+    core.sleep(ASK_AGAIN)
+  end
 end
 
 ---Remove them in a separate task, which tries until it is done or the node is closed.

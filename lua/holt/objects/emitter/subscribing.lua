@@ -4,7 +4,9 @@
 -- - The writes for one event take turns.
 -- - A write fails: the subscribers are as before. If it takes effect later, they and the cluster are reconciled.
 -- - A task is canceled in the middle: its subscriber is gone, and the subscription is removed in the background.
+-- - A reloaded script cannot learn that its `subscribe` has failed, so its subscriber is *pending* until a retry succeeds.
 -- @module holt.objects.emitter.subscribing
+local backoff = require("holt.util.backoff")
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -16,6 +18,7 @@ local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local outbox = require("holt.objects.emitter.outbox")
 local records = require("holt.script.records")
+local registry = require("holt.objects.registry")
 local scope = require("holt.script.scope")
 local shield = require("holt.objects.shield")
 local stale = require("holt.objects.emitter.stale")
@@ -25,6 +28,19 @@ local M = {}
 local SUBJECT = "'%s' of emitter '%s'" -- It names an event in the log.
 local OP = object.ops("emitter")
 local NONE, EMPTY = {}, indexed_list.EMPTY
+local PENDING_INDEX = { field = "event", next = { field = "f" } }
+
+---@class holt.Subscriber
+---@field run_number integer The number of the run of the script that owns it, or else of the run during which it was made.
+---@field is_of_handler boolean The process owns it, so it stays through a reload.
+---@field is_draining? boolean Its script or its node is ending.
+
+---@class holt.SharedEmitter
+---@field _pending_subscribers? holt.IndexedList By event and function.
+
+-- The keys of these two tables are the lists of `inbox.subscribers`, so a value lasts as long as its subscription.
+local has_had_script_subscriber = setmetatable({}, { __mode = "k" }) ---@type table<holt.IndexedList, true>
+local latest_meta_writer = setmetatable({}, { __mode = "k" }) ---@type table<holt.IndexedList, thread>
 
 ---@param self holt.SharedEmitter
 ---@return nil
@@ -35,12 +51,12 @@ end
 
 --- Subscribers ---------------------------------------------------------------------------------------------------------
 
----The first subscriber that this handle has for the event, or the first that is `f`.
+---The first subscriber that this handle has added for the event, or the first that is `f`.
 ---@param self holt.SharedEmitter
 ---@param event string
 ---@param f? function
 ---@return holt.Subscriber|nil
-function M.find(self, event, f)
+local function find_added(self, event, f)
   local list = self._own_subscribers:with(event):with(f)
   local first, last = list:next(), list:last()
   if first and first.is_muted then -- All were muted together. Only one can have come since, for others wait for its write.
@@ -49,11 +65,56 @@ function M.find(self, event, f)
   return first
 end
 
+---@param self holt.SharedEmitter
+---@return holt.IndexedList
+local function pending_of(self)
+  return self._pending_subscribers or EMPTY
+end
+
+---The first subscriber that this handle has for the event, or the first that is `f`. It may be pending.
+---@param self holt.SharedEmitter
+---@param event string
+---@param f? function
+---@return holt.Subscriber|nil
+function M.find(self, event, f)
+  return find_added(self, event, f) or pending_of(self):with(event):with(f):next()
+end
+
+---End the retries of those subscribers that are pending. One whose write is in flight stays added until that write fails.
+---@param subscribers holt.Subscriber[]
+local function stop_retries(subscribers)
+  for _, subscriber in ipairs(subscribers) do
+    local self = subscriber.emitter
+    if pending_of(self):remove(subscriber) and not self._own_subscribers:has(subscriber) then
+      subscriber.has_left = true
+    end
+  end
+end
+
+---Warn if a reloaded script has joined an event that so far had only subscribers which handlers made before the reload.
+---@param subscriber holt.Subscriber
+local function warn_of_kept_subscriber(subscriber)
+  local inbox = subscriber.emitter.inbox
+  local all = inbox.subscribers[subscriber.event]
+  if subscriber.is_of_handler or has_had_script_subscriber[all] then
+    return
+  end
+  has_had_script_subscriber[all] = true
+  local oldest = all:next()
+  if oldest.run_number < subscriber.run_number then
+    local text = "'%s' still has the %s, which a handler subscribed before the reload, so it runs beside the new one; "
+      .. "keep track of such subscribers in holt.stash, or unsubscribe them"
+    inbox:warn("kept " .. oldest.place, text:format(subscriber.event, oldest.place))
+  end
+end
+
 ---@param subscriber holt.Subscriber
 local function add(subscriber)
   local self = subscriber.emitter
+  self.received = self.received - core.subscriber_counts(subscriber.box) -- A failed attempt has added its events to this count.
   self._own_subscribers:add(subscriber)
   self.inbox:add(subscriber)
+  warn_of_kept_subscriber(subscriber)
   self.inbox:release_early(subscriber.event)
 end
 
@@ -170,6 +231,10 @@ function M.write(self, op, event, timeout, meta, expected)
   if err then
     return nil, err
   end
+  local is_update = op == OP.update or op == OP.update_if
+  if is_update and self.inbox.subscribers[event] then
+    latest_meta_writer[self.inbox.subscribers[event]] = coroutine.running()
+  end
   local ops = { 1, op, core.subscription_key(id, event), bytes, expected_bytes }
   local ok, done, answers = core.command(self.node, timeout, false, { self[1] }, {}, ops)
   if op == OP.set then
@@ -220,11 +285,35 @@ local function tidy(self, event)
   end
 end
 
+-- The same once a failed write can no longer take effect. A closed handle tells no outcome, although its write may still be in flight.
+local function tidy_after_write(self, event, err)
+  if err.outcome and not may_be_done(self, err) then
+    return
+  end
+  if self.closed then
+    stale.await_earlier_writes(self, event)
+  end
+  tidy(self, event)
+end
+
 --- Subscribing ---------------------------------------------------------------------------------------------------------
 
 local function has_other_meta(subscriber, opts)
   local entry = subscriber.emitter.inbox.entries[subscriber.event] or NONE
   return opts.meta ~= nil and not codecs.same(opts.meta, entry.meta)
+end
+
+---The error of a `subscribe` whose write has an unknown outcome. The call has failed in any case, because its subscriber is gone.
+---@param subscriber holt.Subscriber
+---@param write_error holt.Error
+---@return holt.Error
+local function with_failed_outcome(subscriber, write_error)
+  local text = "emitter '%s': the subscription to '%s' was not confirmed in time, so its subscriber was removed; subscribe again"
+  local err = errors.new(write_error.code, write_error.message, write_error --[[@as table]])
+  err.outcome = function() ---@diagnostic disable-line: duplicate-set-field
+    return errors.fail("timeout", text:format(subscriber.emitter.name, subscriber.event))
+  end
+  return err
 end
 
 -- Add the first subscriber that a handle has for an event, and write the subscription.
@@ -244,7 +333,10 @@ local function add_first(subscriber, meta, timeout)
       remove_one(subscriber)
     end
     if done == nil and err.outcome then
-      core.go_quiet(function() return may_be_done(self, err) and tidy(self, event) end)
+      core.go_quiet(tidy_after_write, self, event, err)
+      return nil, with_failed_outcome(subscriber, err)
+    elseif done == nil and self.closed then
+      core.go_quiet(tidy_after_write, self, event, err)
     elseif done ~= nil or entry then
       tidy(self, event) -- A cancel, a reload or a close may have ended the subscriber meanwhile.
     end
@@ -284,7 +376,7 @@ local function subscribe(subscriber, opts)
     return nil, err
   end
   self.node.backend.follow(self)
-  if not M.find(self, event) then
+  if not find_added(self, event) then
     return add_first(subscriber, opts.meta, timeout)
   end
   add(subscriber)
@@ -292,6 +384,46 @@ local function subscribe(subscriber, opts)
     options.warn("emitter:subscribe: option 'meta' is ignored, since this node is already subscribed to the event; call update_meta")
   end
   return true
+end
+
+---@param subscriber holt.Subscriber It is pending.
+---@param opts { meta?: any, timeout?: number }
+local function subscribe_with_retries(subscriber, opts)
+  local pending = pending_of(subscriber.emitter)
+  local pauses = backoff.new()
+  while pending:has(subscriber) do
+    subscriber.has_left = nil -- A failed attempt has removed it.
+    local ok, err = subscribe(subscriber, opts)
+    if ok then
+      pending:remove(subscriber)
+    elseif errors.is_transient(err) then
+      pauses:sleep()
+    elseif pending:remove(subscriber) then
+      local text = "the listener of '%s' could not be subscribed: %s"
+      subscriber.emitter.inbox:warn("missing " .. subscriber.event, text:format(subscriber.event, tostring(err)))
+    end
+  end
+end
+
+---Write the metadata of a reloaded script. The retries end with the subscriber, or when the script calls `update_meta`.
+---@param subscriber holt.Subscriber
+---@param meta any
+local function update_meta_with_retries(subscriber, meta)
+  local self = subscriber.emitter
+  local all = self.inbox.subscribers[subscriber.event]
+  local pauses = backoff.new()
+  while not subscriber.has_left and not subscriber.is_draining do
+    local done, err = self:update_meta(subscriber.event, meta) -- It gives false until a new session has the subscription again.
+    if done then
+      return
+    elseif done == nil and not errors.is_transient(err, "closed") then
+      error(err, 0)
+    end
+    pauses:sleep()
+    if latest_meta_writer[all] ~= coroutine.running() then
+      return
+    end
+  end
 end
 
 -- Beside another subscriber of its event, one is added or removed without waiting: so a reload exchanges them in one step.
@@ -308,18 +440,17 @@ local SUBSCRIBER = scope.kind({
       add(subscriber)
       self.node.backend.follow(self)
       if has_other_meta(subscriber, opts) then
-        core.go(function() assert(self:update_meta(event, opts.meta)) end)
+        core.go(update_meta_with_retries, subscriber, opts.meta)
       end
       return self.node.backend.subscribed(self, core.cluster_self(self.node), true)
     end
-    core.go(function()
-      local ok, err = subscribe(subscriber, opts)
-      if not ok then
-        self.inbox:warn("missing " .. event, ("the listener of '%s' could not be subscribed: %s"):format(event, tostring(err)))
-      end
-    end)
+    self._pending_subscribers = self._pending_subscribers or indexed_list.new(PENDING_INDEX)
+    self._pending_subscribers:add(subscriber)
+    core.go(subscribe_with_retries, subscriber, opts)
   end,
   drain = function(subscriber, reason)
+    subscriber.is_draining = true
+    stop_retries({ subscriber })
     if reason ~= "reload" then
       subscriber.last_awaited = core.subscriber_counts(subscriber.box)
       return
@@ -358,7 +489,7 @@ end
 ---@param subscriber holt.Subscriber
 ---@return boolean
 local function is_open(subscriber)
-  return not subscriber.has_left
+  return not subscriber.has_left or pending_of(subscriber.emitter):has(subscriber)
 end
 
 ---Subscribe; in a run of the script that is preparing, once it is active.
@@ -376,6 +507,8 @@ function M.subscribe(self, event, f, opts)
   local record = records.of(self.node, "listener", ("emitter '%s' %s"):format(self.name, event), f)
   local subscriber = { f = f, emitter = self, event = event, record = record, place = "listener at " .. core.place_of(f) }
   local decode = self.payloads[event] and self.payloads[event].decode
+  subscriber.is_of_handler = owner == scope.process
+  subscriber.run_number = (scope.current_run() or scope.latest).number
   subscriber.is_serial = opts.concurrency == 1
   local handler = subscriber.is_serial and require("holt.objects.emitter.serial").wrap(subscriber) or f
   subscriber.box = core.subscriber_new(handler, decode, subscriber.place, subscriber, record.counters)
@@ -459,6 +592,11 @@ function M.unsubscribe(self, event, only, timeout)
     end
     return all and all.count == self._own_subscribers:with(event).count
   end
+  if only then
+    stop_retries({ only })
+  else
+    stop_retries(pending_of(self):with(event):items())
+  end
   if are_last() then
     local on_cancel <close> = defer(function() return remove(meant()) and tidy(self, event) end)
     local ok, err = await_writes(inbox, event, timeout)
@@ -480,6 +618,9 @@ end
 ---@return true|nil ok
 ---@return holt.Error? err
 function M.clear(self, timeout)
+  for _, handle in ipairs(registry.open_objects(self.node, "emitter", self.name)) do
+    stop_retries(pending_of(handle):items())
+  end
   local ops = { 1, OP.withdraw, core.number_key(core.cluster_self(self.node) or 0), false, false }
   return withdraw(self, lists.keys(self.inbox.subscribers), function() end, function()
     return core.command(self.node, timeout, false, { self[1] }, {}, ops)
@@ -489,6 +630,7 @@ end
 ---The handle has closed: remove its subscribers, and in the background the subscriptions that no other handle needs.
 ---@param self holt.SharedEmitter
 function M.close(self)
+  stop_retries(pending_of(self):items())
   local unheard = {}
   for _, subscriber in ipairs(self._own_subscribers:items()) do
     unheard[subscriber.event] = remove_one(subscriber) or nil
@@ -516,6 +658,39 @@ local function renew(inbox, event)
   end
 end
 
+---Tell the script that it may have missed events, once all subscriptions are back.
+---@param inbox holt.Inbox
+---@param id integer The node's new id.
+---@param renewals holt.Task[]
+local function fire_resync(inbox, id, renewals)
+  for _, task in ipairs(renewals) do
+    task:join()
+  end
+  if inbox.node.emitter_id ~= id then -- That session has ended too, and the next one fires the event.
+    return
+  end
+  for _, handle in ipairs(registry.open_objects(inbox.node, "emitter", inbox.name)) do
+    handle.events:fire("resync")
+  end
+end
+
+---@param inbox holt.Inbox
+---@param id integer The node's new id.
+local function renew_all(inbox, id)
+  local renewals = {}
+  for event in pairs(inbox.subscribers) do
+    table.insert(renewals, core.go_quiet(renew, inbox, event))
+  end
+  if not next(inbox.entries) then
+    return
+  end
+  local handles = registry.open_objects(inbox.node, "emitter", inbox.name)
+  if not lists.any(handles, function(handle) return handle.events:has("resync") end) then
+    inbox:warn_always("the cluster had ended this node's subscriptions, so it has missed any events since then; resubscribing")
+  end
+  core.go_quiet(fire_resync, inbox, id, renewals)
+end
+
 ---Answer what others send, under this node's present id.
 ---@param node holt.Node
 function M.serve(node)
@@ -530,13 +705,7 @@ function M.serve(node)
   node.emitter_id = id
   core.node_serve(node, outbox.SUBJECT:format(id), inboxes.service(node, id), nil, true)
   for _, name in ipairs(lists.keys(node.inboxes)) do
-    local inbox = inboxes.of(node, name)
-    if next(inbox.entries) then
-      inbox:warn_always("the cluster had ended this node's subscriptions, so it has missed any events since then; resubscribing")
-    end
-    for event in pairs(inbox.subscribers) do
-      core.go_quiet(renew, inbox, event)
-    end
+    renew_all(inboxes.of(node, name), id)
   end
 end
 

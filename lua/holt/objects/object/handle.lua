@@ -46,6 +46,13 @@ function M.count_listeners(self, event, count)
   end
 end
 
+-- An emitter's `resync` is about its node's session. That of other kinds is about missed changes of the object.
+---@param kind string
+---@return boolean
+local function is_resync_about_changes(kind)
+  return kind ~= "emitter"
+end
+
 ---Make a handle. Keys and values without a codec are raw.
 ---@param node holt.Node
 ---@param class table
@@ -76,7 +83,9 @@ function M.new(node, class, name, spec)
   local events = table.move(spec.events, 1, #spec.events, 1, { [#spec.events + 1] = "destroy" })
   self.events = emitter.new(("%s '%s'"):format(spec.kind, name), events, function(event, count)
     M.count_listeners(self, event, count)
-    M.follow(self)
+    if event ~= "resync" or is_resync_about_changes(spec.kind) then
+      M.follow(self)
+    end
   end)
   M.bound(self, self.events)
   return setmetatable(self, class)
@@ -101,7 +110,8 @@ end
 ---@param self holt.Object|{ events: holt.Emitter, spec: { events: string[] }, listening?: table<string, integer> }
 function M.warn_of_outage(self)
   local events = self.events
-  if not lists.find(self.spec.events, "resync") or events:has("resync") then
+  local reports_changes = is_resync_about_changes(self.kind) and lists.find(self.spec.events, "resync")
+  if not reports_changes or events:has("resync") then
     return
   end
   for event, count in pairs(self.listening or {}) do
