@@ -1,6 +1,8 @@
 --- Watching a map: `for change in map:watch { … } do`, every change in order, from a revision on.
 -- @module holt.objects.watch
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local habits = require("holt.util.habits")
 local loop = require("holt.util.loop")
@@ -21,7 +23,7 @@ local closing = {} -- luacheck: ignore 241
 
 ---@class holt.Watch
 ---@field loops table<thread, holt.WatchLoop>
----@field began? integer It returns the changes after this revision.
+---@field began? integer It returns the changes after this revision. It is absent while an outage delays the first listing.
 ---@field era integer That of its revisions: see core.client_era.
 ---@field unfetched integer The wanted changes after `next`, up to the revision `counted_upto`.
 ---@field ends_with_loop? boolean It was opened in the head of a `for` loop.
@@ -89,9 +91,9 @@ local function list_entries(self)
   end
 end
 
--- The requested changes are not retained: list the present entries, and report how they differ from the changes already returned.
-local function list_again(self)
-  local present, entries, upto = {}, list_entries(self)
+-- Report how the listed entries differ from the changes already returned.
+local function add_listing(self, entries, upto)
+  local present = {}
   self.counted_upto = 0
   if not self.known then
     self.waiting[#self.waiting + 1] = { type = "reset", revision = upto }
@@ -115,6 +117,55 @@ local function list_again(self)
     end
   end
   return upto
+end
+
+-- The requested changes are not retained, so the present entries take their place.
+local function list_again(self)
+  return add_listing(self, list_entries(self))
+end
+
+-- Try to begin a watch that has `resync` with the present entries. A transient failure raises only if the watch has a `timeout`.
+local function try_first_listing(self)
+  local ok, entries, upto = pcall(list_entries, self)
+  if not ok then
+    if self.timeout or not errors.is_transient(entries) then
+      error(entries, 0)
+    end
+  elseif not self.began then -- Another task that reads this watch may have been faster.
+    self.next = add_listing(self, entries, upto)
+    self.is_listing = true
+    self.began = self.next
+  end
+end
+
+-- The first read waits out an outage. A separate task makes the attempts, so that closing the watch ends the wait at once.
+local function await_first_listing(self)
+  local failure ---@type any
+  local task = core.go_quiet(function()
+    local pauses = backoff.new()
+    local ok, err
+    repeat
+      pauses:sleep()
+      ok, err = pcall(try_first_listing, self)
+    until self.began or not ok
+    failure = err
+    self.gate:open()
+  end)
+  local suspended = loop.suspend(self)
+  local _ <close> = defer(function()
+    task:cancel()
+    loop.resume(self, suspended)
+  end)
+  while not self.began and not self.is_over do
+    if self.map.closed or not self.map.node:is_open() then
+      return
+    elseif failure then
+      error(failure, 0)
+    end
+    self.gate:shut()
+    self.gate:wait()
+  end
+  watch_loop.rejoin(self)
 end
 
 -- `since` lies ahead of this member. Once the member has caught up with the others, such a revision is from another cluster.
@@ -194,6 +245,13 @@ function Watch:__call(_, control)
   core.before_take()
   scope.await_active()
   take_turn(self)
+  if not self.began then
+    local _ <close> = own
+    await_first_listing(self)
+    if not self.began then
+      return nil
+    end
+  end
   local deadline = self.timeout and core.now() + self.timeout or math.huge
   if own and own.is_ending then
     own:stop_if_finished()
@@ -306,13 +364,15 @@ function M.new(map, opts)
   map.node.backend.follow(map)
   if opts.since then
     self.next = opts.since
+    self.began = self.next
   elseif opts.resync then
-    self.next, self.is_listing = list_again(self), true
+    self.next = 0
+    try_first_listing(self)
   else
     scope.note_listener(map.node, "%s", self.family.subject)
     self.next = select(2, must(core.object_past(map[1])))
+    self.began = self.next
   end
-  self.began = self.next
   self.revision = opts.since or (opts.resync and 0) or self.next
   return self, nil, loop.FIRST -- leaving the loop closes the watch
 end

@@ -52,6 +52,9 @@ end
 ---@param watch table
 ---@return integer
 function M.of(watch)
+  if not watch.began then
+    return 0
+  end
   local source = watch.map.watches
   if source.peek and not watch.waiter then
     count_on(watch, source.peek, source)

@@ -298,8 +298,14 @@ local function give_up(self)
     local text = "%s; changes that it has not handled: %s; raise --drain-timeout, or keep the watch in holt.stash"
     local under_way, known = self.change and 1 or 0, backlog.of(watch)
     core.go_quiet(function()
+      if not self.last then
+        await_successors(watch, assert(self.run))
+      end
       local ok, count = pcall(function() return backlog.upto(watch, self.last or find_last(self)) end)
       count = ok and count
+      if count == 0 and under_way == 0 then -- An outage has held the loop up, and it has missed nothing.
+        return
+      end
       core.log("warn", text:format(title, count and count + under_way or "about " .. known + under_way))
     end)
   elseif self.change then
@@ -311,7 +317,9 @@ end
 local LOOP = scope.kind({
   name = "watch",
   drain = function(self, reason)
-    if reason == "reload" and is_running(self) then
+    if not self.watch.began then -- It still waits for its first listing, so it has nothing to hand over.
+      return
+    elseif reason == "reload" and is_running(self) then
       self.is_ending, self.is_stashed = true, scope.is_stashed(self.watch)
       self.watch.family.ending[self] = true
       self.watch.gate:open()
@@ -369,6 +377,7 @@ function M.register(watch)
   }
   families[key], family.watches[watch] = family, scope.current()
   watch.family, watch.loops = family, setmetatable({}, WEAK_KEYS)
+  watch.owner = scope.current()
   local caller = scope.current() and debug.getinfo(options.script_level(), "Sl")
   watch.place = caller and ("%s:%d"):format(caller.short_src, caller.currentline) or "?"
   return defer(function()
@@ -377,6 +386,14 @@ function M.register(watch)
     end
     family.changed:wake_all()
   end)
+end
+
+---A watch whose opening met an outage takes part in reloads again once it has begun.
+---@param watch table
+function M.rejoin(watch)
+  if watch.began then
+    watch.family.watches[watch] = watch.owner
+  end
 end
 
 ---@return holt.Scope|nil run That of the running background task, unless it is ending.

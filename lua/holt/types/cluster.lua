@@ -102,6 +102,7 @@ function Node:members() end
 
 ---A shared map in which the members record their clients by name: `{ online, since, member }`. Call it at every member.
 ---`since` is in seconds since 1970. A client that has been offline for 30 days is removed.
+---With `defaults = "0.8"` at the members, entries also have the client's `boot`, and a restart changes `boot` and `since`.
 ---@param name string Of the map.
 ---@param options? { prefix?: string } Record only the clients whose names begin with `prefix`.
 ---@return holt.Map
@@ -576,7 +577,7 @@ function Map:ttl_of(key, options) end
 function Map:copy(options) end
 
 ---Iterate over new changes, or over the changes after the revision `since`. If those are not kept, the watch raises `compacted`; with
----`resync` it first returns the current entries instead.
+---`resync` it first returns the current entries instead. With `resync` and no `timeout`, its first read waits out an outage.
 ---@param options? { prefix?: string, since?: integer, resync?: boolean, timeout?: number } `timeout` ends a quiet watch.
 ---@return holt.Watch
 function Map:watch(options) end
@@ -717,10 +718,13 @@ local SharedEmitter = {}
 ---What an emitter tells about itself.
 ---@alias holt.SharedEmitterEvent
 ---| "dropped" # (event, name, err) `notify` could not send this event to that node.
+---| "resync" # () This node has subscribed again after its session had ended, and may have missed events.
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
 ---Run `f(...)` at each event of this name, with its own copy of the values. Subscribers with `concurrency = 1` run one at a time.
+---A call that fails leaves no subscriber, so after `unknown`, `err:outcome()` fails with `timeout`.
+---With `timeout = math.huge`, the call waits out any outage.
 ---@param event string
 ---@param f function
 ---@param options? { meta?: any, timeout?: number, concurrency?: integer } Other nodes can read `meta` in `subscriptions`.
@@ -784,7 +788,7 @@ function SharedEmitter:on(name, f, options) end
 ---@class holt.Subscriptions
 local Subscriptions = {}
 
----What subscriptions tell, on every member.
+---What subscriptions tell, on every member. Of those with the same event and node name, listeners see only the one written last.
 ---@alias holt.SubscriptionsEvent
 ---| "added" # (event, node, meta) A node listens.
 ---| "updated" # (event, node, new, old) Its metadata changed.
@@ -807,7 +811,7 @@ function Subscriptions:events(options) end
 ---@return fun(): string, string, any
 function Subscriptions:pairs(options) end
 
----The metadata of an event's subscribers, by node.
+---The metadata of an event's subscribers, by node. Of several nodes with one name, it has the metadata written last.
 ---@param event string
 ---@param options? { timeout?: number }
 ---@return table<string, any>
