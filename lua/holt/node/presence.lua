@@ -137,7 +137,7 @@ local function compare_after(self, delay)
       return self.pauses:reset()
     elseif not errors.is(err) then
       error(err, 0)
-    elseif not errors.is_transient(err, "canceled", "closed", "contended") and log_limit.is_due(self, err.code) then
+    elseif not errors.is_transient(err, "canceled", "closed", "contended") and log_limit.is_due(self, "failure") then
       core.log("warn", ("%s: this node's presence could not be recorded: %s"):format(self.node.name, tostring(err)))
     end
     compare_after(self, self.pauses:next_delay())
