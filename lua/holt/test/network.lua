@@ -393,11 +393,12 @@ end
 ---Let bytes pass between the nodes of two lists again; without lists between all.
 ---@param from? string[]
 ---@param to? string[]
-function Network:heal(from, to)
+---@param given? { one_way?: boolean }
+function Network:heal(from, to, given)
   if not from then
     self.cuts = {}
   else
-    each_way(from, to, false, function(a, b)
+    each_way(from, to, given and given.one_way, function(a, b)
       set(self.cuts, a, b, false) -- Unlike nil, it overrides a cut of all links of a node.
     end)
   end

@@ -175,12 +175,15 @@ function Scenario:stand_in(server, f) end
 ---@return holt.Error? err connection_refused, connection_reset, timeout, unknown
 function Scenario:request(node, path, options) end
 
----Let no bytes pass between these nodes, in either direction.
+---Let no bytes pass between these nodes, in either direction. With `one_way`, only the bytes from `a` to `b` are held: open connections
+---still carry the other direction, but neither side can open a new one. `one_way` needs `a` or `b`.
 ---@param a? string|string[] Default all.
 ---@param b? string|string[] Default all others.
-function Scenario:cut(a, b) end
+---@param options? { one_way?: boolean }
+---@overload fun(self: holt.Scenario, a: string|string[], options: { one_way: boolean })
+function Scenario:cut(a, b, options) end
 
----End a cut.
+---End a cut, in both directions.
 ---@param a? string|string[] Default all.
 ---@param b? string|string[] Default all others.
 function Scenario:heal(a, b) end

@@ -48,34 +48,66 @@ local function widened(run, names)
   return all
 end
 
+-- The lower of the two limits of a way, or 0 if it has none.
+local function rate_of(way)
+  if way.spec_rate and way.drawn_rate then
+    return math.min(way.spec_rate, way.drawn_rate)
+  end
+  local rate = way.spec_rate or way.drawn_rate
+  return rate or 0
+end
+
+-- A way is one direction between two machines.
 -- The spec and the schedule each have their own cuts, delays and limits, so that neither ends those of the other.
-local function set_ways(run, from, to, field, value)
-  local is_rate = field:find("_rate$")
-  for _, a in ipairs(is_rate and from or widened(run, from)) do
-    for _, b in ipairs(is_rate and to or widened(run, to)) do
+local function set_way(run, sender, receiver, field, value)
+  local key = sender .. " " .. receiver
+  local way = run.ways[key] or { spec_delay = 0, drawn_delay = 0 }
+  run.ways[key] = way
+  way[field] = value
+  way.is_cut = way.spec_cut or way.drawn_cut
+  way.delay = math.floor((way.spec_delay + way.drawn_delay) * 1e6)
+  if not (run.stand_ins[sender] or run.stand_ins[receiver]) then
+    run.machines:way(sender, receiver, way.is_cut, way.delay)
+  elseif run.machines.disturb then
+    run.machines:disturb()
+  end
+  if field:find("_rate$") then
+    run.machines:throttle(sender, receiver, rate_of(way))
+  end
+end
+
+local function set_ways(run, from, to, field, value, is_one_way)
+  if not field:find("_rate$") then
+    from = widened(run, from)
+    to = widened(run, to)
+  end
+  for _, a in ipairs(from) do
+    for _, b in ipairs(to) do
       if a ~= b then
-        local way = run.ways[a .. " " .. b] or { spec_delay = 0, drawn_delay = 0 }
-        run.ways[a .. " " .. b], run.ways[b .. " " .. a], way[field] = way, way, value
-        local is_cut, delay = way.spec_cut or way.drawn_cut, math.floor((way.spec_delay + way.drawn_delay) * 1e6)
-        way.is_cut, way.delay = is_cut, delay
-        if not (run.stand_ins[a] or run.stand_ins[b]) then
-          run.machines:way(a, b, is_cut, delay)
-          run.machines:way(b, a, is_cut, delay)
-        elseif run.machines.disturb then
-          run.machines:disturb()
-        end
-        if is_rate then
-          local rate = way.spec_rate and way.drawn_rate and math.min(way.spec_rate, way.drawn_rate) or way.spec_rate or way.drawn_rate or 0
-          run.machines:throttle(a, b, rate)
-          run.machines:throttle(b, a, rate)
+        set_way(run, a, b, field, value)
+        if not is_one_way then
+          set_way(run, b, a, field, value)
         end
       end
     end
   end
 end
 
+local function listed(names)
+  return names[1] and table.concat(names, ", ") or "the outside"
+end
+
 local function between(from, to)
-  return from == to and "all nodes" or ("%s and %s"):format(table.concat(from, ", "), to[1] and table.concat(to, ", ") or "the outside")
+  return from == to and "all nodes" or ("%s and %s"):format(table.concat(from, ", "), listed(to))
+end
+
+---Let no bytes pass from some nodes to others, until the spec heals the network between them.
+---@param run holt.test.sim.Run
+---@param from string[]
+---@param to string[]
+function M.cut_one_way(run, from, to)
+  set_ways(run, from, to, "spec_cut", true, true)
+  disturb(run, ("the network from %s to %s is cut one way"):format(listed(from), listed(to)))
 end
 
 ---@param run holt.test.sim.Run

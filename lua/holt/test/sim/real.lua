@@ -151,9 +151,13 @@ function Machines:skew(name, seconds)
   self:send(name, parcel.to_node("eval", 0, "require('holt.core').skew_wall(...)", seconds))
 end
 
+local function apply_cut(self, from, to)
+  links.ask(self.is_cut[from .. " " .. to] and "cut" or "heal", { from }, { to }, { one_way = true })
+end
+
 function Machines:way(from, to, is_cut, delay)
   self.is_cut[from .. " " .. to] = is_cut
-  links.ask(is_cut and "cut" or "heal", { from }, { to })
+  apply_cut(self, from, to)
   links.ask("delay", { from }, { to }, delay / 1e6)
 end
 
@@ -167,7 +171,8 @@ end
 
 function Machines:drop(a, b)
   links.ask("cut", { a }, { b }, { is_hard = true })
-  links.ask(self.is_cut[a .. " " .. b] and "cut" or "heal", { a }, { b })
+  apply_cut(self, a, b)
+  apply_cut(self, b, a)
 end
 
 function Machines:advance(up_to)

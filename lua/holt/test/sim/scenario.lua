@@ -321,11 +321,32 @@ local function sides(run, a, b)
   return from, b and names_of(run, b) or a and others or from
 end
 
-for name, is_cut in pairs { cut = true, heal = false } do
-  methods[name] = function(run, a, b)
-    local from, to = sides(run, a, b)
-    faults.cut(run, from, to, is_cut, "spec")
+local CUT = { one_way = { "boolean" } }
+
+local function is_cut_options(value)
+  return type(value) == "table" and value.one_way ~= nil
+end
+
+function methods.cut(run, a, b, given)
+  if is_cut_options(a) and not a[1] then
+    return methods.cut(run, nil, nil, a)
+  elseif is_cut_options(b) and not b[1] then
+    return methods.cut(run, a, nil, b)
   end
+  given = options.tolerate("s:cut", given, CUT)
+  local from, to = sides(run, a, b)
+  if not given.one_way then
+    faults.cut(run, from, to, true, "spec")
+  elseif a or b then
+    faults.cut_one_way(run, from, to)
+  else
+    refuse('s:cut: one_way needs a direction; name the sender, the receiver or both: s:cut("n1", "n2", { one_way = true })')
+  end
+end
+
+function methods.heal(run, a, b)
+  local from, to = sides(run, a, b)
+  faults.cut(run, from, to, false, "spec")
 end
 
 function methods.delay(run, seconds, a, b)
@@ -576,7 +597,7 @@ end
 
 -- --- A whole scenario ---------------------------------------------------------------------------------------------
 
-options.take_none(methods, "s:", [[now run at output state address always trace stand_in cut heal delay bytes drop crash pause resume skew
+options.take_none(methods, "s:", [[now run at output state address always trace stand_in heal delay bytes drop crash pause resume skew
   set_clock slow_disk heal_disk limit_disk disk_usage copy_disk restore_disk replace add away]])
 methods.random = options.optionless("s:random", methods.random, 3)
 

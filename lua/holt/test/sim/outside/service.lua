@@ -51,14 +51,17 @@ local refuse = waiting.fail
 
 -- --- Lines --------------------------------------------------------------------------------------------------------
 
-local function way_of(line)
+local function way_of(line, pipe)
+  if pipe == line.down then
+    return line.service.run.ways[line.service.name .. " " .. line.node.name] or {}
+  end
   return line.service.run.ways[line.node.name .. " " .. line.service.name] or {}
 end
 
 local function pump(line, pipe)
   local service = line.service
   local function is_passable()
-    return not (service.is_silent or way_of(line).is_cut)
+    return not (service.is_silent or way_of(line, pipe).is_cut)
   end
   while pipe[pipe.first] do
     local one = pipe[pipe.first]
@@ -76,7 +79,7 @@ end
 -- Run `arrive` after the delay of the way, and behind all that went into this pipe before.
 local function carry(line, pipe, arrive)
   local service = line.service
-  local delay = service.random(service.latency // 10, service.latency) + service.slowness + (way_of(line).delay or 0)
+  local delay = service.random(service.latency // 10, service.latency) + service.slowness + (way_of(line, pipe).delay or 0)
   local due = service.run.machines.now + delay
   pipe.last = pipe.last + 1
   pipe[pipe.last] = { due = due, arrive = arrive }
