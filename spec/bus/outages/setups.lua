@@ -1,5 +1,7 @@
 --- Every small set-up, with every outage of one of its nodes.
 -- A name gives the kind of a node: m is a member, c a client, and p a plain node.
+local enumeration = require("spec.helper.enumeration")
+
 local M = {}
 
 -- The first node publishes, and the last one listens. Members are linked with each other, and clients know all of them.
@@ -75,23 +77,11 @@ local DIMENSIONS = {
   { "data", data_choices },
 }
 
-local function enumerate(setup, depth, list)
-  if depth > #DIMENSIONS then
-    list[#list + 1] = setup
-    return
-  end
-  local field, choices = table.unpack(DIMENSIONS[depth])
-  for _, choice in ipairs(choices(setup)) do
-    local narrower = { [field] = choice, title = setup.title .. ", " .. choice }
-    enumerate(setmetatable(narrower, { __index = setup }), depth + 1, list)
-  end
-end
-
 function M.all()
   local list = {}
   for _, shape in ipairs(SHAPES) do
     local members = words(shape.nodes:match("m.*m%d") or shape.nodes:match("m%d") or "")
-    enumerate({ shape = shape, title = shape.name, names = words(shape.nodes), members = members }, 1, list)
+    enumeration.expand({ shape = shape, title = shape.name, names = words(shape.nodes), members = members }, DIMENSIONS, list)
   end
   return list
 end
