@@ -22,11 +22,12 @@ declare -A FILES_OF_PART=(
   [nats]=nats/line.so
 )
 
-# These ask for more.
+# These change how a file is run.
 EXTRAS=(
   asan   # .ci/run runs it under the address and undefined sanitizers too
   tsan   # scripts/check runs it under the thread sanitizer too
   twice  # its simulations repeat their first seed in every tier, to show that they are deterministic
+  once   # its simulations do not repeat their first seed even in scripts/test --long, since each has only one
   timers # scripts/test --long runs it with the default timers too
 )
 

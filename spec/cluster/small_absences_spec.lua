@@ -1,5 +1,6 @@
 -- Each node of each small cluster is absent in turn, while all nodes use the shared objects, services and groups.
 -- HOLT_ONLY chooses the set-ups with that text in their title, and HOLT_SPEC_TELL=1 prints the output of their nodes.
+-- Tags: once
 local scenario = require("spec.cluster.absences.scenario")
 local seeds = require("spec.helper.seeds")
 local setups = require("spec.cluster.absences.setups")
