@@ -67,7 +67,7 @@ describe("clean restarts of a hub lose and repeat no event", function()
     restart_hub(("cluster = { members = 1 }, data = %q"):format(test.folder() .. "/hub"), "cluster = { client = true }")
   end)
 
-  releases.one("HOLT_PREVIOUS", "between leaves of the last release", function(old)
+  releases.one("HOLT_0_6", "between leaves of release 0.6", function(old)
     restart_hub("", "", old)
   end)
 end)

@@ -147,7 +147,7 @@ describe("the outbox across releases", function()
       assert.equal("charged", result("stays"))
     end)
 
-    releases.one("HOLT_PREVIOUS", "gives a late run its signal beside a relay of that release, and serves its worker", function(old, new)
+    releases.one("HOLT_0_6", "gives a late run its signal beside a relay of that release, and serves its worker", function(old, new)
       install(new)
       start_member(new)
       local first = relay(old, "first")

@@ -39,7 +39,7 @@ local function advance(node, from, to)
 end
 
 describe("a run whose workers are killed", function()
-  releases.one("HOLT_PREVIOUS", "passes from each release to the other, and repeats no recorded step", function(old, new)
+  releases.one("HOLT_0_6", "passes from each release to the other, and repeats no recorded step", function(old, new)
     local code = SCRIPT:format("pay")
     local node = start(old)
     replace(node, new, code)
@@ -53,7 +53,7 @@ describe("a run whose workers are killed", function()
     node:wait_for("(flow:get('r') or {}).state == 'done'")
   end)
 
-  releases.one("HOLT_PREVIOUS", "is stuck under other code if the previous release, which stores no name, was in a step", function(old, new)
+  releases.one("HOLT_0_6", "is stuck under other code if release 0.6, which stores no name, was in a step", function(old, new)
     local node = start(new)
     replace(node, old, SCRIPT:format("pay"))
     advance(node, "open", "pay")

@@ -5,7 +5,7 @@
 files_left_out=(
   # They check the repository, its build and its packages.
   'project/(backend|bytecode|coming_from|convention|defaults|figures|guarantees|install|kubernetes|layers|limits_page|loading)'
-  'project/(library_versions|package|parts|pod_security|purity|reference|released|scripts|setup|site|timers|types)'
+  'project/(library_versions|measures|package|parts|pod_security|purity|reference|released|scripts|setup|site|timers|types)'
   'clients/again_all' 'outside/columns'
   # They need the programs of still earlier releases, with which today's specs run.
   'compat/([a-z_]*upgrade|mixed|verbs|workflow_[a-z]+)'
@@ -18,6 +18,8 @@ SPECS_LEFT_OUT=(
   '^the documentation has ' '^the documentation links ' '^the documentation names ' '^docs/internals' '^docs/start/install.md'
   '^the documentation would fail for a page that names ' '^lua/holt/types/' 'tells the editor where the types are'
   '%(HOLT_OLD' '%(HOLT_0_' '%(HOLT_PREVIOUS' '^the programs of release '
+  # They count the calls of private functions.
+  'fetches the subscribers again only when they have changed' 'measures the room at each node once for a burst'
 )
 
 # The continuous build has three minutes on two cores for these.
