@@ -75,14 +75,14 @@ describe("the option defaults", function()
   end)
 
   it("says what to write for a wrong value", function()
-    assert.matches('write for example defaults = "0.7"', misuse(holt.node, { defaults = 0.6 }), 1, true)
+    assert.matches('write for example defaults = "0.8"', misuse(holt.node, { defaults = 0.6 }), 1, true)
     for _, wrong in ipairs({ "0.6.0", "9.9" }) do
-      assert.matches("cannot be .*it may be: 0%.6, 0%.7$", misuse(holt.node, { defaults = wrong }))
+      assert.matches("cannot be .*it may be: 0%.6, 0%.7, 0%.8$", misuse(holt.node, { defaults = wrong }))
     end
     local script = test.write("plain.lua", "print('started')")
     assert.matches("0%.6", output_of(2, { "run", script, "--defaults", "9.9" }))
     assert.matches('HOLT_DEFAULTS cannot be "9.9"; it may be: 0.6', output_of(2, { "run", script, env = { HOLT_DEFAULTS = "9.9" } }))
-    assert.matches('defaults = "0.7"', output_of(2, { "config", topology("0.6") }), 1, true)
+    assert.matches('defaults = "0.8"', output_of(2, { "config", topology("0.6") }), 1, true)
   end)
 
   it("reaches the nodes of the kit and of a simulation", function()
