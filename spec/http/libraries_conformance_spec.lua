@@ -756,7 +756,7 @@ local function old_programs(commit, few)
       if age == PRESENT then
         shell([[rm -r "$1"/{python,node} && cp -r examples/languages/{python,node} "$1"]], folder .. "/examples/languages")
       end
-      local env = { PYTHONPATH = "examples/languages/python", PYTHONDONTWRITEBYTECODE = false }
+      local env = { PYTHONPATH = "examples/languages/python", PYTHONDONTWRITEBYTECODE = false, COMPUTE_PAUSE = "0" }
       local function drive(command, name, items)
         local program = start({ library.program, "spec/http/libraries/driver." .. library.ending, command, name, "{}", input = true }, env)
         program:write(items)
