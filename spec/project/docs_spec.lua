@@ -176,7 +176,7 @@ WORDS["docs/internals/raft.md"] = { not_run = 2 }
 WORDS["docs/internals/checks.md"] = { not_run = 1 }
 WORDS["docs/internals/recipes.md"] = {}
 WORDS["docs/internals/releases.md"] = { not_run = 1 }
-WORDS["docs/internals/testing.md"] = { not_run = 4 }
+WORDS["docs/internals/testing.md"] = { not_run = 5 }
 
 WORDS["docs/HACKING.md"] = {
   not_run = 2,
