@@ -268,15 +268,16 @@ static bool is_in_handler(const struct lua_node *node) {
   return holt__handles_request(task);
 }
 
-/* Patient calls come from holt's own modules, which always use MessagePack. */
+/* Patient calls come from holt's own modules, which always use MessagePack and valid subjects. */
 static int call_by(lua_State *L, bool is_patient) {
   struct lua_node *node = holt__check_node(L, 1);
   struct holt_buf subject = {0}, payload = {0};
   subject.data = (const uint8_t *)luaL_checklstring(L, 2, &subject.len);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
   struct holt_err err = {0};
-  if (holt_subject_check((const char *)subject.data, subject.len, false, &err) != 0)
+  if (!is_patient && holt_subject_check((const char *)subject.data, subject.len, false, &err) != 0)
     return luaL_argerror(L, 2, err.message);
+  HOLT_ASSERT(subject.len <= HOLT_SUBJECT_MAX);
   if (node->node == NULL) return fail_closed(L);
   holt_wait_check(L);
   struct expiry expiry = {0};

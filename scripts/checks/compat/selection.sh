@@ -18,8 +18,6 @@ SPECS_LEFT_OUT=(
   '^the documentation has ' '^the documentation links ' '^the documentation names ' '^docs/internals' '^docs/start/install.md'
   '^the documentation would fail for a page that names ' '^lua/holt/types/' 'tells the editor where the types are'
   '%(HOLT_OLD' '%(HOLT_0_' '%(HOLT_PREVIOUS' '^the programs of release '
-  # They count the calls of private functions.
-  'fetches the subscribers again only when they have changed' 'measures the room at each node once for a burst'
 )
 
 # The continuous build has three minutes on two cores for these.

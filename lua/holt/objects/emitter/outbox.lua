@@ -385,7 +385,10 @@ local function post(receivers, subjects, request, timeout)
     end
     return finish(receiver, request, heard, err, arrival)
   end, request.context, request.payload or request.fields, request.absence_max)
-  for i = 1, ok and 0 or #receivers do
+  if ok then
+    return
+  end
+  for i = 1, #receivers do
     if subjects[i] then
       finish(receivers[i], request, nil, problem)
     end
@@ -495,7 +498,10 @@ end
 function M.send(receivers, request, timeout)
   local subjects, is_plain = charge(receivers, request)
   post(receivers, subjects, request, timeout)
-  for i = 1, is_plain and 0 or #receivers do
+  if is_plain then
+    return
+  end
+  for i = 1, #receivers do
     if not subjects[i] then
       send_in_order(receivers[i], request, timeout)
     end
@@ -524,8 +530,10 @@ local Call = {
 ---@return string|holt.Error|nil err With true: the error of a subscriber, encoded.
 function Outbox:publish(fields, size, timeout, absence_max)
   local pool, bytes, cost = self.pool, self.bytes, size + CALL_COST
-  if bytes == 0 then
-    expect_answer(self, pool.waiting == 0 and pool.clock or M.clock(pool))
+  if bytes == 0 and self.bytes_max > 0 then
+    self.heard = pool.waiting == 0 and pool.clock or M.clock(pool)
+  elseif bytes == 0 then
+    expect_answer(self, M.clock(pool))
   end
   self.bytes, pool.bytes = bytes + cost, pool.bytes + cost
   local call <close> = setmetatable({ self, size, nil, nil }, Call)

@@ -82,6 +82,16 @@ local function time_until(deadline)
   return math.max(0, deadline - core.now())
 end
 
+---@param receivers holt.Receiver[]
+local function flush_batches(receivers)
+  for i = 1, #receivers do
+    local batch = receivers[i].outbox.batch
+    if batch then
+      batch:flush()
+    end
+  end
+end
+
 -- Report the absent nodes, and return the others.
 ---@param receivers holt.Receiver[]
 ---@param absent table<holt.EmitterOutbox, true>
@@ -97,6 +107,18 @@ local function skip(receivers, absent, on_reply)
     end
   end
   return present
+end
+
+---@param request holt.EmitterRequest
+---@return table<string, integer> reply_counts By name. They rise with each reply to the request.
+local function count_replies(request)
+  local on_reply = assert(request.on_reply)
+  local reply_counts = {}
+  function request.on_reply(name, is_heard, err)
+    reply_counts[name] = (reply_counts[name] or 0) + 1
+    on_reply(name, is_heard, err)
+  end
+  return reply_counts
 end
 
 -- The publisher's caller cannot wait any longer: report the nodes that owe a reply. Their events stay on their way.
@@ -117,6 +139,30 @@ local function abandon(request, receivers, reply_counts)
   end
 end
 
+---A node has not answered, or has answered with the encoded error of a subscriber.
+---@alias holt.PublishFailure { name: string, is_heard: boolean|nil, err: any }
+
+---@param failures holt.PublishFailure[]
+---@return any ... The results of `emitter:publish` after the first.
+local function report(failures)
+  local silent, why, subscriber_errors = {}, nil, nil
+  for _, failure in ipairs(failures) do
+    if failure.is_heard then
+      subscriber_errors = subscriber_errors or {}
+      subscriber_errors[failure.name] = inbox.decode_error(failure.err)
+    else
+      why = why or {}
+      why[failure.name] = failure.err
+      table.insert(silent, failure.name)
+    end
+  end
+  table.sort(silent)
+  if subscriber_errors then
+    return silent, why, subscriber_errors
+  end
+  return silent, why
+end
+
 -- Wait for the replies of any number of nodes side by side.
 ---@param self holt.SharedEmitter
 ---@param receivers holt.Receivers
@@ -126,22 +172,16 @@ end
 ---@param deadline? number That of the publisher's caller.
 ---@return any ... As `emitter:publish`.
 local function publish_to_all(self, receivers, fields, size, absent, deadline)
-  local handled, silent, why, failures = {}, {}, nil, nil
-  local reply_counts = deadline and {}
+  local handled = { nil, nil } -- Growing a table costs more than making it with room.
+  local failures ---@type holt.PublishFailure[]|nil
   local left, answered = #receivers, core.gate()
   local function note(name, is_heard, err)
     if is_heard then
       handled[#handled + 1], self.sent = name, self.sent + 1
-      if err then
-        failures = failures or {}
-        failures[name] = inbox.decode_error(err)
-      end
-    elseif is_heard == nil then
-      why = why or {}
-      silent[#silent + 1], why[name] = name, err
     end
-    if reply_counts then
-      reply_counts[name] = (reply_counts[name] or 0) + 1
+    if err then
+      failures = failures or {}
+      table.insert(failures, { name = name, is_heard = is_heard, err = err })
     end
     left = left - 1
     if left == 0 then
@@ -151,27 +191,24 @@ local function publish_to_all(self, receivers, fields, size, absent, deadline)
   local context = trace.is_on and trace.current()
   local request = { emitter = self, fields = fields, size = size, calls = 0, count = 0, context = context, on_reply = note,
     absence_max = self._absence_max }
+  local reply_counts = deadline and count_replies(request)
+  local on_reply = request.on_reply
   local own = receivers.own
-  local others = absent and skip(receivers.others, absent, note) or receivers.others
+  local others = absent and skip(receivers.others, absent, on_reply) or receivers.others
   local ready, full, is_idle = outbox.sort_out(others, size)
-  for i = 1, is_idle and 0 or #ready do
-    local batch = ready[i].outbox.batch
-    if batch then
-      batch:flush()
-    end
+  if not is_idle then
+    flush_batches(ready)
   end
   if ready[1] then
     outbox.send(ready, request, self.timeout)
   end
   local wait <close> = full and room.queue(full, request)
-  local timeout = deadline and time_until(deadline)
-  if own and self.inbox.has_had_serial then
-    note(own.name, require("holt.objects.emitter.serial").publish_locally(self.inbox, fields[2], fields[3], timeout))
-  elseif own then
-    note(own.name, self.inbox:publish(fields[2], fields[3], timeout))
+  if own then
+    local publish = self.inbox.has_had_serial and require("holt.objects.emitter.serial").publish_locally or self.inbox.publish
+    on_reply(own.name, publish(self.inbox, fields[2], fields[3], deadline and time_until(deadline)))
   end
   if wait then
-    wait:await(function(name, err) note(name, nil, err) end, deadline)
+    wait:await(function(name, err) on_reply(name, nil, err) end, deadline)
   end
   if left > 0 and not answered:wait(deadline and time_until(deadline)) then
     abandon(request, receivers, assert(reply_counts))
@@ -179,13 +216,10 @@ local function publish_to_all(self, receivers, fields, size, absent, deadline)
     core.sleep(TICK) -- A loop that repeats the event must let this node learn that the others are back.
   end
   table.sort(handled)
-  if why then
-    table.sort(silent)
-  end
   if failures then
-    return handled, silent, why, failures
+    return handled, report(failures)
   end
-  return handled, silent, why
+  return handled, {}, nil
 end
 
 ---@param self holt.SharedEmitter
@@ -195,7 +229,10 @@ end
 function M.publish(self, event, bytes)
   local skips_absent = self._skips_absent
   local time_left = skips_absent and caller_time_left()
-  local deadline = time_left and core.now() + time_left or nil
+  local deadline
+  if time_left then
+    deadline = core.now() + time_left
+  end
   local receivers, problem = receivers_of(self, event)
   if not receivers then
     return nil, problem
