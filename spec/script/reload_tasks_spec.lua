@@ -119,11 +119,38 @@ describe("a refused reload", function()
     writer = "top level"
   ]])
 
-  test.sim("restores the globals after its tasks have ended", { script = script, nodes = 1, seeds = 1 }, function(s)
+  test.sim("keeps its tasks from the restored globals", { script = script, nodes = 1, seeds = 1 }, function(s)
     s:ready()
     assert.is_nil((s:reload("n1", { fail = true })))
     s:run(2)
     assert.equal("top level", s:eval("n1", "writer"))
+  end)
+
+  test.write("slow_end.lua", [[
+    local holt = require "holt"
+    holt.go(function()
+      pcall(holt.sleep, 60)
+      holt.sleep(0.1)
+      price = 0
+    end)
+  ]])
+  local counter = test.write("counter.lua", [[
+    local holt = require "holt"
+    node = holt.node {}
+    if price then
+      price = 0
+      require "slow_end"
+    else
+      price, seen = 3, {}
+      holt.every(0.001, function() seen[price] = true end)
+    end
+  ]])
+
+  test.sim("shows the old script no global of a module's task that ends slowly", { script = counter, nodes = 1, seeds = 1 }, function(s)
+    s:ready()
+    assert.is_nil((s:reload("n1", { fail = true })))
+    s:run(2)
+    assert.same({ [3] = true }, s:eval("n1", "seen"))
   end)
 end)
 

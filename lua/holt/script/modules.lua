@@ -24,6 +24,7 @@ local M = {}
 
 local parts = {} ---@type table<string, holt.ModulePart> Of the latest load of each module.
 local parts_before ---@type table<string, holt.ModulePart>|nil While a reload prepares.
+local loaders = {} ---@type function[] The chunks of the modules that the preparing run has loaded.
 local unrequired = {} ---@type table<string, true>
 
 ---@param run holt.Scope
@@ -111,6 +112,9 @@ function M.begin(name, loader, is_beside)
   local context = scope.context()
   local owner = loading_scope(context)
   reach.loaded(name, not is_beside and debug.getinfo(loader, "S").source or nil)
+  if parts_before and owner and owner.state == "preparing" then
+    table.insert(loaders, loader)
+  end
   if parts[name] then
     parts[name].next_run, parts[name], unrequired[name] = nil, nil, nil
   end
@@ -131,8 +135,12 @@ function M.prepare(run)
 end
 
 ---The new run was refused.
+---@return function[] chunks Of the modules that it has loaded.
 function M.restore()
+  local chunks = loaders
+  loaders = {}
   parts, parts_before = assert(parts_before), nil
+  return chunks
 end
 
 -- The modules that would lose resources if this run took over now.
@@ -174,6 +182,7 @@ function M.accept(run)
     end
   end
   parts_before = nil
+  loaders = {}
 end
 
 return M

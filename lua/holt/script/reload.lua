@@ -3,7 +3,7 @@
 -- - The new scope prepares while the former one goes on.
 -- - Its top level returns: within one turn of the loop it becomes active and the former one begins to drain, so no event and no request
 --   is missed or handled twice.
--- - Its top level raises: it is closed, and once its tasks have ended, globals and the script's modules are as before.
+-- - Its top level raises: it is closed, and globals and the script's modules are as before.
 -- @module holt.script.reload
 local core = require("holt.core")
 local digest = require("holt.script.digest")
@@ -201,7 +201,6 @@ local function prepare(run, chunk)
     local problem = "%s: the new script still computes after %g s; end this loop, or put it into holt.go with a call that waits"
     return errors.fail("timeout", problem:format(limits[run].exceeded_at, M.TOP_LEVEL_MAX))
   elseif not ok and task:cancel() then
-    task:join(SETTLING) -- It unwinds before the globals are restored.
     local problem = "the top level of %s has not returned within %g s; put a loop into holt.go, and do not wait there for a timer, "
       .. "an event or a job: a reload starts these when the top level has returned"
     return errors.fail("timeout", problem:format(script.path, M.TOP_LEVEL_MAX))
@@ -223,6 +222,26 @@ function M.prepare_only(chunk, path, arguments)
   return prepare(scope.new(), chunk)
 end
 
+-- A canceled task still runs up to its next wait, and then cleans up. So the code of a refused run keeps its own globals until the
+-- run has closed, while the former run has the restored ones at once.
+---@param chunks function[] All functions of a chunk share its first upvalue, `_ENV`.
+---@param globals table
+---@param closing holt.Task
+local function isolate(chunks, globals, closing)
+  chunks = lists.filter(chunks, function(chunk) return select(2, debug.getupvalue(chunk, 1)) == _G end)
+  local function set_globals(environment)
+    for _, chunk in ipairs(chunks) do
+      debug.setupvalue(chunk, 1, environment)
+    end
+  end
+  globals._G = globals
+  set_globals(setmetatable(globals, debug.getmetatable(_G)))
+  core.go_quiet(function()
+    closing:join()
+    set_globals(_G) -- Its functions may live on in holt.stash.
+  end)
+end
+
 local function reload(new, chunk, path, source)
   local old, globals, loaded = active, tables.merged(_G), tables.merged(package.loaded)
   local look_back = loader.look_again(path)
@@ -234,18 +253,16 @@ local function reload(new, chunk, path, source)
   end
   local ok, err = prepare(new, chunk)
   digest.conclude(ok)
-  local closing ---@type holt.Task|nil
-  if not ok and new.state == "preparing" then
-    closing = drain.refuse(new)
-    drain.await_refused(new, SETTLING) -- A canceled task runs up to its next wait, and may set globals on the way.
-  end
   preparing = nil
   if not ok then
+    local refused_globals = tables.merged(_G)
     restore(_G, globals)
     restore(package.loaded, tables.merged(loaded, loader.own_modules()))
-    modules.restore()
+    local chunks = lists.joined({ chunk }, modules.restore())
     look_back()
-    if closing then
+    if new.state == "preparing" then
+      local closing = drain.refuse(new)
+      isolate(chunks, refused_globals, closing)
       closing:join(SETTLING)
     end
     err.message = err.message .. "; nothing was changed"
