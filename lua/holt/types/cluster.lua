@@ -577,7 +577,7 @@ function Map:ttl_of(key, options) end
 function Map:copy(options) end
 
 ---Iterate over new changes, or over the changes after the revision `since`. If those are not kept, the watch raises `compacted`; with
----`resync` it first returns the current entries instead. With `resync` and no `timeout`, its first read waits out an outage.
+---`resync` it first returns the current entries instead. With `resync` and no `timeout`, a client's first read waits out an outage.
 ---@param options? { prefix?: string, since?: integer, resync?: boolean, timeout?: number } `timeout` ends a quiet watch.
 ---@return holt.Watch
 function Map:watch(options) end

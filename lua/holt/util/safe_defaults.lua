@@ -51,6 +51,8 @@ M.ROWS = {
     with = "the field stays absent, and a metatable supplies its default" },
   { name = "skip_absent", since = "0.8", when = "a node that subscribes to an emitter is absent",
     without = "each `publish` waits for its whole timeout", with = "`publish` skips that node, as with `skip_absent = true`" },
+  { name = "watch_awaits_state", since = "0.8", when = "a member that lacks the state opens a watch with `resync` and no `timeout`",
+    without = "`watch` raises an error after `request_timeout`", with = "the first read waits, as at a client" },
   { name = "presence_shows_boot", since = "0.8", when = "a client restarts before `node:presence` has shown it as offline",
     without = "its entry stays as it is", with = "entries have `boot`, and the restart changes `boot` and `since`" },
 }

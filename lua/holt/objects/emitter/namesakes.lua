@@ -10,7 +10,10 @@ local M = {}
 
 local FIELDS = 4 -- A list of `core.emitter_list` has the event, id, name and metadata of each subscription.
 
----@alias holt.Namesake { id: integer, meta: any }
+---@class holt.Namesake
+---@field id integer
+---@field meta any
+---@field lacks_meta? boolean A client fetches the metadata only when a listener needs it.
 
 ---The subscriptions of an emitter by event and name, the newest last. No list is empty.
 ---@alias holt.Namesakes table<string, holt.Namesake[]>
@@ -52,6 +55,15 @@ function M.newest(all, event, name)
   return group and group[#group]
 end
 
+---@param all holt.Namesakes
+---@param event string
+---@param name string
+---@param id integer
+---@return holt.Namesake|nil
+function M.find(all, event, name, id)
+  return (lists.find_by(all[key_of(event, name)] or {}, "id", id))
+end
+
 ---@param box holt.Box
 ---@param list any[]
 ---@param positions integer[] The positions in `list` of one group of namesakes.
@@ -66,14 +78,14 @@ local function sort_group(box, list, positions)
   end
 end
 
----At a member: `core.emitter_list`. In a list with metadata, each subscription comes after its older namesakes.
+---At a member: `core.emitter_list`. With `has_meta` or `is_ordered`, each subscription comes after its older namesakes.
 ---@param box holt.Box
 ---@param only holt.SubscriptionFilter
 ---@return any[]|nil
 ---@return holt.Error? err
 function M.list(box, only)
   local list, err = core.emitter_list(box, only.event, only.id or only.node, only.one_per, only.has_meta)
-  if not list or not only.has_meta then
+  if not list or not (only.has_meta or only.is_ordered) then
     return list, err
   end
   local groups = {} ---@type table<string, integer[]>

@@ -285,7 +285,7 @@ local function tidy(self, event)
   end
 end
 
--- The same once a failed write can no longer take effect. A closed handle tells no outcome, although its write may still be in flight.
+-- Remove an unused subscription once its failed write cannot be applied any more. A closed handle does not learn that outcome.
 local function tidy_after_write(self, event, err)
   if err.outcome and not may_be_done(self, err) then
     return

@@ -22,7 +22,7 @@ local UNNAMED = "^" .. ("%x"):rep(16) .. "$" -- A node whose name is not known i
 
 ---With `one_per`, the first subscription of each event or node is enough. A member of 0.5 gives the others too.
 ---@alias holt.SubscriptionFilter
----| { event?: string, node?: string, id?: integer, one_per?: "event"|"node", has_meta?: boolean, unless?: string }
+---| { event?: string, node?: string, id?: integer, one_per?: "event"|"node", has_meta?: boolean, is_ordered?: boolean, unless?: string }
 
 ---@class holt.Subscriptions
 local Subscriptions = { __name = "holt.subscriptions" }
@@ -126,7 +126,7 @@ end
 
 --- Changes -------------------------------------------------------------------------------------------------------------
 
--- Fetch a short list for the listeners. The task of `tell_later` waits out an outage, since it would report ids in place of names.
+-- Fetch a short list. The task of `tell_later` retries through an outage: without the list, listeners would get ids instead of names.
 ---@param only holt.SubscriptionFilter
 ---@return any[]|nil
 local function fetch_list(self, only)
@@ -152,22 +152,27 @@ end
 
 -- The whole list is not retried without end, because a slow link may never deliver it in time.
 ---@return any[]|nil
-local function fetch_all(self)
+local function fetch_all(self, only)
   local fetch = self.emitter.node.backend.subscriptions
-  local list = fetch(self.emitter, { has_meta = true })
+  local list = fetch(self.emitter, only)
   if list then
     return list
   end
   fetch_list(self, { event = "" }) -- No event has this name, so the call only waits for the end of an outage.
-  return fetch(self.emitter, { has_meta = true }) or fetch(self.emitter, {})
+  return (fetch(self.emitter, only))
 end
 
 local function learn_all(self)
   self.names = {}
   self.namesakes = {}
-  for event, id, name, bytes in entries(self.emitter.node, fetch_all(self) or {}) do
+  local has_meta = self.emitter.node.backend.reads_locally
+  for event, id, name, bytes in entries(self.emitter.node, fetch_all(self, { has_meta = has_meta, is_ordered = true }) or {}) do
     self.names[event .. "\0" .. id] = name
-    namesakes.add(self.namesakes, event, name, { id = id, meta = object.decode(self.emitter[1], bytes) })
+    local namesake = { id = id, lacks_meta = not has_meta }
+    if has_meta then
+      namesake.meta = object.decode(self.emitter[1], bytes)
+    end
+    namesakes.add(self.namesakes, event, name, namesake)
   end
 end
 
@@ -186,6 +191,33 @@ local function copy_all(event, name, first, second)
   return event, name, copy(first)
 end
 
+-- The metadata of a subscription, which a client may have to fetch. If it changes meanwhile, `note_old_meta` has the right value.
+---@param event string
+---@param namesake holt.Namesake
+---@return any
+local function meta_of(self, event, namesake)
+  if namesake.lacks_meta then
+    local revision, meta = core.object_item(self.emitter[1], core.subscription_key(namesake.id, event))
+    if revision and namesake.lacks_meta then
+      return meta
+    end
+  end
+  return namesake.meta
+end
+
+-- A change has arrived, and earlier ones may still wait to be told. They need the metadata that it has replaced.
+local function note_old_meta(self, type, event, old, _, id)
+  if type ~= "update" and type ~= "remove" then
+    return
+  end
+  local name = self.names[event .. "\0" .. id]
+  local namesake = name and namesakes.find(self.namesakes, event, name, id)
+  if namesake and namesake.lacks_meta then
+    namesake.meta = old
+    namesake.lacks_meta = false
+  end
+end
+
 -- Listeners see only the newest subscription of an event and name. The list of `learn_all` may contain this change already.
 local function tell_newest(self, type, event, name, old, new, id, bytes)
   local function fire(what, ...)
@@ -199,19 +231,19 @@ local function tell_newest(self, type, event, name, old, new, id, bytes)
   end
   if type == "insert" then
     if other then
-      fire("removed", other.meta)
+      fire("removed", meta_of(self, event, other))
     end
     fire("added", new)
   elseif shown and shown.id ~= id then
     if type == "update" then
-      fire("updated", new, shown.meta)
+      fire("updated", new, meta_of(self, event, shown))
     end
   elseif type == "update" then
     fire("updated", new, old)
   else
     fire("removed", old)
     if other then
-      fire("added", other.meta)
+      fire("added", meta_of(self, event, other))
     end
   end
 end
@@ -233,6 +265,7 @@ end
 
 -- Asking for a name waits, so one task tells the changes, in their order.
 local function tell_later(self, ...)
+  note_old_meta(self, ...)
   local is_first = not self.untold
   self.untold = self.untold or {}
   if #self.untold >= self.emitter.events_max then
