@@ -21,10 +21,10 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "calls/calls_impl.h"
+#include "link/silence.h"
 #include "wire/direct.h"
 
 enum { RETRY_MS = 10 };
-enum { NESTED_WAIT_MS = 500 }; /* for a way at a relay that closes; its caller leaves after a second */
 
 struct holt_call {
   struct holt_calls *calls;
@@ -39,7 +39,6 @@ struct holt_call {
   size_t tried_count;                  /* 0: it is not sent; else the last one tried has it … */
   bool is_indirect;                    /* … and is a relay that chooses the responder */
   bool is_patient, is_trial;
-  bool is_nested;     /* holt_call_nest */
   bool is_unsent;     /* It counts in `unsent_calls` of its shared payload. */
   uint64_t turn;      /* of a patient call: it chooses among equally near responders */
   uint64_t order_key; /* of a patient call: the hash of its subject, for calls->last_sent */
@@ -66,10 +65,6 @@ static struct holt_call *call_at(const struct holt_list *place) {
 
 static bool is_for_annex(const struct holt_call *call) {
   return call->relayed != NULL && call->relayed->is_for_annex;
-}
-
-static bool is_at_closing_relay(const struct holt_call *call) {
-  return call->relayed != NULL && holt_overlay_is_closed(call->calls->overlay);
 }
 
 static void set_node(struct holt_call *call, struct holt_buf name) {
@@ -274,6 +269,26 @@ static struct holt_call_way choose_way(struct holt_calls *calls, const struct ho
   return way;
 }
 
+/* Whether the node that has the request is this one, is a client that is heard, or has a route. */
+static bool is_target_heard(const struct holt_call *call) {
+  const struct holt_overlay *overlay = call->calls->overlay;
+  if (call->wire.target == overlay->boot) return true;
+  const struct holt_edge *client = holt_overlay_client(overlay, call->wire.target);
+  if (client != NULL) return holt_link_is_up(client->link) && !holt_link_is_silent(client->link);
+  return holt_graph_lost_ms(overlay->graph, call->wire.target) == 0;
+}
+
+bool holt_calls_expect_reply(const struct holt_calls *calls, struct holt_buf subject) {
+  uint64_t id;
+  void *value;
+  for (size_t cursor = 0; holt_map_next(&calls->open, &cursor, &id, &value);) {
+    const struct holt_call *call = value;
+    if (call->tried_count == 0 || call->wire.subject.len != subject.len) continue;
+    if (memcmp(call->bytes, subject.data, subject.len) == 0 && is_target_heard(call)) return true;
+  }
+  return false;
+}
+
 static void note_try(struct holt_call *call, const struct holt_call_way *way) {
   set_node(call, holt_buf_text(way->name));
   call->tried[call->tried_count++] = call->wire.target = way->boot;
@@ -328,7 +343,7 @@ static bool is_closing(const struct holt_wire_reply *reply) {
 
 /* Whether a call without a way waits for a responder or a caller that moves. */
 static bool awaits_move(struct holt_call *call, const struct holt_wire_reply *refusal) {
-  bool is_refused = refusal != NULL && call->is_indirect && is_closing(refusal);
+  bool is_turned_away = refusal != NULL && call->is_indirect && is_closing(refusal);
   struct holt_calls *calls = call->calls;
   uint64_t now = holt_env_now_ms(calls->env);
   uint64_t lost_ms = holt_graph_annex_lost_ms(calls->overlay->graph, call->wire.subject);
@@ -336,7 +351,7 @@ static bool awaits_move(struct holt_call *call, const struct holt_wire_reply *re
   if (call->tried_count > 0)
     is_moving =
         is_moving && call->is_indirect && holt_graph_route(calls->overlay->graph, call->wire.target) == NULL;
-  if (is_for_annex(call) || !(is_refused || is_moving)) return false;
+  if (is_for_annex(call) || !(is_turned_away || is_moving)) return false;
   if (call->move_until_ms == 0) call->move_until_ms = now + HOLT_MOVE_MS;
   return now < call->move_until_ms;
 }
@@ -400,8 +415,7 @@ static bool try_next(struct holt_call *call, const struct holt_wire_reply *refus
                                  .turn = call->is_patient ? call->turn : calls->turn,
                                  .tried = call->tried,
                                  .tried_count = call->tried_count,
-                                 .is_patient = call->is_patient,
-                                 .is_nested = call->is_nested};
+                                 .is_patient = call->is_patient};
   struct holt_call_way way = choose_way(calls, &attempt, !is_for_annex(call));
   if (way.is_denied) {
     holt_call_fail(call, HOLT_EDENIED, false, "its responder may not serve it (rules of its certificate)");
@@ -412,7 +426,7 @@ static bool try_next(struct holt_call *call, const struct holt_wire_reply *refus
       fail_gone(call);
       return true;
     }
-    if (call->is_patient || is_at_closing_relay(call) || awaits_move(call, refusal)) return false;
+    if (call->is_patient || awaits_move(call, refusal)) return false;
     fail_without_way(call, refusal);
     return true;
   }
@@ -436,20 +450,13 @@ static struct queue *queue_of(const struct holt_call *call) {
   return item == NULL ? NULL : HOLT_CONTAINER(item, struct queue, item);
 }
 
-/* Whether a call without a way goes back to its caller, because this relay closes. A nested call first
- * waits a moment, since its responder may be a client that is just leaving this relay. */
-static bool is_turned_away(const struct holt_call *call) {
-  if (!is_at_closing_relay(call)) return false;
-  return !call->is_nested || holt_env_now_ms(call->calls->env) >= call->calls->closed_ms + NESTED_WAIT_MS;
-}
-
 /* The tries so far do not count. */
 static void enqueue(struct holt_call *call) {
   struct holt_calls *calls = call->calls;
   bool is_refused = call->tried_count > 0;
   call->tried_count = 0;
   call->node[0] = '\0';
-  if (is_turned_away(call)) {
+  if (holt_overlay_is_closed(calls->overlay) && call->relayed != NULL) {
     holt_call_abandon(call);
     return;
   }
@@ -480,9 +487,6 @@ void holt__caller_retry(void *arg) {
     if (first == NULL) {
       holt_trie_remove(&calls->queue_by_subject, &queue->item);
       free(queue);
-    } else if (is_turned_away(call_at(first))) {
-      holt_call_abandon(call_at(first));
-      holt_list_push(&untried, node);
     } else if (try_next(call_at(first), NULL)) {
       holt_list_push(&untried, node);
     } else {
@@ -537,10 +541,6 @@ static struct holt_call *call_new(struct holt_calls *calls, const struct holt_wi
 
 size_t holt_call_size(const struct holt_call *call) {
   return holt_wire_call_size(&call->wire);
-}
-
-void holt_call_nest(struct holt_call *call) {
-  call->is_nested = true;
 }
 
 void holt_call_set_context(struct holt_call *call, struct holt_buf context) {
@@ -630,13 +630,13 @@ struct holt_call *holt_calls_call_shared(struct holt_calls *calls, struct holt_b
 
 /* It surely did not run. */
 static void try_again(struct holt_call *call, const struct holt_wire_reply *refusal) {
-  if (call->is_patient && code_of(refusal) == HOLT_ETIMEOUT) { /* Its relay has called fail_gone. */
+  /* With this code, a relay reports that the session of the responder has ended. */
+  if (call->is_patient && code_of(refusal) == HOLT_ETIMEOUT) {
     fail_gone(call);
     return;
   }
   land(call);
   call->turn++;
-  call->is_nested = false; /* If its relay closes, it waits for the next one. */
   if (call->is_patient || holt_overlay_is_closed(call->calls->overlay) || !try_next(call, refusal))
     enqueue(call);
 }
@@ -684,7 +684,6 @@ void holt__caller_hear(struct holt_calls *calls, const struct holt_wire_reply *r
 /* --- Life -------------------------------------------------------------------------------------------- */
 
 void holt_calls_close(struct holt_calls *calls) {
-  calls->closed_ms = holt_env_now_ms(calls->env);
   uint64_t *ids = holt_alloc((calls->open.count + 1) * sizeof *ids);
   size_t cursor = 0, count = 0;
   void *value;

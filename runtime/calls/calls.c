@@ -7,6 +7,8 @@
 #define CALLS_MAX    100000 /* 5 KB each, with the task that waits */
 #define REQUESTS_MAX 100000 /* 2 KB each, with the handler's coroutine */
 
+enum { MOVED_REPLY_MS = 1000 };
+
 /* A caller further away may be too old to know of the status: it gets an error with a code. */
 static void deny(struct holt_calls *calls, struct holt_edge *from, const struct holt_wire_call *wire) {
   struct holt_err err;
@@ -81,6 +83,15 @@ void holt_calls_room(struct holt_calls *calls) {
   holt__caller_retry(calls);
 }
 
+/* A client leaves this closing relay with requests in progress, perhaps because their handlers need the next
+ * member. It can still reply through that member, so the calls wait a little longer. */
+static void await_moved_replies(struct holt_calls *calls, const struct holt_edge *edge) {
+  if (!holt_overlay_is_closed(calls->overlay) || calls->overlay->neighbour_count == 0) return;
+  if (edge->is_neighbour || !holt_calls_are_bound(edge)) return;
+  holt_list_move(&calls->moved, &holt__calls_edge(edge)->bound);
+  holt_timer_start(&calls->moved_timer, MOVED_REPLY_MS);
+}
+
 static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change change) {
   struct holt_calls *calls = arg;
   struct holt_calls_edge *own = holt__calls_edge(edge);
@@ -104,6 +115,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     break;
   case HOLT_EDGE_LEAVING:
     holt_timer_stop(&own->absence);
+    await_moved_replies(calls, edge);
     holt__caller_lose_all(&own->bound);
     break;
   default:
@@ -138,12 +150,14 @@ struct holt_calls *holt_calls_new(struct holt_overlay *overlay) {
                                .loopback = holt__caller_hear};
   holt_list_init(&calls->queues);
   holt_list_init(&calls->watched);
+  holt_list_init(&calls->moved);
   holt_list_init(&calls->serves);
   holt_list_init(&calls->requests);
   holt_list_init(&calls->held.unrouted);
   holt_post_init(&calls->held.look_again, holt__held_look_again, calls);
   holt_timer_init(&calls->retry, calls->env, holt__caller_retry, calls);
   holt_timer_init(&calls->watch, calls->env, holt__caller_watch, calls);
+  holt_timer_init(&calls->moved_timer, calls->env, holt__caller_lose_all, &calls->moved);
   holt_overlay_attach(overlay, HOLT_LAYER_CALLS, &ops, calls);
   return calls;
 }
@@ -160,12 +174,15 @@ struct holt_calls_limits *holt_calls_limits(struct holt_calls *calls) {
 enum holt_route_state holt_calls_route_state(struct holt_calls *calls, struct holt_buf subject) {
   const struct holt_overlay *overlay = calls->overlay;
   if (overlay->phase == HOLT_PHASE_OPEN && holt_calls_serves(calls, subject)) return HOLT_ROUTE_HEARD;
-  if (calls->gateway.reaches != NULL && calls->gateway.reaches(calls->gateway_arg, subject))
-    return HOLT_ROUTE_HEARD;
+  if (calls->gateway.route_state == NULL) return HOLT_ROUTE_UNKNOWN;
+  enum holt_route_state own = calls->gateway.route_state(calls->gateway_arg, subject);
   struct holt_nearest nearest = holt_graph_nearest(overlay->graph, subject, NULL, 0, 0);
-  if (nearest.server == NULL || nearest.is_silent) return HOLT_ROUTE_LOST;
-  unsigned direct_hops = holt_graph_is_annex(nearest.server) ? 2 : 1;
-  return nearest.server->way[HOLT_VIEW_ROUTES].hops > direct_hops ? HOLT_ROUTE_UNKNOWN : HOLT_ROUTE_HEARD;
+  if (own == HOLT_ROUTE_HEARD || nearest.server == NULL) return own;
+  if (nearest.is_silent) return HOLT_ROUTE_SILENT;
+  struct holt_way way = nearest.server->way[HOLT_VIEW_ROUTES];
+  if (way.hops == 1) return HOLT_ROUTE_HEARD;
+  if (way.hops > 2 || !holt_graph_is_annex(nearest.server)) return HOLT_ROUTE_UNKNOWN;
+  return calls->gateway.marks_silence(holt_edge_of(way.first)) ? HOLT_ROUTE_HEARD : HOLT_ROUTE_UNKNOWN;
 }
 
 bool holt_calls_are_bound(const struct holt_edge *edge) {
@@ -184,6 +201,7 @@ void holt_calls_free(struct holt_calls *calls) {
   holt_overlay_attach(calls->overlay, HOLT_LAYER_CALLS, NULL, NULL);
   HOLT_LIST_EACH(&calls->overlay->edges, node, next)
     holt_timer_stop(&holt__calls_edge(HOLT_CONTAINER(node, struct holt_edge, node))->absence);
+  holt_timer_stop(&calls->moved_timer);
   holt__caller_free(calls);
   holt__serves_free(calls);
   holt__held_free(calls);

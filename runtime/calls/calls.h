@@ -82,9 +82,6 @@ struct holt_call *holt_calls_call_shared(struct holt_calls *calls, struct holt_b
 void holt_call_stall(struct holt_call *call);
 /* Give up on a responder that is absent: `cb` gets HOLT_ETIMEOUT, before this returns. */
 void holt_call_expire(struct holt_call *call);
-/* The handler of a request has made this call, which has not begun yet. A relay that closes still takes such
- * a call, because it waits for the answer to that request. */
-void holt_call_nest(struct holt_call *call);
 /* The bytes of its request on a link. */
 size_t holt_call_size(const struct holt_call *call);
 /* Give a call that was made on this turn a trace context (copied), once. It is left out if the request does
@@ -121,16 +118,25 @@ struct holt_attempt {
   size_t tried_count;
   uint64_t turn; /* chooses among equally near responders */
   bool is_patient;
-  bool is_nested; /* see holt_call_nest */
-  bool is_probe;  /* nothing will be sent: take no turn, and give a way only if the call is sure to take it */
+  bool is_probe; /* nothing will be sent: take no turn, and give a way only if the call is sure to take it */
+};
+
+/* What a member knows of the nearest responder of a subject. */
+enum holt_route_state {
+  HOLT_ROUTE_HEARD,
+  HOLT_ROUTE_SILENT,
+  HOLT_ROUTE_NONE,
+  HOLT_ROUTE_UNKNOWN /* Its silence would not be known here: it is too far away, or its member is too old. */
 };
 
 /* Ways that the graph does not know. Each function may be NULL. */
 struct holt_calls_gateway {
   /* `way` is the route to the nearest responder, and may be replaced. */
   void (*choose)(void *arg, const struct holt_attempt *attempt, struct holt_call_way *way);
-  /* Whether `choose` has a responder of its own for the subject that is not silent. */
-  bool (*reaches)(void *arg, struct holt_buf subject);
+  /* The state of its own responders for the subject. */
+  enum holt_route_state (*route_state)(void *arg, struct holt_buf subject);
+  /* Whether the member at this edge announces the silence of its clients. */
+  bool (*marks_silence)(const struct holt_edge *member);
   /* The link towards a boot to which no route leads, or NULL. */
   struct holt_link *(*link_to)(void *arg, uint64_t boot);
   /* NULL, or why `choose` has no way for the subject, and since when. */
@@ -166,13 +172,11 @@ void holt_call_abandon(struct holt_call *call);
 void holt_calls_tell_closing(struct holt_edge *edge);
 
 bool holt_calls_serves(const struct holt_calls *calls, struct holt_buf subject);
-/* What a node that is no client knows of the nearest responder of a subject. */
-enum holt_route_state {
-  HOLT_ROUTE_HEARD,
-  HOLT_ROUTE_LOST,   /* There is none, or it is silent. */
-  HOLT_ROUTE_UNKNOWN /* It is too far away for its silence to be known here. */
-};
+/* Only at a member. */
 enum holt_route_state holt_calls_route_state(struct holt_calls *calls, struct holt_buf subject);
+/* Whether a request for the subject is at a node that may still answer it, as a stopping node does. It looks
+ * at all open calls. */
+bool holt_calls_expect_reply(const struct holt_calls *calls, struct holt_buf subject);
 /* Whether handlers are at work on requests, or calls wait for replies that only this edge can bring. */
 bool holt_calls_need(const struct holt_calls *calls, const struct holt_edge *edge);
 /* Whether calls wait for replies that only this edge can bring. */

@@ -28,7 +28,6 @@ static inline struct holt_calls_edge *holt__calls_edge(const struct holt_edge *e
 struct holt_calls {
   struct holt_overlay *overlay;
   struct holt_env *env;
-  uint64_t closed_ms; /* when holt_calls_close was called */
   struct holt_calls_gateway gateway;
   void *gateway_arg;
   struct holt_calls_limits limits;
@@ -41,6 +40,8 @@ struct holt_calls {
   struct holt_timer retry;  /* runs while there is a queue */
   struct holt_list watched; /* calls that end when their target is out of reach */
   struct holt_timer watch;
+  struct holt_list moved; /* calls whose responders have left this closing relay: see calls.c */
+  struct holt_timer moved_timer;
   /* serve.c */
   struct holt_list serves, requests;
   struct holt_trie served;

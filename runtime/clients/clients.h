@@ -84,6 +84,7 @@ enum {
   HOLT_RESET_RELEASES = 1, /* RELEASED */
   HOLT_RESET_ARRIVALS = 2, /* of a member: ARRIVED */
   HOLT_RESET_GONE = 4,     /* of a client: see `takes_gone` of struct holt_relayed */
+  HOLT_RESET_MARKS = 8,    /* of a member: it marks the offers of silent clients */
 };
 struct holt_want_order {
   uint64_t number, age_ms, group;

@@ -357,8 +357,7 @@ static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind k
 static void choose(void *arg, const struct holt_attempt *attempt, struct holt_call_way *way) {
   const struct holt_uplink *uplink = arg;
   struct holt_buf subject = attempt->wire->subject;
-  if (uplink->edge == NULL || attempt->tried_count > 0) return;
-  if (!uplink->takes_calls && !attempt->is_nested) return;
+  if (!uplink->takes_calls || attempt->tried_count > 0) return;
   if (!holt_link_may(uplink->edge->link, HOLT_MAY_SERVE, (const char *)subject.data, subject.len)) {
     way->is_denied = holt_emitter_subject_id(subject) != 0;
     return;

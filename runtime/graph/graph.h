@@ -268,8 +268,8 @@ void holt_graph_weigh(struct holt_graph *graph, struct holt_offer *own, size_t s
 /* Until it is weighed again, a pool is neither announced nor chosen. Earlier choices still name it. */
 void holt_graph_retire(struct holt_graph *graph, struct holt_offer *own);
 /* Announce whether all clients of a pool, or of a service for clients, are silent. The offer stays, and loses
- * ties. If all but one are silent, `sole_heard` may be the boot of that one, for whose own events the pool
- * then counts as silent; else it is 0. */
+ * ties. `sole_heard` is the boot of the only client that is not silent, or 0. That client cannot take its own
+ * events, so for them the pool is silent. */
 void holt_graph_mark(struct holt_graph *graph, struct holt_offer *own, bool is_silent, uint64_t sole_heard);
 
 /* Send pending changes of subscriptions now; with holt_graph_hurry those of offers and links too. */

@@ -206,7 +206,7 @@ bool holt__is_marked(const struct holt_graph *graph, const struct holt_offer *of
 
 /* These two need routes that are up to date. */
 
-/* Whether the node's link to this one has fallen, and the node has not announced that by another way. */
+/* Whether the node still announces a direct link to this one, although that link is down. */
 static inline bool holt__is_suspect(const struct holt_graph *graph, const struct holt_vertex *vertex) {
   return vertex->way[HOLT_VIEW_ROUTES].hops > 1 && holt__lsa_lists(vertex, HOLT_LSA_ROUTE, graph->self->boot);
 }

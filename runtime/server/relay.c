@@ -5,8 +5,7 @@
  * nodes in an *annex*; they hear only of the first client that comes and the last that goes.
  * - A request for an annex is relayed in the same way, to one of the member's clients.
  * - The member closes: it tells its clients, and stops naming its annexes, so that no further calls come.
- * Calls under way may end, and a client that handles one may still make calls. The member turns the others
- * away, and their callers wait for the client to move.
+ * Calls under way may end. It turns the others away, and their callers wait for the client to move.
  * - A client is silent: it gets only the calls that no equally near responder can take. A pool of silent
  * clients is marked in the graph.
  * - A client wants to move: it gets only the calls that no other client can take, and is released once no
@@ -61,8 +60,8 @@ struct client {
   struct holt_list seats;   /* one for each subject that it serves */
   unsigned denials;         /* among its seats */
   enum { STAYING, DRAINING, RELEASED } state;
-  bool has_moved;  /* holt_relay_forget */
-  bool takes_gone; /* see struct holt_relayed */
+  bool has_moved;       /* holt_relay_forget */
+  uint64_t reset_flags; /* of its last RESET; the only field that a neighbour has too */
 };
 
 /* A payload of relayed calls. */
@@ -95,7 +94,7 @@ struct pool {
   struct holt_trie_item item; /* in relay->pools */
   struct holt_list seats;     /* the first one is asked next */
   size_t count;               /* with the seats of released clients: one at least */
-  size_t silent_count;        /* among these */
+  size_t silent_count;        /* seats whose client is silent */
   uint64_t turn;
   struct holt_offer *service;
 };
@@ -127,9 +126,15 @@ static void on_silence(void *relay, struct holt_edge *edge, bool is_client_silen
   }
 }
 
-static bool reaches(void *relay, struct holt_buf subject) {
+static enum holt_route_state route_state(void *relay, struct holt_buf subject) {
   const struct pool *pool = find_pool(relay, subject);
-  return pool != NULL && !is_silent(pool);
+  if (pool == NULL) return HOLT_ROUTE_NONE;
+  return is_silent(pool) ? HOLT_ROUTE_SILENT : HOLT_ROUTE_HEARD;
+}
+
+static bool marks_silence(const struct holt_edge *member) {
+  const struct client *remote = member->data[HOLT_LAYER_RELAY];
+  return (remote->reset_flags & HOLT_RESET_MARKS) != 0;
 }
 
 /* NULL: the subject cannot be offered. */
@@ -202,7 +207,8 @@ static bool is_denied(const struct holt_relay *relay, const struct holt_attempt 
 static bool is_gone(const struct holt_relay *relay, const struct holt_attempt *attempt) {
   uint64_t id = client_id_in(attempt->wire->subject);
   struct holt_cluster *cluster = *relay->cluster;
-  if (id == 0 || !attempt->is_patient || cluster == NULL) return false;
+  if (id == 0 || !attempt->is_patient || cluster == NULL || holt_overlay_is_closed(relay->overlay))
+    return false;
   return holt_cluster_is_ready(cluster) && holt_cluster_member_name(cluster, id)[0] == '\0';
 }
 
@@ -310,7 +316,7 @@ static void on_gossip(void *relay, struct holt_edge *from, enum holt_gossip_kind
                       struct holt_reader in) {
   struct client *client = from->data[HOLT_LAYER_RELAY];
   struct holt_list old;
-  if (kind == HOLT_GOSSIP_RESET) client->takes_gone = (holt_read_u64(&in) & HOLT_RESET_GONE) != 0;
+  if (kind == HOLT_GOSSIP_RESET) client->reset_flags = holt_read_u64(&in);
   if (kind != HOLT_GOSSIP_SERVICES || !holt_link_is_up(from->link) || client->has_moved) return;
   holt_list_init(&old);
   holt_list_move(&old, &client->seats);
@@ -370,9 +376,7 @@ static bool is_neighbours_turn(struct pool *pool, const struct holt_attempt *att
   return turn % (pool->count + 1) == 0;
 }
 
-static void choose(void *arg, const struct holt_attempt *attempt, struct holt_call_way *way) {
-  struct holt_relay *relay = arg;
-  if (holt_overlay_is_closed(relay->overlay)) return; /* Its clients expect no further request. */
+static void choose(void *relay, const struct holt_attempt *attempt, struct holt_call_way *way) {
   uint64_t boot = holt_direct_boot(attempt->wire->subject);
   if (boot != 0) {
     if (attempt->tried_count == 0) choose_named(relay, boot, way);
@@ -442,15 +446,16 @@ static void on_request(void *arg, struct holt_edge *from, const struct holt_wire
   if (client != NULL && wire->origin != from->boot) return; /* a client forwards nothing */
   bool is_full = relay->bytes >= BYTES_MAX || (client != NULL && client->bytes >= CLIENT_BYTES_MAX);
   struct relayed *relayed = holt_alloc(sizeof *relayed);
-  *relayed = (struct relayed){.base = {.origin = wire->origin,
-                                       .id = wire->id,
-                                       .target = wire->target,
-                                       .bytes = sizeof *relayed,
-                                       .is_for_annex = client == NULL,
-                                       .takes_gone = client != NULL && client->takes_gone,
-                                       .on_end = on_end},
-                              .relay = relay,
-                              .client = client};
+  *relayed =
+      (struct relayed){.base = {.origin = wire->origin,
+                                .id = wire->id,
+                                .target = wire->target,
+                                .bytes = sizeof *relayed,
+                                .is_for_annex = client == NULL,
+                                .takes_gone = client != NULL && (client->reset_flags & HOLT_RESET_GONE),
+                                .on_end = on_end},
+                       .relay = relay,
+                       .client = client};
   struct holt_buf name = client != NULL ? holt_buf_text(holt_link_name(from->link)) : wire->name;
   memcpy(relayed->base.name, name.data, name.len);
   struct share *share = relayed->share = share_of(relay, client, wire);
@@ -465,11 +470,8 @@ static void on_request(void *arg, struct holt_edge *from, const struct holt_wire
     holt_list_push(&client->relayed, &relayed->of_client);
     client->bytes += bytes;
   }
-  bool is_closed = holt_overlay_is_closed(relay->overlay);
-  bool is_nested = is_closed && client != NULL && holt_calls_are_bound(from);
-  bool has_outage = client == NULL && outage(relay, wire->subject, &(uint64_t){0}) != NULL;
-  if (is_nested) holt_call_nest(relayed->call);
-  if ((is_closed && !is_nested) || has_outage)
+  if (holt_overlay_is_closed(relay->overlay) ||
+      (client == NULL && outage(relay, wire->subject, &(uint64_t){0}) != NULL))
     holt_call_abandon(relayed->call);
   else if (is_full)
     holt_call_fail(relayed->call, HOLT_ELIMIT, false,
@@ -517,8 +519,12 @@ struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_call
                                               .on_edge = on_edge,
                                               .on_gossip = on_gossip,
                                               .on_silence = on_silence};
-  static const struct holt_calls_gateway gateway = {
-      .choose = choose, .reaches = reaches, .link_to = link_to, .outage = outage, .on_request = on_request};
+  static const struct holt_calls_gateway gateway = {.choose = choose,
+                                                    .route_state = route_state,
+                                                    .marks_silence = marks_silence,
+                                                    .link_to = link_to,
+                                                    .outage = outage,
+                                                    .on_request = on_request};
   struct holt_relay *relay = holt_alloc(sizeof *relay);
   *relay = (struct holt_relay){.overlay = overlay, .calls = calls, .cluster = cluster, .pools.is_flat = true};
   holt_list_init(&relay->relayed);

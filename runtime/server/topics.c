@@ -39,7 +39,7 @@ static void set_told(struct holt_broker *broker, struct holt_topic *topic, bool 
 
 void holt__topics_greet(struct holt_broker *broker, struct holt_party *party) {
   if (!holt_link_joins_members(party->link)) return;
-  holt_edge_say(party->edge, HOLT_GOSSIP_RESET, HOLT_RESET_RELEASES | HOLT_RESET_ARRIVALS);
+  holt_edge_say(party->edge, HOLT_GOSSIP_RESET, HOLT_RESET_RELEASES | HOLT_RESET_ARRIVALS | HOLT_RESET_MARKS);
   HOLT_LIST_EACH(&broker->topics, node, next) {
     const struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
     if (topic->is_told) tell(party, topic);

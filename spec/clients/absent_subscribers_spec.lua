@@ -60,12 +60,38 @@ for _, publisher in ipairs { "n1", "c1" } do
     sim("skips no subscriber behind a link of 64 kbit/s, also if another publisher fills it", SKIPPING, function(s)
       at(s, { "c2" }, "subscribe()")
       s:throttle(8000, "c2")
-      for _ = 1, 3 do
-        s:go("n3", "large = publish(nil, ('x'):rep(30000))")
-        s:run(0.1)
-        assert_publish(s, publisher, "publish()", { handled = { "c2" }, silent = {} }, 3, 5)
-        assert.same({ "c2" }, s:eval("n3", "holt.sleep(0.1) return large.handled"))
+      s:go("n3", "publish(nil, ('x'):rep(100000))")
+      for _ = 1, 4 do
+        assert.not_equal(false, s:eval(publisher, "holt.sleep(0.1) return publish()").may_have_run)
       end
+      assert.same({ "c2" }, s:eval(publisher, "publish()").handled)
+    end)
+
+    sim("waits again for a node that was back between two absences", SKIPPING, function(s)
+      at(s, { "c2" }, "subscribe()")
+      s:pause("c2", 6)
+      s:eval(publisher, "publish()")
+      s:run(10)
+      s:pause("c2", 4)
+      s:run(3)
+      assert.same({ "c2" }, s:eval(publisher, "publish()").handled)
+    end)
+
+    sim("does not list the former process of a client that has restarted at another member", {
+      members = 3, clients = { c1 = "n1", c2 = "n2 n3" }, options = SKIPPING.options,
+    }, function(s)
+      at(s, { "c2" }, "subscribe()")
+      s:cut("c2", s:eval("c2", "node:status().cluster.via"))
+      s:crash("c2")
+      s:restart("c2")
+      at(s, { "c2" }, "subscribe { timeout = 30 }")
+      assert_publish(s, publisher, "publish() return publish()", { handled = { "c2" }, silent = {} }, 0, 0.1)
+    end)
+
+    sim("returns before the deadline of its caller a second time", SKIPPING, function(s)
+      at(s, { "n2" }, "subscribe()")
+      at(s, { publisher }, "node:serve('sell', function() publish(2) return publish(2) end)")
+      assert.same({ "n2" }, s:eval("n3", "assert(node:call('sell', nil, { timeout = 1 }))").silent)
     end)
 
     sim("skips no subscriber after a pause of its own", SKIPPING, function(s)
@@ -139,7 +165,7 @@ for _, publisher in ipairs { "n1", "c1" } do
       assert_publish(s, publisher, "return result, seconds", unsent("c2"), 0.4, 1)
     end)
 
-    sim("gives up on an absent node in the last second of a drain, but not on a slow one", WAITING, function(s)
+    sim("gives up on an absent node in the last second of a drain, but not on a slow one that stops too", WAITING, function(s)
       at(s, { "n2", "c2" }, "subscribe()")
       s:pause("c2")
       s:eval(publisher, [[
@@ -147,6 +173,7 @@ for _, publisher in ipairs { "n1", "c1" } do
         node:queue("mail"):work(function() print("handled by " .. table.concat(publish(5).handled)) end)
         assert(node:queue("mail"):put(1))]])
       s:run(0.5)
+      s:at(s:now(), function() s:stop("n2") end)
       s:stop(publisher)
       assert.matches("handled by n2\n", s:output(publisher))
     end)

@@ -46,14 +46,15 @@ describe("while its member stops, a client", function()
 
   for what, case in pairs({
     ["reads a key"] = { "node:map('prices'):get('tea')", 3 },
-    ["reads a key linearizably"] = { "node:map('prices'):get('tea', { linearizable = true })", 3, needs_log = true },
+    ["reads a key linearizably"] = { "node:map('prices'):get('tea', { linearizable = true })", 3 },
     ["reads a size"] = { "node:map('prices'):size()", 1 },
-    ["updates a key"] = { "node:map('prices'):update('tea', function() return 4 end) and 'updated'", "updated", needs_log = true },
+    ["updates a key"] = { "node:map('prices'):update('tea', function() return 4 end) and 'updated'", "updated" },
     ["calls another member"] = { "node:call('n2')", "n2" },
     ["calls another client of that member"] = { "node:call('c2')", "c2" },
+    ["calls in a branch"] = { "holt.timeout(3, node.call, node, 'n2')", "n2" },
     ["publishes"] = { "table.concat(publish().handled, ' ')", "c2 n2" },
   }) do
-    for _, data in ipairs(case.needs_log and { true } or { true, false }) do -- Without data, the member leaves the cluster at once.
+    for _, data in ipairs { true, false } do
       local name = ("answers a request that %s, %s data directories"):format(what, data and "with" or "without")
       sim(name, { members = 3, clients = CLIENTS, data = data }, function(s)
         at(s, { "n2", "c2" }, "subscribe() node:serve(node.name, function() return node.name end) node:map('prices'):set('tea', 3)")
@@ -67,7 +68,39 @@ describe("while its member stops, a client", function()
     end
   end
 
-  sim("keeps an unrelated call for its next member, so the move does not cut it off", { members = 3, clients = CLIENTS }, function(s)
+  sim("has its reads answered by the only member", { members = 1, clients = CLIENTS, data = false }, function(s)
+    at(s, { "c1" }, [[
+      local prices = node:map "prices"
+      prices:set("tea", 3)
+      node:serve("ask", function() holt.sleep(0.3) return { prices:get "tea", (prices:size()) } end)]])
+    s:go("c2", "answer = node:call('ask')")
+    s:run(0.1)
+    s:stop("n1")
+    assert.same({ 3, 1 }, s:eval("c2", "answer"))
+  end)
+
+  -- A slow request keeps c1 at its member, while n2 writes and the code runs at c1.
+  local function while_lingering(s, code)
+    at(s, { "c1" }, "node:serve('ask', function() holt.sleep(0.9) end)")
+    s:go("n2", "for i = 1, 30 do holt.sleep(0.1) node:map('prices'):set('tea', i) end")
+    s:go("n3", "node:call('ask')")
+    s:go("c1", "holt.sleep(0.8) " .. code)
+    s:run(0.1)
+    s:stop("n1")
+    s:run(5)
+    return s:eval("c1", "answer")
+  end
+
+  sim("reads nothing from a member that has left the cluster", { members = 3, clients = CLIENTS, data = false }, function(s)
+    assert.is_true(while_lingering(s, "answer = node:map('prices'):get('tea')") >= 5)
+  end)
+
+  sim("begins a long loop at its next member", { members = 3, clients = CLIENTS }, function(s)
+    s:eval("n2", "for i = 1, 20 do node:map('prices'):set('k' .. i, ('x'):rep(4000)) end")
+    assert.equal(21, while_lingering(s, "answer = 0 for _ in node:map('prices'):pairs() do answer = answer + 1 holt.sleep(0.1) end"))
+  end)
+
+  sim("keeps a new call for its next member, so the move does not cut it off", { members = 3, clients = CLIENTS }, function(s)
     at(s, { "n2" }, "node:serve('slow', function() holt.sleep(2) return 'done' end)")
     at(s, { "c1" }, "node:serve('ask', function() holt.sleep(0.8) end)")
     s:go("n3", "node:call('ask')")

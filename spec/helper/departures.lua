@@ -40,7 +40,7 @@ M.SCRIPT = [[
   end
 ]]
 
----Define a simulated spec. `shape` has `members` and `clients`, which maps each client to its first member; or else `nodes`.
+---Define a simulated spec. `shape` has `members` and `clients`, which maps each client to the members that it dials; or else `nodes`.
 function M.sim(name, shape, scenario)
   require("busted").it(name, function()
     local nodes = shape.nodes or {}
@@ -50,7 +50,8 @@ function M.sim(name, shape, scenario)
       members[i] = "n" .. i
     end
     for _, client in ipairs(lists.keys(shape.clients or {})) do
-      table.insert(nodes, { name = client, connect = { shape.clients[client] }, options = { cluster = { client = true } } })
+      local connect = lists.matches(shape.clients[client], "%w+")
+      table.insert(nodes, { name = client, connect = connect, options = { cluster = { client = true } } })
     end
     local options = { script = test.write("node.lua", M.SCRIPT), nodes = nodes, seeds = 1, data = shape.data, options = shape.options }
     local report = test.sim.run(options, function(s)

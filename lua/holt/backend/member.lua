@@ -105,9 +105,9 @@ function M.subscriptions(shared, only)
 end
 
 ---The state of the route to each subscribed node with one of these ids; nil if a client's member has not answered.
----@type fun(node: holt.Node, ids: integer[], timeout: number): holt.RouteState[]|nil
-function M.subscriber_routes(node, ids)
-  return require("holt.objects.emitter.absence").routes_to(node, ids)
+---@type fun(node: holt.Node, ids: integer[], awaits_stopping: boolean, timeout: number): holt.RouteState[]|nil
+function M.subscriber_routes(node, ids, awaits_stopping)
+  return require("holt.objects.emitter.absence").routes_to(node, ids, awaits_stopping)
 end
 
 ---The subjects with this prefix that other nodes serve, and that `core.node_subjects` lacks.

@@ -145,7 +145,7 @@ function core.node_unserve(node, number) end
 ---@return number
 function core.cap_timeout(seconds) end
 
----The limit of cap_timeout, in seconds; nothing if there is none.
+---The seconds that the running handler of a request may still wait; nothing if no caller waits for it.
 ---@return number|nil
 function core.caller_time_left() end
 
@@ -297,8 +297,14 @@ function core.node_request_bytes(node) end
 ---What a member knows of the nearest responder of a subject.
 ---@param node table
 ---@param subject string
----@return "heard"|"lost"|"unknown"
+---@return "heard"|"silent"|"none"|"unknown"
 function core.node_route_state(node, subject) end
+
+---Whether a request for the subject is at a node that may still answer it.
+---@param node table
+---@param subject string
+---@return boolean
+function core.node_expects_reply(node, subject) end
 
 ---Run the callbacks of the posted calls that have ended.
 ---@param node table

@@ -32,7 +32,7 @@ struct lua_node {
   enum lua_node_state state; /* only holt__node_move changes it */
   unsigned refs;
   bool is_tcp;       /* addresses are host:port, and looked at before they are dialled */
-  bool is_answering; /* It answers a client just now, for which it counts as open while it closes. */
+  bool is_answering; /* A client's request is being answered. A closing node then counts as open. */
   int self_ref;      /* the node's Lua table, anchored while the node is open */
   const void *self;  /* that table's address; NULL while it is not anchored */
   int dispatch_ref;  /* the Lua function that takes notices */

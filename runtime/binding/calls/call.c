@@ -16,7 +16,6 @@
 #include "binding/calls/calls.h"
 #include "binding/script/trace.h"
 #include "cluster/cluster.h"
-#include "dispatch/inbox.h"
 
 #define PAYLOAD    "holt.payload"
 #define RAISED_MAX 400 /* bytes of what a handler raised, as serve.c sends it */
@@ -260,14 +259,6 @@ static struct expiry take_expiry(lua_State *L, int at) {
   return expiry;
 }
 
-/* Whether the running task handles a request, or an event for which its publisher waits. */
-static bool is_in_handler(const struct lua_node *node) {
-  const struct holt_task *task = holt_task_current(node->script);
-  if (task == NULL) return false;
-  if (holt_inbox_is_call(task)) return holt_inbox_call_sender(holt_task_arg(task)) != NULL;
-  return holt__handles_request(task);
-}
-
 /* Patient calls come from holt's own modules, which always use MessagePack and valid subjects. */
 static int call_by(lua_State *L, bool is_patient) {
   struct lua_node *node = holt__check_node(L, 1);
@@ -301,7 +292,6 @@ static int call_by(lua_State *L, bool is_patient) {
     return push_failure(L, &err, false);
   }
   call->expiry = expiry;
-  if (is_in_handler(node)) holt_call_nest(call->call);
   if (holt_script_is_traced(node->script)) holt_call_set_context(call->call, holt__trace_current(L));
   holt_wait_init(&call->wait, L, call_finish, call_cancel);
   return holt_wait_park(L, &call->wait);
@@ -321,7 +311,6 @@ static int l_call_patiently(lua_State *L) {
 /* The calls of l_post. All fail, or none. */
 static int post_all(lua_State *L, struct lua_node *node, struct holt_msg *payload, uint64_t timeout_ms,
                     struct expiry expiry, struct holt_err *err) {
-  bool is_nested = expiry.is_set && is_in_handler(node); /* A handler does not wait for other posts. */
   struct holt_buf subject, context = {0};
   if (lua_type(L, 5) == LUA_TSTRING) context.data = (const uint8_t *)lua_tolstring(L, 5, &context.len);
   for (lua_Integer place = 1; lua_rawgeti(L, 2, place) != LUA_TNIL; place++) {
@@ -340,7 +329,6 @@ static int post_all(lua_State *L, struct lua_node *node, struct holt_msg *payloa
       return err->code;
     }
     call->expiry = expiry;
-    if (is_nested) holt_call_nest(call->call);
     if (context.len > 0) holt_call_set_context(call->call, context);
   }
   return 0;
@@ -378,7 +366,7 @@ static int l_stall_calls(lua_State *L) {
 }
 
 /* expire_calls(node, { [subject] = seconds }): the responders of these subjects have been absent for so long.
- * Their calls end with `timeout`, if they have an `absence_max` that is no longer. */
+ * A call ends with `timeout` once the absence has reached its `absence_max`. */
 static int l_expire_calls(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   luaL_checktype(L, 2, LUA_TTABLE);
@@ -408,13 +396,23 @@ static int l_request_bytes(lua_State *L) {
 
 /* route_state(node, subject) -> see holt_calls_route_state */
 static int l_route_state(lua_State *L) {
-  static const char *const NAMES[] = {
-      [HOLT_ROUTE_HEARD] = "heard", [HOLT_ROUTE_LOST] = "lost", [HOLT_ROUTE_UNKNOWN] = "unknown"};
+  static const char *const NAMES[] = {[HOLT_ROUTE_HEARD] = "heard",
+                                      [HOLT_ROUTE_SILENT] = "silent",
+                                      [HOLT_ROUTE_NONE] = "none",
+                                      [HOLT_ROUTE_UNKNOWN] = "unknown"};
   struct lua_node *node = holt__check_node(L, 1);
   struct holt_buf subject = holt__check_buf(L, 2);
   enum holt_route_state state = HOLT_ROUTE_UNKNOWN;
   if (node->node != NULL) state = holt_calls_route_state(holt_node_calls(node->node), subject);
   lua_pushstring(L, NAMES[state]);
+  return 1;
+}
+
+/* expects_reply(node, subject) -> see holt_calls_expect_reply */
+static int l_expects_reply(lua_State *L) {
+  struct lua_node *node = holt__check_node(L, 1);
+  struct holt_buf subject = holt__check_buf(L, 2);
+  lua_pushboolean(L, node->node != NULL && holt_calls_expect_reply(holt_node_calls(node->node), subject));
   return 1;
 }
 
@@ -443,6 +441,7 @@ void holt__binding_calls(lua_State *L) {
                                        {"node_expire_calls", l_expire_calls},
                                        {"node_request_bytes", l_request_bytes},
                                        {"node_route_state", l_route_state},
+                                       {"node_expects_reply", l_expects_reply},
                                        {"payload_new", l_payload_new},
                                        {"payload_bytes", l_payload_bytes},
                                        {"payload_close", l_payload_close},

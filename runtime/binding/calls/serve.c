@@ -300,32 +300,35 @@ static int l_request_context(lua_State *L) {
   return 1;
 }
 
-/* The seconds that the running task may wait so that its caller still hears why it failed. False: it handles
- * no request, or the caller hears nothing any more. */
-static bool find_time_left(lua_State *L, lua_Number *seconds) {
+/* Until the deadline of the request that the running task handles; 0 after it, or without a request. */
+static uint64_t caller_left_ms(lua_State *L) {
   const struct holt_task *task = holt_task_current(holt_script_of(L));
-  if (task == NULL || holt_task_job(task) != &serve_job) return false;
+  if (task == NULL || holt_task_job(task) != &serve_job) return 0;
   const struct serving *serving = holt_task_arg(task);
-  uint64_t left_ms = serving->request == NULL ? 0 : holt_request_left_ms(serving->request);
-  uint64_t reply_ms = left_ms / 10 < REPLY_MS ? left_ms / 10 : REPLY_MS;
-  *seconds = (lua_Number)(left_ms - reply_ms) / 1000.0;
-  return left_ms >= LATE_MS;
+  return serving->request == NULL ? 0 : holt_request_left_ms(serving->request);
 }
 
-/* caller_time_left() -> those seconds | nothing */
+static lua_Number seconds_before_reply(uint64_t left_ms) {
+  uint64_t reply_ms = left_ms / 10 < REPLY_MS ? left_ms / 10 : REPLY_MS;
+  return (lua_Number)(left_ms - reply_ms) / 1000.0;
+}
+
+/* caller_time_left() -> the seconds that a handler may still wait; nothing if no caller waits for it */
 static int l_caller_time_left(lua_State *L) {
-  lua_Number seconds;
-  if (!find_time_left(L, &seconds)) return 0;
-  lua_pushnumber(L, seconds);
+  uint64_t left_ms = caller_left_ms(L);
+  if (left_ms == 0) return 0;
+  lua_pushnumber(L, left_ms < LATE_MS ? (lua_Number)left_ms / 2000.0 : seconds_before_reply(left_ms));
   return 1;
 }
 
 /* cap_timeout(seconds) -> the time-out of an operation that has none of its own: `seconds`; in the handler of
  * a request at most so long that its caller still hears why it failed. */
 static int l_cap_timeout(lua_State *L) {
-  lua_Number most;
+  uint64_t left_ms = caller_left_ms(L);
   lua_settop(L, 1);
-  if (find_time_left(L, &most) && most < luaL_checknumber(L, 1)) lua_pushnumber(L, most);
+  if (left_ms < LATE_MS) return 1; /* the caller hears nothing any more: the operation has its full time */
+  lua_Number most = seconds_before_reply(left_ms);
+  if (most < luaL_checknumber(L, 1)) lua_pushnumber(L, most);
   return 1;
 }
 

@@ -109,8 +109,8 @@ static struct holt_client *open_client(lua_State *L) {
   return holt__open_cluster(node, NULL) != NULL ? holt_node_client(node->node) : NULL;
 }
 
-/* client_reply(node, connection, tag, bytes). A member that is closing drops the replies of tasks: the
- * next member of the client gets the same question. */
+/* client_reply(node, connection, tag, bytes). A closing member sends only immediate replies. The client
+ * repeats its other requests at its next member. */
 static int l_reply(lua_State *L) {
   struct holt_server *server = open_server(L);
   uint64_t connection = (uint64_t)luaL_checkinteger(L, 2), tag = (uint64_t)luaL_checkinteger(L, 3);

@@ -36,7 +36,8 @@ static uint64_t ping_due_ms(const struct holt_conn *conn) {
   const struct holt_silence *silence = &conn->silence;
   if (silence->state == HOLT_SILENCE_EXPECTING) return silence->expected_ms + QUIET_MS;
   if (silence->ping_period_ms == 0) return UINT64_MAX;
-  return conn->heard_ms + silence->ping_period_ms + QUIET_MS;
+  return conn->heard_ms + silence->ping_period_ms + trips_ms(conn) +
+         QUIET_MS; /* Far clients ping less often. */
 }
 
 static void ping_if_due(struct holt_conn *conn, uint64_t now) {

@@ -55,8 +55,8 @@ return {
     return ask.call(target.node, timeout or core.cap_timeout(target.timeout), "locks.holders", target.name)
   end,
   subscriptions = emitters.subscriptions,
-  subscriber_routes = function(node, ids, timeout)
-    local routes, err = ask.call(node, timeout, "emitters.routes", ids)
+  subscriber_routes = function(node, ids, awaits_stopping, timeout)
+    local routes, err = ask.call(node, timeout, "emitters.routes", ids, awaits_stopping)
     if errors.has_code(err, "wrong_version") then -- A member of 0.7 or earlier cannot tell.
       return lists.map(ids, function() return "unknown" end)
     end

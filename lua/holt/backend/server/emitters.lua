@@ -46,9 +46,10 @@ end
 ---The state of the route to each subscribed node with one of these ids.
 ---@param asker holt.Asker
 ---@param ids integer[]
+---@param awaits_stopping boolean
 ---@return holt.RouteState[]
-function M.now.routes(asker, ids)
-  return absence.routes_to(asker.node, ids)
+function M.now.routes(asker, ids, awaits_stopping)
+  return absence.routes_to(asker.node, ids, awaits_stopping)
 end
 
 ---Whether it is certain that no node answers for the subscriptions under this id. The member calls, so the client needs no right to.

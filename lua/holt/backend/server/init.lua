@@ -5,7 +5,7 @@
 -- - Each gets the asker, then the client's arguments, which may be anything. It returns values; it fails by raising or returning an error.
 -- - A lookup, which reads entries by their keys, is answered in C.
 -- - The client is behind with taking its replies: its further questions wait, in their order.
--- - The member closes: it answers the reads that need no wait. The client asks its next member all other questions.
+-- - The member closes: it answers the reads that need no wait, unless it leaves the cluster. Other questions wait for the next member.
 -- @module holt.backend.server
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -19,7 +19,7 @@ local M = {}
 -- check at each acknowledgement.
 local ROOM_POLL = 0.005
 
-local READS = lists.set({ "reads.one", "reads.all", "views.page", "views.keep", "views.close", "emitters.list", "emitters.routes" })
+local READS = lists.set({ "reads.one", "reads.all", "views.page", "views.keep", "views.close" })
 
 local encode, decode = core.msgpack_encode, core.msgpack_decode
 
@@ -146,12 +146,27 @@ local function begin(asker, tag, is_decoded, name, ...)
   end
 end
 
+---@class holt.Node
+---@field _keeps_log_while_closing? boolean
+
+-- A closing member without a data directory leaves the cluster at once, so it misses the later writes of other members.
+---@param node holt.Node
+---@return boolean
+local function follows_log(node)
+  if node._keeps_log_while_closing == nil then
+    local has_data = (node:settings().data or {}).value ~= nil
+    local has_others = lists.any(assert(core.cluster_status(node)).members, function(member) return not member.self end)
+    node._keeps_log_while_closing = has_data or not has_others
+  end
+  return node._keeps_log_while_closing
+end
+
 -- Whether a member that closes can still answer a read of this client at once.
 ---@param node holt.Node
 ---@param connection integer
 ---@return boolean
 local function may_read_while_closing(node, connection)
-  return core.cluster_has_state(node) and not is_behind(asker_of(node, connection))
+  return core.cluster_has_state(node) and follows_log(node) and not is_behind(asker_of(node, connection))
 end
 
 ---@param asker holt.Asker
@@ -159,8 +174,14 @@ end
 ---@param is_decoded boolean|nil
 ---@param name any
 local function answer_if_read(asker, tag, is_decoded, name, ...)
-  if is_decoded and READS[name] then
-    answer(asker, tag, find(name) or unknown, ...)
+  if not is_decoded or not READS[name] then
+    return
+  end
+  local views = require("holt.backend.server.views")
+  local view_count = views.count(asker)
+  local reply = reply_of(pcall(find(name) or unknown, asker, ...))
+  if views.count(asker) <= view_count then -- A loop of several pages begins at the next member, since the move could end it.
+    core.client_reply(asker.node, asker.connection, tag, reply)
   end
 end
 

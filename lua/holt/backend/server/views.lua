@@ -89,6 +89,12 @@ local function shelf_of(asker)
   return asker.kept[Shelf] --[[@as holt.ViewShelf]]
 end
 
+---@param asker holt.Asker
+---@return integer
+function M.count(asker)
+  return shelf_of(asker).count
+end
+
 ---Hold a view of another part for the client.
 ---@param asker holt.Asker
 ---@param id integer

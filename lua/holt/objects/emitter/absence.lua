@@ -1,8 +1,8 @@
 --- Finds the subscribed nodes that are absent, so that `publish` can stop waiting for them.
 --
--- - A node owes a reply, and has given none between two checks: it becomes a *suspect*, and is probed. A running node answers a probe
---   at once, however slow its subscribers are. Any reply ends the suspicion.
--- - A probe waits behind earlier events, perhaps on a narrow link. So the route decides how much of its wait counts as absence.
+-- - A node owes a reply, and has given none between two checks: it becomes a *suspect*, and gets a request of the roll call each second.
+--   A node answers that on arrival, however slow its subscribers are. Any reply ends the suspicion.
+-- - On a narrow link that request waits behind the traffic of all senders. So a node whose link still carries bytes is never absent.
 -- - A `publish` gives up on a node whose absence exceeds the handle's `absence_max`, and later ones skip that node.
 -- - In the last second of a drain, every `publish` gives up on the nodes that have been absent for a second.
 -- - This node has stood still: that time does not count.
@@ -20,11 +20,10 @@ local scope = require("holt.script.scope")
 local M = {}
 
 local POLL = 0.1 -- seconds between two checks; a node falls silent without any notice
-local OWN_DELAY = 1 -- seconds between two checks that show that this node has stood still
-local PROBE_TIMEOUT = 5 -- seconds, at least
-local PROBE_PAUSE = 1 -- seconds in which a node that has answered a probe gets no further one
-local PROBE_FOR = 60 -- seconds for which a suspect is probed after the last event for it
-local KEEP_FOR = 600 -- seconds for which a suspect without a route is remembered after that event
+local OWN_DELAY = 1 -- A longer gap between two checks, in seconds, means that this process was paused.
+local ROLL_TIMEOUT = 5 -- seconds, at least
+local ROLL_PERIOD = 1 -- seconds between two roll calls of one node
+local KEEP_FOR = 300 -- seconds for which a suspect is watched after the last event for it
 local NARROW_LINK = 8000 -- bytes per second
 local LAST_MOMENT = 1 -- seconds: the last part of a drain, and the absence that is enough then
 local UNANSWERED = { timeout = true, unreachable = true, stalled = true, closed = true }
@@ -34,19 +33,18 @@ local UNANSWERED = { timeout = true, unreachable = true, stalled = true, closed 
 
 ---@class holt.Suspect
 ---@field box holt.EmitterOutbox
----@field answers integer Those of the outbox when the suspicion began.
----@field since number The time of the first probe.
----@field transfer_time number Seconds that the events ahead of that probe would take on a narrow link.
+---@field answers integer The outbox's count of replies when the suspicion began.
+---@field since number The start of its absence.
+---@field transfer_time number Seconds that this node's earlier events to it would take on a narrow link.
 ---@field wanted_at number When there was last an event for the node.
 ---@field route? holt.RouteState
----@field is_probed? boolean A probe is in flight.
 
 ---@class holt.AbsenceDetector
 ---@field is_quiet boolean The checks run, and there is no suspect. So a `publish` need not call `find_absent`.
 ---@field package node holt.Node
 ---@field package suspects table<holt.EmitterOutbox, holt.Suspect>
 ---@field package owing table<holt.EmitterOutbox, integer> The outboxes that awaited a reply at the last check, with their `answers`.
----@field package probed_at table<holt.EmitterOutbox, number> When each last answered a probe.
+---@field package called_at table<holt.EmitterOutbox, number> The time of the last roll call of each.
 ---@field package absence_min number No `publish` gives up after a shorter absence.
 ---@field package checked_at number
 ---@field package task? holt.Task It runs the checks.
@@ -67,9 +65,19 @@ end
 ---At a member: the state of the route to each subscribed node.
 ---@param node holt.Node
 ---@param ids integer[]
+---@param awaits_stopping boolean A stopping node counts as heard while it works on an event.
 ---@return holt.RouteState[]
-function M.routes_to(node, ids)
-  return lists.map(ids, function(id) return core.node_route_state(node, outbox.SUBJECT:format(id)) end)
+function M.routes_to(node, ids, awaits_stopping)
+  return lists.map(ids, function(id)
+    local subject = outbox.SUBJECT:format(id)
+    local state = core.node_route_state(node, subject)
+    if state == "none" and awaits_stopping and core.node_expects_reply(node, subject) then
+      return "heard"
+    elseif state == "none" or state == "silent" then
+      return "lost"
+    end
+    return state
+  end)
 end
 
 --- Suspects ------------------------------------------------------------------------------------------------------------
@@ -98,21 +106,31 @@ local function absence_of(suspect)
   elseif suspect.route == "unknown" then
     return waited - suspect.transfer_time
   end
-  return (waited - suspect.transfer_time) / 2 -- A node that runs has the whole timeout: its script may be computing.
+  return 0
 end
 
 ---@param self holt.AbsenceDetector
+---@param box holt.EmitterOutbox
+---@return boolean
+local function is_roll_due(self, box)
+  local called_at = self.called_at[box]
+  return not called_at or core.now() >= called_at + ROLL_PERIOD
+end
+
+-- It does not wait for the answer to the last request, which may have been lost with a link.
+---@param self holt.AbsenceDetector
 ---@param suspect holt.Suspect
-local function probe(self, suspect)
+local function call_roll(self, suspect)
   local function on_reply(_, is_heard, err)
-    suspect.is_probed = false
     if is_heard ~= nil or not UNANSWERED[err.code] then
-      self.probed_at[suspect.box] = core.now()
       forget(self, suspect)
     end
   end
-  local timeout = math.max(PROBE_TIMEOUT, 2 * self.absence_min)
-  suspect.is_probed = core.node_post(self.node, { suspect.box.subject }, timeout, on_reply, nil, outbox.ROLL_REQUEST)
+  self.called_at[suspect.box] = core.now()
+  if suspect.route ~= "lost" then -- The return of a route shows without a request.
+    local timeout = math.max(ROLL_TIMEOUT, 2 * self.absence_min)
+    core.node_post(self.node, { suspect.box.subject }, timeout, on_reply, nil, outbox.ROLL_REQUEST)
+  end
 end
 
 ---@param before? holt.RouteState
@@ -125,7 +143,7 @@ local function has_improved(before, now)
   return before == "unknown" and now == "heard"
 end
 
--- Look up the routes, for which a client waits. A client that gets no answer from its member knows nothing of other nodes.
+-- Refresh the routes of suspects. A client asks its member, and drops the suspicions if no answer comes.
 ---@param self holt.AbsenceDetector
 ---@param suspects holt.Suspect[]
 ---@param timeout number
@@ -135,12 +153,15 @@ local function update_routes(self, suspects, timeout)
     return suspects
   end
   local ids = lists.map(suspects, function(suspect) return suspect.box.id end)
-  local routes = self.node.backend.subscriber_routes(self.node, ids, timeout)
+  local routes = self.node.backend.subscriber_routes(self.node, ids, drain.is_draining(self.node), timeout)
   for i, suspect in ipairs(suspects) do
     if routes and not has_improved(suspect.route, routes[i]) then
       suspect.route = routes[i]
     else
       forget(self, suspect)
+    end
+    if suspect.route == "heard" then -- A link takes at least a second to find its node silent, so only that second may count.
+      suspect.since = math.max(suspect.since, core.now() - 1)
     end
   end
   return lists.filter(suspects, function(suspect) return is_suspected(self, suspect) end)
@@ -161,17 +182,6 @@ local function forgive_own_delay(self)
 end
 
 ---@param self holt.AbsenceDetector
----@param box holt.EmitterOutbox
----@return boolean
-local function is_late(self, box)
-  local probed_at = self.probed_at[box]
-  if probed_at and core.now() < probed_at + PROBE_PAUSE then
-    return false
-  end
-  return self.owing[box] == box.answers
-end
-
----@param self holt.AbsenceDetector
 local function add_suspects(self)
   local now = core.now()
   local owing = {}
@@ -181,7 +191,7 @@ local function add_suspects(self)
       owing[box] = box.answers
       if self.suspects[box] then
         self.suspects[box].wanted_at = now
-      elseif is_late(self, box) then
+      elseif self.owing[box] == box.answers and is_roll_due(self, box) then
         request_bytes = request_bytes or core.node_request_bytes(self.node)
         local transfer_time = (request_bytes[box.subject] or 0) / NARROW_LINK
         self.suspects[box] = { box = box, answers = box.answers, since = now, transfer_time = transfer_time, wanted_at = now }
@@ -191,17 +201,15 @@ local function add_suspects(self)
   self.owing = owing
 end
 
--- The suspects that need probes or have events in flight. They are sorted, so that a simulation repeats itself.
+-- Drop the suspicions that have ended, and list the others. They are sorted, so that a simulation repeats itself.
 ---@param self holt.AbsenceDetector
 ---@return holt.Suspect[]
 local function select_suspects(self)
   local selected = {}
-  for box, suspect in pairs(self.suspects) do
-    local is_lost = suspect.route == "lost"
-    local kept_until = suspect.wanted_at + (is_lost and KEEP_FOR or PROBE_FOR)
-    if core.now() > kept_until or not is_suspected(self, suspect) then
+  for _, suspect in pairs(self.suspects) do
+    if core.now() > suspect.wanted_at + KEEP_FOR or not is_suspected(self, suspect) then
       forget(self, suspect)
-    elseif box.bytes > 0 or not is_lost then
+    else
       table.insert(selected, suspect)
     end
   end
@@ -217,8 +225,7 @@ local function give_up(self, suspects)
   local absences = {}
   for _, suspect in ipairs(suspects) do
     local absence = absence_of(suspect)
-    local is_unheard = suspect.route ~= "heard" and absence >= LAST_MOMENT
-    if is_last_moment and is_unheard then
+    if is_last_moment and absence >= LAST_MOMENT then
       absence = math.huge
     end
     absences[suspect.box.subject] = absence
@@ -239,15 +246,16 @@ local function check(self)
   self.is_quiet = next(self.suspects) == nil
   local overdue = {}
   for _, suspect in ipairs(suspects) do
-    if not suspect.is_probed and suspect.route ~= "lost" then
-      probe(self, suspect)
+    local is_due = is_roll_due(self, suspect.box)
+    if is_due then
+      call_roll(self, suspect)
     end
-    local needs_route = suspect.box.bytes > 0 or not suspect.route
+    local needs_route = is_due or suspect.box.bytes > 0
     if needs_route and core.now() >= suspect.since + self.absence_min then
       table.insert(overdue, suspect)
     end
   end
-  give_up(self, update_routes(self, overdue, PROBE_TIMEOUT))
+  give_up(self, update_routes(self, overdue, ROLL_TIMEOUT))
   return suspects[1] ~= nil or next(self.owing) ~= nil
 end
 
@@ -342,7 +350,7 @@ function M.of(node)
       is_quiet = false,
       suspects = {},
       owing = {},
-      probed_at = setmetatable({}, { __mode = "k" }),
+      called_at = setmetatable({}, { __mode = "k" }),
       absence_min = math.huge,
       checked_at = 0,
     }, Detector)

@@ -462,7 +462,7 @@ function Outbox:refuse_unsent(absence, error_for)
     waiter.request.on_reply(waiter.receiver.name, nil, error_for(waiter.receiver.name))
   end
   for _, entry in ipairs(expired_in(self.backlog, absence)) do
-    if entry.queue then -- The room that an earlier one has left may have sent it.
+    if entry.queue then -- Refusing an earlier entry frees room, so this one may have been sent already.
       entry.queue:remove(entry)
       finish(entry.receiver, entry.request, nil, error_for(entry.receiver.name))
     end

@@ -5,6 +5,7 @@ local batches = require("holt.objects.emitter.batches")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local inbox = require("holt.objects.emitter.inbox")
+local lists = require("holt.util.lists")
 local outbox = require("holt.objects.emitter.outbox")
 local pacing = require("holt.objects.emitter.pacing")
 local reports = require("holt.objects.emitter.reports")
@@ -92,21 +93,24 @@ local function flush_batches(receivers)
   end
 end
 
--- Report the absent nodes, and return the others.
----@param receivers holt.Receiver[]
+-- Report the absent nodes, and return the other remote ones. A client that has restarted is not reported for its former process.
+---@param receivers holt.Receivers
 ---@param absent table<holt.EmitterOutbox, true>
 ---@param on_reply function
 ---@return holt.Receiver[]
 local function skip(receivers, absent, on_reply)
-  local present = {}
-  for _, receiver in ipairs(receivers) do
-    if absent[receiver.outbox] then
+  local function is_present(receiver)
+    return not absent[receiver.outbox]
+  end
+  local present_names = lists.set(lists.pluck(lists.filter(receivers, is_present), "name"))
+  for _, receiver in ipairs(receivers.others) do
+    if absent[receiver.outbox] and present_names[receiver.name] then
+      on_reply(receiver.name, false)
+    elseif absent[receiver.outbox] then
       on_reply(receiver.name, nil, absence.not_sent(receiver.name))
-    else
-      table.insert(present, receiver)
     end
   end
-  return present
+  return lists.filter(receivers.others, is_present)
 end
 
 ---@param request holt.EmitterRequest
@@ -194,7 +198,7 @@ local function publish_to_all(self, receivers, fields, size, absent, deadline)
   local reply_counts = deadline and count_replies(request)
   local on_reply = request.on_reply
   local own = receivers.own
-  local others = absent and skip(receivers.others, absent, on_reply) or receivers.others
+  local others = absent and skip(receivers, absent, on_reply) or receivers.others
   local ready, full, is_idle = outbox.sort_out(others, size)
   if not is_idle then
     flush_batches(ready)
