@@ -34,6 +34,17 @@ describe("a session of PostgreSQL", function()
   teardown(postgres.stop_all)
   after_each(test.stop_all)
 
+  it("is not counted as lost if its client closes while a call waits for the reset", function()
+    local db = client()
+    local task = holt.go(function()
+      assert(db:execute("select run('create temp table t' || n || ' ()', 1) from generate_series(1, 1000) n")) -- The reset drops them.
+      holt.go(db.close, db)
+      return db:query("select pg_sleep(5)")
+    end)
+    assert.equal("closed", select(3, task:join()).code)
+    assert.equal(0, db.pool.stats.failures)
+  end)
+
   for _, change in ipairs(CHANGES) do
     it("is as at the login after a function has run: " .. change, function()
       local db <close> = client(server.url .. "&options=-capp.region%3Deu%20-cwork_mem%3D7MB%20-crole%3Dkeeper")

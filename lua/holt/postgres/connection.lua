@@ -224,10 +224,14 @@ end
 ---@param answer holt.PostgresAnswer
 ---@return holt.PostgresAnswer
 local function finish(self, answer)
+  local has_grace = answer.cancels > 0
   self.answer = answer
   answer.lost = gather(self, answer)
   self.answer, self.used_at = nil, core.now()
+  local is_interrupted = answer.stop == "closed" or answer.stop == "canceled"
   if answer.stop == "copy" then
+    self.is_spent = true
+  elseif answer.lost and is_interrupted and not has_grace then -- The server had no time to answer, so it is not at fault.
     self.is_spent = true
   elseif answer.lost then
     self:lose(answer.lost)
