@@ -350,8 +350,9 @@ local function run_for_clients(values)
   else
     term.print(("%-32s %-22s %8s  %s"):format("CLIENT", "ADDRESS", "BUFFERED", "CERTIFICATE"))
     for _, client in ipairs(list) do
+      local note = client.silent and "  SILENT" or ""
       term.print(("%-32s %-22s %8d  %s%s"):format(jobs.text(client.name), client.address, client.buffered,
-        client.encrypted and os.date("!until %Y-%m-%d", client.certificate_until) or "-", client.silent and "  SILENT" or ""))
+        client.encrypted and os.date("!until %Y-%m-%d", client.certificate_until) or "-", note))
     end
   end
   return 0

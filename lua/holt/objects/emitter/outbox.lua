@@ -453,7 +453,7 @@ local function expired_in(queue, absence)
   return expired
 end
 
----The node has been absent for so many seconds: refuse the unsent events of each `publish` that waits no longer.
+---The node has been absent for so many seconds: refuse the unsent events of each `publish` whose limit that reaches.
 ---@param absence number
 ---@param error_for fun(name: string): holt.Error
 function Outbox:refuse_unsent(absence, error_for)
