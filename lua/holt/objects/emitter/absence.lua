@@ -43,7 +43,6 @@ local UNANSWERED = { timeout = true, unreachable = true, stalled = true, closed 
 ---@field is_quiet boolean The checks run, and there is no suspect. So a `publish` need not call `find_absent`.
 ---@field package node holt.Node
 ---@field package suspects table<holt.EmitterOutbox, holt.Suspect>
----@field package owing table<holt.EmitterOutbox, integer> The outboxes that awaited a reply at the last check, with their `answers`.
 ---@field package called_at table<holt.EmitterOutbox, number> The time of the last roll call of each.
 ---@field package absence_min number No `publish` gives up after a shorter absence.
 ---@field package checked_at number
@@ -51,6 +50,9 @@ local UNANSWERED = { timeout = true, unreachable = true, stalled = true, closed 
 ---@field package drain_task? holt.Task
 local Detector = {}
 Detector.__index = Detector
+
+---@class holt.EmitterOutbox
+---@field checked_answers? integer|false Its `answers` at the last check, if it awaited a reply then.
 
 ---@class holt.Node
 ---@field _absence_detector? holt.AbsenceDetector
@@ -184,21 +186,17 @@ end
 ---@param self holt.AbsenceDetector
 local function add_suspects(self)
   local now = core.now()
-  local owing = {}
   local request_bytes ---@type table<string, integer>|nil
   for _, box in pairs(self.node._emitter_outboxes or {}) do
-    if box.bytes > 0 then
-      owing[box] = box.answers
-      if self.suspects[box] then
-        self.suspects[box].wanted_at = now
-      elseif self.owing[box] == box.answers and is_roll_due(self, box) then
-        request_bytes = request_bytes or core.node_request_bytes(self.node)
-        local transfer_time = (request_bytes[box.subject] or 0) / NARROW_LINK
-        self.suspects[box] = { box = box, answers = box.answers, since = now, transfer_time = transfer_time, wanted_at = now }
-      end
+    local answers = box.bytes > 0 and box.answers
+    if answers ~= box.checked_answers then
+      box.checked_answers = answers
+    elseif answers and not self.suspects[box] and is_roll_due(self, box) then
+      request_bytes = request_bytes or core.node_request_bytes(self.node)
+      local transfer_time = (request_bytes[box.subject] or 0) / NARROW_LINK
+      self.suspects[box] = { box = box, answers = box.answers, since = now, transfer_time = transfer_time, wanted_at = now }
     end
   end
-  self.owing = owing
 end
 
 -- Drop the suspicions that have ended, and list the others. They are sorted, so that a simulation repeats itself.
@@ -207,6 +205,9 @@ end
 local function select_suspects(self)
   local selected = {}
   for _, suspect in pairs(self.suspects) do
+    if suspect.box.bytes > 0 then
+      suspect.wanted_at = core.now()
+    end
     if core.now() > suspect.wanted_at + KEEP_FOR or not is_suspected(self, suspect) then
       forget(self, suspect)
     else
@@ -256,7 +257,9 @@ local function check(self)
     end
   end
   give_up(self, update_routes(self, overdue, ROLL_TIMEOUT))
-  return suspects[1] ~= nil or next(self.owing) ~= nil
+  local pool = self.node._emitter_pool
+  local has_events = pool ~= nil and pool.bytes > 0
+  return has_events or suspects[1] ~= nil
 end
 
 ---@param self holt.AbsenceDetector
@@ -349,7 +352,6 @@ function M.of(node)
       node = node,
       is_quiet = false,
       suspects = {},
-      owing = {},
       called_at = setmetatable({}, { __mode = "k" }),
       absence_min = math.huge,
       checked_at = 0,
