@@ -25,10 +25,11 @@ local wait_queue = require("holt.util.wait_queue")
 local M = {}
 
 local node_call_patiently, node_post, settle = core.node_call_patiently, core.node_post, reports.settle
+local now = core.now
 
 local BYTES_MAX = 16 * 1024 * 1024
 local EVENT_COST = 256 -- bytes of memory that an event takes beside its name and its values
-local CALL_COST = 1536 -- bytes of memory that a call takes beside its events
+local CALL_COST <const> = 1536 -- bytes of memory that a call takes beside its events
 local STALLED = 1 -- seconds of waiting without an answer
 local ENDS_BACKLOG = { closed = true, denied = true, stalled = true } -- These errors of a probe hold for the events behind it.
 local OVERTAKEN = "events of notify have reached %s out of order, because the route to it changed or broke while they were in flight"
@@ -278,9 +279,11 @@ end
 local function end_call(self, pool, size, heard, takes_batches)
   self.bytes, pool.bytes = self.bytes - size - CALL_COST, pool.bytes - CALL_COST
   if heard ~= nil then
-    self.answers, self.takes_batches = self.answers + 1, takes_batches or false
-    self.progress_at = core.now()
-    self.heard, self.bytes_max = pool.waiting == 0 and pool.clock or M.clock(pool), BYTES_MAX
+    self.answers = self.answers + 1
+    self.takes_batches = takes_batches or false
+    self.progress_at = now()
+    self.heard = pool.waiting == 0 and pool.clock or M.clock(pool)
+    self.bytes_max = BYTES_MAX
   elseif self.bytes_max == 0 then
     self.failed_at = core.now()
   end
