@@ -1,5 +1,6 @@
 --- A small TCP balancer, for real processes and for a simulated machine.
 local holt = require("holt")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -14,7 +15,7 @@ local function connect_to_first(addresses)
   for _, address in ipairs(addresses) do
     local connection = holt.net.connect(address, { timeout = 0.5 })
     if connection then
-      return connection
+      return connection, address
     end
   end
 end
@@ -28,14 +29,27 @@ function M.shuffled(addresses)
   return list
 end
 
----Forwards each connection to the first of `candidates()` that accepts it.
+---Returns a copy of the list that begins after the address of the previous connection.
+function M.rotated(addresses, previous)
+  local offset = previous and lists.find(addresses, previous) or 0
+  local list = {}
+  for index = 1, #addresses do
+    list[index] = addresses[(offset + index - 1) % #addresses + 1]
+  end
+  return list
+end
+
+---Forwards each connection to the first backend that accepts it.
 ---@param address string
----@param candidates fun(): string[]
+---@param backends string[]
+---@param order fun(backends: string[], previous?: string): string[]
 ---@return holt.Server
-function M.listen(address, candidates)
+function M.listen(address, backends, order)
+  local previous
   return assert(holt.net.listen(address, function(near)
-    local far <close> = connect_to_first(candidates())
+    local far <close>, backend = connect_to_first(order(backends, previous))
     if far then
+      previous = backend
       local answers = holt.go(pipe, far, near)
       pipe(near, far)
       answers:join()

@@ -5,4 +5,4 @@ local addresses = {}
 for index, hub in ipairs(arg) do
   addresses[index] = hub .. ":7000"
 end
-balancer.listen(":7000", function() return balancer.shuffled(addresses) end)
+balancer.listen(":7000", addresses, balancer.shuffled)

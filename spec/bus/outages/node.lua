@@ -13,6 +13,16 @@ local function note(number)
   print((is_late and "late " or "handled ") .. number)
 end
 
+function _G.neighbours()
+  local names = {}
+  for _, peer in ipairs(node:status().peers) do
+    if peer.up then
+      table.insert(names, peer.name)
+    end
+  end
+  return names
+end
+
 print("started 0")
 if role == "listener" and medium ~= "emitter" then
   node:on("reading", note, { group = medium == "group" and "displays" or nil })

@@ -1,4 +1,5 @@
 --- Runs the set-ups of one fault: all of them, a sample in a short run, or those with the text of HOLT_ONLY in their title.
+-- HOLT_SPEC_TELL=1 prints the output of the nodes.
 local scenario = require("spec.bus.outages.scenario")
 local seeds = require("spec.helper.seeds")
 local setups = require("spec.bus.outages.setups")
@@ -11,6 +12,9 @@ local SAMPLE_STEP = 251
 local ALWAYS = {
   ["a star, one handler, p2, restarted, briefly, publisher first, inward, data"] = true,
   ["m1 from a client to leaves, group, m1, killed, briefly, publisher first, outward, no data"] = true,
+  ["two hubs behind one address, one handler, redeployed, p4 then p4, same hub"] = true,
+  ["two hubs behind one address, one handler, redeployed, p2 alone, other hub"] = true,
+  ["a chain of three, one handler, redeployed, p3 around p2, fixed"] = true,
 }
 
 local function is_chosen(setup, index)
@@ -21,12 +25,23 @@ local function is_chosen(setup, index)
   return index % seeds.sample_of(1, SAMPLE_STEP) == 0 or ALWAYS[setup.title]
 end
 
+local function tell(setup, result)
+  print(("\n%s: the outage lasts from %.3f to %.3f s"):format(setup.title, result.began, result.ended))
+  for _, name in ipairs(setup.names) do
+    print(("%s: %s"):format(name, result.outputs[name]:gsub("\n", ", ")))
+  end
+end
+
 local function breaches_of(setup, index)
   local options = scenario.options_of(setup)
   options.seed = seeds.first + index - 1
   local breaches
   local report = test.sim.run(options, function(s)
-    breaches = verdict.breaches(setup, scenario.play(s, setup))
+    local result = scenario.play(s, setup)
+    breaches = verdict.breaches(setup, result)
+    if os.getenv("HOLT_SPEC_TELL") then
+      tell(setup, result)
+    end
   end)
   return report.failure and { report.failure.text } or breaches
 end

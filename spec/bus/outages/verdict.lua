@@ -1,9 +1,10 @@
 --- Holds what the nodes of one set-up have seen against docs/reference/guarantees.md.
+local limits = require("spec.bus.outages.limits")
 local setups = require("spec.bus.outages.setups")
 
 local M = {}
 
-local IN_FLIGHT = 0.1 -- Seconds in which an event may not have crossed its links.
+local IN_FLIGHT = limits.IN_FLIGHT
 
 local function read(output)
   local seen = { sent = {}, handled = {}, gap = 0, dropped = 0, disordered = 0 }
@@ -30,6 +31,9 @@ end
 -- The documented limits: the origin must live, nothing is kept for the next start of a client, and a node that all peers have forgotten
 -- has never heard the origin, so its gap may leave out the events from its own stop.
 local function is_owed(setup, result, listeners, number)
+  if setup.schedule then
+    return limits.is_owed(setup, result, listeners, number)
+  end
   local time = result.times[number]
   local is_in_outage = time >= result.began - IN_FLIGHT and time <= result.ended
   if not is_in_outage or setup.fault == "cut" then
@@ -66,14 +70,16 @@ local function tally(setup, result, seen, listeners)
       counts[number] = (counts[number] or 0) + 1
     end
   end
+  local has_missed = false
   for _, number in ipairs(seen[setup.names[1]].sent) do
+    has_missed = has_missed or not counts[number]
     if not counts[number] and is_owed(setup, result, listeners, number) then
       table.insert(lost, number)
     elseif counts[number] and counts[number] > 1 then
       table.insert(repeated, number)
     end
   end
-  return lost, repeated
+  return lost, repeated, has_missed
 end
 
 local function count_reports(setup, seen, listeners)
@@ -96,6 +102,18 @@ local function may_see_needless_gap(setup, name)
   return setup.medium == "group" and setup.order ~= "together" -- Members that do not reach each other may both choose.
 end
 
+-- After a redeploy a gap is needless unless an event is missing. The checks for losses judge whether that event may be missing.
+local function may_see_gap_after_redeploy(setup, result, seen, name)
+  for _, listeners in ipairs(audiences_of(setup)) do
+    local _, _, has_missed = tally(setup, result, seen, listeners)
+    local is_reporter = setup.medium == "group" or listeners[1] == name
+    if has_missed and is_reporter then
+      return true
+    end
+  end
+  return #setup.members == 1 and result.restarts.m1 and setups.kind_of(name) == "client"
+end
+
 ---Returns a sentence for each broken guarantee.
 function M.breaches(setup, result)
   local breaches, seen = {}, {}
@@ -114,6 +132,11 @@ function M.breaches(setup, result)
       expect(seen[name].gap == 0, "%s has a gap of %d", name, seen[name].gap)
     end
   end
+  for _, name in ipairs(setup.names) do
+    if setup.schedule and not may_see_gap_after_redeploy(setup, result, seen, name) then
+      expect(seen[name].gap == 0, "%s has a needless gap of %d", name, seen[name].gap)
+    end
+  end
   local sent = seen[setup.names[1]].sent
   expect(sent[#sent] == #result.times, "the last event was not sent")
 
@@ -123,10 +146,12 @@ function M.breaches(setup, result)
     local reports = count_reports(setup, seen, listeners)
     expect(#lost <= reports, "%s lost %d events from %s on, and only %d were reported", who, #lost, lost[1], reports)
     expect(lost[#lost] ~= #result.times, "%s did not get the last event", who)
-    if is_orderly then
+    local is_repaired = setup.schedule and not limits.allows_gap(setup, result, listeners)
+    local has_checkpoint = setup.schedule and not limits.lacks_checkpoint(result, listeners)
+    if is_orderly or is_repaired then
       expect(#lost == 0, "%s lost %d events from %s on", who, #lost, lost[1])
     end
-    if is_orderly or is_emitter then
+    if is_orderly or is_emitter or has_checkpoint then
       expect(#repeated == 0, "%s repeated %d events from %s on", who, #repeated, repeated[1])
     end
   end
