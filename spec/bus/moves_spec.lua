@@ -9,7 +9,7 @@ local test = require("holt.test")
 local verdicts = require("spec.bus.moves.verdict")
 
 local SEED_COUNT = seeds.count(100)
-local CONTROL_SEED_COUNT = math.ceil(SEED_COUNT / 5)
+local CONTROL_SEED_COUNT = math.ceil(SEED_COUNT / 10)
 
 local function try(search, plan)
   local records

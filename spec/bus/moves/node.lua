@@ -1,7 +1,7 @@
 -- The script of each node. It prints what happens, because the output of a node outlasts its restarts.
 local holt = require("holt")
 
-local PERIOD = 0.15
+local PERIOD = 0.3
 local BURST_PERIOD = 0.004
 
 local role = holt.json.decode(arg[1])

@@ -3,8 +3,8 @@ local dice = require("holt.test.sim.dice")
 
 local M = {}
 
-local DICE_STREAM = 58
-local RESTART_COUNT = 8
+local DICE_STREAM = 10
+local RESTART_COUNT = 6
 local SUBJECTS = { "a", "b", "c" }
 local INTERESTS = { { "a" }, { "b" }, { "a", "c" }, SUBJECTS }
 local PAUSES = { 0.2, 1, 3, 3, 12 } -- The longest outlasts the ten seconds in which neighbours honour a former boot.

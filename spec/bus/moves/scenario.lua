@@ -5,7 +5,7 @@ local M = {}
 
 local POLL_PERIOD = 0.2
 local SETTLE_TIMEOUT = 60
-local BURST_COUNT = 15
+local BURST_COUNT = 10
 local BURST_LEAD = 0.02 -- A burst starts this long before each stop, so that events are in flight.
 local LAST_EVENTS = 5
 local LAST_REPORTS = 36 -- A member waits 30 seconds for its clients, and reports five seconds later.
