@@ -6,6 +6,8 @@
  * - The receiver knows which nodes have subscribed meanwhile: itself, and those behind it. They count the
  *   events of such a summary as lost. For all other nodes the summary holds.
  * - A summary of a far origin is slow, and may be flagged by no link: for a while those count as old, too.
+ * - This node has been at another hub, which is linked with the neighbour. So the neighbour has had the other
+ *   nodes' events in the backlog. They are discarded, or nodes that have just started would handle them.
  * - A neighbour that was forgotten meanwhile is told by its name which events were dropped for it. Bounded:
  *   MISSED_MAX neighbours, each with MISSED_RANGES ranges, or with more while all have fewer than
  *   SHARED_RANGES. Ranges without a loss give way first. A warning counts the lost events beyond that. */
@@ -199,13 +201,47 @@ void holt__backlog_link_down(struct holt_events_link *el) {
   el->backlog.down_ms = holt_env_now_ms(events->env);
   el->backlog.down_change = holt_graph_changes(events->graph, HOLT_LSA_INTEREST);
   holt_link_begin_outage(el->link);
+  if (!events->life.has_lost_link) events->life.first_loss_change = el->backlog.down_change;
+  events->life.has_lost_link = true;
   if (holt_graph_has_groups(events->graph)) holt__start_ticking(events); /* for orphans */
+}
+
+static bool is_stale_copy(void *arg, const struct holt_msg *msg) {
+  const struct holt_events *events = arg;
+  if (msg->type != HOLT_WIRE_EVENT || msg->tag[0] == events->boot) return false;
+  return msg->born_ms + HOLT_HOLE_MS < holt_env_now_ms(events->env);
+}
+
+static void discard_copies(struct holt_events_link *el) {
+  holt_link_withhold(el->link, is_stale_copy, el->events);
+  holt_link_end_outage(el->link); /* They would come back as extras. */
+}
+
+static bool is_reached_elsewhere(const struct holt_events_link *el) {
+  struct holt_graph *graph = el->events->graph;
+  for (const struct holt_vertex *other = NULL; (other = holt_graph_next(graph, other)) != NULL;) {
+    if (other->way[HOLT_VIEW_ROUTES].hops == 0 || !holt_graph_can_repair(other)) continue;
+    if (strcmp(other->name, holt_link_name(el->link)) == 0) return true;
+    bool is_next_hub = other->way[HOLT_VIEW_ROUTES].hops == 1;
+    if (is_next_hub && holt_set_find(&other->lsa[HOLT_LSA_INTEREST].links, el->edge->boot) >= 0) return true;
+  }
+  return false;
+}
+
+void holt__backlog_review(struct holt_events *events) {
+  HOLT_LIST_EACH(&events->links, node, next) {
+    struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
+    if (el->is_redundant || !holt_link_is_replaced(el->link)) continue;
+    el->is_redundant = el->can_repair && is_reached_elsewhere(el);
+  }
 }
 
 void holt__backlog_link_up(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   size_t count;
   if (recall_missed(el)) holt_link_notice(el->link);
+  if (el->is_redundant && el->can_repair) discard_copies(el);
+  el->is_redundant = false;
   note_evicted(el);
   holt_set_free(&el->backlog.widened);
   holt_overlay_hurry_interest(events->overlay);
@@ -239,8 +275,11 @@ static bool misses_all(const struct holt_events_link *from, const struct holt_su
   const struct holt_vertex *own = holt_graph_self(events->graph);
   if (from->backlog.was_down) return holt_set_find(&from->backlog.widened, own->id) >= 0;
   holt_overlay_hurry_interest(events->overlay);
-  if (own->keys.count == 0) return false;
+  if (!holt_graph_has_interest(own)) return false;
+  if (!holt__has_listened(events) && !holt__start_is_blind(events)) return false;
+  bool has_only_moved = events->life.has_lost_link && own->widened <= events->life.first_loss_change;
   enum holt_restart start = holt_graph_compare_boots(events->graph, own);
+  if (start == HOLT_RESTART_UNKNOWN && has_only_moved && from->can_repair) return false;
   return start == HOLT_RESTART_WIDER || (start == HOLT_RESTART_UNKNOWN && summary->is_backlog &&
                                          holt_set_find(&summary->audience->ids, own->id) >= 0);
 }

@@ -9,7 +9,7 @@
 
 #include "base/cold.h"
 #include "events/events_impl.h"
-#include "link/outage.h"
+#include "link/history.h"
 
 static int fail_about(struct holt_err *err, int code, const struct holt_link *link, const char *what) {
   holt_err_set(err, code, "peer '%s' %s", holt_link_label(link), what);
@@ -49,7 +49,7 @@ static inline int find_room(struct holt_events_link *el, struct holt_buf subject
 static int emit_to_graph(struct holt_events *events, const struct holt_wire_event *wire, size_t size,
                          bool has_turn, struct holt_link **stalled, struct holt_err *err) {
   if (holt_graph_branches(events->graph)->suits_tree && events->trees.state != HOLT_TREE_OFF &&
-      events->overlay->era == HOLT_ERA_TREES) {
+      events->overlay->era <= HOLT_ERA_TREES) {
     holt_overlay_hurry_interest(events->overlay);
     int rc = holt__tree_emit(events, wire, has_turn, err);
     if (rc != HOLT_ENOTFOUND) return rc;
@@ -70,7 +70,7 @@ static int emit_to_graph(struct holt_events *events, const struct holt_wire_even
   struct holt_msg *msg = holt_event_msg(wire, holt_env_now_ms(events->env));
   if (msg == NULL) return holt_err_code(err, HOLT_ENOMEM);
   holt__spread(events, targets, wire, msg, NULL, *stalled != NULL);
-  holt_links_log_event(events->overlay->links, msg);
+  holt_links_keep_event(events->overlay->links, msg);
   if (events->gateway.on_emitted != NULL) events->gateway.on_emitted(events->gateway_arg, msg);
   holt_msg_release(msg);
   return 0;

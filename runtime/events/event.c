@@ -71,6 +71,7 @@ struct holt_delivery *holt__delivery_new(struct holt_events *events, struct holt
   e->refs = e->owed = 1; /* ours, while it is being handed out */
   e->from = from;
   e->is_repeated = false;
+  e->is_repaired = false;
   e->skips_groups = false;
   e->number = message->number;
   if (from != NULL) holt_edge_retain(from);
@@ -111,9 +112,16 @@ void holt_event_release(struct holt_event *event) {
   holt_list_push(e->events->spares.next, &e->node); /* in front: it is still warm */
 }
 
-struct holt_buf holt__delivery_body(const struct holt_delivery *e) {
-  size_t mask_len = e->msg->type == HOLT_WIRE_TREE_EVENT ? HOLT_TREE_MASK_BYTES : 0;
-  return holt_buf(e->msg->data, e->msg->len - mask_len);
+struct holt_buf holt__event_body(const struct holt_msg *event) {
+  size_t mask_len = event->type == HOLT_WIRE_TREE_EVENT ? HOLT_TREE_MASK_BYTES : 0;
+  return holt_buf(event->data, event->len - mask_len);
+}
+
+struct holt_wire_event holt__event_read(const struct holt_msg *event) {
+  struct holt_wire_event wire;
+  int rc = holt_wire_event_read(holt__event_body(event), &wire, NULL);
+  HOLT_ASSERT(rc == 0);
+  return wire;
 }
 
 size_t holt__delivery_cost(const struct holt_delivery *e) {
@@ -142,7 +150,7 @@ static HOLT_NOINLINE void settle(struct holt_delivery *e) {
   if (e->graft != NULL) e->confirm(e);
   if (e->events != NULL && e->from == NULL)
     settle_local(e);
-  else if (e->events != NULL && e->from->link != NULL)
+  else if (e->events != NULL && e->from->link != NULL && !e->is_repaired)
     holt_link_consume(e->from->link, HOLT_LANE_BUS, e->number);
   holt_event_release(&e->event); /* the one reference that all owners of `owed` share */
 }
@@ -160,7 +168,7 @@ uint8_t holt_event_flags(const struct holt_event *event) {
 }
 
 struct holt_buf holt_event_context(const struct holt_event *event) {
-  struct holt_buf body = holt__delivery_body((const struct holt_delivery *)event);
+  struct holt_buf body = holt__event_body(((const struct holt_delivery *)event)->msg);
   struct holt_wire_event wire;
   return holt_wire_event_read(body, &wire, NULL) == 0 ? wire.context : holt_buf(NULL, 0);
 }

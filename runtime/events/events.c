@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "events/events_impl.h"
+#include "events/repair/repair.h"
 #include "link/role.h"
 
 /* --- Edges ------------------------------------------------------------------------------------------- */
@@ -54,9 +55,17 @@ void holt_events_merged(struct holt_edge *edge) {
 }
 
 static void on_neighbour_up(struct holt_events_link *el) {
+  struct holt_lifeline *life = &el->events->life;
+  life->last_link_ms = holt_env_now_ms(el->events->env);
+  if (!life->has_had_link) {
+    life->has_had_link = true;
+    life->first_link_ms = life->last_link_ms;
+    life->first_dial_ms = el->made_ms;
+  }
   el->joins_members = holt_link_joins_members(el->link);
   holt__backlog_link_up(el);
   holt_events_merged(el->edge);
+  holt__last_link_up(el);
   holt__start_ticking(el->events);
 }
 
@@ -86,6 +95,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     holt__tree_end(events);
     if (!holt_link_is_resumed(el->link)) el->told_changes = el->told_sequence = 0;
     holt__checkpoint_greet(el);
+    holt__registry_greet(el);
     break;
   case HOLT_EDGE_UP:
     holt__start_link_up(el);
@@ -97,6 +107,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     holt__start_review(events);
     if (edge->is_neighbour && holt__start_is_blind(events)) holt__former_mark_blind(el);
     holt__flush_link_ready(el);
+    if (edge->is_neighbour) holt__registry_link_synced(el);
     break;
   case HOLT_EDGE_RESYNC:
     holt__flush_link_lost(el);
@@ -122,6 +133,8 @@ static void on_change(void *arg, enum holt_overlay_change change) {
     holt__unsent_settle(events); /* with the audiences that were considered */
   } else if (change == HOLT_OVERLAY_ROUTES || change == HOLT_OVERLAY_ANNOUNCED) {
     holt__restart_review(events);
+  } else if (change == HOLT_OVERLAY_WITHDRAWING) {
+    holt__repairs_hurry(events);
   } else if (change == HOLT_OVERLAY_CLOSING) {
     holt__tree_end(events);
     holt__restart_closing(events);
@@ -142,6 +155,10 @@ static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind k
   if ((kind == HOLT_GOSSIP_FLUSH && (is_greeted || !from->is_neighbour)) ||
       (kind == HOLT_GOSSIP_FLUSHED && is_greeted))
     holt__flush_hear(el, kind, &in);
+  if (!from->is_neighbour || !holt__can_repair(el->events)) return;
+  if (kind >= HOLT_GOSSIP_RECORD && kind <= HOLT_GOSSIP_STORED) holt__registry_hear(el, kind, in);
+  if ((kind == HOLT_GOSSIP_REQUEST || kind == HOLT_GOSSIP_ANSWER) && is_greeted)
+    holt__repairs_hear(el, kind, in);
 }
 
 static void on_dropped(void *arg, struct holt_edge *edge, struct holt_msg *msg, bool was_sent) {
@@ -227,12 +244,14 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
   holt_list_init(&events->spares);
   holt_list_init(&events->missed);
   holt_list_init(&events->runs.all);
+  holt_list_init(&events->registry.records);
   holt_post_init(&events->no_peer, holt__tell_no_peer, events);
   holt__gates_init(events);
   holt__echoes_init(events);
   holt__flush_init(events);
   holt__tree_init(events);
   holt__restart_init(events);
+  holt__repairs_init(events);
   holt_timer_init(&events->tick, events->env, holt__tick, events);
   holt_timer_init(&events->unreported.timer, events->env, holt__unreported_warn, events);
   holt_overlay_attach(overlay, HOLT_LAYER_EVENTS, &layer, events);
@@ -252,12 +271,18 @@ void holt_events_stats(const struct holt_events *events, struct holt_events_stat
   out->denied = events->overlay->denied;
 }
 
-void holt_events_part(struct holt_events *events) {
+void holt_events_part(struct holt_events *events, bool may_return) {
+  events->life.has_parted = true;
+  holt__backlog_review(events);
   holt__restart_part(events);
   holt__grafts_confirm(events);
   holt__unsent_tell_all(events);
   holt__start_review(events);
   holt__checkpoint_leave(events);
+  if (may_return)
+    holt__registry_leave(events);
+  else
+    holt__repairs_report_held(events);
   HOLT_LIST_EACH(&events->links, node, next)
     holt__orphans_give_up(HOLT_CONTAINER(node, struct holt_events_link, node), NULL);
   holt__parting_end(events);
@@ -277,6 +302,9 @@ void holt_events_free(struct holt_events *events) {
   holt_events_roll_ended(events, UINT64_MAX); /* This frees the waves that wait for a roll call. */
   holt__start_free(events);
   holt__restart_free(events);
+  holt__repairs_free(events);
+  holt__registry_free(&events->registry);
+  holt_set_free(&events->life.former_keys);
   holt__census_free(events);
   holt__deliveries_free(events);
   holt__backlog_free(events);

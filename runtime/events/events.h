@@ -176,6 +176,7 @@ struct holt_events_stats {
   uint64_t delivered;  /* handed to at least one subscription */
   uint64_t forwarded;  /* copies passed on to other links */
   uint64_t duplicates; /* thrown away because already seen */
+  uint64_t repaired;   /* missed, and then fetched from another node */
   uint64_t lost;       /* told by `gap` */
   uint64_t expired;    /* older than buffer_timeout */
   uint64_t denied;     /* events and requests of neighbours that the rules of their certificates forbid */
@@ -244,9 +245,12 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
                                     void *arg);
 /* Own events take every way to their listeners. Before the first link. */
 void holt_events_without_tree(struct holt_events *events);
+/* A named node is otherwise ready to close. It sends its checkpoint. True: it waits for a confirmation. */
+bool holt_events_hand_over(struct holt_events *events);
 /* Just before the links close: tell the neighbours what was passed over, which would count as lost, and what
- * this node has handled, which its next start would handle again. Report what it has not passed on. */
-void holt_events_part(struct holt_events *events);
+ * this node has handled, which its next start would handle again. Report what it has not passed on. Without
+ * `may_return`, no start will have this name again. */
+void holt_events_part(struct holt_events *events, bool may_return);
 /* After holt_overlay_clear. Events still handed out stay valid until their holt_event_done. */
 void holt_events_free(struct holt_events *events);
 
@@ -335,7 +339,12 @@ void holt_events_cancel_give_back(struct holt_edge *client);
 uint64_t holt_events_sequence(const struct holt_events *events); /* of the last own event */
 
 /* The steps by which holt_events_hear takes an EVENT: screen, see, accept, then holt_events_tell_gap. */
-enum holt_seen { HOLT_SEEN_NEW, HOLT_SEEN_LATE, HOLT_SEEN_DUPLICATE };
+enum holt_seen {
+  HOLT_SEEN_NEW,
+  HOLT_SEEN_LATE,
+  HOLT_SEEN_DUPLICATE,
+  HOLT_SEEN_REPAIRED /* It is new only to the other links. holt_events_see calls it a duplicate. */
+};
 /* NULL: the event is malformed, forbidden, expired or this node's own. */
 struct holt_origin *holt_events_screen(struct holt_events *events, struct holt_edge *from,
                                        const struct holt_link_message *message, struct holt_wire_event *wire);
@@ -343,7 +352,7 @@ enum holt_seen holt_events_see(struct holt_events *events, struct holt_origin *o
 /* Pass the event on and hand it out. True: it consumes the message when it is done; else the caller does. */
 bool holt_events_accept(struct holt_events *events, struct holt_edge *from,
                         const struct holt_link_message *message, const struct holt_wire_event *wire,
-                        const struct holt_origin *origin, enum holt_seen seen);
+                        struct holt_origin *origin, enum holt_seen seen);
 /* In place of see and accept, for an event that a former start may have passed on and given to groups. Only
  * the other subscriptions of this node get it. */
 bool holt_events_accept_here(struct holt_events *events, struct holt_edge *from,
@@ -386,10 +395,15 @@ struct holt_origin {
   bool may_repeat;       /* an event that this client sends again may be handled twice (server/takeover.c) */
   bool is_saved;         /* the checkpoint in the data directory has named it */
   bool knows_us;         /* a summary of its events had this node in its audience */
-  uint64_t carriers;     /* links (by slot) over which something of this origin came */
-  struct holt_hole *holes; /* ascending */
+  bool is_continued;     /* This start continues a checkpoint that lists the origin. */
+  uint64_t delivered;    /* The highest number that handlers or clients have got. */
+  uint64_t known_ms;     /* Since when this node has known its name (repair/claims.c). */
+  uint64_t unwanted_end; /* The position behind its latest remembered summary (repair/answers.c). */
+  struct holt_repair *repair; /* NULL while none runs. */
+  uint64_t carriers;          /* links (by slot) over which something of this origin came */
+  struct holt_hole *holes;    /* ascending */
   size_t hole_count, hole_cap;
-  struct holt_span *taken; /* ascending: numbers of which a tree has brought all events for this node */
+  struct holt_taken *taken; /* ascending: numbers of which a tree has brought all events for this node */
   size_t taken_count;
 };
 

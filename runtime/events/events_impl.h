@@ -6,8 +6,10 @@
  *   last.c        the tick: holes close, and neighbours are told the last numbers
  *   restart.c     a restarted node waits for its peers; with replay.c, see restart.h
  *   tree.c        this node's tree; with graft.c, see tree.h
+ *   repair/       missing events are fetched from other nodes: see repair.h
  *   flush.c       a round trip through the graph
  *   parting.c     events of other nodes that a closing node cannot pass on
+ *   registry.c    the newest checkpoint of each name, at every node
  *   checkpoint.c  what a node that closes leaves for its next start
  *   backlog.c     what a link carries after an outage, or after its node was forgotten
  *   start.c       events that wait for the first subscriptions
@@ -64,6 +66,8 @@ struct holt_subs {
   struct holt_match latest;
 };
 
+enum holt_hole_repair { HOLT_REPAIR_OPEN, HOLT_REPAIR_DONE, HOLT_REPAIR_GIVEN_UP };
+
 struct holt_hole {
   uint64_t from, to;
   uint64_t since_ms;
@@ -71,6 +75,8 @@ struct holt_hole {
   uint64_t reporters; /* links (by slot) that said that they do not bring it */
   uint8_t told;       /* kinds of reports that have been passed on */
   bool is_silent;     /* lies before the first event seen: closes without gap */
+  bool is_overlooked; /* Its events were passed over by a node that did not know this one. */
+  enum holt_hole_repair repair;
 };
 
 enum holt_report_kind { HOLT_REPORT_DROPPED = 1, HOLT_REPORT_WITHHELD = 2, HOLT_REPORT_PASSED = 4 };
@@ -79,9 +85,17 @@ enum holt_report_kind { HOLT_REPORT_DROPPED = 1, HOLT_REPORT_WITHHELD = 2, HOLT_
 struct holt_report {
   enum holt_report_kind kind;
   uint64_t from, to, slot, lost_max;
+  bool is_overlooked; /* see struct holt_hole */
+  bool may_repair;    /* A repair may yet bring these events. */
 };
 
 struct holt_span {
+  uint64_t from, to;
+};
+
+/* A tree has brought all events for this node among the numbers from..to. */
+struct holt_taken {
+  uint64_t tree_from; /* The first number of the tree. The origin had none for this node before `from`. */
   uint64_t from, to;
 };
 
@@ -151,6 +165,7 @@ struct holt_restart_log {
   struct holt_log_entry *entries; /* It grows up to its bound, and is a ring from then on. */
   size_t cap;
   struct holt_log_span span;
+  uint64_t current; /* The position of the event that is being handed out. */
   uint64_t bytes;
   struct holt_map evicted; /* boot of an origin -> struct holt_wire_range */
 };
@@ -174,6 +189,51 @@ struct holt_replay {
   uint64_t offered_from; /* It has had its part of the entries from this position on. */
 };
 
+/* See registry.c. */
+struct holt_registry {
+  struct holt_map by_id;
+  struct holt_list records; /* oldest first */
+  uint64_t serial;          /* of the newest record */
+  size_t bytes;
+  /* These describe the record that this node sends when it closes. */
+  bool has_sent_own;
+  uint64_t own_generation;
+  uint64_t own_event_count; /* The events that had arrived; UINT64_MAX if some were not handled yet. */
+  uint64_t confirm_by_ms;   /* The end of the wait for its confirmation. */
+};
+
+/* What one link has had of the registry. */
+struct holt_registry_cursor {
+  uint64_t sent;         /* The records up to this serial are sent or skipped. */
+  uint64_t session_from; /* The newest serial when its session began. */
+  bool gets_all;         /* It is also sent the checkpoints from before its session. */
+};
+
+/* A count that begins anew at `reset_ms`. */
+struct holt_quota {
+  uint64_t reset_ms;
+  unsigned count;
+};
+
+/* The moments of this start that decide which missed events it may fetch (repair/claims.c). */
+struct holt_lifeline {
+  bool has_had_link;
+  bool has_lost_link;
+  uint64_t first_loss_change; /* The changes of interest when it first lost a link. */
+  bool has_parted;
+  bool has_had_namesake;       /* Another node of this name has closed while this one ran. */
+  uint64_t former_boot;        /* The start before this one, as far as the registry tells. */
+  struct holt_set former_keys; /* The subscriptions in its checkpoint. */
+  uint64_t first_link_ms, last_link_ms;
+  uint64_t first_dial_ms;  /* From then on, own events have waited for the first link. */
+  uint64_t started_ms;     /* When the owner had made its first subscriptions. */
+  uint64_t tapped_ms;      /* When the gateway last added a listener. */
+  bool is_continued;       /* It has taken the checkpoint of the start right before it. */
+  bool was_continued_late; /* It had announced its subscriptions by then, without the former ones. */
+  uint64_t continued_ms;   /* When it took that checkpoint. */
+  uint64_t absence_ms;     /* For how long before that it may have missed the events of unknown origins. */
+};
+
 /* What events/ keeps of an edge. */
 struct holt_events_link {
   struct holt_list node; /* in events->links; alone if the edge is no neighbour */
@@ -193,8 +253,13 @@ struct holt_events_link {
   struct holt_backlog backlog;
   struct holt_replay replay;
   struct holt_writer checkpoint; /* of the remote's last close */
-  bool joins_members;            /* both ends of its last connection were members */
-  bool was_absent_at_close;      /* it was down when this node began to close */
+  struct holt_registry_cursor records;
+  struct holt_quota repair_requests;
+  bool can_repair;          /* The remote knows records and repairs. */
+  bool is_redundant;        /* It is down, and this node has moved to a hub that is linked with its remote. */
+  bool was_elsewhere;       /* The remote or its former start was in the graph before this session. */
+  bool joins_members;       /* both ends of its last connection were members */
+  bool was_absent_at_close; /* it was down when this node began to close */
 };
 
 /* What the warning of parting.c says. */
@@ -254,6 +319,7 @@ struct holt_delivery {
   void (*confirm)(struct holt_delivery *e); /* … and what tells it that the event is done */
   uint32_t refs, owed;
   bool is_repeated;          /* its listeners have had it, its groups perhaps not */
+  bool is_repaired;          /* It came in an answer, so its link awaits no acknowledgement. */
   bool skips_groups;         /* see holt_events_accept_here */
   enum holt_local_kind kind; /* unused with `from` */
   struct holt_edge *from;    /* retained; NULL: no link waits for it */
@@ -319,6 +385,9 @@ struct holt_events {
   struct holt_former former;
   struct holt_stranded stranded;
   struct holt_restart_wait restart;
+  struct holt_lifeline life;
+  struct holt_registry registry;
+  struct holt_repairs *repairs;
 };
 
 static inline struct holt_events_link *holt__link_at(const struct holt_edge *edge) {
@@ -335,6 +404,10 @@ static inline bool holt__has_listened(const struct holt_events *events) {
 
 static inline bool holt__is_awaiting(const struct holt_events *events) {
   return events->restart.state == HOLT_WAIT_RUNNING;
+}
+
+static inline bool holt__can_repair(const struct holt_events *events) {
+  return !events->origins.is_sparse && events->overlay->era == HOLT_ERA_REPAIR;
 }
 
 static inline void holt__start_ticking(struct holt_events *events) {
@@ -381,6 +454,21 @@ void holt__origin_advance(struct holt_origins *origins, struct holt_origin *orig
                           uint64_t to, uint64_t now_ms);
 /* The link of `slot`, made at `since_ms`, is gone: it carries nothing any more. */
 void holt__origins_forget_slot(struct holt_origins *origins, uint64_t slot, uint64_t since_ms);
+/* The index of the first hole that ends at `number` or later. */
+size_t holt__hole_at(const struct holt_origin *origin, uint64_t number);
+/* Whether the handlers may lack events of the hole, and can still get them in order. */
+bool holt__hole_is_repairable(const struct holt_origin *origin, const struct holt_hole *hole);
+/* Whether its events may be from before this node's time. */
+bool holt__hole_is_unsure(const struct holt_origin *origin, const struct holt_hole *hole);
+/* Whether a tree has brought this number. */
+bool holt__origin_has_taken(const struct holt_origin *origin, uint64_t number);
+/* This node misses none of these numbers any more. They stay open for the nodes behind it. */
+void holt__origin_mark_repaired(struct holt_origins *origins, struct holt_origin *origin,
+                                struct holt_span span);
+/* The holes from this number on are not from before this node's time, so what stays missing is a gap. */
+void holt__origin_owe_from(struct holt_origin *origin, uint64_t number);
+/* No repair fills the holes up to this number. A hole closes now if all links have reported it. */
+void holt__origin_give_up(struct holt_origins *origins, struct holt_origin *origin, uint64_t to);
 /* Give up the holes that are old enough. */
 void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms);
 
@@ -406,7 +494,8 @@ void holt__log_append(struct holt_events *events, struct holt_msg *msg, bool was
 void holt__log_append_summary(struct holt_events *events, const struct holt_summary *summary);
 /* The position must be in the log. Returned: valid until the next entry is appended. */
 struct holt_log_entry *holt__log_entry(const struct holt_restart_log *log, uint64_t position);
-struct holt_wire_event holt__log_read(const struct holt_msg *event);
+/* The event at a position is handed out only now. Returns it as holt_events_logged_at does. */
+struct holt_msg *holt__log_revisit(struct holt_events *events, uint64_t position);
 /* The event at a position, with choices for the groups behind the link. Borrowed until the log changes. */
 struct holt_msg *holt__log_hand_on(struct holt_events_link *to, uint64_t position);
 /* Only the ranges of evicted events remain. Nothing may be appended afterwards. */
@@ -447,12 +536,13 @@ void holt__echo_done(struct holt_events *events, size_t cost);
 
 /* --- event.c ----------------------------------------------------------------------------------------- */
 
+/* The bytes of a valid EVENT, or of a TREE_EVENT without its mask; and their fields. Both are borrowed. */
+struct holt_buf holt__event_body(const struct holt_msg *event);
+struct holt_wire_event holt__event_read(const struct holt_msg *event);
 /* The event of a message that came in, with a copy of its bytes. NULL when memory is out. */
 struct holt_delivery *holt__delivery_new(struct holt_events *events, struct holt_edge *from,
                                          const struct holt_link_message *message,
                                          const struct holt_wire_event *wire);
-/* The bytes of its EVENT, without the mask of a tree. */
-struct holt_buf holt__delivery_body(const struct holt_delivery *e);
 /* The memory that it takes. */
 size_t holt__delivery_cost(const struct holt_delivery *e);
 /* The caller, who has retained it, owes it a holt_event_done; also if it was acknowledged already. */
@@ -546,6 +636,8 @@ void holt__start_free(struct holt_events *events);
 
 void holt__backlog_link_down(struct holt_events_link *el);
 void holt__backlog_link_up(struct holt_events_link *el);
+/* Mark the links that the routes through another hub have made redundant. */
+void holt__backlog_review(struct holt_events *events);
 void holt__backlog_link_gone(struct holt_events_link *el);
 void holt__backlog_hear(struct holt_events_link *from, const struct holt_summary *summary);
 void holt__backlog_free(struct holt_events *events);
@@ -565,6 +657,31 @@ void holt__checkpoint_leave(struct holt_events *events);
 void holt__checkpoint_greet(struct holt_events_link *el);
 /* KEEP or CHECKPOINT. */
 void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader *in);
+
+/* Append the checkpoint for the registry. */
+void holt__checkpoint_write(struct holt_events *events, struct holt_writer *out);
+/* This start continues where that checkpoint (borrowed) ends. A malformed one is ignored. */
+void holt__checkpoint_continue(struct holt_events_link *from, struct holt_buf checkpoint, uint64_t age_ms);
+/* Whether the node of this id listens to the event only in groups, for which other nodes were chosen. */
+bool holt__checkpoint_rules_out(const struct holt_events *events, struct holt_buf checkpoint, uint64_t id,
+                                const struct holt_wire_event *wire);
+
+/* --- registry.c -------------------------------------------------------------------------------------- */
+
+/* The links are about to close. */
+void holt__registry_leave(struct holt_events *events);
+/* The link is up, and has sent nothing yet. */
+void holt__registry_greet(struct holt_events_link *el);
+void holt__registry_link_synced(struct holt_events_link *el);
+/* A RECORD, DIGEST or STORED has arrived from a neighbour. */
+void holt__registry_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader in);
+/* Send each link the next records that it lacks. */
+void holt__registry_flush(struct holt_events *events);
+/* Whether an absent listener does not miss the event: a later start has continued its checkpoint, or other
+ * nodes of its groups were chosen. */
+bool holt__registry_rules_out(const struct holt_events *events, const struct holt_vertex *listener,
+                              const struct holt_wire_event *wire);
+void holt__registry_free(struct holt_registry *registry);
 
 /* --- parting.c --------------------------------------------------------------------------------------- */
 
@@ -608,6 +725,8 @@ void holt__restart_free(struct holt_events *events);
 
 /* --- last.c, emit.c ---------------------------------------------------------------------------------- */
 
+/* A node that comes from another hub learns what it lacks, ahead of any new event. */
+void holt__last_link_up(struct holt_events_link *el);
 void holt__tick(void *events);
 void holt__tell_no_peer(void *events);
 

@@ -13,8 +13,10 @@
  *   tree are ignored. */
 #include <stdlib.h>
 
+#include "base/cold.h"
 #include "base/mem.h"
 #include "events/events_impl.h"
+#include "events/repair/repair.h"
 
 enum { GRAFTS_MAX = 4096, CONFIRM_MS = 50, NAME_BYTES = 16 };
 
@@ -263,23 +265,37 @@ static bool can_pass_on(const struct holt_graft *graft, uint64_t mask, struct ho
   return true;
 }
 
-/* False: flooding has come this far, so the tree has ended. */
-static bool take(struct holt_events *events, struct holt_graft *graft, const struct holt_wire_event *wire) {
+/* The numbers before the tree become a hole, or its events would overtake their repair. */
+static HOLT_NOINLINE void miss_earlier(struct holt_events *events, const struct holt_graft *graft,
+                                       struct holt_origin *origin) {
+  const struct holt_vertex *vertex = holt_graph_find(events->graph, origin->boot);
+  uint64_t flooded = graft->tree.first - 1;
+  if (!graft->parent->can_repair || vertex == NULL || !holt_graph_can_repair(vertex)) return;
+  if (holt_origin_latest(origin) < flooded)
+    holt__origin_advance(&events->origins, origin, flooded + 1, flooded, holt_env_now_ms(events->env));
+}
+
+/* Returns the origin. NULL: flooding has come this far, so the tree has ended. */
+static struct holt_origin *take(struct holt_events *events, struct holt_graft *graft,
+                                const struct holt_wire_event *wire) {
   struct holt_origin *origin = holt__origin_over(graft->parent, wire->boot, wire->origin);
-  if (graft->from == 0) graft->from = wire->sequence;
+  if (graft->from == 0) {
+    graft->from = wire->sequence;
+    miss_earlier(events, graft, origin);
+  }
   struct holt_span span = {graft->from, wire->sequence};
   if (!holt__origin_take(&events->origins, origin, graft->tree.first - 1, span, holt_env_now_ms(events->env)))
-    return false;
+    return NULL;
   graft->received = wire->sequence;
   confirm_soon(events, graft);
-  return true;
+  return origin;
 }
 
 /* Returns false. The origin counts the bytes of the whole event, so the confirmation waits for no batch. */
 static bool on_placeholder(struct holt_events *events, struct holt_graft *graft,
                            const struct holt_wire_event *wire) {
   events->stats.received--;
-  if (graft->own == 0 || !take(events, graft, wire)) return cut(events, graft);
+  if (graft->own == 0 || take(events, graft, wire) == NULL) return cut(events, graft);
   holt_timer_start(&events->trees.confirm, 0);
   return false;
 }
@@ -303,7 +319,8 @@ static bool on_event(struct holt_events_link *from, const struct holt_link_messa
   if (e == NULL) return cut(events, graft);
   e->msg->type = HOLT_WIRE_TREE_EVENT;
   bool is_for_us = (mask & graft->own) != 0;
-  if (is_for_us && !take(events, graft, &wire)) {
+  struct holt_origin *origin = is_for_us ? take(events, graft, &wire) : NULL;
+  if (is_for_us && origin == NULL) {
     cut(events, graft);
   } else {
     holt__trace(events, HOLT_STEP_RECEIVED, &wire);
@@ -315,6 +332,7 @@ static bool on_event(struct holt_events_link *from, const struct holt_link_messa
       e->graft = graft;
       e->confirm = on_done;
       holt_list_push(&graft->open, &e->open);
+      if (holt__awaits_repair(events, origin, e)) return true;
       bool is_starting = events->start != NULL;
       const struct holt_match *match =
           is_starting ? holt__start_arrival(events, &wire) : holt__subs_of_parsed(&events->subs, &wire);

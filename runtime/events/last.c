@@ -2,6 +2,7 @@
 #include <limits.h>
 
 #include "events/events_impl.h"
+#include "events/repair/repair.h"
 
 #define LAST_MS          1000 /* neighbours are told the last numbers this often */
 #define NEWCOMER_ORIGINS 16   /* a new link is told of so many latest origins, departed or not */
@@ -42,7 +43,7 @@ static void tell_last(struct holt_events_link *el) {
   struct holt_summaries list = {0};
   uint64_t flooded = holt__tree_flooded(events);
   if (el->told_sequence < flooded) add_last(el, &list, events->boot, events->overlay->name, flooded);
-  bool is_newcomer = !el->backlog.was_down && !el->replay.has_returned;
+  bool is_newcomer = !el->backlog.was_down && !el->replay.has_returned && !el->was_elsewhere;
   unsigned left = el->told_changes == 0 && is_newcomer ? NEWCOMER_ORIGINS : UINT_MAX;
   for (struct holt_list *node = events->origins.changed.prev; node != &events->origins.changed;
        node = node->prev) {
@@ -68,6 +69,12 @@ static void tell_last_to_all(struct holt_events *events) {
   events->told_ms = holt_env_now_ms(events->env);
 }
 
+void holt__last_link_up(struct holt_events_link *el) {
+  if (!el->was_elsewhere || holt_link_is_resumed(el->link)) return;
+  holt__unsent_settle(el->events);
+  tell_last(el);
+}
+
 static bool has_news(struct holt_events *events) {
   HOLT_LIST_EACH(&events->links, node, next) {
     const struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
@@ -80,6 +87,9 @@ void holt__tick(void *arg) {
   struct holt_events *events = arg;
   uint64_t now = holt_env_now_ms(events->env);
   holt__origins_close_holes(&events->origins, now);
+  holt__repairs_tick(events);
+  holt__registry_flush(events);
+  holt__backlog_review(events);
   if (holt__orphans_watch(events)) holt__start_ticking(events);
   holt_events_tell_gap(events);
   /* A timer would keep a program alive that has no links, and waits for none. */

@@ -9,6 +9,7 @@
  * All this is about flooding. What a tree has brought ahead of it is kept beside, and is never a gap. */
 #include <stdlib.h>
 
+#include "base/bounds.h"
 #include "base/cold.h"
 #include "base/mem.h"
 #include "events/events_impl.h"
@@ -58,7 +59,7 @@ static void forget_old(struct holt_origins *origins, size_t limit, uint64_t now_
     struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
     bool is_recent = now_ms - origin->last_ms < origins->forget_ms || now_ms < origins->kept_until_ms;
     if (origins->by_boot.count <= HOLT_ORIGINS_KEPT || (origins->by_boot.count < limit && is_recent)) return;
-    free_origin(origins, origin);
+    if (origin->repair == NULL) free_origin(origins, origin);
   }
 }
 
@@ -108,19 +109,31 @@ void holt__origins_expect(struct holt_origins *origins, uint64_t boot, uint64_t 
   if (origin->state == HOLT_ORIGIN_UNHEARD) HOLT_MOVE(MOVES, origin->state, HOLT_ORIGIN_EXPECTED);
 }
 
-static uint64_t count_taken(const struct holt_origin *origin, uint64_t from, uint64_t to) {
-  uint64_t count = 0;
+/* The part of the hole that a tree has dealt with. The numbers before its first event for this node were
+ * unwanted, unless a summary has said otherwise. */
+static struct holt_span taken_of(const struct holt_taken *taken, const struct holt_hole *hole) {
+  uint64_t from = hole->told == 0 ? taken->tree_from : taken->from;
+  return (struct holt_span){holt_max(from, hole->from), holt_min(taken->to, hole->to)};
+}
+
+static uint64_t count_missing(const struct holt_origin *origin, const struct holt_hole *hole) {
+  uint64_t count = hole->to - hole->from + 1;
   for (size_t i = 0; i < origin->taken_count; i++) {
-    uint64_t low = origin->taken[i].from > from ? origin->taken[i].from : from;
-    uint64_t high = origin->taken[i].to < to ? origin->taken[i].to : to;
-    if (low <= high) count += high - low + 1;
+    struct holt_span taken = taken_of(&origin->taken[i], hole);
+    if (taken.from <= taken.to) count -= taken.to - taken.from + 1;
   }
   return count;
 }
 
+bool holt__origin_has_taken(const struct holt_origin *origin, uint64_t number) {
+  for (size_t i = 0; i < origin->taken_count; i++)
+    if (origin->taken[i].from <= number && number <= origin->taken[i].to) return true;
+  return false;
+}
+
 enum holt_seen holt__origin_beside_tree(const struct holt_origin *origin, uint64_t number,
                                         enum holt_seen seen) {
-  if (count_taken(origin, number, number) > 0 && !HOLT_HAS_BUG(HOLT_BUS_BUG_TREE_FORGET_TAKEN))
+  if (holt__origin_has_taken(origin, number) && !HOLT_HAS_BUG(HOLT_BUS_BUG_TREE_FORGET_TAKEN))
     return HOLT_SEEN_DUPLICATE;
   return number < origin->taken[origin->taken_count - 1].to ? HOLT_SEEN_LATE : seen;
 }
@@ -146,12 +159,15 @@ static uint64_t inherited(const struct holt_origin *origin, const struct holt_ho
 uint64_t holt__origin_settled(const struct holt_origin *origin) {
   for (size_t at = 0; at < origin->hole_count; at++) {
     const struct holt_hole *hole = &origin->holes[at];
-    if (hole->is_silent && !has_leftover(origin, hole)) continue;
-    if (hole->lost_max == 0 || hole->to <= inherited(origin, hole)) continue;
+    bool is_in_repair = origin->repair != NULL && holt__hole_is_repairable(origin, hole);
+    bool is_harmless =
+        hole->lost_max == 0 || (holt__hole_is_unsure(origin, hole) && !has_leftover(origin, hole));
+    if ((is_harmless && !is_in_repair) || hole->to <= inherited(origin, hole)) continue;
     uint64_t settled = hole->from - 1;
-    for (size_t i = 0; i < origin->taken_count; i++)
-      if (origin->taken[i].from <= settled + 1 && origin->taken[i].to > settled)
-        settled = origin->taken[i].to;
+    for (size_t i = 0; i < origin->taken_count; i++) {
+      struct holt_span taken = taken_of(&origin->taken[i], hole);
+      if (taken.from <= settled + 1 && taken.to > settled) settled = taken.to;
+    }
     if (settled < hole->to) return settled;
   }
   return holt_origin_latest(origin);
@@ -168,7 +184,7 @@ static void forget_taken(struct holt_origin *origin) {
 
 bool holt__origin_take(struct holt_origins *origins, struct holt_origin *origin, uint64_t flooded,
                        struct holt_span span, uint64_t now_ms) {
-  struct holt_span *last = origin->taken_count > 0 ? &origin->taken[origin->taken_count - 1] : NULL;
+  struct holt_taken *last = origin->taken_count > 0 ? &origin->taken[origin->taken_count - 1] : NULL;
   if (span.to <= origin->highest || (last != NULL && span.to <= last->to)) return false;
   if (last != NULL && last->from == span.from) {
     last->to = span.to;
@@ -178,9 +194,10 @@ bool holt__origin_take(struct holt_origins *origins, struct holt_origin *origin,
   if (last == NULL) origin->taken = holt_alloc(HOLT_TAKEN_MAX * sizeof *origin->taken);
   if (last == NULL && origin->highest == 0)
     holt__origin_advance(origins, origin, flooded + 1, flooded, now_ms);
+  uint64_t tree_from = holt_max(flooded, last != NULL ? last->to : 0) + 1;
   forget_taken(origin);
   if (origin->taken_count == HOLT_TAKEN_MAX) return false;
-  origin->taken[origin->taken_count++] = span;
+  origin->taken[origin->taken_count++] = (struct holt_taken){tree_from, span.from, span.to};
   if (origin->state != HOLT_ORIGIN_HEARD) HOLT_MOVE(MOVES, origin->state, HOLT_ORIGIN_HEARD);
   return true;
 }
@@ -194,7 +211,7 @@ static void remove_hole(struct holt_origin *origin, size_t at) {
 
 static bool is_silent(const struct holt_origins *origins, const struct holt_origin *origin,
                       const struct holt_hole *hole) {
-  if (has_leftover(origin, hole)) return false;
+  if (has_leftover(origin, hole) || origin->is_continued) return false;
   return hole->is_silent && !(origin->is_saved && origins->is_forgotten);
 }
 
@@ -205,7 +222,7 @@ static void close_hole(struct holt_origins *origins, struct holt_origin *origin,
   uint64_t before = inherited(origin, &hole);
   if (hole.to <= before) return;
   if (hole.from <= before) hole.from = before + 1;
-  uint64_t missing = hole.to - hole.from + 1 - count_taken(origin, hole.from, hole.to);
+  uint64_t missing = count_missing(origin, &hole);
   uint64_t lost = hole.lost_max < missing ? hole.lost_max : missing;
   holt_gap_cb report = is_silent(origins, origin, &hole) ? origins->on_unheard : origins->on_gap;
   if (report != NULL && lost > 0) report(origins->arg, origin, (struct holt_span){hole.from, hole.to}, lost);
@@ -241,8 +258,7 @@ static void bound_holes(struct holt_origins *origins, struct holt_origin *origin
   while (origin->hole_count > HOLT_HOLES_MAX) close_hole(origins, origin, oldest_hole(origin));
 }
 
-/* Index of the first hole that ends at `number` or later. */
-static size_t hole_at(const struct holt_origin *origin, uint64_t number) {
+size_t holt__hole_at(const struct holt_origin *origin, uint64_t number) {
   size_t low = 0, high = origin->hole_count;
   while (low < high) {
     size_t middle = (low + high) / 2;
@@ -296,12 +312,17 @@ enum holt_seen holt__origin_see(struct holt_origins *origins, struct holt_origin
     holt__origin_advance(origins, origin, number, number, now_ms);
     return HOLT_SEEN_NEW;
   }
-  size_t at = hole_at(origin, number);
+  size_t at = holt__hole_at(origin, number);
   if (at == origin->hole_count || origin->holes[at].from > number) return HOLT_SEEN_DUPLICATE;
+  bool is_repaired = origin->holes[at].repair == HOLT_REPAIR_DONE;
   if (origin->holes[at].from < number) split_hole(origins, origin, at++, number);
   if (origin->holes[at].from++ == origin->holes[at].to) remove_hole(origin, at);
   bound_holes(origins, origin);
-  return HOLT_SEEN_LATE;
+  return is_repaired ? HOLT_SEEN_REPAIRED : HOLT_SEEN_LATE;
+}
+
+static bool is_reported_by_all(const struct holt_origin *origin, const struct holt_hole *hole) {
+  return hole->told != 0 && (origin->carriers & ~hole->reporters) == 0;
 }
 
 void holt__origin_report(struct holt_origins *origins, struct holt_origin *origin,
@@ -315,7 +336,7 @@ void holt__origin_report(struct holt_origins *origins, struct holt_origin *origi
                 (struct holt_hole){.from = begin, .to = to, .since_ms = now_ms, .lost_max = UINT64_MAX});
     raise_highest(origins, origin, to);
   }
-  for (size_t at = hole_at(origin, from); at < origin->hole_count && origin->holes[at].from <= to;) {
+  for (size_t at = holt__hole_at(origin, from); at < origin->hole_count && origin->holes[at].from <= to;) {
     if (origin->holes[at].from < from) split_hole(origins, origin, at++, from);
     if (origin->holes[at].to > to) split_hole(origins, origin, at, to + 1);
     struct holt_hole *hole = &origin->holes[at];
@@ -325,7 +346,9 @@ void holt__origin_report(struct holt_origins *origins, struct holt_origin *origi
     hole->told |= (uint8_t)report->kind;
     hole->reporters |= report->slot & ~HOLT_SLOT_SHARED;
     hole->is_silent = false;
-    if ((origin->carriers & ~hole->reporters) == 0)
+    if (is_sharper) hole->is_overlooked = report->is_overlooked;
+    bool awaits_repair = report->may_repair && holt__hole_is_repairable(origin, hole);
+    if (is_reported_by_all(origin, hole) && !awaits_repair)
       close_hole(origins, origin, at);
     else
       at++;
@@ -348,7 +371,8 @@ void holt__origins_forget_slot(struct holt_origins *origins, uint64_t slot, uint
 static bool may_be_kept_by_peer(const struct holt_origins *origins, const struct holt_origin *origin,
                                 const struct holt_hole *hole) {
   if (hole->to <= inherited(origin, hole) || has_leftover(origin, hole)) return true;
-  return origins->has_had_neighbour ? is_silent(origins, origin, hole) : hole->is_silent;
+  if (!origins->has_had_neighbour || origin->is_continued) return hole->is_silent;
+  return is_silent(origins, origin, hole);
 }
 
 static bool is_overdue(const struct holt_origins *origins, const struct holt_origin *origin,
@@ -362,5 +386,69 @@ void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms) {
     struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, holed);
     for (size_t at = origin->hole_count; at-- > 0;)
       if (is_overdue(origins, origin, &origin->holes[at], now_ms)) close_hole(origins, origin, at);
+  }
+}
+
+/* --- Repairs -------------------------------------------------------------------------------------- */
+
+bool holt__hole_is_unsure(const struct holt_origin *origin, const struct holt_hole *hole) {
+  return (hole->is_silent || hole->is_overlooked) && !origin->is_continued;
+}
+
+/* What a limit, a stall or a rule has kept from this node is not repaired. */
+bool holt__hole_is_repairable(const struct holt_origin *origin, const struct holt_hole *hole) {
+  if (hole->repair != HOLT_REPAIR_OPEN || (hole->lost_max == 0 && !hole->is_overlooked)) return false;
+  if ((hole->told & (HOLT_REPORT_DROPPED | HOLT_REPORT_WITHHELD)) != 0) return false;
+  if (hole->to <= holt_max(origin->delivered, origin->handled_before)) return false;
+  return count_missing(origin, hole) > 0;
+}
+
+/* Without this, each repaired event would leave a hole of its own. */
+static bool join_with_previous(struct holt_origin *origin, size_t at) {
+  if (at == 0) return false;
+  const struct holt_hole *hole = &origin->holes[at];
+  struct holt_hole *previous = &origin->holes[at - 1];
+  if (previous->repair != HOLT_REPAIR_DONE || previous->to + 1 != hole->from) return false;
+  if (previous->since_ms != hole->since_ms || previous->told != hole->told) return false;
+  previous->to = hole->to;
+  previous->reporters &= hole->reporters;
+  remove_hole(origin, at);
+  return true;
+}
+
+void holt__origin_mark_repaired(struct holt_origins *origins, struct holt_origin *origin,
+                                struct holt_span span) {
+  HOLT_ASSERT(span.from <= span.to);
+  size_t at = holt__hole_at(origin, span.from);
+  while (at < origin->hole_count && origin->holes[at].from <= span.to) {
+    if (origin->holes[at].from < span.from) split_hole(origins, origin, at++, span.from);
+    if (origin->holes[at].to > span.to) split_hole(origins, origin, at, span.to + 1);
+    origin->holes[at].repair = HOLT_REPAIR_DONE;
+    origin->holes[at].lost_max = 0;
+    if (!join_with_previous(origin, at)) at++;
+  }
+  bound_holes(origins, origin);
+}
+
+void holt__origin_owe_from(struct holt_origin *origin, uint64_t number) {
+  for (size_t at = holt__hole_at(origin, number); at < origin->hole_count; at++) {
+    struct holt_hole *hole = &origin->holes[at];
+    if (!holt__hole_is_unsure(origin, hole) || !holt__hole_is_repairable(origin, hole)) continue;
+    hole->is_silent = false;
+    hole->is_overlooked = false;
+    hole->lost_max = UINT64_MAX;
+  }
+}
+
+void holt__origin_give_up(struct holt_origins *origins, struct holt_origin *origin, uint64_t to) {
+  size_t at = holt__hole_at(origin, origin->delivered);
+  while (at < origin->hole_count && origin->holes[at].to <= to) {
+    struct holt_hole *hole = &origin->holes[at];
+    bool was_repairable = holt__hole_is_repairable(origin, hole);
+    if (was_repairable) hole->repair = HOLT_REPAIR_GIVEN_UP;
+    if (was_repairable && is_reported_by_all(origin, hole))
+      close_hole(origins, origin, at);
+    else
+      at++;
   }
 }

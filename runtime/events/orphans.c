@@ -27,6 +27,7 @@ static void consider(void *arg, void *listener) {
     return;
   if (way->hops == 1 && holt_link_has_parted(q->el->link) && q->msg->born_ms <= q->el->backlog.down_ms)
     return;
+  if (!q->el->joins_members && holt__registry_rules_out(q->el->events, vertex, &q->event)) return;
   for (size_t at = 0; at < q->event.choices.len; at += HOLT_WIRE_CHOICE_BYTES) {
     uint32_t id = (uint32_t)holt_get_u64(q->event.choices.data + at + 8);
     if (id == vertex->id + 1 || (id == vertex->id && !q->is_for_pools)) q->is_orphan = true;
@@ -50,7 +51,7 @@ static bool report(void *arg, const struct holt_msg *msg) {
 
 void holt__orphans_give_up(struct holt_events_link *el, const struct holt_msg *msg) {
   struct inquiry q = {.el = el};
-  if (holt_link_is_up(el->link)) return;
+  if (holt_link_is_up(el->link) || el->is_redundant) return;
   if (msg != NULL)
     report(&q, msg);
   else
@@ -68,7 +69,7 @@ bool holt__orphans_watch(struct holt_events *events) {
   if (!holt_graph_has_groups(events->graph) || holt_overlay_is_closed(events->overlay)) return false;
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
-    if (holt_link_is_up(el->link) || holt_link_has_parted(el->link)) continue;
+    if (holt_link_is_up(el->link) || holt_link_has_parted(el->link) || el->is_redundant) continue;
     const struct holt_vertex *vertex = holt_graph_find(events->graph, el->edge->neighbour.last.boot);
     if (vertex == NULL || !has_pool(vertex)) continue;
     has_any = true;

@@ -26,21 +26,23 @@ struct loss {
 /* --- Stranded events --------------------------------------------------------------------------------- */
 
 struct listener_search {
-  const struct holt_neighbour *neighbour;
-  uint64_t origin;
+  const struct holt_events_link *el;
+  const struct holt_wire_event *wire;
   bool is_found;
 };
 
 static void consider_listener(void *arg, void *listener) {
   struct listener_search *search = arg;
   const struct holt_vertex *vertex = listener;
-  if (vertex->boot == search->origin) return;
-  if (vertex->way[HOLT_VIEW_BRANCHES].first == search->neighbour) search->is_found = true;
+  if (vertex->boot == search->wire->boot) return;
+  if (vertex->way[HOLT_VIEW_BRANCHES].first != &search->el->edge->neighbour) return;
+  if (!holt__registry_rules_out(search->el->events, vertex, search->wire)) search->is_found = true;
 }
 
 static bool has_listener_behind(const struct holt_events_link *el, const struct holt_wire_event *wire) {
-  struct listener_search search = {.neighbour = &el->edge->neighbour, .origin = wire->boot};
+  struct listener_search search = {.el = el, .wire = wire};
   if (el->edge->neighbour.last.boot == 0) return false; /* No node has ever answered at this address. */
+  if (el->is_redundant) return false;
   if (el->edge->neighbour.state != HOLT_SYNC_SYNCED) return true;
   holt_graph_branches(el->events->graph);
   holt_graph_listeners(el->events->graph, wire->subject, consider_listener, &search);
@@ -262,7 +264,7 @@ HOLT_COLD bool holt__parting_leave_to_origin(struct holt_events *events, struct 
                                              uint64_t number, const struct holt_wire_event *wire) {
   if (!from->is_neighbour || from->boot != wire->boot) return false;
   struct holt_delivery *e = find_unhandled(events, wire);
-  if (e == NULL || e->from == NULL || e->from == from) return false;
+  if (e == NULL || e->from == NULL || e->from == from || e->is_repaired) return false;
   if (e->msg->type != HOLT_WIRE_EVENT || !holt_list_is_empty(&e->blocked)) return false;
   if (e->from->link != NULL) holt_link_consume(e->from->link, HOLT_LANE_BUS, e->number);
   holt_edge_release(e->from);

@@ -6,6 +6,7 @@
  * - An event that the neighbour may not emit is ignored. It may come another way; if not, its missing number
  * tells. */
 #include "events/events_impl.h"
+#include "events/repair/repair.h"
 
 /* --- Ranges ------------------------------------------------------------------------------------------ */
 
@@ -26,6 +27,7 @@ static void on_range(void *arg, const struct holt_summary *summary) {
   struct holt_events *events = h->from->events;
   const struct holt_wire_range *range = &summary->range;
   if (range->boot == events->boot || !holt_edge_may_speak_of(h->from->edge, range->boot)) return;
+  holt__repairs_note_summary(events, summary);
   if (events->gateway.on_summary != NULL)
     events->gateway.on_summary(events->gateway_arg, h->type, summary);
   else if (h->type == HOLT_WIRE_LAST)
@@ -76,12 +78,13 @@ inline struct holt_origin *holt_events_screen(struct holt_events *events, struct
 }
 
 enum holt_seen holt_events_see(struct holt_events *events, struct holt_origin *origin, uint64_t number) {
-  return holt__origin_see(&events->origins, origin, number, holt_env_now_ms(events->env));
+  enum holt_seen seen = holt__origin_see(&events->origins, origin, number, holt_env_now_ms(events->env));
+  return seen == HOLT_SEEN_REPAIRED ? HOLT_SEEN_DUPLICATE : seen;
 }
 
 inline bool holt_events_accept(struct holt_events *events, struct holt_edge *from,
                                const struct holt_link_message *message, const struct holt_wire_event *wire,
-                               const struct holt_origin *origin, enum holt_seen seen) {
+                               struct holt_origin *origin, enum holt_seen seen) {
   bool is_repeated = seen == HOLT_SEEN_DUPLICATE;
   if (is_repeated && (events->gateway.takes == NULL || wire->choices.len == 0)) {
     holt__trace_link(events, HOLT_STEP_DUPLICATE, wire->boot, wire->sequence, from->link);
@@ -96,16 +99,19 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   if (match->count == 0) holt__trace(events, HOLT_STEP_UNHEARD, wire);
   static const struct holt_match none = {0};
   if (wire->sequence <= origin->handled_before) match = &none;
-  if (origin->taken_count > 0) {
-    seen = holt__origin_beside_tree(origin, wire->sequence, seen);
+  if (origin->taken_count > 0 || seen == HOLT_SEEN_REPAIRED) {
+    seen = seen == HOLT_SEEN_REPAIRED ? HOLT_SEEN_DUPLICATE
+                                      : holt__origin_beside_tree(origin, wire->sequence, seen);
     events->stats.duplicates += seen == HOLT_SEEN_DUPLICATE;
     if (seen == HOLT_SEEN_DUPLICATE) match = &none; /* it is still new to the other links */
   }
-  if (events->groups.has_left && match != &none) holt__report_unclaimed(events, wire, match);
+  bool may_be_unclaimed = events->groups.has_left && match != &none;
   bool is_passed_on = events->overlay->neighbour_count > (size_t)from->is_neighbour;
-  bool is_tapped = holt__is_tapped(events, wire) && seen != HOLT_SEEN_DUPLICATE;
-  if (match->count == 0 && !is_passed_on && !is_tapped && !is_starting && !holt__is_awaiting(events))
-    return false;
+  /* An old buffer may bring an event that the former start has given to the clients. */
+  bool is_outdated = match == &none && origin->is_continued && wire->sequence < origin->delivered;
+  bool is_tapped = holt__is_tapped(events, wire) && seen != HOLT_SEEN_DUPLICATE && !is_outdated;
+  bool is_for_us = match->count > 0 || is_tapped || is_starting || may_be_unclaimed;
+  if (!is_for_us && !is_passed_on && !holt__is_awaiting(events)) return false;
   struct holt_delivery *e = holt__delivery_new(events, from, message, wire);
   if (e == NULL) return false; /* memory is out: the next event shows the hole */
   e->event.late = seen != HOLT_SEEN_NEW;
@@ -114,6 +120,8 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   if (is_passed_on)
     holt__spread(events, holt_overlay_match(events->overlay, wire->subject), wire, e->msg, e, false);
   if (holt__is_awaiting(events)) holt__log_append(events, e->msg, match->count > 0 || is_starting);
+  if (is_for_us && match != &none && holt__awaits_repair(events, origin, e)) return true;
+  if (may_be_unclaimed) holt__report_unclaimed(events, wire, match);
   if (is_tapped) holt__send_to_taps(events, e, wire);
   holt__hand_out(events, e, match);
   if (is_starting && match != &none) holt__start_keep(events, e, match);
@@ -131,8 +139,9 @@ bool holt_events_accept_here(struct holt_events *events, struct holt_edge *from,
       is_starting ? holt__start_arrival(events, wire) : holt__subs_of_parsed(&events->subs, wire);
   struct holt_delivery *e = holt__delivery_new(events, from, message, wire);
   if (e == NULL) return false;
-  e->event.late = seen == HOLT_SEEN_LATE;
+  e->event.late = wire->sequence < origin->delivered;
   e->skips_groups = true;
+  if (wire->sequence > origin->delivered) origin->delivered = wire->sequence;
   holt__trace(events, HOLT_STEP_RECEIVED, wire);
   holt__hand_out(events, e, match);
   if (is_starting) holt__start_keep(events, e, match);
@@ -147,8 +156,9 @@ static bool on_event(struct holt_events *events, struct holt_edge *from,
   if (origin == NULL) return false;
   if (events->gateway.on_arrival != NULL)
     events->gateway.on_arrival(events->gateway_arg, origin, wire.sequence, message->age_ms);
-  return holt_events_accept(events, from, message, &wire, origin,
-                            holt_events_see(events, origin, wire.sequence));
+  enum holt_seen seen =
+      holt__origin_see(&events->origins, origin, wire.sequence, holt_env_now_ms(events->env));
+  return holt_events_accept(events, from, message, &wire, origin, seen);
 }
 
 void holt_events_hear(struct holt_events *events, struct holt_edge *from,

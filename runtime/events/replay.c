@@ -88,7 +88,7 @@ static bool was_passed_on_before(const struct holt_events *events, const struct 
 
 static void send_event(struct holt_events_link *el, const struct holt_interest *interest, uint64_t position) {
   const struct holt_msg *msg = holt_events_logged_at(el->events, position);
-  struct holt_wire_event wire = holt__log_read(msg);
+  struct holt_wire_event wire = holt__event_read(msg);
   struct holt_wire_range range = holt_range_of(wire.boot, wire.origin, wire.sequence);
   if (wire.boot == holt_link_boot(el->link)) return;
   if (el->replay.has_restarted && was_passed_on_before(el->events, &wire)) return;

@@ -59,11 +59,21 @@ void holt_events_note_gap(struct holt_events *events, uint64_t boot, struct holt
   holt__start_ticking(events);
 }
 
+/* A restarted relay gets what its former start has not acknowledged, with holes where that start has. It has
+ * no checkpoint that explains these holes, because it has no listeners. */
+static bool concerns_former_start(const struct holt_events *events, const struct holt_origin *origin) {
+  if (holt__has_listened(events)) return false;
+  if (strcmp(origin->name, events->overlay->name) == 0) return true;
+  if (events->restart.state == HOLT_WAIT_NONE) return false;
+  return holt_env_now_ms(events->env) < origin->first_ms + 2 * (uint64_t)HOLT_HOLE_MS;
+}
+
 void holt__on_gap(void *arg, const struct holt_origin *origin, struct holt_span span, uint64_t count) {
   struct holt_events *events = arg;
   struct holt_wire_range range = holt_range_of(origin->boot, holt_buf_text(origin->name), span.from);
   range.to = span.to;
   if (events->gateway.on_gap != NULL) events->gateway.on_gap(events->gateway_arg, &range, count);
+  if (concerns_former_start(events, origin)) return;
   if (events->gateway.on_gap == NULL || !holt_list_is_empty(&events->subs.all))
     holt_events_note_gap(events, origin->boot, holt_buf_text(origin->name), count);
 }
@@ -85,7 +95,7 @@ void holt__on_unheard(void *arg, const struct holt_origin *origin, struct holt_s
   (void)span;
   if (vertex == NULL || vertex->lsa[HOLT_LSA_INTEREST].version == 0) return;
   if (origin->first_ms < vertex->lsa[HOLT_LSA_INTEREST].first_ms + HOLT_HOLE_MS) return;
-  bool has_listeners = holt_graph_self(events->graph)->keys.count > 0;
+  bool has_listeners = holt_graph_has_interest(holt_graph_self(events->graph));
   if (has_listeners) holt_events_warn_of_unheard(events, origin->name, count);
 }
 

@@ -148,7 +148,7 @@ void holt__restart_review(struct holt_events *events) {
 
 static bool may_begin(const struct holt_events *events) {
   if (events->restart.state != HOLT_WAIT_NONE || events->origins.is_sparse) return false;
-  if (events->overlay->era != HOLT_ERA_TREES || holt_overlay_is_closed(events->overlay)) return false;
+  if (events->overlay->era > HOLT_ERA_TREES || holt_overlay_is_closed(events->overlay)) return false;
   return holt_env_now_ms(events->env) < after_start(events, WAIT_MS);
 }
 

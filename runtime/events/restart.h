@@ -22,7 +22,7 @@ struct holt_log_span holt_events_logged(const struct holt_events *events);
 struct holt_msg *holt_events_logged_at(const struct holt_events *events, uint64_t position);
 /* The same event without its choices, which all clients share. NULL when memory is out. */
 struct holt_msg *holt_events_logged_plain(struct holt_events *events, uint64_t position);
-/* The position of this event, if it is the newest entry; else 0. */
+/* The position of this event, if it is being handed out; else 0. */
 uint64_t holt_events_just_logged(const struct holt_events *events, uint64_t boot, uint64_t sequence);
 /* Whether all numbers of the origin have arrived, and are still in the log. */
 bool holt_events_logged_all_of(const struct holt_events *events, const struct holt_origin *origin);

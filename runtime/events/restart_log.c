@@ -19,13 +19,6 @@ enum {
   CHOICES_BYTES = HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES,
 };
 
-struct holt_wire_event holt__log_read(const struct holt_msg *event) {
-  struct holt_wire_event wire;
-  int rc = holt_wire_event_read(holt_buf(event->data, event->len), &wire, NULL);
-  HOLT_ASSERT(rc == 0);
-  return wire;
-}
-
 struct holt_log_entry *holt__log_entry(const struct holt_restart_log *log, uint64_t position) {
   HOLT_ASSERT(position >= log->span.begin);
   HOLT_ASSERT(position < log->span.end);
@@ -95,7 +88,7 @@ static void evict_oldest(struct holt_events *events) {
   struct holt_restart_log *log = &events->restart.log;
   const struct holt_log_entry *entry = holt__log_entry(log, log->span.begin);
   if (entry->msg->type == HOLT_WIRE_EVENT) {
-    struct holt_wire_event wire = holt__log_read(entry->msg);
+    struct holt_wire_event wire = holt__event_read(entry->msg);
     note_evicted(&log->evicted, &wire);
     if (is_orphan(events, &wire, entry->is_owed)) holt_events_note_gap(events, wire.boot, wire.origin, 1);
   }
@@ -129,6 +122,7 @@ void holt__log_append(struct holt_events *events, struct holt_msg *msg, bool was
   if (log->span.end <= COUNT_MAX)
     log->entries = holt_grow(log->entries, (size_t)log->span.end - 1, &log->cap, sizeof *log->entries);
   uint64_t position = log->span.end++;
+  log->current = position;
   *holt__log_entry(log, position) = (struct holt_log_entry){.msg = holt_msg_retain(msg),
                                                             .logged_ms = holt_env_now_ms(events->env),
                                                             .was_heard_here = was_heard_here};
@@ -189,7 +183,7 @@ static bool gets_event_now(void *arg, const struct holt_offer *member) {
 /* Members that got the event without a choice have elected one of themselves, so no other may be chosen. */
 static struct holt_wire_event with_past_choices(struct holt_events *events, struct handing *handing,
                                                 uint8_t room[CHOICES_BYTES]) {
-  struct holt_wire_event wire = holt__log_read(holt__log_entry(handing->log, handing->position)->msg);
+  struct holt_wire_event wire = holt__event_read(holt__log_entry(handing->log, handing->position)->msg);
   holt_graph_branches(events->graph);
   wire.choices = holt_graph_choose_among(events->graph, &wire, room, has_had_event, handing);
   return wire;
@@ -252,7 +246,7 @@ struct holt_msg *holt_events_logged_at(const struct holt_events *events, uint64_
 struct holt_msg *holt_events_logged_plain(struct holt_events *events, uint64_t position) {
   struct holt_log_entry *entry = holt__log_entry(&events->restart.log, position);
   if (entry->plain != NULL) return entry->plain;
-  struct holt_wire_event wire = holt__log_read(entry->msg);
+  struct holt_wire_event wire = holt__event_read(entry->msg);
   if (wire.choices.len == 0) return entry->msg;
   wire.choices.len = 0;
   entry->plain = holt_event_msg(&wire, entry->msg->born_ms);
@@ -266,7 +260,12 @@ bool holt_events_logged_all_of(const struct holt_events *events, const struct ho
 }
 
 uint64_t holt_events_just_logged(const struct holt_events *events, uint64_t boot, uint64_t sequence) {
-  uint64_t newest = events->restart.log.span.end - 1;
-  const struct holt_msg *msg = holt_events_logged_at(events, newest);
-  return msg != NULL && msg->tag[0] == boot && msg->tag[1] == sequence ? newest : 0;
+  uint64_t current = events->restart.log.current;
+  const struct holt_msg *msg = holt_events_logged_at(events, current);
+  return msg != NULL && msg->tag[0] == boot && msg->tag[1] == sequence ? current : 0;
+}
+
+struct holt_msg *holt__log_revisit(struct holt_events *events, uint64_t position) {
+  events->restart.log.current = position;
+  return holt_events_logged_at(events, position);
 }

@@ -5,8 +5,8 @@
  * - A neighbour with rules that does not listen gets only the events that it may pass on (graph/limited.c).
  * - A link without credit for a second gets nothing passed on, so it cannot hold up a graph with loops. */
 #include "events/events_impl.h"
+#include "link/history.h"
 #include "link/metrics.h"
-#include "link/outage.h"
 
 static void trace_unwanted(struct holt_events *events, const struct holt_run *run) {
   if (events->trace == NULL) return;
@@ -101,7 +101,7 @@ inline void holt__spread(struct holt_events *events, const struct holt_targets *
       send_own(el, msg, may_drop);
     }
   }
-  if (e != NULL) holt_links_log_event(events->overlay->links, msg);
+  if (e != NULL) holt_links_keep_event(events->overlay->links, msg);
   trace_unwanted(events, run);
 }
 

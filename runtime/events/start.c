@@ -73,13 +73,6 @@ static size_t cost_of(const struct holt_delivery *e) {
   return sizeof(struct kept) + SETS_BYTES + holt__delivery_cost(e);
 }
 
-static struct holt_wire_event wire_of(const struct holt_delivery *e) {
-  struct holt_wire_event wire;
-  int rc = holt_wire_event_read(holt__delivery_body(e), &wire, NULL);
-  HOLT_ASSERT(rc == 0);
-  return wire;
-}
-
 /* --- What is missed ---------------------------------------------------------------------------------- */
 
 /* Whether the origin has chosen this node in a group other than those of `served`. */
@@ -100,7 +93,7 @@ static bool is_for_clients(struct holt_events *events, struct holt_buf subject) 
 
 /* Whether the event is a loss if no further subscription comes. */
 static bool is_missed(struct holt_events *events, const struct kept *kept) {
-  struct holt_wire_event wire = wire_of(kept->delivery);
+  struct holt_wire_event wire = holt__event_read(kept->delivery->msg);
   if (awaits_group(events, &wire, &kept->groups)) return true;
   if (kept->patterns.count > 0 || kept->is_tapped || is_for_clients(events, wire.subject)) return false;
   return kept->is_expected || holt_graph_former_patterns(events->graph, wire.subject) > 0;
@@ -153,7 +146,7 @@ static void drop(struct holt_start *start, struct kept *kept) {
 
 /* Whether nothing suggests that a further subscription will want the event. */
 static bool is_served(const struct holt_events *events, const struct kept *kept) {
-  struct holt_wire_event wire = wire_of(kept->delivery);
+  struct holt_wire_event wire = holt__event_read(kept->delivery->msg);
   if (kept->patterns.count == 0 || kept->patterns.count < kept->former_patterns) return false;
   return !awaits_group(events, &wire, &kept->groups);
 }
@@ -187,7 +180,7 @@ static void note_offer(struct kept *kept, const struct holt_match *match) {
 static bool needs_hold(const struct holt_events *events, const struct kept *kept) {
   if (events->start->unacknowledged > HOLD_BYTES || !kept->is_expected || kept->patterns.count > 0)
     return false;
-  struct holt_wire_event wire = wire_of(kept->delivery);
+  struct holt_wire_event wire = holt__event_read(kept->delivery->msg);
   bool is_backlog = kept->delivery->msg->born_ms <= events->overlay->started_ms;
   return !kept->is_tapped || is_backlog || awaits_group(events, &wire, &kept->groups);
 }
@@ -200,10 +193,12 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
   struct holt_start *start = events->start;
   if (match->count > 0) acknowledge_up_to(start, start->serial);
   if (start->is_over) return;
-  struct holt_wire_event wire = wire_of(e);
+  struct holt_wire_event wire = holt__event_read(e->msg);
+  static const struct holt_events_link gone = {0}; /* An event that a repair has held may outlive its link. */
+  const struct holt_events_link *from = e->from->link != NULL ? holt__link_at(e->from) : &gone;
   unsigned former_patterns = holt_graph_former_patterns(events->graph, wire.subject);
   bool is_expected = former_patterns > 0 || awaits_group(events, &wire, &(struct holt_set){0});
-  bool has_waited = e->msg->born_ms < holt__link_at(e->from)->kept_before_ms;
+  bool has_waited = e->msg->born_ms < from->kept_before_ms;
   bool is_wanted = is_expected || has_waited || wants_all(events);
   if (!is_wanted || HOLT_HAS_BUG(HOLT_BUS_BUG_KEEP_NOTHING)) return;
   struct kept *kept = holt_alloc(sizeof *kept);
@@ -212,8 +207,8 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
                         .serial = ++start->serial,
                         .is_expected = is_expected,
                         .is_tapped = is_for_clients(events, wire.subject),
-                        .is_from_member = holt__link_at(e->from)->joins_members,
-                        .is_of_returned_client = holt__link_at(e->from)->kept_before_ms == UINT64_MAX};
+                        .is_from_member = from->joins_members,
+                        .is_of_returned_client = from->kept_before_ms == UINT64_MAX};
   holt_list_init(&kept->held);
   holt_event_retain(&e->event);
   holt_list_push(&start->kept, &kept->node);
@@ -454,6 +449,7 @@ void holt__start_free(struct holt_events *events) {
   holt_timer_stop(&start->timer);
   holt_post_cancel(&start->catch_up);
   free(start);
+  events->life.started_ms = holt_env_now_ms(events->env);
   events->start = NULL;
   events->on_sub = NULL;
 }

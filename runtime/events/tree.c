@@ -19,8 +19,8 @@
 
 #include "base/mem.h"
 #include "events/events_impl.h"
+#include "link/history.h"
 #include "link/metrics.h"
-#include "link/outage.h"
 
 enum {
   WATCH_MS = 250,
@@ -81,11 +81,8 @@ static struct holt_msg *oldest_of_all(const struct holt_own_tree *tree) {
 }
 
 static void flood_again(struct holt_events *events, struct holt_msg *kept) {
-  struct holt_wire_event wire;
+  struct holt_wire_event wire = holt__event_read(kept);
   bool is_plain = kept->type == HOLT_WIRE_EVENT;
-  int rc = holt_wire_event_read(holt_buf(kept->data, kept->len - (is_plain ? 0 : HOLT_TREE_MASK_BYTES)),
-                                &wire, NULL);
-  HOLT_ASSERT(rc == 0);
   struct holt_msg *msg = is_plain ? holt_msg_retain(kept) : holt_event_msg(&wire, kept->born_ms);
   if (msg == NULL) return; /* its missing number tells */
   if (!HOLT_HAS_BUG(HOLT_BUS_BUG_TREE_NO_FLOOD))
@@ -291,6 +288,7 @@ static bool match(struct holt_events *events, struct holt_own_tree *tree, struct
 /* --- Emitting ------------------------------------------------------------------------------------- */
 
 static struct holt_own_tree *begin(struct holt_events *events) {
+  holt__unsent_tell_all(events); /* Otherwise the first event would wait for a repair of these numbers. */
   struct holt_own_tree *tree = events->trees.own = holt_alloc(sizeof *tree);
   HOLT_MOVE(MOVES, events->trees.state, HOLT_TREE_BEGUN);
   tree->first = events->sequence + 1;
@@ -398,10 +396,8 @@ int holt__tree_emit(struct holt_events *events, const struct holt_wire_event *wi
   holt__trace(events, HOLT_STEP_EMITTED, wire);
   if (wire->sequence == 1) announce(events, tree);
   send_along(events, tree, msg, plain != NULL ? plain : msg);
-  if (plain != NULL) {
-    holt_links_log_event(events->overlay->links, plain);
-    holt_msg_release(plain);
-  }
+  holt_links_keep_event(events->overlay->links, plain != NULL ? plain : msg);
+  holt_msg_release(plain);
   holt_msg_release(msg);
   return 0;
 }

@@ -218,7 +218,14 @@ static bool is_newcomer(const struct holt_events *events, const struct holt_orig
   const struct holt_lsa *interest = vertex != NULL ? &vertex->lsa[HOLT_LSA_INTEREST] : NULL;
   bool is_earlier = interest != NULL && interest->version != 0 && interest->first_ms < origin->first_ms;
   uint64_t since_ms = is_earlier ? interest->first_ms : origin->first_ms;
-  return !origin->knows_us && holt_env_now_ms(events->env) - since_ms < HOLT_HOLE_MS;
+  if (origin->knows_us || origin->is_continued) return false;
+  return holt_env_now_ms(events->env) - since_ms < HOLT_HOLE_MS;
+}
+
+/* A summary may rest on what this start had announced before its checkpoint arrived. */
+static bool may_lack_former_interest(const struct holt_events *events) {
+  if (!events->life.was_continued_late) return false;
+  return holt_env_now_ms(events->env) < events->life.continued_ms + HOLT_HOLE_MS;
 }
 
 void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary *summary) {
@@ -229,7 +236,8 @@ void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary 
                                .from = range->from,
                                .to = range->to,
                                .slot = from->slot,
-                               .lost_max = UINT64_MAX};
+                               .lost_max = UINT64_MAX,
+                               .may_repair = from->can_repair};
   ptrdiff_t at = summary->audience == NULL
                      ? -1
                      : holt_set_find(&summary->audience->ids, holt_graph_self(events->graph)->id);
@@ -241,6 +249,9 @@ void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary 
     if (summary->may_follow) report.slot = 0; /* its numbers stay open */
   } else if (summary->has_drops) {
     if (at >= 0) report.lost_max = summary->wanted[at];
+  } else if (may_lack_former_interest(events)) {
+    report.lost_max = 0;
+    report.is_overlooked = true;
   } else if (at >= 0 && range->from > origin->highest &&
              holt_graph_is_within(events->graph, &from->edge->neighbour, summary->audience)) {
     holt__origin_advance(&events->origins, origin, range->from, range->to, holt_env_now_ms(events->env));
@@ -251,6 +262,7 @@ void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary 
     return;
   } else if (at >= 0 || !holt__has_listened(events) || is_newcomer(events, origin)) {
     report.lost_max = 0;
+    report.is_overlooked = at < 0 && holt__has_listened(events);
   }
   holt__origin_report(&events->origins, origin, &report, holt_env_now_ms(events->env), pass_on,
                       &(struct passing){from, summary});

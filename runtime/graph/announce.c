@@ -103,7 +103,7 @@ bool holt_graph_lags(const struct holt_graph *graph, const struct holt_graph *ot
                               other->self->lsa[HOLT_LSA_INTEREST].version + other->own.has_news;
 }
 
-static uint64_t key_of(const struct holt_graph *graph, const struct holt_subscription *subscription) {
+uint64_t holt_graph_key(const struct holt_graph *graph, const struct holt_subscription *subscription) {
   char room[256];
   return holt_key_of(holt_trie_pattern(subscription->pattern, room), graph->own.depth);
 }
@@ -113,7 +113,7 @@ static struct holt_set live_keys(struct holt_graph *graph) {
   struct holt_set keys = {0};
   for (graph->own.depth = HOLT_KEY_WORDS;; graph->own.depth--, keys.count = 0) {
     HOLT_EACH(struct holt_subscription, subscription, &graph->own.subscriptions) {
-      add_key(&keys, key_of(graph, subscription));
+      add_key(&keys, holt_graph_key(graph, subscription));
       if (keys.count > KEYS_MAX) break;
     }
     if (keys.count <= KEYS_MAX) return keys;
@@ -135,6 +135,7 @@ static bool announces_all(const struct holt_vertex *vertex) {
 
 static void sweep(struct holt_graph *graph, bool may_linger) {
   struct holt_set keys = live_keys(graph), *lingering = &graph->own.lingering;
+  if (graph->era == HOLT_ERA_REPAIR) add_key(&keys, HOLT_KEY_REPAIRS);
   if (graph->own.limits & HOLT_LIMITS_EVENTS) add_key(&keys, HOLT_LIMITS_EVENTS);
   if (graph->own.limits & HOLT_LIMITS_CALLS) add_key(&keys, HOLT_LIMITS_CALLS);
   for (size_t i = 0; i < graph->own.inherited.count; i++) add_key(&keys, graph->own.inherited.items[i]);
@@ -184,7 +185,7 @@ void holt_graph_subscribe(struct holt_graph *graph, struct holt_subscription *su
   holt_list_push(&graph->own.subscriptions, &subscription->node);
   graph->own.count++;
   if (!graph->is_client) { /* a client's owner tells the patterns to the member */
-    uint64_t key = key_of(graph, subscription);
+    uint64_t key = holt_graph_key(graph, subscription);
     if (holt_set_find(&graph->self->keys, key) >= 0) return;
     add_key(&graph->own.toggled, key);
   }
@@ -200,7 +201,7 @@ void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *
   graph->own.count--;
   if (graph->is_client) return;
   graph->own.ended++;
-  add_key(&graph->own.lingering, key_of(graph, subscription));
+  add_key(&graph->own.lingering, holt_graph_key(graph, subscription));
   holt__due_by(graph, HOLT_DUE_SWEEP, now_ms + SWEEP_MS);
 }
 
@@ -209,7 +210,7 @@ void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *
 bool holt_graph_has_former_interest(const struct holt_graph *graph) {
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     bool is_former = !vertex->is_local && vertex->id == graph->self->id;
-    if (is_former && holt__keys_widen(&vertex->keys, &(struct holt_set){0})) return true;
+    if (is_former && holt_graph_has_interest(vertex)) return true;
   }
   return graph->own.inherited.count > 0;
 }
@@ -239,7 +240,7 @@ static void inherit_from(struct holt_graph *graph, const struct holt_vertex *for
   bool wanted_all = announces_all(former);
   for (size_t i = 0; i < former->keys.count; i++) {
     uint64_t key = former->keys.items[i];
-    if (inherited->count == KEYS_MAX - HOLT_LIMITS_CALLS) return; /* the keys of limits need room too */
+    if (inherited->count == KEYS_MAX - HOLT_LIMITS_CALLS - 1) return; /* The reserved keys need room too. */
     if (key <= HOLT_LIMITS_CALLS || holt_set_find(inherited, key) >= 0) continue;
     if (wanted_all && (key == key_of_one_word() || key == key_of_more_words())) continue;
     add_key(inherited, key);
@@ -253,6 +254,12 @@ void holt_graph_inherit(struct holt_graph *graph) {
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices)
     if (!vertex->is_local && vertex->id == graph->self->id) inherit_from(graph, vertex);
   if (graph->own.inherited.count > count) sweep(graph, true);
+}
+
+void holt_graph_inherit_keys(struct holt_graph *graph, const struct holt_set *keys) {
+  if (graph->phase == HOLT_PHASE_CLOSED) return;
+  inherit_from(graph, &(struct holt_vertex){.keys = *keys});
+  sweep(graph, true);
 }
 
 void holt__inherited_clear(struct holt_graph *graph) {

@@ -196,15 +196,24 @@ bool holt_graph_covers(const struct holt_graph *graph, const struct holt_interes
   return interest->is_unknown || holt_key_index_covers(&graph->keys, &interest->keys, subject);
 }
 
+static bool was_neighbour(const struct holt_graph *graph, const struct holt_vertex *vertex) {
+  for (size_t i = 0; i < graph->formers.boots.count; i++)
+    if (holt__lsa_lists(vertex, HOLT_LSA_INTEREST, graph->formers.boots.items[i])) return true;
+  return false;
+}
+
 bool holt_graph_is_missing(struct holt_graph *graph, uint32_t id) {
   bool is_remembered = false;
+  bool is_in_branch = false;
   holt_graph_branches(graph);
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     if (vertex->id != id) continue;
-    if (vertex->is_local || vertex->way[HOLT_VIEW_BRANCHES].hops > 0) return false;
+    if (vertex->is_local) return false;
+    if (holt_graph_can_repair(vertex) && was_neighbour(graph, vertex)) return true;
+    if (vertex->way[HOLT_VIEW_BRANCHES].hops > 0) is_in_branch = true;
     if (vertex->is_remembered) is_remembered = true;
   }
-  return is_remembered;
+  return is_remembered && !is_in_branch;
 }
 
 bool holt_graph_is_within(struct holt_graph *graph, struct holt_neighbour *from,

@@ -110,7 +110,7 @@ static void greet(struct holt_graph *graph, struct holt_neighbour *neighbour) {
 }
 
 static void on_hello(struct holt_graph *graph, struct holt_neighbour *from, struct holt_reader *in) {
-  uint8_t hello = holt_read_u8(in), synced[] = {HOLT_LSA_SYNCED, graph->era == HOLT_ERA_TREES};
+  uint8_t hello = holt_read_u8(in), synced[] = {HOLT_LSA_SYNCED, graph->era <= HOLT_ERA_TREES};
   if (in->failed) return;
   if (hello == HELLO_AGAIN || (hello == HELLO_FIRST && from->state >= HOLT_SYNC_GREETED)) {
     graph->ops->on_sync(graph->arg, from, false);
@@ -317,7 +317,8 @@ static void store_interest(struct holt_graph *graph, const struct holt_neighbour
   struct holt_vertex *vertex = admit(graph, update->boot, HOLT_LSA_INTEREST, cost);
   if (vertex == NULL) return;
   bool has_new_links = old == &none || update->links.count > 0;
-  bool has_new_limits = update->keys.count > 0 && update->keys.items[0] <= HOLT_LIMITS_CALLS;
+  bool has_new_limits = holt_set_find(&update->keys, HOLT_LIMITS_EVENTS) >= 0 ||
+                        holt_set_find(&update->keys, HOLT_LIMITS_CALLS) >= 0;
   if (has_new_links || has_new_limits) holt__reshape(graph);
   holt__interest_apply(graph, vertex, update, cost);
   if (has_new_limits) holt__routes_outdate(graph);

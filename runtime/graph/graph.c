@@ -16,11 +16,13 @@ struct holt_graph *holt_graph_new(uint64_t boot, const char *name, uint32_t fram
   graph->self = holt__vertex_new(graph, boot, true);
   graph->self->id = (uint32_t)holt_graph_id(name);
   memcpy(graph->self->name, name, strlen(name) + 1);
+  if (!is_client) holt_set_append(&graph->own.toggled, HOLT_KEY_REPAIRS);
   return graph;
 }
 
 void holt_graph_act_as(struct holt_graph *graph, enum holt_era era) {
   graph->era = era;
+  if (era != HOLT_ERA_REPAIR) holt_set_free(&graph->own.toggled);
 }
 
 void holt_graph_free(struct holt_graph *graph) {
@@ -97,7 +99,7 @@ const char *holt_graph_check(const struct holt_graph *graph) {
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     const char *fault = check_vertex(graph, vertex);
     if (fault != NULL) return fault;
-    if (!vertex->is_local) keys += vertex->keys.count;
+    if (!vertex->is_local) keys += vertex->keys.count - holt_graph_can_repair(vertex);
     for (int kind = 0; kind < HOLT_LSA_KINDS; kind++) cost[kind] += vertex->lsa[kind].cost;
   }
   for (int kind = 0; kind < HOLT_LSA_KINDS; kind++)

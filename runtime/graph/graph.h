@@ -104,6 +104,11 @@ struct holt_vertex {
 /* What the certificate of a node limits. The node announces these numbers as keys, which match no subject. */
 enum holt_limits { HOLT_LIMITS_EVENTS = 1, HOLT_LIMITS_CALLS = 2 };
 bool holt_graph_has_limit(const struct holt_vertex *vertex, enum holt_limits limit);
+/* A node that keeps checkpoints by name and repairs events announces this key, which matches no subject. */
+enum { HOLT_KEY_REPAIRS = 0 };
+bool holt_graph_can_repair(const struct holt_vertex *vertex);
+/* Whether the node announces any subscription. */
+bool holt_graph_has_interest(const struct holt_vertex *vertex);
 
 /* The nodes whose interest was considered, by their ids. Counted, immutable. */
 struct holt_audience {
@@ -194,8 +199,8 @@ void holt_graph_free(struct holt_graph *graph);
 void holt_graph_tick(struct holt_graph *graph, uint64_t now_ms);
 /* NULL, or the invariant that is broken. It changes nothing, and takes time by the size of the graph. */
 const char *holt_graph_check(const struct holt_graph *graph);
-/* For simulations of an upgrade, before the first link: behave as an earlier release. */
-enum holt_era { HOLT_ERA_TREES, HOLT_ERA_INTEREST, HOLT_ERA_ROUTES };
+/* For simulations of an upgrade, before the first link: behave as an earlier release. The newest is first. */
+enum holt_era { HOLT_ERA_REPAIR, HOLT_ERA_TREES, HOLT_ERA_INTEREST, HOLT_ERA_ROUTES };
 void holt_graph_act_as(struct holt_graph *graph, enum holt_era era);
 
 void holt_graph_add(struct holt_graph *graph, struct holt_neighbour *neighbour, uint64_t now_ms);
@@ -227,6 +232,8 @@ void holt_graph_subscribe(struct holt_graph *graph, struct holt_subscription *su
                           const struct holt_trie_item *pattern);
 void holt_graph_unsubscribe(struct holt_graph *graph, struct holt_subscription *subscription,
                             uint64_t now_ms);
+/* The key by which this node announces the subscription. */
+uint64_t holt_graph_key(const struct holt_graph *graph, const struct holt_subscription *subscription);
 /* Stop attracting the events of ended subscriptions now. */
 void holt_graph_narrow(struct holt_graph *graph, uint64_t now_ms);
 
@@ -237,11 +244,14 @@ unsigned holt_graph_former_patterns(const struct holt_graph *graph, struct holt_
 /* Announce that interest as this boot's own, until holt_graph_disinherit. Neighbours honour the interest of a
  * former boot only for some seconds. */
 void holt_graph_inherit(struct holt_graph *graph);
+/* The same for the keys (borrowed) that a checkpoint has of a former boot. */
+void holt_graph_inherit_keys(struct holt_graph *graph, const struct holt_set *keys);
 void holt_graph_disinherit(struct holt_graph *graph, uint64_t now_ms);
 
 /* While this node awaits the neighbours of its former boots, it attracts the events that they listened to. */
 void holt_graph_await(struct holt_graph *graph, bool is_awaiting, uint64_t now_ms);
-/* Whether the node of this id is known only through a former boot of this node. */
+/* Whether the node of this id was a neighbour of a former boot of this node, or is known only through one. A
+ * neighbour of an older release counts only in the second case, since it would repeat events. */
 bool holt_graph_is_missing(struct holt_graph *graph, uint32_t id);
 /* Whether all those neighbours are known, and are among the nodes with these ids. */
 bool holt_graph_are_neighbours_back(const struct holt_graph *graph, const struct holt_set *ids);

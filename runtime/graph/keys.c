@@ -96,3 +96,15 @@ bool holt_key_index_covers(const struct holt_key_index *index, const struct holt
   }
   return false;
 }
+
+bool holt_keys_cover(const struct holt_set *keys, struct holt_buf subject) {
+  struct words words = split(subject, HOLT_KEY_WORDS);
+  unsigned previous = 0;
+  for (size_t i = 0; i < keys->count; i++) {
+    unsigned shape = (unsigned)(keys->items[i] >> HASH_BITS);
+    if (shape == previous) continue;
+    previous = shape;
+    if (fits(&words, shape) && holt_set_find(keys, key_in_shape(&words, shape)) >= 0) return true;
+  }
+  return false;
+}

@@ -31,4 +31,7 @@ void holt_key_index_match(const struct holt_key_index *index, struct holt_buf su
 bool holt_key_index_covers(const struct holt_key_index *index, const struct holt_set *keys,
                            struct holt_buf subject);
 
+/* The same for any keys. It takes time by their number. */
+bool holt_keys_cover(const struct holt_set *keys, struct holt_buf subject);
+
 #endif /* HOLT_GRAPH_KEYS_H */

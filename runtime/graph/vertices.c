@@ -87,7 +87,7 @@ void holt__lsa_stamp(struct holt_graph *graph, struct holt_vertex *vertex, enum 
 
 static void toggle_keys(struct holt_graph *graph, struct holt_vertex *vertex, const struct holt_set *keys) {
   for (size_t i = 0; !vertex->is_local && i < keys->count; i++)
-    holt_key_index_toggle(&graph->keys, keys->items[i], vertex);
+    if (keys->items[i] != HOLT_KEY_REPAIRS) holt_key_index_toggle(&graph->keys, keys->items[i], vertex);
   graph->match.len = 0;
 }
 
@@ -99,6 +99,14 @@ bool holt__keys_widen(const struct holt_set *keys, const struct holt_set *known)
   for (size_t i = 0; i < keys->count; i++)
     if (keys->items[i] > HOLT_LIMITS_CALLS && holt_set_find(known, keys->items[i]) < 0) return true;
   return false;
+}
+
+bool holt_graph_can_repair(const struct holt_vertex *vertex) {
+  return vertex->keys.count > 0 && vertex->keys.items[0] == HOLT_KEY_REPAIRS;
+}
+
+bool holt_graph_has_interest(const struct holt_vertex *vertex) {
+  return holt__keys_widen(&vertex->keys, &(struct holt_set){0});
 }
 
 void holt__interest_apply(struct holt_graph *graph, struct holt_vertex *vertex,

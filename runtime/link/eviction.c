@@ -3,7 +3,7 @@
  *
  * One half is for messages in the buffers of links, each counted once for however many links
  * (resend/budget.c):
- * - Extras for peers that are away (outage.h) have only what the others leave of five eighths.
+ * - The history (history.h) has only what the buffers leave of five eighths.
  * - From three quarters of it on, events for peers that are away are dropped, the oldest first. (Where
  *   `overflow` is "wait" or "error" they stay: the emitter waits or gets the error.)
  *   Calls that nobody waits for are dropped at silent peers. The connection may hold one, so it is cut.

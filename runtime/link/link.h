@@ -48,8 +48,9 @@ struct holt_links_config {
   uint32_t max_clients; /* most clients that are linked; they count for neither of the two */
   uint64_t backoff_min_ms, backoff_max_ms;
   enum holt_overflow overflow;
-  bool is_client;     /* it has one link, to one member at a time: see failover.h */
-  bool takes_clients; /* it is a member */
+  bool skips_replaced; /* `overflow` ignores a node at whose address another one now answers. */
+  bool is_client;      /* it has one link, to one member at a time: see failover.h */
+  bool takes_clients;  /* it is a member */
   /* Limits for incoming connections, see HOLT_LIMITS. */
   uint32_t max_connections;          /* 0: max_peers, max_handshakes and, at a member, max_clients together */
   uint32_t max_connections_per_host; /* 0: as many as in all */
@@ -291,6 +292,10 @@ bool holt_link_is_for_us(const struct holt_link *link);
 /* The absent node is not expected back. Until it does return, its buffer holds up no emit and no close, and
  * this node reports no drops of it. The node still gets the kept events, and a gap for the others. */
 void holt_link_dismiss(struct holt_link *link);
+/* The absent node has restarted at another hub. The link is dismissed, unless this node dials it. */
+void holt_link_note_moved(struct holt_link *link);
+/* Whether the call lane takes `len` bytes of optional traffic, and still has room for calls. */
+bool holt_link_has_spare_room(const struct holt_link *link, size_t len);
 /* Its node has said goodbye, and that no events need to be kept for it. */
 bool holt_link_is_left(const struct holt_link *link);
 /* Its node has said goodbye, with or without that. */

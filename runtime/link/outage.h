@@ -1,7 +1,7 @@
 /* outage.h - extra events for absent peers: those that the bus did not send them, in case they return with
  * new subscriptions.
  *
- * All links share one log of the latest events, so an event costs the same for one absent peer and for a
+ * They are positions in the history (history.h), so an event costs the same for one absent peer and for a
  * thousand. A link's extras are the newest events of its outage that fit into its buffer beside the events
  * that it was sent, and into half its window. They never hold up a sender, and their loss is not reported. */
 #ifndef HOLT_LINK_OUTAGE_H
@@ -11,8 +11,6 @@
 
 /* The link is down: from now on it has extras. Harmless within an outage. */
 void holt_link_begin_outage(struct holt_link *link);
-/* Every event that this node emits or passes on, after it was sent to its links. Retained. */
-void holt_links_log_event(struct holt_links *links, struct holt_msg *event);
 /* Take out all that waits unsent in the bus lane, with the extras in their places, oldest first. Returned:
  * the caller sends and releases each, and frees the array. NULL without extras: then nothing is taken. */
 struct holt_msg **holt_link_take_backlog(struct holt_link *link, size_t *count);
@@ -21,6 +19,8 @@ void holt_link_end_outage(struct holt_link *link);
 /* Each DROPPED that the link holds. It is in no other link: `each` may change its bytes. */
 void holt_link_each_notice(struct holt_link *link, void (*each)(uint8_t *body, size_t len));
 
+/* Whether another node now answers at the address of this absent one. */
+bool holt_link_is_replaced(const struct holt_link *link);
 /* Whether the remote has not acknowledged all events. */
 bool holt_link_has_events(const struct holt_link *link);
 /* Whether events that this node has not dealt with fill half the window of a connected peer or client. */

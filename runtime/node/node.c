@@ -471,7 +471,7 @@ static void end(struct holt_node *node) {
   if (node->cluster != NULL) holt_cluster_step_down(node->cluster);
   if (node->broker != NULL) holt_broker_part(node->broker);
   if (node->uplink != NULL) holt_uplink_part(node->uplink);
-  holt_events_part(node->events);
+  holt_events_part(node->events, !node->has_drawn_name);
   holt_links_flush(node->links);
   if (node->server != NULL) save_checkpoint(node);
   close_now(node);
@@ -485,10 +485,12 @@ static void look_drained(void *arg) {
   bool owes_answers =
       holt_calls_owes_answers(node->calls) || (node->relay != NULL && holt_relay_owes_answers(node->relay));
   bool is_done = !leads_on && !serves_on && !owes_answers;
-  if (is_done && ++node->busy_looks == SEAL_LOOKS) holt_overlay_seal(node->overlay);
+  bool may_forward = node->overlay->edges.next != node->overlay->edges.prev; /* It has several links. */
+  if (is_done && ++node->busy_looks == SEAL_LOOKS && may_forward) holt_overlay_seal(node->overlay);
   bool is_drained = is_done && holt_links_unacknowledged(node->links) == 0 &&
                     !holt_links_await(node->links, node->drain_timeout_ms) &&
                     holt_journals_are_idle(node->journals);
+  if (is_drained && !node->has_drawn_name) is_drained = !holt_events_hand_over(node->events);
   if (is_drained || holt_env_now_ms(node->env) >= node->drain_until_ms)
     end(node);
   else {

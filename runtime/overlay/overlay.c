@@ -304,7 +304,9 @@ static void on_part(struct holt_overlay *overlay, struct holt_edge *edge, struct
   struct holt_buf part = holt_buf(body.data + PART_HEAD, body.len - PART_HEAD);
   size_t len = holt_get_u32(body.data + 8), at = holt_get_u32(body.data + 12);
   if (at == 0) parts->len = 0;
-  if (len > MESSAGE_MAX || at != parts->len || at + part.len > len) return;
+  bool is_whole_answer = part.len == len && part.data[0] == HOLT_GOSSIP_ANSWER; /* One event may be larger. */
+  if (len > MESSAGE_MAX && !is_whole_answer) return;
+  if (at != parts->len || at + part.len > len) return;
   holt_write_bytes(parts, part.data, part.len);
   if (parts->len < len) return;
   if (parts->data[0] > HOLT_GRAPH_GOSSIP_LAST)
@@ -462,7 +464,7 @@ void holt_overlay_close(struct holt_overlay *overlay) {
 
 void holt_overlay_seal(struct holt_overlay *overlay) {
   HOLT_ASSERT(holt_overlay_is_closed(overlay));
-  if (overlay->edges.next != overlay->edges.prev) overlay->phase = HOLT_PHASE_SEALED;
+  overlay->phase = HOLT_PHASE_SEALED;
 }
 
 void holt_overlay_clear(struct holt_overlay *overlay) {

@@ -29,7 +29,12 @@ enum holt_gossip_kind {
   HOLT_GOSSIP_RELEASED,
   HOLT_GOSSIP_KEEP, /* events/checkpoint.c */
   HOLT_GOSSIP_CHECKPOINT,
-  HOLT_GOSSIP_ARRIVED /* server/arrivals.c */
+  HOLT_GOSSIP_ARRIVED, /* server/arrivals.c */
+  HOLT_GOSSIP_RECORD,  /* events/registry.c */
+  HOLT_GOSSIP_DIGEST,
+  HOLT_GOSSIP_STORED,
+  HOLT_GOSSIP_REQUEST, /* events/repair/repair.h */
+  HOLT_GOSSIP_ANSWER
 };
 
 /* --- Layers ------------------------------------------------------------------------------------------ */
@@ -133,7 +138,7 @@ void holt_overlay_attach(struct holt_overlay *overlay, enum holt_layer layer,
 void holt_overlay_join(struct holt_overlay *overlay, struct holt_list *group);
 /* See holt_graph_act_as. */
 void holt_overlay_act_as(struct holt_overlay *overlay, enum holt_era era);
-/* These three enter a phase. A node with fewer than two links passes nothing on, and is not sealed. */
+/* These three enter a phase. */
 void holt_overlay_withdraw(struct holt_overlay *overlay);
 void holt_overlay_close(struct holt_overlay *overlay);
 void holt_overlay_seal(struct holt_overlay *overlay);

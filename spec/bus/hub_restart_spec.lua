@@ -141,11 +141,12 @@ for _, kind in ipairs { "plain", "client" } do
       assert.same({ { 1, table.unpack(range(6, 21)) }, 4 }, { s:eval("display", "return heard, missed") })
     end)
 
-    scenario("gets a gap if the hub has restarted again meanwhile", star(kind), function(s)
+    scenario("gets a repair, or as a client a gap, if the hub has restarted again meanwhile", star(kind), function(s)
       restart_without(s, "display", "send(20)")
       restart_without(s, "display", "send(5)")
       bring_back(s)
-      assert.same({ { 1, 22, 23, 24, 25, 26 }, 20 }, { s:eval("display", "return heard, missed") })
+      local expected = { plain = { range(1, 26), 0 }, client = { { 1, 22, 23, 24, 25, 26 }, 20 } }
+      assert.same(expected[kind], { s:eval("display", "return heard, missed") })
     end)
 
     scenario("is not sent other subjects, and a newcomer is sent nothing", star(kind), function(s)

@@ -119,14 +119,15 @@ describe("a listener", function()
     end)
   end
 
-  it("that moves behind a broken link is told what it missed", function()
+  it("that moves behind a broken link gets what it missed", function()
     simulate(function(s)
       s:cut("source", "right")
       s:eval("ear", "node:disconnect() node:connect(...)", s:address("right"))
       s:run(5)
       s:eval("source", "for i = 1, 7 do node:emit('x', i) end")
       s:heal()
-      s:eventually("a gap", function() return s:eval("ear", "node:stats().lost == 7") end)
+      s:run(60)
+      assert.same({ "1\n2\n3\n4\n5\n6\n7\n", 0 }, { s:output("ear"), s:eval("ear", "node:stats().lost") })
     end)
   end)
 

@@ -175,7 +175,7 @@ describe("a node that a tree does not lead to", function()
     s:run(1)
     s:restart("hub")
     s:run(130)
-    s:eval("origin", "send('alarm', 5)")
+    s:eval("origin", "send('alarm', 5) node:emit('noise', ('x'):rep(3e6))") -- The large event leaves none for a repair.
     s:run(1)
     s:heal()
     s:run(20)

@@ -113,7 +113,7 @@ describe("a listener", function()
   chain("reports no gap for an origin that it has never heard", "", function(s)
     prepare(s, "ear", "hear 'order'")
     s:cut("ear")
-    s:eval("source", "send('order', 5)")
+    s:eval("source", "send('order', 4) node:emit('order', 5, ('x'):rep(3e6))") -- It is too large for a repair.
     s:run(30)
     s:crash("relay")
     s:run(30)

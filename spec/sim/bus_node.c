@@ -303,6 +303,8 @@ static void check_step(void *arg) {
   if (broken != NULL) holt_bus_sim_fail(m->run->result, "at %s, this does not hold: %s", m->name, broken);
 }
 
+bool holt_bus_sim_lacks_repair;
+
 void holt__bsim_start(struct run *run, unsigned index) {
   struct member *m = &run->members[index];
   struct holt_err err;
@@ -323,6 +325,8 @@ void holt__bsim_start(struct run *run, unsigned index) {
     holt_overlay_act_as(holt_node_overlay(m->node), HOLT_ERA_ROUTES);
   else if (is_old(m))
     holt_overlay_act_as(holt_node_overlay(m->node), HOLT_ERA_INTEREST);
+  else if (holt_bus_sim_lacks_repair || (run->config->seed % 5 == 0 && index % 2 == 0))
+    holt_overlay_act_as(holt_node_overlay(m->node), HOLT_ERA_TREES);
   for (size_t i = 0; i < TOPICS; i++)
     if (listens(m, i))
       holt_events_subscribe(holt_node_events(m->node), topics[i].pattern, strlen(topics[i].pattern), on_event,

@@ -78,4 +78,7 @@ void holt_bus_sim_fail(struct holt_bus_sim_result *result, const char *format, .
 /* The settings as one line, for a failing run. */
 void holt_bus_sim_describe(const struct holt_bus_sim_config *config, char out[300]);
 
+/* While it is set, nodes start without repair, which would hide seeded bugs. */
+extern bool holt_bus_sim_lacks_repair;
+
 #endif /* HOLT_SPEC_BUS_SIM_H */

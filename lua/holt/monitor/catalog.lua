@@ -20,6 +20,7 @@ M.METRICS = {
     { "events_delivered_total", "delivered", "Events that had a handler here." },
     { "events_forwarded_total", "forwarded", "Copies of events that were passed on." },
     { "events_duplicate_total", "duplicates", "Events that came a second time." },
+    { "events_repaired_total", "repaired", "Events that this node missed, and then fetched from another node." },
     { "events_lost_total", "lost", "Events that this node missed permanently (gap)." },
     { "events_dropped_total", "dropped", "Messages that were dropped for peers, including peers that are forgotten by now." },
     { "events_denied_total", "denied", "Events and requests that the rules of a certificate forbid." },

@@ -288,6 +288,7 @@ function M.new(given)
   end)
   local given_to_core = setmetatable({ secret = shared_secret, readers = node.backend.readers }, { __index = settings })
   given_to_core.cluster = cluster_settings.for_core(settings)
+  given_to_core.skips_replaced = safe_defaults.includes(settings.defaults, "skips_replaced")
   if settings.keys then
     local text, unreadable = tls.read(settings.keys)
     if not text then

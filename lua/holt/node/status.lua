@@ -32,8 +32,8 @@ local function node_stats(node)
   return stats, err
 end
 
----Counters: emitted received delivered forwarded duplicates lost dropped denied expired no_peer queued unacknowledged slow_handlers
----slowest_handler; in a cluster also members pending in_progress partial log_bytes.
+---Counters: emitted received delivered forwarded duplicates repaired lost dropped denied expired no_peer queued unacknowledged
+---slow_handlers slowest_handler; in a cluster also members pending in_progress partial log_bytes.
 function Node:stats()
   local stats, err = node_stats(self)
   local status = stats and self.cluster_settings.has_cluster and core.cluster_status(self) or nil

@@ -236,8 +236,8 @@ function Node:is_open() end
 ---@return holt.Peer[]
 function Node:peers() end
 
----Counters: `emitted`, `received`, `delivered`, `forwarded`, `duplicates`, `lost`, `dropped`, `denied`, `expired`, `no_peer`, `queued`,
----`unacknowledged`, `slow_handlers`, `slowest_handler`, `missed_changes`; in a cluster also `members`, `pending`, `in_progress`,
+---Counters: `emitted`, `received`, `delivered`, `forwarded`, `duplicates`, `repaired`, `lost`, `dropped`, `denied`, `expired`, `no_peer`,
+---`queued`, `unacknowledged`, `slow_handlers`, `slowest_handler`, `missed_changes`; in a cluster also `members`, `pending`, `in_progress`,
 ---`log_bytes`.
 ---@return table<string, integer>|nil
 ---@return holt.Error? err closed

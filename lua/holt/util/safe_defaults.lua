@@ -55,6 +55,9 @@ M.ROWS = {
     without = "`watch` raises an error after `request_timeout`", with = "the first read waits, as at a client" },
   { name = "presence_shows_boot", since = "0.8", when = "a client restarts before `node:presence` has shown it as offline",
     without = "its entry stays as it is", with = "entries have `boot`, and the restart changes `boot` and `since`" },
+  { name = "skips_replaced", since = "0.8", when = "another node answers at a peer's address, and `overflow` is `wait` or `error`",
+    without = "the former peer's full buffer blocks `emit`, unless that peer was unnamed and has stopped cleanly",
+    with = "that buffer drops its oldest events" },
 }
 
 ---The rule of the option.
@@ -164,12 +167,20 @@ function M.forget_closed_nodes()
   first = of_oldest_open_node()
 end
 
+---Whether the defaults of a release have the safe default of this name.
+---@param release? string
+---@param name string
+---@return boolean
+function M.includes(release, name)
+  local since = assert(SINCE[name], "internal error: there is no such safe default")
+  return release ~= nil and POSITION[release] >= since
+end
+
 ---Whether the safe default of this name applies.
 ---@param name string
 ---@param node? holt.Node Without one, the oldest open node decides, or else the flag, the variable or the topology file.
 ---@return boolean
 function M.is_on(name, node)
-  local since = assert(SINCE[name], "internal error: there is no such safe default")
   local own = of_node[node] or of_oldest_open_node()
   local release ---@type string|nil
   if own then
@@ -177,7 +188,7 @@ function M.is_on(name, node)
   else
     release = M.from_outside()
   end
-  return release ~= nil and POSITION[release] >= since
+  return M.includes(release, name)
 end
 
 return M

@@ -20,6 +20,7 @@ static int l_stats(lua_State *L) {
   holt__set_integer(L, "dropped", holt_links_dropped(holt_node_links(node->node)));
   holt__set_integer(L, "denied", stats.denied);
   holt__set_integer(L, "expired", stats.expired);
+  holt__set_integer(L, "repaired", stats.repaired);
   holt__set_integer(L, "no_peer", stats.no_peer);
   holt__set_integer(L, "queued", holt_dispatcher_queued(node->dispatcher));
   holt__set_integer(L, "unacknowledged", holt_links_unacknowledged(holt_node_links(node->node)));

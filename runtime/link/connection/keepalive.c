@@ -138,6 +138,7 @@ static void on_timer(void *arg) {
   if (!conn->links->config.is_client && conn->heard_ms > conn->up_ms) conn->grace_ms = 0;
   uint64_t timeout_ms = holt__conn_limit_ms(conn) + conn->grace_ms;
   forgive_own_delay(conn, now);
+  holt__history_trim(conn->links); /* A timer of its own would keep a program alive. */
   if (now - silent_since_ms(conn) >= timeout_ms) {
     struct holt_err err;
     holt_err_set(&err, HOLT_ETIMEOUT,

@@ -107,6 +107,7 @@ static HOLT_COLD int room_if_absent(struct holt_link *link, enum holt_lane lane,
   struct holt_links *links = link->links;
   if (links->config.overflow == HOLT_OVERFLOW_DROP_OLDEST || link->is_client) return 0;
   if (holt__link_is_vacant(link) || link->is_dismissed) return 0;
+  if (link->is_replaced && (link->has_left || links->config.skips_replaced)) return 0;
   bool is_full = holt__resend_is_full(link->resend, lane, len);
   bool has_memory = !holt__budget_is_short(links, false, len);
   if (!is_full && has_memory) return 0;
@@ -129,6 +130,11 @@ int holt_link_room(struct holt_link *link, enum holt_lane lane, size_t len) {
 bool holt_link_is_nearly_empty(struct holt_link *link, enum holt_lane lane, size_t len) {
   if (!holt_link_is_up(link) || holt__budget_is_short(link->links, true, len)) return false;
   return has_little_open(link, lane);
+}
+
+bool holt_link_has_spare_room(const struct holt_link *link, size_t len) {
+  if (!holt_link_is_up(link) || !holt__budget_has_spare(link->links, len)) return false;
+  return holt__resend_cost(link->resend, HOLT_LANE_CALL) + len <= holt__resend_window(link->resend) / 8 * 5;
 }
 
 bool holt_link_hoards_calls(struct holt_link *link) {

@@ -5,11 +5,13 @@
  *   away longest.
  * - It said goodbye and that no events need to be kept: it is forgotten at once, unless this node dials it.
  * - An address turns out to lead to a known node: the link of the address is merged into that of the node.
+ * - Another node answers at an address: the former link keeps its buffer, and is marked as replaced.
  *
  * The links of clients have rules of their own: clients.c. */
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "link/outage.h"
 #include "link/remote/remote_impl.h"
 
 /* --- The end ------------------------------------------------------------------------------------------- */
@@ -74,13 +76,34 @@ static void merge(struct holt_link *to, struct holt_link *from) {
   if (holt_link_is_up(to) && links->ops->on_merged != NULL) links->ops->on_merged(links->arg, to);
 }
 
+static void wake_emitters(const struct holt_link *link) {
+  holt_env_post(link->links->env, &link->links->room);
+}
+
+static void replace(struct holt_link *former, struct holt_link *successor, struct holt_peer *peer) {
+  holt__peer_move(peer, successor);
+  if (former->conn != NULL || holt__link_is_dialled(former)) return;
+  former->is_replaced = true;
+  wake_emitters(former);
+}
+
+bool holt_link_is_replaced(const struct holt_link *link) {
+  return link->is_replaced;
+}
+
+void holt_link_note_moved(struct holt_link *link) {
+  if (link->conn != NULL || holt__link_is_dialled(link)) return;
+  holt_link_dismiss(link);
+  wake_emitters(link);
+}
+
 void holt__link_adopt(struct holt_link *link, struct holt_peer *peer) {
   struct holt_link *former = holt__peer_link(peer);
   if (former == link) return;
   if (former->name[0] == '\0')
     merge(link, former); /* What was emitted before the name was known goes to the node that has answered. */
   else
-    holt__peer_move(peer, link);
+    replace(former, link, peer);
   if (holt_link_is_up(link)) holt__peer_tell(peer, &(struct holt_peer_notice){.event = HOLT_PEER_ADOPTED});
 }
 
@@ -117,6 +140,7 @@ static void on_age(void *arg) {
   }
   uint64_t now = holt_env_now_ms(links->env), timeout_ms = links->config.buffer_timeout_ms;
   if (now > timeout_ms) holt__resend_drop_before(link->resend, now - timeout_ms, HOLT_ETIMEOUT);
+  holt__history_trim(links);
   holt__budget_check(links);
   holt__link_room_changed(link);
   uint64_t absent_ms = holt_env_now_ms(links->env) - link->absent_since_ms;

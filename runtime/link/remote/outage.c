@@ -8,7 +8,7 @@
 static bool is_wanted(void *arg, const struct holt_msg *event) {
   struct holt_link *link = arg;
   struct holt_wire_event wire;
-  if (event->tag[0] == link->boot) return false;
+  if (event->type != HOLT_WIRE_EVENT || event->tag[0] == link->boot) return false;
   if (holt_link_is_up(link) && holt_msg_bare_len(event) > holt_link_frame_max(link)) return false;
   return holt_link_may_all(link, HOLT_MAY_HEAR) ||
          (holt_wire_event_read(holt_buf(event->data, event->len), &wire, NULL) == 0 &&

@@ -20,6 +20,14 @@ void holt__ring_push(struct holt_ring *ring, struct holt_msg *msg);    /* takes 
 void holt__ring_unshift(struct holt_ring *ring, struct holt_msg *msg); /* the same, in front */
 struct holt_msg *holt__ring_at(const struct holt_ring *ring, size_t index);
 struct holt_msg *holt__ring_shift(struct holt_ring *ring); /* gives the reference; NULL when empty */
+/* Shift and push in one step. The ring is not empty, and has neither a load nor quiet messages. */
+static inline struct holt_msg *holt__ring_rotate(struct holt_ring *ring, struct holt_msg *msg) {
+  struct holt_msg *first = ring->slots[ring->head];
+  ring->slots[(ring->head + ring->count) & (ring->cap - 1)] = msg;
+  ring->head = (ring->head + 1) & (ring->cap - 1);
+  ring->bytes += (uint64_t)msg->len - first->len;
+  return first;
+}
 /* The first that is not an empty message; `count` when there is none. */
 size_t holt__ring_first(struct holt_ring *ring);
 /* Put `msg` (reference taken) in the place of the one at `index`, whose reference is given back. */

@@ -1,9 +1,33 @@
-/* outage.c - the extras of one resend buffer: see link/outage.h. budget.c keeps the log that they come
- * from. */
+/* outage.c - the extras of one resend buffer: see link/outage.h. They come from the history. */
 #include "base/assert.h"
 #include "base/bounds.h"
 #include "base/mem.h"
 #include "link/resend/resend_impl.h"
+
+static uint64_t bytes_max(const struct holt_links *links, uint64_t window) {
+  return holt_min(links->config.buffer_bytes, window / 2);
+}
+
+/* The index in the history of the oldest event that may be an extra of an outage from this position on. */
+static size_t first_candidate(const struct holt_links *links, uint64_t outage_from) {
+  const struct holt__history *history = &links->budget->history;
+  uint64_t count = holt_min(history->end - outage_from, links->config.buffer_max);
+  return holt_sub_or_zero(history->events.count, count);
+}
+
+uint64_t holt__outage_memory(const struct holt_links *links) {
+  const struct holt__history *history = &links->budget->history;
+  uint64_t room_bytes = bytes_max(links, links->config.window_bytes);
+  uint64_t bytes = 0;
+  if (history->outage_count == 0) return 0;
+  for (size_t i = history->events.count; i > first_candidate(links, history->outage_from); i--) {
+    const struct holt_msg *event = holt__ring_at(&history->events, i - 1);
+    if (event->len > room_bytes) break;
+    room_bytes -= event->len;
+    if (event->queued == 0) bytes += sizeof *event + event->len;
+  }
+  return bytes;
+}
 
 /* The place behind the last event before `at`. */
 static size_t behind_event(const struct holt_ring *pending, size_t at) {
@@ -11,17 +35,18 @@ static size_t behind_event(const struct holt_ring *pending, size_t at) {
   return at;
 }
 
-/* The newest first; `at` is its place among the pending messages. The log and the link have their common
+/* The newest first; `at` is its place among the pending messages. The history and the link have their common
  * events in the same order. */
 static void each_extra(const struct holt__resend *resend, holt__extra_cb is_wanted,
                        void (*each)(void *arg, struct holt_msg *event, size_t at), void *arg) {
   const struct holt_links *links = resend->links;
-  const struct holt_ring *log = &links->budget->log, *pending = &resend->out[HOLT_LANE_BUS].pending;
+  const struct holt_ring *log = &links->budget->history.events,
+                         *pending = &resend->out[HOLT_LANE_BUS].pending;
   if (!resend->is_in_outage) return;
   uint64_t room_count = holt_sub_or_zero(links->config.buffer_max, pending->count - pending->quiet);
   uint64_t room_bytes =
-      holt_sub_or_zero(holt__outage_bytes_max(links, resend->window), pending->bytes - pending->quiet_bytes);
-  size_t first = holt_sub_or_zero(log->count, links->budget->logged - resend->outage_from);
+      holt_sub_or_zero(bytes_max(links, resend->window), pending->bytes - pending->quiet_bytes);
+  size_t first = first_candidate(links, resend->outage_from);
   size_t at = behind_event(pending, pending->count);
   for (size_t i = log->count; i > first && room_count > 0; i--) {
     struct holt_msg *event = holt__ring_at(log, i - 1);
@@ -85,16 +110,17 @@ struct holt_msg **holt__outage_take(struct holt__resend *resend, holt__extra_cb 
 }
 
 void holt__outage_begin(struct holt__resend *resend) {
+  struct holt__history *history = &resend->links->budget->history;
   if (resend->is_in_outage) return;
   resend->is_in_outage = true;
-  resend->outage_from = resend->links->budget->logged;
-  resend->links->budget->outage_count++;
+  resend->outage_from = history->end;
+  if (history->outage_count++ == 0) history->outage_from = history->end;
 }
 
 void holt__outage_end(struct holt__resend *resend) {
   if (!resend->is_in_outage) return;
   resend->is_in_outage = false;
-  if (--resend->links->budget->outage_count == 0) holt__ring_free(&resend->links->budget->log);
+  resend->links->budget->history.outage_count--;
 }
 
 void holt__resend_each_notice(struct holt__resend *resend, void (*each)(uint8_t *body, size_t len)) {

@@ -141,18 +141,25 @@ bool holt__resend_take_ack(struct holt__resend *resend, enum holt_lane lane, uin
 
 void holt__budget_init(struct holt_links *links);
 void holt__budget_free(struct holt_links *links);
-/* Bytes of the messages, with those that only the log of outage.h holds. */
+/* Bytes of the messages, with the extras of outage.h. */
 uint64_t holt__budget_memory(const struct holt_links *links);
 /* Whether the messages in the buffers take more than so many eighths of their half of max_link_memory. */
 bool holt__budget_exceeds(const struct holt_links *links, unsigned count);
 /* Whether there is no memory for a message to a remote that is up, or away; on_room follows when there is. */
 bool holt__budget_is_short(struct holt_links *links, bool is_up, size_t len);
+/* Whether a message of `len` bytes leaves the load well below that at which anything is dropped. */
+bool holt__budget_has_spare(const struct holt_links *links, size_t len);
 /* Messages were added or released: ask for an eviction, or wake the senders that wait for memory. */
 void holt__budget_check(struct holt_links *links);
 void holt__budget_wake_senders(struct holt_links *links);
 /* False if no buffer of an absent remote has got a message since holt__budget_clear_backlog. */
 bool holt__budget_has_backlog(const struct holt_links *links);
 void holt__budget_clear_backlog(struct holt_links *links);
+
+/* --- history.c: see link/history.h --------------------------------------------------------------------- */
+
+/* Evict the events that are too old, or whose memory the buffers need. */
+void holt__history_trim(struct holt_links *links);
 
 /* --- outage.c: see link/outage.h ----------------------------------------------------------------------- */
 

@@ -20,27 +20,39 @@ struct holt__resend {
   /* Events from before the link fell. They have room beyond buffer_max and buffer_bytes. */
   uint64_t earlier_count, earlier_bytes;
   bool is_in_outage;
-  uint64_t outage_from; /* Its extras are among the events that were logged after so many. */
+  uint64_t outage_from; /* Its extras are in the history from this position on. */
+};
+
+/* See link/history.h. */
+struct holt__history {
+  bool is_enabled;
+  struct holt_ring events;
+  uint64_t end; /* The position of the next event. */
+  uint64_t horizon_ms;
+  int64_t load_max;     /* If the buffers take more bytes than this, the history has to shrink. */
+  size_t outage_count;  /* The number of buffers that are in an outage. */
+  uint64_t outage_from; /* The position at which that number was last 0. */
 };
 
 struct holt__budget {
   uint64_t load; /* Bytes of the messages in all buffers, each counted once. */
   bool is_short; /* A sender was refused for lack of memory. */
   bool has_backlog;
-  struct holt_ring log; /* The latest events, while any buffer is in an outage. */
-  uint64_t logged;      /* Events so far. */
-  size_t outage_count;
+  struct holt__history history;
 };
+
+static inline bool holt__history_lacks_memory(const struct holt__budget *budget) {
+  return (int64_t)budget->load > budget->history.load_max;
+}
 
 static inline bool holt__msg_is_expired(const struct holt_links *links, const struct holt_msg *msg) {
   uint64_t now = holt_env_now_ms(links->env);
   return now > msg->born_ms && now - msg->born_ms > links->config.buffer_timeout_ms;
 }
 
-/* The most bytes of the log, or of the extras of a buffer with this window. */
-static inline uint64_t holt__outage_bytes_max(const struct holt_links *links, uint64_t window) {
-  return links->config.buffer_bytes < window / 2 ? links->config.buffer_bytes : window / 2;
-}
+/* outage.c */
+/* The bytes of the extras that no buffer holds. */
+uint64_t holt__outage_memory(const struct holt_links *links);
 
 /* discard.c */
 /* `msg` (taken) leaves the buffer. */

@@ -4,7 +4,7 @@ local lists = require("holt.util.lists")
 local M = {}
 
 local IN_FLIGHT = 0.15 -- Seconds in which an event may not have crossed its links.
-local REPAIR_TIME = 2
+local REPAIR_TIME = 1
 
 local function period_of(periods, event)
   for _, period in ipairs(periods) do
@@ -39,10 +39,13 @@ local function backlog_move_of(event)
   end
 end
 
+local function is_right_after(move, absence)
+  return absence.from >= move.to and absence.from <= move.to + REPAIR_TIME
+end
+
 local function has_closed_after(publisher, move)
   return lists.any(publisher.absences, function(absence)
-    local is_right_after = absence.from >= move.to and absence.from <= move.to + REPAIR_TIME
-    return is_right_after and absence.has_dropped
+    return is_right_after(move, absence) and absence.has_dropped
   end)
 end
 
@@ -54,20 +57,9 @@ local function count_gaps(audience, publisher)
   return count
 end
 
-local LIMITS = {
-  closed = { text = "a publisher that closes right after a move loses its backlog" },
-  client = { text = "clients do not ask for a repair", needs_gap = true },
-  group = { text = "a publisher without a link may choose no node of a group", needs_gap = true },
-}
-
-local function limit_of(audience, event)
+local function is_lost_at_close(event)
   local move = backlog_move_of(event)
-  if not move then
-    return nil
-  elseif has_closed_after(event.publisher, move) then
-    return LIMITS.closed
-  end
-  return LIMITS[audience.kind]
+  return move and has_closed_after(event.publisher, move)
 end
 
 -- Nothing is kept for the next start of a client, and a node does not hear its own events.
@@ -113,9 +105,8 @@ local function judge_events(verdict, history, audience, publisher)
     if fault == "lost" then
       lost_count = lost_count + 1
       local is_reported = lost_count <= gap_count
-      local limit = limit_of(audience, event)
-      if limit and (is_reported or not limit.needs_gap) then
-        add_event(verdict.excused, limit.text, audience, event)
+      if is_lost_at_close(event) then
+        add_event(verdict.excused, "a publisher that closes right after a move loses its backlog", audience, event)
       else
         add_event(verdict.breaches, is_reported and "lost with a gap" or "lost in silence", audience, event)
       end
@@ -131,6 +122,13 @@ local function may_see_needless_gap(plan, history, node)
   return node.role.is_client and has_only_hub_restarted
 end
 
+-- Its backlog may have only events that nobody wants, but no other node can tell that.
+local function has_closed_after_any_move(publisher)
+  return lists.any(publisher.moves, function(move)
+    return lists.any(publisher.absences, function(absence) return is_right_after(move, absence) end)
+  end)
+end
+
 local function judge_publisher(verdict, plan, history, publisher)
   local may_report = {}
   for _, audience in ipairs(audiences_of(history)) do
@@ -142,7 +140,7 @@ local function judge_publisher(verdict, plan, history, publisher)
   end
   for _, node in ipairs(history.nodes) do
     local count = node.gaps[publisher.name]
-    local is_allowed = may_report[node] or may_see_needless_gap(plan, history, node)
+    local is_allowed = may_report[node] or may_see_needless_gap(plan, history, node) or has_closed_after_any_move(publisher)
     if count and not is_allowed then
       local kind = node.name:match("%a+") .. ": needless gap"
       table.insert(verdict.breaches, { kind = kind, who = node.name, origin = publisher.name, events = {}, count = count })

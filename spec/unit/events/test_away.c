@@ -521,6 +521,7 @@ static void a_forgotten_peer_takes_under_190_bytes_for_each_origin(void **state)
   start_forgetful();
   holt_log_set_sink(NULL, NULL);
   start_crowd("origin");
+  crowd_emits(4096); /* Their histories are full, and grow no further. */
   forget_bystanders("early", PEERS);
   size_t before = heap_bytes();
   forget_bystanders("late", PEERS);

@@ -7,6 +7,11 @@
 
 int holt_bus_bug;
 
+static void seed_bug(int bug) {
+  holt_bus_bug = bug;
+  holt_bus_sim_lacks_repair = bug != 0;
+}
+
 static unsigned seeds(void) {
   return (unsigned)cheap_seeds_or(3000, 20);
 }
@@ -208,12 +213,12 @@ static void every_seeded_bug_of_interest_is_noticed(void **state) {
   for (int bug = 1; bug < HOLT_BUS_BUG_ACCEPT_TWICE; bug += (int)sample_step(7)) {
     struct holt_bus_sim_result result = {.is_ok = true};
     unsigned seed = first_seed_for(bug) - 1, last = seed + SEARCH_SEEDS;
-    holt_bus_bug = bug;
+    seed_bug(bug);
     while (result.is_ok && seed < last) {
       struct holt_bus_sim_config config = holt_bus_sim_draw(++seed);
       holt_bus_sim_run(&config, &result);
     }
-    holt_bus_bug = 0;
+    seed_bug(0);
     if (result.is_ok) fail_msg("bug %d is not noticed", bug);
     printf("bug %d, seed %u: %s\n", bug, seed, result.what);
   }
@@ -225,11 +230,11 @@ static void every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
     struct holt_bus_sim_result result = {.is_ok = true};
     unsigned seed = first_seed_for(bug) - 1, last = seed + SEARCH_SEEDS;
     if (bug == HOLT_BUS_BUG_CLOSE_EARLY && seeds() < 100) continue; /* one seed in hundreds shows it */
-    holt_bus_bug = bug;
+    seed_bug(bug);
     enum kind kind = bug == HOLT_BUS_BUG_NO_ORPHANS ? DEATH : bug == HOLT_BUS_BUG_NO_DOUBT ? FAULTS : ORDERLY;
     if (bug >= HOLT_BUS_BUG_KEEP_NOTHING) kind = SLOW_STARTS;
     while (result.is_ok && seed < last) run_fleet(++seed, kind, &result);
-    holt_bus_bug = 0;
+    seed_bug(0);
     if (result.is_ok) fail_msg("bug %d is not noticed", bug);
     printf("bug %d, seed %u: %s\n", bug, seed, result.what);
   }

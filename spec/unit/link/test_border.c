@@ -106,7 +106,7 @@ static void an_event_that_may_not_come_in_is_refused_counted_and_told_on_both_si
   say(&n1, "sensors.a", 1);
   for (int i = 0; i < 5; i++) say(&n1, "orders.b", 2);
   say(&n1, "sensors.c", 3);
-  holt_sim_run(room, 1000);
+  holt_sim_run(room, 1500);
   assert_int_equal(n0.heard_count, 2);
   assert_int_equal(n2.heard_count, 2);
   assert_int_equal(denied_at(&n0), 5);

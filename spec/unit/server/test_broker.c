@@ -90,7 +90,7 @@ static void short_lived_clients_cause_no_gossip_and_leave_nothing(void **state) 
     assert_int_equal(buses[i]->tap_count, 0);
     assert_true(holt_list_is_empty(&holt_node_broker(i == 0 ? near : far)->clients));
   }
-  assert_int_equal(buses[0]->graph->self->keys.count, 0);
+  assert_false(holt_graph_has_interest(buses[0]->graph->self));
   assert_int_equal(gaps, 0);
   end();
 }
