@@ -27,7 +27,8 @@ enum {
   RECORD_BYTES_MAX = 255 * 1024, /* It fits into a gossip message that travels in parts. */
   BATCH_BYTES = 32 * 1024,       /* A link that catches up gets so much in a tick. */
   CONFIRM_MS = 400,
-  TRANSIT_MS = 1000, /* A record may seem this much younger than it is. */
+  STALE_ROUTES_MS = 2000, /* For so long, routes may still lead to the former starts of this node. */
+  TRANSIT_MS = 1000,      /* A record may seem this much younger than it is. */
 };
 
 struct record {
@@ -191,11 +192,13 @@ static struct record own_record(const struct holt_events *events, uint64_t gener
 }
 
 static bool has_namesake(struct holt_events *events) {
+  if (events->life.has_had_namesake) return true;
+  if (holt_env_now_ms(events->env) < events->life.first_link_ms + STALE_ROUTES_MS) return false;
   for (const struct holt_vertex *other = NULL; (other = holt_graph_next(events->graph, other)) != NULL;) {
     if (other->boot == events->life.former_boot || other->way[HOLT_VIEW_ROUTES].hops == 0) continue;
     if (strcmp(other->name, events->overlay->name) == 0) return true;
   }
-  return events->life.has_had_namesake;
+  return false;
 }
 
 static uint64_t event_count(const struct holt_events *events) {
@@ -251,7 +254,8 @@ bool holt_events_hand_over(struct holt_events *events) {
 static struct record take(struct holt_events_link *from, const struct record *record) {
   struct holt_events *events = from->events;
   uint64_t linked_for_ms = holt_env_now_ms(events->env) - events->life.first_link_ms;
-  bool is_of_former_start = record->age_ms + TRANSIT_MS >= linked_for_ms;
+  bool is_of_former_start =
+      record->boot == events->life.former_boot || record->age_ms + TRANSIT_MS >= linked_for_ms;
   if (is_of_former_start)
     events->life.former_boot = record->boot;
   else
