@@ -5,7 +5,7 @@
 #ifndef HOLT_CLI_EDIT_H
 #define HOLT_CLI_EDIT_H
 
-#include "script/script.h"
+#include "scripting/script/script.h"
 
 /* Set edit_open on the table on top of the stack (holt.core). */
 void holt_cli_edit(lua_State *L);

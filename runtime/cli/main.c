@@ -12,13 +12,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "binding/binding.h"
-#include "binding/sources.h"
 #include "cli/edit.h"
 #include "cli/init.h"
 #include "cli/screen.h"
 #include "env/limits.h"
 #include "env/uv.h"
+#include "scripting/binding/binding.h"
+#include "scripting/binding/sources.h"
 
 static const char start[] = "require('holt.script.loader').install()\n"
                             "return require('holt.cli').main(...)\n";

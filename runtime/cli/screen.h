@@ -2,7 +2,7 @@
 #ifndef HOLT_CLI_SCREEN_H
 #define HOLT_CLI_SCREEN_H
 
-#include "script/script.h"
+#include "scripting/script/script.h"
 
 /* Set screen_new on the table on top of the stack (holt.core). */
 void holt_cli_screen(lua_State *L);

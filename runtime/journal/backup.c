@@ -1,11 +1,11 @@
-/* backup.c - backups of the journals' store: see store/kv_dump.h for the stream. */
+/* backup.c - backups of the journals' store: see kv/kv_dump.h for the stream. */
 #include "journal/backup.h"
 
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "journal/kv/kv_dump.h"
 #include "journal/storage/storage.h"
-#include "store/kv_dump.h"
 
 struct holt_journals_backup {
   struct holt__backup_hold hold; /* It ends with the first read. */

@@ -16,7 +16,7 @@
 #include "journal/retention/retention.h"
 #include "journal/storage/storage.h"
 #include "journal/writing/writing.h"
-#include "link/rights.h"
+#include "net/link/rights.h"
 
 enum { HOLD_MS = 100, RELEASE_MESSAGES = 256 /* in one turn */ };
 

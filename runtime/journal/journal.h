@@ -13,9 +13,9 @@
 #include "base/err.h"
 #include "base/list.h"
 #include "env/env.h"
-#include "link/link.h"
+#include "net/link/link.h"
 
-struct holt_kv; /* store/kv.h */
+struct holt_kv; /* kv/kv.h */
 
 /* --- All journals of a node ----------------------------------------------------------------------------- */
 

@@ -12,14 +12,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "access/instance.h"
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "cluster/proxy.h"
+#include "consensus/cluster/proxy.h"
 #include "env/file.h"
-#include "link/failover.h"
-#include "link/outage.h"
+#include "net/access/instance.h"
+#include "net/link/failover.h"
+#include "net/link/outage.h"
 #include "node/place.h"
 
 #define DRAIN_LOOK_MS       20

@@ -7,10 +7,10 @@
 #define HOLT_NODE_NODE_H
 
 #include "base/set.h"
+#include "consensus/server/server.h"
 #include "journal/journal.h"
-#include "link/link.h"
-#include "server/server.h"
-#include "transport/tls.h"
+#include "net/link/link.h"
+#include "net/transport/tls.h"
 
 struct holt_node;
 

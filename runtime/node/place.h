@@ -2,7 +2,7 @@
 #ifndef HOLT_NODE_PLACE_H
 #define HOLT_NODE_PLACE_H
 
-#include "link/link.h"
+#include "net/link/link.h"
 
 /* "host:port", with brackets around IPv6 addresses. */
 void holt__place_write(char address[128], const char *host, uint16_t port);

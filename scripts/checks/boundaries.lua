@@ -35,12 +35,12 @@ local BOUNDARIES = {
   },
   {
     within = { "^lua/holt/", "^runtime/" },
-    except = { "^runtime/raft/" }, -- It has no log, and is quiet in elections.
+    except = { "^runtime/consensus/raft/" }, -- It has no log, and is quiet in elections.
     refuses = { "quiet_until", "warned_at", "warned_ms", "warning_ms", "next_warning", "told_at", "TOLD_EVERY =", "WARN_EVERY" },
     says = "limits a warning with a timer of its own; use base/log_limit.h or holt.script.log_limit",
   },
   {
-    within = { "^runtime/binding/" },
+    within = { "^runtime/scripting/binding/" },
     refuses = { '"require"' },
     says = "loads a Lua module; let Lua hand its functions to C",
   },

@@ -7,7 +7,6 @@ local ONE_WAY = {
   collections = true, jobs = true, runs = true, journal = true, link = true,
   dispatch = true, lease = true, binding = true,
 }
-local MODULE = "^runtime/[^/]+/[^/]+" -- a file or a subfolder of a folder
 
 local LIBRARIES = { -- header: the word that stands for it in the table
   ["uv.h"] = "libuv", ["lua.h"] = "Lua", ["lauxlib.h"] = "Lua", ["lualib.h"] = "Lua",
@@ -28,10 +27,24 @@ local PREFIXES = { lua_ = "Lua", luaL_ = "Lua", uv_ = "libuv" } -- of libraries 
 ---@field folder string
 ---@field code string Without comments; each line keeps its number.
 
+---The folder with a row that a path below runtime/ lies in.
+---@param path string
+---@param has_row table<string, boolean> By the path of a folder, such as "net/link/".
+---@return string? name
+---@return string? prefix
+local function folder_of(path, has_row)
+  local prefix = path:match("^[^/]+/[^/]+/")
+  if not has_row[prefix] then
+    prefix = path:match("^[^/]+/")
+  end
+  return prefix and prefix:match("([^/]+)/$"), prefix
+end
+
 ---@param source { path: string, text: string }
+---@param has_row table<string, boolean>
 ---@return holt.check.CSource
-local function parse(source)
-  local folder = source.path:match("^runtime/modules/([^/]+)/") or source.path:match("^runtime/([^/]+)/")
+local function parse(source, has_row)
+  local folder = folder_of(source.path:sub(#"runtime/" + 1), has_row)
   local code = source.text:gsub("/%*.-%*/", function(comment)
     return (comment:gsub("[^\n]+", ""))
   end)
@@ -86,17 +99,22 @@ end
 ---The same uses, with each subfolder as one file.
 ---@param files string[]
 ---@param uses table<string, { file: string, name: string }[]>
+---@param has_row table<string, boolean>
 ---@return string[] modules
 ---@return table<string, { file: string, name: string }[]> uses
-local function by_module(files, uses)
+local function by_module(files, uses, has_row)
   local modules, merged = {}, {}
+  local function module_of(file)
+    local _, prefix = folder_of(file:sub(#"runtime/" + 1), has_row)
+    return file:match("^runtime/" .. prefix .. "[^/]+")
+  end
   for _, file in ipairs(files) do
-    local module = file:match(MODULE)
+    local module = module_of(file)
     if not merged[module] then
       modules[#modules + 1], merged[module] = module, {}
     end
     for _, use in ipairs(uses[file]) do
-      local other = use.file:match(MODULE)
+      local other = module_of(use.file)
       if other ~= module then
         table.insert(merged[module], { file = other, name = use.name })
       end
@@ -141,8 +159,12 @@ end
 ---@param complain fun(format: string, ...)
 return function(rows, texts, complain)
   local sources, named, used = {}, {}, {}
+  local has_row = {}
+  for _, row in ipairs(rows) do
+    has_row[row[1]:match("`(.*)`")] = true
+  end
   for i, text in ipairs(texts) do
-    sources[i] = parse(text)
+    sources[i] = parse(text, has_row)
   end
   local homes, paths = homes_of(sources)
   local is_library = {}
@@ -172,11 +194,11 @@ return function(rows, texts, complain)
       end
     end
     if not named[folder] then
-      complain("%s: the folder %s/ has no row in docs/ARCHITECTURE.md", source.path, tostring(folder))
+      complain("%s: its folder has no row in docs/ARCHITECTURE.md", source.path)
       code = ""
     end
     for at, mark, header in ("\n" .. code):gmatch('()\n[ \t]*#[ \t]*include[ \t]*([<"])([^>"\n]+)') do
-      use(mark == '"' and header:match("^([^/]+)/") or LIBRARIES[header] or LIBRARIES[header:match("^%w+/")], header, at)
+      use(mark == '"' and folder_of(header, has_row) or LIBRARIES[header] or LIBRARIES[header:match("^%w+/")], header, at)
     end
     for name, at in code:gmatch("%f[%w_]([%w_]+)()%(") do
       use(homes[name] or PREFIXES[name:match("^%a+_")], name, at)
@@ -193,6 +215,6 @@ return function(rows, texts, complain)
   end
   local files, uses = uses_of(sources, homes, paths)
   if not find_cycles(complain, "files", files, uses) then
-    find_cycles(complain, "modules", by_module(files, uses))
+    find_cycles(complain, "modules", by_module(files, uses, has_row))
   end
 end

@@ -34,4 +34,4 @@ if(commit MATCHES "Format")
   endif()
 endif()
 file(CONFIGURE OUTPUT ${OUTPUT} @ONLY CONTENT
-     "/* Made by scripts/cmake/commit.cmake; do not edit. */\n#include \"binding/sources.h\"\n\nconst char holt_commit[] = \"${commit}\";\n")
+     "/* Made by scripts/cmake/commit.cmake; do not edit. */\n#include \"scripting/binding/sources.h\"\n\nconst char holt_commit[] = \"${commit}\";\n")

@@ -36,9 +36,9 @@ endif()
 if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo" AND CMAKE_C_COMPILER_ID STREQUAL "GNU" AND NOT HOLT_SANITIZE)
   add_compile_options(-O3 -flto=auto -ffat-lto-objects -fno-semantic-interposition -fno-plt)
   # An event passes many small functions in several folders.
-  foreach(folder wire graph link overlay calls events server script dispatch binding/events)
+  foreach(folder net/wire bus/graph net/link bus/overlay bus/calls bus/events consensus/server scripting/script scripting/dispatch scripting/binding/events)
     file(GLOB_RECURSE hot CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/runtime/${folder}/*.c)
-    set_source_files_properties(${hot} runtime/binding/base/values.c
+    set_source_files_properties(${hot} runtime/scripting/binding/base/values.c
                                 PROPERTIES COMPILE_OPTIONS "--param=max-inline-insns-auto=120;--param=inline-unit-growth=200;--param=large-stack-frame=2048")
   endforeach()
   if(HOLT_QUICK_LINK)

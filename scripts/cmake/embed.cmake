@@ -59,7 +59,7 @@ foreach(module ${modules})
 endforeach()
 file(WRITE ${OUTPUT} [[
 /* Made by scripts/cmake/embed.cmake; do not edit. */
-#include "binding/sources.h"
+#include "scripting/binding/sources.h"
 
 #define EMBED(name, path)                                                                       \
   __asm__(".pushsection .rodata\n" #name ":\n.incbin \"" path "\"\n.byte 0\n.popsection"); \

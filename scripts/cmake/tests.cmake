@@ -1,4 +1,4 @@
-# Every spec/unit/*/test_*.c is one cmocka program, and every spec/fuzz/fuzz_*.c one libFuzzer program.
+# Every test_*.c below spec/unit is one cmocka program, and every spec/fuzz/fuzz_*.c one libFuzzer program.
 
 # A hundred programs link most of the runtime, and these linkers take a quarter of the time. gold warns about the sanitizers' libraries.
 include(CheckLinkerFlag)
@@ -45,25 +45,25 @@ if(CMOCKA)
     target_compile_definitions(${name} PRIVATE HOLT_SPEC_FOLDER="${CMAKE_SOURCE_DIR}/spec")
     target_compile_options(${name} PRIVATE ${TEST_OPTIONS})
     target_link_options(${name} PRIVATE ${FAST_LINKER})
-    if(source MATCHES "/spec/unit/(collections|jobs|runs)/[^/]+$") # each layer of the machine links without those above it
+    if(source MATCHES "/spec/unit/objects/(collections|jobs|runs)/[^/]+$") # each layer of the machine links without those above it
       target_link_libraries(${name} PRIVATE holt_${CMAKE_MATCH_1} ${CMOCKA} m)
     else()
-      if(source MATCHES "/spec/unit/script/") # Only these tests are linked again after a change of a Lua file.
+      if(source MATCHES "/spec/unit/scripting/script/") # Only these tests are linked again after a change of a Lua file.
         target_link_libraries(${name} PRIVATE holt_binding holt_lua_sources)
       endif()
-      target_link_libraries(${name} PRIVATE holt_simulators holt_dispatch holt_lease holt_admin PkgConfig::LUA ${CMOCKA} m dl)
+      target_link_libraries(${name} PRIVATE holt_simulators holt_dispatch holt_lease holt_control PkgConfig::LUA ${CMOCKA} m dl)
       add_dependencies(${name} holt_parts)
     endif()
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/unit)
   endforeach()
-  holt_seed_bugs(test_raft_search OPTIONS -include ${CMAKE_SOURCE_DIR}/spec/unit/raft/raft_search_bug.h FOLDERS raft)
-  holt_seed_bugs(test_dag_sim OPTIONS -include ${CMAKE_SOURCE_DIR}/spec/unit/dag/dag_bug.h FOLDERS dag)
-  holt_seed_bugs(test_bus_sim OPTIONS -DHOLT_BUS_BUGS FOLDERS graph events clients server)
+  holt_seed_bugs(test_raft_search OPTIONS -include ${CMAKE_SOURCE_DIR}/spec/unit/consensus/raft/raft_search_bug.h FOLDERS consensus/raft)
+  holt_seed_bugs(test_dag_sim OPTIONS -include ${CMAKE_SOURCE_DIR}/spec/unit/journal/dag/dag_bug.h FOLDERS journal/dag)
+  holt_seed_bugs(test_bus_sim OPTIONS -DHOLT_BUS_BUGS FOLDERS bus/graph bus/events consensus/clients consensus/server)
 endif()
 
 # With the sanitizers, optimising a file takes four times as long as compiling it. That pays only where the tests spend their time.
 if(HOLT_SANITIZE AND NOT HOLT_FUZZ)
-  foreach(folder access admin binding calls cli clients cluster dispatch jobs journal lease node overlay runs server transport)
+  foreach(folder access control binding calls cli clients cluster dispatch jobs journal lease node overlay runs server transport)
     target_compile_options(holt_${folder} PRIVATE -O0)
   endforeach()
 endif()
@@ -73,7 +73,7 @@ endif()
 set(COUNTERS "")
 if(HOLT_SANITIZE AND CMAKE_C_COMPILER_ID STREQUAL "Clang" AND NOT HOLT_FUZZ)
   set(COUNTERS -fsanitize-coverage=inline-8bit-counters,pc-table)
-  foreach(folder wire raft collections jobs runs dag graph store access transport link overlay calls events clients server script schema_so)
+  foreach(folder wire raft collections jobs runs dag graph wal kv access transport link overlay calls events clients server script schema_so)
     if(TARGET holt_${folder})
       target_compile_options(holt_${folder} PRIVATE ${COUNTERS})
     endif()

@@ -182,7 +182,7 @@ function M.all()
     ["lua/holt/types/job_fields.lua"] = OPTIONS:format(NOTE, each(options, as_given), each(options, as_stored), each(options, as_change),
       put, shown),
     ["lua/holt/types/core_jobs.lua"] = PRIVATE:format(NOTE, each(exported, as_exported), each(kept, as_kept)),
-    ["runtime/jobs/option_list.h"] = header(),
+    ["runtime/objects/jobs/option_list.h"] = header(),
   }
 end
 

@@ -6,12 +6,12 @@
 /* Inputs: 600 */
 #include "base/assert.h"
 #include "base/log.h"
-#include "clients/client_impl.h"
-#include "clients/lookup.h"
+#include "consensus/clients/client_impl.h"
+#include "consensus/clients/lookup.h"
+#include "consensus/server/server_impl.h"
 #include "env/sim.h"
 #include "node/node.h"
-#include "runs/open_run.h"
-#include "server/server_impl.h"
+#include "objects/runs/open_run.h"
 
 enum {
   FROM_MEMBER = 1,

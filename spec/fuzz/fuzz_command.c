@@ -4,11 +4,11 @@
  * answers and the effects that it has alone. The input is also applied as the parts of such an entry. */
 /* Inputs: 12000 */
 #include "base/assert.h"
-#include "cluster/core/machine.h"
-#include "cluster/core/model.h"
-#include "cluster/core/shared_entry.h"
-#include "jobs/jobs.h"
-#include "runs/runs.h"
+#include "consensus/cluster/core/machine.h"
+#include "consensus/cluster/core/model.h"
+#include "consensus/cluster/core/shared_entry.h"
+#include "objects/jobs/jobs.h"
+#include "objects/runs/runs.h"
 
 static bool on_name(void *arg, struct holt_buf name) {
   const struct holt_buf *command = arg;

@@ -9,7 +9,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/rand.h"
-#include "dag/exchange.h"
+#include "journal/dag/exchange.h"
 
 enum { CHAINS = 256 };
 

@@ -1,7 +1,7 @@
 /* A file of keys, as a node and `holt keys show` read it: what is accepted has names and dates. */
 /* Inputs: 1000 */
-#include "access/certificate.h"
 #include "base/assert.h"
+#include "net/access/certificate.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "script/codec.h"
-#include "script/script.h"
+#include "scripting/script/codec.h"
+#include "scripting/script/script.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

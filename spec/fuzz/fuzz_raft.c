@@ -5,7 +5,7 @@
  * as raw bytes for the decoder, or field by field so that they get past it. */
 /* Inputs: 4000 */
 #include "base/assert.h"
-#include "raft/raft.h"
+#include "consensus/raft/raft.h"
 
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 /* The first line is a name, the rest a text of rules: what is accepted answers for every right, and a deny of
  * everything behind it closes every name. */
 /* Inputs: 80000 */
-#include "access/rules.h"
 #include "base/assert.h"
+#include "net/access/rules.h"
 
 static void check_refused(struct holt_buf text) {
   struct holt_rules *rules;

@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
-#include "binding/binding.h"
+#include "scripting/binding/binding.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

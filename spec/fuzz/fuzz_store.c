@@ -5,8 +5,8 @@
 /* Inputs: 18000 */
 #include "base/assert.h"
 #include "base/crc32c.h"
+#include "consensus/wal/wal_impl.h"
 #include "env/sim_disk.h"
-#include "store/wal_impl.h"
 
 enum { FILES_MAX = 4, FILE_MAX = 16 * 1024 };
 

@@ -4,9 +4,9 @@
 /* Inputs: 25 */
 #include <stdlib.h>
 
-#include "access/authority.h"
 #include "base/assert.h"
 #include "env/sim.h"
+#include "net/access/authority.h"
 #include "node/node.h"
 
 #define START_S 1600000000 /* the wall clock of a simulated room as it begins */

@@ -2,8 +2,8 @@
  * trip. */
 /* Inputs: 130000 */
 #include "base/assert.h"
-#include "wire/context.h"
-#include "wire/wire.h"
+#include "net/wire/context.h"
+#include "net/wire/wire.h"
 
 static void try_hello(struct holt_buf body) {
   struct holt_hello hello, back;

@@ -6,7 +6,7 @@ local M = {}
 
 local PROGRAM = "build/" .. (os.getenv("HOLT_BUILD") or "release") .. "/holt-sim"
 
----Check a history in the lines of runtime/history/history_file.h.
+---Check a history in the lines of runtime/scripting/history/history_file.h.
 ---@param text string
 ---@return boolean is_good
 ---@return string told What the checker says.

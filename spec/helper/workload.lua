@@ -57,7 +57,7 @@ function Recorder:told(err)
   self.codes[err.code] = (self.codes[err.code] or 0) + 1
 end
 
--- What an operation found, from what its method returned; see runtime/history/history.h.
+-- What an operation found, from what its method returned; see runtime/scripting/history/history.h.
 local FOUND = {
   get = function(value)
     return value

@@ -16,7 +16,7 @@ local function first(got) return got[1] end
 local function shell_value(got) return got[1].value end
 local function unseen() return "any" end
 
----What a step found, as the history checker wants it (runtime/history/history.h), from the answer of each way.
+---What a step found, as the history checker wants it (runtime/scripting/history/history.h), from the answer of each way.
 local FOUND = {
   [script] = { get = first, set = second, insert = second, remove = second, push = unseen, pop = first },
   [shell] = { get = shell_value, set = shell_value, remove = shell_value, push = unseen, pop = shell_value },

@@ -342,14 +342,15 @@ describe("docs/internals", function()
         assert.is_truthy(is_there or name == "MESSAGE_TYPES", ("%s is %d"):format(name, number))
       end
     end
-    check(".+", read("runtime/wire/wire.h"):match("enum holt_wire_type (%b{})"), "HOLT_WIRE_")
-    check("\n## Raft messages(.-)\n## ", read("runtime/raft/raft.h"):match("enum holt_raft_message_type (%b{})"), "HOLT_RAFT_")
-    check("\n## Cluster messages(.-)\n## ", read("runtime/cluster/peers/peers.h"):match("{\n  HOLT__HELLO = 1.-}"), "HOLT__")
+    check(".+", read("runtime/net/wire/wire.h"):match("enum holt_wire_type (%b{})"), "HOLT_WIRE_")
+    check("\n## Raft messages(.-)\n## ", read("runtime/consensus/raft/raft.h"):match("enum holt_raft_message_type (%b{})"), "HOLT_RAFT_")
+    check("\n## Cluster messages(.-)\n## ", read("runtime/consensus/cluster/peers/peers.h"):match("{\n  HOLT__HELLO = 1.-}"), "HOLT__")
     assert.is_true(count > 40)
   end)
 
   it("says which seeded bugs of consensus lie in the simulator itself", function()
-    local page, shipped = read("docs/internals/raft.md"), shell("grep -rhoE 'HOLT_BUG[(][0-9]+[)]' runtime/raft runtime/store")
+    local page = read("docs/internals/raft.md")
+    local shipped = shell("grep -rhoE 'HOLT_BUG[(][0-9]+[)]' runtime/consensus/raft runtime/consensus/wal")
     local count, others = 0, {}
     for number in page:match("<!%-%- bugs %-%->(.-)<!%-%- end"):gmatch("\n| (%d+) |") do
       count, others[#others + 1] = count + 1, not shipped:find("(" .. number .. ")", 1, true) and tonumber(number) or nil

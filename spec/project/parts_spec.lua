@@ -24,7 +24,7 @@ describe("a build without the optional libraries #slow", function()
     assert.is_true(result.ok, result.stderr)
     local commands = shell('ninja -C "$1" -t commands all', folder).stdout
     assert.matches("runtime/cli/main.c", commands, 1, true)
-    for _, absent in ipairs({ "-Werror", "parse.cc", "modules/http/", "modules/curl/", "modules/redis/", "runtime/legacy/" }) do
+    for _, absent in ipairs({ "-Werror", "parse.cc", "modules/http/", "modules/curl/", "modules/redis/", "runtime/journal/legacy/" }) do
       assert.is_nil(commands:find(absent, 1, true), absent)
     end
 

@@ -82,7 +82,7 @@ describe("the tiers", function()
 
   it("leave the further seeds of a simulation to --long #slow", function()
     local quick, long = lines_of("scripts/test --list"), lines_of("scripts/test --long --list")
-    for _, path in ipairs({ "spec/unit/raft/test_raft_sim.c", "examples/shop/shop_sim_spec.lua" }) do
+    for _, path in ipairs({ "spec/unit/consensus/raft/test_raft_sim.c", "examples/shop/shop_sim_spec.lua" }) do
       assert.is_true(quick[path] and long[path], path)
     end
   end)

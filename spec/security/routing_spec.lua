@@ -1,4 +1,4 @@
--- Real shops with rules that dial three offices. spec/unit/link/test_limited.c has the faults.
+-- Real shops with rules that dial three offices. spec/unit/net/link/test_limited.c has the faults.
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 

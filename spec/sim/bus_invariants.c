@@ -1,10 +1,10 @@
 /* bus_invariants.c - see bus_invariants.h. Each function returns NULL, or the condition that is false. */
 #include "sim/bus_invariants.h"
 
-#include "events/events_impl.h"
-#include "link/handshake/handshake.h"
-#include "link/remote/remote_impl.h"
-#include "link/resend/resend_impl.h"
+#include "bus/events/events_impl.h"
+#include "net/link/handshake/handshake.h"
+#include "net/link/remote/remote_impl.h"
+#include "net/link/resend/resend_impl.h"
 
 enum { WALK_EVERY = 64 };
 

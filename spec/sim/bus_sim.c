@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "graph/graph.h"
+#include "bus/graph/graph.h"
 #include "sim/bus_sim_impl.h"
 #include "sim/throttle.h"
 

@@ -8,7 +8,7 @@
 
 #include "base/err.h"
 #include "env/uv.h"
-#include "history/history_file.h"
+#include "scripting/history/history_file.h"
 #include "sim/raft_sim.h"
 
 static const char help[] =
@@ -18,7 +18,7 @@ static const char help[] =
     "  holt-sim --seed 42 --seeds 1 --words   one run, told in words\n"
     "  holt-sim --profile network --seeds 100 --events 100000\n"
     "  holt-sim check < FILE                  is a recorded history linearizable? FILE: lines, see\n"
-    "                                         runtime/history/history_file.h\n"
+    "                                         runtime/scripting/history/history_file.h\n"
     "\n"
     "  --profile NAME   calm, network, disk, process, membership, swarm (each seed draws from all\n"
     "                   faults), or all: each seed the next of these (default); old-copies: disks go back\n"

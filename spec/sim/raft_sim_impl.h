@@ -10,10 +10,10 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "base/rand.h"
-#include "history/history.h"
-#include "raft/bug.h"
-#include "raft/driver.h"
-#include "raft/sessions.h"
+#include "consensus/raft/bug.h"
+#include "consensus/raft/driver.h"
+#include "consensus/raft/sessions.h"
+#include "scripting/history/history.h"
 #include "sim/raft_sim.h"
 
 enum {

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 
 #include "base/err.h"
+#include "consensus/wal/wal.h"
 #include "env/sim_disk.h"
 #include "sim/raft_sim_impl.h"
-#include "store/wal.h"
 
 typedef unsigned long long ull;
 

@@ -1,5 +1,5 @@
 --- How remote verbs travel. The operator and the target hold a TLS session, whose bytes are carried by calls of the target's direct
--- subject (runtime/wire/direct.h). Inside it they exchange the JSON lines of the control socket. Nodes in between see only TLS records.
+-- subject (runtime/net/wire/direct.h). Inside it they exchange the JSON lines of the control socket. Nodes in between see only TLS records.
 -- A client is no part of the graph, so its member passes the calls on.
 -- @module holt.admin.protocol
 local M = {}

@@ -1,4 +1,4 @@
---- The health of a member, or of the member that serves a client. runtime/cluster/health.h decides it.
+--- The health of a member, or of the member that serves a client. runtime/consensus/cluster/health.h decides it.
 -- @module holt.cluster.health
 local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")

@@ -1,4 +1,4 @@
---- Taking deleted data off the disks of all members, and waiting until each has done so. See runtime/cluster/scrub.h.
+--- Taking deleted data off the disks of all members, and waiting until each has done so. See runtime/consensus/cluster/scrub.h.
 -- @module holt.cluster.scrub
 local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")

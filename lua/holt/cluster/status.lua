@@ -1,7 +1,8 @@
 --- Waiting for a change of the cluster's status, at a member and at a client alike.
 --
 -- A task looks again when the health, the quota or the version changes, when the time of day becomes known, when a client gains or
--- loses its member, and when the node closes. The runtime compares those only while a task waits (runtime/cluster/core/reports.c).
+-- loses its member, and when the node closes. The runtime compares those only while a task waits
+-- (runtime/consensus/cluster/core/reports.c).
 -- @module holt.cluster.status
 local core = require("holt.core")
 local wait_queue = require("holt.util.wait_queue")

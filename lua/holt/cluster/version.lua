@@ -1,4 +1,4 @@
---- The version that the members have agreed on: describing it, waiting for it, and lifting a hold. See runtime/cluster/version.c.
+--- The version that the members have agreed on: describing it, waiting for it, and lifting a hold. See runtime/consensus/cluster/version.c.
 -- @module holt.cluster.version
 local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")

@@ -1,6 +1,6 @@
 --- Links through HTTP: the node's own TLS inside a WebSocket with the subprotocol "holt".
 --
--- - Lua does only the handshake of HTTP. Then the socket goes to the runtime (runtime/transport/websocket.c), so a link that is up
+-- - Lua does only the handshake of HTTP. Then the socket goes to the runtime (runtime/net/transport/websocket.c), so a link that is up
 --   needs no Lua, is no connection of the server any more, and outlasts the server's reload, drain and close.
 -- - Limits and logs name the address that a trusted proxy has put into X-Forwarded-For, and otherwise the connection's own.
 -- @module holt.http.links

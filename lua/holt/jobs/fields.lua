@@ -1,5 +1,5 @@
 --- The stored options of a queue, and the fields of a job. Checks, schemas, flags, export and import derive from these two lists, and
--- scripts/reference writes the annotations and runtime/jobs/option_list.h from them. See docs/internals/recipes.md.
+-- scripts/reference writes the annotations and runtime/objects/jobs/option_list.h from them. See docs/internals/recipes.md.
 -- @module holt.jobs.fields
 local core = require("holt.core")
 local lists = require("holt.util.lists")

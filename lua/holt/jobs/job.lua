@@ -618,7 +618,7 @@ function M.attach(queue, lease)
   return job
 end
 
-M.class = Job -- runtime/binding/objects/reserve_answer.c makes the jobs of a reserve.
+M.class = Job -- runtime/scripting/binding/objects/reserve_answer.c makes the jobs of a reserve.
 M.ack_when_room = ack_when_room
 M.ack, M.is_held, M.detach = Job.ack, Job.is_held, Job.detach -- for workers: without the check of `self` that the next line adds
 

@@ -33,7 +33,7 @@ local WORK_RULES = { workers = { "integer", min = 1 }, visibility = STORED.visib
 
 local is_unfit, now, send, only_job = health.is_unfit, core.now, command.send, command.only_job
 
----Whether a sick member has ended the reserve, and given its jobs back (runtime/cluster/requests/recall.c).
+---Whether a sick member has ended the reserve, and given its jobs back (runtime/consensus/cluster/requests/recall.c).
 ---@param queue holt.Queue
 ---@param err holt.Error
 ---@return boolean

@@ -246,7 +246,7 @@ end
 
 --- Jobs with an owner -------------------------------------------------------------------------------------------------
 
----Put a job with terms (runtime/jobs/terms.h). While a member is too old for them, it is an ordinary job with a reply.
+---Put a job with terms (runtime/objects/jobs/terms.h). While a member is too old for them, it is an ordinary job with a reply.
 ---@param t holt.TxnRun
 ---@param handle table
 ---@param item any
@@ -270,7 +270,7 @@ local function put_owned(t, handle, item, opts, terms, idempotency_key)
   return true
 end
 
----As `t:fail`, but from cluster version 5 on the dead letter keeps the job's key: see runtime/jobs/park.h.
+---As `t:fail`, but from cluster version 5 on the dead letter keeps the job's key: see runtime/objects/jobs/park.h.
 ---@param t any
 ---@param job holt.Job
 ---@param why string
@@ -287,7 +287,7 @@ end
 local methods = tables.merged(Txn)
 options.count_arguments(methods, "t")
 
--- Calls of these begin in C, and come here only if there is something to check: see runtime/binding/objects/txn_methods.c.
+-- Calls of these begin in C, and come here only if there is something to check: see runtime/scripting/binding/objects/txn_methods.c.
 for _, name in ipairs({ "put", "ack", "progress" }) do
   methods[name] = core.txn_method(name, methods[name], jobs.class, queue_options.remember_ms)
   options.count_as_own(methods[name])

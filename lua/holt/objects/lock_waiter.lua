@@ -1,4 +1,5 @@
---- The leases of this node's waiters for one lock. The cluster removes a waiter whose lease expires: see runtime/collections/semaphore.c.
+--- The leases of this node's waiters for one lock. The cluster removes a waiter whose lease expires: see
+-- runtime/objects/collections/semaphore.c.
 --
 -- - The loop renews a lease, also while Lua computes.
 -- - A lease is lost, as in a partition: the waiter's gate opens, and its task returns to the queue with the same ticket.

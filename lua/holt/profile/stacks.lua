@@ -1,4 +1,4 @@
---- Turns the sampler's stacks (runtime/script/sampler.h) into the hottest functions and folded stacks. Pure.
+--- Turns the sampler's stacks (runtime/scripting/script/sampler.h) into the hottest functions and folded stacks. Pure.
 -- @module holt.profile.stacks
 local json = require("holt.json")
 local lists = require("holt.util.lists")

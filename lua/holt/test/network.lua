@@ -10,7 +10,7 @@ local waiting = require("holt.test.waiting")
 
 local M = {}
 
-local MAGIC, NAME_AT = "holt", 50 -- bytes of a hello in front of the name; see runtime/wire/handshake.c
+local MAGIC, NAME_AT = "holt", 50 -- bytes of a hello in front of the name; see runtime/net/wire/handshake.c
 local TLS = "\22\3\1" -- how a TLS connection begins
 local ANYBODY = "*"
 local HELD_MAX = 1 << 20 -- bytes on their way through a slow link; then the sender waits

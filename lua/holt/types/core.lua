@@ -352,7 +352,7 @@ function core.is_collector_incremental() end
 
 ---Start or stop sampling Lua's stacks, and take the samples so far.
 ---@param is_on boolean
----@return table<string, integer> samples By stack; runtime/script/sampler.h has the form.
+---@return table<string, integer> samples By stack; runtime/scripting/script/sampler.h has the form.
 ---@return number interval Seconds that a sample stands for.
 function core.sample(is_on) end
 
@@ -729,7 +729,7 @@ function core.keys_revoke(authority, revoked, number) end
 ---@return holt.Error? err invalid, corrupt, too_large
 function core.keys_read(pem) end
 
----@class holt.Rules See runtime/access/rules.h.
+---@class holt.Rules See runtime/net/access/rules.h.
 ---@field allow fun(self: holt.Rules, right: string, name: string): boolean
 ---@field allow_all fun(self: holt.Rules, right: string): boolean With every name.
 ---@field allow_some fun(self: holt.Rules, right: string, pattern: string): boolean With at least one subject of the pattern.

@@ -119,7 +119,7 @@ function core.cluster_wait(node, what, timeout, name) end
 ---@return holt.Error? err
 function core.client_ask(node, timeout, bytes, slack, is_passive, box) end
 
----At a client: the question for the entry under a key. See runtime/clients/lookup.h.
+---At a client: the question for the entry under a key. See runtime/consensus/clients/lookup.h.
 ---@param box holt.Box
 ---@param key any
 ---@return string|nil question Nil without an error: the member takes no lookups.
@@ -260,7 +260,7 @@ function core.cluster_judge(node, mark, revision) end
 ---@return number patience
 function core.object_about(box) end
 
--- What C provides for the offline copy of a map. The files runtime/binding/objects/copy_*.c describe each function.
+-- What C provides for the offline copy of a map. The files runtime/scripting/binding/objects/copy_*.c describe each function.
 
 ---@class holt.Entries
 ---@field share fun(self: holt.Entries, prefix?: string): holt.Entries
@@ -377,7 +377,7 @@ function core.lease_has_ended(box, number, fence) end
 ---@type fun(node: holt.Node, name: string, dead: string, numbers: string, declarer: string): boolean|nil, holt.Error?
 function core.queue_has_declaration(node, name, dead, numbers, declarer) end
 
----This function and the next four give a version, an operation and its arguments: see runtime/binding/objects/job_forms.c.
+---This function and the next four give a version, an operation and its arguments: see runtime/scripting/binding/objects/job_forms.c.
 ---@type fun(job: table, delay_ms?: integer, at_ms?: integer, expires_ms?: integer, remember_ms?: integer): integer, integer, ...
 function core.put_operation(job, delay_ms, at_ms, expires_ms, remember_ms) end
 
@@ -589,7 +589,7 @@ function Renewal:set_deadline(time) end
 ---@return holt.Renewal
 function core.renewal(box, gate, is_of_waiter) end
 
----The numbers of C by group and name, such as `condition.absent`: see runtime/binding/objects/constants.c.
+---The numbers of C by group and name, such as `condition.absent`: see runtime/scripting/binding/objects/constants.c.
 ---@type table<string, table<string, integer>>
 core.constants = {}
 
@@ -597,7 +597,7 @@ core.constants = {}
 ---@type fun(box: holt.Box, keys: string[], prefix?: string, after?: string, limit?: integer): integer[]
 function core.object_select(box, keys, prefix, after, limit) end
 
----The numbers in the result of an operation. This function and the next ones are in runtime/binding/objects/records.c.
+---The numbers in the result of an operation. This function and the next ones are in runtime/scripting/binding/objects/records.c.
 ---@type fun(op: integer, bytes: string): integer, integer, integer
 function core.result_of(op, bytes) end
 
@@ -645,7 +645,7 @@ function core.view_entry(piece, at) end
 function core.object_kinds() end
 
 ---@param box holt.Box
----@param place integer 1 to 4: the file of the kind in runtime/collections says what it stores there.
+---@param place integer 1 to 4: the file of the kind in runtime/objects/collections says what it stores there.
 ---@return integer|nil
 ---@return holt.Error? err
 function core.object_number(box, place) end
@@ -766,7 +766,7 @@ function core.queue_first_of_key(node, name, key) end
 ---@return holt.Error? err
 function core.queue_remembers(node, name, id) end
 
----The first positions of a list of ended runs, at a member: see runtime/runs/search.h.
+---The first positions of a list of ended runs, at a member: see runtime/objects/runs/search.h.
 ---@param node holt.Node
 ---@param map string
 ---@param state string

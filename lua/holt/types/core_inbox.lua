@@ -1,6 +1,6 @@
 ---@meta
 -- luacheck: ignore 241
--- The subscribers of shared emitters: runtime/binding/events/inbox.c.
+-- The subscribers of shared emitters: runtime/scripting/binding/events/inbox.c.
 
 ---@class holt.core
 local core = {}

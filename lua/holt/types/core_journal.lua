@@ -1,6 +1,6 @@
 ---@meta
 -- luacheck: ignore 241
--- The C side of journals: runtime/binding/journal.
+-- The C side of journals: runtime/scripting/binding/journal.
 
 ---@class holt.core
 local core = {}

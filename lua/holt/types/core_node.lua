@@ -317,7 +317,7 @@ function core.node_take_answers(node) end
 ---@return holt.Error? err
 function core.node_flush(node, timeout, asks_to_keep) end
 
----A simulated machine room; runtime/binding/sim/room.c has its methods.
+---A simulated machine room; runtime/scripting/binding/sim/room.c has its methods.
 ---@param seed integer
 ---@param network_us integer Longest delay of a message.
 ---@param disk_us integer Longest time of a write.
@@ -325,7 +325,7 @@ function core.node_flush(node, timeout, asks_to_keep) end
 ---@return userdata
 function core.sim_room(seed, network_us, disk_us, trace) end
 
----@param history string As in runtime/history/history_file.h.
+---@param history string As in runtime/scripting/history/history_file.h.
 ---@return string|nil verdict
 ---@return string|holt.Error why
 function core.sim_judge(history) end

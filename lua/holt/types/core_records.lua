@@ -1,6 +1,6 @@
 ---@meta
 -- luacheck: ignore 241
--- The counters of handlers: runtime/binding/script/record.c.
+-- The counters of handlers: runtime/scripting/binding/script/record.c.
 
 ---@class holt.core
 local core = {}

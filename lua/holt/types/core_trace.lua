@@ -1,6 +1,6 @@
 ---@meta
 -- luacheck: ignore 241
--- The contexts of traces: runtime/binding/script/trace.c.
+-- The contexts of traces: runtime/scripting/binding/script/trace.c.
 
 ---@class holt.core
 ---@field trace_contexts table<lightuserdata|true, string|false> See holt.trace.
@@ -26,7 +26,7 @@ function core.trace_child(parent, ratio) end
 function core.trace_time() end
 
 ---While there are wrappers, events and calls carry the current context, and the script's handlers run in these functions: see
----runtime/binding/script/trace_handlers.h.
+---runtime/scripting/binding/script/trace_handlers.h.
 ---@param wrappers { event: function, request: function, subscriber: function }|nil
 function core.trace_handlers(wrappers) end
 

@@ -22,12 +22,12 @@
 #ifndef HOLT_JOURNAL_CORE_CORE_H
 #define HOLT_JOURNAL_CORE_CORE_H
 
-#include "dag/dag.h"
-#include "dag/exchange.h"
 #include "journal/core/crypto.h"
+#include "journal/dag/dag.h"
+#include "journal/dag/exchange.h"
 #include "journal/journal.h"
+#include "journal/kv/kv.h"
 #include "journal/logstore/logstore.h"
-#include "store/kv.h"
 
 /* The name of the entry in which a node tells its addresses. */
 #define HOLT__ANNOUNCEMENT "EventPeer"

@@ -6,7 +6,7 @@
 #define HOLT_JOURNAL_CORE_CRYPTO_H
 
 #include "base/buf.h"
-#include "dag/entry.h"
+#include "journal/dag/entry.h"
 
 enum { HOLT_HASH_BYTES = 32, HOLT_KEY_BYTES = 32, HOLT_SIGNATURE_BYTES = 64 };
 

@@ -20,7 +20,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
-#include "store/kv.h"
+#include "journal/kv/kv.h"
 
 enum {
   HOLT_LOGSTORE_HASH = 32,

@@ -3,7 +3,7 @@
  * Tables, each under the log store's name, numbers in keys big-endian, in values little-endian:
  *
  *   NAME/log    arrival (8) -> flags (1), chain and number (varints), signature (64, if flagged), bytes, crc
- *   NAME/log/keys  arrival -> key: see store/kv.h and key_index.c
+ *   NAME/log/keys  arrival -> key: see kv/kv.h and key_index.c
  *   NAME/runs   chain (4), number (8) -> arrival (8), crc: entries that stand together in the log, one chain
  *               and rising by one, until another chain's stands between them
  *   NAME/hash   run (4), page (4) -> items of 12 bytes in order, crc

@@ -6,7 +6,7 @@
 
 #include "base/map.h"
 #include "base/mem.h"
-#include "link/rights.h"
+#include "net/link/rights.h"
 
 struct holt__journal_peers {
   struct holt_list sessions;

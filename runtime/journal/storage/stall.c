@@ -11,7 +11,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "cluster/health.h"
+#include "consensus/cluster/health.h"
 #include "journal/storage/storage.h"
 
 /* The unit is twice that of a member, since a commit does more than a sync. */

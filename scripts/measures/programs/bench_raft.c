@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "consensus/raft/raft.h"
 #include "env/uv.h"
-#include "raft/raft.h"
 
 enum { MEMBERS = 3, QUEUE = 65536, ENTRY_BYTES = 64, SNAPSHOT_EVERY = 8192, BATCH_MAX = 128 };
 

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/crc32c.h"
+#include "consensus/wal/store.h"
 #include "env/sim_disk.h"
 #include "env/uv.h"
-#include "store/store.h"
 
 enum { ENTRY_BYTES = 64, BATCH_MAX = 128, SAMPLES_MAX = 1 << 20 };
 

@@ -9,9 +9,9 @@
 #include "base/rand.h"
 #include "env/sim.h"
 #include "journal/core/core.h" /* crypto, and holt__dag_ops */
-#include "transport/transport.h"
+#include "net/transport/transport.h"
+#include "net/wire/wire.h"
 #include "unit.h"
-#include "wire/wire.h"
 
 enum {
   LIAR_HEAD = 6,      /* of a message: name of the journal, flags */

@@ -2,9 +2,9 @@
  * deaths. */
 #include "base/rand.h"
 #include "env/sim.h"
+#include "journal/kv/kv_rot.h"
 #include "journal/peers/peers.h" /* a forger speaks for itself */
 #include "node/node.h"
-#include "store/kv_rot.h"
 #include "unit.h"
 
 enum { HOLDERS = 5, READ_MAX = 8192 };

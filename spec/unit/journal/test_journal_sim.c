@@ -13,10 +13,10 @@
 #include "base/rand.h"
 #include "env/sim.h"
 #include "env/uv.h"
+#include "journal/kv/kv_rot.h"
 #include "liar.h"
 #include "node/node.h"
 #include "sim/throttle.h"
-#include "store/kv_rot.h"
 #include "unit.h"
 
 enum {

@@ -12,8 +12,8 @@
 #include "env/sim.h"
 #include "env/uv.h"
 #include "folder.h"
+#include "journal/kv/kv_rot.h"
 #include "journal/logstore/logstore.h"
-#include "store/kv_rot.h"
 #include "unit.h"
 
 /* --- Three machines ------------------------------------------------------------------------------- */

@@ -68,7 +68,7 @@ local function read_key(box, reader, key)
   return read(targets.of(box), reader, bytes)
 end
 
----Ask for entries with a lookup (runtime/clients/lookup.h), which is much cheaper than the general reads.
+---Ask for entries with a lookup (runtime/consensus/clients/lookup.h), which is much cheaper than the general reads.
 ---@param target holt.Target
 ---@param is_one_key boolean
 ---@param question? string

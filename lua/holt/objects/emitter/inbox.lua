@@ -1,4 +1,4 @@
---- The subscribers that a node has for one emitter, whichever handles made them. runtime/dispatch/inbox.c calls them.
+--- The subscribers that a node has for one emitter, whichever handles made them. runtime/scripting/dispatch/inbox.c calls them.
 -- @module holt.objects.emitter.inbox
 local core = require("holt.core")
 local early = require("holt.objects.emitter.early")

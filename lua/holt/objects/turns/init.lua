@@ -1,4 +1,4 @@
---- The turn of one `map:update`. The updates of a contended key write one after the other: see runtime/collections/turns.h.
+--- The turn of one `map:update`. The updates of a contended key write one after the other: see runtime/objects/collections/turns.h.
 --
 -- - An update asks for a turn after a conflict, or before its first try if a turn of its key is out. Otherwise it sends nothing.
 -- - Its write ends the turn. If it does not write, because it fails or is canceled, a command of its own does.

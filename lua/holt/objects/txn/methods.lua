@@ -87,7 +87,7 @@ end
 
 options.count_arguments(Txn, "t")
 
--- Calls of these begin in C, and come here only if there is something to check: see runtime/binding/objects/txn_methods.c.
+-- Calls of these begin in C, and come here only if there is something to check: see runtime/scripting/binding/objects/txn_methods.c.
 for _, name in ipairs({ "get", "set", "expect", "discard" }) do
   Txn[name] = core.txn_method(name, Txn[name])
   options.count_as_own(Txn[name])

@@ -1,5 +1,5 @@
 --- Loops over a map or record in a transaction: the stored entries merged with the draft's writes. A loop over a range requires
--- that this range stays as it is (runtime/collections/range_read.h); any other loop requires that of the object.
+-- that this range stays as it is (runtime/objects/collections/range_read.h); any other loop requires that of the object.
 -- @module holt.objects.txn.scans
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")

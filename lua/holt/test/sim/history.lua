@@ -1,5 +1,5 @@
---- The calls of all nodes on one shared object, and the verdict on them: of the checkers in runtime/history on plain keys and queues, of
--- holt.test.sim.ledger on the keys of transactions, and of holt.test.sim.jobs on a queue with jobs.
+--- The calls of all nodes on one shared object, and the verdict on them: of the checkers in runtime/scripting/history on plain keys and
+-- queues, of holt.test.sim.ledger on the keys of transactions, and of holt.test.sim.jobs on a queue with jobs.
 -- @module holt.test.sim.history
 local core = require("holt.core")
 local jobs = require("holt.test.sim.jobs")
@@ -50,7 +50,7 @@ local function cell_of(self, key)
   return self.cells[text]
 end
 
--- Write a call down for the checkers in runtime/history. Returns the function that writes its end.
+-- Write a call down for the checkers in runtime/scripting/history. Returns the function that writes its end.
 local function add_lines(self, cell, node, time, method, key, ...)
   if not self.clients[node] then
     table.insert(self.clients, node)

@@ -1,6 +1,7 @@
 --- Transactions: what each has read and written, and a search for one order of all calls that explains their results.
 --
--- The checker in runtime/history judges each key alone. Keys that a transaction touches are judged here, together with all keys that
+-- The checker in runtime/scripting/history judges each key alone. Keys that a transaction touches are judged here, together with all keys
+-- that
 -- transactions connect them to, also those of other objects. The search is that of Wing and Gong, with Lowe's memory of what it has seen.
 -- @module holt.test.sim.ledger
 local dice = require("holt.test.sim.dice")

@@ -4,7 +4,7 @@
 --
 -- Its children and its jobs' remains go first, and its own entry last. So a delete that has failed leaves the run listed, and a repeat
 -- does the rest. The last write is a mark, at which each member forgets the run's values in the changes that it retains for watches:
--- see runtime/runs/erasure.c.
+-- see runtime/objects/runs/erasure.c.
 -- @module holt.workflow.admin.deletion
 local checks = require("holt.workflow.checks")
 local core = require("holt.core")

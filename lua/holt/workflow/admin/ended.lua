@@ -1,7 +1,7 @@
 --- Lists of ended runs. Each state has a list of its own, which is sorted by position, and the state "ended" merges them.
 --
 -- The position of a run is its id. With `since` or `before` the time of its end precedes the id. A member reads the lists that its
--- state keeps (runtime/runs/search.c). A client comes here only if its member cannot list runs for it, and passes over the map.
+-- state keeps (runtime/objects/runs/search.c). A client comes here only if its member cannot list runs for it, and passes over the map.
 -- @module holt.workflow.admin.ended
 local core = require("holt.core")
 local errors = require("holt.errors")

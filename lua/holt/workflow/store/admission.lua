@@ -1,4 +1,4 @@
---- Whether the quota keeps a run from beginning or going on. The cluster decides that: see runtime/runs/admission.c.
+--- Whether the quota keeps a run from beginning or going on. The cluster decides that: see runtime/objects/runs/admission.c.
 -- @module holt.workflow.store.admission
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")

@@ -509,7 +509,7 @@ function M.drop_records(t, run, how)
 end
 
 ---Replace the entries of an open run with the one that is kept, and tell its parent. The caller ends its job.
----Near the quota the cluster removes `input` and empties `steps`: see runtime/runs/trimming.c.
+---Near the quota the cluster removes `input` and empties `steps`: see runtime/objects/runs/trimming.c.
 ---@param t holt.Txn
 ---@param run holt.workflow.Run
 ---@param ending holt.workflow.Ending

@@ -1,7 +1,7 @@
 --- Open runs whose jobs an operator has removed from the workflow's queues. Each gets a dead letter. So it is counted, listed and
 -- reported like any stuck run, and a retry or cancel reaches it. So does a run that waits for a missing branch.
 --
--- The cluster answers each such removal with a *reminder*, a job that makes one worker search: see runtime/runs/reminder.c.
+-- The cluster answers each such removal with a *reminder*, a job that makes one worker search: see runtime/objects/runs/reminder.c.
 -- The removing node also searches if it can, so that its operator sees the stuck runs at once, and without a worker.
 -- @module holt.workflow.store.orphans
 local contents = require("holt.jobs.contents")

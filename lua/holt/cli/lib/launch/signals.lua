@@ -5,7 +5,7 @@ local core = require("holt.core")
 
 local M = {}
 
-local ECHO_MAX = 0.5 -- seconds; as in runtime/script/watch.c
+local ECHO_MAX = 0.5 -- seconds; as in runtime/scripting/script/watch.c
 
 ---Whether the process was started with SIGHUP ignored, as by nohup(1). Ask this before a handler is set.
 ---@return boolean

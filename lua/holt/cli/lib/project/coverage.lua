@@ -1,4 +1,4 @@
---- The report of `holt test --coverage`, from the counters that runtime/script/coverage.c leaves in a folder.
+--- The report of `holt test --coverage`, from the counters that runtime/scripting/script/coverage.c leaves in a folder.
 -- @module holt.cli.lib.project.coverage
 local code_lines = require("holt.cli.lib.project.code_lines")
 local core = require("holt.core")

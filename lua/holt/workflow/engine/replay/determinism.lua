@@ -1,6 +1,6 @@
 --- Makes a replay the same in every process. Lua orders the keys of a table by a hash that differs between processes, so in a
 -- workflow's function `pairs` and `next` go in sorted order. What cannot be made the same, such as a clock, gets a warning.
--- runtime/binding/script/determinism.c calls the hooks.
+-- runtime/scripting/binding/script/determinism.c calls the hooks.
 -- @module holt.workflow.engine.replay.determinism
 local core = require("holt.core")
 local options = require("holt.util.options")

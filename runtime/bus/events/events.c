@@ -1,0 +1,323 @@
+/* events.c - what happens to the edges and the graph; life. */
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "bus/events/events_impl.h"
+#include "bus/events/repair/repair.h"
+#include "net/link/role.h"
+
+/* --- Edges ------------------------------------------------------------------------------------------- */
+
+static void add_link(struct holt_events *events, struct holt_events_link *el, struct holt_edge *edge) {
+  el->events = events;
+  el->edge = edge;
+  el->link = edge->link;
+  el->made_ms = holt_env_now_ms(events->env);
+  el->replay.offered_from = holt_events_logged(events).end;
+  el->slot = ~events->slots & (events->slots + 1); /* the lowest bit that is free */
+  if (el->slot == 0 || !edge->is_neighbour) el->slot = HOLT_SLOT_SHARED;
+  events->slots |= el->slot & ~HOLT_SLOT_SHARED;
+  holt_list_init(&el->node);
+  holt_list_init(&el->blocked);
+  holt__gate_init(&el->gate);
+  if (edge->is_neighbour) holt_list_push(&events->links, &el->node);
+}
+
+static void remove_link(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
+  HOLT_ASSERT(holt_list_is_empty(&el->blocked));
+  holt__gate_close(events, &el->gate);
+  holt__backlog_link_gone(el);
+  holt__origins_forget_slot(&events->origins, el->slot, el->made_ms);
+  events->slots &= ~el->slot;
+  holt_list_remove(&el->node);
+  holt_summaries_free(&el->drops);
+  holt_summaries_free(&el->passed);
+  holt_summaries_free(&el->withheld);
+  holt_writer_free(&el->checkpoint);
+}
+
+static bool is_withheld(void *arg, const struct holt_msg *msg) {
+  struct holt_events_link *el = arg;
+  struct holt_wire_event event;
+  if (msg->type != HOLT_WIRE_EVENT ||
+      holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0 ||
+      holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)event.subject.data, event.subject.len))
+    return false;
+  holt__unsent_withhold(el, holt_range_of(event.boot, event.origin, event.sequence));
+  return true;
+}
+
+/* The events in the buffer have waited for an address, before it was known who is there. */
+void holt_events_merged(struct holt_edge *edge) {
+  if (!holt_link_may_all(edge->link, HOLT_MAY_HEAR))
+    holt_link_withhold(edge->link, is_withheld, holt__link_at(edge));
+}
+
+static void on_neighbour_up(struct holt_events_link *el) {
+  struct holt_lifeline *life = &el->events->life;
+  life->last_link_ms = holt_env_now_ms(el->events->env);
+  if (!life->has_had_link) {
+    life->has_had_link = true;
+    life->first_link_ms = life->last_link_ms;
+    life->first_dial_ms = el->made_ms;
+  }
+  el->joins_members = holt_link_joins_members(el->link);
+  holt__backlog_link_up(el);
+  holt_events_merged(el->edge);
+  holt__last_link_up(el);
+  holt__start_ticking(el->events);
+}
+
+static void on_down(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
+  if (el->edge->is_neighbour) {
+    holt__tree_link_down(el);
+    if (!events->origins.is_sparse) holt__backlog_link_down(el);
+  } else {
+    holt_events_credit(el->edge, UINT64_MAX);
+    /* The remote sends its events again through another node. An older node learns so which were here. */
+    if (holt_overlay_is_closed(events->overlay)) holt__unsent_tell_all(events);
+  }
+  holt__flush_link_lost(el);
+}
+
+static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change change) {
+  struct holt_events *events = arg;
+  struct holt_events_link *el = holt__link_at(edge);
+  switch (change) {
+  case HOLT_EDGE_ADDED:
+    add_link(events, el, edge);
+    break;
+  case HOLT_EDGE_GREETING:
+    holt__restart_greet(el);
+    if (!edge->is_neighbour) break;
+    holt__tree_end(events);
+    if (!holt_link_is_resumed(el->link)) el->told_changes = el->told_sequence = 0;
+    holt__checkpoint_greet(el);
+    holt__registry_greet(el);
+    break;
+  case HOLT_EDGE_UP:
+    holt__start_link_up(el);
+    if (edge->is_neighbour) on_neighbour_up(el);
+    holt__restart_link_up(el);
+    break;
+  case HOLT_EDGE_SYNCED:
+    events->origins.has_had_neighbour = true;
+    holt__start_review(events);
+    if (edge->is_neighbour && holt__start_is_blind(events)) holt__former_mark_blind(el);
+    holt__flush_link_ready(el);
+    if (edge->is_neighbour) holt__registry_link_synced(el);
+    break;
+  case HOLT_EDGE_RESYNC:
+    holt__flush_link_lost(el);
+    break;
+  case HOLT_EDGE_DOWN:
+    on_down(el);
+    break;
+  case HOLT_EDGE_LEAVING:
+    if (edge->is_neighbour) holt__tree_link_down(el);
+    holt__flush_link_lost(el);
+    holt_events_credit(el->edge, UINT64_MAX);
+    break;
+  case HOLT_EDGE_REMOVED:
+    remove_link(el);
+    break;
+  }
+}
+
+static void on_change(void *arg, enum holt_overlay_change change) {
+  struct holt_events *events = arg;
+  if (change == HOLT_OVERLAY_RESHAPE) {
+    holt__tree_end(events);
+    holt__unsent_settle(events); /* with the audiences that were considered */
+  } else if (change == HOLT_OVERLAY_ROUTES || change == HOLT_OVERLAY_ANNOUNCED) {
+    holt__restart_review(events);
+  } else if (change == HOLT_OVERLAY_WITHDRAWING) {
+    holt__repairs_hurry(events);
+  } else if (change == HOLT_OVERLAY_CLOSING) {
+    holt__tree_end(events);
+    holt__restart_closing(events);
+    holt__flush_close(events);
+    holt__gates_wake_all(events);
+    holt__parting_begin(events);
+  }
+}
+
+static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind kind, struct holt_reader in) {
+  struct holt_events_link *el = holt__link_at(from);
+  (void)arg;
+  bool is_greeted = from->neighbour.state >= HOLT_SYNC_GREETED; /* else it was meant for an earlier boot */
+  if ((kind == HOLT_GOSSIP_KEEP || kind == HOLT_GOSSIP_CHECKPOINT) && from->is_neighbour)
+    holt__checkpoint_hear(el, kind, &in);
+  if (kind == HOLT_GOSSIP_GAP && from->is_neighbour) holt__parting_hear(el, in);
+  if ((kind == HOLT_GOSSIP_CONFIRM || kind == HOLT_GOSSIP_CUT) && is_greeted) holt__tree_hear(el, kind, in);
+  if ((kind == HOLT_GOSSIP_FLUSH && (is_greeted || !from->is_neighbour)) ||
+      (kind == HOLT_GOSSIP_FLUSHED && is_greeted))
+    holt__flush_hear(el, kind, &in);
+  if (!from->is_neighbour || !holt__can_repair(el->events)) return;
+  if (kind >= HOLT_GOSSIP_RECORD && kind <= HOLT_GOSSIP_STORED) holt__registry_hear(el, kind, in);
+  if ((kind == HOLT_GOSSIP_REQUEST || kind == HOLT_GOSSIP_ANSWER) && is_greeted)
+    holt__repairs_hear(el, kind, in);
+}
+
+static void on_dropped(void *arg, struct holt_edge *edge, struct holt_msg *msg, bool was_sent) {
+  struct holt_events *events = arg;
+  struct holt_events_link *el = holt__link_at(edge);
+  (void)was_sent;
+  if (msg->type == HOLT_WIRE_EVENT)
+    holt__trace_link(events, HOLT_STEP_DROPPED, msg->tag[0], msg->tag[1], el->link);
+  if (edge->is_neighbour) holt__unsent_dropped(el, msg);
+  if (edge->is_neighbour) holt__orphans_give_up(el, msg);
+  if (msg->type == HOLT_WIRE_LAST) { /* tell it all again */
+    el->told_changes = el->told_sequence = 0;
+    holt__start_ticking(events);
+  }
+}
+
+struct holt_summaries *holt_events_drops(struct holt_edge *edge) {
+  return &holt__link_at(edge)->drops;
+}
+
+bool holt_events_notice(struct holt_edge *edge, size_t len_max, struct holt_writer *out) {
+  struct holt_events_link *el = holt__link_at(edge);
+  holt_summaries_write(&el->drops, len_max, out);
+  if (el->backlog.has_drops) holt_summaries_flag_backlog(out->data, out->len);
+  if (el->drops.count == 0) el->backlog.has_drops = false;
+  return el->drops.count > 0;
+}
+
+/* A choked link has taken something: as much of what waits for it may be acknowledged. */
+void holt_events_credit(struct holt_edge *edge, uint64_t bytes) {
+  struct holt_events_link *el = holt__link_at(edge);
+  while (bytes > 0 && !holt_list_is_empty(&el->blocked)) {
+    struct holt_delivery *e = HOLT_CONTAINER(holt_list_shift(&el->blocked), struct holt_delivery, blocked);
+    bytes -= e->msg->len < bytes ? e->msg->len : bytes;
+    holt_event_done(&e->event);
+  }
+}
+
+/* The links whose events wait for this one must not take this node for stalled. */
+void holt_events_progress(struct holt_edge *edge, unsigned hops) {
+  struct holt_events_link *el = holt__link_at(edge);
+  if (hops == 0) holt__tree_progress(el);
+  HOLT_LIST_EACH(&el->blocked, node, next) {
+    const struct holt_edge *from = HOLT_CONTAINER(node, struct holt_delivery, blocked)->from;
+    if (from != NULL && from->link != NULL) holt_link_relay_progress(from->link, hops);
+  }
+}
+
+void holt_events_room(struct holt_events *events) {
+  HOLT_LIST_EACH(&events->overlay->edges, node, next) {
+    struct holt_events_link *el = holt__link_at(HOLT_CONTAINER(node, struct holt_edge, node));
+    if (!holt_link_is_choked(el->link, HOLT_LANE_BUS) || holt_link_is_stalled(el->link, HOLT_LANE_BUS))
+      holt_events_credit(el->edge, UINT64_MAX);
+  }
+  holt__gates_open_all(events);
+}
+
+/* --- Life -------------------------------------------------------------------------------------------- */
+
+struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct holt_events_ops *ops,
+                                    void *arg) {
+  static const struct holt_layer_ops layer = {.edge_bytes = sizeof(struct holt_events_link),
+                                              .on_edge = on_edge,
+                                              .on_change = on_change,
+                                              .on_gossip = on_gossip,
+                                              .on_dropped = on_dropped};
+  struct holt_events *events = holt_alloc(sizeof *events);
+  *events = (struct holt_events){.overlay = overlay,
+                                 .env = overlay->env,
+                                 .graph = overlay->graph,
+                                 .name = holt_buf_text(overlay->name),
+                                 .boot = overlay->boot,
+                                 .buffer_timeout_ms = overlay->buffer_timeout_ms,
+                                 .frame_max = overlay->frame_max,
+                                 .ops = ops,
+                                 .arg = arg,
+                                 .groups.oldest_ms = UINT64_MAX};
+  holt__subs_init(&events->subs);
+  holt__origins_init(&events->origins, 2 * events->buffer_timeout_ms, holt__on_gap, events);
+  events->origins.on_unheard = holt__on_unheard;
+  holt_list_init(&events->links);
+  holt_list_init(&events->deliveries);
+  holt_list_init(&events->spares);
+  holt_list_init(&events->missed);
+  holt_list_init(&events->runs.all);
+  holt_list_init(&events->registry.records);
+  holt_post_init(&events->no_peer, holt__tell_no_peer, events);
+  holt__gates_init(events);
+  holt__echoes_init(events);
+  holt__flush_init(events);
+  holt__tree_init(events);
+  holt__restart_init(events);
+  holt__repairs_init(events);
+  holt_timer_init(&events->tick, events->env, holt__tick, events);
+  holt_timer_init(&events->unreported.timer, events->env, holt__unreported_warn, events);
+  holt_overlay_attach(overlay, HOLT_LAYER_EVENTS, &layer, events);
+  return events;
+}
+
+void holt_events_set_gateway(struct holt_events *events, const struct holt_events_gateway *gateway,
+                             void *arg) {
+  events->gateway = *gateway;
+  events->gateway_arg = arg;
+  events->origins.is_sparse = gateway->is_sparse;
+}
+
+void holt_events_stats(const struct holt_events *events, struct holt_events_stats *out) {
+  *out = events->stats;
+  out->emitted = events->sequence;
+  out->denied = events->overlay->denied;
+}
+
+void holt_events_part(struct holt_events *events, bool may_return) {
+  events->life.has_parted = true;
+  holt__backlog_review(events);
+  holt__restart_part(events);
+  holt__grafts_confirm(events);
+  holt__unsent_tell_all(events);
+  holt__start_review(events);
+  holt__checkpoint_leave(events);
+  if (may_return)
+    holt__registry_leave(events);
+  else
+    holt__repairs_report_held(events);
+  HOLT_LIST_EACH(&events->links, node, next)
+    holt__orphans_give_up(HOLT_CONTAINER(node, struct holt_events_link, node), NULL);
+  holt__parting_end(events);
+  holt__start_part(events);
+  holt__deliveries_part(events);
+  holt__unreported_warn(events);
+  holt_events_tell_gap(events);
+}
+
+void holt_events_free(struct holt_events *events) {
+  HOLT_ASSERT(holt_list_is_empty(&events->overlay->edges));
+  HOLT_ASSERT(events->tap_count == 0);
+  holt__tree_end(events);
+  holt__unsent_settle(events);
+  holt_overlay_attach(events->overlay, HOLT_LAYER_EVENTS, NULL, NULL);
+  holt__flush_close(events);
+  holt_events_roll_ended(events, UINT64_MAX); /* This frees the waves that wait for a roll call. */
+  holt__start_free(events);
+  holt__restart_free(events);
+  holt__repairs_free(events);
+  holt__registry_free(&events->registry);
+  holt_set_free(&events->life.former_keys);
+  holt__census_free(events);
+  holt__deliveries_free(events);
+  holt__backlog_free(events);
+  holt__subs_free(&events->subs);
+  holt__origins_free(&events->origins);
+  holt_timer_stop(&events->tick);
+  holt_timer_stop(&events->unreported.timer);
+  holt_timer_stop(&events->echoes.stall);
+  holt_timer_stop(&events->trees.confirm);
+  holt_post_cancel(&events->gates.wake);
+  holt_post_cancel(&events->no_peer);
+  holt_map_free(&events->trees.grafts);
+  holt_writer_free(&events->scratch);
+  free(events->slow);
+  free(events);
+}

@@ -1,0 +1,733 @@
+/* events_impl.h - what the files of events/ share. Each file uses only those below it:
+ *
+ *   events.c      what happens to the edges; life
+ *   emit.c        own events
+ *   receive.c     events, summaries and last numbers that arrive
+ *   last.c        the tick: holes close, and neighbours are told the last numbers
+ *   restart.c     a restarted node waits for its peers; with replay.c, see restart.h
+ *   tree.c        this node's tree; with graft.c, see tree.h
+ *   repair/       missing events are fetched from other nodes: see repair.h
+ *   flush.c       a round trip through the graph
+ *   parting.c     events of other nodes that a closing node cannot pass on
+ *   registry.c    the newest checkpoint of each name, at every node
+ *   checkpoint.c  what a node that closes leaves for its next start
+ *   backlog.c     what a link carries after an outage, or after its node was forgotten
+ *   start.c       events that wait for the first subscriptions
+ *   census.c      how many subscriptions a start has made for each pattern
+ *   former.c      whether a member knows what its former start listened to
+ *   send.c        an event goes into the buffers of links
+ *   subs.c        subscriptions and their groups
+ *   unsent.c      summaries of the events that a link does not carry
+ *   restart_log.c what a restarted node keeps for the peers that are not back
+ *   event.c       one event between its link, its handlers and the links onward
+ *   echo.c        the backlog of own events for own subscriptions
+ *   gate.c        emitters that wait for room
+ *   report.c      gaps, slow receivers and the steps of events
+ *   origins.c     what has been seen of each origin: duplicates, holes, gaps
+ *   summary.c     lists of summaries, and their bytes */
+#ifndef HOLT_EVENTS_EVENTS_IMPL_H
+#define HOLT_EVENTS_EVENTS_IMPL_H
+
+#include "base/log_limit.h"
+#include "base/state.h"
+#include "bus/events/events.h"
+#include "bus/events/gate.h"
+#include "bus/events/restart.h"
+#include "bus/events/summary.h"
+#include "bus/events/tree.h"
+#include "bus/graph/bug.h"
+
+/* The bit of all links that found no bit of their own: what they carry is never known to be dropped
+ * everywhere. */
+#define HOLT_SLOT_SHARED    ((uint64_t)1 << 63)
+#define HOLT_HOLES_MAX      1024  /* ranges kept per origin, then the oldest closes early */
+#define HOLT_ORIGINS_MAX    65536 /* then the one silent for longest is forgotten */
+#define HOLT_ORIGINS_KEPT   256   /* so many stay, however long they are silent */
+#define HOLT_TAKEN_MAX      8     /* trees of one origin that flooding has not caught up with */
+#define HOLT_HOLE_MS        5000  /* how long a hole may still be filled */
+#define HOLT_SPARSE_HOLE_MS 30000 /* the same at a sparse node: its neighbour may resend for so long */
+#define HOLT_TICK_MS        250
+
+/* --- State ------------------------------------------------------------------------------------------- */
+
+/* The subscriptions of one subject, in the order they were made. */
+struct holt_match {
+  struct holt_sub **subs;
+  size_t count, cap;
+  size_t len; /* 0: subscriptions have changed since, or an event of another subject was parsed */
+  char subject[HOLT_SUBJECT_MAX];
+};
+
+struct holt_subs {
+  struct holt_list all;
+  struct holt_list dead;
+  struct holt_trie index;
+  uint64_t made;
+  struct holt_match latest;
+};
+
+enum holt_hole_repair { HOLT_REPAIR_OPEN, HOLT_REPAIR_DONE, HOLT_REPAIR_GIVEN_UP };
+
+struct holt_hole {
+  uint64_t from, to;
+  uint64_t since_ms;
+  uint64_t lost_max;  /* so many of its events at most were for this node */
+  uint64_t reporters; /* links (by slot) that said that they do not bring it */
+  uint8_t told;       /* kinds of reports that have been passed on */
+  bool is_silent;     /* lies before the first event seen: closes without gap */
+  bool is_overlooked; /* Its events were passed over by a node that did not know this one. */
+  enum holt_hole_repair repair;
+};
+
+enum holt_report_kind { HOLT_REPORT_DROPPED = 1, HOLT_REPORT_WITHHELD = 2, HOLT_REPORT_PASSED = 4 };
+
+/* The link of `slot` (a bit of carriers) does not bring the numbers from..to. */
+struct holt_report {
+  enum holt_report_kind kind;
+  uint64_t from, to, slot, lost_max;
+  bool is_overlooked; /* see struct holt_hole */
+  bool may_repair;    /* A repair may yet bring these events. */
+};
+
+struct holt_span {
+  uint64_t from, to;
+};
+
+/* A tree has brought all events for this node among the numbers from..to. */
+struct holt_taken {
+  uint64_t tree_from; /* The first number of the tree. The origin had none for this node before `from`. */
+  uint64_t from, to;
+};
+
+/* `count` events of the span are lost. */
+typedef void (*holt_gap_cb)(void *arg, const struct holt_origin *origin, struct holt_span span,
+                            uint64_t count);
+
+struct holt_origins {
+  struct holt_map by_boot;
+  struct holt_list used;
+  struct holt_list changed;   /* by the last change of their highest number, newest last */
+  uint64_t changes;           /* so far, of all */
+  struct holt_list holed;     /* those with holes */
+  struct holt_origin *latest; /* the one asked for last */
+  uint64_t forget_ms, kept_until_ms;
+  uint64_t open_until_ms; /* Until then, holes from before this start stay open (restart.c). */
+  uint64_t looked_ms;     /* when it last looked for origins to forget */
+  bool is_sparse;         /* see struct holt_events_gateway */
+  bool is_forgotten;      /* this member has restarted, and no neighbour knows of its former start */
+  bool has_had_neighbour; /* Adverts have been exchanged over some link. */
+  holt_gap_cb on_gap;
+  holt_gap_cb on_unheard; /* For the numbers before the first one seen, which are no gap. May be NULL. */
+  void *arg;
+};
+
+/* The last outage of one link. */
+struct holt_backlog {
+  bool was_down;
+  bool has_drops;                    /* some from before the link came up are not told yet */
+  uint64_t down_ms, down_change;     /* when it began, and the changes of interest then */
+  struct holt_set widened;           /* ids of the nodes that subscribed during it */
+  struct holt_audience *skipped_for; /* of the summaries that were not kept (unsent.c); NULL: all were */
+};
+
+/* Consecutive events of one origin that went through this node. */
+struct holt_run {
+  struct holt_list node;
+  struct holt_wire_range range;
+  uint64_t accounted[]; /* by the index of a link: the last number sent to it, or in a summary for it */
+};
+
+struct holt_runs {
+  struct holt_map by_boot;
+  struct holt_list all;
+  struct holt_run *latest;
+};
+
+struct holt_flushes {
+  struct holt_list waves;
+  size_t wave_count;
+  struct holt_wave *own;
+  struct holt_list waiting, riding; /* callers: for the next own wave, and of the present one */
+  struct holt_timer begin;
+};
+
+struct holt_log_entry {
+  struct holt_msg *msg;   /* an EVENT, or a DROPPED with one summary */
+  struct holt_msg *plain; /* see holt_events_logged_plain; NULL: it has not been needed */
+  uint64_t logged_ms;
+  bool was_heard_here; /* The subscriptions of this node got the event, or it waited for them. */
+  bool is_owed;        /* see holt_events_owe */
+  bool is_contested;   /* see holt_events_contest */
+};
+
+/* See restart_log.c. */
+struct holt_restart_log {
+  struct holt_log_entry *entries; /* It grows up to its bound, and is a ring from then on. */
+  size_t cap;
+  struct holt_log_span span;
+  uint64_t current; /* The position of the event that is being handed out. */
+  uint64_t bytes;
+  struct holt_map evicted; /* boot of an origin -> struct holt_wire_range */
+};
+
+/*  NONE ──a peer returns──> RUNNING ──all are back, the time is up, or the node closes──> OVER */
+enum holt_wait_state { HOLT_WAIT_NONE, HOLT_WAIT_RUNNING, HOLT_WAIT_OVER };
+
+/* See restart.c. */
+struct holt_restart_wait {
+  enum holt_wait_state state;
+  struct holt_restart_log log;
+  struct holt_set returned_ids; /* of the neighbours that need the log no more */
+  struct holt_timer timer;      /* It runs during the wait, and while a link is paused. */
+};
+
+/* What one link has had of the restart log. */
+struct holt_replay {
+  bool has_returned;
+  bool has_restarted;    /* It has returned as a new boot. */
+  bool is_due;           /* The link is paused whenever it is up, until it gets the log. */
+  uint64_t offered_from; /* It has had its part of the entries from this position on. */
+};
+
+/* See registry.c. */
+struct holt_registry {
+  struct holt_map by_id;
+  struct holt_list records; /* oldest first */
+  uint64_t serial;          /* of the newest record */
+  size_t bytes;
+  /* These describe the record that this node sends when it closes. */
+  bool has_sent_own;
+  uint64_t own_generation;
+  uint64_t own_event_count; /* The events that had arrived; UINT64_MAX if some were not handled yet. */
+  uint64_t confirm_by_ms;   /* The end of the wait for its confirmation. */
+};
+
+/* What one link has had of the registry. */
+struct holt_registry_cursor {
+  uint64_t sent;         /* The records up to this serial are sent or skipped. */
+  uint64_t session_from; /* The newest serial when its session began. */
+  bool gets_all;         /* It is also sent the checkpoints from before its session. */
+};
+
+/* A count that begins anew at `reset_ms`. */
+struct holt_quota {
+  uint64_t reset_ms;
+  unsigned count;
+};
+
+/* The moments of this start that decide which missed events it may fetch (repair/claims.c). */
+struct holt_lifeline {
+  bool has_had_link;
+  bool has_lost_link;
+  uint64_t first_loss_change; /* The changes of interest when it first lost a link. */
+  bool has_parted;
+  bool has_had_namesake;       /* Another node of this name has closed while this one ran. */
+  uint64_t former_boot;        /* The start before this one, as far as the registry tells. */
+  struct holt_set former_keys; /* The subscriptions in its checkpoint. */
+  uint64_t first_link_ms, last_link_ms;
+  uint64_t first_dial_ms;  /* From then on, own events have waited for the first link. */
+  uint64_t started_ms;     /* When the owner had made its first subscriptions. */
+  uint64_t tapped_ms;      /* When the gateway last added a listener. */
+  bool is_continued;       /* It has taken the checkpoint of the start right before it. */
+  bool was_continued_late; /* It had announced its subscriptions by then, without the former ones. */
+  uint64_t continued_ms;   /* When it took that checkpoint. */
+  uint64_t absence_ms;     /* For how long before that it may have missed the events of unknown origins. */
+};
+
+/* What events/ keeps of an edge. */
+struct holt_events_link {
+  struct holt_list node; /* in events->links; alone if the edge is no neighbour */
+  struct holt_events *events;
+  struct holt_edge *edge;
+  struct holt_link *link;
+  uint64_t made_ms;
+  uint64_t kept_before_ms;        /* a starting node keeps the events from before this time (start.c) */
+  uint64_t slot;                  /* its bit in holt_origin.carriers */
+  uint64_t told_changes;          /* last numbers were told up to this change … */
+  uint64_t told_sequence;         /* … and of our own events up to this one */
+  struct holt_list blocked;       /* events that wait for its credit to be acknowledged */
+  struct holt_gate gate;          /* emitters that wait for it */
+  struct holt_summaries drops;    /* of what left its buffer: sent in that place */
+  struct holt_summaries passed;   /* of what never entered it: sent behind it */
+  struct holt_summaries withheld; /* of what the rules of the remote's certificate keep from it */
+  struct holt_backlog backlog;
+  struct holt_replay replay;
+  struct holt_writer checkpoint; /* of the remote's last close */
+  struct holt_registry_cursor records;
+  struct holt_quota repair_requests;
+  bool can_repair;          /* The remote knows records and repairs. */
+  bool is_redundant;        /* It is down, and this node has moved to a hub that is linked with its remote. */
+  bool was_elsewhere;       /* The remote or its former start was in the graph before this session. */
+  bool joins_members;       /* both ends of its last connection were members */
+  bool was_absent_at_close; /* it was down when this node began to close */
+};
+
+/* What the warning of parting.c says. */
+struct holt_stranded {
+  uint64_t count;
+  char whom[HOLT_NAME_MAX + 1]; /* the first neighbour that lacks one of these events */
+  bool has_others;
+};
+
+/* Lost events of which their neighbour cannot be told (report.c). */
+struct holt_unreported {
+  uint64_t count;               /* since the last warning */
+  char whom[HOLT_NAME_MAX + 1]; /* the last of these neighbours */
+  struct holt_log_limit warning;
+  struct holt_timer timer;
+};
+
+/* See census.c. */
+struct holt_census {
+  struct holt_map counts; /* hash of a pattern -> its number of subscriptions, a uint64_t */
+  bool is_taken;          /* the counts are those of this start, and not of the former */
+  bool has_heard;         /* a neighbour has a checkpoint with counts, which the next one has to replace */
+};
+
+/* See former.c. */
+struct holt_former {
+  bool exists;        /* this member has found its state in its data directory */
+  bool is_told;       /* a neighbour has told the patterns of the former start */
+  bool was_blind;     /* a checkpoint says that these patterns are incomplete */
+  bool has_left_mark; /* this start has told a neighbour that it is blind */
+};
+
+/* See echo.c. */
+struct holt_echoes {
+  size_t sub_count; /* subscriptions that hear own events */
+  size_t bytes;
+  bool is_stalled;
+  struct holt_gate gate;
+  struct holt_timer stall;
+};
+
+/* What a delivery is for which no link waits. */
+enum holt_local_kind {
+  HOLT_LOCAL_IMPORT, /* see struct holt_emission */
+  HOLT_LOCAL_ECHO,
+  HOLT_LOCAL_KEPT /* it was acknowledged during the start, and is handed out again */
+};
+
+/* An event that is handed out, or waits for the credit of a link. */
+struct holt_delivery {
+  struct holt_event event;                  /* first */
+  struct holt_events *events;               /* NULL after holt_events_free */
+  struct holt_list node;                    /* in events->deliveries */
+  struct holt_list blocked;                 /* in `blocked` of a link, one link at a time */
+  struct holt_graft *graft;                 /* NULL, or the one that confirms it, … */
+  struct holt_list open;                    /* … its node there, … */
+  void (*confirm)(struct holt_delivery *e); /* … and what tells it that the event is done */
+  uint32_t refs, owed;
+  bool is_repeated;          /* its listeners have had it, its groups perhaps not */
+  bool is_repaired;          /* It came in an answer, so its link awaits no acknowledgement. */
+  bool skips_groups;         /* see holt_events_accept_here */
+  enum holt_local_kind kind; /* unused with `from` */
+  struct holt_edge *from;    /* retained; NULL: no link waits for it */
+  uint64_t number;           /* at its link */
+  struct holt_msg *msg;      /* of a spare it may be NULL */
+  size_t msg_bytes;          /* room in it */
+};
+
+struct holt_events {
+  struct holt_overlay *overlay;
+  struct holt_env *env; /* from here to `frame_max`: as in the overlay, for the path of an event */
+  struct holt_graph *graph;
+  struct holt_buf name;
+  uint64_t boot, buffer_timeout_ms;
+  uint32_t frame_max;
+  const struct holt_events_ops *ops;
+  void *arg;
+  struct holt_events_gateway gateway;
+  void *gateway_arg;
+  size_t tap_count;
+  uint64_t sequence;
+  struct holt_subs subs;
+  bool was_heard; /* there has been a subscription or a tap, or an event for one of the former start */
+  struct holt_start *start; /* NULL: the node has started */
+  /* Tells start.c of each subscription that begins or ends; NULL without `start`. */
+  void (*on_sub)(struct holt_events *events, const struct holt_sub *sub, bool has_ended);
+  struct holt_echoes echoes;
+  struct holt_origins origins;
+  struct holt_list links; /* of the neighbours */
+  uint64_t slots;         /* bits given to links */
+  struct holt_list deliveries, spares;
+  unsigned spare_count;
+  struct holt_gates gates;
+  struct holt_timer tick;
+  uint64_t told_ms; /* when last numbers were told */
+  struct holt_runs runs;
+  struct holt_flushes flushes;
+  struct holt_trees trees;
+  struct {
+    size_t count;       /* of subscriptions in groups */
+    uint64_t oldest_ms; /* see holt_events_take_oldest_ms: its birth; UINT64_MAX: none */
+    uint8_t choices[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
+    uint64_t departures;
+    bool has_left; /* a subscription with a group has ended */
+  } groups;
+  struct holt_list missed; /* see backlog.c */
+  size_t missed_count, missed_ranges;
+  struct holt_unreported unreported;
+  struct holt_log_limit unheard_warning; /* see holt_events_warn_of_unheard */
+  struct holt_writer scratch;
+  struct holt_wire_range gap; /* the origin of lost events that are not reported yet … */
+  uint64_t gap_count;         /* … and how many */
+  struct holt_post no_peer;   /* reports events without a peer … */
+  uint64_t no_peer_untold;    /* … and how many there are */
+  size_t own_backlog;         /* see holt_events_own_backlog */
+  struct holt_slow *slow;     /* see report.c; NULL: no receiver ever was */
+  struct holt_trace *trace;   /* NULL: steps are not kept */
+  struct holt_events_stats stats;
+  void (*on_checkpoint_used)(void *arg);
+  void *checkpoint_arg;
+  bool saves_checkpoint; /* in a data directory */
+  struct holt_census census;
+  struct holt_former former;
+  struct holt_stranded stranded;
+  struct holt_restart_wait restart;
+  struct holt_lifeline life;
+  struct holt_registry registry;
+  struct holt_repairs *repairs;
+};
+
+static inline struct holt_events_link *holt__link_at(const struct holt_edge *edge) {
+  return edge->data[HOLT_LAYER_EVENTS];
+}
+
+static inline struct holt_events_link *holt__link_of(const struct holt_neighbour *neighbour) {
+  return holt__link_at(holt_edge_of(neighbour));
+}
+
+static inline bool holt__has_listened(const struct holt_events *events) {
+  return events->was_heard || (events->start != NULL && holt_graph_has_former_interest(events->graph));
+}
+
+static inline bool holt__is_awaiting(const struct holt_events *events) {
+  return events->restart.state == HOLT_WAIT_RUNNING;
+}
+
+static inline bool holt__can_repair(const struct holt_events *events) {
+  return !events->origins.is_sparse && events->overlay->era == HOLT_ERA_REPAIR;
+}
+
+static inline void holt__start_ticking(struct holt_events *events) {
+  if (!holt_timer_is_active(&events->tick)) holt_timer_start(&events->tick, HOLT_TICK_MS);
+}
+
+/* --- orphans.c --------------------------------------------------------------------------------------- */
+
+/* The link gives up this message (borrowed), or with NULL all that it holds. */
+void holt__orphans_give_up(struct holt_events_link *el, const struct holt_msg *msg);
+/* Report the events for the pools of dead neighbours. Returns whether a later tick has to look again. */
+bool holt__orphans_watch(struct holt_events *events);
+
+/* --- origins.c --------------------------------------------------------------------------------------- */
+
+void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms, holt_gap_cb on_gap, void *arg);
+void holt__origins_free(struct holt_origins *origins);
+struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boot, struct holt_buf name,
+                                      uint64_t now_ms);
+/* Forget those that have been silent for `forget_ms`. True: more than HOLT_ORIGINS_KEPT are left. */
+bool holt__origins_prune(struct holt_origins *origins, uint64_t now_ms);
+/* The origin emits its first event: no hole of it is silent. Its name comes with its first number. */
+void holt__origins_expect(struct holt_origins *origins, uint64_t boot, uint64_t now_ms);
+/* Enter one event. */
+enum holt_seen holt__origin_see(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
+                                uint64_t now_ms);
+/* A tree has brought the event `span.to`; `span.from` was its first, and `flooded` the last number before the
+ * tree. False: the event is to be ignored, and so are all later ones of this tree. */
+bool holt__origin_take(struct holt_origins *origins, struct holt_origin *origin, uint64_t flooded,
+                       struct holt_span span, uint64_t now_ms);
+/* What a flooded event that was `seen` so is to the handlers, if `taken_count` is not 0. */
+enum holt_seen holt__origin_beside_tree(const struct holt_origin *origin, uint64_t number,
+                                        enum holt_seen seen);
+/* The last number below which this node lacks nothing. */
+uint64_t holt__origin_settled(const struct holt_origin *origin);
+/* Numbers that are missing here, and of which this is the first report of its kind, are handed to `each` in
+ * ranges. Those that every link that carries the origin has reported are given up at once. */
+void holt__origin_report(struct holt_origins *origins, struct holt_origin *origin,
+                         const struct holt_report *report, uint64_t now_ms,
+                         void (*each)(void *arg, uint64_t from, uint64_t to), void *arg);
+/* The numbers below `from` that have not come may come for five more seconds; those from there up to `to` are
+ * not missed. Nothing happens unless `to` is above the highest; then `from` is, too. */
+void holt__origin_advance(struct holt_origins *origins, struct holt_origin *origin, uint64_t from,
+                          uint64_t to, uint64_t now_ms);
+/* The link of `slot`, made at `since_ms`, is gone: it carries nothing any more. */
+void holt__origins_forget_slot(struct holt_origins *origins, uint64_t slot, uint64_t since_ms);
+/* The index of the first hole that ends at `number` or later. */
+size_t holt__hole_at(const struct holt_origin *origin, uint64_t number);
+/* Whether the handlers may lack events of the hole, and can still get them in order. */
+bool holt__hole_is_repairable(const struct holt_origin *origin, const struct holt_hole *hole);
+/* Whether its events may be from before this node's time. */
+bool holt__hole_is_unsure(const struct holt_origin *origin, const struct holt_hole *hole);
+/* Whether a tree has brought this number. */
+bool holt__origin_has_taken(const struct holt_origin *origin, uint64_t number);
+/* This node misses none of these numbers any more. They stay open for the nodes behind it. */
+void holt__origin_mark_repaired(struct holt_origins *origins, struct holt_origin *origin,
+                                struct holt_span span);
+/* The holes from this number on are not from before this node's time, so what stays missing is a gap. */
+void holt__origin_owe_from(struct holt_origin *origin, uint64_t number);
+/* No repair fills the holes up to this number. A hole closes now if all links have reported it. */
+void holt__origin_give_up(struct holt_origins *origins, struct holt_origin *origin, uint64_t to);
+/* Give up the holes that are old enough. */
+void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms);
+
+/* --- report.c ---------------------------------------------------------------------------------------- */
+
+/* Something of this origin has come over the link. */
+struct holt_origin *holt__origin_over(struct holt_events_link *el, uint64_t boot, struct holt_buf name);
+void holt__on_gap(void *events, const struct holt_origin *origin, struct holt_span span, uint64_t count);
+void holt__on_unheard(void *events, const struct holt_origin *origin, struct holt_span span, uint64_t count);
+/* So many events are lost for this neighbour, and no record of them is left. */
+void holt__unreported_note(struct holt_events *events, const char *name, uint64_t count);
+void holt__unreported_warn(void *events);
+/* An event has found no room for this receiver, which has not dealt with one of `lag_ms` ago. */
+void holt__slow_note(struct holt_events *events, const char *name, uint64_t lag_ms, bool is_stalled);
+void holt__trace(struct holt_events *events, enum holt_step_kind kind, const struct holt_wire_event *event);
+void holt__trace_link(struct holt_events *events, enum holt_step_kind kind, uint64_t boot, uint64_t sequence,
+                      const struct holt_link *link);
+
+/* --- restart_log.c ----------------------------------------------------------------------------------- */
+
+/* These two need holt__is_awaiting. `msg` is retained, and `summary` is copied. */
+void holt__log_append(struct holt_events *events, struct holt_msg *msg, bool was_heard_here);
+void holt__log_append_summary(struct holt_events *events, const struct holt_summary *summary);
+/* The position must be in the log. Returned: valid until the next entry is appended. */
+struct holt_log_entry *holt__log_entry(const struct holt_restart_log *log, uint64_t position);
+/* The event at a position is handed out only now. Returns it as holt_events_logged_at does. */
+struct holt_msg *holt__log_revisit(struct holt_events *events, uint64_t position);
+/* The event at a position, with choices for the groups behind the link. Borrowed until the log changes. */
+struct holt_msg *holt__log_hand_on(struct holt_events_link *to, uint64_t position);
+/* Only the ranges of evicted events remain. Nothing may be appended afterwards. */
+void holt__log_evict_all(struct holt_events *events);
+/* It reports nothing, and may be called again. */
+void holt__log_free(struct holt_restart_log *log);
+
+/* --- unsent.c ---------------------------------------------------------------------------------------- */
+
+/* These numbers count as passed over on each link for which holt__unsent_except is not called. */
+struct holt_run *holt__unsent_begin(struct holt_events *events, uint64_t boot, struct holt_buf origin,
+                                    uint64_t from, uint64_t to);
+void holt__unsent_except(struct holt_run *run, struct holt_events_link *el, uint64_t from);
+/* The link gets the last number of the run in a summary that speaks for its neighbour alone. */
+void holt__unsent_skip(struct holt_run *run, struct holt_events_link *el);
+/* End all runs: what they have passed over becomes summaries. */
+void holt__unsent_settle(struct holt_events *events);
+/* Empty a list into the buffer of the link, as messages of this type. */
+void holt__unsent_write(struct holt_events_link *el, struct holt_summaries *list, enum holt_wire_type type);
+/* That for what was passed over; and for what was withheld, if the link is up. */
+void holt__unsent_tell(struct holt_events_link *el);
+void holt__unsent_tell_withheld(struct holt_events_link *el);
+/* Settle, and tell all links what was passed over. */
+void holt__unsent_tell_all(struct holt_events *events);
+/* The remote may not hear these events: it is told soon that it does not miss them. */
+void holt__unsent_withhold(struct holt_events_link *el, struct holt_wire_range range);
+/* The link gets this summary (copied) before its next event. The branches must be up to date. */
+void holt__unsent_pass_over(struct holt_events_link *el, const struct holt_summary *whole);
+void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *msg);
+void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary *summary);
+
+/* --- echo.c ------------------------------------------------------------------------------------------ */
+
+void holt__echoes_init(struct holt_events *events);
+/* Whether one more echo may be made: 0, HOLT_EAGAIN or HOLT_ESTALLED. */
+int holt__echo_room(struct holt_events *events, struct holt_buf subject, bool has_turn);
+void holt__echo_done(struct holt_events *events, size_t cost);
+
+/* --- event.c ----------------------------------------------------------------------------------------- */
+
+/* The bytes of a valid EVENT, or of a TREE_EVENT without its mask; and their fields. Both are borrowed. */
+struct holt_buf holt__event_body(const struct holt_msg *event);
+struct holt_wire_event holt__event_read(const struct holt_msg *event);
+/* The event of a message that came in, with a copy of its bytes. NULL when memory is out. */
+struct holt_delivery *holt__delivery_new(struct holt_events *events, struct holt_edge *from,
+                                         const struct holt_link_message *message,
+                                         const struct holt_wire_event *wire);
+/* The memory that it takes. */
+size_t holt__delivery_cost(const struct holt_delivery *e);
+/* The caller, who has retained it, owes it a holt_event_done; also if it was acknowledged already. */
+void holt__delivery_reopen(struct holt_delivery *e);
+/* The node closes. Report as a gap the unhandled events that no other node has any more. */
+void holt__deliveries_part(struct holt_events *events);
+void holt__deliveries_free(struct holt_events *events);
+
+/* --- subs.c ------------------------------------------------------------------------------------------ */
+
+void holt__subs_init(struct holt_subs *subs);
+void holt__subs_free(struct holt_subs *subs);
+struct holt_sub *holt__subs_add(struct holt_subs *subs, const char *pattern, size_t len, holt_event_cb cb,
+                                void *arg);
+void holt__subs_remove(struct holt_subs *subs, struct holt_sub *sub);
+/* Valid until the next call; skip those that are dead. */
+const struct holt_match *holt__subs_match(struct holt_subs *subs, const char *subject, size_t len);
+/* The same for the event of the last holt_events_parse, which has compared the subject. */
+const struct holt_match *holt__subs_of_parsed(struct holt_subs *subs, const struct holt_wire_event *wire);
+void holt__hand_out(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match);
+/* Report a gap if the event was chosen for this node in a group that it has left, and that has other members.
+ */
+void holt__report_unclaimed(struct holt_events *events, const struct holt_wire_event *wire,
+                            const struct holt_match *match);
+/* Report a gap if the rules of a neighbour keep the event from the member of a group that was chosen. */
+void holt__report_barred(struct holt_events *events, const struct holt_edge *from,
+                         const struct holt_wire_event *wire);
+
+/* --- send.c ------------------------------------------------------------------------------------------ */
+
+/* Behind the summaries of what came before it. */
+void holt__send(struct holt_events_link *el, struct holt_msg *msg);
+/* Send `msg` for the event, which is not acknowledged before the link has credit for it. */
+void holt__pass(struct holt_events_link *el, struct holt_delivery *e, struct holt_msg *msg);
+/* Send an event over the links that want it. `e` is NULL for an own event; with `may_drop`, a stalled link
+ * without room does not get that one. */
+void holt__spread(struct holt_events *events, const struct holt_targets *targets,
+                  const struct holt_wire_event *wire, struct holt_msg *msg, struct holt_delivery *e,
+                  bool may_drop);
+/* As holt_graph_need. It also considers the newest subscriptions of other nodes in this process. */
+enum holt_need holt__need(const struct holt_events_link *el, struct holt_buf subject);
+/* Whether an event that has come may concern the gateway; and sending it there. */
+bool holt__is_tapped(const struct holt_events *events, const struct holt_wire_event *wire);
+void holt__send_to_taps(struct holt_events *events, struct holt_delivery *e,
+                        const struct holt_wire_event *wire);
+/* As holt_link_room, for an own event. Without `has_turn` it has no room behind emits that wait. */
+int holt__find_room(struct holt_events_link *el, struct holt_buf subject, size_t size, bool has_turn);
+
+/* --- census.c ---------------------------------------------------------------------------------------- */
+
+uint64_t holt__pattern_hash(const struct holt_sub *sub);
+/* A checkpoint says that the former start had `count` subscriptions of this pattern. */
+void holt__census_hear(struct holt_events *events, uint64_t pattern, uint64_t count);
+/* The start is over: its subscriptions replace those of the former start. */
+void holt__census_take(struct holt_events *events);
+/* The patterns that have fewer subscriptions than at the former start. Returned: the caller frees the set. */
+struct holt_set holt__census_lacking(struct holt_events *events);
+void holt__census_free(struct holt_events *events);
+
+/* --- former.c ---------------------------------------------------------------------------------------- */
+
+bool holt__former_is_unknown(const struct holt_events *events);
+/* Adverts have arrived, perhaps that of the former start. */
+void holt__former_review(struct holt_events *events);
+/* A blind start has exchanged its adverts with this neighbour. */
+void holt__former_mark_blind(struct holt_events_link *el);
+/* The start ends, so the next one needs nothing that the former has left. */
+void holt__former_forget(struct holt_events *events);
+
+/* --- start.c ----------------------------------------------------------------------------------------- */
+
+/* These two need `events->start`. An event has arrived: returns what holt__subs_match does, once these
+ * subscriptions have had the earlier events. */
+const struct holt_match *holt__start_arrival(struct holt_events *events, const struct holt_wire_event *wire);
+/* The event has been handed to the subscriptions of `match`, and the caller still owes it. */
+void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match);
+void holt__start_link_up(struct holt_events_link *el);
+/* If the node is starting, it attracts and keeps all events until its start ends. */
+void holt__start_keep_all(struct holt_events *events);
+/* Whether the node is starting, and keeps all events since it does not know its former start (former.c). */
+bool holt__start_is_blind(const struct holt_events *events);
+/* A neighbour may have told the node about its former start. */
+void holt__start_review(struct holt_events *events);
+void holt__start_part(struct holt_events *events);
+/* The kept events (borrowed) that no subscription has had, if the node does not know which it expects. */
+void holt__start_each_unclaimed(struct holt_events *events,
+                                void (*each)(void *arg, const struct holt_msg *msg), void *arg);
+void holt__start_free(struct holt_events *events);
+
+/* --- backlog.c --------------------------------------------------------------------------------------- */
+
+void holt__backlog_link_down(struct holt_events_link *el);
+void holt__backlog_link_up(struct holt_events_link *el);
+/* Mark the links that the routes through another hub have made redundant. */
+void holt__backlog_review(struct holt_events *events);
+void holt__backlog_link_gone(struct holt_events_link *el);
+void holt__backlog_hear(struct holt_events_link *from, const struct holt_summary *summary);
+void holt__backlog_free(struct holt_events *events);
+
+/* --- checkpoint.c --------------------------------------------------------------------------------- */
+
+enum { HOLT_CENSUS_BOOT = 0 };   /* No node has this boot, so such an entry is harmless to an older one. */
+enum { HOLT_BLIND_PATTERN = 0 }; /* This entry of the census marks the checkpoint of a blind start. */
+
+static inline bool holt__leaves_checkpoints(const struct holt_events *events) {
+  return !events->origins.is_sparse && events->overlay->era != HOLT_ERA_ROUTES;
+}
+
+/* The links are about to close. */
+void holt__checkpoint_leave(struct holt_events *events);
+/* The link is up, and has sent nothing yet. */
+void holt__checkpoint_greet(struct holt_events_link *el);
+/* KEEP or CHECKPOINT. */
+void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader *in);
+
+/* Append the checkpoint for the registry. */
+void holt__checkpoint_write(struct holt_events *events, struct holt_writer *out);
+/* This start continues where that checkpoint (borrowed) ends. A malformed one is ignored. */
+void holt__checkpoint_continue(struct holt_events_link *from, struct holt_buf checkpoint, uint64_t age_ms);
+/* Whether the node of this id listens to the event only in groups, for which other nodes were chosen. */
+bool holt__checkpoint_rules_out(const struct holt_events *events, struct holt_buf checkpoint, uint64_t id,
+                                const struct holt_wire_event *wire);
+
+/* --- registry.c -------------------------------------------------------------------------------------- */
+
+/* The links are about to close. */
+void holt__registry_leave(struct holt_events *events);
+/* The link is up, and has sent nothing yet. */
+void holt__registry_greet(struct holt_events_link *el);
+void holt__registry_link_synced(struct holt_events_link *el);
+/* A RECORD, DIGEST or STORED has arrived from a neighbour. */
+void holt__registry_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader in);
+/* Send each link the next records that it lacks. */
+void holt__registry_flush(struct holt_events *events);
+/* Whether an absent listener does not miss the event: a later start has continued its checkpoint, or other
+ * nodes of its groups were chosen. */
+bool holt__registry_rules_out(const struct holt_events *events, const struct holt_vertex *listener,
+                              const struct holt_wire_event *wire);
+void holt__registry_free(struct holt_registry *registry);
+
+/* --- parting.c --------------------------------------------------------------------------------------- */
+
+/* A stopping node has got a duplicate. If it is the origin's own, and a relay's earlier copy is still
+ * unhandled, the relay gets its acknowledgement in place of the origin. True: this message is acknowledged
+ * later. */
+bool holt__parting_leave_to_origin(struct holt_events *events, struct holt_edge *from, uint64_t number,
+                                   const struct holt_wire_event *wire);
+/* The node begins to close. */
+void holt__parting_begin(struct holt_events *events);
+/* The links are about to close: report the events of other nodes that are still in their buffers. */
+void holt__parting_end(struct holt_events *events);
+/* `in` is the body of a GAP. */
+void holt__parting_hear(struct holt_events_link *from, struct holt_reader in);
+
+/* --- flush.c ----------------------------------------------------------------------------------------- */
+
+void holt__flush_init(struct holt_events *events);
+void holt__flush_close(struct holt_events *events);
+void holt__flush_hear(struct holt_events_link *el, enum holt_gossip_kind kind, struct holt_reader *in);
+/* The partner has turned out to be OLD, or is SYNCED. */
+void holt__flush_link_ready(struct holt_events_link *el);
+/* No answer can be expected over this link. */
+void holt__flush_link_lost(struct holt_events_link *el);
+
+/* --- replay.c, restart.c ----------------------------------------------------------------------------- */
+
+/* Send a neighbour its part of the restart log. Its link is up, and has written no event so far. */
+void holt__replay(struct holt_events_link *el);
+
+void holt__restart_init(struct holt_events *events);
+/* The link is up: these two come before and after the graph learns that. */
+void holt__restart_greet(struct holt_events_link *el);
+void holt__restart_link_up(struct holt_events_link *el);
+/* The graph has changed, so a pause or the wait may end. */
+void holt__restart_review(struct holt_events *events);
+void holt__restart_closing(struct holt_events *events);
+/* The links are about to close. */
+void holt__restart_part(struct holt_events *events);
+void holt__restart_free(struct holt_events *events);
+
+/* --- last.c, emit.c ---------------------------------------------------------------------------------- */
+
+/* A node that comes from another hub learns what it lacks, ahead of any new event. */
+void holt__last_link_up(struct holt_events_link *el);
+void holt__tick(void *events);
+void holt__tell_no_peer(void *events);
+
+#endif /* HOLT_EVENTS_EVENTS_IMPL_H */

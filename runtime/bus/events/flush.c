@@ -1,0 +1,203 @@
+/* flush.c - a round trip through the graph, behind the adverts (the echo algorithm of Chang, 1982).
+ *
+ * - A node that is asked for the first time asks its other neighbours, and answers when they all have. Asked
+ *   again meanwhile, it answers at once.
+ * - A link is asked once its adverts are exchanged. An older holt is not asked: it gets and sends everything.
+ * - A gateway asks its listeners in a roll call. A sparse node waits until it has a neighbour.
+ * - A wave may ask the nodes that are starting to keep all events. Their adverts for that precede the answer.
+ * - A link breaks before its answer: the wave is incomplete, and the node that began it begins another. */
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "bus/events/events_impl.h"
+
+enum { WAVES_MAX = 4096, RETRY_MS = 20 };
+
+/* The last byte of FLUSH. An older holt reads both as a plain one. */
+enum { ASK_PLAIN = 1, ASK_TO_KEEP = 2 };
+
+struct holt_wave {
+  struct holt_list node;
+  uint64_t id;
+  struct holt_events_link *parent;  /* NULL: it is our own, or that link is lost */
+  struct holt_map unasked, awaited; /* of links */
+  uint64_t roll;                    /* the roll call that it waits for; 0: none */
+  bool is_whole;
+  bool asks_to_keep;
+};
+
+static void send_wave(struct holt_events_link *el, enum holt_gossip_kind kind, uint64_t id, uint8_t detail) {
+  struct holt_events *events = el->events;
+  uint8_t body[10] = {(uint8_t)kind, [9] = detail};
+  holt_put_u64(body + 1, id);
+  holt_overlay_hurry_interest(events->overlay);
+  if (holt_graph_has_groups(events->graph))
+    holt_overlay_hurry(events->overlay); /* ROUTEs tell of members, and of the ways to them */
+  holt_edge_gossip(el->edge, holt_buf(body, sizeof body));
+}
+
+static void end_callers(struct holt_list *callers, int status) {
+  for (struct holt_list *node; (node = holt_list_shift(callers)) != NULL;) {
+    struct holt_events_flush *flush = HOLT_CONTAINER(node, struct holt_events_flush, node);
+    flush->cb(flush->arg, status);
+  }
+}
+
+static void end_if_answered(struct holt_events *events, struct holt_wave *wave) {
+  struct holt_flushes *flushes = &events->flushes;
+  if (wave->awaited.count > 0 || wave->roll != 0) return;
+  holt_list_remove(&wave->node);
+  flushes->wave_count--;
+  if (wave->parent != NULL) send_wave(wave->parent, HOLT_GOSSIP_FLUSHED, wave->id, wave->is_whole);
+  if (wave == flushes->own) {
+    if (wave->is_whole) end_callers(&flushes->riding, 0);
+    flushes->own = NULL;
+    holt_list_move(&flushes->waiting, &flushes->riding);
+    if (!holt_list_is_empty(&flushes->waiting))
+      holt_timer_start(&flushes->begin, wave->is_whole ? 0 : RETRY_MS);
+  }
+  holt_map_free(&wave->unasked);
+  holt_map_free(&wave->awaited);
+  free(wave);
+}
+
+static void ask(struct holt_wave *wave, struct holt_events_link *el) {
+  if (el->edge->neighbour.state == HOLT_SYNC_SYNCED)
+    send_wave(el, HOLT_GOSSIP_FLUSH, wave->id, wave->asks_to_keep ? ASK_TO_KEEP : ASK_PLAIN);
+  else if (el->edge->neighbour.state == HOLT_SYNC_OLD)
+    holt_map_remove(&wave->awaited, (uintptr_t)el);
+  else
+    holt_map_set(&wave->unasked, (uintptr_t)el, el);
+}
+
+static void begin_wave(struct holt_events *events, uint64_t id, struct holt_events_link *parent,
+                       bool asks_to_keep) {
+  struct holt_wave *wave = holt_alloc(sizeof *wave);
+  *wave = (struct holt_wave){.id = id, .parent = parent, .is_whole = true, .asks_to_keep = asks_to_keep};
+  if (events->gateway.call_roll != NULL) wave->roll = events->gateway.call_roll(events->gateway_arg);
+  holt_list_push(&events->flushes.waves, &wave->node);
+  events->flushes.wave_count++;
+  if (parent == NULL) events->flushes.own = wave;
+  HOLT_LIST_EACH(&events->links, node, next) {
+    struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
+    bool is_absent = !holt_link_is_up(el->link) && !events->origins.is_sparse;
+    if (el == parent || is_absent || (HOLT_HAS_BUG(HOLT_BUS_BUG_FLUSH_ONE_HOP) && parent != NULL)) continue;
+    holt_map_set(&wave->awaited, (uintptr_t)el, el);
+    ask(wave, el);
+  }
+  end_if_answered(events, wave);
+}
+
+void holt__flush_hear(struct holt_events_link *el, enum holt_gossip_kind kind, struct holt_reader *in) {
+  struct holt_events *events = el->events;
+  uint64_t id = holt_read_u64(in);
+  uint8_t detail = holt_read_u8(in);
+  struct holt_wave *wave = NULL;
+  if (in->failed) return;
+  HOLT_LIST_EACH(&events->flushes.waves, node, next)
+    if (HOLT_CONTAINER(node, struct holt_wave, node)->id == id)
+      wave = HOLT_CONTAINER(node, struct holt_wave, node);
+  if (kind == HOLT_GOSSIP_FLUSH && wave == NULL && events->flushes.wave_count < WAVES_MAX) {
+    if (detail == ASK_TO_KEEP) holt__start_keep_all(events);
+    begin_wave(events, id, el, detail == ASK_TO_KEEP);
+  } else if (kind == HOLT_GOSSIP_FLUSH) {
+    send_wave(el, HOLT_GOSSIP_FLUSHED, id, wave != NULL);
+  } else if (wave != NULL && holt_map_remove(&wave->awaited, (uintptr_t)el) != NULL) {
+    wave->is_whole = wave->is_whole && detail != 0;
+    end_if_answered(events, wave);
+  }
+}
+
+void holt__flush_link_ready(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
+  HOLT_LIST_EACH(&events->flushes.waves, node, next) {
+    struct holt_wave *wave = HOLT_CONTAINER(node, struct holt_wave, node);
+    if (holt_map_remove(&wave->unasked, (uintptr_t)el) != NULL) ask(wave, el);
+    end_if_answered(events, wave);
+  }
+}
+
+bool holt_events_roll_ended(struct holt_events *events, uint64_t roll) {
+  bool needs_next = false;
+  HOLT_LIST_EACH(&events->flushes.waves, node, next) {
+    struct holt_wave *wave = HOLT_CONTAINER(node, struct holt_wave, node);
+    needs_next = needs_next || wave->roll > roll;
+    if (wave->roll == 0 || wave->roll > roll) continue;
+    wave->roll = 0;
+    end_if_answered(events, wave);
+  }
+  return needs_next;
+}
+
+void holt__flush_link_lost(struct holt_events_link *el) {
+  struct holt_events *events = el->events;
+  const struct holt_vertex *vertex = holt_graph_find(events->graph, el->edge->neighbour.last.boot);
+  const struct holt_lsa *interest = vertex != NULL ? &vertex->lsa[HOLT_LSA_INTEREST] : NULL;
+  bool is_dead_end = interest != NULL && interest->version != 0 && interest->links.count <= 1;
+  HOLT_LIST_EACH(&events->flushes.waves, node, next) {
+    struct holt_wave *wave = HOLT_CONTAINER(node, struct holt_wave, node);
+    if (wave->parent == el) {
+      send_wave(el, HOLT_GOSSIP_FLUSHED, wave->id, false);
+      wave->parent = NULL;
+    }
+    /* Nodes with one link may come and go all the time; the wave waits for no other node through them. */
+    bool is_spared =
+        (holt_map_remove(&wave->unasked, (uintptr_t)el) != NULL || is_dead_end) && !holt_link_is_up(el->link);
+    if (holt_map_remove(&wave->awaited, (uintptr_t)el) != NULL && !is_spared) wave->is_whole = false;
+    end_if_answered(events, wave);
+  }
+}
+
+/* --- Callers -------------------------------------------------------------------------------------- */
+
+static bool any_asks_to_keep(struct holt_list *callers) {
+  HOLT_LIST_EACH(callers, node, next)
+    if (HOLT_CONTAINER(node, struct holt_events_flush, node)->asks_to_keep) return true;
+  return false;
+}
+
+static void on_begin(void *arg) {
+  struct holt_events *events = arg;
+  struct holt_flushes *flushes = &events->flushes;
+  if (flushes->own != NULL || holt_list_is_empty(&flushes->waiting)) return;
+  holt_list_move(&flushes->riding, &flushes->waiting);
+  holt_graph_narrow(events->graph, holt_env_now_ms(events->env));
+  begin_wave(events, holt_env_random(events->env), NULL, any_asks_to_keep(&flushes->riding));
+}
+
+void holt_events_round_trip(struct holt_events *events, struct holt_events_flush *flush) {
+  holt_list_push(&events->flushes.waiting, &flush->node);
+  if (!holt_timer_is_active(&events->flushes.begin)) holt_timer_start(&events->flushes.begin, 0);
+}
+
+int holt_events_flush(struct holt_events *events, struct holt_events_flush *flush) {
+  if (holt_overlay_is_closed(events->overlay)) return HOLT_ECLOSED;
+  holt_events_round_trip(events, flush);
+  return 0;
+}
+
+void holt_events_flush_cancel(struct holt_events_flush *flush) {
+  holt_list_remove(&flush->node);
+}
+
+const char *holt_events_flush_awaited(const struct holt_events *events) {
+  if (events->flushes.own == NULL) return NULL;
+  HOLT_LIST_EACH(&events->links, node, next) {
+    const struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
+    if (holt_map_get(&events->flushes.own->awaited, (uintptr_t)el) != NULL) return holt_link_label(el->link);
+  }
+  return NULL;
+}
+
+void holt__flush_init(struct holt_events *events) {
+  holt_list_init(&events->flushes.waves);
+  holt_list_init(&events->flushes.waiting);
+  holt_list_init(&events->flushes.riding);
+  holt_timer_init(&events->flushes.begin, events->env, on_begin, events);
+}
+
+void holt__flush_close(struct holt_events *events) {
+  holt_timer_stop(&events->flushes.begin);
+  end_callers(&events->flushes.riding, HOLT_ECLOSED);
+  end_callers(&events->flushes.waiting, HOLT_ECLOSED);
+}

@@ -1,0 +1,182 @@
+/* receive.c - events, summaries and last numbers that arrive.
+ *
+ * - A new event is put into the buffer of every other link that wants it, and handed to its subscriptions.
+ * - An event that was seen before, or is this node's own, is acknowledged and forgotten.
+ * - An event that is too old counts as dropped on its way.
+ * - An event that the neighbour may not emit is ignored. It may come another way; if not, its missing number
+ * tells. */
+#include "bus/events/events_impl.h"
+#include "bus/events/repair/repair.h"
+
+/* --- Ranges ------------------------------------------------------------------------------------------ */
+
+void holt_events_hear_last(struct holt_events *events, struct holt_origin *origin, uint64_t number) {
+  holt__origin_advance(&events->origins, origin, number + 1, number, holt_env_now_ms(events->env));
+  holt__start_ticking(events);
+}
+
+struct hearing {
+  struct holt_events_link *from;
+  enum holt_wire_type type;
+};
+
+/* LAST and WITHHELD are bare ranges, as is DROPPED for an older holt. A LAST may only repeat what the
+ * neighbour had from this node, so it does not make the link a carrier of the origin. */
+static void on_range(void *arg, const struct holt_summary *summary) {
+  const struct hearing *h = arg;
+  struct holt_events *events = h->from->events;
+  const struct holt_wire_range *range = &summary->range;
+  if (range->boot == events->boot || !holt_edge_may_speak_of(h->from->edge, range->boot)) return;
+  holt__repairs_note_summary(events, summary);
+  if (events->gateway.on_summary != NULL)
+    events->gateway.on_summary(events->gateway_arg, h->type, summary);
+  else if (h->type == HOLT_WIRE_LAST)
+    holt_events_hear_last(events, holt_events_origin(events, range->boot, holt_buf_text(range->origin)),
+                          range->to);
+  else if (h->type == HOLT_WIRE_WITHHELD)
+    holt__unsent_hear(h->from, &(struct holt_summary){.range = *range, .is_withheld = true});
+  else if (events->overlay->era != HOLT_ERA_ROUTES && h->from->edge->is_neighbour)
+    holt__backlog_hear(h->from, summary);
+  else if (summary->has_drops)
+    holt__unsent_hear(h->from, &(struct holt_summary){.range = *range, .has_drops = true});
+}
+
+/* --- Events ------------------------------------------------------------------------------------------ */
+
+static void on_expired(struct holt_events *events, struct holt_edge *from,
+                       const struct holt_wire_event *wire) {
+  struct holt_summary lost = {.range = holt_range_of(wire->boot, wire->origin, wire->sequence),
+                              .has_drops = true,
+                              .is_backlog = true};
+  events->stats.expired++;
+  if (events->gateway.on_summary != NULL)
+    events->gateway.on_summary(events->gateway_arg, HOLT_WIRE_DROPPED, &lost);
+  else
+    holt__unsent_hear(holt__link_at(from), &lost);
+}
+
+inline struct holt_origin *holt_events_screen(struct holt_events *events, struct holt_edge *from,
+                                              const struct holt_link_message *message,
+                                              struct holt_wire_event *wire) {
+  events->stats.received++;
+  if (!holt_events_parse(events, message->body, wire)) return NULL;
+  if (wire->boot == events->boot) {
+    events->stats.duplicates++;
+    return NULL;
+  }
+  if (!from->is_neighbour && wire->boot != from->boot) return NULL;
+  if (!holt_link_may(from->link, HOLT_MAY_EMIT, (const char *)wire->subject.data, wire->subject.len)) {
+    /* A neighbour passes on whatever it hears, so only its own events are a breach. */
+    if (wire->boot == from->boot) holt_edge_deny(from, HOLT_MAY_EMIT, wire->subject);
+    return NULL;
+  }
+  if (message->age_ms > events->buffer_timeout_ms || wire->hops == UINT8_MAX) {
+    on_expired(events, from, wire);
+    return NULL;
+  }
+  return holt__origin_over(holt__link_at(from), wire->boot, wire->origin);
+}
+
+enum holt_seen holt_events_see(struct holt_events *events, struct holt_origin *origin, uint64_t number) {
+  enum holt_seen seen = holt__origin_see(&events->origins, origin, number, holt_env_now_ms(events->env));
+  return seen == HOLT_SEEN_REPAIRED ? HOLT_SEEN_DUPLICATE : seen;
+}
+
+inline bool holt_events_accept(struct holt_events *events, struct holt_edge *from,
+                               const struct holt_link_message *message, const struct holt_wire_event *wire,
+                               struct holt_origin *origin, enum holt_seen seen) {
+  bool is_repeated = seen == HOLT_SEEN_DUPLICATE;
+  if (is_repeated && (events->gateway.takes == NULL || wire->choices.len == 0)) {
+    holt__trace_link(events, HOLT_STEP_DUPLICATE, wire->boot, wire->sequence, from->link);
+    events->stats.duplicates++;
+    bool is_stopping = events->overlay->phase >= HOLT_PHASE_WITHDRAWN;
+    return is_stopping && holt__parting_leave_to_origin(events, from, message->number, wire);
+  }
+  bool is_starting = events->start != NULL;
+  const struct holt_match *match =
+      is_starting ? holt__start_arrival(events, wire) : holt__subs_of_parsed(&events->subs, wire);
+  holt__trace(events, HOLT_STEP_RECEIVED, wire);
+  if (match->count == 0) holt__trace(events, HOLT_STEP_UNHEARD, wire);
+  static const struct holt_match none = {0};
+  if (wire->sequence <= origin->handled_before) match = &none;
+  if (origin->taken_count > 0 || seen == HOLT_SEEN_REPAIRED) {
+    seen = seen == HOLT_SEEN_REPAIRED ? HOLT_SEEN_DUPLICATE
+                                      : holt__origin_beside_tree(origin, wire->sequence, seen);
+    events->stats.duplicates += seen == HOLT_SEEN_DUPLICATE;
+    if (seen == HOLT_SEEN_DUPLICATE) match = &none; /* it is still new to the other links */
+  }
+  bool may_be_unclaimed = events->groups.has_left && match != &none;
+  bool is_passed_on = events->overlay->neighbour_count > (size_t)from->is_neighbour;
+  /* An old buffer may bring an event that the former start has given to the clients. */
+  bool is_outdated = match == &none && origin->is_continued && wire->sequence < origin->delivered;
+  bool is_tapped = holt__is_tapped(events, wire) && seen != HOLT_SEEN_DUPLICATE && !is_outdated;
+  bool is_for_us = match->count > 0 || is_tapped || is_starting || may_be_unclaimed;
+  if (!is_for_us && !is_passed_on && !holt__is_awaiting(events)) return false;
+  struct holt_delivery *e = holt__delivery_new(events, from, message, wire);
+  if (e == NULL) return false; /* memory is out: the next event shows the hole */
+  e->event.late = seen != HOLT_SEEN_NEW;
+  e->is_repeated = is_repeated;
+  if (is_passed_on && wire->choices.len > 0) holt__report_barred(events, from, wire);
+  if (is_passed_on)
+    holt__spread(events, holt_overlay_match(events->overlay, wire->subject), wire, e->msg, e, false);
+  if (holt__is_awaiting(events)) holt__log_append(events, e->msg, match->count > 0 || is_starting);
+  if (is_for_us && match != &none && holt__awaits_repair(events, origin, e)) return true;
+  if (may_be_unclaimed) holt__report_unclaimed(events, wire, match);
+  if (is_tapped) holt__send_to_taps(events, e, wire);
+  holt__hand_out(events, e, match);
+  if (is_starting && match != &none) holt__start_keep(events, e, match);
+  holt_event_done(&e->event);
+  return true;
+}
+
+bool holt_events_accept_here(struct holt_events *events, struct holt_edge *from,
+                             const struct holt_link_message *message, const struct holt_wire_event *wire,
+                             struct holt_origin *origin) {
+  enum holt_seen seen = holt_events_see(events, origin, wire->sequence);
+  if (seen == HOLT_SEEN_DUPLICATE || wire->sequence <= origin->handled_before) return false;
+  bool is_starting = events->start != NULL;
+  const struct holt_match *match =
+      is_starting ? holt__start_arrival(events, wire) : holt__subs_of_parsed(&events->subs, wire);
+  struct holt_delivery *e = holt__delivery_new(events, from, message, wire);
+  if (e == NULL) return false;
+  e->event.late = wire->sequence < origin->delivered;
+  e->skips_groups = true;
+  if (wire->sequence > origin->delivered) origin->delivered = wire->sequence;
+  holt__trace(events, HOLT_STEP_RECEIVED, wire);
+  holt__hand_out(events, e, match);
+  if (is_starting) holt__start_keep(events, e, match);
+  holt_event_done(&e->event);
+  return true;
+}
+
+static bool on_event(struct holt_events *events, struct holt_edge *from,
+                     const struct holt_link_message *message) {
+  struct holt_wire_event wire;
+  struct holt_origin *origin = holt_events_screen(events, from, message, &wire);
+  if (origin == NULL) return false;
+  if (events->gateway.on_arrival != NULL)
+    events->gateway.on_arrival(events->gateway_arg, origin, wire.sequence, message->age_ms);
+  enum holt_seen seen =
+      holt__origin_see(&events->origins, origin, wire.sequence, holt_env_now_ms(events->env));
+  return holt_events_accept(events, from, message, &wire, origin, seen);
+}
+
+void holt_events_hear(struct holt_events *events, struct holt_edge *from,
+                      const struct holt_link_message *message) {
+  bool is_taken = false;
+  if (events->overlay->phase == HOLT_PHASE_SEALED) return;
+  if (message->type == HOLT_WIRE_EVENT) {
+    is_taken = on_event(events, from, message);
+  } else if (holt_wire_is_of_tree(message->type)) {
+    is_taken = from->is_neighbour && holt__graft_hear(holt__link_at(from), message);
+  } else if (message->type == HOLT_WIRE_DENIED) {
+    holt_link_on_denied(from->link, events->overlay->name, message->body);
+  } else {
+    holt_summaries_read(message->body, on_range, &(struct hearing){holt__link_at(from), message->type});
+    if (message->type == HOLT_WIRE_WITHHELD)
+      HOLT_LIST_EACH(&events->links, node, next)
+        holt__unsent_tell_withheld(HOLT_CONTAINER(node, struct holt_events_link, node));
+  }
+  if (!is_taken) holt_link_consume(from->link, HOLT_LANE_BUS, message->number);
+  holt_events_tell_gap(events);
+}

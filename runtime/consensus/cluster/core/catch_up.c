@@ -1,0 +1,53 @@
+/* catch_up.c - decides when a member has the cluster's state, so that its objects can be read. */
+#include <stdlib.h>
+
+#include "consensus/cluster/core/core.h"
+
+struct holt__catch_up {
+  uint64_t settled_as;             /* the id under which this node had the state last; 0: never */
+  uint64_t settling_as, settle_at; /* that id has the state once that entry is applied */
+  uint64_t replay_to;
+};
+
+void holt__catch_up_init(struct holt_cluster *c) {
+  c->catch_up = holt_alloc(sizeof *c->catch_up);
+}
+
+void holt__catch_up_free(struct holt_cluster *c) {
+  free(c->catch_up);
+}
+
+bool holt__catch_up_is_done(const struct holt_cluster *c) {
+  return c->raft && c->catch_up->settled_as == c->self;
+}
+
+void holt__catch_up_finish(struct holt_cluster *c) {
+  if (!c->raft || holt__catch_up_is_done(c)) return;
+  c->catch_up->settled_as = c->self;
+  holt__report_state(c);
+}
+
+void holt__catch_up_check(struct holt_cluster *c) {
+  struct holt__catch_up *progress = c->catch_up;
+  if (!c->raft) return;
+  if (c->state == STATE_FAILED && c->machine.applied >= c->driver.apply_to) {
+    holt__catch_up_finish(c); /* no newer state will come: the present one can be read */
+    return;
+  }
+  if (!c->is_joined || holt__catch_up_is_done(c)) return;
+  bool is_alone = c->leader == 0 && holt__quorum_missing_ms(c) >= 2 * c->config.election_ms;
+  if (holt_cluster_is_ready(c) && progress->settling_as != c->self) {
+    progress->settling_as = c->self;
+    progress->settle_at = c->driver.apply_to;
+  }
+  if (is_alone || (progress->settling_as == c->self && c->machine.applied >= progress->settle_at))
+    holt__catch_up_finish(c);
+}
+
+void holt__catch_up_replay_to(struct holt_cluster *c, uint64_t index) {
+  c->catch_up->replay_to = index;
+}
+
+bool holt__catch_up_is_replay(const struct holt_cluster *c, uint64_t index) {
+  return index <= c->catch_up->replay_to || !holt__catch_up_is_done(c);
+}

@@ -1,0 +1,35 @@
+/* quota.h - the quota of a cluster's state, as a member sees and sets it. See collections/quota.h. */
+#ifndef HOLT_CLUSTER_QUOTA_H
+#define HOLT_CLUSTER_QUOTA_H
+
+#include "consensus/cluster/cluster.h"
+
+#define HOLT_CLUSTER_QUOTA_MAX (UINT64_C(1) << 50)
+
+struct holt_cluster_quota {
+  uint64_t state_bytes, max_bytes;
+  uint64_t own_bytes; /* what this member's option or memory allows */
+  uint64_t refusals;  /* of this member's writes */
+  /* "voters": the smallest that a voter allows; "set": by holt_cluster_set_quota; "member": the log has none,
+   * and this member checks its own writes */
+  const char *source;
+};
+struct holt_cluster_quota holt_cluster_quota(const struct holt_cluster *cluster);
+
+/* Propose a quota in place of that of the voters; 0: return to theirs. Nothing answers: look at
+ * holt_cluster_quota, and ask again. Errors: HOLT_EDENIED, and those of holt_cluster_knows. */
+int holt_cluster_set_quota(struct holt_cluster *cluster, uint64_t max_bytes, struct holt_err *err);
+
+/* Call before holt_cluster_submit. `command` (borrowed) is changed if it may use the reserve. False: the log
+ * has no quota, and this member's own refuses the command. */
+bool holt_cluster_admit(struct holt_cluster *cluster, struct holt_writer *command, bool may_use_reserve);
+/* The bytes of the writes that may be under way at this node: of its own, and again of its clients'. */
+uint64_t holt_cluster_write_bytes_max(const struct holt_cluster *cluster);
+/* Call this before holt_cluster_submit, too. HOLT_EBUSY with a sentence: that much is under way. Small
+ * commands always pass, and so do those that record the work on a job. */
+int holt_cluster_check_room(const struct holt_cluster *cluster, struct holt_buf command,
+                            struct holt_err *err);
+/* Count a write that was refused, and describe why. Returns HOLT_EQUOTA. */
+int holt_cluster_refusal(struct holt_cluster *cluster, struct holt_err *err);
+
+#endif /* HOLT_CLUSTER_QUOTA_H */

@@ -1,0 +1,323 @@
+/* broker_impl.h - a member listens for its clients. Each file uses only those below it:
+ *
+ *   broker.c    what happens to the edges; the roll call of a flush; life
+ *   fanout.c    which clients get an event
+ *   handover.c  events of a group follow their client to the next member
+ *   takeover.c  a client connects: what it has missed, and which member accepts its events
+ *   arrivals.c  the other members learn that a client has moved here
+ *   topics.c    the subscriptions of clients, counted by pattern
+ *   recent.c    the latest events of each topic, for clients that return
+ *   catch_up.c  the events of the restart log, for the same clients
+ *   gaps.c      events that have not reached the member
+ *   party.c     what a client or another member may hear; losses
+ *
+ * To the graph the member is one listener, which hands each event to its clients as it does to its handlers.
+ *
+ * - A member keeps nothing for one absent client. It keeps the latest events of each topic instead, and other
+ * members stand by: they listen to its topics, too. So any member can continue where another has stopped.
+ * - A client keeps its latest own events, and sends them again to its next member (clients/uplink.c).
+ * - The clients of one member in one group are a pool, which the member announces with its size. */
+#ifndef HOLT_SERVER_BROKER_IMPL_H
+#define HOLT_SERVER_BROKER_IMPL_H
+
+#include "base/log_limit.h"
+#include "bus/events/restart.h"
+#include "bus/events/summary.h"
+#include "bus/graph/bug.h"
+#include "consensus/server/server.h"
+#include "net/link/role.h"
+
+enum { HOLT_HEIRS = 2 }; /* one of them may be the origin of an event */
+
+/* A client that a pool has lost, and that gets the events for which the pool has no other client. */
+struct holt_heir {
+  uint64_t boot, id; /* 0: none */
+  uint64_t member;   /* the boot of a linked member that serves it; 0: none is known */
+};
+
+/* One pattern, in one group or in none, that clients listen to. */
+struct holt_topic {
+  struct holt_trie_item item; /* in broker->index */
+  struct holt_list node;      /* in broker->topics */
+  struct holt_list idle;      /* in broker->idle, or alone */
+  struct holt_list wants;     /* of clients; in a group, the one chosen last is at the end */
+  size_t standbys, staying;   /* wants of other members; wants of clients that do not leave */
+  size_t silent;              /* those of `staying` whose clients are silent */
+  uint64_t number, made_ms;
+  uint64_t until_ms; /* it outlives its wants until then */
+  bool is_told;      /* other members stand by for it */
+  struct holt_subscription subscription;
+  struct holt_topic *next_matched;    /* see broker->matched */
+  struct holt_offer *pool;            /* NULL: it is in no group */
+  struct holt_list recent;            /* oldest first */
+  struct holt_heir heirs[HOLT_HEIRS]; /* the one lost last is first */
+  struct holt_list evicted; /* what it has let go of each origin (recent.c), the latest at the end */
+  struct holt_map evicted_by_boot;
+  struct {
+    uint64_t boot, number, born_ms; /* the last event of the origin that `evicted` has given up last */
+    uint64_t count;                 /* the events of all such origins */
+  } displaced;
+};
+
+/* One subscription of a client, or one topic of another member. */
+struct holt_want {
+  struct holt_list node; /* in topic->wants; alone for a member */
+  struct holt_topic *topic;
+  struct holt_party *party;
+  uint64_t since_ms; /* events that were emitted later are for it */
+  uint64_t turn;     /* when its group chose it last */
+  bool is_leaving;
+  bool is_silent; /* It is in a group and stays, and its client is silent. */
+};
+
+/* What the broker keeps of an edge: a client, or a peer, which may be another member. */
+struct holt_party {
+  struct holt_list node;   /* in broker->clients or broker->peers */
+  struct holt_list queued; /* in broker->admission.queue, or alone */
+  struct holt_edge *edge;
+  struct holt_link *link;
+  bool is_client;
+  struct holt_map wants;          /* by the number that the remote gave each */
+  uint64_t match;                 /* the last one that chose it */
+  bool is_live;                   /* it has said RESUME on this connection */
+  uint64_t connection;            /* how many the client has had, this one included */
+  bool moved;                     /* another member has taken over: events that still come are not accepted */
+  bool has_greeted;               /* of a member: it has said RESET on this connection, … */
+  bool releases;                  /* … and that it knows RELEASED; a client says that too */
+  bool takes_arrivals;            /* of a member: it has said that it knows ARRIVED */
+  uint64_t arrived_ms;            /* when the client became live */
+  uint64_t acknowledged;          /* members have passed on its events up to this number */
+  uint64_t offered;               /* a restarted member would repeat its events up to this number */
+  uint64_t repeats_below;         /* what this closing member has told it of such events; 0: there are none */
+  uint64_t given_back_from;       /* this closing member has told it to keep its events from this number on */
+  uint64_t contested;             /* a member that is lost may have accepted its events up to this number */
+  struct holt_takeover *takeover; /* NULL: its events are accepted as they come */
+  uint64_t handed_by; /* the boot of the member that last handed events over to it, on this connection */
+  uint64_t roll;      /* the roll call that it has not answered; 0: none */
+  struct holt_log_limit subscriptions_warning;
+};
+
+/* An event that is kept for a topic, or *parked* for one client. */
+struct holt_recent {
+  struct holt_list node;     /* in broker->recent */
+  struct holt_list of_owner; /* in topic->recent or broker->parked */
+  struct holt_topic *topic;  /* NULL: it is parked … */
+  uint64_t client;           /* … for the client of this boot */
+  bool is_owed;              /* its expiry is a gap of this member */
+  struct holt_msg *msg;
+  uint64_t match, kept_ms;
+  uint64_t logged_at; /* its position in the restart log; 0: it is not there */
+  uint64_t log_end;   /* The entries of that log below this position came no later. */
+};
+
+enum { HOLT_GAPS_KEPT = 4 };
+
+/* Events of one origin that have not reached this member. */
+struct holt_past_gap {
+  uint64_t count; /* 0: none */
+  uint64_t last;  /* the highest of their numbers */
+  uint64_t noted_ms;
+};
+
+/* What the broker keeps of an origin. The first two fields are for one that is a client. */
+struct holt_intake {
+  uint64_t accepted; /* members have accepted its events up to this number */
+  uint64_t unchosen; /* its events that this member has accepted before it knew the groups */
+  struct holt_past_gap gaps[HOLT_GAPS_KEPT]; /* oldest first */
+};
+
+static inline struct holt_intake *holt__intake_of(struct holt_origin *origin) {
+  return holt_origin_data(origin, sizeof(struct holt_intake));
+}
+
+/* The client of a pool for one event. */
+struct holt_pick {
+  struct holt_topic *topic;
+  struct holt_want *want; /* NULL: an heir */
+};
+
+struct holt_broker {
+  struct holt_overlay *overlay;
+  struct holt_env *env;
+  struct holt_events *events;
+  struct holt_cluster *const *cluster;
+  struct holt_list clients, peers;
+  struct holt_trie index;
+  struct holt_list topics, idle;
+  size_t idle_count;
+  uint64_t made, matches, turns;
+  struct holt_log_limit surplus_groups_warning;
+  struct holt_log_limit unheard_warning;
+  /* Of the event that was matched last. */
+  struct holt_party **takers;
+  size_t taker_count, taker_cap;
+  struct holt_topic *matched; /* the first of the topics without a group */
+  struct holt_pick *picks;
+  size_t pick_count, pick_cap;
+  bool is_inherited;       /* an earlier start of this member has served the pools */
+  struct holt_list recent; /* of all topics; oldest first */
+  struct holt_list parked; /* those of them that were handed over */
+  size_t recent_count, recent_bytes, evicted_count;
+  uint64_t closed_ms;              /* of a member that closes: when it began, … */
+  unsigned rounds;                 /* … the round trips begun since its last handover, … */
+  struct holt_events_flush round;  /* … and the one under way */
+  struct holt_events_flush survey; /* the first round trip that includes another member … */
+  bool knows_groups;               /* … has ended */
+  struct holt_timer sweep;
+  struct holt_log_limit displaced_warning;
+  uint64_t roll; /* number of the last roll call … */
+  size_t silent; /* … and the clients that owe their answer to it */
+  struct holt_timer roll_timer;
+  struct {
+    struct holt_list queue; /* of the clients that wait to read the restart log */
+    uint64_t read_count;    /* entries of that log since the timer ran last */
+    struct holt_timer timer;
+  } admission;
+};
+
+/* What one client that connects has, and what it wants. */
+struct holt_catch_up {
+  struct holt_broker *broker;
+  struct holt_party *party;
+  struct holt_map positions; /* boot -> where its last number lies in the RESUME */
+  struct holt_map wants;     /* number of a topic -> the client's oldest want of it */
+  uint64_t next;             /* the first position of the restart log that it has not been offered */
+  bool serves_groups;
+};
+
+/* --- party.c ----------------------------------------------------------------------------------------- */
+
+struct holt_party *holt__party_of(const struct holt_edge *edge); /* NULL for NULL */
+/* Whether the rules let the party hear an event of another node. */
+bool holt__may_pass(const struct holt_party *party, const struct holt_wire_event *wire);
+bool holt__may_hear(const struct holt_party *party, const struct holt_msg *event);
+/* Add a range, of which a client wanted `count` events, to a list for it. */
+void holt__add_loss(struct holt_summaries *list, const struct holt_wire_range *range, uint64_t count);
+/* An event was chosen for a group here, and no handler gets it: a gap of this node. */
+void holt__lose(struct holt_broker *broker, const struct holt_msg *msg);
+/* Whether it is a member that may hear all. */
+bool holt__may_tell(const struct holt_party *party);
+/* Gossip about the client of this boot, to one such member or with NULL to all. `rest` is copied. */
+void holt__tell(struct holt_broker *broker, const struct holt_party *only, enum holt_gossip_kind kind,
+                uint64_t boot, uint64_t number, struct holt_buf rest);
+
+/* The member of this boot, if it is linked and has greeted; else NULL. */
+const struct holt_party *holt__find_member(const struct holt_broker *broker, uint64_t boot);
+/* Whether the former member of a client is lost, or has not yet said whether it answers MOVED. */
+bool holt__is_out_of_touch(const struct holt_broker *broker, uint64_t former);
+/* 0 until this member knows its cluster. */
+size_t holt__voter_count(const struct holt_broker *broker);
+/* Whether the clients of this cluster have no other member to go to. */
+bool holt__is_only_member(const struct holt_broker *broker);
+/* Whether the client has had a member before, and listens to anything. */
+bool holt__reads_log(const struct holt_party *client);
+
+/* --- gaps.c ------------------------------------------------------------------------------------------ */
+
+/* See `on_gap` of struct holt_events_gateway. */
+void holt__gaps_tell(void *broker, const struct holt_wire_range *range, uint64_t count);
+/* Tell a client that connects of earlier gaps. The last three arguments are from its RESUME. */
+void holt__gaps_repeat(const struct holt_broker *broker, const struct holt_party *client,
+                       struct holt_reader positions, uint64_t former, uint64_t absent_ms);
+
+/* --- catch_up.c -------------------------------------------------------------------------------------- */
+
+/* `positions` are those of the client's RESUME, borrowed until holt__catch_up_end. */
+struct holt_catch_up holt__catch_up_begin(struct holt_broker *broker, struct holt_party *client,
+                                          struct holt_reader positions);
+bool holt__catch_up_lacks(const struct holt_catch_up *catch_up, uint64_t boot, uint64_t number);
+/* Whether the client is offered the entries of the restart log from this position on. */
+bool holt__catch_up_covers(const struct holt_catch_up *catch_up, uint64_t position);
+/* Send the client its events of that log, below the position `end`. */
+void holt__catch_up_send(struct holt_catch_up *catch_up, uint64_t end);
+/* Send the rest, and free the maps. */
+void holt__catch_up_end(struct holt_catch_up *catch_up);
+
+/* --- recent.c ------------------------------------------------------------------------------------- */
+
+/* Something is kept that has to expire. */
+void holt__sweep_later(struct holt_broker *broker);
+/* Give `msg` (retained), and `topic` or `client`. */
+void holt__recent_keep(struct holt_broker *broker, struct holt_recent event);
+void holt__recent_trim(struct holt_broker *broker);
+/* The parked events expire now. */
+void holt__recent_expire(struct holt_broker *broker);
+/* Forget the events of topic->recent or broker->parked. */
+void holt__recent_clear(struct holt_broker *broker, struct holt_list *list);
+/* The topic ends: forget its events, and those that it has let go. */
+void holt__recent_end(struct holt_broker *broker, struct holt_topic *topic);
+/* Send a client what it lacks. `in` has the positions of its RESUME. */
+void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, struct holt_reader in);
+
+/* --- topics.c ---------------------------------------------------------------------------------------- */
+
+/* RESET, WANT or UNWANT of a client or of another member. */
+void holt__topics_hear(struct holt_broker *broker, struct holt_party *party, enum holt_gossip_kind kind,
+                       struct holt_reader *in);
+/* The link is up: a member at its other end is to stand by. */
+void holt__topics_greet(struct holt_broker *broker, struct holt_party *party);
+/* End all wants of the party. If its link `is_lost`, their topics wait for clients that return. */
+void holt__topics_drop(struct holt_broker *broker, struct holt_party *party, bool is_lost);
+/* See struct holt_layer_ops. */
+void holt__topics_on_silence(void *broker, struct holt_edge *client, bool is_silent);
+/* End the topics that have waited long enough. */
+void holt__topics_sweep(struct holt_broker *broker);
+/* End all topics, or those of groups. They have no wants. */
+void holt__topics_end(struct holt_broker *broker, bool only_pools);
+
+/* --- arrivals.c -------------------------------------------------------------------------------------- */
+
+/* The client has become live. */
+void holt__arrivals_announce(struct holt_broker *broker, struct holt_party *client);
+/* The member has greeted: announce the recent arrivals to it. */
+void holt__arrivals_repeat(struct holt_broker *broker, const struct holt_party *member);
+/* `in` is the body of an ARRIVED, or of a MOVED, which has the same fields. */
+void holt__arrivals_hear(struct holt_broker *broker, const struct holt_party *from, struct holt_reader in);
+
+/* --- takeover.c ----------------------------------------------------------------------------------- */
+
+/* The link to a peer is up. */
+void holt__takeover_greet(struct holt_broker *broker, const struct holt_party *peer);
+/* `in` is the body of a RESUME. */
+void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, struct holt_reader in);
+/* Serve the next clients of the admission queue. */
+void holt__takeover_admit(void *broker);
+/* The session of the client has ended: it sends the deferred events elsewhere. */
+void holt__takeover_cancel(struct holt_party *party);
+/* The member has answered for this client, or is lost. */
+void holt__takeover_answered(struct holt_broker *broker, const struct holt_party *member,
+                             struct holt_party *client);
+/* MOVED: the client has come here from another connection. */
+void holt__tell_moved(struct holt_broker *broker, const struct holt_party *client);
+/* RELEASED, if the member knows it; `connection` is that of the MOVED, or 0. */
+void holt__tell_released(struct holt_broker *broker, struct holt_party *member, uint64_t boot,
+                         uint64_t connection);
+/* This member closes: tell the clients by RELEASED which of their events they have to keep. */
+void holt__takeover_give_back(struct holt_broker *broker);
+/* Another member has accepted the events of the client of this boot up to this number. */
+void holt__takeover_released(struct holt_broker *broker, uint64_t boot, uint64_t accepted);
+
+/* --- handover.c ----------------------------------------------------------------------------------- */
+
+/* An event (borrowed) whose choices name the client of this boot goes to that client, wherever it is. */
+void holt__handover_send(struct holt_broker *broker, uint64_t boot, struct holt_msg *msg, bool has_moved);
+/* The link of a client is down, or begins anew. */
+void holt__handover_client_down(struct holt_broker *broker, struct holt_party *party);
+/* The link to a peer is up: hand over what is owed. */
+void holt__handover_greet(struct holt_broker *broker, const struct holt_party *party);
+void holt__handover_peer_down(struct holt_broker *broker, const struct holt_party *party);
+/* HANDOVER, MOVED or RELEASED. */
+void holt__handover_hear(struct holt_broker *broker, struct holt_party *from, enum holt_gossip_kind kind,
+                         struct holt_reader *in);
+
+/* --- fanout.c ---------------------------------------------------------------------------------------- */
+
+/* See struct holt_events_gateway. */
+size_t holt__fanout_match(void *broker, const struct holt_wire_event *wire);
+struct holt_edge *holt__fanout_taker(void *broker, size_t index);
+void holt__fanout_send(void *broker, const struct holt_wire_event *wire, struct holt_event *event);
+bool holt__fanout_listens(void *broker, struct holt_buf subject);
+/* Count an event that a client does not get, for its next notice. */
+void holt__fanout_dropped(void *broker, struct holt_edge *edge, struct holt_msg *msg, bool was_sent);
+
+#endif /* HOLT_SERVER_BROKER_IMPL_H */

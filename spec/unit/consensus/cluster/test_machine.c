@@ -1,0 +1,171 @@
+/* What members apply: clients whose operations happen once, and the marks of leaders. */
+#include "consensus/cluster/core/machine.h"
+#include "unit.h"
+
+static struct holt__machine machine;
+static struct holt__applied applied;
+static uint64_t last_index, term;
+
+static void apply(enum holt_raft_entry_type type, struct holt_buf data) {
+  struct holt_raft_entry entry = {.index = ++last_index,
+                                  .term = term,
+                                  .type = type,
+                                  .data = (uint8_t *)(uintptr_t)data.data,
+                                  .len = (uint32_t)data.len};
+  holt__machine_apply(&machine, &entry, &applied);
+}
+
+static void apply_conf(const uint64_t *ids, uint32_t count) {
+  struct holt_raft_conf conf = {.count = count};
+  uint8_t bytes[HOLT_RAFT_CONF_BYTES];
+  for (uint32_t i = 0; i < count; i++)
+    conf.members[i] = (struct holt_raft_member){.id = ids[i], .role = HOLT_RAFT_VOTER, .can_lead = true};
+  size_t len = holt_raft_conf_encode(bytes, &conf);
+  apply(HOLT_RAFT_CONF, holt_buf(bytes, len));
+}
+
+static void apply_open(uint64_t client, uint64_t member, uint64_t boot) {
+  struct holt_writer bytes = {0};
+  holt_write_u8(&bytes, HOLT__ENTRY_OPEN);
+  holt_write_u64(&bytes, client);
+  holt_write_u64(&bytes, member);
+  holt_write_u64(&bytes, boot);
+  apply(HOLT_RAFT_COMMAND, holt_buf(bytes.data, bytes.len));
+  holt_writer_free(&bytes);
+}
+
+static int set_up(void **state) {
+  (void)state;
+  last_index = 0;
+  term = 1;
+  memset(&applied, 0, sizeof applied);
+  holt__machine_init(&machine);
+  apply_conf((const uint64_t[]){1, 2}, 2);
+  return 0;
+}
+
+static int tear_down(void **state) {
+  (void)state;
+  holt__machine_free(&machine);
+  holt_writer_free(&applied.room);
+  return 0;
+}
+
+static void a_member_opens_its_client(void **state) {
+  (void)state;
+  apply_open(70, 2, 1);
+  assert_true(holt_sessions_has(&machine.sessions, 70));
+}
+
+static void a_request_of_an_earlier_start_opens_nothing(void **state) {
+  (void)state;
+  apply_open(70, 2, 1);
+  apply_open(71, 2, 2);
+  assert_false(holt_sessions_has(&machine.sessions, 70));
+  apply_open(70, 2, 1);
+  assert_false(holt_sessions_has(&machine.sessions, 70));
+  assert_true(holt_sessions_has(&machine.sessions, 71));
+}
+
+static void a_request_of_a_member_that_is_gone_opens_nothing(void **state) {
+  (void)state;
+  apply_open(70, 2, 1);
+  apply_conf((const uint64_t[]){1}, 1);
+  assert_false(holt_sessions_has(&machine.sessions, 70));
+  apply_open(70, 2, 1); /* comes late: what it did before could be done twice */
+  assert_false(holt_sessions_has(&machine.sessions, 70));
+  apply_open(80, 3, 1); /* nor one that never was a member */
+  assert_false(holt_sessions_has(&machine.sessions, 80));
+}
+
+/* --- Marks --------------------------------------------------------------------------------------------- */
+
+static void apply_clock(void) {
+  apply(HOLT_RAFT_COMMAND, holt_buf((const uint8_t[]){HOLT__ENTRY_CLOCK}, 1));
+}
+
+static void apply_mark(uint64_t mark) {
+  uint8_t bytes[9] = {HOLT__ENTRY_MARK};
+  holt_put_u64(bytes + 1, mark);
+  apply(HOLT_RAFT_COMMAND, holt_buf(bytes, sizeof bytes));
+}
+
+static void load_from_snapshot(void) {
+  struct holt_raft_snapshot meta = {.index = last_index, .term = term, .conf = machine.conf};
+  struct holt__freeze freeze;
+  struct holt__thaw thaw;
+  uint8_t piece[1000];
+  holt__machine_freeze(&machine, &freeze);
+  holt__thaw_init(&thaw);
+  for (size_t len; (len = holt__freeze_read(&freeze, piece, sizeof piece)) > 0;)
+    assert_int_equal(holt__thaw_feed(&thaw, holt_buf(piece, len)), 0);
+  holt__freeze_close(&freeze);
+  holt__machine_free(&machine);
+  assert_int_equal(holt__thaw_finish(&thaw, &machine), 0);
+  holt_collections_free(holt__thaw_close(&thaw));
+  holt__machine_stand(&machine, &meta);
+}
+
+static void a_snapshot_with_the_longest_head_waits_for_the_rest(void **state) {
+  (void)state;
+  const uint8_t start[64] = {0xff, 0xff, 0xff, 0xff};
+  struct holt__thaw thaw;
+  holt__thaw_init(&thaw);
+  assert_int_equal(holt__thaw_feed(&thaw, holt_buf(start, sizeof start)), 0);
+  assert_false(thaw.has_head);
+  holt_collections_free(holt__thaw_close(&thaw));
+}
+
+static void a_mark_vouches_up_to_the_end_of_its_term(void **state) {
+  (void)state;
+  holt_collections_set_version(machine.collections, HOLT__MARKS_VERSION);
+  apply_mark(77);
+  apply_clock();
+  uint64_t copied = last_index;
+  load_from_snapshot();
+  assert_int_equal(holt__marks_present(&machine.marks), 77);
+  term++;
+  apply_clock();
+  assert_int_equal(holt__marks_present(&machine.marks), 0);
+  apply_mark(88);
+  assert_int_equal(holt__marks_judge(&machine.marks, 77, copied), HOLT_HISTORY_SAME);
+  assert_int_equal(holt__marks_judge(&machine.marks, 77, copied + 1), HOLT_HISTORY_OTHER);
+  assert_int_equal(holt__marks_judge(&machine.marks, 88, last_index), HOLT_HISTORY_SAME);
+  assert_int_equal(holt__marks_judge(&machine.marks, 99, copied), HOLT_HISTORY_OTHER);
+}
+
+static void only_the_latest_marks_are_kept(void **state) {
+  (void)state;
+  holt_collections_set_version(machine.collections, HOLT__MARKS_VERSION);
+  uint64_t before = last_index;
+  for (uint64_t mark = 1; mark <= HOLT__MARKS_MAX + 1; mark++) {
+    term++;
+    apply_mark(mark);
+  }
+  uint64_t hash = holt__machine_hash(&machine);
+  load_from_snapshot();
+  assert_int_equal(holt__machine_hash(&machine), hash);
+  assert_int_equal(holt__marks_judge(&machine.marks, 1, before + 1), HOLT_HISTORY_UNKNOWN);
+  assert_int_equal(holt__marks_judge(&machine.marks, 2, before + 2), HOLT_HISTORY_SAME);
+  assert_int_equal(holt__marks_judge(&machine.marks, 9999, last_index), HOLT_HISTORY_OTHER);
+}
+
+static void an_earlier_version_keeps_no_mark(void **state) {
+  (void)state;
+  holt_collections_set_version(machine.collections, HOLT__MARKS_VERSION - 1);
+  apply_mark(77);
+  assert_int_equal(holt__marks_present(&machine.marks), 0);
+}
+
+int main(void) {
+  const struct CMUnitTest tests[] = {
+      cmocka_unit_test_setup_teardown(a_member_opens_its_client, set_up, tear_down),
+      cmocka_unit_test_setup_teardown(a_request_of_an_earlier_start_opens_nothing, set_up, tear_down),
+      cmocka_unit_test_setup_teardown(a_request_of_a_member_that_is_gone_opens_nothing, set_up, tear_down),
+      cmocka_unit_test(a_snapshot_with_the_longest_head_waits_for_the_rest),
+      cmocka_unit_test_setup_teardown(a_mark_vouches_up_to_the_end_of_its_term, set_up, tear_down),
+      cmocka_unit_test_setup_teardown(only_the_latest_marks_are_kept, set_up, tear_down),
+      cmocka_unit_test_setup_teardown(an_earlier_version_keeps_no_mark, set_up, tear_down),
+  };
+  return cmocka_run_group_tests(tests, NULL, NULL);
+}
