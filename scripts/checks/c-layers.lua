@@ -176,7 +176,7 @@ return function(rows, texts, complain)
     for word in row[3]:gsub("C library", ""):gmatch("[%w%-]+") do
       words[word] = true
       if not named[word] and not is_library[word] then
-        complain("docs/ARCHITECTURE.md: the row of %s/ names %s, which is no library and no folder of an earlier row", folder, word)
+        complain("docs/internals/folders.md: the row of %s/ names %s, which is no library and no folder of an earlier row", folder, word)
       end
     end
     named[folder], used[folder] = words, {}
@@ -189,12 +189,12 @@ return function(rows, texts, complain)
         used[folder][word] = true
         if not named[folder][word] then
           local number = select(2, code:sub(1, at - 1):gsub("\n", "")) + 1
-          complain("%s:%d: %s/ may not use %s: %s (see docs/ARCHITECTURE.md)", source.path, number, folder, word, what)
+          complain("%s:%d: %s/ may not use %s: %s (see docs/internals/folders.md)", source.path, number, folder, word, what)
         end
       end
     end
     if not named[folder] then
-      complain("%s: its folder has no row in docs/ARCHITECTURE.md", source.path)
+      complain("%s: its folder has no row in docs/internals/folders.md", source.path)
       code = ""
     end
     for at, mark, header in ("\n" .. code):gmatch('()\n[ \t]*#[ \t]*include[ \t]*([<"])([^>"\n]+)') do
@@ -209,7 +209,7 @@ return function(rows, texts, complain)
     local folder = row[1]:match("(%w+)/`")
     for word in row[3]:gmatch("[%w%-]+") do
       if named[folder][word] and not used[folder][word] then
-        complain("docs/ARCHITECTURE.md: the row of %s/ names %s, which it does not use", folder, word)
+        complain("docs/internals/folders.md: the row of %s/ names %s, which it does not use", folder, word)
       end
     end
   end

@@ -201,19 +201,19 @@ return function(rows, sources, complain)
     modules[i] = { name = name, path = source.path, text = source.text, row = row_of[entry], requires = {} }
     modules[name], is_found[entry] = modules[i], true
     if not row_of[entry] then
-      complain("%s: %s has no layer in docs/ARCHITECTURE.md", source.path, entry)
+      complain("%s: %s has no layer in docs/internals/folders.md", source.path, entry)
     end
   end
   for entry in pairs(row_of) do
     if not is_found[entry] then
-      complain("docs/ARCHITECTURE.md: a layer names %s, which lua/holt/ does not have", entry)
+      complain("docs/internals/folders.md: a layer names %s, which lua/holt/ does not have", entry)
     end
   end
   for _, module in ipairs(modules) do
     find_requires(module, modules, complain)
     for _, edge in ipairs(module.requires) do
       if module.row and edge.module.row and edge.module.row > module.row then
-        complain("%s: %s may not require %s, of a higher layer (see docs/ARCHITECTURE.md)", edge.place, module.name, edge.module.name)
+        complain("%s: %s may not require %s, of a higher layer (see docs/internals/folders.md)", edge.place, module.name, edge.module.name)
       end
     end
   end

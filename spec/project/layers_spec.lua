@@ -105,6 +105,14 @@ describe("the check of the layers", function()
       "planted.c:3: wire/ may not use raft", "the row of cli/ names libedit, which it does not use")
   end)
 
+  it("fails on a use against the direction of the picture, even if the table allows it #slow", function()
+    assert(os.execute(("mkdir %s/runtime/net/gossip"):format(tree)))
+    plant("runtime/net/gossip/gossip.c", '#include "bus/graph/graph.h"')
+    local add_row = [[sed -i '/^| .bus.graph/a | `net/gossip/` | planted | graph |' %s/docs/internals/folders.md]]
+    assert(os.execute(add_row:format(tree)))
+    fails_with("c", "`net/gossip/` comes after a folder of bus/")
+  end)
+
   it("fails on a cycle among the files of a folder that must have none, be it by a call or by a callback #slow", function()
     assert(os.execute(("mkdir -p %s/runtime/bus/calls"):format(tree)))
     plant("runtime/bus/calls/planted.h", "\nvoid holt__one(void);\nvoid holt__two(void);\nvoid holt__three(void);")

@@ -1,5 +1,5 @@
 --- Assembles the layers from shared objects up to the outbox. A lower layer knows no higher one: this module registers the higher ones
--- by the names of their modules, and each is loaded on first use. docs/ARCHITECTURE.md lists the points of registration.
+-- by the names of their modules, and each is loaded on first use. docs/internals/folders.md lists the points of registration.
 -- @module holt.node.layers
 local classes = require("holt.objects.classes")
 local cluster = require("holt.cluster")
