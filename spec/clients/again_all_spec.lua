@@ -1,23 +1,45 @@
--- Each file of spec/collections runs a second time through clients, or is named here.
+-- Each file about shared objects runs a second time through clients, or is named here.
 local files = require("holt.file")
 
+local SUBJECTS = { "emitter", "lock", "map", "objects", "queue", "schedule", "txn" }
+
+local HAS_CLIENTS = "it is about clients already"
+local HAS_NODES = "it starts nodes of its own"
+
 local LEFT_OUT = {
-  carry = "it is about the folders and backups of members; client_verbs_spec.lua exports through a client",
-  costs = "it counts at a member and at a client",
-  cron = "it calculates times, and has no node",
-  dispatch = "it starts its own clients beside the workers of members",
-  fanout = "it starts a member and its clients itself",
-  job_forms = "it reads the bytes in the log of a member",
-  kept = "it is about the folders and backups of members; client_reads_spec.lua exports and imports its rows through a client",
-  long_loops = "it is about the tasks of a member; a client waits for each read anyway",
-  off = "it runs its listeners at a member and at a client",
-  redis = "it is about the client of Redis, and has no cluster",
-  remote_map_leader = "it is about the leader, which runs the store",
-  schedule = "it needs a leader, or no cluster; client_waits_spec.lua and client_sim_waits_spec.lua run schedules at clients",
-  schedule_times = "it is about the times of one node",
-  serial_listeners = "it runs its listeners at a member and at a client",
-  subscriptions = "it asks at a member and at a client",
-  zone = "it calculates times, and has no node",
+  ["emitter/absent_subscribers"] = HAS_CLIENTS,
+  ["emitter/client_emitters"] = HAS_CLIENTS,
+  ["emitter/client_fanout"] = HAS_CLIENTS,
+  ["emitter/client_notify"] = HAS_CLIENTS,
+  ["emitter/emitter_order"] = HAS_CLIENTS,
+  ["emitter/emitter_slips"] = HAS_NODES,
+  ["emitter/endings"] = HAS_NODES,
+  ["emitter/fanout"] = "it starts a member and its clients itself",
+  ["emitter/restored_subscribers"] = HAS_CLIENTS,
+  ["emitter/returning_subscribers"] = HAS_CLIENTS,
+  ["emitter/subscriptions"] = "it asks at a member and at a client",
+  ["lock/lock_waiters"] = HAS_NODES,
+  ["map/remote_map_leader"] = "it is about the leader, which runs the store",
+  ["map/update_turns"] = HAS_CLIENTS,
+  ["objects/carry"] = "it is about the folders and backups of members; client_verbs_spec.lua exports through a client",
+  ["objects/costs"] = "it counts at a member and at a client",
+  ["objects/kept"] = "it is about the folders and backups of members; client_reads_spec.lua exports and imports its rows through a client",
+  ["objects/long_loops"] = "it is about the tasks of a member; a client waits for each read anyway",
+  ["objects/off"] = "it runs its listeners at a member and at a client",
+  ["objects/serial_listeners"] = "it runs its listeners at a member and at a client",
+  ["queue/counts_moment"] = HAS_CLIENTS,
+  ["queue/dispatch"] = "it starts its own clients beside the workers of members",
+  ["queue/job_expiry"] = HAS_NODES,
+  ["queue/job_forms"] = "it reads the bytes in the log of a member",
+  ["queue/job_identity"] = HAS_NODES,
+  ["queue/jobs_under_changes"] = HAS_NODES,
+  ["queue/queue_deploys"] = HAS_NODES,
+  ["queue/worker_faults"] = HAS_NODES,
+  ["schedule/cron"] = "it calculates times, and has no node",
+  ["schedule/schedule"] = "it needs a leader, or no cluster; client_waits_spec.lua and client_sim_waits_spec.lua run schedules at clients",
+  ["schedule/schedule_times"] = "it is about the times of one node",
+  ["schedule/zone"] = "it calculates times, and has no node",
+  ["txn/txn_reruns"] = HAS_NODES,
 }
 
 describe("the specs of shared objects", function()
@@ -27,15 +49,17 @@ describe("the specs of shared objects", function()
       runs[name] = "is left out"
     end
     for _, file in ipairs(assert(files.list("spec/clients"))) do
-      for name in (file:find("^again_") and assert(files.read("spec/clients/" .. file)) or ""):gmatch('\nagain%(_ENV, "([%w_]+)"') do
+      for name in (file:find("^again_") and assert(files.read("spec/clients/" .. file)) or ""):gmatch('\nagain%(_ENV, "([%w_/]+)"') do
         wrong[name] = LEFT_OUT[name] and "runs again, and is left out too"
         runs[name] = "runs again"
       end
     end
-    for _, file in ipairs(assert(files.list("spec/collections"))) do
-      local name = file:match("^(.*)_spec%.lua$") or file
-      wrong[name] = wrong[name] or not runs[name] and "needs a line in a file again_*_spec.lua, or in LEFT_OUT of this one" or nil
-      runs[name] = nil
+    for _, subject in ipairs(SUBJECTS) do
+      for _, file in ipairs(assert(files.list("spec/" .. subject))) do
+        local name = subject .. "/" .. file:gsub("_spec%.lua$", "")
+        wrong[name] = wrong[name] or not runs[name] and "needs a line in a file again_*_spec.lua, or in LEFT_OUT of this one" or nil
+        runs[name] = nil
+      end
     end
     for name, how in pairs(runs) do
       wrong[name] = how .. ", but does not exist"

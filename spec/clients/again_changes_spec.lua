@@ -2,10 +2,10 @@
 -- Tags: sample=3
 local again = require("spec.helper.again")
 
-again(_ENV, "changes", { ["within a snapshot"] = "only members load snapshots" })
-again(_ENV, "destroy", {
+again(_ENV, "objects/changes", { ["within a snapshot"] = "only members load snapshots" })
+again(_ENV, "objects/destroy", {
   ["stays gone under the next leader"] = "it closes the leader",
   ["holt destroy"] = "it starts a member of its own",
 })
-again(_ENV, "jobs", {}, "a watch of a map")
-again(_ENV, "jobs", {}, "a counter")
+again(_ENV, "queue/jobs", {}, "a watch of a map")
+again(_ENV, "queue/jobs", {}, "a counter")

@@ -3,29 +3,29 @@
 -- Tags: sample=10
 local again = require("spec.helper.again")
 
-again(_ENV, "queues")
-again(_ENV, "jobs", {
+again(_ENV, "queue/queues")
+again(_ENV, "queue/jobs", {
   ["ends by itself where the cluster is lost"] = "it closes a majority of the members",
   ["a watch of a map"] = "again_changes_spec.lua runs it",
   ["a counter"] = "again_changes_spec.lua runs it",
 })
-again(_ENV, "job_steering", { ["in a simulated cluster"] = "it starts members of its own" })
-again(_ENV, "job_slips", { ["the shell"] = "it starts a member of its own" })
-again(_ENV, "workers")
-again(_ENV, "job_cancel")
-again(_ENV, "job_outcomes", {
+again(_ENV, "queue/job_steering", { ["in a simulated cluster"] = "it starts members of its own" })
+again(_ENV, "queue/job_slips", { ["the shell"] = "it starts a member of its own" })
+again(_ENV, "queue/workers")
+again(_ENV, "queue/job_cancel")
+again(_ENV, "queue/job_outcomes", {
   ["is kept beyond the reserve"] = "only a member can set the quota",
   ["a result may have been dropped"] = "only a member can set the quota",
 })
-again(_ENV, "job_pages")
-again(_ENV, "job_replies", { ["has become a map"] = "it reads the leader's log" })
-again(_ENV, "job_life")
-again(_ENV, "queue_options")
-again(_ENV, "fences")
-again(_ENV, "job_limits")
-again(_ENV, "tenants")
-again(_ENV, "subscribers")
-again(_ENV, "emitters", {
+again(_ENV, "queue/job_pages")
+again(_ENV, "queue/job_replies", { ["has become a map"] = "it reads the leader's log" })
+again(_ENV, "queue/job_life")
+again(_ENV, "queue/queue_options")
+again(_ENV, "lock/fences")
+again(_ENV, "queue/job_limits")
+again(_ENV, "queue/tenants")
+again(_ENV, "emitter/subscribers")
+again(_ENV, "emitter/emitters", {
   ["a member that is gone"] = "only a member can leave",
   ["lose no event of a burst"] = "it takes too long: each of its 2,000 calls of publish is a question to the member",
 })

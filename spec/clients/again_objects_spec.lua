@@ -2,13 +2,13 @@
 -- Tags: sample=8
 local again = require("spec.helper.again")
 
-again(_ENV, "collections", {
+again(_ENV, "objects/collections", {
   ["has its initial entries in once it is ready"] = "`existed` needs the state when the handle is made",
   ["runs again when what it read was changed"] = "it counts the runs of a body whose reads do not wait",
   ["a node without a cluster"] = "it has no members",
 })
-again(_ENV, "ranges", {
+again(_ENV, "map/ranges", {
   ["holt keys"] = "it starts a member of its own",
   ["`after` behind a first page without a range"] = "it simulates a member",
 })
-again(_ENV, "initial", { ["over restarts, snapshots and clear"] = "it restarts a member" })
+again(_ENV, "objects/initial", { ["over restarts, snapshots and clear"] = "it restarts a member" })

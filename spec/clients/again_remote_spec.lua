@@ -4,7 +4,7 @@ local again = require("spec.helper.again")
 
 local OF_THE_STORE = "it is about the store, which only the leader uses"
 
-again(_ENV, "remote_map", {
+again(_ENV, "map/remote_map", {
   ["in a table of functions"] = OF_THE_STORE,
   ["with a store of functions that has lost its index"] = OF_THE_STORE,
   ["runs an operation once if its Redis user"] = OF_THE_STORE,

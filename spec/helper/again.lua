@@ -1,9 +1,9 @@
---- Runs the specs of a file of spec/collections a second time, through clients: see docs/internals/testing.md.
+--- Runs the specs of a file about shared objects a second time, through clients: see docs/internals/testing.md.
 local cluster = require("spec.helper.cluster")
 require("holt.test") -- outside of any `describe`, so that it ends the processes of every spec of the calling file
 
 ---@param _ENV table Of the calling spec file.
----@param name string Of the file, without "_spec.lua".
+---@param name string The path of the file within spec/, without "_spec.lua".
 ---@param left_out? table<string, string> A part of the full name of specs, and why they are not for clients.
 ---@param only? string Only the specs with this in their full name: another file runs the rest.
 return function(_ENV, name, left_out, only)
@@ -44,7 +44,7 @@ return function(_ENV, name, left_out, only)
     _ENV.teardown(function()
       cluster.is_through_clients = false
     end)
-    _ENV.assert(loadfile(("spec/collections/%s_spec.lua"):format(name), "t", env))()
+    _ENV.assert(loadfile(("spec/%s_spec.lua"):format(name), "t", env))()
     _ENV.describe("the list of what is left out", function()
       if next(unused) then
         error(("%s has no spec '%s' to leave out"):format(name, next(unused)))

@@ -1,4 +1,4 @@
---- The rows of spec/collections/kept_spec.lua: each kind of object in each state. This file runs inside the nodes.
+--- The rows of spec/objects/kept_spec.lua: each kind of object in each state. This file runs inside the nodes.
 -- A row has `fill(node, name, codec)`, and `check(node, name, codec, way)`, which compares with what `fill` put in. `way` is
 -- { is_export = true } if only the content moves, and { is_new_cluster = true } if the members are others.
 local core = require("holt.core")

@@ -1,4 +1,4 @@
--- The script of the simulated nodes of spec/collections/costs_spec.lua. The spec calls the functions of the global `costs`.
+-- The script of the simulated nodes of spec/objects/costs_spec.lua. The spec calls the functions of the global `costs`.
 local fixtures = require("spec.helper.costs.fixtures")
 local holt = require("holt")
 local meter = require("spec.helper.costs.meter")

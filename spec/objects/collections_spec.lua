@@ -257,7 +257,7 @@ describe("a shared", function()
       local line = debug.getinfo(1, "l").currentline + 1
       local ok, err = pcall(function() object:import(given) end)
       assert.is_false(ok)
-      assert.equal(("spec/collections/collections_spec.lua:%d: %s"):format(line, text), tostring(err):gsub("^.*/spec/", "spec/"))
+      assert.equal(("spec/objects/collections_spec.lua:%d: %s"):format(line, text), tostring(err):gsub("^.*/spec/", "spec/"))
     end
     local map, queue, record, emitter = node:map("i"), node:queue("j"), node:record("k"), node:emitter("l")
     refused("map:import: expected a table, got number", map, 3)

@@ -71,7 +71,7 @@ describe("a named time zone", function()
     }) do
       local _, err = pcall(function() node:every("@daily", { zone = name }, print) end)
       assert.truthy(err:find(words, 1, true), err)
-      assert.matches("^spec/collections/zone_spec.lua:", err)
+      assert.matches("^spec/schedule/zone_spec.lua:", err)
     end
     local script = nodes.write("zone.lua", "require('holt').node {}:every('@daily', { zone = 'Europe/Berlin' }, print)")
     local program = nodes.holt({ env = { TZDIR = nodes.folder() .. "/none" }, "run", script })

@@ -163,7 +163,7 @@ describe("a schedule", function()
       local ok, err = pcall(try)
       assert.is_false(ok)
       assert.truthy(tostring(err):find(words, 1, true), tostring(err))
-      assert.matches("^spec/collections/schedule_spec.lua:", tostring(err))
+      assert.matches("^spec/schedule/schedule_spec.lua:", tostring(err))
     end
   end)
 end)
