@@ -7,5 +7,5 @@ again(_ENV, "objects/destroy", {
   ["stays gone under the next leader"] = "it closes the leader",
   ["holt destroy"] = "it starts a member of its own",
 })
-again(_ENV, "queue/jobs", {}, "a watch of a map")
-again(_ENV, "queue/jobs", {}, "a counter")
+again(_ENV, "map/map_watch")
+again(_ENV, "objects/counters")

@@ -6,5 +6,4 @@ again(_ENV, "objects/held")
 again(_ENV, "objects/waiting", {
   ["each watch decodes only its own part"] = "a member cannot select keys whose codec runs in the client's Lua",
   ["the calls of pop get items in their order"] = "it steers the line of a member; client_waits_spec.lua has order and unused turns",
-  ["workers on every member"] = "it simulates members; client_sim_waits_spec.lua does the same with clients",
 })

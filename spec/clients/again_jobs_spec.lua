@@ -4,11 +4,9 @@
 local again = require("spec.helper.again")
 
 again(_ENV, "queue/queues")
-again(_ENV, "queue/jobs", {
-  ["ends by itself where the cluster is lost"] = "it closes a majority of the members",
-  ["a watch of a map"] = "again_changes_spec.lua runs it",
-  ["a counter"] = "again_changes_spec.lua runs it",
-})
+again(_ENV, "queue/jobs")
+again(_ENV, "lock/locks", { ["ends by itself where the cluster is lost"] = "it closes a majority of the members" })
+again(_ENV, "map/map_ttl")
 again(_ENV, "queue/job_steering", { ["in a simulated cluster"] = "it starts members of its own" })
 again(_ENV, "queue/job_slips", { ["the shell"] = "it starts a member of its own" })
 again(_ENV, "queue/workers")

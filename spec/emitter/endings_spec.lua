@@ -1,4 +1,4 @@
--- What other nodes learn when a sender ends, or when a lock is taken away.
+-- What other nodes learn when a sender ends.
 -- Tags: sample=2
 local test = require("holt.test")
 
@@ -45,40 +45,6 @@ describe("the events of emitter:notify", function()
       s:stop("n1")
       assert.is_true(s:now() - began < 3)
       assert.matches("2 events of emitter:notify", s:output("n1"))
-    end)
-  end)
-end)
-
-describe("a lock that is destroyed by force", function()
-  for _, holder in ipairs { "n1", "c1" } do
-    it("is lost at once at " .. holder .. ", and the next holder there keeps it", function()
-      simulate(function(s)
-        s:eval(holder, [[
-          first, other = node:lock("door", { ttl = 600 }), node:lock("gate", { ttl = 600 })
-          first:on("lost", function(err) is_lost = err.is_lost end)
-          holt.go(function() second = node:lock("door", { ttl = 600, wait = 600 }) end)
-        ]])
-        s:run(1)
-        s:eval("n2", "assert(node:destroy('lock:door', { force = true }))")
-        s:run(2)
-        assert.same({ true, false, true, true }, { s:eval(holder, "return is_lost, first:is_held(), second:is_held(), other:is_held()") })
-      end)
-    end)
-  end
-
-  it("is lost for all holders of a semaphore at a client that has moved #slow", function()
-    simulate(function(s)
-      s:eval("c1", "held = {} for i = 1, 3 do held[i] = assert(node:semaphore('pool', 3, { ttl = 600 })) end")
-      s:run(1)
-      s:crash(s:eval("c1", "node:status().cluster.via"))
-      s:run(10)
-      s:eval("c1", "held[3]:close()")
-      s:run(1)
-      local ARE_HELD = "return held[1]:is_held(), held[2]:is_held()"
-      assert.same({ true, true }, { s:eval("c1", ARE_HELD) })
-      s:eval(s:eval("c1", "node:status().cluster.via"), "assert(node:destroy('lock:pool', { force = true }))")
-      s:run(1)
-      assert.same({ false, false }, { s:eval("c1", ARE_HELD) })
     end)
   end)
 end)

@@ -5,8 +5,7 @@ require("holt.test") -- outside of any `describe`, so that it ends the processes
 ---@param _ENV table Of the calling spec file.
 ---@param name string The path of the file within spec/, without "_spec.lua".
 ---@param left_out? table<string, string> A part of the full name of specs, and why they are not for clients.
----@param only? string Only the specs with this in their full name: another file runs the rest.
-return function(_ENV, name, left_out, only)
+return function(_ENV, name, left_out)
   local env, path, unused = setmetatable({}, { __index = _ENV }), "", {}
   for words in pairs(left_out or {}) do
     unused[words] = true
@@ -26,7 +25,7 @@ return function(_ENV, name, left_out, only)
 
   function env.it(text, body)
     local full = path .. text
-    local is_wanted = full:find(only or "", 1, true) ~= nil
+    local is_wanted = true
     for words in pairs(left_out or {}) do
       if full:find(words, 1, true) then
         unused[words], is_wanted = nil, false

@@ -180,4 +180,12 @@ function M.guard(before_each, after_each)
   end)
 end
 
+---The number of calls of `pop` that wait at this handle.
+function M.waiting_pops(queue)
+  if M.is_through_clients then
+    return queue.pop_waits.waiters.count
+  end
+  return (queue.pop_waits.dispatcher or {}).idle
+end
+
 return M

@@ -1,0 +1,127 @@
+-- Tags: asan sample=3
+local cluster = require("spec.helper.cluster")
+local core = require("holt.core")
+local test = require("holt.test")
+local holt = require("holt")
+local virtual = require("spec.helper.virtual")
+
+local PATIENCE = require("holt.test.waiting").timeout
+
+describe("a lock", function()
+  cluster.guard(before_each, after_each)
+
+  it("has one holder at a time, and fences that rise from one to the next", function()
+    local list = cluster.start(3)
+    local first = assert(list[1]:lock("door"))
+    local _, err = list[2]:lock("door")
+    assert.equal("locked", err.code)
+    assert.matches("is held by", err.message)
+    local waiting = holt.go(function()
+      return assert(list[2]:lock("door", { wait = PATIENCE }))
+    end)
+    local map = list[3]:map("door") -- it may have the name of the lock
+    assert(map:set("a", 1, { fence = first.fence }))
+    assert.is_true(first:close())
+    assert.is_false(first:close())
+    local _, second = waiting:join()
+    assert.is_true(second.fence > first.fence)
+    for _, write in ipairs {
+      function(fence) return map:set("a", 2, fence) end,
+      function(fence) return map:insert("b", 2, fence) end,
+      function(fence) return map:update_if("a", 2, 2, fence) end,
+      function(fence) return map:remove("a", fence) end,
+      function(fence) return map:set_all({ a = 2 }, fence) end,
+      function(fence) return map:remove_all({ "a" }, fence) end,
+      function(fence) return map:clear(fence) end,
+      function(fence) return list[3]:txn(function(t) t:set(map, "a", 2) end, fence) end,
+    } do
+      assert(write({ fence = second.fence }))
+      local done, refused = write({ fence = first.fence })
+      assert.is_nil(done)
+      assert.equal("fenced", refused.code)
+    end
+    second:close()
+  end)
+
+  it("ends by itself where the cluster is lost, before another one may have it, and cancels who asked for it", function()
+    virtual(3, function(s, name, second, third)
+      s:eval(name, [[
+        holt.go(function()
+          lock = assert(node:lock("door", { ttl = 3, cancel = true }))
+          lock:on("lost", function() is_lost = true end)
+          ending = select(2, pcall(holt.sleep, 600)).code
+        end)]])
+      s:run(7)
+      assert.is_true(s:eval(name, "lock:is_held()")) -- renewed meanwhile
+      s:crash(second)
+      s:crash(third)
+      s:run(3)
+      assert.same({ "canceled", true, false }, { s:eval(name, "ending, is_lost, lock:is_held()") })
+    end)
+  end)
+
+  it("is let go of by a member that closes", function()
+    local list = cluster.start(3)
+    local lock = assert(list[2]:lock("door", { ttl = 60 }))
+    list[2]:close()
+    assert.is_false(lock:is_held())
+    assert(list[1]:lock("door", { wait = PATIENCE })):close()
+  end)
+
+  it("is given back once its handle is collected, with a warning; until then the error names this node", function()
+    virtual(1, function(s, name)
+      assert.same({ "timeout", ("'door' is held by this node (%s); waited 0.1 s"):format(name) }, { s:eval(name, [[
+        holt.go(function()
+          assert(node:lock("door", { ttl = 3 }))
+          holt.sleep(1.5) -- it is renewed once
+        end):join()
+        local _, err = node:lock("door", { wait = 0.1 })
+        return err.code, err.message]]) })
+      s:eval(name, "collectgarbage() holt.sleep(2)")
+      assert.same({}, s:eval(name, "node:holders('door')"))
+      assert.matches("lock 'door' is released, because its handle was dropped", s:output(name))
+    end)
+  end)
+
+  it("stays while the task that took it runs, also without its handle", function()
+    virtual(1, function(s, name)
+      s:go(name, "assert(node:lock('door', { ttl = 3 })) for _ = 1, 10 do collectgarbage() holt.sleep(1) end")
+      s:run(8)
+      assert.same({ name }, s:eval(name, "node:holders('door')"))
+    end)
+  end)
+
+  it("stays where a script counts on it without its handle: by `lost`, by `cancel`, or in the main thread", function()
+    virtual(1, function(s, name)
+      s:eval(name, [[
+        holt.go(function() assert(node:lock("followed", { ttl = 3 })):on("lost", print) end):join()
+        holt.go(function() assert(node:lock("canceling", { ttl = 3, cancel = true })) end):join()
+        for _ = 1, 8 do collectgarbage() holt.sleep(1) end]])
+      assert.same({ { name }, { name } }, { s:eval(name, "node:holders('followed'), node:holders('canceling')") })
+    end)
+    local node = cluster.start(1)[1] -- a simulated node has no main thread
+    local ends = assert(node:lock("main", { ttl = 1 })).ends
+    collectgarbage()
+    collectgarbage()
+    test.wait_until("the first term of the lock is over", function() return core.now() > ends end)
+    assert.same({ "n1" }, node:holders("main"))
+  end)
+
+  it("leaves nothing behind once it is closed: no task, and no handle", function()
+    local node = cluster.start(1)[1]
+    local before = core.task_count()
+    assert(node:lock("door", { ttl = 60 })):close()
+    test.wait_until("the end of its tasks", function()
+      return core.task_count() <= before
+    end)
+    assert.is_nil(next(node.doors))
+    local semaphore = {}
+    for i = 1, 3 do
+      semaphore[i] = assert(node:semaphore("seats", 3))
+    end
+    assert.same({ "n1", "n1", "n1" }, node:holders("seats"))
+    assert.equal("timeout", select(2, node:semaphore("seats", 3, { wait = 0.05 })).code)
+    semaphore[2]:close()
+    assert(node:semaphore("seats", 3)):close()
+  end)
+end)

@@ -1,0 +1,134 @@
+-- Tags: asan sample=3
+local cluster = require("spec.helper.cluster")
+local test = require("holt.test")
+local holt = require("holt")
+
+local PATIENCE = require("holt.test.waiting").timeout
+
+-- One member alone holds objects like three do: what is shown here is their meaning.
+describe("a shared", function()
+  local node
+  cluster.guard(before_each, after_each)
+  before_each(function()
+    node = cluster.start(1)[1]
+  end)
+
+  describe("transaction", function()
+    local stock, jobs
+    before_each(function()
+      stock, jobs = node:map("stock"), node:queue("jobs")
+      stock:set_all({ apple = 2, pear = 5 })
+    end)
+
+    it("reads and writes several objects at one moment, and sees its own writes", function()
+      local before = node:status().cluster.applied
+      assert.same(
+        { true, 1, 3, "ship" },
+        {
+          node:txn(function(t)
+            t:set(stock, "apple", t:get(stock, "apple") - 1)
+            t:insert(stock, "plum", 9)
+            t:push(jobs, "ship", "bill")
+            assert.same({ false, 5 }, { t:insert(stock, "pear", 1) })
+            return t:get(stock, "apple"), t:size(stock), t:pop(jobs)
+          end),
+        }
+      )
+      assert.equal(before + 1, node:status().cluster.applied)
+      assert.same({ apple = 1, pear = 5, plum = 9 }, stock:get_all({ "apple", "pear", "plum" }))
+      assert.equal("bill", jobs:pop())
+    end)
+
+    it("runs again when what it read was changed before it was done", function()
+      local first = stock:get("apple")
+      local runs, seen = 0, {}
+      local function body(t)
+        runs = runs + 1
+        seen[#seen + 1] = t:get(stock, "apple")
+        t:set(stock, "apple", seen[#seen] + 1)
+      end
+      local tasks = {}
+      for i = 1, 2 do
+        tasks[i] = holt.go(function()
+          return node:txn(body)
+        end)
+      end
+      for _, task in ipairs(tasks) do
+        assert.is_true(task:join(PATIENCE))
+      end
+      assert.equal(first + 2, stock:get("apple"))
+      -- nothing is applied between the first two runs: both read the same, one of them runs again
+      assert.same({ first, first, first + 1 }, seen)
+      assert.equal(3, runs)
+    end)
+
+    it("tells an emit and a notify of its body each time it runs, also when it proposes nothing", function()
+      local alerts, heard = node:emitter("alerts"), 0
+      assert.is_true(alerts:subscribe("seen", function()
+        heard = heard + 1
+      end))
+      assert.is_false(pcall(node.txn, node, function(t)
+        t:set(stock, "apple", 0)
+        assert(alerts:notify("seen") and node:emit("seen"))
+        error("no")
+      end))
+      assert.is_true(node:txn(function(t)
+        t:set(stock, "apple", 7)
+        assert(alerts:notify("seen"))
+      end))
+      test.wait_until("both are heard", function()
+        return heard == 2
+      end)
+      assert.equal(7, stock:get("apple"))
+    end)
+
+    it("loses no increment of many that run at once", function()
+      local tasks = {}
+      for i = 1, 20 do
+        tasks[i] = holt.go(function()
+          return node:txn(function(t)
+            t:set(stock, "n", (t:get(stock, "n") or 0) + 1)
+          end, { timeout = PATIENCE })
+        end)
+      end
+      for _, task in ipairs(tasks) do
+        assert.is_true(task:join(PATIENCE))
+      end
+      assert.equal(20, stock:get("n"))
+    end)
+
+    it("proposes nothing when the body raises, and refuses calls that must wait", function()
+      local before = node:status().cluster.applied
+      local ok, err = pcall(node.txn, node, function(t)
+        t:set(stock, "apple", 0)
+        error("no", 0)
+      end)
+      assert.is_false(ok)
+      assert.equal("no", err)
+      ok, err = pcall(node.txn, node, function()
+        stock:set("apple", 0)
+      end)
+      assert.is_false(ok)
+      assert.equal("cannot_block", err.code)
+      assert.equal(before, node:status().cluster.applied)
+    end)
+
+    it("sees clears, removals and order in its own draft", function()
+      assert.is_true(node:txn(function(t)
+        t:clear(stock)
+        assert.is_nil(t:get(stock, "apple"))
+        assert.equal(0, t:size(stock))
+        t:set(stock, "b", 2)
+        t:set(stock, "a", 1)
+        assert.same({ true, 2 }, { t:remove(stock, "b") })
+        assert.same({ false }, { t:remove(stock, "b") })
+        local keys = {}
+        for key in t:pairs(stock) do
+          keys[#keys + 1] = key
+        end
+        assert.same({ "a" }, keys)
+      end))
+      assert.same({ a = 1 }, stock:get_all({ "a", "b", "apple" }))
+    end)
+  end)
+end)
