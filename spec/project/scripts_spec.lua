@@ -142,6 +142,12 @@ describe("scripts/test", function()
     assert.equal("plain:1 long:1 \nplain:9 long:9 \nplain:own long:own \n", said)
   end)
 
+  it("takes a subject as its folder, and any other name as a part of a path", function()
+    local FILL = "mkdir -p spec/lock && touch spec/lock/fences_spec.lua spec/clock_spec.lua; "
+    assert.equal("spec/lock/fences_spec.lua\n", (try(FILL .. "scripts/test --list lock")))
+    assert.equal("spec/clock_spec.lua\nspec/lock/fences_spec.lua\n", (try(FILL .. "scripts/test --list loc")))
+  end)
+
   it("repeats with --failed what has failed, until it passes", function()
     local said = among_specs("touch broken; run; run b_spec; run --failed; rm broken; run --failed; run --failed")
     assert.equal("failed fragile:1 plain:1 \nlonely:1 \nfailed fragile:1 \nfragile:1 \n\n", said)
