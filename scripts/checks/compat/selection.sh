@@ -20,14 +20,18 @@ SPECS_LEFT_OUT=(
   '%(HOLT_OLD' '%(HOLT_0_' '%(HOLT_PREVIOUS' '^the programs of release '
 )
 
+# The folders of the specs of shared objects. Releases up to 0.7 have only the first.
+SHARED='(collections|emitter|map|queue|lock|txn|schedule|objects)'
+
 # The continuous build has three minutes on two cores for these.
 files_of_ci=(
   'examples/[a-z]+/[a-z_]+' 'project/(docs|guide|readme)'
   'http/(libraries(_node|_python)?|api|api_values|api_workflows|http_client|http_server)'
   'cli/(control|deploy|import|operations|queue_cli|running|shell_verbs|up|verb_convention|workflow_cli)'
   'bus/(call|groups|node)' 'clients/client_(calls|reads|writes)' 'cluster/(cluster|members|restore)'
-  'collections/(arguments|collections|emitters|fences|held|job_(cancel|life|outcomes|replies|steering)|jobs|maps)'
-  'collections/(queue_options|queues|ranges|revisions|schedule|tenants|transactions|workers)'
+  "$SHARED/(arguments|collections|emitters|fences|held|job_(cancel|life|outcomes|replies|steering)|jobs|maps)"
+  "$SHARED/(queue_options|queues|ranges|revisions|schedule|tenants|transactions|workers)"
+  "$SHARED/([a-z]+_calls|counters|locks|map_ttl|map_watch)"
   'compat/(hamok|hyperemitter|modules|verbose)' 'journal/journal(_cli|_group)?' 'kit/(kit|project|sim_history)'
   'outside/(mqtt_bridge|nats_bridge|net|postgres_session|udp)' 'security/(rules|tokens)'
   'script/(codec|json|process_file|raised|reload|require|schema|stop|tasks)'
@@ -38,12 +42,14 @@ public_files() { grep '_spec\.lua$' | grep -vE -f <(printf '^spec/%s_spec\n' "${
 
 without_tags() { sed -E 's/ #(slow|server|browser|tool)//g'; }
 
-# loses_lines PATH: whether today's file or folder lacks a line of the release.
+# loses_lines PATH: whether today's file or folder lacks a line of the release. A spec may have moved to another folder.
 loses_lines() {
-  local file
+  local file today
   for file in $(git diff --name-only --diff-filter=a --no-renames "$released" -- "$1"); do
-    [ -e "$file" ] || return 0
-    [[ $'\n'$(diff <(git show "$released:$file" | without_tags) <(without_tags <"$file")) != *$'\n<'* ]] || return 0
+    today=$file
+    [[ -e $file || $file != spec/* ]] || today=$(compgen -G "spec/*/${file##*/}")
+    [ -e "$today" ] || return 0
+    [[ $'\n'$(diff <(git show "$released:$file" | without_tags) <(without_tags <"$today")) != *$'\n<'* ]] || return 0
   done
   return 1
 }
