@@ -1,22 +1,34 @@
 -- Many clients on three real members. `scripts/bench fleet` does the same at full size, and tells the times.
-local core = require("holt.core")
 local fleet = require("spec.helper.fleet")
 local test = require("holt.test")
 
 local CLIENTS = 100
 
+local WORKER = [[
+  node = require("holt").node { cluster = { members = 3 } }
+  node:on("news", function() end)
+  node:queue("jobs"):work(function() end)
+  assert(node:ready(60) and node:counter("opened"):add(1) and node:emit("hello"))
+]]
+
+-- Members report their clients' sessions once a second. No event marks a report, so this runs on a simulated clock.
+local function assert_no_log_entries()
+  test.sim("idle clients", { script = test.write("worker.lua", WORKER), nodes = 3, clients = 9, seeds = 1 }, function(s)
+    s:ready()
+    s:run(15) -- A new cluster writes a few entries in its first seconds.
+    local before = s:eval("n1", "node:status()")
+    assert.equal(9, before.cluster.client_sessions)
+    s:run(5)
+    assert.equal(before.commit, s:eval("n1", "node:status().commit"))
+  end)
+end
+
 describe("a fleet of clients", function()
   it("costs its members little memory, no log entries and no log lines, and outlives a leader that hangs #slow", function()
+    assert_no_log_entries()
     local shop = fleet.start({ tls = true })
     local before = shop:memory()
     shop:open(CLIENTS)
-    local function progress()
-      return { shop:sum("node:barrier() and node:status().commit"), shop:sum("node:status().term") }
-    end
-    local began = progress()
-    core.sleep(1.2) -- members report their sessions once a second
-    local ended = progress()
-    assert(ended[1] == began[1] or ended[2] > began[2], "the log grew without an election")
     test.wait_until("each client at one member", function() return shop:sum("node:status().limits.clients.used") == CLIENTS end)
     if not os.getenv("HOLT_BUILD") then -- a sanitizer's memory is its own
       local each = (shop:memory() - before) / CLIENTS

@@ -81,14 +81,21 @@ describe("a worker at an older client", function()
     test.executable = old
     local client = test.start { name = "c", connect = { member }, listen = false, script = [[
       node, calls = require("holt").node { request_timeout = 60, cluster = { client = true } }, 0
+      local jobs = require("holt.collections.job") -- That release logs no refused acknowledgement.
+      local ack = jobs.ack
+      refusals = 0
+      function jobs.ack(...)
+        local ok, err = ack(...)
+        if err and err.code == "full" then refusals = refusals + 1 end
+        return ok, err
+      end
       node:queue("renders"):work(function()
         calls = calls + 1
         return ("x"):rep(60000)
       end)
     ]] }
     test.executable = new
-    client:wait_for("calls == 1")
-    holt.sleep(1)
+    client:wait_for("calls == 1 and refusals >= 2")
     assert.equal(1, member:eval("renders:counts().leased"))
     member:eval("assert(node:map('ballast'):clear())")
     assert.equal(60000, member:wait_for("flow:get('a').result"))

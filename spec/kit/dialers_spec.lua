@@ -1,6 +1,5 @@
 -- A cut holds for an encrypted link only if the kit's network finds out which node has dialed it.
 local core = require("holt.core")
-local holt = require("holt")
 local keys = require("spec.helper.keys")
 local networks = require("holt.test.network")
 local shape = require("holt.topology")
@@ -18,16 +17,18 @@ local SCRIPT = [[
   end
 ]]
 
--- Connects to a door from a given port, begins as TLS does, and stays.
+-- Connects to a door from a given port, begins as TLS does, and stays. If the port is not 0, it sends nothing before SIGUSR1.
 local DIALER = [[
-import socket, sys, time
+import signal, socket, sys
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
 link = socket.socket()
 link.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
 link.bind(("127.0.0.1", int(sys.argv[1])))
 link.connect(("127.0.0.1", int(sys.argv[2])))
-time.sleep(0.3)  # The other dialer connects meanwhile.
+if sys.argv[1] != "0":
+    signal.sigwait([signal.SIGUSR1])
 link.sendall(b"\x16\x03\x01")
-time.sleep(600)
+signal.pause()
 ]]
 
 describe("the dialer of an encrypted link", function()
@@ -57,6 +58,10 @@ describe("the dialer of an encrypted link", function()
     for _, name in ipairs({ "a", "b" }) do
       network:know(name, dial(port, network:door("door of " .. name)))
     end
+    test.wait_until("both connections", function() return network.connections == 2 end)
+    for _, process in ipairs(dialers) do
+      process:kill("USR1")
+    end
     test.wait_until("both names", function() return network:knows("a") and network:knows("b") end)
     assert.same({ a = true, b = true }, network.dialers)
   end)
@@ -65,8 +70,7 @@ describe("the dialer of an encrypted link", function()
     network:door("starter")
     network:expect("starter")
     local pid = dial(0, network:door("hub"))
-    test.wait_until("the connection", function() return network.connections == 1 end)
-    holt.sleep(0.5) -- Its first bytes arrive.
+    test.wait_until("the network to wait for its name", function() return network.named.count == 1 end)
     network:know("starter", pid)
     test.wait_until("a name", function() return next(network.dialers) end)
     assert.same({ starter = true }, network.dialers)
