@@ -61,7 +61,7 @@ describe("emitters of two releases", function()
     local sender = test.run(script, { name = "sender", connect = member, options = { data = data .. "/sender" } })
     sender:wait_for("is_up and news.subscriptions:size() == 4")
     sender:eval([[
-      local receivers = require("holt.objects.emitter.subscriptions").receivers(news, "count")
+      local receivers = require("holt.emitter.subscriptions").receivers(news, "count")
       local outbox = receivers[1].outbox or receivers[2].outbox
       outbox.takes_batches = true -- So it is after a reply of this release.
       for number = 1, 50 do assert(news:notify("count", "sender", number)) end]])

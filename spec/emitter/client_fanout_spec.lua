@@ -46,7 +46,7 @@ describe("a client that sends to many nodes", function()
 
   it("fetches the subscribers again only when they have changed", function()
     simulate(function(s)
-      local code = [[count_calls(require("holt.objects.emitter.outbox"), "of", function()
+      local code = [[count_calls(require("holt.emitter.send_queue"), "of", function()
         news:notify("sport", 2)
         news:publish("sport", 3)
       end)]]

@@ -119,7 +119,7 @@ describe("beside many queues", function()
   end)
 
   sim("the sweep of stale subscriptions costs no more", function(s)
-    local sweep = "require('holt.objects.emitter.stale').withdraw(node) holt.sleep(0.1)"
+    local sweep = "require('holt.emitter.stale').withdraw(node) holt.sleep(0.1)"
     s:eval("n1", sweep)
     local alone = s:eval("n1", "return cost(...)", sweep)
     s:eval("n1", "make('busy-', 300)")

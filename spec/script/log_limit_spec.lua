@@ -64,7 +64,7 @@ describe("one warning a minute tells", function()
       s:ready()
       s:eval("n1", [[holt.go(function()
         for _ = 1, 20 do
-          require("holt.objects.emitter.reports").drop(alarms, "fire", "n2", holt.errors.new("timeout", "no answer"))
+          require("holt.emitter.reports").drop(alarms, "fire", "n2", holt.errors.new("timeout", "no answer"))
           holt.sleep(2)
         end
       end)]])

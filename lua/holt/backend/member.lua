@@ -101,13 +101,13 @@ end
 ---The subscriptions, as `core.emitter_list` gives them.
 ---@type fun(shared: holt.SharedEmitter, only: holt.SubscriptionFilter): any[]|nil, holt.Error?
 function M.subscriptions(shared, only)
-  return require("holt.objects.emitter.namesakes").list(shared[1], only)
+  return require("holt.emitter.namesakes").list(shared[1], only)
 end
 
 ---The state of the route to each subscribed node with one of these ids; nil if a client's member has not answered.
 ---@type fun(node: holt.Node, ids: integer[], awaits_stopping: boolean, timeout: number): holt.RouteState[]|nil
 function M.subscriber_routes(node, ids, awaits_stopping)
-  return require("holt.objects.emitter.absence").routes_to(node, ids, awaits_stopping)
+  return require("holt.emitter.absence").routes_to(node, ids, awaits_stopping)
 end
 
 ---The subjects with this prefix that other nodes serve, and that `core.node_subjects` lacks.
@@ -174,7 +174,7 @@ end
 ---A handle of an emitter was made.
 ---@param node holt.Node
 function M.emitter_opened(node)
-  require("holt.objects.emitter").serve(node)
+  require("holt.emitter").serve(node)
 end
 
 ---@class holt.EmitterSender
@@ -184,7 +184,7 @@ end
 ---What sends the events of an emitter.
 ---@return holt.EmitterSender
 function M.emitter_sender()
-  return require("holt.objects.emitter.sending")
+  return require("holt.emitter.sending")
 end
 
 ---Wait until the events that `emitter:notify` has taken are on their way; false after the time-out. A member sends them at once.
@@ -197,7 +197,7 @@ end
 ---@param shared holt.SharedEmitter
 ---@param events string[]
 function M.unsubscribed(shared, events)
-  require("holt.backend.server.subscriber_leases").await_recall(shared.node, shared.name, events)
+  require("holt.emitter.server.subscriber_leases").await_recall(shared.node, shared.name, events)
 end
 
 ---The write of a subscription under `id` has ended.

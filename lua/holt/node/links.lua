@@ -228,7 +228,7 @@ function Node:flush(timeout)
   if not self.backend.await_notifications(self, seconds_until(deadline)) then
     return errors.fail("timeout", "flush: events of emitter:notify have not been sent yet")
   end
-  local room = self._emitter_outboxes and require("holt.objects.emitter.room")
+  local room = self._emitter_outboxes and require("holt.emitter.send_queue.room")
   if not (room and room.held_back(self)[1]) then
     return flush_emitted(self, deadline)
   end

@@ -237,11 +237,11 @@ options.count_arguments(Node, "node")
 ---@param node holt.Node
 function M.joined(node)
   if node.emitter_id then
-    require("holt.objects.emitter").serve(node)
+    require("holt.emitter").serve(node)
   end
   if node.cluster_settings.is_durable and not node.is_tidy then
     node.is_tidy = true
-    require("holt.objects.emitter.stale").withdraw(node)
+    require("holt.emitter.stale").withdraw(node)
   end
 end
 

@@ -2,7 +2,7 @@
 -- @module holt.backend.client
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
-local emitters = require("holt.backend.client.emitter")
+local emitters = require("holt.emitter.client")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local producer = require("holt.backend.client.producer")
@@ -87,10 +87,10 @@ return {
   follow = function() end, -- the member follows the object, and answers the question of the task
   emitter_opened = function() end, -- a client that only publishes needs no right to serve
   emitter_sender = function()
-    return require("holt.backend.client.sending")
+    return require("holt.emitter.client.rounds")
   end,
   await_notifications = function(node, timeout)
-    return not node.inboxes or require("holt.backend.client.sending").await_rounds(node, timeout)
+    return not node.inboxes or require("holt.emitter.client.rounds").await_rounds(node, timeout)
   end,
   subscribed = emitters.subscribed,
   unsubscribed = function(shared, events)

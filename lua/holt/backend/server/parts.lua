@@ -4,7 +4,7 @@ local M = {}
 
 local modules = {
   copies = "holt.backend.server.copies",
-  emitters = "holt.backend.server.emitters",
+  emitters = "holt.emitter.server",
   graph = "holt.backend.server.graph",
   locks = "holt.backend.server.locks",
   producers = "holt.backend.server.producers",

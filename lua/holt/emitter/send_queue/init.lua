@@ -15,11 +15,11 @@
 -- a backlog until its reply shows whether the node takes batches.
 --
 -- The trace context of an event is that of its call. The call of a batch has a list of contexts in that place.
--- @module holt.objects.emitter.outbox
+-- @module holt.emitter.send_queue
 local core = require("holt.core")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
-local reports = require("holt.objects.emitter.reports")
+local reports = require("holt.emitter.reports")
 local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
@@ -99,7 +99,7 @@ Outbox.__index = Outbox
 ---@field context? string|false Of the call.
 ---@field contexts? table<integer, string> Those of a batch, by the number of the event.
 ---@field singles? holt.EmitterRequest[] One for each event of a batch.
----@field absence_max? number Of a `publish`: see holt.objects.emitter.absence.
+---@field absence_max? number Of a `publish`: see holt.emitter.absence.
 ---@field on_reply? fun(to: string, is_heard: boolean|nil, err: any) Of a `publish`. It must not wait.
 
 --- Room ----------------------------------------------------------------------------------------------------------------

@@ -1,6 +1,6 @@
 --- Subscribers with `concurrency = 1`. Their calls begin like any other, and then wait for the one permit of their handle. So the inbox
 -- bounds them, and a stop or reload waits for them.
--- @module holt.objects.emitter.serial
+-- @module holt.emitter.serial
 local branches = require("holt.script.branches")
 local core = require("holt.core")
 local defer = require("holt.util.defer")

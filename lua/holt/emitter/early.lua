@@ -2,9 +2,9 @@
 -- former process, which had the same id.
 --
 -- - The first subscriber of such an event gets them, ahead of later ones.
--- - Once the script has started, holt.objects.emitter.stale withdraws the former subscriptions. The events that are left then or at a
+-- - Once the script has started, holt.emitter.stale withdraws the former subscriptions. The events that are left then or at a
 --   close, and those beyond the bound, are a `gap`.
--- @module holt.objects.emitter.early
+-- @module holt.emitter.early
 local core = require("holt.core")
 local lists = require("holt.util.lists")
 local scope = require("holt.script.scope")

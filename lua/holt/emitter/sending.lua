@@ -1,16 +1,16 @@
 --- `publish` and `notify`: an encoded event goes to each node that subscribes to it.
--- @module holt.objects.emitter.sending
-local absence = require("holt.objects.emitter.absence")
-local batches = require("holt.objects.emitter.batches")
+-- @module holt.emitter.sending
+local absence = require("holt.emitter.absence")
+local batches = require("holt.emitter.send_queue.batches")
 local core = require("holt.core")
 local errors = require("holt.errors")
-local inbox = require("holt.objects.emitter.inbox")
+local inbox = require("holt.emitter.inbox")
 local lists = require("holt.util.lists")
-local outbox = require("holt.objects.emitter.outbox")
-local pacing = require("holt.objects.emitter.pacing")
-local reports = require("holt.objects.emitter.reports")
-local room = require("holt.objects.emitter.room")
-local subscriptions = require("holt.objects.emitter.subscriptions")
+local outbox = require("holt.emitter.send_queue")
+local pacing = require("holt.emitter.send_queue.progress")
+local reports = require("holt.emitter.reports")
+local room = require("holt.emitter.send_queue.room")
+local subscriptions = require("holt.emitter.subscriptions")
 local trace = require("holt.trace")
 
 local M = {}
@@ -208,7 +208,7 @@ local function publish_to_all(self, receivers, fields, size, absent, deadline)
   end
   local wait <close> = full and room.queue(full, request)
   if own then
-    local publish = self.inbox.has_had_serial and require("holt.objects.emitter.serial").publish_locally or self.inbox.publish
+    local publish = self.inbox.has_had_serial and require("holt.emitter.serial").publish_locally or self.inbox.publish
     on_reply(own.name, publish(self.inbox, fields[2], fields[3], deadline and time_until(deadline)))
   end
   if wait then

@@ -2,7 +2,7 @@
 --
 -- A *hold* keeps all later writes in the client. It ends when its events are sent, and each subscribed node has answered or is silent.
 -- A write waits for at most half of its timeout, so that a slow subscriber does not make it fail.
--- @module holt.backend.client.write_order
+-- @module holt.emitter.client.write_order
 local core = require("holt.core")
 
 local M = {}

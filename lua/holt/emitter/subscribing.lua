@@ -5,23 +5,23 @@
 -- - A write fails: the subscribers are as before. If it takes effect later, they and the cluster are reconciled.
 -- - A task is canceled in the middle: its subscriber is gone, and the subscription is removed in the background.
 -- - A reloaded script cannot learn that its `subscribe` has failed, so its subscriber is *pending* until a retry succeeds.
--- @module holt.objects.emitter.subscribing
+-- @module holt.emitter.subscribing
 local backoff = require("holt.util.backoff")
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
-local inboxes = require("holt.objects.emitter.inbox")
+local inboxes = require("holt.emitter.inbox")
 local indexed_list = require("holt.util.indexed_list")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
-local outbox = require("holt.objects.emitter.outbox")
+local outbox = require("holt.emitter.send_queue")
 local records = require("holt.script.records")
 local registry = require("holt.objects.registry")
 local scope = require("holt.script.scope")
 local shield = require("holt.objects.shield")
-local stale = require("holt.objects.emitter.stale")
+local stale = require("holt.emitter.stale")
 
 local M = {}
 
@@ -510,7 +510,7 @@ function M.subscribe(self, event, f, opts)
   subscriber.is_of_handler = owner == scope.process
   subscriber.run_number = (scope.current_run() or scope.latest).number
   subscriber.is_serial = opts.concurrency == 1
-  local handler = subscriber.is_serial and require("holt.objects.emitter.serial").wrap(subscriber) or f
+  local handler = subscriber.is_serial and require("holt.emitter.serial").wrap(subscriber) or f
   subscriber.box = core.subscriber_new(handler, decode, subscriber.place, subscriber, record.counters)
   subscriber.opts = owner.state == "preparing" and opts or nil
   records.add_backlog(record, subscriber, backlog_of)

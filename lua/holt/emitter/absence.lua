@@ -8,13 +8,13 @@
 -- - This node has stood still: that time does not count.
 --
 -- One task for each node does all checks, so a `publish` whose replies come in time needs no timer of its own.
--- @module holt.objects.emitter.absence
+-- @module holt.emitter.absence
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
-local outbox = require("holt.objects.emitter.outbox")
+local outbox = require("holt.emitter.send_queue")
 local scope = require("holt.script.scope")
 
 local M = {}

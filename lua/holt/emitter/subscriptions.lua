@@ -1,5 +1,5 @@
 --- Who listens to what at a shared emitter: `emitter.subscriptions`.
--- @module holt.objects.emitter.subscriptions
+-- @module holt.emitter.subscriptions
 local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
@@ -8,9 +8,9 @@ local errors = require("holt.errors")
 local habits = require("holt.util.habits")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
-local namesakes = require("holt.objects.emitter.namesakes")
+local namesakes = require("holt.emitter.namesakes")
 local object = require("holt.objects.object")
-local outbox = require("holt.objects.emitter.outbox")
+local outbox = require("holt.emitter.send_queue")
 
 local M = {}
 

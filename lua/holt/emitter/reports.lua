@@ -3,7 +3,7 @@
 -- - That wait comes after the hooks of `holt.on_stop`, which may notify too, and ends with `drain_timeout`.
 -- - It also ends when no event has been answered for a second, so that an absent subscriber does not hold up a stop.
 -- - holt.node.exit has the wait of `holt.exit`, and the warning of an exit that does not wait.
--- @module holt.objects.emitter.reports
+-- @module holt.emitter.reports
 local core = require("holt.core")
 local drain = require("holt.script.drain")
 local log_limit = require("holt.script.log_limit")

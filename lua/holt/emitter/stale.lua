@@ -1,11 +1,11 @@
 --- Removes subscriptions of this member that have no listener: they are from its previous process, or their
 -- subscribers have ended without a call that could wait.
 -- Every process of a member with a data folder has the same id, so the log alone cannot tell them apart.
--- @module holt.objects.emitter.stale
+-- @module holt.emitter.stale
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
-local early = require("holt.objects.emitter.early")
+local early = require("holt.emitter.early")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")

@@ -1,20 +1,20 @@
 --- Shared emitters: `node:emitter(name)`. Who listens to what is replicated; events go straight to those who do.
--- @module holt.objects.emitter
-local absence = require("holt.objects.emitter.absence")
+-- @module holt.emitter
+local absence = require("holt.emitter.absence")
 local arguments = require("holt.util.arguments")
 local callable = require("holt.util.callable")
 local codec = require("holt.codec")
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local errors = require("holt.errors")
-local inbox = require("holt.objects.emitter.inbox")
+local inbox = require("holt.emitter.inbox")
 local indexed_list = require("holt.util.indexed_list")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
-local outbox = require("holt.objects.emitter.outbox")
+local outbox = require("holt.emitter.send_queue")
 local safe_defaults = require("holt.util.safe_defaults")
-local subscribing = require("holt.objects.emitter.subscribing")
-local subscriptions = require("holt.objects.emitter.subscriptions")
+local subscribing = require("holt.emitter.subscribing")
+local subscriptions = require("holt.emitter.subscriptions")
 local trace = require("holt.trace")
 local unsendable = require("holt.util.unsendable")
 
@@ -184,7 +184,7 @@ local function sending(method)
       local text = "%s: '%s' has %d bytes, at most %d fit into a frame; send it in pieces, or send where it can be fetched"
       return unsendable.pass(errors.fail("too_large", text:format(what, event, #event + #bytes + rest, self.bytes_max + rest)))
     elseif method == "publish" and self.inbox.has_had_serial then
-      return require("holt.objects.emitter.serial").publish_unless_reentrant(self, event, bytes)
+      return require("holt.emitter.serial").publish_unless_reentrant(self, event, bytes)
     end
     return self.sender[method](self, event, bytes)
   end

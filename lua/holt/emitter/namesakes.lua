@@ -1,7 +1,7 @@
 --- Namesakes: subscriptions to one event whose nodes have the same name, such as those of a crashed client and of its next process.
 --
 -- The newest is the one that was written last. The replicated state has that order, so all nodes agree on it.
--- @module holt.objects.emitter.namesakes
+-- @module holt.emitter.namesakes
 local core = require("holt.core")
 local lists = require("holt.util.lists")
 local tables = require("holt.util.tables")

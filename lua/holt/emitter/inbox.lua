@@ -1,7 +1,7 @@
 --- The subscribers that a node has for one emitter, whichever handles made them. runtime/scripting/dispatch/inbox.c calls them.
--- @module holt.objects.emitter.inbox
+-- @module holt.emitter.inbox
 local core = require("holt.core")
-local early = require("holt.objects.emitter.early")
+local early = require("holt.emitter.early")
 local errors = require("holt.errors")
 local indexed_list = require("holt.util.indexed_list")
 local invoke = require("holt.script.invoke")
@@ -40,7 +40,7 @@ local inbox_publish, inbox_room = core.inbox_publish, core.inbox_room
 ---@field node holt.Node
 ---@field name string
 ---@field box userdata
----@field has_had_serial? boolean Only then does `publish` pay for the checks of holt.objects.emitter.serial.
+---@field has_had_serial? boolean Only then does `publish` pay for the checks of holt.emitter.serial.
 ---@field subscribers table<string, holt.IndexedList> By event. No list is empty.
 ---@field entries table<string, { id: integer, meta: any, is_ending?: true }> By event: the subscription that the cluster has.
 ---@field writes table<string, holt.Gate> By event: opens when the write of its subscription has ended.
@@ -260,7 +260,7 @@ local function publish_in_trace(box, event, bytes, origin)
   return inbox_publish(box, event, bytes, origin)
 end
 
--- The upper bits differ between two starts of a node: see `arrival` in holt.objects.emitter.outbox.
+-- The upper bits differ between two starts of a node: see `arrival` in holt.emitter.send_queue.
 local arrival_count = math.floor(core.wall() * 1000) << 32
 
 -- The reply to one event of `notify`, or to a batch.
@@ -319,7 +319,7 @@ function Inbox:release_early(event)
   end)
 end
 
----The handler of the requests that come under this id of the node. holt.objects.emitter.outbox describes them.
+---The handler of the requests that come under this id of the node. holt.emitter.send_queue describes them.
 ---@param node holt.Node
 ---@param id integer
 ---@return function
@@ -343,7 +343,7 @@ function M.service(node, id)
     local origin
     if not inbox_room(self.box) then -- With room, no event waits long enough to be overtaken.
       origin = core.event().origin
-      local has_room, err = require("holt.objects.emitter.serial").await_room(self, request[2], core.cap_timeout(core.event().left))
+      local has_room, err = require("holt.emitter.serial").await_room(self, request[2], core.cap_timeout(core.event().left))
       if not has_room then
         return nil, err
       end

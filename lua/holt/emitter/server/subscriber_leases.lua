@@ -2,7 +2,7 @@
 --
 -- - The last subscription goes: the member recalls the leases, and the clients release them.
 -- - An `unsubscribe` at this member, or at one of its clients, waits for that. A client that does not answer holds it up only once.
--- @module holt.backend.server.subscriber_leases
+-- @module holt.emitter.server.subscriber_leases
 local core = require("holt.core")
 local must = require("holt.util.must")
 local wait_queue = require("holt.util.wait_queue")

@@ -5,12 +5,12 @@
 -- - All outboxes together stay full: a *roll call* tells the nodes that are absent from those whose subscribers are slow.
 -- - The absent node that holds most is then *left out*: its calls end with `stalled`, and it gets one call at a time until it answers.
 -- - That makes no room: the limit rises for a while, so that nodes which answer lose nothing.
--- @module holt.objects.emitter.room
+-- @module holt.emitter.send_queue.room
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
-local outbox = require("holt.objects.emitter.outbox")
+local outbox = require("holt.emitter.send_queue")
 
 local M = {}
 

@@ -1,24 +1,24 @@
 --- `publish` and `notify` at a client, which asks its member who subscribes.
 --
 -- - Each event goes to the subscribers of an answer that was asked for after its call, so it misses none whose `subscribe` has returned.
--- - `notify` does not wait for that answer while the client holds a lease on the event (holt.backend.server.subscriber_leases).
+-- - `notify` does not wait for that answer while the client holds a lease on the event (holt.emitter.server.subscriber_leases).
 --   The client's own subscribers get the event at once. For other nodes it joins a *round*, which asks once for all events of one name.
 -- - It does wait while the client has no member, or a round is overdue. So its caller learns of an outage.
--- - Any other call waits for the rounds before it, to keep the order. holt.backend.client.write_order does that for writes.
+-- - Any other call waits for the rounds before it, to keep the order. holt.emitter.client.write_order does that for writes.
 -- - Rounds run in lasting tasks, which go on during `holt.exit`.
--- @module holt.backend.client.sending
+-- @module holt.emitter.client.rounds
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
-local outbox = require("holt.objects.emitter.outbox")
-local reports = require("holt.objects.emitter.reports")
-local room = require("holt.objects.emitter.room")
-local sending = require("holt.objects.emitter.sending")
+local outbox = require("holt.emitter.send_queue")
+local reports = require("holt.emitter.reports")
+local room = require("holt.emitter.send_queue.room")
+local sending = require("holt.emitter.sending")
 local snapshots = require("holt.backend.client.snapshot")
-local subscriptions = require("holt.objects.emitter.subscriptions")
+local subscriptions = require("holt.emitter.subscriptions")
 local trace = require("holt.trace")
-local write_order = require("holt.backend.client.write_order")
+local write_order = require("holt.emitter.client.write_order")
 
 local M = {}
 

@@ -1,12 +1,12 @@
 --- What an emitter does differently at a client: it asks its member who subscribes, and does not follow their changes unless the
 -- script listens to them.
--- @module holt.backend.client.emitter
+-- @module holt.emitter.client
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local snapshots = require("holt.backend.client.snapshot")
 local object = require("holt.objects.object")
-local outbox = require("holt.objects.emitter.outbox")
+local outbox = require("holt.emitter.send_queue")
 local targets = require("holt.backend.client.target")
 
 local M = {}
@@ -14,7 +14,7 @@ local M = {}
 local PROBE = 15 -- seconds in which the member must tell whether a namesake is gone
 local AGAIN = 1 -- seconds after a failure
 
----The subscriptions, as `list` of holt.backend.server.emitters gives them.
+---The subscriptions, as `list` of holt.emitter.server gives them.
 ---@param self holt.SharedEmitter
 ---@param only holt.SubscriptionFilter
 ---@return any[]|nil

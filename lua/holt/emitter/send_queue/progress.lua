@@ -4,11 +4,11 @@
 --
 -- It is a safe default, because a program can notice the wait. The wait comes after the event has gone, so it changes no order.
 -- The nodes may share a slow link: they count as silent only when none of them answers, and are then not waited for until they answer.
--- @module holt.objects.emitter.pacing
+-- @module holt.emitter.send_queue.progress
 local core = require("holt.core")
 local lists = require("holt.util.lists")
-local outbox = require("holt.objects.emitter.outbox")
-local room = require("holt.objects.emitter.room")
+local outbox = require("holt.emitter.send_queue")
+local room = require("holt.emitter.send_queue.room")
 local safe_defaults = require("holt.util.safe_defaults")
 
 local M = {}

@@ -2,10 +2,10 @@
 --
 -- A node has one open batch at most, which keeps its events in order. When small events go to different sets of nodes in turn, a
 -- shared batch would end at each of them. So each node then gets a batch of its own, until one of those is full.
--- @module holt.objects.emitter.batches
+-- @module holt.emitter.send_queue.batches
 local core = require("holt.core")
-local outbox = require("holt.objects.emitter.outbox")
-local reports = require("holt.objects.emitter.reports")
+local outbox = require("holt.emitter.send_queue")
+local reports = require("holt.emitter.reports")
 local trace = require("holt.trace")
 
 local M = {}

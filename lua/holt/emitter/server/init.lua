@@ -1,12 +1,12 @@
 --- What a client needs to know of an emitter: its subscriptions with the names of their nodes, which only members have.
--- @module holt.backend.server.emitters
-local absence = require("holt.objects.emitter.absence")
+-- @module holt.emitter.server
+local absence = require("holt.emitter.absence")
 local core = require("holt.core")
 local wait_queues = require("holt.backend.server.wait_queue")
-local leases = require("holt.backend.server.subscriber_leases")
+local leases = require("holt.emitter.server.subscriber_leases")
 local must = require("holt.util.must")
-local namesakes = require("holt.objects.emitter.namesakes")
-local outbox = require("holt.objects.emitter.outbox")
+local namesakes = require("holt.emitter.namesakes")
+local outbox = require("holt.emitter.send_queue")
 
 local M = { now = {}, later = {} }
 
