@@ -7,7 +7,7 @@
 -- - *Wait*: for a lock, or for the turn of an update.
 -- - *Follow*: the changes of an object.
 --
--- Jobs and schedules add their own fields: see holt.node.layers.
+-- Emitters, jobs and schedules add their own fields: see holt.node.layers.
 -- Every node loads its backend, so a backend requires the modules of the objects only when it needs them.
 -- @module holt.backend.member
 local core = require("holt.core")
@@ -98,18 +98,6 @@ function M.holders(box)
   return names
 end
 
----The subscriptions, as `core.emitter_list` gives them.
----@type fun(shared: holt.SharedEmitter, only: holt.SubscriptionFilter): any[]|nil, holt.Error?
-function M.subscriptions(shared, only)
-  return require("holt.emitter.namesakes").list(shared[1], only)
-end
-
----The state of the route to each subscribed node with one of these ids; nil if a client's member has not answered.
----@type fun(node: holt.Node, ids: integer[], awaits_stopping: boolean, timeout: number): holt.RouteState[]|nil
-function M.subscriber_routes(node, ids, awaits_stopping)
-  return require("holt.emitter.absence").routes_to(node, ids, awaits_stopping)
-end
-
 ---The subjects with this prefix that other nodes serve, and that `core.node_subjects` lacks.
 ---@type fun(node: holt.Node, prefix: string): string[]
 function M.further_subjects()
@@ -169,45 +157,6 @@ end
 ---@param handle holt.Object
 function M.follow(handle)
   require("holt.objects.object.handle").follow(handle)
-end
-
----A handle of an emitter was made.
----@param node holt.Node
-function M.emitter_opened(node)
-  require("holt.emitter").serve(node)
-end
-
----@class holt.EmitterSender
----@field notify fun(shared: holt.SharedEmitter, event: string, bytes: string): boolean|nil, holt.Error?
----@field publish fun(shared: holt.SharedEmitter, event: string, bytes: string): ...
-
----What sends the events of an emitter.
----@return holt.EmitterSender
-function M.emitter_sender()
-  return require("holt.emitter.sending")
-end
-
----Wait until the events that `emitter:notify` has taken are on their way; false after the time-out. A member sends them at once.
----@type fun(node: holt.Node, timeout: number): boolean
-function M.await_notifications()
-  return true
-end
-
----This node's subscriptions to these events are gone: wait until the clients of its member do not count on them.
----@param shared holt.SharedEmitter
----@param events string[]
-function M.unsubscribed(shared, events)
-  require("holt.emitter.server.subscriber_leases").await_recall(shared.node, shared.name, events)
-end
-
----The write of a subscription under `id` has ended.
----@type fun(shared: holt.SharedEmitter, id: integer, is_done: boolean|nil)
-function M.subscribed() end
-
----Whether the node takes the events for subscriptions under this id, which it has or had.
----@type fun(node: holt.Node, id: integer): boolean
-function M.listens_as()
-  return true
 end
 
 return M

@@ -18,6 +18,13 @@ local check_member = cluster.check_member
 
 local Node = {}
 
+--- Emitters -----------------------------------------------------------------------------------------------------------
+
+classes.register("emitter", "holt.emitter")
+questions.register("emitters", "holt.emitter.server")
+
+Node.emitter = objects.opener("emitter")
+
 --- Jobs ---------------------------------------------------------------------------------------------------------------
 
 local QUEUES_RULES = { prefix = { "string" }, timeout = { "seconds" } }
@@ -94,18 +101,32 @@ end
 
 options.count_arguments(Node, "node")
 
-local M = { methods = tables.merged(objects.methods, Node), joined = objects.joined }
+local M = { methods = tables.merged(objects.methods, Node) }
 
----@class holt.NodeBackend: holt.Backend, holt.JobsBackend, holt.ScheduleBackend
+---@class holt.NodeBackend: holt.Backend, holt.EmitterBackend, holt.JobsBackend, holt.ScheduleBackend
 
 ---@param node holt.Node
 function M.attach(node)
   node.objects_open = {}
   if node.cluster_settings.is_client then
-    node.backend = tables.merged(require("holt.backend.client"), jobs_backend.client, schedule_backend.client)
+    local emitter_backend = require("holt.emitter.client")
+    node.backend = tables.merged(require("holt.backend.client"), emitter_backend, jobs_backend.client, schedule_backend.client)
     require("holt.node.exit").add_client(node)
   else
-    node.backend = tables.merged(require("holt.backend.member"), jobs_backend.member, schedule_backend.member)
+    local emitter_backend = require("holt.emitter.member")
+    node.backend = tables.merged(require("holt.backend.member"), emitter_backend, jobs_backend.member, schedule_backend.member)
+  end
+end
+
+---The node has joined its cluster.
+---@param node holt.Node
+function M.joined(node)
+  if node.emitter_id then
+    require("holt.emitter").serve(node)
+  end
+  if node.cluster_settings.is_durable and not node.is_tidy then
+    node.is_tidy = true
+    require("holt.emitter.stale").withdraw(node)
   end
 end
 

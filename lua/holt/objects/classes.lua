@@ -8,7 +8,6 @@ local M = {}
 
 local modules = {
   counter = "holt.objects.counter",
-  emitter = "holt.emitter",
   map = "holt.objects.map",
   record = "holt.objects.record",
   semaphore = "holt.objects.lock",

@@ -159,7 +159,7 @@ function M.opener(kind)
   end
 end
 
-for _, kind in ipairs({ "map", "record", "emitter", "counter" }) do
+for _, kind in ipairs({ "map", "record", "counter" }) do
   Node[kind] = M.opener(kind)
 end
 
@@ -232,17 +232,5 @@ function Node:txn(body, opts)
 end
 
 options.count_arguments(Node, "node")
-
----The node has joined its cluster.
----@param node holt.Node
-function M.joined(node)
-  if node.emitter_id then
-    require("holt.emitter").serve(node)
-  end
-  if node.cluster_settings.is_durable and not node.is_tidy then
-    node.is_tidy = true
-    require("holt.emitter.stale").withdraw(node)
-  end
-end
 
 return M

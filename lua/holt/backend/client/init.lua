@@ -2,9 +2,7 @@
 -- @module holt.backend.client
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
-local emitters = require("holt.emitter.client")
 local errors = require("holt.errors")
-local lists = require("holt.util.lists")
 local producer = require("holt.backend.client.producer")
 local reads = require("holt.backend.client.reads")
 local registry = require("holt.objects.registry")
@@ -54,14 +52,6 @@ return {
     local target = targets.of(box)
     return ask.call(target.node, timeout or core.cap_timeout(target.timeout), "locks.holders", target.name)
   end,
-  subscriptions = emitters.subscriptions,
-  subscriber_routes = function(node, ids, awaits_stopping, timeout)
-    local routes, err = ask.call(node, timeout, "emitters.routes", ids, awaits_stopping)
-    if errors.has_code(err, "wrong_version") then -- A member of 0.7 or earlier cannot tell.
-      return lists.map(ids, function() return "unknown" end)
-    end
-    return routes
-  end,
   further_subjects = function(node, prefix)
     return ask.call(node, 1, "subjects.served", prefix) or {}
   end,
@@ -85,18 +75,4 @@ return {
     return require("holt.backend.client.polls").new(map[1])
   end,
   follow = function() end, -- the member follows the object, and answers the question of the task
-  emitter_opened = function() end, -- a client that only publishes needs no right to serve
-  emitter_sender = function()
-    return require("holt.emitter.client.rounds")
-  end,
-  await_notifications = function(node, timeout)
-    return not node.inboxes or require("holt.emitter.client.rounds").await_rounds(node, timeout)
-  end,
-  subscribed = emitters.subscribed,
-  unsubscribed = function(shared, events)
-    ask.call(shared.node, 1, "emitters.await_recall", shared.name, events)
-  end,
-  listens_as = function(node, id) -- a client can briefly be subscribed under its former id, too: see `subscribed`
-    return node.emitter_id == id
-  end,
 }

@@ -4,7 +4,6 @@ local M = {}
 
 local modules = {
   copies = "holt.backend.server.copies",
-  emitters = "holt.emitter.server",
   graph = "holt.backend.server.graph",
   locks = "holt.backend.server.locks",
   producers = "holt.backend.server.producers",

@@ -1,15 +1,37 @@
---- What an emitter does differently at a client: it asks its member who subscribes, and does not follow their changes unless the
--- script listens to them.
+--- The fields of `node.backend` for emitters, at a client; holt.emitter.member describes them. A client asks its member who subscribes,
+-- and does not follow their changes unless the script listens to them.
 -- @module holt.emitter.client
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local snapshots = require("holt.backend.client.snapshot")
 local object = require("holt.objects.object")
 local outbox = require("holt.emitter.send_queue")
 local targets = require("holt.backend.client.target")
 
-local M = {}
+local M = {
+  emitter_opened = function() end, -- A client that only publishes needs no permission to serve.
+  emitter_sender = function()
+    return require("holt.emitter.client.rounds")
+  end,
+  await_notifications = function(node, timeout)
+    return not node.inboxes or require("holt.emitter.client.rounds").await_rounds(node, timeout)
+  end,
+  subscriber_routes = function(node, ids, awaits_stopping, timeout)
+    local routes, err = ask.call(node, timeout, "emitters.routes", ids, awaits_stopping)
+    if errors.has_code(err, "wrong_version") then -- A member of 0.7 or earlier cannot tell.
+      return lists.map(ids, function() return "unknown" end)
+    end
+    return routes
+  end,
+  unsubscribed = function(shared, events)
+    ask.call(shared.node, 1, "emitters.await_recall", shared.name, events)
+  end,
+  listens_as = function(node, id) -- A client can briefly be subscribed under its former id, too: see `subscribed`.
+    return node.emitter_id == id
+  end,
+}
 
 local PROBE = 15 -- seconds in which the member must tell whether a namesake is gone
 local AGAIN = 1 -- seconds after a failure

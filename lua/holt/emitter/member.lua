@@ -1,0 +1,59 @@
+--- The fields of `node.backend` for emitters, at a member. holt.emitter.client has those of a client, and server/ answers its requests.
+-- Every member loads this module, so it requires the others only when it needs them.
+-- @module holt.emitter.member
+
+---@class holt.EmitterBackend
+local M = {}
+
+---The subscriptions, as `core.emitter_list` gives them.
+---@type fun(shared: holt.SharedEmitter, only: holt.SubscriptionFilter): any[]|nil, holt.Error?
+function M.subscriptions(shared, only)
+  return require("holt.emitter.namesakes").list(shared[1], only)
+end
+
+---The state of the route to each subscribed node with one of these ids; nil if a client's member has not answered.
+---@type fun(node: holt.Node, ids: integer[], awaits_stopping: boolean, timeout: number): holt.RouteState[]|nil
+function M.subscriber_routes(node, ids, awaits_stopping)
+  return require("holt.emitter.absence").routes_to(node, ids, awaits_stopping)
+end
+
+---A handle of an emitter was made.
+---@param node holt.Node
+function M.emitter_opened(node)
+  require("holt.emitter").serve(node)
+end
+
+---@class holt.EmitterSender
+---@field notify fun(shared: holt.SharedEmitter, event: string, bytes: string): boolean|nil, holt.Error?
+---@field publish fun(shared: holt.SharedEmitter, event: string, bytes: string): ...
+
+---What sends the events of an emitter.
+---@return holt.EmitterSender
+function M.emitter_sender()
+  return require("holt.emitter.sending")
+end
+
+---Wait until the events that `emitter:notify` has taken are on their way; false after the time-out. A member sends them at once.
+---@type fun(node: holt.Node, timeout: number): boolean
+function M.await_notifications()
+  return true
+end
+
+---This node's subscriptions to these events are gone: wait until the clients of its member do not count on them.
+---@param shared holt.SharedEmitter
+---@param events string[]
+function M.unsubscribed(shared, events)
+  require("holt.emitter.server.subscriber_leases").await_recall(shared.node, shared.name, events)
+end
+
+---The write of a subscription under `id` has ended.
+---@type fun(shared: holt.SharedEmitter, id: integer, is_done: boolean|nil)
+function M.subscribed() end
+
+---Whether the node takes the events for subscriptions under this id, which it has or had.
+---@type fun(node: holt.Node, id: integer): boolean
+function M.listens_as()
+  return true
+end
+
+return M
