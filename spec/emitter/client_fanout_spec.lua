@@ -68,7 +68,7 @@ describe("a client that sends to many nodes", function()
       s:eval("c1", "news:notify('sport', 2) holt.go(function() is_written = node:map('runs'):set('last', 2) end) return")
       s:run(0.45)
       assert.is_true(s:eval("c1", "is_written"))
-      assert.equal(SUBSCRIBERS, s:eval("c1", [[count_calls(getmetatable(select(2, next(node._emitter_outboxes))), "room", function()
+      assert.equal(SUBSCRIBERS, s:eval("c1", [[count_calls(getmetatable(select(2, next(node._send_queues))), "room", function()
         for number = 3, 50 do news:notify("sport", number) end
       end)]]))
     end)

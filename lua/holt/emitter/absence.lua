@@ -14,8 +14,8 @@ local defer = require("holt.util.defer")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
-local outbox = require("holt.emitter.send_queue")
 local scope = require("holt.script.scope")
+local send_queue = require("holt.emitter.send_queue")
 
 local M = {}
 
@@ -32,8 +32,8 @@ local UNANSWERED = { timeout = true, unreachable = true, stalled = true, closed 
 ---@alias holt.RouteState "heard"|"lost"|"unknown"
 
 ---@class holt.Suspect
----@field box holt.EmitterOutbox
----@field answers integer The outbox's count of replies when the suspicion began.
+---@field queue holt.SendQueue
+---@field answers integer The send queue's count of replies when the suspicion began.
 ---@field since number The start of its absence.
 ---@field transfer_time number Seconds that this node's earlier events to it would take on a narrow link.
 ---@field wanted_at number When there was last an event for the node.
@@ -42,17 +42,15 @@ local UNANSWERED = { timeout = true, unreachable = true, stalled = true, closed 
 ---@class holt.AbsenceDetector
 ---@field is_quiet boolean The checks run, and there is no suspect. So a `publish` need not call `find_absent`.
 ---@field package node holt.Node
----@field package suspects table<holt.EmitterOutbox, holt.Suspect>
----@field package called_at table<holt.EmitterOutbox, number> The time of the last roll call of each.
+---@field package suspects table<holt.SendQueue, holt.Suspect>
+---@field package called_at table<holt.SendQueue, number> The time of the last roll call of each.
+---@field package checked_answers table<holt.SendQueue, integer|false> The reply count of each that awaited a reply at the last check.
 ---@field package absence_min number No `publish` gives up after a shorter absence.
 ---@field package checked_at number
 ---@field package task? holt.Task It runs the checks.
 ---@field package drain_task? holt.Task
 local Detector = {}
 Detector.__index = Detector
-
----@class holt.EmitterOutbox
----@field checked_answers? integer|false Its `answers` at the last check, if it awaited a reply then.
 
 ---@class holt.Node
 ---@field _absence_detector? holt.AbsenceDetector
@@ -71,7 +69,7 @@ end
 ---@return holt.RouteState[]
 function M.routes_to(node, ids, awaits_stopping)
   return lists.map(ids, function(id)
-    local subject = outbox.SUBJECT:format(id)
+    local subject = send_queue.SUBJECT:format(id)
     local state = core.node_route_state(node, subject)
     if state == "none" and awaits_stopping and core.node_expects_reply(node, subject) then
       return "heard"
@@ -88,14 +86,14 @@ end
 ---@param suspect holt.Suspect
 ---@return boolean
 local function is_suspected(self, suspect)
-  return self.suspects[suspect.box] == suspect and suspect.answers == suspect.box.answers
+  return self.suspects[suspect.queue] == suspect and suspect.answers == suspect.queue:reply_count()
 end
 
 ---@param self holt.AbsenceDetector
 ---@param suspect holt.Suspect
 local function forget(self, suspect)
-  if self.suspects[suspect.box] == suspect then
-    self.suspects[suspect.box] = nil
+  if self.suspects[suspect.queue] == suspect then
+    self.suspects[suspect.queue] = nil
   end
 end
 
@@ -112,10 +110,10 @@ local function absence_of(suspect)
 end
 
 ---@param self holt.AbsenceDetector
----@param box holt.EmitterOutbox
+---@param queue holt.SendQueue
 ---@return boolean
-local function is_roll_due(self, box)
-  local called_at = self.called_at[box]
+local function is_roll_due(self, queue)
+  local called_at = self.called_at[queue]
   return not called_at or core.now() >= called_at + ROLL_PERIOD
 end
 
@@ -128,10 +126,10 @@ local function call_roll(self, suspect)
       forget(self, suspect)
     end
   end
-  self.called_at[suspect.box] = core.now()
+  self.called_at[suspect.queue] = core.now()
   if suspect.route ~= "lost" then -- The return of a route shows without a request.
     local timeout = math.max(ROLL_TIMEOUT, 2 * self.absence_min)
-    core.node_post(self.node, { suspect.box.subject }, timeout, on_reply, nil, outbox.ROLL_REQUEST)
+    core.node_post(self.node, { suspect.queue.subject }, timeout, on_reply, nil, send_queue.ROLL_REQUEST)
   end
 end
 
@@ -154,7 +152,7 @@ local function update_routes(self, suspects, timeout)
   if not suspects[1] then
     return suspects
   end
-  local ids = lists.map(suspects, function(suspect) return suspect.box.id end)
+  local ids = lists.map(suspects, function(suspect) return suspect.queue.id end)
   local routes = self.node.backend.subscriber_routes(self.node, ids, drain.is_draining(self.node), timeout)
   for i, suspect in ipairs(suspects) do
     if routes and not has_improved(suspect.route, routes[i]) then
@@ -187,14 +185,14 @@ end
 local function add_suspects(self)
   local now = core.now()
   local request_bytes ---@type table<string, integer>|nil
-  for _, box in pairs(self.node._emitter_outboxes or {}) do
-    local answers = box.bytes > 0 and box.answers
-    if answers ~= box.checked_answers then
-      box.checked_answers = answers
-    elseif answers and not self.suspects[box] and is_roll_due(self, box) then
+  for _, queue in pairs(self.node._send_queues or {}) do
+    local answers = queue:awaits_reply() and queue:reply_count()
+    if answers ~= self.checked_answers[queue] then
+      self.checked_answers[queue] = answers
+    elseif answers and not self.suspects[queue] and is_roll_due(self, queue) then
       request_bytes = request_bytes or core.node_request_bytes(self.node)
-      local transfer_time = (request_bytes[box.subject] or 0) / NARROW_LINK
-      self.suspects[box] = { box = box, answers = box.answers, since = now, transfer_time = transfer_time, wanted_at = now }
+      local transfer_time = (request_bytes[queue.subject] or 0) / NARROW_LINK
+      self.suspects[queue] = { queue = queue, answers = answers, since = now, transfer_time = transfer_time, wanted_at = now }
     end
   end
 end
@@ -205,7 +203,7 @@ end
 local function select_suspects(self)
   local selected = {}
   for _, suspect in pairs(self.suspects) do
-    if suspect.box.bytes > 0 then
+    if suspect.queue:awaits_reply() then
       suspect.wanted_at = core.now()
     end
     if core.now() > suspect.wanted_at + KEEP_FOR or not is_suspected(self, suspect) then
@@ -214,7 +212,7 @@ local function select_suspects(self)
       table.insert(selected, suspect)
     end
   end
-  table.sort(selected, function(a, b) return a.box.id < b.box.id end)
+  table.sort(selected, function(a, b) return a.queue.id < b.queue.id end)
   return selected
 end
 
@@ -229,8 +227,8 @@ local function give_up(self, suspects)
     if is_last_moment and absence >= LAST_MOMENT then
       absence = math.huge
     end
-    absences[suspect.box.subject] = absence
-    suspect.box:refuse_unsent(absence, M.not_sent)
+    absences[suspect.queue.subject] = absence
+    suspect.queue:refuse_unsent(absence, M.not_sent)
   end
   if suspects[1] then
     core.node_expire_calls(self.node, absences)
@@ -247,17 +245,17 @@ local function check(self)
   self.is_quiet = next(self.suspects) == nil
   local overdue = {}
   for _, suspect in ipairs(suspects) do
-    local is_due = is_roll_due(self, suspect.box)
+    local is_due = is_roll_due(self, suspect.queue)
     if is_due then
       call_roll(self, suspect)
     end
-    local needs_route = is_due or suspect.box.bytes > 0
+    local needs_route = is_due or suspect.queue:awaits_reply()
     if needs_route and core.now() >= suspect.since + self.absence_min then
       table.insert(overdue, suspect)
     end
   end
   give_up(self, update_routes(self, overdue, ROLL_TIMEOUT))
-  local pool = self.node._emitter_pool
+  local pool = self.node._send_pool
   local has_events = pool ~= nil and pool.bytes > 0
   return has_events or suspects[1] ~= nil
 end
@@ -292,13 +290,13 @@ end
 ---@param receivers holt.Receiver[] Other nodes.
 ---@param absence_max number
 ---@param timeout number
----@return table<holt.EmitterOutbox, true>|nil absent The nodes to skip, if there are any.
+---@return table<holt.SendQueue, true>|nil absent The nodes to skip, if there are any.
 function Detector:find_absent(receivers, absence_max, timeout)
   start_checks(self)
   forgive_own_delay(self)
   local overdue = {}
   for _, receiver in ipairs(receivers) do
-    local suspect = self.suspects[receiver.outbox]
+    local suspect = self.suspects[receiver.send_queue]
     if suspect and core.now() >= suspect.since + absence_max then
       suspect.wanted_at = core.now()
       table.insert(overdue, suspect)
@@ -308,7 +306,7 @@ function Detector:find_absent(receivers, absence_max, timeout)
   for _, suspect in ipairs(update_routes(self, overdue, timeout)) do
     if absence_of(suspect) >= absence_max then
       absent = absent or {}
-      absent[suspect.box] = true
+      absent[suspect.queue] = true
     end
   end
   start_checks(self) -- They may have ended during the wait.
@@ -353,6 +351,7 @@ function M.of(node)
       is_quiet = false,
       suspects = {},
       called_at = setmetatable({}, { __mode = "k" }),
+      checked_answers = setmetatable({}, { __mode = "k" }),
       absence_min = math.huge,
       checked_at = 0,
     }, Detector)

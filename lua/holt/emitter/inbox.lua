@@ -260,7 +260,7 @@ local function publish_in_trace(box, event, bytes, origin)
   return inbox_publish(box, event, bytes, origin)
 end
 
--- The upper bits differ between two starts of a node: see `arrival` in holt.emitter.send_queue.
+-- The upper bits differ between two starts of a node: see `arrival` in holt.emitter.send_queue.requests.
 local arrival_count = math.floor(core.wall() * 1000) << 32
 
 -- The reply to one event of `notify`, or to a batch.
@@ -319,7 +319,7 @@ function Inbox:release_early(event)
   end)
 end
 
----The handler of the requests that come under this id of the node. holt.emitter.send_queue describes them.
+---The handler of the requests that come under this id of the node. holt.emitter.send_queue.requests describes them.
 ---@param node holt.Node
 ---@param id integer
 ---@return function

@@ -11,8 +11,8 @@ local inbox = require("holt.emitter.inbox")
 local indexed_list = require("holt.util.indexed_list")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
-local outbox = require("holt.emitter.send_queue")
 local safe_defaults = require("holt.util.safe_defaults")
+local send_queue = require("holt.emitter.send_queue")
 local subscribing = require("holt.emitter.subscribing")
 local subscriptions = require("holt.emitter.subscriptions")
 local trace = require("holt.trace")
@@ -73,7 +73,7 @@ end
 
 -- Such a subscriber still shows that its node is present, and gets the node's own events.
 local function warn_if_unreachable(node)
-  if node.own_rules and not node.own_rules:allow("serve", outbox.SUBJECT:format(core.cluster_self(node) or 0)) then
+  if node.own_rules and not node.own_rules:allow("serve", send_queue.SUBJECT:format(core.cluster_self(node) or 0)) then
     local text = "emitter:subscribe: '%s' will get no events from other nodes, since its certificate does not allow 'serve %s'"
     options.warn(text:format(node.name, "_holt.emitter.*"))
   end
@@ -180,7 +180,7 @@ local function sending(method)
       err.message = ("%s: '%s': %s"):format(what, event, err.message)
       return unsendable.pass(nil, err)
     elseif #event + #bytes > self.bytes_max then
-      local rest = #self.name + outbox.FRAME_REST
+      local rest = #self.name + send_queue.FRAME_REST
       local text = "%s: '%s' has %d bytes, at most %d fit into a frame; send it in pieces, or send where it can be fetched"
       return unsendable.pass(errors.fail("too_large", text:format(what, event, #event + #bytes + rest, self.bytes_max + rest)))
     elseif method == "publish" and self.inbox.has_had_serial then
@@ -348,7 +348,7 @@ function M.new(node, name, given, level)
   self.events.advise = advise
   self.payloads, self.inbox, self.index, self.tasks = payloads, inbox.of(node, name), { receivers = {} }, {}
   self.received, self.sent, self.dropped, self.untold, self._own_subscribers = 0, 0, 0, 0, indexed_list.new(SUBSCRIBER_INDEX)
-  self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - outbox.FRAME_REST
+  self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - send_queue.FRAME_REST
   self.sender = node.backend.emitter_sender()
   limit_absence(self, given.skip_absent)
   self.subscriptions = subscriptions.new(self)

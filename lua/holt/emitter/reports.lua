@@ -28,8 +28,8 @@ local WARNING_PERIOD = 1 -- seconds for which dropped events are gathered for on
 ---@param seconds number
 local function skip_probes_after(node, seconds)
   core.sleep(seconds)
-  for _, box in pairs(node._emitter_outboxes or {}) do
-    box:skip_probe()
+  for _, queue in pairs(node._send_queues or {}) do
+    queue:skip_probe()
   end
 end
 
@@ -60,7 +60,7 @@ local PENDING = scope.kind({ name = "subscriber", close = flush })
 ---@param count integer
 ---@return holt.PendingEvents
 function M.begin(node, count)
-  -- The node keeps its group: a client's events go on into their outboxes while its close waits for that group.
+  -- The node keeps its group: a client's events go on into their send queues while its close waits for that group.
   local group = node.pending_events or scope.group(scope.process, PENDING, node) --[[@as holt.PendingEvents]]
   node.pending_events = group
   group.count = (group.count or 0) + count

@@ -6,16 +6,17 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local inbox = require("holt.emitter.inbox")
 local lists = require("holt.util.lists")
-local outbox = require("holt.emitter.send_queue")
-local pacing = require("holt.emitter.send_queue.progress")
+local progress = require("holt.emitter.send_queue.progress")
 local reports = require("holt.emitter.reports")
+local requests = require("holt.emitter.send_queue.requests")
 local room = require("holt.emitter.send_queue.room")
+local send_queue = require("holt.emitter.send_queue")
 local subscriptions = require("holt.emitter.subscriptions")
 local trace = require("holt.trace")
 
 local M = {}
 
-local receivers_of, EVENT_COST = subscriptions.receivers, outbox.EVENT_COST
+local receivers_of, EVENT_COST = subscriptions.receivers, send_queue.EVENT_COST
 local caller_time_left = core.caller_time_left
 
 local TICK = 0.001 -- seconds; timers are no finer than this
@@ -40,7 +41,7 @@ function M.notify_all(self, receivers, event, bytes)
   local count, lost = #receivers, nil
   local own = receivers.own
   local full = batches.add(self, receivers.others, event, bytes)
-  local wait <close> = full and room.queue(full, outbox.single(self, event, bytes, trace.is_on and trace.current()))
+  local wait <close> = full and room.queue(full, requests.single(self, event, bytes, trace.is_on and trace.current()))
   if own then
     local is_heard, err = self.inbox:notify(event, bytes, self.timeout)
     if is_heard then
@@ -55,8 +56,8 @@ function M.notify_all(self, receivers, event, bytes)
       lost = leave_out(self, event, name, err)
     end)
   end
-  if #receivers.others > 2 then -- The limits of their outboxes pace one or two other nodes.
-    pacing.pace(self, receivers, #event + #bytes)
+  if #receivers.others > 2 then -- The limits of their send queues pace one or two other nodes.
+    progress.pace(self, receivers, #event + #bytes)
   end
   if lost then
     return nil, lost
@@ -83,30 +84,20 @@ local function time_until(deadline)
   return math.max(0, deadline - core.now())
 end
 
----@param receivers holt.Receiver[]
-local function flush_batches(receivers)
-  for i = 1, #receivers do
-    local batch = receivers[i].outbox.batch
-    if batch then
-      batch:flush()
-    end
-  end
-end
-
 -- Report the absent nodes, and return the other remote ones. A client that has restarted is not reported for its former process.
 ---@param receivers holt.Receivers
----@param absent table<holt.EmitterOutbox, true>
+---@param absent table<holt.SendQueue, true>
 ---@param on_reply function
 ---@return holt.Receiver[]
 local function skip(receivers, absent, on_reply)
   local function is_present(receiver)
-    return not absent[receiver.outbox]
+    return not absent[receiver.send_queue]
   end
   local present_names = lists.set(lists.pluck(lists.filter(receivers, is_present), "name"))
   for _, receiver in ipairs(receivers.others) do
-    if absent[receiver.outbox] and present_names[receiver.name] then
+    if absent[receiver.send_queue] and present_names[receiver.name] then
       on_reply(receiver.name, false)
-    elseif absent[receiver.outbox] then
+    elseif absent[receiver.send_queue] then
       on_reply(receiver.name, nil, absence.not_sent(receiver.name))
     end
   end
@@ -172,7 +163,7 @@ end
 ---@param receivers holt.Receivers
 ---@param fields any[]
 ---@param size integer
----@param absent? table<holt.EmitterOutbox, true> These nodes are skipped.
+---@param absent? table<holt.SendQueue, true> These nodes are skipped.
 ---@param deadline? number That of the publisher's caller.
 ---@return any ... As `emitter:publish`.
 local function publish_to_all(self, receivers, fields, size, absent, deadline)
@@ -199,12 +190,14 @@ local function publish_to_all(self, receivers, fields, size, absent, deadline)
   local on_reply = request.on_reply
   local own = receivers.own
   local others = absent and skip(receivers, absent, on_reply) or receivers.others
-  local ready, full, is_idle = outbox.sort_out(others, size)
+  local ready, full, is_idle = send_queue.partition(others, size)
   if not is_idle then
-    flush_batches(ready)
+    for i = 1, #ready do
+      ready[i].send_queue:flush()
+    end
   end
   if ready[1] then
-    outbox.send(ready, request, self.timeout)
+    send_queue.send(ready, request, self.timeout)
   end
   local wait <close> = full and room.queue(full, request)
   if own then
@@ -246,16 +239,13 @@ function M.publish(self, event, bytes)
   if skips_absent and not self._detector.is_quiet then
     absent = self._detector:find_absent(receivers.others, self._absence_max, core.cap_timeout(self.timeout))
   end
-  local box = #receivers == 1 and only.outbox
-  if absent or deadline or not box then
+  local queue = #receivers == 1 and only.send_queue
+  local is_direct = queue and queue:can_publish(size)
+  if absent or deadline or not is_direct then
     return publish_to_all(self, receivers, fields, size, absent, deadline)
-  end
-  local is_behind_others = box.batch or box.backlog
-  if is_behind_others or box:room() < size then
-    return publish_to_all(self, receivers, fields, size)
-  end
+  end ---@cast queue holt.SendQueue
   -- For one other node this task makes the call itself, at three quarters of the cost.
-  local is_heard, err = box:publish(fields, size, self.timeout, self._absence_max)
+  local is_heard, err = queue:publish(fields, size, self.timeout, self._absence_max)
   if is_heard == nil then
     return {}, { only.name }, { [only.name] = err }
   elseif not is_heard then

@@ -16,10 +16,10 @@ local indexed_list = require("holt.util.indexed_list")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
-local outbox = require("holt.emitter.send_queue")
 local records = require("holt.script.records")
 local registry = require("holt.objects.registry")
 local scope = require("holt.script.scope")
+local send_queue = require("holt.emitter.send_queue")
 local shield = require("holt.objects.shield")
 local stale = require("holt.emitter.stale")
 
@@ -703,7 +703,7 @@ function M.serve(node)
     node._former_emitter_ids[node.emitter_id] = true
   end
   node.emitter_id = id
-  core.node_serve(node, outbox.SUBJECT:format(id), inboxes.service(node, id), nil, true)
+  core.node_serve(node, send_queue.SUBJECT:format(id), inboxes.service(node, id), nil, true)
   for _, name in ipairs(lists.keys(node.inboxes)) do
     renew_all(inboxes.of(node, name), id)
   end

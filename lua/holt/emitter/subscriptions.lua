@@ -10,7 +10,7 @@ local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local namesakes = require("holt.emitter.namesakes")
 local object = require("holt.objects.object")
-local outbox = require("holt.emitter.send_queue")
+local send_queue = require("holt.emitter.send_queue")
 
 local M = {}
 
@@ -63,7 +63,7 @@ end
 ---@class holt.Receiver
 ---@field id integer
 ---@field name string
----@field outbox? holt.EmitterOutbox None for this node.
+---@field send_queue? holt.SendQueue None for this node.
 
 ---The subscribers of an event. Many events share a list, so it must not be changed.
 ---@class holt.Receivers
@@ -104,15 +104,15 @@ function M.receivers(shared, event, known, fetch)
   local receivers = { self_id = self_id, others = nil } ---@type any
   for i = 1, #list, 4 do
     local id = list[i + 1]
-    local receiver = { id = id, name = list[i + 2] or name_of(shared.node, id), outbox = nil }
+    local receiver = { id = id, name = list[i + 2] or name_of(shared.node, id), send_queue = nil }
     receivers[#receivers + 1] = receiver
     if id == self_id then
       receivers.own = receiver
     else
-      receiver.outbox = outbox.of(shared.node, id)
+      receiver.send_queue = send_queue.of(shared.node, id)
     end
   end
-  receivers.others = receivers.own and lists.filter(receivers, function(receiver) return receiver.outbox end) or receivers
+  receivers.others = receivers.own and lists.filter(receivers, function(receiver) return receiver.send_queue end) or receivers
   receivers.others.others = receivers.others
   if size and receivers[1] then
     kept[event] = receivers

@@ -228,13 +228,13 @@ function Node:flush(timeout)
   if not self.backend.await_notifications(self, seconds_until(deadline)) then
     return errors.fail("timeout", "flush: events of emitter:notify have not been sent yet")
   end
-  local room = self._emitter_outboxes and require("holt.emitter.send_queue.room")
-  if not (room and room.held_back(self)[1]) then
+  local compat = self._send_queues and require("holt.emitter.send_queue.compat_0_4")
+  if not (compat and compat.held_back(self)[1]) then
     return flush_emitted(self, deadline)
   end
   -- The first round trip decides the result, so it has all the time. The second follows the events that a probe has held back.
   local ok, err = flush_emitted(self, deadline)
-  room.await_probes(self, seconds_until(deadline) / 10)
+  compat.await_probes(self, seconds_until(deadline) / 10)
   if not ok then
     return nil, err
   end

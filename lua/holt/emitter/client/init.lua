@@ -5,9 +5,9 @@ local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
-local snapshots = require("holt.backend.client.snapshot")
 local object = require("holt.objects.object")
-local outbox = require("holt.emitter.send_queue")
+local send_queue = require("holt.emitter.send_queue")
+local snapshots = require("holt.backend.client.snapshot")
 local targets = require("holt.backend.client.target")
 
 local M = {
@@ -86,7 +86,7 @@ local function warn_if_barred(self, id)
     return
   end
   for _, peer in ipairs(core.node_peers(self.node)) do
-    if peer.encrypted and not core.node_peer_may_serve(self.node, peer.number, outbox.SUBJECT:format(id)) then
+    if peer.encrypted and not core.node_peer_may_serve(self.node, peer.number, send_queue.SUBJECT:format(id)) then
       local text = "its member '%s' cannot pass on the events of other nodes, since that member's certificate does not allow '%s'"
       self.inbox:warn("barred", text:format(peer.name, "serve _holt.emitter.*"))
     end

@@ -8,12 +8,12 @@
 -- - Rounds run in lasting tasks, which go on during `holt.exit`.
 -- @module holt.emitter.client.rounds
 local ask = require("holt.backend.client.ask")
+local compat = require("holt.emitter.send_queue.compat_0_4")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
-local outbox = require("holt.emitter.send_queue")
 local reports = require("holt.emitter.reports")
-local room = require("holt.emitter.send_queue.room")
+local send_queue = require("holt.emitter.send_queue")
 local sending = require("holt.emitter.sending")
 local snapshots = require("holt.backend.client.snapshot")
 local subscriptions = require("holt.emitter.subscriptions")
@@ -30,8 +30,8 @@ local OVERDUE = 1 -- seconds after which a round shows that the member is silent
 ---@field emitter holt.SharedEmitter
 ---@field event string
 ---@field receivers holt.Receivers As of the latest answer.
----@field room number The least room in the outboxes of the receivers, as it was last measured.
----@field pool_bytes? integer The bytes in all outboxes at that time.
+---@field room number The least room in the send queues of the receivers, as it was last measured.
+---@field pool_bytes? integer The bytes in all send queues at that time.
 ---@field is_used boolean
 ---@field has_ended? boolean
 
@@ -228,20 +228,20 @@ local function notify_under(lease, bytes, size)
 end
 
 -- Whether the event can wait in a round. If not, its caller must wait for room, and learn of a node that takes nothing.
--- The outboxes are measured again only after a change, so a burst measures them once.
+-- The send queues are measured again only after a change, so a burst measures them once.
 ---@param lease holt.EventLease
 ---@param size integer
 ---@return boolean
 local function has_room(lease, size)
   local round, receivers = last_rounds[lease.emitter.node], lease.receivers
   size = size + (round and round.size or 0)
-  local pool = lease.emitter.node._emitter_pool
+  local pool = lease.emitter.node._send_pool
   local pool_bytes = pool and pool.bytes or 0
   if size > lease.room or pool_bytes ~= lease.pool_bytes then
     lease.room = ROUND_BYTES
     lease.pool_bytes = pool_bytes
     for i = 1, pool_bytes > 0 and #receivers.others or 0 do
-      lease.room = math.min(lease.room, receivers.others[i].outbox:room())
+      lease.room = math.min(lease.room, receivers.others[i].send_queue:room())
     end
   end
   local inbox = lease.emitter.inbox
@@ -277,7 +277,7 @@ end
 
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): boolean|nil, holt.Error?
 function M.notify(self, event, bytes)
-  local lease, size = leases[self] and leases[self][event], #event + #bytes + outbox.EVENT_COST
+  local lease, size = leases[self] and leases[self][event], #event + #bytes + send_queue.EVENT_COST
   if lease and has_room(lease, size) and will_run_soon(self.node) then
     return notify_under(lease, bytes, size)
   end
@@ -301,7 +301,7 @@ function M.notify(self, event, bytes)
   local write_hold <close> = write_order.hold(self.node)
   write_hold:extend(receivers)
   if may_wait and not core.current() then
-    room.await_probes(self.node, self.timeout)
+    compat.await_probes(self.node, self.timeout)
     core.sleep(0) -- This turn sends the event. The main thread of plain Lua may end without another one.
   end
   if not has_receivers then

@@ -4,11 +4,9 @@
 -- A write waits for at most half of its timeout, so that a slow subscriber does not make it fail.
 -- @module holt.emitter.client.write_order
 local core = require("holt.core")
+local progress = require("holt.emitter.send_queue.progress")
 
 local M = {}
-
-local SILENT = 0.25 -- seconds without an answer after which writes do not wait for a node
-local TICK = 0.001 -- seconds; timers are no finer than this
 
 ---@class holt.WriteHold
 ---@field package node holt.Node
@@ -49,38 +47,14 @@ end
 
 Hold.__close = Hold.release
 
--- The silence of all nodes counts from one start, so they share one wait. A silent node is not waited for until it answers again.
----@param hold holt.WriteHold
----@param receivers holt.Receiver[]
-local function await_answers(hold, receivers)
-  local _ <close> = hold
-  local posted = {}
-  for i = 1, #receivers do
-    local box = receivers[i].outbox ---@cast box -nil
-    if box.batch then
-      box.batch:flush()
-    end
-    posted[i] = box.posted
-  end
-  local began = core.now()
-  for i = #receivers, 1, -1 do -- The last node tends to answer last, so the task seldom waits twice.
-    local box = receivers[i].outbox ---@cast box -nil
-    while box.settled < posted[i] and box.silent_at ~= box.answers do
-      local deadline = math.max(began, box.progress_at) + SILENT
-      if deadline - core.now() < TICK then
-        box.silent_at = box.answers
-      else
-        box.progress:wait(deadline)
-      end
-    end
-  end
-end
-
----The hold lasts until the other nodes among these have answered the events that are in their outboxes.
+---The hold lasts until the other nodes among these have answered the events that are in their send queues.
 ---@param receivers holt.Receivers
 function Hold:extend(receivers)
   self.count = self.count + 1
-  core.go_lasting(await_answers, self, receivers.others)
+  core.go_lasting(function()
+    local _ <close> = self
+    progress.await_replies(receivers.others)
+  end)
 end
 
 return M

@@ -4,14 +4,15 @@
 -- shared batch would end at each of them. So each node then gets a batch of its own, until one of those is full.
 -- @module holt.emitter.send_queue.batches
 local core = require("holt.core")
-local outbox = require("holt.emitter.send_queue")
 local reports = require("holt.emitter.reports")
+local requests = require("holt.emitter.send_queue.requests")
+local send_queue = require("holt.emitter.send_queue")
 local trace = require("holt.trace")
 
 local M = {}
 
 local BATCH_BYTES = 256 * 1024
-local EVENT_COST, CALL_COST = outbox.EVENT_COST, outbox.CALL_COST
+local EVENT_COST, CALL_COST = send_queue.EVENT_COST, send_queue.CALL_COST
 
 ---@class holt.Batch
 ---@field size integer
@@ -21,18 +22,18 @@ local EVENT_COST, CALL_COST = outbox.EVENT_COST, outbox.CALL_COST
 ---@field package events? string[] The name and the bytes of each, until they are sent.
 ---@field package contexts? table<integer, string> By the number of the event.
 ---@field package size_max integer
----@field package pool holt.OutboxPool
+---@field package pool holt.SendPool
 ---@field package pending holt.PendingEvents
 local Batch = {}
 Batch.__index = Batch
 
----@class holt.OutboxPool
+---@class holt.SendPool
 ---@field batch? holt.Batch The open one that took the last event.
 
 ---@param receivers holt.Receiver[]
 ---@param request holt.EmitterRequest
 local function send_all(receivers, request)
-  outbox.send(receivers, request, request.emitter.timeout)
+  send_queue.send(receivers, request, request.emitter.timeout)
   request.fields = nil
 end
 
@@ -47,10 +48,10 @@ function Batch:flush()
     self.pool.batch = nil
   end
   for i = 1, #receivers do
-    receivers[i].outbox.batch = false
+    receivers[i].send_queue.batch = false
   end
   if count == 1 then
-    send_all(receivers, outbox.single(emitter, events[1], events[2], contexts and contexts[1]))
+    send_all(receivers, requests.single(emitter, events[1], events[2], contexts and contexts[1]))
   else
     local fields = { emitter.name, false, false, false, events }
     local request = { emitter = emitter, fields = fields, size = self.size, calls = 0, count = count }
@@ -78,15 +79,15 @@ end
 ---@return holt.Batch
 local function open(emitter, receivers)
   local node, size_max = emitter.node, math.min(BATCH_BYTES, emitter.bytes_max)
-  local batch = setmetatable({ emitter = emitter, receivers = receivers, events = {}, size = 0, pool = node._emitter_pool }, Batch)
+  local batch = setmetatable({ emitter = emitter, receivers = receivers, events = {}, size = 0, pool = node._send_pool }, Batch)
   for i = 1, #receivers do
-    local box = receivers[i].outbox ---@cast box -nil
-    if box.batch then
-      box.batch:flush()
-    end
-    box.batch, size_max = batch, math.min(size_max, box.bytes_max - box.bytes)
+    local queue = receivers[i].send_queue ---@cast queue -nil
+    queue:flush()
+    queue.batch = batch
+    size_max = math.min(size_max, queue.bytes_max - queue.bytes)
   end
-  batch.size_max, batch.pending = size_max, reports.begin(node, 0)
+  batch.size_max = size_max
+  batch.pending = reports.begin(node, 0)
   core.go_lasting(Batch.flush, batch)
   return batch
 end
@@ -96,11 +97,11 @@ end
 ---@param receivers holt.Receiver[]
 ---@return holt.Batch|nil
 local function place(emitter, receivers, event, bytes, size, context)
-  local batch = receivers[1].outbox.batch --[[@as holt.Batch]] -- It is used only if all of them share it.
+  local batch = receivers[1].send_queue.batch --[[@as holt.Batch]] -- It is used only if all of them share it.
   local count = #receivers
   local is_full, batched, sharing = false, 0, 0
   for i = 1, count do
-    local other = receivers[i].outbox.batch
+    local other = receivers[i].send_queue.batch
     if other then
       batched, sharing = batched + 1, other == batch and sharing + 1 or sharing
       is_full = is_full or other.size + size > other.size_max or other.emitter ~= emitter
@@ -131,7 +132,7 @@ end
 function M.add(emitter, list, event, bytes)
   local context = trace.is_on and trace.current()
   local size = #event + #bytes + EVENT_COST + (context and #context or 0)
-  local pool = emitter.node._emitter_pool
+  local pool = emitter.node._send_pool
   local batch = pool and pool.batch
   if batch and batch.list == list then ---@cast pool -nil
     if batch.size + size <= batch.size_max and pool.bytes < pool.bytes_max then
@@ -139,9 +140,9 @@ function M.add(emitter, list, event, bytes)
       return nil
     end
   end
-  local ready, full, is_idle = outbox.sort_out(list, size)
+  local ready, full, is_idle = send_queue.partition(list, size)
   if ready[1] and is_idle then
-    send_all(ready, outbox.single(emitter, event, bytes, context))
+    send_all(ready, requests.single(emitter, event, bytes, context))
   elseif ready[1] then
     batch = place(emitter, ready, event, bytes, size, context)
     if batch and not full then

@@ -1,72 +1,97 @@
---- `notify` keeps pace with many receivers. A payload is held once, but links carry a copy for each node, and an event's timeout runs
---- while it waits behind them. So after each STEP_BYTES of copies the sender waits while most nodes lag.
---- A few slow or silent nodes never hold it up: the limits of their outboxes bound them.
---
--- It is a safe default, because a program can notice the wait. The wait comes after the event has gone, so it changes no order.
--- The nodes may share a slow link: they count as silent only when none of them answers, and are then not waited for until they answer.
+--- Waits for subscribed nodes to answer the events of `notify`. A node that was found silent is not awaited until it answers again.
 -- @module holt.emitter.send_queue.progress
 local core = require("holt.core")
 local lists = require("holt.util.lists")
-local outbox = require("holt.emitter.send_queue")
 local room = require("holt.emitter.send_queue.room")
 local safe_defaults = require("holt.util.safe_defaults")
+local send_queue = require("holt.emitter.send_queue")
 
 local M = {}
 
 local STEP_BYTES = 4 * 1024 * 1024
-local POLLS = 20 -- in a second without an answer; a sender that was held up reads its answers before it gives up
+local POLLS = 20 -- Pacing polls this often in a second, so a sender that was held up reads its replies before it gives up.
+local SILENT = 0.25 -- After this many seconds without a reply, a client's writes do not wait for a node.
+local TICK = 0.001 -- Timers are no finer than this many seconds.
 
--- The node that owes least is likely to answer soon, while a silent one owes most. Among equals, the last was sent to last.
----@param boxes holt.EmitterOutbox[]
----@return holt.EmitterOutbox emptiest
----@return integer answers Of all.
-local function survey(boxes)
-  local emptiest, answers = boxes[1], 0
-  for _, box in ipairs(boxes) do
-    emptiest, answers = box.bytes <= emptiest.bytes and box or emptiest, answers + box.answers
+-- Wait at the queue that `choose` returns, until it returns none. A queue is *behind* while events from before this call are unanswered.
+---@param receivers holt.Receiver[] Other nodes.
+---@param choose fun(is_behind: (fun(queue: holt.SendQueue): boolean)): holt.SendQueue?, number? It also returns a deadline.
+local function await_progress(receivers, choose)
+  local sent = {}
+  for i = 1, #receivers do
+    local queue = receivers[i].send_queue ---@cast queue -nil
+    queue:flush()
+    sent[queue] = queue.events_sent
   end
-  return emptiest, answers
+  local function is_behind(queue) return queue.events_settled < sent[queue] end
+  for queue, deadline in choose, is_behind do
+    queue.progress:wait(deadline)
+  end
 end
 
----Count the copies of an event that has gone to these nodes, and wait if that is due.
----@param emitter holt.SharedEmitter
----@param receivers holt.Receiver[]
----@param size integer
+---Wait until each of these nodes has answered or is silent. Their silence counts from one start, so they share one wait.
+---@param receivers holt.Receiver[] Other nodes.
+function M.await_replies(receivers)
+  local began
+  local last = #receivers -- The last node tends to answer last, so the task seldom waits twice.
+  await_progress(receivers, function(is_behind)
+    began = began or core.now()
+    for i = last, 1, -1 do
+      local queue = receivers[i].send_queue ---@cast queue -nil
+      if is_behind(queue) and queue.silent_at ~= queue.replies then
+        local deadline = math.max(began, queue.progress_at) + SILENT
+        if deadline - core.now() >= TICK then
+          last = i
+          return queue, deadline
+        end
+        queue.silent_at = queue.replies
+      end
+    end
+  end)
+end
+
+-- The node that owes least is likely to answer soon, while a silent one owes most. Among equals, the last was sent to last.
+---@param queues holt.SendQueue[]
+local function survey(queues)
+  local replies = 0
+  local emptiest = queues[1]
+  for _, queue in ipairs(queues) do
+    replies = replies + queue.replies
+    emptiest = queue.bytes <= emptiest.bytes and queue or emptiest
+  end
+  return replies, emptiest
+end
+
+---Keep pace with many receivers. Links carry a copy of an event for each, and its timeout runs while it waits behind other copies.
+---So after each STEP_BYTES of copies the sender waits while most nodes lag. The event has gone by then, so the wait changes no order.
+---The nodes may share a slow link, so they count as silent only when none of them answers.
+---@type fun(emitter: holt.SharedEmitter, receivers: holt.Receivers, size: integer)
 function M.pace(emitter, receivers, size)
-  local pool = emitter.node._emitter_pool ---@cast pool -nil
-  pool.unpaced = pool.unpaced + size * #receivers
-  if pool.unpaced < STEP_BYTES or not core.can_wait() then
+  local pool = emitter.node._send_pool ---@cast pool -nil
+  pool.unpaced_bytes = pool.unpaced_bytes + size * #receivers
+  if pool.unpaced_bytes < STEP_BYTES or not core.can_wait() then
     return
-  elseif not safe_defaults.is_on("notify_keeps_pace", emitter.node) then
-    pool.unpaced = 0
-    return
+  elseif safe_defaults.is_on("notify_keeps_pace", emitter.node) then
+    local lagging = lists.filter(lists.pluck(receivers.others, "send_queue"), function(queue) return queue.lagged_at ~= queue.replies end)
+    local deadline = core.now() + emitter.timeout
+    local silent_polls, replies, emptiest
+    local _ <close> = room.run_clock(pool)
+    await_progress(receivers.others, function(is_behind)
+      silent_polls = survey(lagging) == replies and silent_polls + 1 or 0
+      if silent_polls >= POLLS or core.now() >= deadline then
+        for _, queue in ipairs(lagging) do
+          queue.lagged_at = queue.replies
+        end
+        return
+      end
+      lagging = lists.filter(lagging, function(queue) return is_behind(queue) and queue.bytes > STEP_BYTES // #receivers end)
+      if #lagging > #receivers // 2 then
+        replies, emptiest = survey(lagging)
+        return emptiest, math.min(deadline, core.now() + send_queue.STALLED / POLLS)
+      end
+    end)
   end
-  local boxes, posted = {}, {}
-  for _, receiver in ipairs(receivers) do
-    local box = receiver.outbox
-    if box and box.batch then
-      box.batch:flush()
-    end
-    if box and box.lagged_at ~= box.answers then
-      boxes[#boxes + 1], posted[box] = box, box.posted
-    end
-  end
-  local deadline, polls = core.now() + emitter.timeout, 0
-  local _ <close> = room.run_clock(pool)
-  while polls < POLLS and core.now() < deadline do
-    boxes = lists.filter(boxes, function(box) return box.settled < posted[box] and box.bytes > STEP_BYTES // #receivers end)
-    if #boxes <= #receivers // 2 then
-      boxes = {}
-      break
-    end
-    local emptiest, answers = survey(boxes)
-    emptiest.progress:wait(math.min(deadline, core.now() + outbox.STALLED / POLLS))
-    polls = select(2, survey(boxes)) == answers and polls + 1 or 0
-  end
-  for _, box in ipairs(boxes) do
-    box.lagged_at = box.answers
-  end
-  pool.unpaced = 0
+  pool.unpaced_bytes = 0
 end
 
 return M

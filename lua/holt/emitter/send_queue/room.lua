@@ -1,8 +1,8 @@
---- A sender waits for room in the outboxes of several nodes at once. Each of them gets the event as soon as it has room.
+--- A sender waits for room in the send queues of several nodes at once. Each of them gets the event as soon as it has room.
 --
 -- - A node is *silent* when senders have waited for a second, in all, since it last answered. So silent nodes share one wait.
 -- - `notify` does not wait for a silent node.
--- - All outboxes together stay full: a *roll call* tells the nodes that are absent from those whose subscribers are slow.
+-- - All send queues together stay full: a *roll call* tells the nodes that are absent from those whose subscribers are slow.
 -- - The absent node that holds most is then *left out*: its calls end with `stalled`, and it gets one call at a time until it answers.
 -- - That makes no room: the limit rises for a while, so that nodes which answer lose nothing.
 -- @module holt.emitter.send_queue.room
@@ -10,58 +10,39 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
-local outbox = require("holt.emitter.send_queue")
+local send_queue = require("holt.emitter.send_queue")
 
 local M = {}
 
-local STALLED = outbox.STALLED
+local STALLED = send_queue.STALLED
 local POLL = 0.25 -- seconds; a node falls silent without any notice
-local ROLL_POLLS, ROLL_TIMEOUT = 20, 5 -- polls in a second without an answer; seconds
+local ROLL_POLLS = 20 -- A roll call polls this often in a second.
+local ROLL_TIMEOUT = 5 -- seconds
 
----@param box holt.EmitterOutbox
+---@param queue holt.SendQueue
 ---@return boolean
-local function is_silent(box)
-  return box.bytes > 0 and outbox.clock(box.pool) - box.heard >= STALLED
+local function is_silent(queue)
+  return queue.bytes > 0 and queue.pool:clock() - queue.silent_since >= STALLED
 end
 
----The outboxes that `is_meant` accepts, the fullest first.
----@param node holt.Node
----@param is_meant fun(box: holt.EmitterOutbox): any
----@return holt.EmitterOutbox[]
-local function select_boxes(node, is_meant)
-  local boxes = {}
-  for _, box in pairs(node._emitter_outboxes or {}) do
-    if is_meant(box) then
-      table.insert(boxes, box)
-    end
-  end
-  table.sort(boxes, function(a, b)
-    if a.bytes == b.bytes then
-      return a.subject < b.subject
-    end
-    return a.bytes > b.bytes
-  end)
-  return boxes
-end
-
----@param node holt.Node
----@param pool holt.OutboxPool
-local function leave_out_absent(node, pool)
-  if pool.bytes < pool.bytes_max or outbox.clock(pool) < pool.look_at then
+---@param pool holt.SendPool
+local function leave_out_absent(pool)
+  if pool.bytes < pool.bytes_max or pool:clock() < pool.next_scan_at then
     return
   end
-  for _, box in ipairs(select_boxes(node, function(box) return box.absent_at == box.answers and is_silent(box) end)) do
-    box.bytes_max, box.failed_at = 0, core.now()
-    core.node_stall_calls(node, box.subject)
-    core.node_take_answers(node)
+  for _, queue in ipairs(pool:select(function(queue) return queue.absent_at == queue.replies and is_silent(queue) end)) do
+    queue.bytes_max = 0
+    queue.failed_at = core.now()
+    core.node_stall_calls(pool.node, queue.subject)
+    core.node_take_answers(pool.node)
     if pool.bytes < pool.bytes_max then
       return
     end
   end
-  pool.look_at = outbox.clock(pool) + POLL / 2
+  pool.next_scan_at = pool:clock() + POLL / 2
 end
 
----@param pool holt.OutboxPool
+---@param pool holt.SendPool
 local function restore_limit(pool)
   while pool.bytes >= pool.limit do
     core.sleep(STALLED)
@@ -70,36 +51,37 @@ local function restore_limit(pool)
 end
 
 -- Make room in the pool for a waiter. The roll call lasts while further nodes answer, since they may share a slow link.
----@param node holt.Node
----@param pool holt.OutboxPool
+---@param pool holt.SendPool
 ---@param deadline number
-local function call_roll(node, pool, waiter, deadline)
+local function call_roll(pool, waiter, deadline)
   pool.is_calling_roll = true
   local _ <close> = defer(function() pool.is_calling_roll = false end)
-  local boxes, answers = select_boxes(node, function(box) return box.bytes > 0 end), {}
-  for _, box in ipairs(boxes) do
-    answers[box] = box.answers
-    core.node_post(node, { box.subject }, ROLL_TIMEOUT, function(_, is_heard)
-      box.answers = box.answers + (is_heard == nil and 0 or 1)
-    end, nil, outbox.ROLL_REQUEST)
+  local queues = pool:select(function(queue) return queue.bytes > 0 end)
+  local replies_before = {}
+  for _, queue in ipairs(queues) do
+    replies_before[queue] = queue.replies
+    core.node_post(pool.node, { queue.subject }, ROLL_TIMEOUT, function(_, is_heard)
+      queue.replies = queue.replies + (is_heard == nil and 0 or 1)
+    end, nil, send_queue.ROLL_REQUEST)
   end
   local polls = 0
-  while boxes[1] and polls < ROLL_POLLS do
+  while queues[1] and polls < ROLL_POLLS do
     waiter:wait(math.min(deadline, core.now() + STALLED / ROLL_POLLS))
     if not waiter.queue or core.now() >= deadline then
       return
     end
-    local absent = lists.filter(boxes, function(box) return box.bytes > 0 and box.answers == answers[box] end)
-    boxes, polls = absent, #absent < #boxes and 0 or polls + 1
+    local absent = lists.filter(queues, function(queue) return queue.bytes > 0 and queue.replies == replies_before[queue] end)
+    polls = #absent < #queues and 0 or polls + 1
+    queues = absent
   end
-  for _, box in ipairs(boxes) do
-    box.absent_at = box.answers
+  for _, queue in ipairs(queues) do
+    queue.absent_at = queue.replies
   end
-  pool.look_at = 0
-  leave_out_absent(node, pool)
+  pool.next_scan_at = 0
+  leave_out_absent(pool)
   if waiter.queue and pool.bytes >= pool.bytes_max then
     pool.bytes_max = pool.bytes + pool.limit
-    waiter.receiver.outbox:wake_waiters()
+    waiter.receiver.send_queue:wake_waiters()
     core.go_quiet(restore_limit, pool)
   end
 end
@@ -113,7 +95,7 @@ function Wait:__close()
   for _, waiter in ipairs(self) do
     if waiter.queue then
       waiter.queue:remove(waiter)
-      waiter.receiver.outbox:admit()
+      waiter.receiver.send_queue:admit()
     end
   end
 end
@@ -123,42 +105,43 @@ end
 ---@param request holt.EmitterRequest
 ---@return holt.RoomWait
 function M.queue(receivers, request)
-  local wait, deadline = setmetatable({}, Wait), core.now() + request.emitter.timeout
+  local wait = setmetatable({}, Wait)
+  local deadline = core.now() + request.emitter.timeout
   request.has_waiters = true
   for i, receiver in ipairs(receivers) do
-    local box = receiver.outbox ---@cast box -nil
-    if box.batch then
-      box.batch:flush()
-    end
-    wait[i] = box.waiters:push({ receiver = receiver, request = request, deadline = deadline })
-    box:admit()
+    local queue = receiver.send_queue ---@cast queue -nil
+    queue:flush()
+    wait[i] = queue.waiters:push({ receiver = receiver, request = request, deadline = deadline })
+    queue:admit()
   end
   return wait
 end
 
----@param pool holt.OutboxPool
+---@param pool holt.SendPool
 ---@param change integer
 local function count_waiting(pool, change)
-  pool.clock, pool.since, pool.waiting = outbox.clock(pool), core.now(), pool.waiting + change
+  pool.waited = pool:clock()
+  pool.waited_at = core.now()
+  pool.waiting = pool.waiting + change
 end
 
 ---The pool's clock runs until the result is closed.
----@param pool holt.OutboxPool
+---@param pool holt.SendPool
 function M.run_clock(pool)
   count_waiting(pool, 1)
   return defer(function() count_waiting(pool, -1) end)
 end
 
----@param box holt.EmitterOutbox
+---@param queue holt.SendQueue
 ---@return holt.Error
-local function refusal(box)
+local function refusal(queue)
   local text = "%d bytes are on their way already%s; this was not sent"
-  if box.has_turn then
-    return errors.new("buffer_full", text:format(box.pool.bytes, ", to all nodes together"), { may_have_run = false })
-  elseif is_silent(box) then
-    return errors.new("stalled", text:format(box.bytes, ", and none of them was answered for a second"), { may_have_run = false })
+  if queue.has_turn then
+    return errors.new("buffer_full", text:format(queue.pool.bytes, ", to all nodes together"), { may_have_run = false })
+  elseif is_silent(queue) then
+    return errors.new("stalled", text:format(queue.bytes, ", and none of them was answered for a second"), { may_have_run = false })
   end
-  return errors.new("buffer_full", text:format(box.bytes, ""), { may_have_run = false })
+  return errors.new("buffer_full", text:format(queue.bytes, ""), { may_have_run = false })
 end
 
 ---Wait until the request is sent to each node, or refused.
@@ -166,45 +149,27 @@ end
 ---@param caller_deadline? number It ends the wait before the handle's timeout.
 function Wait:await(on_refusal, caller_deadline)
   local deadline = math.min(self[1].deadline, caller_deadline or math.huge)
-  local request = self[1].request
-  local node, is_hasty = request.emitter.node, not request.on_reply
-  local pool, roll_at = assert(node._emitter_pool), core.now() + POLL
+  local is_notify = not self[1].request.on_reply
+  local pool = self[1].receiver.send_queue.pool
+  local roll_at = core.now() + POLL
   local _ <close> = M.run_clock(pool)
   for _, waiter in ipairs(self) do
-    local box = waiter.receiver.outbox
+    local queue = waiter.receiver.send_queue
     while waiter.queue do
-      leave_out_absent(node, pool)
-      local is_given_up = is_hasty and not box.has_turn and is_silent(box)
+      leave_out_absent(pool)
+      local is_given_up = is_notify and not queue.has_turn and is_silent(queue)
       if not waiter.queue then
         break
       elseif core.now() >= deadline or is_given_up then
         waiter.queue:remove(waiter)
-        on_refusal(waiter.receiver.name, refusal(box))
-        box:admit()
-      elseif box.has_turn and core.now() >= roll_at and not pool.is_calling_roll then
-        call_roll(node, pool, waiter, deadline)
+        on_refusal(waiter.receiver.name, refusal(queue))
+        queue:admit()
+      elseif queue.has_turn and core.now() >= roll_at and not pool.is_calling_roll then
+        call_roll(pool, waiter, deadline)
       else
         waiter:wait(math.min(deadline, core.now() + POLL))
       end
     end
-  end
-end
-
----The outboxes in which events wait behind a probe.
----@param node holt.Node
----@return holt.EmitterOutbox[]
-function M.held_back(node)
-  return select_boxes(node, function(box) return box.probe and (box.backlog.first or box.batch) end)
-end
-
----Wait until no event is held back by a probe. A probe that takes more than a second is skipped.
----@param node holt.Node
----@param timeout number
-function M.await_probes(node, timeout)
-  local deadline = core.now() + math.min(timeout, STALLED)
-  for _, box in ipairs(M.held_back(node)) do
-    box.progress:wait_until(function() return not box.probe end, deadline)
-    box:skip_probe()
   end
 end
 

@@ -2,11 +2,11 @@
 -- @module holt.emitter.server
 local absence = require("holt.emitter.absence")
 local core = require("holt.core")
-local wait_queues = require("holt.backend.server.wait_queue")
 local leases = require("holt.emitter.server.subscriber_leases")
 local must = require("holt.util.must")
 local namesakes = require("holt.emitter.namesakes")
-local outbox = require("holt.emitter.send_queue")
+local send_queue = require("holt.emitter.send_queue")
+local wait_queues = require("holt.backend.server.wait_queue")
 
 local M = { now = {}, later = {} }
 
@@ -60,7 +60,7 @@ end
 ---@return holt.Error? err
 function M.later.is_gone(asker, name, id)
   must(asker:may_read(name))
-  local node, subject = asker.node, outbox.SUBJECT:format(id)
+  local node, subject = asker.node, send_queue.SUBJECT:format(id)
   if core.node_call_patiently(node, subject, ROUTE, { name, "", "", false }) ~= nil then
     return false
   end
