@@ -40,13 +40,6 @@ local UNANSWERED = { timeout = true, unreachable = true, stalled = true, closed 
 ---@field route? holt.RouteState
 
 ---@class holt.AbsenceDetector
----@field is_quiet boolean The checks run, and there is no suspect. So a `publish` need not call `find_absent`.
----@field package node holt.Node
----@field package suspects table<holt.SendQueue, holt.Suspect>
----@field package called_at table<holt.SendQueue, number> The time of the last roll call of each.
----@field package checked_answers table<holt.SendQueue, integer|false> The reply count of each that awaited a reply at the last check.
----@field package absence_min number No `publish` gives up after a shorter absence.
----@field package checked_at number
 ---@field package task? holt.Task It runs the checks.
 ---@field package drain_task? holt.Task
 local Detector = {}
@@ -82,16 +75,14 @@ end
 
 --- Suspects ------------------------------------------------------------------------------------------------------------
 
----@param self holt.AbsenceDetector
 ---@param suspect holt.Suspect
 ---@return boolean
-local function is_suspected(self, suspect)
+function Detector:is_suspected(suspect)
   return self.suspects[suspect.queue] == suspect and suspect.answers == suspect.queue:reply_count()
 end
 
----@param self holt.AbsenceDetector
 ---@param suspect holt.Suspect
-local function forget(self, suspect)
+function Detector:forget(suspect)
   if self.suspects[suspect.queue] == suspect then
     self.suspects[suspect.queue] = nil
   end
@@ -109,21 +100,19 @@ local function absence_of(suspect)
   return 0
 end
 
----@param self holt.AbsenceDetector
 ---@param queue holt.SendQueue
 ---@return boolean
-local function is_roll_due(self, queue)
+function Detector:is_roll_due(queue)
   local called_at = self.called_at[queue]
   return not called_at or core.now() >= called_at + ROLL_PERIOD
 end
 
 -- It does not wait for the answer to the last request, which may have been lost with a link.
----@param self holt.AbsenceDetector
 ---@param suspect holt.Suspect
-local function call_roll(self, suspect)
+function Detector:call_roll(suspect)
   local function on_reply(_, is_heard, err)
     if is_heard ~= nil or not UNANSWERED[err.code] then
-      forget(self, suspect)
+      self:forget(suspect)
     end
   end
   self.called_at[suspect.queue] = core.now()
@@ -144,11 +133,10 @@ local function has_improved(before, now)
 end
 
 -- Refresh the routes of suspects. A client asks its member, and drops the suspicions if no answer comes.
----@param self holt.AbsenceDetector
 ---@param suspects holt.Suspect[]
 ---@param timeout number
 ---@return holt.Suspect[] remaining
-local function update_routes(self, suspects, timeout)
+function Detector:update_routes(suspects, timeout)
   if not suspects[1] then
     return suspects
   end
@@ -158,19 +146,18 @@ local function update_routes(self, suspects, timeout)
     if routes and not has_improved(suspect.route, routes[i]) then
       suspect.route = routes[i]
     else
-      forget(self, suspect)
+      self:forget(suspect)
     end
     if suspect.route == "heard" then -- A link takes at least a second to find its node silent, so only that second may count.
       suspect.since = math.max(suspect.since, core.now() - 1)
     end
   end
-  return lists.filter(suspects, function(suspect) return is_suspected(self, suspect) end)
+  return lists.filter(suspects, function(suspect) return self:is_suspected(suspect) end)
 end
 
 --- Checks --------------------------------------------------------------------------------------------------------------
 
----@param self holt.AbsenceDetector
-local function forgive_own_delay(self)
+function Detector:forgive_own_delay()
   local delay = core.now() - self.checked_at
   if delay < OWN_DELAY then
     return
@@ -181,15 +168,14 @@ local function forgive_own_delay(self)
   end
 end
 
----@param self holt.AbsenceDetector
-local function add_suspects(self)
+function Detector:add_suspects()
   local now = core.now()
   local request_bytes ---@type table<string, integer>|nil
   for _, queue in pairs(self.node._send_queues or {}) do
     local answers = queue:awaits_reply() and queue:reply_count()
     if answers ~= self.checked_answers[queue] then
       self.checked_answers[queue] = answers
-    elseif answers and not self.suspects[queue] and is_roll_due(self, queue) then
+    elseif answers and not self.suspects[queue] and self:is_roll_due(queue) then
       request_bytes = request_bytes or core.node_request_bytes(self.node)
       local transfer_time = (request_bytes[queue.subject] or 0) / NARROW_LINK
       self.suspects[queue] = { queue = queue, answers = answers, since = now, transfer_time = transfer_time, wanted_at = now }
@@ -198,16 +184,15 @@ local function add_suspects(self)
 end
 
 -- Drop the suspicions that have ended, and list the others. They are sorted, so that a simulation repeats itself.
----@param self holt.AbsenceDetector
 ---@return holt.Suspect[]
-local function select_suspects(self)
+function Detector:select_suspects()
   local selected = {}
   for _, suspect in pairs(self.suspects) do
     if suspect.queue:awaits_reply() then
       suspect.wanted_at = core.now()
     end
-    if core.now() > suspect.wanted_at + KEEP_FOR or not is_suspected(self, suspect) then
-      forget(self, suspect)
+    if core.now() > suspect.wanted_at + KEEP_FOR or not self:is_suspected(suspect) then
+      self:forget(suspect)
     else
       table.insert(selected, suspect)
     end
@@ -217,9 +202,8 @@ local function select_suspects(self)
 end
 
 -- End the calls of `publish` that have waited long enough for these nodes.
----@param self holt.AbsenceDetector
 ---@param suspects holt.Suspect[]
-local function give_up(self, suspects)
+function Detector:give_up(suspects)
   local is_last_moment = core.now() >= drain.work_deadline_of(self.node) - LAST_MOMENT
   local absences = {}
   for _, suspect in ipairs(suspects) do
@@ -235,48 +219,45 @@ local function give_up(self, suspects)
   end
 end
 
----@param self holt.AbsenceDetector
 ---@return boolean has_work A further check is needed.
-local function check(self)
-  forgive_own_delay(self)
+function Detector:check()
+  self:forgive_own_delay()
   self.checked_at = core.now()
-  add_suspects(self)
-  local suspects = select_suspects(self)
+  self:add_suspects()
+  local suspects = self:select_suspects()
   self.is_quiet = next(self.suspects) == nil
   local overdue = {}
   for _, suspect in ipairs(suspects) do
-    local is_due = is_roll_due(self, suspect.queue)
+    local is_due = self:is_roll_due(suspect.queue)
     if is_due then
-      call_roll(self, suspect)
+      self:call_roll(suspect)
     end
     local needs_route = is_due or suspect.queue:awaits_reply()
     if needs_route and core.now() >= suspect.since + self.absence_min then
       table.insert(overdue, suspect)
     end
   end
-  give_up(self, update_routes(self, overdue, ROLL_TIMEOUT))
+  self:give_up(self:update_routes(overdue, ROLL_TIMEOUT))
   local pool = self.node._send_pool
   local has_events = pool ~= nil and pool.bytes > 0
   return has_events or suspects[1] ~= nil
 end
 
----@param self holt.AbsenceDetector
-local function run_checks(self)
+function Detector:run_checks()
   local _ <close> = defer(function()
     self.task = nil
     self.is_quiet = false
   end)
   repeat
     core.sleep(POLL)
-  until not (self.node:is_open() and check(self))
+  until not (self.node:is_open() and self:check())
 end
 
----@param self holt.AbsenceDetector
-local function start_checks(self)
+function Detector:start_checks()
   if not self.task then
     self.checked_at = core.now()
     self.is_quiet = next(self.suspects) == nil
-    self.task = core.go_uncounted(run_checks, self)
+    self.task = core.go_uncounted(self.run_checks, self)
   end
 end
 
@@ -292,8 +273,8 @@ end
 ---@param timeout number
 ---@return table<holt.SendQueue, true>|nil absent The nodes to skip, if there are any.
 function Detector:find_absent(receivers, absence_max, timeout)
-  start_checks(self)
-  forgive_own_delay(self)
+  self:start_checks()
+  self:forgive_own_delay()
   local overdue = {}
   for _, receiver in ipairs(receivers) do
     local suspect = self.suspects[receiver.send_queue]
@@ -303,26 +284,25 @@ function Detector:find_absent(receivers, absence_max, timeout)
     end
   end
   local absent
-  for _, suspect in ipairs(update_routes(self, overdue, timeout)) do
+  for _, suspect in ipairs(self:update_routes(overdue, timeout)) do
     if absence_of(suspect) >= absence_max then
       absent = absent or {}
       absent[suspect.queue] = true
     end
   end
-  start_checks(self) -- They may have ended during the wait.
+  self:start_checks() -- They may have ended during the wait.
   return absent
 end
 
 --- The end of the node -------------------------------------------------------------------------------------------------
 
 -- The checks begin early enough to know the absent nodes when the last moment comes.
----@param self holt.AbsenceDetector
-local function check_during_drain(self)
+function Detector:check_during_drain()
   local lead = 2 * LAST_MOMENT + 3 * POLL
   core.sleep(math.max(0, drain.work_deadline_of(self.node) - lead - core.now()))
   self:add_limit(LAST_MOMENT)
   while self.node:is_open() do
-    start_checks(self)
+    self:start_checks()
     core.sleep(POLL)
   end
 end
@@ -330,7 +310,7 @@ end
 local DETECTOR = scope.kind({
   name = "subscriber",
   drain = function(self)
-    self.drain_task = core.go_uncounted(check_during_drain, self)
+    self.drain_task = core.go_uncounted(self.check_during_drain, self)
   end,
   close = function(self)
     if self.drain_task then
@@ -346,15 +326,16 @@ local DETECTOR = scope.kind({
 ---@return holt.AbsenceDetector
 function M.of(node)
   if not node._absence_detector then
-    node._absence_detector = setmetatable({
+    local detector = { ---@class holt.AbsenceDetector
       node = node,
-      is_quiet = false,
-      suspects = {},
-      called_at = setmetatable({}, { __mode = "k" }),
-      checked_answers = setmetatable({}, { __mode = "k" }),
-      absence_min = math.huge,
-      checked_at = 0,
-    }, Detector)
+      is_quiet = false, -- The checks run, and there is no suspect. So a `publish` need not call `find_absent`.
+      suspects = {}, ---@type table<holt.SendQueue, holt.Suspect>
+      called_at = setmetatable({}, { __mode = "k" }), -- It has the time of each queue's last roll call.
+      checked_answers = setmetatable({}, { __mode = "k" }), -- It has the reply count of each queue that awaited a reply at the last check.
+      absence_min = math.huge, -- No `publish` gives up after a shorter absence.
+      checked_at = 0.0,
+    }
+    node._absence_detector = setmetatable(detector, Detector)
     scope.add_to(scope.process, DETECTOR, node._absence_detector, node)
   end
   return node._absence_detector

@@ -324,7 +324,7 @@ end
 ---@param id integer
 ---@return function
 function M.service(node, id)
-  local inboxes, listens_as = assert(node.inboxes), node.backend.listens_as
+  local inboxes = assert(node.inboxes)
   return function(request)
     local is_starting = early.is_active(node)
     local is_notify = request and not request[4]
@@ -334,7 +334,7 @@ function M.service(node, id)
       early.await_claimed(node)
     end
     local self = request and inboxes[request[1]] -- A probe may have no request.
-    if not self or node.emitter_id ~= id and not listens_as(node, id) then
+    if not self or node.emitter_id ~= id and not node.backend.serves_former_ids then
       return false, nil, true
     elseif not request[4] then
       return take(self, request, trace.is_on and contexts_of(request))

@@ -295,8 +295,6 @@ function M.destroy(node, request, remove)
   return subscribing.destroy_quietly(inbox.of(node, request.name), remove)
 end
 
-M.serve = subscribing.serve
-
 local function payload_codec(name, resolved)
   local built_in = { [codecs.raw] = codec.raw, [codecs.msgpack] = codec.msgpack, [codecs.json] = codec.json }
   return built_in[resolved] or { encode = resolved.core.encode, decode = resolved.core.decode, name = name }
@@ -353,7 +351,9 @@ function M.new(node, name, given, level)
   limit_absence(self, given.skip_absent)
   self.subscriptions = subscriptions.new(self)
   object.bound(self, self.subscriptions.handlers)
-  node.backend.emitter_opened(node)
+  if node.backend.serves_when_opened then
+    subscribing.serve(node)
+  end
   return self
 end
 

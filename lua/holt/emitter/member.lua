@@ -3,7 +3,10 @@
 -- @module holt.emitter.member
 
 ---@class holt.EmitterBackend
-local M = {}
+local M = {
+  serves_when_opened = true, -- It takes events from its first handle on, and not only from its first subscriber on.
+  serves_former_ids = true, -- It also takes the events for subscriptions under an id that it no longer has.
+}
 
 ---The subscriptions, as `core.emitter_list` gives them.
 ---@type fun(shared: holt.SharedEmitter, only: holt.SubscriptionFilter): any[]|nil, holt.Error?
@@ -15,12 +18,6 @@ end
 ---@type fun(node: holt.Node, ids: integer[], awaits_stopping: boolean, timeout: number): holt.RouteState[]|nil
 function M.subscriber_routes(node, ids, awaits_stopping)
   return require("holt.emitter.absence").routes_to(node, ids, awaits_stopping)
-end
-
----A handle of an emitter was made.
----@param node holt.Node
-function M.emitter_opened(node)
-  require("holt.emitter").serve(node)
 end
 
 ---@class holt.EmitterSender
@@ -49,11 +46,5 @@ end
 ---The write of a subscription under `id` has ended.
 ---@type fun(shared: holt.SharedEmitter, id: integer, is_done: boolean|nil)
 function M.subscribed() end
-
----Whether the node takes the events for subscriptions under this id, which it has or had.
----@type fun(node: holt.Node, id: integer): boolean
-function M.listens_as()
-  return true
-end
 
 return M

@@ -3,66 +3,11 @@
 -- The newest is the one that was written last. The replicated state has that order, so all nodes agree on it.
 -- @module holt.emitter.namesakes
 local core = require("holt.core")
-local lists = require("holt.util.lists")
 local tables = require("holt.util.tables")
 
 local M = {}
 
 local FIELDS = 4 -- A list of `core.emitter_list` has the event, id, name and metadata of each subscription.
-
----@class holt.Namesake
----@field id integer
----@field meta any
----@field lacks_meta? boolean A client fetches the metadata only when a listener needs it.
-
----The subscriptions of an emitter by event and name, the newest last. No list is empty.
----@alias holt.Namesakes table<string, holt.Namesake[]>
-
----@param event string
----@param name string
----@return string
-local function key_of(event, name)
-  return event .. "\0" .. name
-end
-
----Record the write of a subscription, which becomes the newest of its event and name.
----@param all holt.Namesakes
----@param event string
----@param name string
----@param written holt.Namesake
-function M.add(all, event, name, written)
-  local key = key_of(event, name)
-  all[key] = all[key] or {}
-  table.insert(all[key], written)
-end
-
----@param all holt.Namesakes
----@param event string
----@param name string
----@param id integer It need not be recorded.
-function M.remove(all, event, name, id)
-  local key = key_of(event, name)
-  local others = lists.filter(all[key] or {}, function(namesake) return namesake.id ~= id end)
-  all[key] = others[1] and others
-end
-
----@param all holt.Namesakes
----@param event string
----@param name string
----@return holt.Namesake|nil
-function M.newest(all, event, name)
-  local group = all[key_of(event, name)]
-  return group and group[#group]
-end
-
----@param all holt.Namesakes
----@param event string
----@param name string
----@param id integer
----@return holt.Namesake|nil
-function M.find(all, event, name, id)
-  return (lists.find_by(all[key_of(event, name)] or {}, "id", id))
-end
 
 ---@param box holt.Box
 ---@param list any[]
@@ -92,7 +37,7 @@ function M.list(box, only)
   for at = 1, #list, FIELDS do
     local name = list[at + 2]
     if name then
-      local key = key_of(list[at], name)
+      local key = list[at] .. "\0" .. name
       groups[key] = groups[key] or {}
       table.insert(groups[key], at)
     end

@@ -104,18 +104,6 @@ local function skip(receivers, absent, on_reply)
   return lists.filter(receivers.others, is_present)
 end
 
----@param request holt.EmitterRequest
----@return table<string, integer> reply_counts By name. They rise with each reply to the request.
-local function count_replies(request)
-  local on_reply = assert(request.on_reply)
-  local reply_counts = {}
-  function request.on_reply(name, is_heard, err)
-    reply_counts[name] = (reply_counts[name] or 0) + 1
-    on_reply(name, is_heard, err)
-  end
-  return reply_counts
-end
-
 -- The publisher's caller cannot wait any longer: report the nodes that owe a reply. Their events stay on their way.
 ---@param request holt.EmitterRequest
 ---@param receivers holt.Receivers
@@ -170,7 +158,11 @@ local function publish_to_all(self, receivers, fields, size, absent, deadline)
   local handled = { nil, nil } -- Growing a table costs more than making it with room.
   local failures ---@type holt.PublishFailure[]|nil
   local left, answered = #receivers, core.gate()
-  local function note(name, is_heard, err)
+  local reply_counts = deadline and {}
+  local function on_reply(name, is_heard, err)
+    if reply_counts then
+      reply_counts[name] = (reply_counts[name] or 0) + 1
+    end
     if is_heard then
       handled[#handled + 1], self.sent = name, self.sent + 1
     end
@@ -184,10 +176,8 @@ local function publish_to_all(self, receivers, fields, size, absent, deadline)
     end
   end
   local context = trace.is_on and trace.current()
-  local request = { emitter = self, fields = fields, size = size, calls = 0, count = 0, context = context, on_reply = note,
+  local request = { emitter = self, fields = fields, size = size, calls = 0, count = 0, context = context, on_reply = on_reply,
     absence_max = self._absence_max }
-  local reply_counts = deadline and count_replies(request)
-  local on_reply = request.on_reply
   local own = receivers.own
   local others = absent and skip(receivers, absent, on_reply) or receivers.others
   local ready, full, is_idle = send_queue.partition(others, size)
@@ -246,16 +236,14 @@ function M.publish(self, event, bytes)
   end ---@cast queue holt.SendQueue
   -- For one other node this task makes the call itself, at three quarters of the cost.
   local is_heard, err = queue:publish(fields, size, self.timeout, self._absence_max)
-  if is_heard == nil then
-    return {}, { only.name }, { [only.name] = err }
-  elseif not is_heard then
-    return {}, {}, nil
+  local handled = is_heard and { only.name } or {}
+  if is_heard then
+    self.sent = self.sent + 1
   end
-  self.sent = self.sent + 1
   if err then
-    return { only.name }, {}, nil, { [only.name] = inbox.decode_error(err --[[@as string]]) }
+    return handled, report({ { name = only.name, is_heard = is_heard, err = err } })
   end
-  return { only.name }, {}, nil
+  return handled, {}, nil
 end
 
 return M

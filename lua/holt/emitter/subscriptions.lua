@@ -8,7 +8,6 @@ local errors = require("holt.errors")
 local habits = require("holt.util.habits")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
-local namesakes = require("holt.emitter.namesakes")
 local object = require("holt.objects.object")
 local send_queue = require("holt.emitter.send_queue")
 
@@ -126,6 +125,12 @@ end
 
 --- Changes -------------------------------------------------------------------------------------------------------------
 
+---One of the subscriptions with the same event and name. `self.namesakes` has a list of them under that key, the newest last.
+---@class holt.Namesake
+---@field id integer
+---@field meta any
+---@field lacks_meta? boolean A client fetches the metadata only when a listener needs it.
+
 -- Fetch a short list. The task of `tell_later` retries through an outage: without the list, listeners would get ids instead of names.
 ---@param only holt.SubscriptionFilter
 ---@return any[]|nil
@@ -172,7 +177,9 @@ local function learn_all(self)
     if has_meta then
       namesake.meta = object.decode(self.emitter[1], bytes)
     end
-    namesakes.add(self.namesakes, event, name, namesake)
+    local key = event .. "\0" .. name
+    self.namesakes[key] = self.namesakes[key] or {}
+    table.insert(self.namesakes[key], namesake)
   end
 end
 
@@ -211,7 +218,7 @@ local function note_old_meta(self, type, event, old, _, id)
     return
   end
   local name = self.names[event .. "\0" .. id]
-  local namesake = name and namesakes.find(self.namesakes, event, name, id)
+  local namesake = name and lists.find_by(self.namesakes[event .. "\0" .. name] or {}, "id", id)
   if namesake and namesake.lacks_meta then
     namesake.meta = old
     namesake.lacks_meta = false
@@ -223,12 +230,15 @@ local function tell_newest(self, type, event, name, old, new, id, bytes)
   local function fire(what, ...)
     self.handlers:fire_encoded(bytes, what, copy_all, event, name, ...)
   end
-  local shown = namesakes.newest(self.namesakes, event, name)
-  namesakes.remove(self.namesakes, event, name, id)
-  local other = namesakes.newest(self.namesakes, event, name)
+  local key = event .. "\0" .. name
+  local before = self.namesakes[key] or {}
+  local group = lists.filter(before, function(namesake) return namesake.id ~= id end)
+  local shown = before[#before]
+  local other = group[#group]
   if type ~= "remove" then
-    namesakes.add(self.namesakes, event, name, { id = id, meta = new })
+    table.insert(group, { id = id, meta = new })
   end
+  self.namesakes[key] = group[1] and group
   if type == "insert" then
     if other then
       fire("removed", meta_of(self, event, other))

@@ -122,7 +122,7 @@ end
 ---@param node holt.Node
 function M.joined(node)
   if node.emitter_id then
-    require("holt.emitter").serve(node)
+    require("holt.emitter.subscribing").serve(node)
   end
   if node.cluster_settings.is_durable and not node.is_tidy then
     node.is_tidy = true

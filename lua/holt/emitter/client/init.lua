@@ -11,7 +11,8 @@ local snapshots = require("holt.backend.client.snapshot")
 local targets = require("holt.backend.client.target")
 
 local M = {
-  emitter_opened = function() end, -- A client that only publishes needs no permission to serve.
+  serves_when_opened = false, -- A client that only publishes needs no permission to serve.
+  serves_former_ids = false, -- A client can briefly be subscribed under its former id, too: see `subscribed`.
   emitter_sender = function()
     return require("holt.emitter.client.rounds")
   end,
@@ -27,9 +28,6 @@ local M = {
   end,
   unsubscribed = function(shared, events)
     ask.call(shared.node, 1, "emitters.await_recall", shared.name, events)
-  end,
-  listens_as = function(node, id) -- A client can briefly be subscribed under its former id, too: see `subscribed`.
-    return node.emitter_id == id
   end,
 }
 

@@ -166,27 +166,14 @@ local function run(node, round, turn)
       for _, receiver in ipairs(lookup.receivers) do
         reports.drop(lease.emitter, lease.event, receiver.name, lookup.err)
       end
-    elseif contexts then
-      local _ <close> = trace.within(contexts[i + 1])
-      sending.notify_all(lease.emitter, lookup.receivers, lease.event, items[i + 1])
     else
+      local _ <close> = contexts and trace.within(contexts[i + 1])
       sending.notify_all(lease.emitter, lookup.receivers, lease.event, items[i + 1])
     end
   end
   for _, lookup in ipairs(in_order) do
     round.hold:extend(lookup.receivers)
   end
-end
-
----@param node holt.Node
----@return holt.Round
-local function begin_round(node)
-  local before = last_rounds[node]
-  local round = { items = {}, size = 0, pending = reports.begin(node, 1), over = core.gate() }
-  round.overdue_at, round.hold = core.now() + OVERDUE, write_order.hold(node)
-  core.go_lasting(run, node, round, before and before.over)
-  last_rounds[node] = round
-  return round
 end
 
 ---@param lease holt.EventLease
@@ -198,7 +185,11 @@ local function join_round(lease, bytes, size)
   if round and not round.has_begun then
     round.pending.count = round.pending.count + 1
   else
-    round = begin_round(node)
+    local turn = round and round.over
+    round = { items = {}, size = 0, pending = reports.begin(node, 1), over = core.gate(), overdue_at = core.now() + OVERDUE,
+      hold = write_order.hold(node) }
+    core.go_lasting(run, node, round, turn)
+    last_rounds[node] = round
   end
   local items = round.items
   items[#items + 1] = lease

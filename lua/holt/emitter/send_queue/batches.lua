@@ -12,23 +12,13 @@ local trace = require("holt.trace")
 local M = {}
 
 local BATCH_BYTES = 256 * 1024
-local EVENT_COST, CALL_COST = send_queue.EVENT_COST, send_queue.CALL_COST
+local EVENT_COST = requests.EVENT_COST
 
 ---@class holt.Batch
----@field size integer
----@field package emitter holt.SharedEmitter
----@field package receivers holt.Receiver[] Other nodes.
----@field package list? holt.Receiver[] The list of the latest event, which has exactly these nodes.
----@field package events? string[] The name and the bytes of each, until they are sent.
----@field package contexts? table<integer, string> By the number of the event.
----@field package size_max integer
----@field package pool holt.SendPool
----@field package pending holt.PendingEvents
+---@field package list? holt.Receiver[] The list of the latest event, which has exactly the batch's nodes.
+---@field package contexts? table<integer, string> The trace contexts, by the number of the event.
 local Batch = {}
 Batch.__index = Batch
-
----@class holt.SendPool
----@field batch? holt.Batch The open one that took the last event.
 
 ---@param receivers holt.Receiver[]
 ---@param request holt.EmitterRequest
@@ -38,35 +28,40 @@ local function send_all(receivers, request)
 end
 
 function Batch:flush()
-  local emitter, receivers, events, contexts = self.emitter, self.receivers, self.events, self.contexts
+  local events = self.events
   if not events then
     return
   end
   local count = #events // 2
-  self.events, self.pool.bytes = nil, self.pool.bytes - self.size
+  self.events = nil
+  self.pool.bytes = self.pool.bytes - self.size
   if self.pool.batch == self then
     self.pool.batch = nil
   end
-  for i = 1, #receivers do
-    receivers[i].send_queue.batch = false
+  for i = 1, #self.receivers do
+    self.receivers[i].send_queue.batch = false
   end
   if count == 1 then
-    send_all(receivers, requests.single(emitter, events[1], events[2], contexts and contexts[1]))
+    send_all(self.receivers, requests.single(self.emitter, events[1], events[2], self.contexts and self.contexts[1]))
   else
-    local fields = { emitter.name, false, false, false, events }
-    local request = { emitter = emitter, fields = fields, size = self.size, calls = 0, count = count }
-    request.contexts, request.context = contexts, contexts and require("holt.trace.bus").pack_contexts(contexts, count)
-    send_all(receivers, request)
+    local fields = { self.emitter.name, false, false, false, events }
+    local request = { emitter = self.emitter, fields = fields, size = self.size, calls = 0, count = count, contexts = self.contexts }
+    request.context = self.contexts and require("holt.trace.bus").pack_contexts(self.contexts, count)
+    send_all(self.receivers, request)
   end
-  reports.settle(self.pending, count * #receivers)
+  reports.settle(self.pending, count * #self.receivers)
 end
 
 ---@param batch holt.Batch
 local function append(batch, event, bytes, size, context)
-  local events, pool, pending = batch.events, batch.pool, batch.pending ---@cast events -nil
+  local events = batch.events ---@cast events -nil
+  local pool = batch.pool
   local count = #events
-  events[count + 1], events[count + 2] = event, bytes
-  batch.size, pool.bytes, pending.count = batch.size + size, pool.bytes + size, pending.count + #batch.receivers
+  events[count + 1] = event
+  events[count + 2] = bytes
+  batch.size = batch.size + size
+  pool.bytes = pool.bytes + size
+  batch.pending.count = batch.pending.count + #batch.receivers
   if context then
     batch.contexts = batch.contexts or {}
     batch.contexts[count // 2 + 1] = context
@@ -78,16 +73,22 @@ end
 ---@param receivers holt.Receiver[]
 ---@return holt.Batch
 local function open(emitter, receivers)
-  local node, size_max = emitter.node, math.min(BATCH_BYTES, emitter.bytes_max)
-  local batch = setmetatable({ emitter = emitter, receivers = receivers, events = {}, size = 0, pool = node._send_pool }, Batch)
+  local batch = { ---@class holt.Batch
+    emitter = emitter,
+    receivers = receivers,
+    events = {}, ---@type string[]|nil It has the name and the bytes of each event, until they are sent.
+    size = 0,
+    size_max = math.min(BATCH_BYTES, emitter.bytes_max),
+    pool = assert(emitter.node._send_pool),
+    pending = reports.begin(emitter.node, 0),
+  }
+  setmetatable(batch, Batch)
   for i = 1, #receivers do
     local queue = receivers[i].send_queue ---@cast queue -nil
     queue:flush()
     queue.batch = batch
-    size_max = math.min(size_max, queue.bytes_max - queue.bytes)
+    batch.size_max = math.min(batch.size_max, queue.bytes_max - queue.bytes)
   end
-  batch.size_max = size_max
-  batch.pending = reports.begin(node, 0)
   core.go_lasting(Batch.flush, batch)
   return batch
 end
@@ -99,24 +100,25 @@ end
 local function place(emitter, receivers, event, bytes, size, context)
   local batch = receivers[1].send_queue.batch --[[@as holt.Batch]] -- It is used only if all of them share it.
   local count = #receivers
-  local is_full, batched, sharing = false, 0, 0
+  local is_shared = batch and #batch.receivers == count
+  local has_batch = false
+  local is_full = false
   for i = 1, count do
     local other = receivers[i].send_queue.batch
+    is_shared = is_shared and other == batch
     if other then
-      batched, sharing = batched + 1, other == batch and sharing + 1 or sharing
+      has_batch = true
       is_full = is_full or other.size + size > other.size_max or other.emitter ~= emitter
     end
   end
-  local is_shared = sharing == count and #batch.receivers == count
-  if is_full or batched == 0 then
-    batch = open(emitter, receivers)
-  elseif not is_shared then
-    if count > 1 and size <= CALL_COST then
-      for i = 1, count do
-        place(emitter, { receivers[i] }, event, bytes, size, context)
-      end
-      return nil
+  local may_join = has_batch and not is_full
+  local is_worth_copies = count > 1 and size <= send_queue.CALL_COST
+  if may_join and not is_shared and is_worth_copies then
+    for i = 1, count do
+      place(emitter, { receivers[i] }, event, bytes, size, context)
     end
+    return nil
+  elseif not (may_join and is_shared) then
     batch = open(emitter, receivers)
   end
   append(batch, event, bytes, size, context)

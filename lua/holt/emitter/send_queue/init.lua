@@ -4,6 +4,7 @@
 -- @module holt.emitter.send_queue
 local compat = require("holt.emitter.send_queue.compat_0_4")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local reports = require("holt.emitter.reports")
@@ -28,6 +29,7 @@ M.ROLL_REQUEST = { "", "", "", true } -- Any node answers a `publish` for an emi
 ---@field _send_pool? holt.SendPool
 
 ---@class holt.SendPool
+---@field batch? holt.Batch The open batch that took the last event.
 local Pool = {}
 Pool.__index = Pool
 
@@ -118,6 +120,17 @@ end
 ---The pool's clock runs only while a sender waits, since a busy sender reads no replies. Hot paths skip this call while it stands still.
 function Pool:clock()
   return self.waiting == 0 and self.waited or self.waited + now() - self.waited_at
+end
+
+---The pool's clock runs until the result is closed.
+function Pool:run_clock()
+  local function add_waiting(change)
+    self.waited = self:clock()
+    self.waited_at = now()
+    self.waiting = self.waiting + change
+  end
+  add_waiting(1)
+  return defer(add_waiting, -1)
 end
 
 ---The queues that `is_meant` accepts, the fullest first.

@@ -2,7 +2,6 @@
 -- @module holt.emitter.send_queue.progress
 local core = require("holt.core")
 local lists = require("holt.util.lists")
-local room = require("holt.emitter.send_queue.room")
 local safe_defaults = require("holt.util.safe_defaults")
 local send_queue = require("holt.emitter.send_queue")
 
@@ -75,7 +74,7 @@ function M.pace(emitter, receivers, size)
     local lagging = lists.filter(lists.pluck(receivers.others, "send_queue"), function(queue) return queue.lagged_at ~= queue.replies end)
     local deadline = core.now() + emitter.timeout
     local silent_polls, replies, emptiest
-    local _ <close> = room.run_clock(pool)
+    local _ <close> = pool:run_clock()
     await_progress(receivers.others, function(is_behind)
       silent_polls = survey(lagging) == replies and silent_polls + 1 or 0
       if silent_polls >= POLLS or core.now() >= deadline then

@@ -117,21 +117,6 @@ function M.queue(receivers, request)
   return wait
 end
 
----@param pool holt.SendPool
----@param change integer
-local function count_waiting(pool, change)
-  pool.waited = pool:clock()
-  pool.waited_at = core.now()
-  pool.waiting = pool.waiting + change
-end
-
----The pool's clock runs until the result is closed.
----@param pool holt.SendPool
-function M.run_clock(pool)
-  count_waiting(pool, 1)
-  return defer(function() count_waiting(pool, -1) end)
-end
-
 ---@param queue holt.SendQueue
 ---@return holt.Error
 local function refusal(queue)
@@ -152,7 +137,7 @@ function Wait:await(on_refusal, caller_deadline)
   local is_notify = not self[1].request.on_reply
   local pool = self[1].receiver.send_queue.pool
   local roll_at = core.now() + POLL
-  local _ <close> = M.run_clock(pool)
+  local _ <close> = pool:run_clock()
   for _, waiter in ipairs(self) do
     local queue = waiter.receiver.send_queue
     while waiter.queue do
