@@ -52,13 +52,13 @@ end
 ---@param queue holt.SendQueue
 ---@param err? holt.Error The probe has failed with it.
 function M.end_probe(queue, err)
-  local backlog = assert(queue.backlog)
+  local backlog = queue.backlog --[[@as holt.WaitQueue]]
   queue.probe = false
   if err and err.code == "remote_error" then
     queue.takes_batches = queue.takes_batches or false
   end
   while backlog.first and not queue.probe do
-    local entry = backlog.first
+    local entry = backlog.first ---@cast entry -nil
     local timeout = entry.deadline - core.now()
     local fields = { node = entry.receiver.name, may_have_run = false }
     backlog:remove(entry)

@@ -183,7 +183,7 @@ end
 ---Send the waiting requests for which there is room, the oldest first.
 function Queue:admit()
   while self.waiters.first do
-    local waiter = self.waiters.first
+    local waiter = self.waiters.first ---@cast waiter -nil
     local request = waiter.request
     if self.bytes > 0 and self.bytes + request.size > self.bytes_max then
       return
@@ -231,7 +231,7 @@ function Pool:charge(receivers, request)
   local calls = #receivers
   local count = request.count
   local cost = request.size + CALL_COST
-  local subjects = { false, false }
+  local subjects = { false, false } ---@type (string|false)[]
   local needs_compat = false
   local clock = self.waiting == 0 and self.waited or self:clock()
   self.bytes = self.bytes + calls * CALL_COST + (request.calls == 0 and request.size or 0)
@@ -378,7 +378,8 @@ function Pool:post(receivers, subjects, request, timeout)
     end
     return queue:finish(receiver, request, heard, err, arrival)
   end
-  local ok, err = node_post(self.node, subjects, timeout, on_reply, request.context, request.payload or request.fields, request.absence_max)
+  local body = request.payload or request.fields ---@cast body -nil
+  local ok, err = node_post(self.node, subjects, timeout, on_reply, request.context, body, request.absence_max)
   if not ok then
     for i = 1, #receivers do
       if subjects[i] then
