@@ -56,12 +56,13 @@ end
 local function append(batch, event, bytes, size, context)
   local events = batch.events ---@cast events -nil
   local pool = batch.pool
+  local pending = batch.pending
   local count = #events
   events[count + 1] = event
   events[count + 2] = bytes
   batch.size = batch.size + size
   pool.bytes = pool.bytes + size
-  batch.pending.count = batch.pending.count + #batch.receivers
+  pending.count = pending.count + #batch.receivers
   if context then
     batch.contexts = batch.contexts or {}
     batch.contexts[count // 2 + 1] = context

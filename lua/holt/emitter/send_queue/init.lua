@@ -454,7 +454,7 @@ end
 ---Whether a request of this size has room, and would overtake no unsent event.
 function Queue:can_publish(size)
   local has_unsent = self.batch or self.backlog
-  return not has_unsent and self:room() >= size
+  return not has_unsent and (self.pool.bytes == 0 or self:room() >= size)
 end
 
 ---Send the request of a `publish`, and wait for the reply. The caller has checked `can_publish`.
