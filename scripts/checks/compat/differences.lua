@@ -1,5 +1,20 @@
 --- The specs of the last release that fail today, and why that breaks no program. expect.lua describes the fields.
+local REPAIRED = "a corrected result: the events that were lost now arrive"
+
 return {
+  { spec = "a listener reports no gap for an origin that it has never heard", failure = "Expected objects to be the same",
+    reason = REPAIRED },
+  { spec = "a plain listener that returns to a restarted hub gets a gap if the hub has restarted again meanwhile",
+    failure = "Expected objects to be the same", reason = REPAIRED },
+  { spec = "a listener that moves behind a broken link is told what it missed", failure = "has not come true", reason = REPAIRED },
+  { spec = "a node that a tree does not lead to gets a gap if it was there at the origin's first event, which a slow listener got",
+    failure = "heard 5, missed 0", reason = REPAIRED },
+  { spec = "a node that a tree does not lead to gets a gap if it was there at the origin's first event, which a quick listener got",
+    failure = "heard 5, missed 0", reason = REPAIRED },
+  { spec = "a node that a tree does not lead to gets a gap if it was away at the origin's first event, which a slow listener got",
+    failure = "heard 5, missed 0", reason = REPAIRED },
+  { spec = "a node that a tree does not lead to gets a gap if it was away at the origin's first event, which a quick listener got",
+    failure = "heard 5, missed 0", reason = REPAIRED },
   { spec = "the option defaults says what to write for a wrong value", failure = "Expected strings to match",
     reason = "the words of an error about misuse: they name the defaults of 0.8" },
 }
