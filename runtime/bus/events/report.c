@@ -59,12 +59,15 @@ void holt_events_note_gap(struct holt_events *events, uint64_t boot, struct holt
   holt__start_ticking(events);
 }
 
-/* A restarted relay gets what its former start has not acknowledged, with holes where that start has. It has
+/* A restarted node gets what its former start has not acknowledged, with holes where that start has. It has
  * no checkpoint that explains these holes, because it has no listeners. */
 static bool concerns_former_start(const struct holt_events *events, const struct holt_origin *origin) {
   if (holt__has_listened(events)) return false;
   if (strcmp(origin->name, events->overlay->name) == 0) return true;
-  if (events->restart.state == HOLT_WAIT_NONE) return false;
+  if (events->start != NULL) return false; /* Its script may be about to subscribe. */
+  bool is_leaf = events->overlay->neighbour_count == 1;
+  bool was_in_first_backlog = is_leaf && origin->first_ms < events->life.first_link_ms + HOLT_TICK_MS;
+  if (events->restart.state == HOLT_WAIT_NONE && !was_in_first_backlog) return false;
   return holt_env_now_ms(events->env) < origin->first_ms + 2 * (uint64_t)HOLT_HOLE_MS;
 }
 

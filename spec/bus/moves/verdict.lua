@@ -96,6 +96,13 @@ local function add_event(findings, kind, audience, event)
   findings[key].count = findings[key].count + 1
 end
 
+local function is_from_stop_of_only_member(history, audience, event)
+  if audience.kind ~= "client" or history.nodes.hub2 then
+    return false
+  end
+  return lists.any(history.nodes.hub1.absences, function(absence) return math.abs(event.time - absence.from) <= IN_FLIGHT end)
+end
+
 -- Returns whether the audience has missed an event of the publisher, so that a gap is not needless.
 local function judge_events(verdict, history, audience, publisher)
   local gap_count = count_gaps(audience, publisher)
@@ -107,6 +114,8 @@ local function judge_events(verdict, history, audience, publisher)
       local is_reported = lost_count <= gap_count
       if is_lost_at_close(event) then
         add_event(verdict.excused, "a publisher that closes right after a move loses its backlog", audience, event)
+      elseif is_reported and is_from_stop_of_only_member(history, audience, event) then
+        add_event(verdict.excused, "a client gets a gap for what its only member has not kept", audience, event)
       else
         add_event(verdict.breaches, is_reported and "lost with a gap" or "lost in silence", audience, event)
       end
