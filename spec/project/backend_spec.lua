@@ -10,6 +10,7 @@ describe("the backend", function()
       return types
     end
     assert.same(types_of(require("holt.backend.member")), types_of(require("holt.backend.client")))
+    assert.same(types_of(require("holt.emitter.member")), types_of(require("holt.emitter.client")))
     for _, part in ipairs({ require("holt.jobs.backend"), (require("holt.schedule.backend")) }) do
       assert.same(types_of(part.member), types_of(part.client))
     end

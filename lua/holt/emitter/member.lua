@@ -4,7 +4,7 @@
 
 ---@class holt.EmitterBackend
 local M = {
-  serves_when_opened = true, -- It takes events from its first handle on, and not only from its first subscriber on.
+  serves_when_opened = true, -- A member accepts events once it opens an emitter, even without a subscriber.
   serves_former_ids = true, -- It also takes the events for subscriptions under an id that it no longer has.
 }
 

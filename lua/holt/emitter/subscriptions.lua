@@ -125,7 +125,7 @@ end
 
 --- Changes -------------------------------------------------------------------------------------------------------------
 
----One of the subscriptions with the same event and name. `self.namesakes` has a list of them under that key, the newest last.
+---One of the subscriptions with the same event and name. `self.namesakes` has a list of them for each such pair, the newest last.
 ---@class holt.Namesake
 ---@field id integer
 ---@field meta any

@@ -15,7 +15,7 @@ local BATCH_BYTES = 256 * 1024
 local EVENT_COST = requests.EVENT_COST
 
 ---@class holt.Batch
----@field package list? holt.Receiver[] The list of the latest event, which has exactly the batch's nodes.
+---@field package list? holt.Receiver[] The receivers of the latest event. An event with the same list takes the fast path.
 ---@field package contexts? table<integer, string> The trace contexts, by the number of the event.
 local Batch = {}
 Batch.__index = Batch

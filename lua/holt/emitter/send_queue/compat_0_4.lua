@@ -1,6 +1,7 @@
 --- Sending to nodes that may run release 0.4. Such a node replies with one value, and hears nothing of a batch.
 --
 -- So the first call of `notify` is a *probe*: later events wait in a backlog until its reply shows whether the node takes batches.
+-- Nodes of every release get that probe, and a flush, a stop and an exit wait for it.
 -- @module holt.emitter.send_queue.compat_0_4
 local core = require("holt.core")
 local errors = require("holt.errors")

@@ -34,7 +34,7 @@ local Pool = {}
 Pool.__index = Pool
 
 ---@class holt.SendQueue
----@field takes_batches? boolean|integer It is nil until a reply has shown that.
+---@field takes_batches? boolean|integer It is truthy if the node accepts batches, and nil until that is known.
 ---@field absent_at? integer The value of `replies` when the node last missed a roll call.
 ---@field lagged_at? integer The value of `replies` when a sender last gave up keeping pace with the node.
 ---@field silent_at? integer The value of `replies` when a client's writes last gave up waiting for the node.
@@ -50,12 +50,12 @@ local function new_pool(node)
     bytes = 0, -- A request counts once, and each of its calls adds CALL_COST.
     limit = limit,
     bytes_max = limit, -- It exceeds `limit` while nodes that answer need more room.
-    turns = wait_queue.new(), -- The first waiter of each of these queues lacks only room in the pool.
+    turns = wait_queue.new(), -- The send queues whose first waiter lacks only room in the pool.
     waiting = 0, -- This many senders wait.
     waited = 0.0, -- The pool's clock had this value at the time `waited_at`.
     waited_at = 0.0,
-    next_scan_at = 0.0, -- Until the pool's clock gets here, no sender looks for a node to leave out.
-    unpaced_bytes = 0, -- These bytes were sent since a sender last kept pace.
+    next_scan_at = 0.0, -- Until the pool's clock gets here, no sender looks for a node to leave out (room.lua).
+    unpaced_bytes = 0, -- The bytes sent since the last pacing check, counted for each receiver.
     is_calling_roll = false,
   }
   return setmetatable(pool, Pool)
@@ -77,7 +77,7 @@ function M.of(node, id)
     subject = M.SUBJECT:format(id),
     pool = assert(node._send_pool),
     bytes = 0,
-    bytes_max = BYTES_MAX, -- It is 0 while the node is left out. An empty queue has room for any request.
+    bytes_max = BYTES_MAX, -- It is 0 while the node is left out (room.lua). An empty queue has room for any request.
     waiters = wait_queue.new(), -- Each waits for room, and has a `receiver`, a `request` and a `deadline`.
     has_turn = false, -- The queue is in the pool's `turns`.
     replies = 0,
@@ -117,7 +117,8 @@ end
 
 --- Room ----------------------------------------------------------------------------------------------------------------
 
----The pool's clock runs only while a sender waits, since a busy sender reads no replies. Hot paths skip this call while it stands still.
+---The pool's clock runs only while a sender waits, since a busy sender reads no replies.
+---Hot paths read `waited` directly while no sender waits.
 function Pool:clock()
   return self.waiting == 0 and self.waited or self.waited + now() - self.waited_at
 end
@@ -163,7 +164,7 @@ end
 ---@return holt.Receiver[]|nil full
 ---@return boolean is_idle Nothing is on its way to any of them.
 function M.partition(list, size)
-  if not list[1] or list[1].send_queue.pool.bytes == 0 then
+  if not list[1] or list[1].send_queue.pool.bytes == 0 then -- An empty pool has no waiters.
     return list, nil, true
   end
   local is_idle = true

@@ -23,8 +23,10 @@ local function await_progress(receivers, choose)
     sent[queue] = queue.events_sent
   end
   local function is_behind(queue) return queue.events_settled < sent[queue] end
-  for queue, deadline in choose, is_behind do
+  local queue, deadline = choose(is_behind)
+  while queue do
     queue.progress:wait(deadline)
+    queue, deadline = choose(is_behind)
   end
 end
 
@@ -73,7 +75,8 @@ function M.pace(emitter, receivers, size)
   elseif safe_defaults.is_on("notify_keeps_pace", emitter.node) then
     local lagging = lists.filter(lists.pluck(receivers.others, "send_queue"), function(queue) return queue.lagged_at ~= queue.replies end)
     local deadline = core.now() + emitter.timeout
-    local silent_polls, replies, emptiest
+    local silent_polls = 0
+    local replies, emptiest
     local _ <close> = pool:run_clock()
     await_progress(receivers.others, function(is_behind)
       silent_polls = survey(lagging) == replies and silent_polls + 1 or 0
