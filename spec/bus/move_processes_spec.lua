@@ -1,4 +1,5 @@
 -- Two hubs are behind one balancer, and one node after another restarts, with real processes, default options and steady events.
+-- Tags: alone
 local balancer = require("spec.helper.balancer")
 local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
@@ -100,7 +101,7 @@ local function check_restarts(victim_of)
   assert(#faults == 0, ("%d faults: %s"):format(#faults, table.concat(faults, "; ")))
 end
 
-describe("with two hubs behind one address, no event is lost or repeated through clean restarts #slow", function()
+describe("with two hubs behind one address, no event is lost or repeated through clean restarts", function()
   it("of the publisher", function()
     check_restarts(function() return "publisher" end)
   end)

@@ -1,5 +1,5 @@
 -- Nodes return at another hub, and fetch the events that they have missed. Two hubs are linked, and each other node dials one of them.
--- Tags: asan
+-- Tags: asan sample=3
 local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 

@@ -17,6 +17,7 @@ local LEFT_OUT = {
   ["emitter/fanout"] = "it starts a member and its clients itself",
   ["emitter/restored_subscribers"] = HAS_CLIENTS,
   ["emitter/returning_subscribers"] = HAS_CLIENTS,
+  ["emitter/silent_subscribers"] = HAS_CLIENTS,
   ["emitter/subscriptions"] = "it asks at a member and at a client",
   ["lock/lock_destroy"] = HAS_NODES,
   ["lock/lock_waiters"] = HAS_NODES,

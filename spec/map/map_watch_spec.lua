@@ -1,4 +1,4 @@
--- Tags: asan sample=3
+-- Tags: asan
 local cluster = require("spec.helper.cluster")
 local test = require("holt.test")
 local holt = require("holt")

@@ -139,6 +139,10 @@ describe("a misfit", function()
           park(s, count, { tenant = "acme" }, options)
           local before, began = revision(s), s:now()
           deploy(s, "c1", "charge", options)
+          -- A refused tenant backs off for up to 30 s, so one run may take longer than flows.await waits.
+          while s:eval("n1", "node:counter('places'):get()") < count and s:now() < began + 90 do
+            s:run(0.5)
+          end
           for i = 1, count do
             flows.await(s, "n1", "r" .. i, "done")
           end

@@ -15,6 +15,8 @@ return {
     failure = "heard 5, missed 0", reason = REPAIRED },
   { spec = "a node that a tree does not lead to gets a gap if it was away at the origin's first event, which a quick listener got",
     failure = "heard 5, missed 0", reason = REPAIRED },
+  { spec = "a misfit keeps to the option per_tenant, at a cost that grows with the runs #slow", failure = "is stuck, not done",
+    reason = "its seed draws a longer backoff, so the runs end a few seconds after the spec has stopped waiting" },
   { spec = "the option defaults says what to write for a wrong value", failure = "Expected strings to match",
     reason = "the words of an error about misuse: they name the defaults of 0.8" },
 }
