@@ -116,6 +116,7 @@ static void release(struct holt_repair *repair, bool is_urgent) {
   struct holt_events *events = repair->events;
   uint64_t missing = holt__first_claimed(events, repair->origin, 0);
   while (!holt_list_is_empty(&repair->held)) {
+    /* drop_first() unlinks what it frees. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
     const struct held *first = held_at(repair->held.next);
     uint64_t number = first->delivery->event.sequence;
     bool may_wait = !is_urgent && holt_env_now_ms(events->env) < first->due_ms;
