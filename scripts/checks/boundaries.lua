@@ -40,6 +40,15 @@ local BOUNDARIES = {
     says = "limits a warning with a timer of its own; use base/log_limit.h or holt.script.log_limit",
   },
   {
+    within = { "^lua/holt/emitter/" },
+    except = { "^lua/holt/emitter/send_queue/" },
+    refuses = {
+      "queue%.bytes", "queue%.pool", "queue%.waiters", "queue%.replies", "queue%.events_", "queue%.[%l_]+_at%f[^%w_]", "queue%.silent_",
+      "queue%.batch%f[^%w_]", "queue%.probe", "queue%.backlog", "queue%.takes_batches", "queue%.[%l_]+ = ", "pool%.[%l_]+ = ",
+    },
+    says = "uses the private state of a send queue; call a method of holt.emitter.send_queue",
+  },
+  {
     within = { "^runtime/scripting/binding/" },
     refuses = { '"require"' },
     says = "loads a Lua module; let Lua hand its functions to C",

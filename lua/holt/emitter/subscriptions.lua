@@ -146,15 +146,6 @@ local function fetch_list(self, only)
   end
 end
 
--- The cluster forgets the name of a client together with its subscriptions, so `names` keeps it for each subscription until `removed`.
----@param event string
----@param id integer
-local function learn_name(self, event, id)
-  for its_event, its_id, name in entries(self.emitter.node, fetch_list(self, { event = event, id = id }) or {}) do
-    self.names[its_event .. "\0" .. its_id] = name
-  end
-end
-
 -- The whole list is not retried without end, because a slow link may never deliver it in time.
 ---@return any[]|nil
 local function fetch_all(self, only)
@@ -258,6 +249,7 @@ local function tell_newest(self, type, event, name, old, new, id, bytes)
   end
 end
 
+-- The cluster forgets the name of a client together with its subscriptions, so `names` keeps it for each subscription until `removed`.
 local function tell(self, type, event, old, new, id, bytes)
   local handlers, shared = self.handlers, self.emitter
   if type ~= "insert" and type ~= "update" and type ~= "remove" then
@@ -266,7 +258,9 @@ local function tell(self, type, event, old, new, id, bytes)
   end
   local key = event .. "\0" .. id
   if type ~= "remove" and not self.names[key] and not core.cluster_member(shared.node, id) then
-    learn_name(self, event, id)
+    for its_event, its_id, name in entries(shared.node, fetch_list(self, { event = event, id = id }) or {}) do
+      self.names[its_event .. "\0" .. its_id] = name
+    end
   end
   local name = self.names[key] or name_of(shared.node, id)
   self.names[key] = type ~= "remove" and name or nil

@@ -51,7 +51,7 @@ function M.await_replies(receivers)
   end)
 end
 
--- The node that owes least is likely to answer soon, while a silent one owes most. Among equals, the last was sent to last.
+-- Returns the sum of the queues' replies, and the last of the queues with the fewest bytes, whose node is likely to answer soon.
 ---@param queues holt.SendQueue[]
 local function survey(queues)
   local replies = 0
