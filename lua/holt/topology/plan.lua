@@ -1,6 +1,7 @@
 --- The plan of a topology: each node's whole settings, from the table that a file returns. Every launcher starts from it.
 -- Pure: it reads no file and no variable.
 -- @module holt.topology.plan
+local addresses = require("holt.topology.addresses")
 local config = require("holt.node.config")
 local errors = require("holt.errors")
 local grants = require("holt.link.grants")
@@ -226,6 +227,40 @@ local function node_of(file, row, number, port_count, folder)
   }
 end
 
+-- The port of an address that stands for all interfaces; otherwise nil.
+local function wildcard_port(address)
+  local port = address:match("^0%.0%.0%.0:(%d+)$") or address:match("^%[::%]:(%d+)$")
+  return port ~= "0" and port or nil
+end
+
+-- Two nodes with the same wildcard address cannot share a machine, so the dialler would reach itself there.
+local function dialled_address(plan, node, other)
+  local address = other.listen[1]
+  local reaches_itself = other ~= node and wildcard_port(address) and lists.find(addresses.of(node, "listen"), address)
+  if not reaches_itself then
+    return address
+  end
+  local advertised = addresses.of(other, "advertise")[1]
+  if not advertised and not node.env.HOLT_CONNECT then
+    local warning = "node '%s' reaches itself at %s, the address of '%s'; give '%s' options = { advertise = \"HOST:%s\" }"
+    table.insert(plan.warnings, warning:format(node.name, address, other.name, other.name, wildcard_port(address)))
+  end
+  return advertised or address
+end
+
+-- A wildcard address reaches a member only on the client's own machine, so a client also gets the advertised address.
+local function add_advertised(plan, client, wants)
+  for _, wanted in ipairs(wants) do
+    local member = plan.by_name[wanted]
+    if member and wildcard_port(member.listen[1] or "") then
+      local advertised = addresses.of(member, "advertise")[1]
+      if advertised and not urls.has_scheme(advertised) and not lists.find(client.connect, advertised) then
+        table.insert(client.connect, advertised)
+      end
+    end
+  end
+end
+
 -- The address that an entry of `connect` stands for; or nil and why there is none.
 local function address_of(plan, node, wanted)
   local other = plan.by_name[wanted]
@@ -235,7 +270,7 @@ local function address_of(plan, node, wanted)
   elseif other and not other.listen[1] then
     return nil, "which does not listen; one of the two must listen, and the other connect"
   elseif other then
-    return other.listen[1]
+    return dialled_address(plan, node, other)
   elseif type(wanted) == "string" and wanted:find(sign_of_address) then
     return wanted
   end
@@ -285,6 +320,9 @@ local function link(plan, node, row, listeners)
   end
   for _, wanted in ipairs(rows.listed(node.options.connect)) do
     add_link(plan, node, wanted)
+  end
+  if node.is_client then
+    add_advertised(plan, node, lists.joined(wants, rows.listed(node.options.connect)))
   end
   if node.is_client and not node.connect[1] then
     return ("the client '%s' has no member to dial; add members to the file, or connect = { \"host:port\" } to it"):format(node.name)
