@@ -1,4 +1,5 @@
 --- holt run SCRIPT: one node.
+local args = require("holt.cli.lib.args")
 local config = require("holt.node.config")
 local control = require("holt.control")
 local core = require("holt.core")
@@ -25,13 +26,13 @@ local under_test = require("holt.node.under_test")
 
 local verb = {
   name = "run",
-  usage = "holt run SCRIPT [options] [-- arguments of the script]",
+  usage = "holt run SCRIPT|TOPOLOGY [options] [-- arguments of the script]",
   summary = "Run a Lua script as a node. Flags override HOLT_* environment variables, which override the topology file, which overrides "
     .. "the script.",
   examples = {
     { "holt run node.lua --name n1 --listen :7001 --connect :7002",
       "run a node that listens on port 7001, and keeps reconnecting to a peer on port 7002" },
-    { "holt run node.lua --topology shop.lua --name n2", "run the node n2 with its settings from a topology file" },
+    { "holt run topology.lua --name n2", "run the node n2 with its script and settings from a topology file" },
     { "holt run worker.lua --client --connect :7001", "run a client, which uses the cluster's shared objects without replicating them" },
     { "HOLT_LOG_LEVEL=debug holt run node.lua -- fast",
       'set an option through the environment, and pass the argument "fast" to the script' },
@@ -233,7 +234,9 @@ end
 
 local function new_context(drain_timeout)
   local context = { nodes = {} }
+  local tell_launcher = signals.stop_marker()
   core.on_ending(function()
+    tell_launcher()
     drain.announce(context.nodes, "draining") -- The stop itself begins only when the computing task yields.
   end)
   core.on_grace(function(waited)
@@ -244,6 +247,7 @@ local function new_context(drain_timeout)
       return
     end
     require("holt.node").is_ending = true
+    tell_launcher()
     notify.stopping()
     core.go(function()
       local nodes = { table.unpack(context.nodes) } -- each leaves the list as it closes
@@ -305,8 +309,24 @@ function verb.prepare(values, flags, launcher)
   return context
 end
 
+-- The words after `holt run`, except for the script. The value of a flag may be the same word.
+---@param command_line string[]
+---@param script string
+---@return string[]
+local function without_script(command_line, script)
+  local words = { table.unpack(command_line, 2) }
+  for i, word in ipairs(words) do
+    if word == script and args.parse(verb, { table.unpack(words, 1, i) }) then
+      table.remove(words, i)
+      break
+    end
+  end
+  return words
+end
+
 function verb.run(values, arguments, rest)
   local path = arguments[1]
+  local command_line = arg
   local flags, launcher, row = verb.layers(values)
   if row then
     rest = require("holt.cli.lib.launch.own_row").apply(row, values.topology, path, rest)
@@ -343,6 +363,10 @@ function verb.run(values, arguments, rest)
     require("holt.node.exit").await_notifications()
     return 1
   elseif type(raised) == "table" and raised.nodes and not context.nodes[1] then -- what the script returned
+    local name = values.name or os.getenv("HOLT_NAME") or ""
+    if name ~= "" and not values.topology then
+      require("holt.cli.lib.launch.own_row").run_node(path, name, without_script(command_line, path))
+    end
     term.stop(2, "%s is a topology file; start its nodes with: holt up %s", path, path)
   end
   warn_alone(context.nodes)

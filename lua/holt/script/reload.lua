@@ -23,6 +23,10 @@ local M = {}
 M.TOP_LEVEL_MAX = 30 -- seconds until the top level must have returned
 local SETTLING = 0.2 -- seconds that a reload waits for the scope that ends: without work under way it is closed by then
 
+---`holt run` sets it for a node of a topology. It returns a note if that file has changes, which a reload does not apply.
+---@type (fun(): string|nil)|nil
+M.topology_note = nil
+
 local script ---@type { path: string, arguments: string[], directory?: string }|nil `directory` is the first working directory.
 local active ---@type holt.Scope|nil The run of the script, once its top level has returned.
 local preparing ---@type holt.Scope|nil The run of a reload under way.
@@ -320,6 +324,8 @@ function M.run(source, path, is_forced)
   local ok, notes, problem = core.go(reload, preparing, chunk, path, source):join() -- in a task of its own: the caller may be canceled
   if not ok then
     error(notes, 0)
+  elseif notes and M.topology_note then
+    notes[#notes + 1] = M.topology_note()
   end
   return notes, problem
 end

@@ -19,6 +19,7 @@ local IS_SCALAR = { string = true, number = true, boolean = true }
 ---@field settings table Options of holt.node.
 ---@field own_cluster? table As in the plan.
 ---@field unsent string[] The options that only the file has.
+---@field baseline? holt.PlanBaseline A reload compares the topology file with it.
 
 ---@param value any
 ---@param depth integer
@@ -58,9 +59,12 @@ end
 
 ---The variables for a node that is started with `--topology FILE`.
 ---@param node holt.PlannedNode
+---@param baseline? holt.PlanBaseline
 ---@return table<string, string>
-function M.variables(node)
-  return { [M.VARIABLE] = literal.of(M.of(node)) }
+function M.variables(node, baseline)
+  local handed = M.of(node)
+  handed.baseline = baseline
+  return { [M.VARIABLE] = literal.of(handed) }
 end
 
 ---The text of a topology file with the options of a plan that was given as a table. Raises if an option holds a function.

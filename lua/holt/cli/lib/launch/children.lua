@@ -2,6 +2,7 @@
 -- @module holt.cli.lib.launch.children
 local core = require("holt.core")
 local lists = require("holt.util.lists")
+local paths = require("holt.util.paths")
 local together = require("holt.cli.lib.launch.together")
 local under_test = require("holt.node.under_test")
 
@@ -49,6 +50,7 @@ function Children:start(name, command, on_line, on_end, place)
     return nil, err
   end
   local child = { name = name, process = process, index = place or #self.list + 1, is_running = true }
+  child.stop_marker = command.env.HOLT_UP_STOPPING
   self.list[child.index] = child
   local readers = {
     core.go(pass_lines, process.stdout, on_line, child, "stdout"),
@@ -65,6 +67,9 @@ function Children:start(name, command, on_line, on_end, place)
       reader:join()
     end
     child.is_running, child.code, child.signal = false, code, signal
+    if child.stop_marker then
+      os.remove(child.stop_marker)
+    end
     child.ended:open()
     on_end(child, code, signal)
   end)
@@ -95,7 +100,8 @@ end
 
 -- A second SIGTERM would end a node at once.
 local function ask_to_end(child)
-  if child.is_running and not child.is_asked then
+  local is_stopping = child.stop_marker and paths.exists(child.stop_marker)
+  if child.is_running and not (child.is_asked or is_stopping) then
     child.is_asked = true
     child.process:kill("TERM")
   end

@@ -3,14 +3,18 @@
 -- - Under a launcher the node has been handed its settings, and was started with its arguments and variables.
 -- - Alone it evaluates the file. If the row has variables that the process lacks, the process replaces itself by one that is started as
 --   a launcher would, because the dynamic linker, Lua and the log read their variables at the start.
+-- - `holt run TOPOLOGY` replaces itself by `holt run SCRIPT --topology TOPOLOGY`.
 -- @module holt.cli.lib.launch.own_row
 local advice = require("holt.cli.lib.launch.advice")
 local core = require("holt.core")
+local edits = require("holt.cli.lib.launch.edits")
 local file = require("holt.topology.file")
 local handover = require("holt.topology.handover")
 local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
+local paths = require("holt.util.paths")
 local plans = require("holt.topology.plan")
+local reload = require("holt.script.reload")
 local term = require("holt.cli.lib.term")
 local topology = require("holt.topology") --[[@as table]]
 local under_test = require("holt.node.under_test")
@@ -22,6 +26,7 @@ local M = {}
 ---@field own_cluster? table As in the plan.
 ---@field node? holt.PlannedNode Only if the node has no launcher.
 ---@field missing? table<string, string> The variables of its `env` that the process lacks.
+---@field baseline? holt.PlanBaseline
 
 ---@param value any
 ---@param why any
@@ -69,7 +74,8 @@ local function evaluate(path, name)
     node = merged(must(plans.node(plan, node.name)), { script = node.script, args = node.args })
   end
   topology.warn(plan)
-  return { settings = plans.settings(node), own_cluster = node.own_cluster, node = node, missing = missing }
+  local baseline = edits.baseline(edits.version(path), node)
+  return { settings = plans.settings(node), own_cluster = node.own_cluster, node = node, missing = missing, baseline = baseline }
 end
 
 ---Stops the command if the file is wrong.
@@ -83,7 +89,7 @@ function M.read(path, name)
   elseif path then
     add_unsent(handed, path)
   end
-  return { settings = handed.settings, own_cluster = handed.own_cluster }
+  return { settings = handed.settings, own_cluster = handed.own_cluster, baseline = handed.baseline }
 end
 
 ---@param flag string
@@ -113,9 +119,10 @@ end
 ---@param node holt.PlannedNode
 ---@param missing table<string, string>
 ---@param args? string[] Those that the command lacks.
-local function replace_process(node, missing, args)
+---@param baseline? holt.PlanBaseline
+local function replace_process(node, missing, args, baseline)
   local command = lists.joined({ core.executable() }, arg, args and { "--" }, args) --[[@as table]]
-  command.env = merged(missing, handover.variables(node), { HOLT_DATA = under_test.data(missing.HOLT_DATA) })
+  command.env = merged(missing, handover.variables(node, baseline), { HOLT_DATA = under_test.data(missing.HOLT_DATA) })
   local _, why = core.exec(command)
   term.stop(1, "cannot start with the `env` of node '%s': %s", node.name, why)
 end
@@ -134,7 +141,7 @@ function M.apply(row, path, script, rest)
       args = node.args
     end
     if next(row.missing) then
-      replace_process(node, row.missing, args)
+      replace_process(node, row.missing, args, row.baseline)
     end
   end
   core.unsetenv(handover.VARIABLE) -- It may hold a secret, and is not for the programs that the script starts.
@@ -142,7 +149,34 @@ function M.apply(row, path, script, rest)
     file.make_way_for(script)
     table.insert(package.searchers, file.searcher(path)) -- The functions among the options may require modules later.
   end
+  if path and row.baseline then
+    reload.topology_note = edits.reporter(path, row.settings.name, row.baseline)
+  end
   return args or rest
+end
+
+-- Links to directories stay in the path, so that a reload follows a link such as `current` to the next release.
+---@param path string Of a file that exists.
+---@return string
+local function link_target(path)
+  local target = core.read_link(path)
+  if not target then
+    return path
+  end
+  return link_target(paths.resolve(target, path:match("^(.*)/") or "."))
+end
+
+---Replace this process by one that runs the script of a node. It never returns.
+---@param path string Of the topology file, or of a symbolic link to it.
+---@param name string
+---@param words string[] The flags of `holt run`, and the arguments of the script.
+function M.run_node(path, name, words)
+  path = link_target(path)
+  local node = must(plans.node(must(file.evaluate(path)), name))
+  local command = lists.joined({ core.executable(), "run", node.script, "--topology", path, "--name", name }, words) --[[@as table]]
+  command.env = {}
+  local _, why = core.exec(command)
+  term.stop(1, "cannot start the script of node '%s': %s", name, why)
 end
 
 return M

@@ -6,7 +6,6 @@ local lists = require("holt.util.lists")
 local literal = require("holt.util.literal")
 local merged = require("holt.util.tables").merged
 local paths = require("holt.util.paths")
-local process = require("holt.process")
 
 local M = {}
 
@@ -39,24 +38,38 @@ local function first_missing(one, other)
   return lists.filter(one, function(line) return not has[line] end)[1]
 end
 
+---The fingerprint of the plan that another process makes of the file.
+---@param path string
+---@param only? string[] The names of the nodes, if not all are meant.
+---@param directory? string The working directory of that process.
+---@return string[]|nil
+---@return string? problem
+function M.fingerprint_elsewhere(path, only, directory)
+  local flags = lists.map(only or {}, function(name) return "--only=" .. name end)
+  local command = lists.joined({ core.executable(), "config" }, flags, { "--", path })
+  local env = { [M.ASKED] = "1", HOLT_LOG_FORMAT = false }
+  local exit, err = require("holt.process").run(command, { env = env, timeout = TIMEOUT, directory = directory })
+  if not exit then
+    return nil, tostring(err)
+  elseif not exit.ok then
+    return nil, exit.stderr:match(".*holt: ([^\n]*)") or "it does not load"
+  end
+  return lists.matches(exit.stdout, MARK .. "[^\n]*")
+end
+
 ---What differs in another process; nil if nothing was seen to.
 ---@param path string Of the file.
 ---@param nodes holt.PlannedNode[] As this process has planned them.
 ---@param only? string[] Their names, if they are not all of the file's.
 ---@return string|nil
 function M.difference(path, nodes, only)
-  local command, own = { core.executable(), "config" }, M.fingerprint(nodes)
-  for _, name in ipairs(only or {}) do
-    command[#command + 1] = "--only=" .. name
-  end
-  command = lists.joined(command, { "--", path })
+  local own = M.fingerprint(nodes)
   local has_pairs = (paths.read(path) or ""):find("%f[%w]pairs")
   for _ = 1, has_pairs and TRIES_WITH_PAIRS or TRIES do
-    local exit = process.run(command, { env = { [M.ASKED] = "1" }, timeout = TIMEOUT })
-    if not exit or not exit.ok then
+    local other = M.fingerprint_elsewhere(path, only)
+    if not other then
       return "the file fails to load there"
     end
-    local other = lists.matches(exit.stdout, MARK .. "[^\n]*")
     local line = first_missing(own, other) or first_missing(other, own)
     if line then
       local node, name = line:match("(%S+) (%S+) %S+$")

@@ -40,6 +40,20 @@ function M.on_end(first, again, is_final)
   end
 end
 
+---The function with which a node tells `holt up` that it is stopping, so that the launcher sends no second signal.
+---It creates a file, since a node that computes does not answer on its control socket.
+---@return fun()
+function M.stop_marker()
+  local path = os.getenv("HOLT_UP_STOPPING")
+  core.unsetenv("HOLT_UP_STOPPING") -- It is not for the programs that the script starts.
+  return function()
+    local file = path and io.open(path, "w")
+    if file then
+      file:close()
+    end
+  end
+end
+
 ---Handle SIGHUP, except under nohup.
 ---@param f fun(name: string)
 function M.on_hangup(f)
