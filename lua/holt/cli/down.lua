@@ -28,13 +28,20 @@ local verb = {
   arguments = { min = 0, max = 1, names = "FILE" },
 }
 
-local function send_term(pid)
-  local process = core.spawn({ "sh", "-c", "kill -TERM " .. pid })
+local function send_signal(name, pids)
+  local process = core.spawn({ "sh", "-c", ("kill -%s %s"):format(name, table.concat(pids, " ")) })
   if not process then
     return false
   end
   local code, signal = process:wait()
   return code == 0 and not signal
+end
+
+-- Ctrl-Z suspends a launcher with all its nodes, and a suspended process handles no signal.
+local function resume(pid)
+  if launched.is_suspended(pid) then
+    send_signal("CONT", lists.filter(launched.family(pid), launched.is_suspended))
+  end
 end
 
 -- The processes of `holt up` that run here, each with its topology file and the number of its nodes.
@@ -76,13 +83,21 @@ end
 function verb.run(values, arguments)
   values.topology = arguments[1] or values.topology
   values.timeout = values.timeout or asking.TIMEOUT
+  for _, up in ipairs(launched.read_pid_files(values)) do
+    if not values.cluster_name then
+      resume(up.pid)
+    elseif launched.is_suspended(up.pid) then
+      term.say("`holt up %s` is suspended, so its nodes cannot tell their cluster; to stop it, run: holt down %s", up.topology, up.topology)
+    end
+  end
   local list = values.cluster_name and launchers_of_cluster(values) or launchers(values)
   if #list == 0 then
     term.stop(1, "no running node started by `holt up` was found %s; holt ps lists running nodes", asking.where(values))
   end
   local code = 0
   for _, up in ipairs(list) do
-    up.is_asked = send_term(up.pid)
+    resume(up.pid)
+    up.is_asked = send_signal("TERM", { up.pid })
   end
   local asked = core.now()
   for _, up in ipairs(list) do

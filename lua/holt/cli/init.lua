@@ -26,7 +26,7 @@ local M = {}
 
 local GROUPS = {
   { title = "Get started", "demo", "new", "explain" },
-  { title = "Run nodes", "run", "up", "config", "down", "ps", "reload" },
+  { title = "Run nodes", "run", "up", "config", "down", "ps", "reload", "restart" },
   { title = "Inspect and debug", "status", "fleet", "top", "tasks", "profile", "watch", "why", "repl", "eval" },
   { title = "Events and journals", "emit", "call", "journal" },
   { title = "Shared objects", "get", "set", "remove", "push", "pop", "destroy" },

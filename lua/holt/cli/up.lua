@@ -3,6 +3,7 @@ local advice = require("holt.cli.lib.launch.advice")
 local children = require("holt.cli.lib.launch.children")
 local config = require("holt.node.config")
 local core = require("holt.core")
+local edits = require("holt.cli.lib.launch.edits")
 local follow = require("holt.cli.lib.launch.follow")
 local handover = require("holt.topology.handover")
 local json = require("holt.json")
@@ -12,14 +13,17 @@ local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
 local options = require("holt.util.options")
 local provide = require("holt.cli.keys.provide")
+local restart_server = require("holt.cli.lib.launch.rolling.server")
 local signals = require("holt.cli.lib.launch.signals")
 local term = require("holt.cli.lib.term")
 local topology = require("holt.topology")
+local unlinked = require("holt.cli.lib.launch.unlinked")
 
 local verb = {
   name = "up",
-  usage = "holt up FILE [options]",
-  summary = "Start the nodes of a topology file. Each node runs as its own process, until you press Ctrl-C or run holt down.",
+  usage = "holt up [FILE] [options]",
+  summary = "Start the nodes of a topology file. Each node runs as its own process, until you press Ctrl-C or run holt down. "
+    .. "FILE is topology.lua by default.",
   examples = {
     { "holt up topology.lua", "start all nodes and show their output; Ctrl-C stops them all" },
     { "holt up topology.lua --restart on-failure --watch", "restart nodes that crash, and nodes whose files change" },
@@ -41,26 +45,35 @@ local verb = {
     { "defaults", value = "RELEASE", values = config.rules.defaults.values,
       help = "all nodes use the safe defaults of the given release, such as 0.6" },
   },
-  arguments = { min = 1, max = 1, names = "FILE" },
+  arguments = { min = 0, max = 1, names = "FILE" },
 }
 
 -- The flags that each node gets.
 local PASSED = { "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version", "defaults" }
 
+local function passed_flags(values)
+  local flags = {}
+  for _, flag in ipairs(PASSED) do
+    local value = values[flag:gsub("-", "_")]
+    if value then
+      table.insert(flags, "--" .. flag .. (value ~= true and "=" .. value or ""))
+    end
+  end
+  return flags
+end
+
 ---The command that starts a node, with its `env`. What `holt ps` and `holt down` read from a node's environment is set here.
----@param kept { node: table, count: integer }
+---@param kept { node: table, count: integer, version?: integer, seeds?: string[] }
 ---@param file string
 ---@param values table Flags.
 ---@return table
 function verb.command_of(kept, file, values)
   local node = kept.node
   local command = { core.executable(), "run", node.script, "--topology", file, "--name", node.name }
-  for _, flag in ipairs(PASSED) do
-    local value = values[flag:gsub("-", "_")]
-    command[#command + 1] = value and "--" .. flag .. (value ~= true and "=" .. value or "")
-  end
-  command = lists.joined(command, node.args[1] and { "--" }, node.args)
-  command.env = merged(node.env, handover.variables(node))
+  command = lists.joined(command, passed_flags(values), node.args[1] and { "--" }, node.args)
+  local baseline = kept.version and edits.baseline(kept.version, node)
+  local seeded = merged(node, { connect = lists.joined(node.connect, kept.seeds) })
+  command.env = merged(node.env, handover.variables(seeded, baseline))
   command.env.HOLT_UP = tostring(core.pid())
   command.env.HOLT_UP_FILE = core.real_path(file) or file
   command.env.HOLT_UP_RESTARTS = tostring(kept.count)
@@ -196,17 +209,36 @@ local function provide_keys(list)
 end
 
 function verb.run(values, arguments)
-  local file = arguments[1]
+  local file = arguments[1] or "topology.lua"
+  local version = edits.version(file)
   local list = verb.chosen(file, values.only)
   provide_keys(list)
   local group, display, keepers, tasks = children.new(), new_display(list), {}, {}
   local is_told = false
-  local host = { group = group, on_line = display.on_line, last_lines = display.last_lines, is_watching = values.watch }
+  local host = {
+    file = file,
+    group = group,
+    keepers = keepers,
+    takes_new = not values.only,
+    setting_flags = passed_flags(merged(values, { log_format = false })),
+    busy_with = "its start",
+    on_line = display.on_line,
+    last_lines = display.last_lines,
+    is_watching = values.watch,
+  }
+  function host.go(f, ...)
+    table.insert(tasks, core.go(f, ...))
+  end
+  function host.provide_keys(nodes)
+    return term.guard("up", provide_keys, nodes) == nil
+  end
   function host.command(kept)
     if values.watch then -- The file may have new nodes or rules.
       provide_keys({ kept.node })
     end
-    return verb.command_of(kept, file, values)
+    local command = verb.command_of(kept, file, values)
+    command.env.HOLT_UP_STOPPING = launched.own_path("stop" .. kept.place)
+    return command
   end
   function host.tell(kept, kind, text)
     display.talk(kept, kind == "bad" and term.say or term.note, display.paint("red", text))
@@ -222,18 +254,23 @@ function verb.run(values, arguments)
     if ready == #list and not is_told then
       is_told = true
       term.note("all %d nodes are ready; Ctrl-C stops them", ready)
+      if not values.only then
+        core.go_quiet(unlinked.warn, keepers, file)
+      end
     end
   end
-  local function add(node)
+  function host.add(node, its_version, seeds)
     local kept = keeper.new(host, node, values.restart)
+    kept.version = its_version
+    kept.seeds = seeds
     local ok, why = kept:start()
     if not ok then
       term.say("%s", tostring(why))
-      return false
+      return nil
     end
     keepers[#keepers + 1] = kept
-    tasks[#tasks + 1] = core.go(kept.run, kept)
-    return true
+    host.go(kept.run, kept)
+    return kept
   end
 
   local stopped = core.gate()
@@ -254,27 +291,20 @@ function verb.run(values, arguments)
   end)
   signals.on_hangup(on_hangup)
   local _ <close> = launched.write_pid_file(file)
+  local _ <close> = restart_server.open(host)
 
   for _, node in ipairs(clients_last(list)) do
     if node.is_client then
       wait_for_members(keepers)
     end
-    if not group.is_stopping and not add(node) then
+    if not group.is_stopping and not host.add(node, version) then
       stop(5)
       return 1
     end
   end
+  host.busy_with = nil
   if values.watch then
-    local follower = follow.new({
-      file = file,
-      keepers = keepers,
-      say = term.note,
-      add = add,
-      is_over = function()
-        return group.is_stopping
-      end,
-      takes_new = not values.only,
-    })
+    local follower = follow.new(host)
     core.go(follower.run, follower)
     stopped:wait()
   end

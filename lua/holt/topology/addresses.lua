@@ -59,8 +59,10 @@ local function covers(one, other)
   return one == "0.0.0.0" and not other:find("[", 1, true)
 end
 
--- What the file says about where a node listens with TCP: its environment wins over that.
-local function tcp_addresses(node)
+---What the file says about where a node listens with TCP: its environment wins over that.
+---@param node holt.PlannedNode
+---@return string[]
+function M.tcp(node)
   local kind = node.options.transport or "tcp"
   local is_tcp = kind == "tcp" or kind == "tls"
   if is_tcp and not node.env.HOLT_LISTEN then
@@ -75,7 +77,7 @@ end
 function M.clash(nodes)
   local taken = {} -- by port
   for _, node in ipairs(nodes) do
-    for _, address in ipairs(tcp_addresses(node)) do
+    for _, address in ipairs(M.tcp(node)) do
       local host, port = split(address)
       for _, other in ipairs(port and taken[port] or {}) do
         local is_same_host = other.host == host or covers(other.host, host) or covers(host, other.host)

@@ -13,7 +13,7 @@ local LAST_LINES_MAX = 1
 
 ---@class holt.Children
 ---@field list table[]
----@field private is_stopping boolean
+---@field is_stopping boolean
 local Children = {}
 Children.__index = Children
 

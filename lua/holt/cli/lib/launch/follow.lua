@@ -1,33 +1,30 @@
 --- `holt up --watch`: nodes whose files changed are restarted one at a time, each when the script of the one before has started.
 --
 -- - A file is looked at once it is the same in two looks: an editor may be writing it.
--- - A script or topology file with an error is not taken; its nodes go on as they are.
+-- - A script or topology file with an error or a clash of ports is not taken; its nodes go on as they are.
 -- - A node that does not come back well with the new files holds up the others: they keep what they have.
 --   That includes the nodes of other scripts that share one of the changed modules.
 -- - Nodes that are down come first, so that a second broken script does not take down a second node.
 -- @module holt.cli.lib.launch.follow
 local core = require("holt.core")
+local edits = require("holt.cli.lib.launch.edits")
 local lists = require("holt.util.lists")
+local preflight = require("holt.cli.lib.launch.preflight")
+local probe = require("holt.cli.lib.launch.probe")
 local reload = require("holt.script.reload")
 local sources = require("holt.cli.lib.launch.sources")
+local term = require("holt.cli.lib.term")
 local topology = require("holt.topology")
 
 local M = {}
 
 local LOOK = 0.3 -- seconds between two looks
-
----@class holt.FollowHost
----@field file string The topology file.
----@field keepers holt.Keeper[]
----@field is_over fun(): boolean
----@field say fun(format: string, ...)
----@field add fun(node: table) Start a node that is new in the file.
----@field takes_new boolean
+local NOT_APPLIED = "%s; not applied, the nodes keep running unchanged"
 
 local Follower = {}
 Follower.__index = Follower
 
----@param host holt.FollowHost
+---@param host holt.KeeperHost
 function M.new(host)
   local self = setmetatable({ host = host, seen = {}, told = {}, refused = {}, suspects = {} }, Follower)
   self.topology = sources.read(host.file).mark
@@ -45,7 +42,7 @@ local function is_settled(self, path, found)
     return false
   elseif found.problem and self.told[path] ~= found.mark then
     self.told[path] = found.mark
-    self.host.say("%s; not applied, the nodes keep running unchanged", found.problem)
+    term.note(NOT_APPLIED, found.problem)
   end
   return not found.problem
 end
@@ -77,18 +74,18 @@ local function would_spread(self, keeper, mark)
   return false
 end
 
-local function renew(self, keeper, node, why, mark)
+local function renew(self, keeper, node, version, why, mark)
   if self.refused[mark] then
     return
   end
-  self.host.say("%s: %s; restarting it", keeper.name, why)
+  term.note("%s: %s; restarting it", keeper.name, why)
   local before = keeper.mark
-  if keeper:renew(node) then
+  if keeper:replace(node, version) and keeper:await_start() then
     self.suspects[keeper] = nil
-  elseif not self.host.is_over() then
+  elseif not self.host.group.is_stopping then
     self.refused[mark] = true
     suspect(self, keeper, before)
-    self.host.say("%s failed to restart; the other nodes keep running the old code until the files change again", keeper.name)
+    term.note("%s failed to restart; the other nodes keep running the old code until the files change again", keeper.name)
   end
 end
 
@@ -101,38 +98,68 @@ local function down_first(keepers)
   return lists.joined(down, running)
 end
 
-local function look_at_topology(self)
-  local host = self.host
-  local found = sources.read(host.file)
-  if found.mark == self.topology or not is_settled(self, host.file, found) then
-    return
-  end
-  self.topology = found.mark
-  local plan, err = topology.load(host.file)
-  if not plan then
-    host.say("%s; not applied, the nodes keep running unchanged", tostring(err))
-    return
-  end
-  local known = {}
+-- The steps to an edited topology: removed nodes, changed ones, and added ones.
+local function steps_to(host, plan)
+  local removed, changed, added = {}, {}, {}
   for i = #host.keepers, 1, -1 do
     local keeper = host.keepers[i]
-    known[keeper.name] = true
     if not plan.by_name[keeper.name] then
-      host.say("%s is not in %s any more; stopping it", keeper.name, host.file)
-      table.remove(host.keepers, i)
-      keeper:remove()
+      table.insert(removed, { name = keeper.name, keeper = keeper })
     end
   end
   for _, keeper in ipairs(down_first(host.keepers)) do
     local node = plan.by_name[keeper.name]
-    if not host.is_over() and not reload.is_alike(keeper.node, node) then
-      renew(self, keeper, node, "its settings changed", found.mark)
+    if node and not reload.is_alike(keeper.node, node) then
+      table.insert(changed, { name = keeper.name, keeper = keeper, node = node })
     end
   end
-  for _, node in ipairs(plan.nodes) do
-    if not known[node.name] and host.takes_new and not host.is_over() then
-      host.say("%s is new in %s; starting it", node.name, host.file)
-      host.add(node)
+  for _, node in ipairs(host.takes_new and plan.nodes or {}) do
+    if not lists.find_by(host.keepers, "name", node.name) and not probe.socket_of(node.name) then
+      table.insert(added, { name = node.name, node = node })
+    end
+  end
+  return lists.joined(removed, changed, added)
+end
+
+local function look_at_topology(self)
+  local file = self.host.file
+  local found = sources.read(file)
+  if found.mark == self.topology or not is_settled(self, file, found) then
+    return
+  end
+  self.topology = found.mark
+  local plan, err = topology.load(file)
+  self.pending = plan and { plan = plan, version = edits.version(file) }
+  if not plan then
+    term.note(NOT_APPLIED, tostring(err))
+  end
+end
+
+-- An edited topology stays pending until it passes the checks, since the cause may be in a script or in another program.
+local function apply_topology(self, pending)
+  local host = self.host
+  local steps = steps_to(host, pending.plan)
+  local problem = preflight.problem(steps, host.keepers)
+  if problem then
+    if problem ~= pending.problem then
+      term.note(NOT_APPLIED, problem)
+    end
+    pending.problem = problem
+    return
+  end
+  self.pending = nil
+  for _, step in ipairs(steps) do
+    if host.group.is_stopping then
+      return
+    elseif not step.node then
+      term.note("%s is not in %s any more; stopping it", step.name, host.file)
+      lists.remove(host.keepers, step.keeper)
+      step.keeper:remove()
+    elseif step.keeper then
+      renew(self, step.keeper, step.node, pending.version, "its settings changed", self.topology)
+    else
+      term.note("%s is new in %s; starting it", step.name, host.file)
+      host.add(step.node, pending.version)
     end
   end
 end
@@ -147,18 +174,25 @@ local function look_at_scripts(self)
     end
     local mark = found[script].mark
     local is_due = settled[script] and keeper.mark ~= mark
-    if is_due and not (self.host.is_over() or would_spread(self, keeper, mark)) then
-      renew(self, keeper, keeper.node, "its script changed", mark)
+    if is_due and not (self.host.group.is_stopping or would_spread(self, keeper, mark)) then
+      renew(self, keeper, keeper.node, keeper.version, "its script changed", mark)
     end
   end
 end
 
 ---Look until `holt up` stops.
 function Follower:run()
-  while not self.host.is_over() do
+  while not self.host.group.is_stopping do
     core.sleep(LOOK)
-    look_at_topology(self)
-    look_at_scripts(self)
+    if not self.host.busy_with then
+      self.host.busy_with = "a restart for --watch"
+      look_at_topology(self)
+      if self.pending then
+        apply_topology(self, self.pending)
+      end
+      look_at_scripts(self)
+      self.host.busy_with = nil
+    end
   end
 end
 

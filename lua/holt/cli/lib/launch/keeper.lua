@@ -1,13 +1,14 @@
 --- Keeps one node of `holt up` running: starts it, tells how it ended, and starts it again by its policy.
 --
 -- - It ends: its policy says whether and when it comes back. Given up: it ends for good.
--- - `renew`: it is ended in an orderly way and comes back at once, with a new description or script.
+-- - `replace`: it is ended in an orderly way and comes back at once, with a new description or script.
 -- - `holt up` stops: nothing is started any more.
 -- @module holt.cli.lib.launch.keeper
 local children = require("holt.cli.lib.launch.children")
 local control = require("holt.control")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local probe = require("holt.cli.lib.launch.probe")
 local restarts = require("holt.cli.lib.launch.restarts")
 local sources = require("holt.cli.lib.launch.sources")
 local wait_queue = require("holt.util.wait_queue")
@@ -33,18 +34,30 @@ local SIGNALS = {
 ---@class holt.Keeper
 ---@field name string
 ---@field node table From the topology.
----@field child table|nil Its present or last process.
+---@field version integer Of the topology file that `node` is from.
+---@field seeds? string[] Addresses that it dials besides those of its plan.
+---@field is_member boolean It has opened as a member of a cluster, or to become one.
+---@field is_volatile boolean It is such a node, and has no data directory.
+---@field child table Its present or last process.
 ---@field count integer Restarts until now.
 ---@field mark string|false Of the files that its process has read; false without --watch.
 ---@field has_failed boolean It ended for good, and not well.
----@field private is_given_up boolean `run` has returned: nothing starts it again.
+---@field private is_given_up boolean `run` has returned: only `replace` starts it again.
 ---@field has_been_ready boolean
 ---@field changed holt.WaitQueue Woken when it has a new process, and when `run` returns.
 local Keeper = {}
 Keeper.__index = Keeper
 
 ---@class holt.KeeperHost
+---@field file string The topology file.
 ---@field group holt.Children
+---@field keepers holt.Keeper[]
+---@field takes_new boolean It starts the nodes that are added to the file.
+---@field setting_flags string[] The flags that change the settings of all nodes.
+---@field busy_with? string The change of its nodes that is in progress. There is one at a time.
+---@field add fun(node: table, version: integer, seeds?: string[]): holt.Keeper|nil Starts a node that it does not have yet.
+---@field go fun(f: function, ...) Runs a task that `holt up` awaits before it ends.
+---@field provide_keys fun(nodes: table[]): boolean
 ---@field command fun(keeper: holt.Keeper): table As for holt.core.spawn.
 ---@field on_line fun(child: table, line: string, which: string): integer The number of the line, among those of all nodes.
 ---@field last_lines fun(keeper: holt.Keeper, lines: { text: string, number: integer }[]) Shows what it said before it ended.
@@ -112,6 +125,8 @@ local function follow_start(self, child)
   if not status then
     return
   end
+  self.is_member = status.cluster ~= nil and status.cluster.role ~= "client"
+  self.is_volatile = self.is_member and status.cluster.disk == "none"
   core.go(wait_started, child, status, core.now() + START_WAIT):join(START_WAIT) -- A script that computes delays the answer.
   local is_well = child.is_running or has_ended_well(child)
   if is_well and not self.host.group.is_stopping then
@@ -138,7 +153,9 @@ function Keeper:start()
     return nil, err
   end
   child.settled, child.announced, child.is_client = core.gate(), core.gate(), self.node.is_client
-  child.control = core.control_path(child.name)
+  local own_socket = self.node.env.HOLT_CONTROL
+  child.control = own_socket ~= "" and own_socket or core.control_path(child.name)
+  child.last_lines = self.lines
   self.child = child
   self.changed:wake_all()
   core.go(follow_start, self, child)
@@ -210,14 +227,29 @@ function Keeper:run()
   end
 end
 
----End its process and start it anew, at once; returns when its script has started, or it has ended. Whether it is well.
----@param node table Its description, which may have changed.
 ---@return boolean
-function Keeper:renew(node)
+function Keeper:is_running()
+  return self.child.is_running
+end
+
+---@return holt.ProbedStatus|nil status Nil if it does not answer.
+function Keeper:status()
+  return self.child.is_running and probe.status(self.child.control) or nil
+end
+
+---End its process and start another, at once. Whether there is a new one.
+---@param node table Its description, which may have changed.
+---@param version integer
+---@param seeds? string[]
+---@return boolean
+function Keeper:replace(node, version, seeds)
   local old = self.child
   if self.is_given_up then
-    return false
+    self.is_given_up = false
+    self.host.go(self.run, self)
   end
+  self.version = version
+  self.seeds = seeds
   self.node, self.is_renewing, self.has_failed = node, true, false
   if old.is_running then
     children.end_one(old, GRACE)
@@ -225,10 +257,13 @@ function Keeper:renew(node)
     self.wake:open() -- `run` waits there only after an end of its own; left open, the gate would undo the next back-off
   end
   self.changed:wait_until(function() return self.child ~= old or self.is_given_up end)
+  return self.child ~= old
+end
+
+---Wait until its script has started, or it has ended. Whether it is well.
+---@return boolean
+function Keeper:await_start()
   local new = self.child
-  if new == old then
-    return false
-  end
   new.announced:wait()
   local has_started = not new.is_ready or wait_started(new, await_status(new), math.huge) -- Without a control socket it cannot be asked.
   if new.is_running then

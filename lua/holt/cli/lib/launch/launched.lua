@@ -23,6 +23,33 @@ function M.is_running(pid)
   return state ~= nil and state ~= "Z" and state ~= "X"
 end
 
+---Whether a process was stopped by a signal, as by Ctrl-Z.
+---@param pid integer
+---@return boolean
+function M.is_suspended(pid)
+  return stat(pid)[1] == "T"
+end
+
+---A process, its children, their children, and so on.
+---@param pid integer
+---@return integer[]
+function M.family(pid)
+  local children_of = {}
+  for _, name in ipairs(files.list("/proc") or {}) do
+    local parent = name:find("^%d+$") and tonumber(stat(tonumber(name))[2])
+    if parent then
+      children_of[parent] = lists.joined(children_of[parent], { tonumber(name) })
+    end
+  end
+  local family = { pid }
+  for _, member in ipairs(family) do
+    for _, child in ipairs(children_of[member] or {}) do
+      table.insert(family, child)
+    end
+  end
+  return family
+end
+
 local TICKS = 100 -- of /proc, a second
 
 -- When a process began, in seconds since 1970.
@@ -117,9 +144,10 @@ end
 
 -- Each `holt up` keeps a file beside the control sockets, so that it can be found while none of its nodes answers. The file holds the
 -- path of the topology. Its name has the start time of the process as well as the id, because ids are used again.
+-- Its socket and the stop markers of its nodes have the same name with other endings.
 
-local function pid_file_name(pid)
-  return ("up-%d-%s.pid"):format(pid, stat(pid)[20])
+local function stem_of(pid)
+  return ("up-%d-%s."):format(pid, stat(pid)[20])
 end
 
 local function socket_folder()
@@ -131,16 +159,20 @@ local function is_launcher(pid)
   return items_of(pid, "cmdline"):find("\0up\0", 1, true) ~= nil
 end
 
+---The path of a file of this `holt up`; nil if there is no folder for it.
+---@param ending string
+---@return string|nil
+function M.own_path(ending)
+  local folder = socket_folder()
+  return folder and folder .. "/" .. stem_of(core.pid()) .. ending
+end
+
 ---Write the pid file of this `holt up`.
 ---@param topology string The path of its topology file.
 ---@return holt.Guard|nil guard Removes the file. Nil if it cannot be written: the process is then found only through its nodes.
 function M.write_pid_file(topology)
-  local folder = socket_folder()
-  if not folder then
-    return nil
-  end
-  local path = folder .. "/" .. pid_file_name(core.pid())
-  local file <close> = io.open(path, "w")
+  local path = M.own_path("pid")
+  local file <close> = path and io.open(path, "w")
   if not file then
     return nil
   end
@@ -150,7 +182,7 @@ end
 
 ---The processes of `holt up` that have a pid file. The files of killed processes are removed.
 ---@param values table Flags: sockets, topology.
----@return { pid: integer, topology: string }[]
+---@return { pid: integer, topology: string, socket: string }[]
 function M.read_pid_files(values)
   local folder, wanted = asking.limits(values)
   folder = folder or socket_folder()
@@ -158,13 +190,14 @@ function M.read_pid_files(values)
   local list = {}
   for _, name in ipairs(folder and files.list(folder) or {}) do
     local path = folder .. "/" .. name
-    local pid = math.tointeger(tonumber(name:match("^up%-(%d+)%-%d+%.pid$")))
-    if pid and name ~= pid_file_name(pid) then
+    local stem, digits, ending = name:match("^(up%-(%d+)%-%d+%.)(%w+)$")
+    local pid = ending ~= "sock" and math.tointeger(tonumber(digits))
+    if pid and stem ~= stem_of(pid) then
       os.remove(path)
-    elseif pid and is_launcher(pid) then
+    elseif pid and ending == "pid" and is_launcher(pid) then
       local topology = read(path)
       if topology and topology == (wanted or topology) then
-        list[#list + 1] = { pid = pid, topology = topology }
+        list[#list + 1] = { pid = pid, topology = topology, socket = folder .. "/" .. stem .. "ctl" }
       end
     end
   end

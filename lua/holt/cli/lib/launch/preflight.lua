@@ -1,0 +1,81 @@
+--- The checks before `holt restart` or `holt up --watch` stops a node for an edited topology.
+-- @module holt.cli.lib.launch.preflight
+local addresses = require("holt.topology.addresses")
+local core = require("holt.core")
+local errors = require("holt.errors")
+local lists = require("holt.util.lists")
+local sources = require("holt.cli.lib.launch.sources")
+
+local M = {}
+
+---What happens to one node.
+---@class holt.RestartStep
+---@field name string
+---@field keeper? holt.Keeper An added node has none yet.
+---@field node? holt.PlannedNode The new plan. A removed node has none.
+
+---@param nodes holt.PlannedNode[]
+---@return string|nil
+local function script_problem(nodes)
+  for _, script in ipairs(lists.keys(lists.set(lists.pluck(nodes, "script")))) do
+    local problem = sources.read(script).problem
+    if problem then
+      return problem
+    end
+  end
+  return nil
+end
+
+-- A port may be free in the new plan, but still be held by a node whose turn comes later.
+---@param steps holt.RestartStep[]
+---@param running holt.PlannedNode[]
+---@return string|nil
+local function clash_on_the_way(steps, running)
+  local waiting = lists.filter(running, function(node) return node.listen[1] ~= nil end)
+  for _, step in ipairs(steps) do
+    waiting = lists.filter(waiting, function(node) return node.name ~= step.name end)
+    local holder = step.node and lists.first(waiting, function(node) return addresses.clash({ node, step.node }) ~= nil end)
+    if holder then
+      local advice = "add and remove nodes at the end of the list, or keep their ports with `listen`"
+      return ("'%s' would take the port at which '%s' still listens; %s"):format(step.name, holder.name, advice)
+    end
+  end
+  return nil
+end
+
+---@param nodes holt.PlannedNode[]
+---@param running holt.PlannedNode[]
+---@return string|nil
+local function foreign_port(nodes, running)
+  local is_ours = {}
+  for _, node in ipairs(running) do
+    for _, address in ipairs(node.listen) do
+      is_ours[address:match("%d*$")] = true
+    end
+  end
+  for _, node in ipairs(nodes) do
+    for _, address in ipairs(addresses.tcp(node)) do
+      if address:find("^[^/]*:%d+$") and not is_ours[address:match("%d*$")] then
+        local listener, err = core.listen(address)
+        if listener then
+          listener:close()
+        elseif errors.has_code(err, "address_in_use") then
+          return ("another program listens at %s; give '%s' another port"):format(address, node.name)
+        end
+      end
+    end
+  end
+  return nil
+end
+
+---Why these steps would fail in this order; nil if no reason is known.
+---@param steps holt.RestartStep[]
+---@param keepers holt.Keeper[] All nodes of the launcher.
+---@return string|nil
+function M.problem(steps, keepers)
+  local nodes = lists.pluck(steps, "node")
+  local running = lists.pluck(lists.filter(keepers, function(keeper) return keeper:is_running() end), "node")
+  return script_problem(nodes) or addresses.clash(nodes) or clash_on_the_way(steps, running) or foreign_port(nodes, running)
+end
+
+return M

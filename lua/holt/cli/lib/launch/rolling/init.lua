@@ -1,0 +1,246 @@
+--- A rolling restart, as `holt up` performs it for `holt restart`.
+--
+-- - steps.lua checks the edited topology, and orders the nodes.
+-- - A node stops when quorum.lua allows it. If it was ready, the next node waits until it is ready again.
+-- - Other nodes may need the later steps to become ready, so the restart awaits them at its end.
+-- - A failure, a timeout or the end of the command leaves the remaining nodes as they are.
+-- @module holt.cli.lib.launch.rolling
+local children = require("holt.cli.lib.launch.children")
+local core = require("holt.core")
+local lists = require("holt.util.lists")
+local probe = require("holt.cli.lib.launch.probe")
+local quorum = require("holt.cli.lib.launch.rolling.quorum")
+local steps = require("holt.cli.lib.launch.rolling.steps")
+
+local M = {}
+
+local EXIT = { failed = 1, usage = 2, no_quorum = 3, timeout = 4 }
+local POLL = 0.05 -- Seconds. A node's control socket gives no notice of a change.
+local EXPLAIN_AFTER = 2 -- After this many seconds, the command says what it waits for.
+local RELINK_WAIT = 3 -- A node without a cluster has this many seconds to regain its links, which the edited file may have taken away.
+
+---The command that has asked for a restart.
+---@class holt.RestartCaller
+---@field names? string[]
+---@field timeout number Seconds for each wait.
+---@field tell fun(line: string)
+---@field is_there fun(): boolean
+
+---@class holt.RollingRestart
+---@field host holt.KeeperHost
+---@field caller holt.RestartCaller
+---@field plan holt.RestartPlan
+---@field is_removed table<string, true>
+---@field unchanged string[] The names of the nodes whose step has not begun.
+---@field unawaited holt.Keeper[] These have started, but are not known to be ready.
+local Restart = {}
+Restart.__index = Restart
+
+---@param exit integer
+---@param format string
+local function fail(exit, format, ...)
+  error({ exit = exit, message = format:format(...) }, 0)
+end
+
+function Restart:check_wanted()
+  if self.host.group.is_stopping then
+    fail(EXIT.failed, "holt up is stopping")
+  elseif not self.caller.is_there() then
+    fail(EXIT.failed, "the command was interrupted")
+  end
+end
+
+---Wait until `find_problem` finds none.
+---@param subject string What a problem means, such as "n1 is not ready".
+---@param exit integer The exit code after the timeout.
+---@param find_problem fun(): string|nil
+function Restart:await(subject, exit, find_problem)
+  local deadline = core.now() + self.caller.timeout
+  local explain_at = core.now() + EXPLAIN_AFTER
+  for problem in find_problem do
+    self:check_wanted()
+    if core.now() >= deadline then
+      fail(exit, "%s after %g s: %s", subject, self.caller.timeout, problem)
+    elseif core.now() >= explain_at then
+      explain_at = math.huge
+      self.caller.tell(("%s; waiting up to %g s: %s"):format(subject, self.caller.timeout, problem))
+    end
+    core.sleep(POLL)
+  end
+end
+
+---Whether the process of a node has done its work and ended. If it has failed, so does the restart.
+---@param child table
+---@return boolean
+function Restart:has_ended(child)
+  if child.is_running then
+    return false
+  elseif child.signal or child.code ~= 0 then
+    for _, line in ipairs(child.last_lines) do
+      self.caller.tell(("%s | %s"):format(child.name, line.text))
+    end
+    fail(EXIT.failed, "%s %s", child.name, children.describe_end(child))
+  end
+  self:check_wanted()
+  return true
+end
+
+---@param keeper holt.Keeper
+---@param before? holt.ProbedStatus Of its previous process.
+function Restart:await_ready(keeper, before)
+  local child = keeper.child
+  local relink_until = core.now() + RELINK_WAIT
+  self:await(keeper.name .. " is not ready", EXIT.timeout, function()
+    local status = keeper:status()
+    if self:has_ended(child) or not child.is_ready then
+      return nil
+    elseif not status then
+      return "it does not answer"
+    elseif status.cluster then
+      return quorum.return_problem(keeper.node, status, before)
+    elseif before and core.now() < relink_until and probe.link_count(status) < probe.link_count(before) then
+      return "it has fewer links than before"
+    end
+    return nil
+  end)
+  if not child.is_running then
+    self.caller.tell(keeper.name .. " has run to its end")
+  elseif child.is_ready then
+    self.caller.tell(keeper.name .. " is ready")
+  else
+    self.caller.tell(keeper.name .. " runs, but has no control socket at which it could be checked")
+  end
+end
+
+---The running nodes that the topology connects to this one. An empty node dials them itself, so that it bootstraps no second cluster
+---while they have not dialled it yet.
+---@param node holt.PlannedNode
+---@return string[] addresses
+function Restart:seeds_of(node)
+  local seeds = {}
+  for _, keeper in ipairs(self.host.keepers) do
+    local planned = self.plan.topology.by_name[keeper.name]
+    local is_dialler = planned and planned ~= node and lists.find(planned.connect, node.listen[1])
+    local address = keeper:is_running() and keeper.node.listen[1]
+    if is_dialler and address and not lists.find(node.connect, address) then
+      table.insert(seeds, address)
+    end
+  end
+  return seeds
+end
+
+---Start a node with its new plan, after stopping its process. Returns when its script has started.
+---@param step holt.RestartStep
+---@return holt.Keeper
+function Restart:start(step)
+  local node = assert(step.node)
+  local seeds = quorum.starts_empty(step) and self:seeds_of(node) or nil
+  local keeper = step.keeper
+  if not keeper then
+    keeper = self.host.add(node, self.plan.version, seeds)
+  elseif not keeper:replace(node, self.plan.version, seeds) then
+    keeper = nil
+  end
+  self:check_wanted()
+  if not keeper then
+    fail(EXIT.failed, "%s could not be started; holt up says why", step.name)
+  end ---@cast keeper -nil
+  local child = keeper.child
+  local starting = core.go(keeper.await_start, keeper)
+  self:await(step.name .. " is not ready", EXIT.timeout, function()
+    if self:has_ended(child) or starting:join(POLL) then
+      return nil
+    end
+    return "its script has not started"
+  end)
+  self:has_ended(child)
+  return keeper
+end
+
+---@param keeper holt.Keeper
+---@param before? holt.ProbedStatus
+function Restart:remove(keeper, before)
+  keeper:remove()
+  lists.remove(self.host.keepers, keeper)
+  local was_voter = quorum.is_voter(before, keeper.name) and not keeper.is_volatile
+  if was_voter then
+    self.caller.tell(("%s has stopped, but stays a voter until you run: holt member remove %s"):format(keeper.name, keeper.name))
+  elseif keeper.is_member and not before then
+    self.caller.tell(("%s has stopped; if holt member still lists it, run: holt member remove %s"):format(keeper.name, keeper.name))
+  else
+    self.caller.tell(keeper.name .. " has stopped")
+  end
+end
+
+---@param number integer
+---@param step holt.RestartStep
+function Restart:take(number, step)
+  local keeper = step.keeper
+  local action = "starting"
+  if keeper and keeper:is_running() then
+    action = "restarting"
+    self:await(step.name .. " may not stop", EXIT.no_quorum, function()
+      return quorum.stop_problem(step, self.host.keepers, self.is_removed)
+    end)
+  end
+  local before = keeper and keeper:status()
+  self:check_wanted()
+  lists.remove(self.unchanged, step.name)
+  self.caller.tell(("[%d/%d] %s %s"):format(number, #self.plan.steps, step.node and action or "removing", step.name))
+  if not step.node then
+    self:remove(assert(keeper), before)
+  elseif before and not before.unready then
+    self:await_ready(self:start(step), before)
+  else
+    table.insert(self.unawaited, self:start(step))
+  end
+end
+
+function Restart:await_started_nodes()
+  while self.unawaited[1] do
+    self:await_ready(table.remove(self.unawaited, 1))
+  end
+end
+
+function Restart:run()
+  for number, step in ipairs(self.plan.steps) do
+    if not step.node then
+      self:await_started_nodes() -- They may be the replacements of the removed nodes.
+    end
+    self:take(number, step)
+  end
+  self:await_started_nodes()
+end
+
+---@param host holt.KeeperHost
+---@param caller holt.RestartCaller
+---@return integer exit Of the command.
+---@return string? problem
+function M.run(host, caller)
+  local plan, problem = steps.plan(host, caller.names)
+  if not plan then
+    return EXIT.usage, "nothing was restarted: " .. problem
+  elseif not host.provide_keys(lists.pluck(plan.steps, "node")) then
+    return EXIT.failed, "nothing was restarted: the keys could not be issued; holt up says why"
+  end
+  local removed = lists.filter(plan.steps, function(step) return not step.node end)
+  local restart = setmetatable({
+    host = host,
+    caller = caller,
+    plan = plan,
+    is_removed = lists.set(lists.pluck(removed, "name")),
+    unchanged = lists.pluck(plan.steps, "name"),
+    unawaited = {},
+  }, Restart)
+  local ok, failure = pcall(restart.run, restart) ---@type boolean, any
+  if ok then
+    return 0
+  elseif type(failure) ~= "table" or not failure.exit then
+    error(failure, 0)
+  elseif restart.unchanged[1] then
+    return failure.exit, ("%s; not restarted: %s"):format(failure.message, table.concat(restart.unchanged, ", "))
+  end
+  return failure.exit, failure.message
+end
+
+return M

@@ -1,0 +1,188 @@
+--- Decides whether a member may stop in a rolling restart, and whether it is back.
+-- @module holt.cli.lib.launch.rolling.quorum
+local lists = require("holt.util.lists")
+local paths = require("holt.util.paths")
+local probe = require("holt.cli.lib.launch.probe")
+
+local M = {}
+
+local COLD_START = "use holt down and holt up instead"
+
+---@param status? holt.ProbedStatus
+---@return holt.ProbedStatus|nil status Nil unless it is that of a member.
+local function as_member(status)
+  if status and status.cluster and status.cluster.state == "member" then
+    return status
+  end
+  return nil
+end
+
+---@param status holt.ProbedStatus
+---@return table[]
+local function voters_of(status)
+  return lists.filter(status.members or {}, function(member) return member.role == "voter" end)
+end
+
+---Whether a member's status lists the node with this name as a voter.
+---@param status? holt.ProbedStatus
+---@param name string
+---@return boolean
+function M.is_voter(status, name)
+  local member = as_member(status)
+  return member ~= nil and lists.find_by(voters_of(member), "name", name) ~= nil
+end
+
+---@param node holt.PlannedNode
+---@return string|nil
+local function data_of(node)
+  return node.env.HOLT_DATA or node.options.data
+end
+
+-- Whether the edited topology gives a node another data directory, which does not exist yet, or takes its own away.
+---@param step holt.RestartStep
+---@return boolean
+local function leaves_its_data(step)
+  if not (step.keeper and step.node) then
+    return false
+  end
+  local data = data_of(step.node)
+  return data ~= data_of(step.keeper.node) and not (data and paths.exists(data))
+end
+
+---Whether a node may start without the state of its cluster.
+---@param step holt.RestartStep
+---@return boolean
+function M.starts_empty(step)
+  return not step.keeper or step.keeper.is_volatile or leaves_its_data(step)
+end
+
+-- The status of a member that knows the voters beside this node. A node that is frozen or cut off cannot tell, so another one is asked.
+---@param keeper holt.Keeper
+---@param own? holt.ProbedStatus
+---@param keepers holt.Keeper[]
+---@return holt.ProbedStatus|nil
+local function view_of(keeper, own, keepers)
+  local knows_best = own and not (as_member(own) and own.unready)
+  if knows_best or keeper.node.is_client then
+    return own
+  end
+  local view = own
+  for _, other in ipairs(keepers) do
+    if other ~= keeper and not other.node.is_client then
+      local status = other:status()
+      if M.is_voter(status, keeper.name) then ---@cast status -nil
+        if not status.unready then
+          return status
+        end
+        view = view or status
+      end
+    end
+  end
+  return view
+end
+
+-- A link stays up for a while after its peer has frozen, so a voter on this machine is also asked itself.
+---@param voter table A row of `status.members`.
+---@param view holt.ProbedStatus
+---@return boolean
+local function is_available(voter, view)
+  local socket = probe.socket_of(voter.name)
+  if not voter.linked or not socket then
+    return voter.linked
+  end
+  local status = probe.status(socket)
+  if not status then
+    return false
+  end
+  local is_namesake = not status.cluster or status.cluster.name ~= view.cluster.name
+  return is_namesake or not status.unready
+end
+
+---Why a restart would lose the state of a cluster, however long it waits; otherwise nil.
+---@param step holt.RestartStep Of a running node that stays in the topology.
+---@param view? holt.ProbedStatus
+---@return string|nil
+function M.state_loss(step, view)
+  local keeper = assert(step.keeper)
+  if view and not M.is_voter(view, step.name) then
+    return nil
+  end
+  local voter_count = view and #voters_of(view) or 1
+  if keeper.is_volatile and voter_count == 1 then
+    return ("%s has no data directory and no other voter, so a restart would lose the cluster's state; if you accept that, %s")
+      :format(step.name, COLD_START)
+  end
+  local is_needed = view and not keeper.is_volatile and voter_count < 3
+  if is_needed and leaves_its_data(step) then
+    return ("%s would start without its present data directory, which its cluster needs; move that between holt down and holt up")
+      :format(step.name)
+  end
+  return nil
+end
+
+-- How many of the other voters must be available while this one is stopped.
+---@param step holt.RestartStep
+---@param voter_count integer
+---@param can_leave boolean It leaves the cluster as it stops, which a member without a data directory does.
+---@return integer
+local function voters_needed(step, voter_count, can_leave)
+  local returns_with_state = step.node and not step.node.is_client and not M.starts_empty(step)
+  if voter_count < 3 and returns_with_state then
+    return 0 -- So few voters cannot keep a majority during a restart.
+  elseif voter_count < 3 and can_leave then
+    return 1
+  end
+  return voter_count // 2 + 1
+end
+
+---Why a running node may not stop now; nil if it may.
+---@param step holt.RestartStep
+---@param keepers holt.Keeper[] All nodes of the launcher.
+---@param is_removed table<string, true> The names of the nodes that this restart removes.
+---@return string|nil
+function M.stop_problem(step, keepers, is_removed)
+  local keeper = assert(step.keeper)
+  local own = keeper:status()
+  local view = view_of(keeper, own, keepers)
+  local loss = step.node and M.state_loss(step, view)
+  if loss or not M.is_voter(view, step.name) then
+    return loss
+  end ---@cast view -nil
+  local voters = voters_of(view)
+  if not lists.any(voters, function(voter) return not is_removed[voter.name] end) then
+    return nil -- The whole cluster has left the topology.
+  end
+  local absent = lists.filter(voters, function(voter) return voter.name ~= step.name and not is_available(voter, view) end)
+  local remaining = #voters - #absent - 1
+  if remaining >= voters_needed(step, #voters, own ~= nil and keeper.is_volatile) then
+    return nil
+  end
+  local advice = ("bring back %s, or drop it with holt member remove"):format(table.concat(lists.pluck(absent, "name"), ", "))
+  if not absent[1] then
+    advice = ("first run: holt eval 'assert(node:leave())' --node %s"):format(step.name)
+  end
+  return ("without %s, only %d of %d voters would be left; %s"):format(step.name, remaining, #voters, advice)
+end
+
+---Why a member or client is not back yet; nil if it is.
+---@param node holt.PlannedNode
+---@param status holt.ProbedStatus
+---@param before? holt.ProbedStatus Of its previous process.
+---@return string|nil
+function M.return_problem(node, status, before)
+  before = as_member(before)
+  if status.unready or not (before and as_member(status)) then
+    return status.unready or nil
+  end
+  local may_vote = (node.options.cluster or {}).voter ~= false
+  if status.cluster.id ~= before.cluster.id then
+    return "it belongs to another cluster than before; check its data directory and `connect`"
+  elseif status.cluster.applied < before.cluster.commit then
+    return "this member is catching up"
+  elseif may_vote and M.is_voter(before, node.name) and not M.is_voter(status, node.name) then
+    return "it does not vote yet"
+  end
+  return nil
+end
+
+return M

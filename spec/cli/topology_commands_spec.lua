@@ -1,0 +1,134 @@
+--- What `holt run`, `reload`, `up` and `down` make of a topology file and its launcher.
+-- Tags: sample=4
+local core = require("holt.core")
+local launcher = require("spec.helper.launcher")
+local test = require("holt.test")
+local topology = require("holt.topology")
+
+local edit, eval, holt, pid = launcher.edit, launcher.eval, launcher.holt, launcher.pid
+
+describe("holt run TOPOLOGY", function()
+  local SHOW = "print(node.name, arg[1], os.getenv 'TIDE', node:settings().buffer_max.value) holt.exit(0)"
+  local ROWS = "'a', { name = 'b', args = { 'fast' }, env = { TIDE = 'low' } }"
+
+  it("runs the node of --name, with flags and arguments over those of the file", function()
+    launcher.write(SHOW, ROWS, "buffer_max = 7")
+    launcher.spawn("run", "topology.lua", "--name", "b"):wait_output("b\tfast\tlow\t7")
+    launcher.spawn("run", "--channel", "topology.lua", "-n", "a", "topology.lua", "--buffer-max=9", "--", "x"):wait_output("a\tx\tnil\t9")
+    assert.equal(2, (holt("run", "topology.lua", "--name", "c")))
+  end)
+
+  it("runs the node of HOLT_NAME through a link, with the script and modules beside the file", function()
+    launcher.write(SHOW, ROWS, "buffer_max = require 'sizes'")
+    test.write("sizes.lua", "return 8")
+    assert(os.execute(("cd %s && mkdir etc && ln -s ../topology.lua etc/b.lua"):format(test.folder())))
+    test.holt({ directory = "/", env = { HOLT_NAME = "b" }, "run", test.folder() .. "/etc/b.lua" }):wait_output("b\tfast\tlow\t8")
+  end)
+end)
+
+describe("a reload after an edit of the topology", function()
+  it("names the settings that need a restart, also after a crash, until that restart", function()
+    local up = launcher.up("", "'a', 'b'", "", "--restart=always")
+    edit("'a', { name = 'b', args = { 'fast' }, options = { buffer_max = 7 } }")
+    launcher.signal("KILL", pid("b"))
+    up:wait_output("b | ready again")
+    local code, output = holt("reload", "--all")
+    assert.equal(0, code)
+    assert.matches("b: changes in topology.lua need a restart: args, buffer_max", output)
+    assert.not_matches("a: ", output)
+    assert.equal(0, (holt("restart", "b")))
+    assert.not_matches("restart", (select(2, holt("reload", "--all"))))
+  end)
+
+  it("succeeds although the file is broken, and says so", function()
+    launcher.write("print 'started'", "'a'")
+    launcher.spawn("run", "topology.lua", "--name=a"):wait_output("started")
+    edit("'a' 'b'")
+    local code, output = holt("reload", "a")
+    assert.equal(0, code)
+    assert.matches("keeps its settings.*topology.lua:1", output)
+  end)
+end)
+
+describe("holt up", function()
+  it("warns of the members without a link, and not of those that connect by themselves #slow", function()
+    launcher.write("if arg[1] then node:connect(arg[1]) end", "")
+    test.write("topology.lua", ([[
+      return { script = "node.lua", base_port = %d, options = { cluster = { members = 3 } },
+        nodes = { "a", { name = "b", args = { ":%d" } }, "c" } }
+    ]]):format(launcher.port(1), launcher.port(1)))
+    local up = launcher.spawn("up")
+    up:wait_output("warning: c cannot join the cluster 'default'")
+    assert.equal(0, (up:stop()))
+  end)
+
+  it("with --watch applies a topology only once its ports are free and its scripts compile", function()
+    local up = launcher.up("", "'a'", "", "--watch")
+    local before = pid("a")
+    edit("'new', 'a', { name = 'b', listen = ':" .. launcher.port(2) .. "' }")
+    up:wait_output("both listen at port[^\n]*not applied")
+    test.write("next.lua", "if then")
+    edit("{ name = 'a', script = 'next.lua' }")
+    up:wait_output("next.lua:1[^\n]*not applied")
+    assert.equal(before, pid("a"))
+    test.write("next.lua", "require('holt').node {} print 'mended'")
+    up:wait_output("a | mended")
+  end)
+
+  for work, step in pairs({ waits = "holt.sleep(0.02)", computes = "" }) do
+    it("sends no second signal to its only node, whose hook " .. work, function()
+      local hook = "holt.on_stop(function() print 'begun' while not io.open('go') do %s end print 'saved' end)"
+      local up = launcher.up(hook:format(step), "'a'", "drain_timeout = 60")
+      launcher.signal("TERM", pid("a"))
+      up:wait_output("a | begun")
+      core.sleep(0.6) -- An earlier signal would count as an echo of the first.
+      up.process:kill("TERM")
+      up:wait_output("stopping 1 nodes")
+      core.sleep(1.2) -- This stands for slow work. A second signal ends work that computes after a second.
+      test.write("go", "")
+      assert.equal(0, (up:wait()))
+      assert.matches("a | saved", up:output())
+    end)
+  end
+
+  it("is stopped by holt down while it is suspended, with the hooks of its nodes", function()
+    local up = launcher.up("holt.on_stop(function() print 'saved' end)", "'a'")
+    assert.equal("a", eval("a", "node.name"))
+    launcher.signal("STOP", up.process:pid())
+    launcher.signal("STOP", pid("a"))
+    assert.matches("suspended", (select(2, holt("restart", "a"))))
+    assert.equal(0, (holt("down")))
+    assert.equal(0, (up:wait()))
+    assert.matches("a | saved", up:output())
+    assert.same({}, require("holt.file").list(test.folder() .. "/s"))
+  end)
+end)
+
+describe("a node with a wildcard address", function()
+  local function plan_of(own, other, advertise)
+    return assert(require("holt.topology.plan").of({ script = "node.lua", nodes = topology.mesh({
+      { name = "a", listen = own },
+      { name = "b", listen = other, options = { advertise = advertise } },
+      { name = "client", client = true, connect = { "b" } },
+    }) }, "topology.lua"))
+  end
+
+  it("is dialled at its advertised address by a node that would reach itself", function()
+    for _, address in ipairs({ "0.0.0.0:7001", "[::]:7001" }) do
+      local plan = plan_of(address, address, "192.0.2.2:7001")
+      assert.same({ "192.0.2.2:7001" }, plan.by_name.a.connect)
+      assert.same({ address, "192.0.2.2:7001" }, plan.by_name.client.connect)
+      assert.same({}, plan.warnings)
+    end
+  end)
+
+  it("is dialled as it listens by a node that may share its machine, and gives a client no URL", function()
+    local plan = plan_of("0.0.0.0:7001", "0.0.0.0:7002", "wss://shop.example/holt")
+    assert.same({ "0.0.0.0:7002" }, plan.by_name.a.connect)
+    assert.same({ "0.0.0.0:7002" }, plan.by_name.client.connect)
+  end)
+
+  it("gets a warning if it lacks the address that another node needs", function()
+    assert.matches("give 'b' options = { advertise", plan_of("0.0.0.0:7001", "0.0.0.0:7001").warnings[1])
+  end)
+end)
