@@ -9,7 +9,7 @@ local M = {}
 
 local NAME = "^[a-zA-Z_][a-zA-Z0-9_]*$"
 local KIND = { "string", values = { "counter", "gauge", "histogram" } }
-local RULES = { help = { "string" }, buckets = { "table" }, max_series = { "integer", min = 1 } }
+local RULES = { help = { "string" }, buckets = { "table", is_list = true }, max_series = { "integer", min = 1 } }
 local ESCAPES = { ["\\"] = "\\\\", ['"'] = '\\"', ["\n"] = "\\n" }
 
 local all, by_name = {}, {} -- by_name has every name that a metric takes in the text

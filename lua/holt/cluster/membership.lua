@@ -69,6 +69,7 @@ function Node:join(addresses)
   check_member(self, "join", 2)
   addresses = type(addresses) == "string" and { addresses } or addresses
   arguments.expect("node:join", addresses, "table", "an address or a list of them")
+  options.warn_of_hole("node:join", addresses)
   for place, address in ipairs(addresses) do
     if type(address) ~= "string" then
       error(("node:join: address %d must be a string such as \"127.0.0.1:7001\", got %s"):format(place, type(address)), 2)

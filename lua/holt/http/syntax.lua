@@ -1,6 +1,8 @@
 --- The small grammars of HTTP: percent-encoding, queries, forms, header lines.
 -- @module holt.http.syntax
 local core = require("holt.core")
+local lists = require("holt.util.lists")
+local options = require("holt.util.options")
 
 local M = {}
 local null = core.null
@@ -17,7 +19,7 @@ local TOO_MANY = ("more than %d fields"):format(FIELDS_MAX)
 ---@return string
 function M.escape(text)
   if type(text) ~= "string" and type(text) ~= "number" then
-    error(("holt.http.escape: expected a string or a number, got %s"):format(type(text)), require("holt.util.options").script_level())
+    error(("holt.http.escape: expected a string or a number, got %s"):format(type(text)), options.script_level())
   end
   return (string.gsub(text, "[^A-Za-z0-9._~-]", function(byte)
     return ("%%%02X"):format(byte:byte())
@@ -158,6 +160,8 @@ local has_warned = false
 local function values_of(name, given)
   if type(given) ~= "table" then
     return { given }
+  elseif lists.first_hole(given) then
+    options.warn_of_hole("headers", given)
   elseif not has_warned and not is_list(given) then
     has_warned = true
     core.log("warn", ("the header '%s' is a table with names as keys, which are not sent; give a string or a list of strings"):format(name))

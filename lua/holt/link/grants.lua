@@ -1,6 +1,7 @@
 --- The certificate that a topology with `authority` asks for a node.
 -- @module holt.link.grants
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 
 local M = {}
 
@@ -34,8 +35,12 @@ function M.of(folder, node, given)
     return nil, "`allow` is empty; list what the node may do, or leave it out to allow everything"
   end
   local name, rules = node.name:match("^(.+)#") or node.name, {}
+  local listed = {
+    allow = node.allow or {},
+    deny = lists.without_holes(node.deny or {}), -- A rule that a nil hid would widen the node's permissions.
+  }
   for _, word in ipairs({ "allow", "deny" }) do
-    for _, rule in ipairs(node[word] or {}) do
+    for _, rule in ipairs(listed[word]) do
       if type(rule) ~= "string" or rule:find("[;\n]") then
         return nil, ("each item of `%s` is one rule, such as \"read prices\""):format(word)
       end

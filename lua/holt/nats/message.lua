@@ -31,6 +31,7 @@ function M.fields(what, headers)
     if type(name) ~= "string" or not name:find("^[!-9;-~]+$") then
       arguments.refuse(what, "the name of a header must be ASCII without spaces and colons; got %q", tostring(name))
     end
+    options.warn_of_hole("headers", values)
     for _, value in ipairs(type(values) == "table" and values or { values }) do
       if type(value) ~= "string" or value:find("[\0\r\n]") then
         arguments.refuse(what, "header '%s' must be a string without line ends and zero bytes, or a list of them", name)

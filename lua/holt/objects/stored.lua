@@ -11,7 +11,7 @@ local registry = require("holt.objects.registry")
 
 local CODECS = { [0] = "raw", "msgpack", "json" }
 local RULES = {
-  kinds = { "table" },
+  kinds = { "table", is_list = true },
   default = { "string", values = { "map", "queue", "record", "counter", "emitter" } },
   any_codec = { "boolean" },
   linearizable = { "boolean" },

@@ -202,6 +202,7 @@ local LISTENER = scope.kind({
 ---@param channels string|string[]
 ---@return string sql
 local function sql_of(channels)
+  options.warn_of_hole("db:listen", channels)
   local parts = {}
   for i, name in ipairs(type(channels) == "table" and channels or { channels }) do
     if type(name) ~= "string" or name == "" or #name > CHANNEL_BYTES_MAX or values.text_problem(name) then

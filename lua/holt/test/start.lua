@@ -40,8 +40,11 @@ local RUN_RULES = {
   timeout = { "seconds" },
 }
 local START_RULES = { options = { "table" }, timeout = { "seconds" } }
-for name in ("name script file listen connect flags args env input prefix program control"):gmatch("%S+") do
+for name in ("name script file listen env input program control"):gmatch("%S+") do
   START_RULES[name] = { "any" }
+end
+for _, name in ipairs({ "connect", "flags", "args", "prefix" }) do
+  START_RULES[name] = { "any", is_list = true }
 end
 local UP_RULES = { args = { "list" }, env = { "table" }, options = { "table" }, timeout = { "seconds" } }
 

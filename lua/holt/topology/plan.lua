@@ -40,7 +40,7 @@ local FILE_RULES = {
   base_port = { "integer", min = 1, max = 65535 },
   host = { "string" },
   authority = { "string" },
-  nodes = { "table" },
+  nodes = { "table", is_list = true },
   env = { "table" },
   args = { "list" },
   options = { "table" },
@@ -52,7 +52,7 @@ local NODE_RULES = {
   client = { "boolean" },
   count = rows.COUNT,
   allow = { "list" },
-  deny = { "list" },
+  deny = { "list", skips_nil = true },
   script = { "string" },
   listen = { "string|list" },
   env = { "table" },
@@ -71,7 +71,7 @@ local function problems(given, rules)
   if rules.listen and given.listen == false then
     given = merged(given, { listen = {} })
   end
-  return options.problems(given, rules)
+  return options.problems(given, rules, "topology")
 end
 
 local function beside(folder, path)
@@ -201,7 +201,7 @@ local function node_of(file, row, number, port_count, folder)
   if not listen then
     return nil, problem
   end
-  problem = options.problems(given, config.rules)
+  problem = options.problems(given, config.rules, "topology")
   if problem then
     return nil, ("options of node '%s': %s"):format(row.name, problem)
   end

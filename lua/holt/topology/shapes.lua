@@ -12,6 +12,7 @@ local function names_of(what, names)
   if type(names) ~= "table" or #names == 0 then
     error(("%s: a list of node names was expected, as in: %s { \"n1\", \"n2\", \"n3\" }"):format(what, what), 3)
   end
+  options.warn_of_hole(what, names)
   local nodes, clients, seen = {}, {}, {}
   for i, item in ipairs(names) do
     local node = type(item) == "table" and item or { name = item }
@@ -26,6 +27,7 @@ local function names_of(what, names)
     if rows.is_client(node) then
       clients[#clients + 1] = node
     else
+      options.warn_of_hole("connect", node.connect)
       linked = rows.copies(node)
     end
     for _, copy in ipairs(linked) do

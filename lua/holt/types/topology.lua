@@ -24,7 +24,7 @@
 ---@field connect? string[]
 ---@field client? boolean Make the node a client, whatever its script says. A client takes no port, and no place in a shape.
 ---@field allow? string[] With `authority`: all that it may do, such as "read prices". `{name}` stands for its name.
----@field deny? string[] With `authority`: what it may not do.
+---@field deny? string[] With `authority`: what it may not do. A nil in this list is skipped.
 ---@field count? integer Make up to 1000 such nodes, numbered after `name`.
 ---@field listen? string|string[]|false `false`: the node does not listen. Default: `host`, and the port that `base_port` gives it.
 ---@field script? string Default: the file's.

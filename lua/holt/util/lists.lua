@@ -120,6 +120,42 @@ function M.keys(t, is_before)
   return keys
 end
 
+---The place of the first nil, if items follow it.
+---@param list table
+---@return integer|nil
+function M.first_hole(list)
+  local count = 0
+  while rawget(list, count + 1) ~= nil do
+    count = count + 1
+  end
+  for key in next, list do
+    if math.type(key) == "integer" and key > count then
+      return count + 1
+    end
+  end
+  return nil
+end
+
+---A new list with all items in their order, including those after a nil.
+---@param list table
+---@return any[]
+function M.without_holes(list)
+  local items = {}
+  for place, item in ipairs(list) do
+    items[place] = item
+  end
+  local later = {}
+  for key, item in pairs(list) do
+    if math.type(key) == "integer" and key > #items then
+      later[key] = item
+    end
+  end
+  for _, place in ipairs(M.keys(later)) do
+    table.insert(items, later[place])
+  end
+  return items
+end
+
 ---All matches of a pattern, or of its first capture.
 ---@param text string
 ---@param pattern string

@@ -86,6 +86,8 @@ end
 ---@field min? number
 ---@field max? number
 ---@field is_hidden? boolean Messages do not quote the value.
+---@field is_list? boolean A table is a list, though not only of strings.
+---@field skips_nil? boolean The items after a nil count, so the list gets no warning.
 ---@field default? any The checks ignore it.
 ---@field example? string For the message about a value of another type.
 
@@ -147,12 +149,32 @@ local function describe(value, is_hidden)
   return "a " .. type(value)
 end
 
----What is wrong with one value, or nil.
+---Warn if a list has items after a nil. It never raises, whatever the defaults.
+---@param name string The option or function that takes the list.
+---@param list any Other values than tables pass.
+---@param place? string As for `warn`.
+function M.warn_of_hole(name, list, place)
+  local hole = type(list) == "table" and lists.first_hole(list)
+  if hole then
+    local text = "the list for '%s' has a hole: item %d is nil, which can hide the later items; add optional items with table.insert"
+    M.warn(text:format(name, hole), place)
+  end
+end
+
+---@param rule holt.OptionRule
+---@return boolean
+local function stops_at_nil(rule)
+  local is_list = rule.is_list or rule[1]:find("list", 1, true) ~= nil
+  return is_list and not rule.skips_nil
+end
+
+---What is wrong with one value, or nil. A list with a hole only gets a warning.
 ---@param name string
 ---@param value any
 ---@param rule holt.OptionRule
+---@param place? string As for `warn`.
 ---@return string|nil
-function M.problem(name, value, rule)
+function M.problem(name, value, rule, place)
   local only = checks[rule[1]]
   local fits, expected = only and only(value), nil
   if not fits then
@@ -165,6 +187,9 @@ function M.problem(name, value, rule)
   if not fits then
     return ("option '%s' must be %s, but it is %s%s"):format(name, table.concat(expected, " or "),
       describe(value, rule.is_hidden), rule.example and "; write for example " .. rule.example or "")
+  end
+  if type(value) == "table" and stops_at_nil(rule) then
+    M.warn_of_hole(name, value, place)
   end
   if rule.values and type(value) == "string" and not lists.find(rule.values, value) then
     local near = M.nearest(value, rule.values)
@@ -187,7 +212,7 @@ end
 
 local PLAIN = { string = "string", boolean = "boolean", table = "table", ["function"] = "function" } -- Their check is that of the type.
 
-local function are_fitting(options, rules)
+local function are_fitting(options, rules, place)
   for name, value in pairs(options) do
     local rule = rules[name]
     if not rule then
@@ -200,9 +225,9 @@ local function are_fitting(options, rules)
         is_plain = value >= (rule.min or 0)
       end
     else
-      is_plain = PLAIN[rule[1]] == kind and not rule.values
+      is_plain = PLAIN[rule[1]] == kind and not (rule.values or rule.is_list)
     end
-    if not is_plain and M.problem(name, value, rule) then
+    if not is_plain and M.problem(name, value, rule, place) then
       return false
     end
   end
@@ -212,9 +237,10 @@ end
 ---What is wrong with a table of options, or nil.
 ---@param options table
 ---@param rules table<string, holt.OptionRule>
+---@param place? string As for `warn`.
 ---@return string|nil
-function M.problems(options, rules)
-  if are_fitting(options, rules) then
+function M.problems(options, rules, place)
+  if are_fitting(options, rules, place) then
     return nil
   end
   for _, name in ipairs(tables.keys(options)) do
@@ -225,7 +251,7 @@ function M.problems(options, rules)
       end
       return unknown_option(name, lists.keys(rules))
     end
-    local problem = M.problem(name, options[name], rule)
+    local problem = M.problem(name, options[name], rule, place)
     if problem then
       return problem
     end

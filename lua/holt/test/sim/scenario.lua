@@ -306,6 +306,7 @@ end
 local function names_of(run, what)
   local names = {}
   run:begin()
+  options.warn_of_hole("nodes", what)
   for i, one in ipairs(type(what) == "table" and not what.name and what or { what }) do
     local name = type(one) == "table" and one.name or one
     names[i] = type(name) == "string" and run.stand_ins[name] and name or node_of(run, name).name

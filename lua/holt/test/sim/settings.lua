@@ -21,7 +21,7 @@ local NODES_MAX = 100
 
 local RULES = {
   script = { "string" },
-  nodes = { "any" },
+  nodes = { "any", is_list = true },
   clients = { "integer", min = 0, max = NODES_MAX },
   topology = { "string" },
   args = { "list" },
@@ -31,8 +31,8 @@ local RULES = {
   listen = { "boolean" },
   seeds = { "integer", min = 1 },
   seed = { "integer", min = 0 },
-  faults = { "string|table" },
-  changes = { "string|table" },
+  faults = { "string|table", is_list = true },
+  changes = { "string|table", is_list = true },
   next_script = { "string|table" },
   marks = { "list" },
   setup = { "any" },

@@ -45,6 +45,7 @@ local function names_of(signals, node)
   for i = 1, math.max(1, #list) do
     checks.name("w:wait", "the name of a signal", list[i])
   end
+  options.warn_of_hole("w:wait", signals)
   if list.timeout or list.at then
     options.ignored("w:wait: options in the list of signals are ignored; pass them as the next argument", node)
   end
