@@ -4,7 +4,7 @@ return {
 A flag of [`holt run`](command-line.md#holt-run) overrides an environment variable, which overrides a topology file, which overrides the
 script. Only the first node of a process is overridden. `node:settings()` shows where each value came from. An unknown option is
 refused, and the message suggests the most similar option. Set `defaults` in new programs to get the
-[safe defaults](safe-defaults.md).
+[safe defaults](safe-defaults.md). A nil inside a list gets a warning, because it can hide the later items.
 
 ## Options of holt.node
 

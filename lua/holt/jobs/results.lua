@@ -312,6 +312,7 @@ function M.extend(Queue)
     for i = 1, #ids do
       lookup.check_id("queue:results", ids[i])
     end
+    options.warn_of_hole("queue:results", ids)
     return read(self, "results", table.move(ids, 1, #ids, 1, {}), options.check("queue:results", opts, RULES))
   end
 

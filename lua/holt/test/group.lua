@@ -55,6 +55,7 @@ end
 ---@param nodes holt.test.Node[]
 ---@return holt.test.Group
 function M.new(nodes)
+  options.warn_of_hole("test.group", nodes)
   local self = {}
   for i, member in ipairs(nodes) do
     if rawget(Group, member.name) then
