@@ -8,6 +8,7 @@
  *   fails. Of several errors the last one is reported, except errors that only say that this machine has no
  *   such network.
  * - an address that failed, or that holt_stream_shun rejected, is tried last for a while (uv_route.c).
+ * - the connection leads to itself: it is reset, which frees the port at once, and counts as refused.
  * - cancel: the callback does not run; memory is freed once libuv has closed the handles. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -89,6 +90,26 @@ static void note_failure(struct uv_dial *d, int status) {
 
 static void go_on(struct uv_dial *d);
 
+/* If nothing listens at a local port, the system may choose it as the source port. TCP then connects the
+ * socket to itself (simultaneous open), and no server can take the port. */
+static bool is_self_connected(const struct holt_uv_stream *s) {
+  if (s->h.handle.type != UV_TCP) return false;
+  union holt_uv_address local = {.v6 = {0}};
+  union holt_uv_address remote = {.v6 = {0}};
+  int len = sizeof local;
+  if (uv_tcp_getsockname(&s->h.tcp, &local.any, &len) != 0) return false;
+  if (uv_tcp_getpeername(&s->h.tcp, &remote.any, &len) != 0) return false;
+  if (!holt__uv_address_is_same(&local, &remote)) return false;
+  if (local.any.sa_family == AF_INET) return local.v4.sin_port == remote.v4.sin_port;
+  return local.v6.sin6_port == remote.v6.sin6_port;
+}
+
+static void reset_on_close(const struct holt_uv_stream *s) {
+  const struct linger reset = {.l_onoff = 1};
+  uv_os_fd_t fd;
+  if (uv_fileno(&s->h.handle, &fd) == 0) (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+}
+
 static void on_connect(uv_connect_t *request, int status) {
   struct trial *trial = HOLT_CONTAINER(request, struct trial, request);
   struct uv_dial *d = trial->dial;
@@ -99,6 +120,10 @@ static void on_connect(uv_connect_t *request, int status) {
   if (d == NULL) return;
   holt__uv_refresh_now(d->uv);
   holt__uv_end_turn(d->uv);
+  if (status == 0 && is_self_connected(s)) {
+    reset_on_close(s);
+    status = UV_ECONNREFUSED;
+  }
   if (status != 0) {
     note_failure(d, status);
     if (d->found.count > 1) holt__uv_route_failed(d->uv, d->address, &address);
