@@ -41,9 +41,8 @@ struct holt_node {
   struct holt_server *server;
   struct holt_clients_end *end; /* … and what both have */
   struct holt_journals *journals;
-  bool has_address;   /* the cluster has an address for this node … */
-  uint16_t open_port; /* … without its host: it listens on all interfaces, at this port */
-  char near_host[64]; /* see holt_node_near_host */
+  bool has_advertise;
+  struct holt__place place;
   const struct holt_node_ops *ops;
   void *arg;
   char name[HOLT_NAME_MAX + 1];
@@ -83,17 +82,13 @@ static void on_peer(void *arg, struct holt_peer *peer, const struct holt_peer_no
   if (node->ops->on_peer != NULL) node->ops->on_peer(node->arg, peer, notice);
 }
 
-/* Members dial this node at its first listening address; if that means all interfaces, at the local address
- * of its links. */
-static void tell_cluster(struct holt_node *node) {
-  char address[128];
-  if (node->cluster == NULL || node->open_port == 0 || node->near_host[0] == '\0') return;
-  holt__place_write(address, node->near_host, node->open_port);
-  holt_cluster_set_address(node->cluster, address);
+static void announce_address(struct holt_node *node) {
+  if (node->cluster == NULL || node->has_advertise) return;
+  if (holt__place_choose(&node->place)) holt_cluster_set_address(node->cluster, node->place.announced);
 }
 
 const char *holt_node_near_host(const struct holt_node *node) {
-  return node->near_host;
+  return node->place.near_host;
 }
 
 static bool joins_client_and_member(const struct holt_node *node, const struct holt_link *link) {
@@ -113,7 +108,8 @@ static void on_link_new(void *arg, struct holt_link *link) {
 
 static void on_link_up(void *arg, struct holt_link *link) {
   struct holt_node *node = arg;
-  if (holt__place_learn(node->near_host, node->links, link)) tell_cluster(node);
+  holt__place_add_link(&node->place, node->links, link);
+  announce_address(node);
   holt_overlay_link_up(node->overlay, link);
   if (joins_client_and_member(node, link))
     node->end->link_up(node->end, link);
@@ -513,7 +509,7 @@ static int join_cluster(struct holt_node *node, const struct holt_node_config *c
   bool has_chosen_name = cluster.is_node_named && !node->has_implied_name;
   if (has_chosen_name || is_in_process) cluster.may_be_one_off = false;
   cluster.address = config->advertise;
-  node->has_address = *config->advertise != '\0';
+  node->has_advertise = *config->advertise != '\0';
   int rc = cluster.is_client
                ? holt_client_new(node->env, node->links, &cluster, &client_ops, node, &node->end, err)
                : holt_server_new(node->env, node->links, &cluster, &member_ops, node, &node->end, err);
@@ -706,14 +702,8 @@ int holt_node_listen(struct holt_node *node, const char *address, char actual[12
   if (rc != 0) return rc;
   if (actual != NULL) memcpy(actual, used, sizeof used);
   warn_open(node, address);
-  if (node->cluster != NULL && !node->has_address) {
-    node->has_address = true;
-    char host[HOLT_HOST_BYTES];
-    if (!holt_address_is_open(used))
-      holt_cluster_set_address(node->cluster, used);
-    else if (holt_address_split(used, host, &node->open_port, NULL) == 0)
-      tell_cluster(node);
-  }
+  holt__place_add_listener(&node->place, used);
+  announce_address(node);
   return 0;
 }
 

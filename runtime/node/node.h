@@ -25,8 +25,7 @@ struct holt_node_config {
   struct holt_cluster_config cluster; /* name "": no cluster; the node sets node_name and address */
   const char *data;                   /* the data directory, see on_data_deleted; copied; NULL: none */
   const char *journal;                /* the folder of its journals; NULL: in memory */
-  const char *advertise; /* the address for other members; "": the first one it listens on, or if that means
-                          * all interfaces, the local address of a link */
+  const char *advertise;              /* the address for other members; "": see place.h */
   uint64_t drain_timeout_ms; /* how long a closing node waits for acknowledgements, and for nodes that are
                               * dialled or away */
 };

@@ -1,14 +1,28 @@
-/* place.h - for node.c: the address of a node that listens on all interfaces. */
+/* place.h - for node.c: the address that a node without `advertise` announces.
+ *
+ * - A member announces its first listener. If that is loopback, it announces its first other one, once it has
+ *   had a link to a member outside loopback.
+ * - For a listener on all interfaces, the host is the local address of a link. Loopback ranks lowest, and a
+ *   link between members highest. Among equals, the address that is in use stays. */
 #ifndef HOLT_NODE_PLACE_H
 #define HOLT_NODE_PLACE_H
 
 #include "net/link/link.h"
 
-/* "host:port", with brackets around IPv6 addresses. */
-void holt__place_write(char address[128], const char *host, uint16_t port);
-/* A link has come up: set `host` to its local IP address, if that is better than the present one ("": none).
- * A loopback address is worse than any other, and an address that another link uses is kept. Returns whether
- * `host` has changed. */
-bool holt__place_learn(char host[64], struct holt_links *links, const struct holt_link *link);
+/* It begins zeroed, and each text is "" until it is known. */
+struct holt__place {
+  char first_listener[128];
+  char outside_listener[128]; /* The first one that is not loopback. */
+  char near_host[64];         /* See holt_node_near_host. */
+  bool has_outside_member;
+  char announced[128];
+};
+
+/* `address` is copied. */
+void holt__place_add_listener(struct holt__place *place, const char *address);
+/* A link has come up. */
+void holt__place_add_link(struct holt__place *place, struct holt_links *links, const struct holt_link *link);
+/* Choose `announced`. Returns whether it has changed. */
+bool holt__place_choose(struct holt__place *place);
 
 #endif /* HOLT_NODE_PLACE_H */
