@@ -65,6 +65,23 @@ static const char *is_or_are(const struct names *names) {
   return names->count == 1 ? "is" : "are";
 }
 
+static void add_address(struct names *addresses, const char *name, const char *address) {
+  char text[sizeof addresses->text];
+  snprintf(text, sizeof text, "%.64s at %.127s", name, address[0] != '\0' ? address : "no address");
+  add_name(addresses, text);
+}
+
+/* This node has links to enough founders, but they also need links among themselves. */
+static void say_addresses(struct holt_cluster *c, char *out, size_t cap) {
+  struct names addresses = {0};
+  add_address(&addresses, c->node_name, c->address);
+  HOLT__EACH_NEIGHBOUR(c, next) {
+    if (!holt__neighbour_is_ours(c, next) || next->wanted != c->config.members) continue;
+    if (next->is_voter) add_address(&addresses, next->name, next->address);
+  }
+  snprintf(out, cap, "; they must also reach each other, so check `advertise`: %s", addresses.text);
+}
+
 /* "2 of the 3 nodes … are here: n1, n2", and the nodes that are here in vain */
 static void say_who_is_here(struct holt_cluster *c, char *out, size_t cap) {
   struct names here = {0}, barred = {0};
@@ -83,7 +100,11 @@ static void say_who_is_here(struct holt_cluster *c, char *out, size_t cap) {
   }
   int len = snprintf(out, cap, "%u of the %u nodes that begin the cluster '%s' are here: %s", here.count,
                      c->config.members, c->name, here.text);
-  if (barred.count == 0 || len < 0 || (size_t)len >= cap) return;
+  if (len < 0 || (size_t)len >= cap) return;
+  if (barred.count == 0) {
+    if (here.count >= c->config.members && here.count > 2) say_addresses(c, out + len, cap - (size_t)len);
+    return;
+  }
   snprintf(out + len, cap - (size_t)len,
            "; %s %s no vote, because the certificate does not allow 'write >': renew it with that rule, or "
            "start another node",

@@ -18,6 +18,7 @@ enum { REFUSAL_TOLD_EVERY_MS = 5000 };
 
 void holt__join_set_refusal(struct holt_cluster *c, const char *text) {
   snprintf(c->membership->refusal, sizeof c->membership->refusal, "%.379s", text);
+  c->membership->is_name_refused = false;
 }
 
 const char *holt__join_refusal(const struct holt_cluster *c) {
@@ -35,11 +36,20 @@ static void note_refused(struct holt_cluster *c, const char *by, const struct ho
   if (m->refused_told_ms != 0 && now < m->refused_told_ms + REFUSAL_TOLD_EVERY_MS) return;
   m->refused_told_ms = now;
   m->is_change_refused = c->is_joined;
+  m->is_name_refused = why->code == HOLT_ENAMEINUSE;
   const char *what = c->is_joined ? "did not take its new settings" : "did not admit it";
   snprintf(m->refusal, sizeof m->refusal, "node '%.64s' %s: %.200s", by, what, why->message);
   what = c->is_joined ? "did not take the new settings of this node" : "did not admit this node";
   holt_err_set(&err, why->code, "node '%s' %s: %s", by, what, why->message);
   holt_cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
+}
+
+/* The refusal of a name promises admission, which holds only while there is a leader to repeat it. */
+static void expire_refusal(struct holt_cluster *c) {
+  const struct holt__membership *m = c->membership;
+  if (!m->is_name_refused) return;
+  uint64_t due_ms = m->refused_told_ms + REFUSAL_TOLD_EVERY_MS + 3 * holt__cluster_repeat_ms(c);
+  if (holt__cluster_now(c) > due_ms) holt__join_set_refusal(c, "");
 }
 
 void holt__join_on_refused(struct holt_cluster *c, struct holt__neighbour *from, struct holt_reader *in) {
@@ -125,6 +135,7 @@ static void ask_change(struct holt_cluster *c) {
 }
 
 void holt__join_tick(struct holt_cluster *c) {
+  expire_refusal(c);
   if (c->state == STATE_EMPTY || c->state == STATE_JOINING) ask_join(c);
   if (c->state == STATE_MEMBER) ask_change(c);
 }

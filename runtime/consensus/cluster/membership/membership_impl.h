@@ -23,6 +23,7 @@ struct holt__membership {
   /* join.c */
   uint64_t join_asked_ms, refused_told_ms;
   char refusal[380];
+  bool is_name_refused;        /* `refusal` says that another member has this name */
   char invitation[160];        /* why this node asks to join */
   bool is_invitation_doubtful; /* the log warns of it */
   uint64_t invited_to;         /* the cluster that these two are about */

@@ -460,6 +460,22 @@ static void a_member_that_is_back_at_once_is_told_that_it_will_be_let_in(void **
   room_free(room);
 }
 
+static void the_promise_of_admission_ends_with_the_majority(void **state) {
+  (void)state;
+  struct room *room = room_new(4);
+  room->stations[0].priority = 10;
+  for (int i = 0; i < 2; i++) start(room, i, 2);
+  for (int i = 0; i < 2; i++) ready(room, i, 10000);
+  holt_sim_run(room->sim, 10000);
+  kill_one(room, 1);
+  start(room, 1, 2);
+  holt_sim_run(room->sim, 3000);
+  assert_non_null(strstr(status_of(room, 1).problem, "let in shortly"));
+  holt_sim_run(room->sim, 10000);
+  assert_non_null(strstr(status_of(room, 1).problem, "waiting for the leader"));
+  room_free(room);
+}
+
 /* --- Any order, any fault ------------------------------------------------------------------------------ */
 
 struct run {
@@ -667,6 +683,7 @@ int main(void) {
       cmocka_unit_test(a_pledge_stands_while_one_that_may_have_begun_is_out_of_sight),
       cmocka_unit_test(a_majority_that_came_back_empty_is_named),
       cmocka_unit_test(a_member_that_is_back_at_once_is_told_that_it_will_be_let_in),
+      cmocka_unit_test(the_promise_of_admission_ends_with_the_majority),
       cmocka_unit_test_teardown(one_cluster_begins_or_it_is_said_why_not, name_the_seed),
   };
   cmocka_set_test_filter(getenv("HOLT_ONLY")); /* a pattern; NULL: all */
