@@ -220,13 +220,22 @@ local function print_handlers(list)
   end
 end
 
+-- How well a peer describes its link: by a dialled address, by the place from which its node has returned, or not at all.
+local function rank_of(peer)
+  if peer.address == "" then
+    return 0
+  end
+  return peer.place and 1 or 2
+end
+
 -- One peer a link: two nodes that dial each other have a peer for each end of it.
 local function links_of(status)
-  local dialled = {}
+  local best = {}
   for _, peer in ipairs(status.peers or {}) do
-    dialled[peer.name or ""] = dialled[peer.name or ""] or peer.address ~= ""
+    local name = peer.name or ""
+    best[name] = math.max(best[name] or 0, rank_of(peer))
   end
-  return lists.filter(status.peers or {}, function(peer) return peer.address ~= "" or not dialled[peer.name or ""] end)
+  return lists.filter(status.peers or {}, function(peer) return rank_of(peer) == best[peer.name or ""] end)
 end
 
 -- A client without a link tries the addresses of all members, so the name of its last member does not fit the address.
@@ -234,7 +243,8 @@ local function link_line(peer, is_client)
   if peer.removed then
     return ("link     %s %s removed: %s"):format(peer.name or "?", peer.address, peer.problem)
   end
-  local line = ("link     %s %s %s"):format((peer.up or not is_client) and peer.name or "?", peer.address, peer.up and "up" or "down")
+  local address = peer.place or peer.address
+  local line = ("link     %s %s %s"):format((peer.up or not is_client) and peer.name or "?", address, peer.up and "up" or "down")
   if peer.silent then
     line = line .. ", SILENT"
   end

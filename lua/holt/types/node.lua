@@ -198,6 +198,9 @@ function Node:listen(address) end
 ---further address of the name every 250 ms, and fails after five seconds. An address that failed is tried last for two minutes. `:port`
 ---and `localhost` are 127.0.0.1 and ::1.
 ---
+---If the name in `host:port` is no longer found, the node tries its last IP address for `buffer_timeout`. There it accepts only a peer
+---with the same node name as before.
+---
 ---Without a link the node warns after three seconds, and then once a minute; `not_holt` means that another program answers. The level
 ---`info` logs each link that goes up or down.
 ---@param address string
@@ -250,6 +253,7 @@ function Node:stats() end
 ---`data_deleted` is true once the node has noticed that files of its data directory were deleted.
 ---`script.digest` identifies the running script with its modules and schemas.
 ---`handlers` has up to 200 records as in `holt top --json`, the troubled and the busiest first; `handler_count` counts all.
+---A peer that has returned from another IP address than the dialled one has `place`, the remote end of its connection.
 ---While spans are exported, `tracing` has `endpoint`, `exported`, `queued`, `dropped`, `dropped_by` (by reason) and the latest `problem`.
 ---@return table
 function Node:status() end

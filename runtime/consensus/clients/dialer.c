@@ -127,10 +127,9 @@ static void on_dialled(void *arg, struct holt_stream *stream, const struct holt_
 }
 
 static void start_dial(struct holt__address *address) {
-  struct holt_transport *transport = holt_links_config(address->dialer->links)->transport;
   address->outcome = HOLT__DOWN;
   address->dial_ms = holt_env_now_ms(address->dialer->env);
-  address->dial = transport->ops->dial(transport, address->text, on_dialled, address);
+  address->dial = holt_links_dial(address->dialer->links, address->text, on_dialled, address);
 }
 
 void holt__dialer_probe(struct holt__dialer *d, const char *text) {

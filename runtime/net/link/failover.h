@@ -22,6 +22,10 @@ struct holt_dialer_ops {
 };
 /* Before the first holt_links_connect of a client. `ops` are borrowed. */
 void holt_links_set_dialer(struct holt_links *links, const struct holt_dialer_ops *ops, void *arg);
+/* As the transport's dial; `address` is copied. If its host name is not found, this tries the IP address at
+ * which it last led to a node. The handshake then accepts only that node. */
+struct holt_transport_handle *holt_links_dial(struct holt_links *links, const char *address, holt_dial_cb cb,
+                                              void *arg);
 /* A dial has ended, while the peer has no connection: `stream` is taken, or `err` says why there is none. */
 void holt_links_dialled(struct holt_links *links, const char *address, struct holt_stream *stream,
                         const struct holt_err *err);

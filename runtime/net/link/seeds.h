@@ -29,6 +29,8 @@ void holt_links_each_seed(struct holt_links *links, holt_seed_cb cb, void *arg);
 
 /* Whether the peer has no link, and its last attempt has led to this node. */
 bool holt_peer_is_own(const struct holt_peer *peer);
+/* Whether its node has returned over another IP address than the one at which this peer last reached it. */
+bool holt_peer_is_linked_elsewhere(const struct holt_peer *peer);
 /* Whether some addresses of the peer's name are still untried. Only true in the peer's first second. */
 bool holt_peer_is_probing(const struct holt_peer *peer);
 /* The node that holt_links_meet expects at the peer's address; "" if the peer comes from holt_links_connect,

@@ -100,10 +100,20 @@ static void on_closed(void *arg, const struct holt_conn_end *end) {
 /* After a connection that was up, on_down has begun the wait already. */
 static void on_ended(void *arg, const struct holt_err *err) {
   struct holt__dial *dial = arg;
-  if (dial->state == DIAL_HANDSHAKING) retry(dial, err);
+  if (dial->state != DIAL_HANDSHAKING) return;
+  bool is_refused = err != NULL && holt_refusal_is_lasting(err->code);
+  if (!is_refused || !holt__answer_is_fallback(dial)) {
+    retry(dial, err);
+    return;
+  }
+  struct holt_err unresolved; /* A stranger's refusal must not delay the next lookup. */
+  holt_err_set(&unresolved, HOLT_EHOST, "the host name of %s is not found; at its last address: %s",
+               holt_peer_address(dial->peer), err->message);
+  retry(dial, &unresolved);
 }
 
-static const struct holt__handshake_ops HANDSHAKE_OPS = {.on_closed = on_closed, .on_ended = on_ended};
+static const struct holt__handshake_ops HANDSHAKE_OPS = {
+    .on_identified = holt__answer_accept, .on_closed = on_closed, .on_ended = on_ended};
 
 void holt__dial_on_stream(void *arg, struct holt_stream *stream, const struct holt_err *err) {
   struct holt__dial *dial = arg;
@@ -133,12 +143,11 @@ static void on_first_stream(void *arg, struct holt_stream *stream, const struct 
 }
 
 void holt__dial_connect(struct holt__dial *dial) {
-  struct holt_transport *transport = dial->links->transport;
   holt__dial_move(dial, DIAL_CONNECTING);
   holt__timeout_start(dial);
   dial->may_be_overdue = dial->overdue == NULL;
   holt_dial_cb cb = dial->may_be_overdue ? on_first_stream : holt__dial_on_stream;
-  dial->request = transport->ops->dial(transport, holt_peer_address(dial->peer), cb, dial);
+  dial->request = holt_links_dial(dial->links, holt_peer_address(dial->peer), cb, dial);
 }
 
 /* --- The timer ----------------------------------------------------------------------------------------- */
@@ -218,6 +227,7 @@ static void on_up(void *arg) {
 
 static void on_down(void *arg, const struct holt_err *err) {
   struct holt__dial *dial = arg;
+  dial->is_confirmed = false;
   if (dial->state == DIAL_RESTING && holt_peer_address(dial->peer)[0] != '\0') retry(dial, err);
 }
 
@@ -235,6 +245,7 @@ static void on_end(void *arg) {
 static void on_free(void *arg) {
   struct holt__dial *dial = arg;
   holt_timer_stop(&dial->timer);
+  holt__answers_free(dial);
   free(dial);
 }
 
@@ -249,6 +260,7 @@ struct holt__dial *holt__dial_new(struct holt_link *link, const char *address) {
   struct holt__dial *dial = holt_alloc(sizeof *dial);
   dial->links = holt__links_of(link);
   dial->peer = holt__peer_new(link, address, &PEER_OPS, dial);
+  holt_list_init(&dial->answers);
   holt_timer_init(&dial->timer, dial->links->env, on_timer, dial);
   dial->timer.slack_ms = HOLT_ANY_SLACK;
   holt_list_push(&dial->links->dials->all, &dial->node);

@@ -15,16 +15,6 @@ void holt__dials_free(struct holt_links *links) {
   free(links->dials);
 }
 
-/* The dial of this address; at a client, its only dial. NULL: none. */
-static struct holt__dial *find(struct holt_links *links, const char *address) {
-  HOLT_LIST_EACH(&links->dials->all, node, next) {
-    struct holt__dial *dial = HOLT_CONTAINER(node, struct holt__dial, node);
-    if (holt__peer_is_hidden(dial->peer) || holt_peer_link(dial->peer) == NULL) continue;
-    if (links->config.is_client || strcmp(holt_peer_address(dial->peer), address) == 0) return dial;
-  }
-  return NULL;
-}
-
 static struct holt__dial *start(struct holt_links *links, const char *address) {
   links->has_met = true;
   struct holt_link *kept = links->config.is_client ? holt_links_first(links) : NULL; /* it has one link */
@@ -41,7 +31,7 @@ int holt_links_connect(struct holt_links *links, const char *address, struct hol
   if (links->is_closed) return holt_err_code(err, HOLT_ECLOSED);
   bool is_new_choice =
       links->config.is_client && links->dials->dialer->add(links->dials->dialer_arg, address);
-  struct holt__dial *dial = find(links, address);
+  struct holt__dial *dial = holt__dial_find(links, address);
   if (dial == NULL)
     dial = start(links, address);
   else if (is_new_choice && dial->delay_ms > 0)
@@ -54,7 +44,7 @@ int holt_links_connect(struct holt_links *links, const char *address, struct hol
 
 void holt_links_meet(struct holt_links *links, const char *name, const char *address) {
   if (links->is_closed) return;
-  struct holt__dial *dial = find(links, address);
+  struct holt__dial *dial = holt__dial_find(links, address);
   if (dial == NULL) {
     dial = start(links, address);
     dial->is_met = true;
@@ -65,7 +55,7 @@ void holt_links_meet(struct holt_links *links, const char *name, const char *add
 
 void holt_links_dialled(struct holt_links *links, const char *address, struct holt_stream *stream,
                         const struct holt_err *err) {
-  struct holt__dial *dial = find(links, address);
+  struct holt__dial *dial = holt__dial_find(links, address);
   HOLT_ASSERT(dial != NULL);
   HOLT_ASSERT(dial->state == DIAL_WAITING);
   holt__peer_set_address(dial->peer, address);

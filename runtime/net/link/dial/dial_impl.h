@@ -46,6 +46,11 @@ struct holt__dial {
     double offset_s;   /* Of the wall clock, when that wait began. */
   } refused;
 
+  /* See last_answer.c. */
+  struct holt_list answers;
+  unsigned answer_count;
+  bool is_confirmed; /* A node has answered at the address since the link was last lost. */
+
   /* See host_names.c. */
   struct holt_dial_result last;
   struct holt_seed_name *seed_name; /* NULL unless the address has a host name. */
@@ -104,6 +109,15 @@ void holt__dial_move(struct holt__dial *dial, enum holt__dial_state to);
 void holt__dial_stop_attempt(struct holt__dial *dial);
 /* The same, and stop the overdue dial. */
 void holt__dial_stop(struct holt__dial *dial);
+/* The dial of this address; at a client, its only dial. NULL: none. */
+struct holt__dial *holt__dial_find(struct holt_links *links, const char *address);
+
+/* last_answer.c */
+/* The on_identified of holt__handshake_ops. */
+int holt__answer_accept(void *dial, const char *name, struct holt_err *err);
+/* Whether the present attempt uses the last answer for a host name that is not found. */
+bool holt__answer_is_fallback(const struct holt__dial *dial);
+void holt__answers_free(struct holt__dial *dial);
 
 /* backoff.c */
 /* The wait after an attempt that has failed with this code. */

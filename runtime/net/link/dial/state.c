@@ -32,6 +32,15 @@ void holt__dial_stop(struct holt__dial *dial) {
   dial->overdue = NULL;
 }
 
+struct holt__dial *holt__dial_find(struct holt_links *links, const char *address) {
+  HOLT_LIST_EACH(&links->dials->all, node, next) {
+    struct holt__dial *dial = HOLT_CONTAINER(node, struct holt__dial, node);
+    if (holt__peer_is_hidden(dial->peer) || holt_peer_link(dial->peer) == NULL) continue;
+    if (links->config.is_client || strcmp(holt_peer_address(dial->peer), address) == 0) return dial;
+  }
+  return NULL;
+}
+
 /* The dial of a peer that waits for its next attempt, or NULL. */
 static struct holt__dial *waiting_dial(const struct holt_peer *peer) {
   struct holt__dial *dial = holt__peer_owner(peer);

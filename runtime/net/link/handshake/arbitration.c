@@ -127,7 +127,10 @@ static bool wins(const struct holt__handshake *newcomer, const struct holt_link 
 
 void holt__handshake_decide(struct holt__handshake *handshake) {
   struct holt_err err;
-  if (holt__handshake_check_hello(handshake, &err) != 0) {
+  int rc = holt__handshake_check_hello(handshake, &err);
+  if (rc == 0 && handshake->peer != NULL)
+    rc = handshake->ops->on_identified(handshake->arg, handshake->greeting->hello.name, &err);
+  if (rc != 0) {
     holt__handshake_refuse(handshake, &err);
     return;
   }

@@ -9,8 +9,10 @@
 
 struct holt__handshake;
 
-/* For the one that has dialled. Neither is called after holt__handshake_abandon. */
+/* For the one that has dialled. None is called after holt__handshake_abandon. */
 struct holt__handshake_ops {
+  /* The node of this name (borrowed) has answered, and passed all checks. An error refuses it. */
+  int (*on_identified)(void *arg, const char *name, struct holt_err *err);
   /* The connection is closed, and the handshake must not be used any more. Its link has not been told yet. */
   void (*on_closed)(void *arg, const struct holt_conn_end *end);
   /* The link has been told. `err` may be NULL. */

@@ -123,6 +123,7 @@ static void push_peer(lua_State *L, struct holt_peer *peer) {
   if (status.name[0] != '\0') holt__set_text(L, "name", status.name);
   if (holt_link_is_client(link)) holt__set_bool(L, "client", true);
   if (holt_peer_is_own(peer)) holt__set_bool(L, "self", true);
+  if (holt_peer_is_linked_elsewhere(peer)) holt__set_text(L, "place", holt_peer_place(peer));
   if (holt_peer_is_probing(peer)) holt__set_bool(L, "probing", true);
   if (holt_link_is_silent(link)) holt__set_bool(L, "silent", true);
   if (status.id != 0) holt__set_hex(L, "id", status.id);
