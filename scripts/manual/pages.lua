@@ -74,6 +74,7 @@ local VARIABLES = {
   HOLT_UP = false,
   HOLT_UP_FILE = false,
   HOLT_UP_RESTARTS = false,
+  HOLT_UP_STOPPING = false,
   ASAN_OPTIONS = false,
   LD_PRELOAD = false,
   HOME = "Prompts keep their history there, in `.holt_history`.",
