@@ -421,7 +421,7 @@ local SHARED_FLAGS = {
     "listen", "connect", "advertise", "node", "retry", "keys", "secret-file", "insecure" },
   { title = "Flags for values", verb = "get", "json-key", "json", "local" },
   { title = "Flags for entries", verb = "journal export", "meta", "only", "key" },
-  { title = "Flags for certificates", verb = "keys issue", "dir", "days", "allow", "deny" },
+  { title = "Flags for certificates", verb = "keys issue", "dir", "days", "host", "allow", "deny" },
 }
 
 local function flag_row(flag)

@@ -91,7 +91,7 @@ end
 -- The options of a node, and its row's `cluster` if that was merged. Each node has a folder and a certificate of its own.
 local function options_of(file, node)
   local given = merged(file.options, node.options)
-  for _, name in ipairs({ "data", "keys" }) do
+  for _, name in ipairs({ "data", "keys", "http_keys" }) do
     if type(given[name]) == "string" then
       given[name] = given[name]:gsub("{name}", function() return node.name end)
     end

@@ -713,9 +713,10 @@ function core.keys_authority() end
 ---@param name string
 ---@param rules string
 ---@param days integer
+---@param hosts? string[] IP addresses and DNS names.
 ---@return string|nil pem The node's certificate and key.
 ---@return holt.Error? err invalid, corrupt, expired
-function core.keys_issue(authority, name, rules, days) end
+function core.keys_issue(authority, name, rules, days, hosts) end
 
 ---@param authority string
 ---@param revoked { serial: string, at: integer }[]

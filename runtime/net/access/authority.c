@@ -196,12 +196,43 @@ static int add_rules(X509 *certificate, struct holt_buf text, struct holt_err *e
   return holt_extension_add(certificate, text, err);
 }
 
-/* Clients of HTTPS look for the name there, not in the subject. */
-static void add_host_name(X509 *certificate, const char *name) {
-  char value[80];
-  if (name[strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-.")] != '\0') return;
-  snprintf(value, sizeof value, "DNS:%s", name);
-  add_extension(certificate, NID_subject_alt_name, value);
+/* `value` is taken. */
+static void push_alt_name(GENERAL_NAMES *names, int type, ASN1_STRING *value) {
+  GENERAL_NAME *name = GENERAL_NAME_new();
+  HOLT_ASSERT(name != NULL);
+  GENERAL_NAME_set0_value(name, type, value);
+  must(sk_GENERAL_NAME_push(names, name));
+}
+
+/* Returns false for a name with characters that a DNS name cannot have. */
+static bool push_dns_name(GENERAL_NAMES *names, const char *name) {
+  size_t len = strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-.");
+  if (name[len] != '\0') return false;
+  ASN1_IA5STRING *value = ASN1_IA5STRING_new();
+  HOLT_ASSERT(value != NULL);
+  must(ASN1_STRING_set(value, name, -1));
+  push_alt_name(names, GEN_DNS, value);
+  return true;
+}
+
+/* HTTPS clients look for the host among the subject alternative names, not in the subject. */
+static int add_alt_names(X509 *certificate, const struct holt_grant *grant, struct holt_err *err) {
+  GENERAL_NAMES *names = GENERAL_NAMES_new();
+  HOLT_ASSERT(names != NULL);
+  (void)push_dns_name(names, grant->name);
+  int rc = 0;
+  for (size_t i = 0; rc == 0 && i < grant->host_count; i++) {
+    const char *host = grant->hosts[i];
+    ASN1_OCTET_STRING *address = a2i_IPADDRESS(host);
+    if (address != NULL)
+      push_alt_name(names, GEN_IPADD, address);
+    else if (strcmp(host, grant->name) != 0 && !push_dns_name(names, host))
+      rc = holt_err_set(err, HOLT_EINVAL, "the host '%.80s' is neither an IP address nor a DNS name", host);
+  }
+  if (rc == 0 && sk_GENERAL_NAME_num(names) > 0)
+    must(X509_add1_ext_i2d(certificate, NID_subject_alt_name, names, 0, 0));
+  GENERAL_NAMES_free(names);
+  return rc;
 }
 
 static int fill(X509 *certificate, const struct authority *authority, const struct holt_grant *grant,
@@ -217,7 +248,8 @@ static int fill(X509 *certificate, const struct authority *authority, const stru
   add_extension(certificate, NID_basic_constraints, "critical,CA:FALSE");
   add_extension(certificate, NID_key_usage, "critical,digitalSignature");
   add_extension(certificate, NID_ext_key_usage, "serverAuth,clientAuth");
-  add_host_name(certificate, grant->name);
+  rc = add_alt_names(certificate, grant, err);
+  if (rc != 0) return rc;
   add_extension(certificate, NID_subject_key_identifier, "hash");
   AUTHORITY_KEYID *id = key_id_of(authority->certificate);
   if (id != NULL) must(X509_add1_ext_i2d(certificate, NID_authority_key_identifier, id, 0, 0));

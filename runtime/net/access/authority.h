@@ -17,14 +17,16 @@ enum {
 void holt_authority_new(int64_t now_s, struct holt_writer *certificate, struct holt_writer *key);
 
 struct holt_grant {
-  const char *name;      /* of the node */
-  struct holt_buf rules; /* as in access/rules.h; empty: everything is allowed */
-  unsigned days;         /* cut at the authority's end */
+  const char *name;         /* of the node */
+  struct holt_buf rules;    /* as in access/rules.h; empty: everything is allowed */
+  unsigned days;            /* cut at the authority's end */
+  const char *const *hosts; /* IP addresses and DNS names. The caller checks the syntax of the names. */
+  size_t host_count;
 };
 
 /* Append a node's certificate, then its private key. `authority` is the PEM text of certificate and key.
- * Errors: HOLT_EINVAL name, rules or days cannot be, or `authority` is not one; HOLT_ECORRUPT; HOLT_EEXPIRED
- * the authority is. On error nothing was appended. */
+ * Errors: HOLT_EINVAL name, rules, hosts or days cannot be, or `authority` is not one; HOLT_ECORRUPT;
+ * HOLT_EEXPIRED the authority is. On error nothing was appended. */
 int holt_authority_issue(struct holt_buf authority, const struct holt_grant *grant, int64_t now_s,
                          struct holt_writer *out, struct holt_err *err);
 

@@ -10,6 +10,7 @@
 -- @module holt.cli.keys.folder
 local core = require("holt.core")
 local file_of = require("holt.link.grants").file_of
+local host_names = require("holt.cli.keys.hosts")
 local index = require("holt.cli.keys.index")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
@@ -23,6 +24,7 @@ local M = {}
 local DEFAULT = "keys"
 local LIST = "%-%-%-%-%-BEGIN X509 CRL%-%-%-%-%-.-%-%-%-%-%-END X509 CRL%-%-%-%-%-\n?"
 
+M.DEFAULT = DEFAULT
 M.FLAG = { "dir", value = "DIR", help = "directory of the certificate authority (default: keys)" }
 
 ---@class holt.KeysFolder
@@ -168,12 +170,19 @@ end
 ---@param name string
 ---@param rules string
 ---@param days integer
+---@param hosts? string[] Default: those of the name's previous certificate.
 ---@return string path
 ---@return holt.Issued
-function Folder:issue(name, rules, days)
-  local own = transfer.must(core.keys_issue(self.certificate .. self.key, name, rules, days))
+function Folder:issue(name, rules, days, hosts)
+  hosts = hosts or host_names.of(index.newest(self.issued, name))
+  local clash = host_names.clash(self.issued, name, hosts)
+  if clash then
+    transfer.fail("%s", clash)
+  end
+  local own = transfer.must(core.keys_issue(self.certificate .. self.key, name, rules, days, hosts))
   local made = transfer.must(core.keys_read(own)).certificates[1]
   local entry = { name = name, serial = made.serial, from = made.from, expires = made.expires, rules = made.rules }
+  entry.hosts = hosts[1] and hosts
   table.insert(self.issued, entry)
   self:save_index() -- first: what is not in the index cannot be revoked
   local list = paths.read(self.path .. "/revoked.crl")

@@ -2,6 +2,7 @@
 -- @module holt.cli.keys.grant
 local core = require("holt.core")
 local folder = require("holt.cli.keys.folder")
+local host_names = require("holt.cli.keys.hosts")
 local index = require("holt.cli.keys.index")
 local lists = require("holt.util.lists")
 local term = require("holt.cli.lib.term")
@@ -13,6 +14,8 @@ M.DAYS = 365
 M.FLAGS = {
   folder.FLAG,
   { "days", value = "N", help = "days for which the certificate is valid (default: 365)", kind = "integer", min = 1 },
+  { "host", value = "HOST", is_repeatable = true,
+    help = "an IP address or dotted DNS name at which HTTPS clients reach the node (default: the hosts of its previous certificate)" },
   { "allow", value = "RULE", is_repeatable = true,
     help = 'an allow rule, written "PERMISSION PATTERN"; anything that is not allowed is then denied, and the previous rules are dropped' },
   { "deny", value = "RULE", is_repeatable = true,
@@ -115,16 +118,31 @@ local function tell_rules(entry, before)
   end
 end
 
+---The hosts that the flags give, or nil if they give none.
+---@param values table
+---@return string[]|nil
+local function hosts_of(values)
+  local hosts = {}
+  for i, text in ipairs(values.host or {}) do
+    hosts[i] = host_names.parse(text)
+      or transfer.fail("--host '%s': expected an IP address or a DNS name with a dot, such as n1.example.org, without a port", text)
+  end
+  return hosts[1] and host_names.union(hosts)
+end
+
 ---Issue a certificate. Print where the node's file is, its rules, and what to type next.
 ---@param authority holt.KeysFolder
 ---@param name string
 ---@param given holt.GivenRules
----@param days? integer
-function M.issue(authority, name, given, days)
+---@param values table The flags.
+function M.issue(authority, name, given, values)
   local before = index.newest(authority.issued, name)
-  local path, entry = authority:issue(name, rules_after(given, before), days or M.DAYS)
+  local path, entry = authority:issue(name, rules_after(given, before), values.days or M.DAYS, hosts_of(values))
   term.print(path)
   tell_rules(entry, before)
+  if entry.hosts then
+    term.note("%s has these hosts: %s", entry.name, table.concat(entry.hosts, ", "))
+  end
   term.note("%s has the keys that node %s needs, valid until %s. Copy it to the node's machine, and start the node with it:\n"
     .. "  scp %s HOST:\n  holt run node.lua --name %s --keys %s", path, entry.name, index.date(entry.expires):sub(1, 10),
     folder.quote(path), folder.quote(entry.name), folder.quote(path:match("[^/]*$")))

@@ -2,6 +2,7 @@
 -- @module holt.cli.keys.index
 local errors = require("holt.errors")
 local json = require("holt.json")
+local lists = require("holt.util.lists")
 local time = require("holt.time")
 
 local M = {}
@@ -16,11 +17,12 @@ M.DAYS_LEFT = 30 -- a certificate with less than that is marked
 ---@field expires integer
 ---@field chain_expires? integer The earliest end of it and the authorities above it, where they are known.
 ---@field rules? string
+---@field hosts? string[] Its IP addresses and DNS names, besides the name of the node.
 ---@field revoked? integer
 ---@field is_revoked? boolean Where a list says so, but not when.
 ---@field is_replaced? boolean When it was read, there was a newer one of that name.
 
-local ORDER = { "name", "serial", "from", "expires", "rules", "revoked" }
+local ORDER = { "name", "serial", "from", "expires", "rules", "hosts", "revoked" }
 
 ---@param seconds integer
 ---@return string
@@ -34,13 +36,20 @@ local function seconds_of(text)
   return seconds and math.tointeger(math.floor(seconds)) or nil
 end
 
+local function is_list_of_strings(value)
+  return type(value) == "table" and not lists.any(value, function(item) return type(item) ~= "string" end)
+end
+
 local function entry_of(line)
   local found = json.decode(line)
   if type(found) ~= "table" or type(found.name) ~= "string" or type(found.serial) ~= "string" then
     return nil
+  elseif found.hosts and not is_list_of_strings(found.hosts) then
+    return nil
   end
   local entry = { name = found.name, serial = found.serial, from = seconds_of(found.from), expires = seconds_of(found.expires) }
   entry.rules = type(found.rules) == "string" and found.rules or nil
+  entry.hosts = found.hosts
   entry.revoked = seconds_of(found.revoked)
   local is_whole = entry.from and entry.expires and (entry.rules or not found.rules) and (entry.revoked or not found.revoked)
   return is_whole and entry or nil
@@ -79,7 +88,7 @@ end
 function M.write(list)
   local lines = {}
   for i, entry in ipairs(list) do
-    local texts = { name = entry.name, serial = entry.serial, rules = entry.rules, from = M.date(entry.from) }
+    local texts = { name = entry.name, serial = entry.serial, rules = entry.rules, hosts = entry.hosts, from = M.date(entry.from) }
     texts.expires, texts.revoked = M.date(entry.expires), entry.revoked and M.date(entry.revoked)
     local parts = {}
     for _, key in ipairs(ORDER) do

@@ -7,8 +7,8 @@ return {
   name = "keys renew",
   usage = "holt keys renew NAME [options]",
   summary = "Renew a node's certificate. The command replaces NAME.keys with a new certificate and private key. The permission rules carry "
-    .. "over unless you give --allow or --no-rules. The old certificate stays valid until it expires. A running node does not need a "
-    .. "restart.",
+    .. "over unless you give --allow or --no-rules, and the hosts unless you give --host. The old certificate stays valid until it "
+    .. "expires. A running node does not need a restart.",
   examples = {
     { "holt keys renew n2", "renew the certificate for another year" },
     { "holt keys renew gauge --allow \"emit readings.>\" --days 30", "renew it for 30 days, with different permissions" },
@@ -24,7 +24,7 @@ return {
       transfer.fail("%s was revoked; to let the node connect again, run: %s",
         name, folder.command(authority.path, "issue " .. folder.quote(name)))
     end
-    grant.issue(authority, name, rules, values.days)
+    grant.issue(authority, name, rules, values)
     return 0
   end,
 }

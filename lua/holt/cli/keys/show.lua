@@ -29,6 +29,7 @@ local function object_of(entry, now)
   if (entry.chain_expires or entry.expires) < entry.expires then
     object.authority_expires = index.date(entry.chain_expires)
   end
+  object.hosts = entry.hosts
   object.issuer, object.is_authority, object.has_key = entry.issuer, entry.is_authority, entry.has_key
   return object
 end
@@ -67,6 +68,9 @@ local function print_details(entry, now)
   term.print("serial     " .. entry.serial)
   if entry.issuer and not entry.is_authority then
     term.print("issuer     " .. entry.issuer .. (entry.is_vouched and "" or ", which is NOT in this file"))
+  end
+  if entry.hosts then
+    term.print("hosts      " .. table.concat(entry.hosts, ", "))
   end
   for i, rule in ipairs(rules_of(entry)) do
     term.print((i == 1 and "rules      " or "           ") .. rule)

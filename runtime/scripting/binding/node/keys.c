@@ -54,7 +54,21 @@ static int l_authority(lua_State *L) {
   return 2;
 }
 
-/* keys_issue(authority, name, rules, days) -> certificate and private key | nil, err */
+/* The strings of the list at `index`, in a block that Lua collects. Their bytes belong to the list. */
+static const char **check_hosts(lua_State *L, int index, size_t *count) {
+  luaL_checktype(L, index, LUA_TTABLE);
+  *count = lua_rawlen(L, index);
+  const char **hosts = lua_newuserdatauv(L, (*count + 1) * sizeof *hosts, 0);
+  for (size_t i = 0; i < *count; i++) {
+    luaL_argcheck(L, lua_rawgeti(L, index, (lua_Integer)i + 1) == LUA_TSTRING, index,
+                  "expected a list of strings");
+    hosts[i] = lua_tostring(L, -1);
+    lua_pop(L, 1);
+  }
+  return hosts;
+}
+
+/* keys_issue(authority, name, rules, days, hosts?) -> certificate and private key | nil, err */
 static int l_issue(lua_State *L) {
   struct holt_buf authority = holt__check_buf(L, 1);
   lua_Integer days = luaL_checkinteger(L, 4);
@@ -63,6 +77,7 @@ static int l_issue(lua_State *L) {
                              .days = days < 0           ? 0
                                      : days > INT32_MAX ? INT32_MAX
                                                         : (unsigned)days};
+  if (!lua_isnoneornil(L, 5)) grant.hosts = check_hosts(L, 5, &grant.host_count);
   struct holt_err err;
   struct box *box = push_box(L);
   if (holt_authority_issue(authority, &grant, now_s(L), &box->texts[0], &err) != 0)
