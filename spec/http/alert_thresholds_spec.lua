@@ -104,6 +104,15 @@ end
 describe("each rule for Prometheus", function()
   local rules = holt.file.read("docs/reference/alerts.md"):match("```yaml\n(groups:.-)```")
 
+  local function run_promtool(series, checks)
+    local file = {
+      rule_files = { test.write("rules.yml", rules) },
+      tests = { { interval = "1m", input_series = series, promql_expr_test = checks } },
+    }
+    local result = holt.process.run({ "build/tools/promtool", "test", "rules", test.write("test.json", json.encode(file)) })
+    assert.matches("SUCCESS", result.stdout .. result.stderr)
+  end
+
   it("has a case here", function()
     local names = {}
     for name in rules:gmatch("alert: (%w+)") do
@@ -126,11 +135,25 @@ describe("each rule for Prometheus", function()
         exp_samples = { { labels = ("{%s}"):format(scrape_labels(rule, "sick")), value = case.is_combined and 1 or 2 } },
       })
     end
-    local file = {
-      rule_files = { test.write("rules.yml", rules) },
-      tests = { { interval = "1m", input_series = series, promql_expr_test = checks } },
-    }
-    local result = holt.process.run({ "build/tools/promtool", "test", "rules", test.write("test.json", json.encode(file)) })
-    assert.matches("SUCCESS", result.stdout .. result.stderr)
+    run_promtool(series, checks)
+  end)
+
+  it("for losses and errors fires for what a node counted before its first scrape, for five minutes", function()
+    local series = {}
+    local firing = {}
+    for rule, counter in pairs({
+      HoltEventsLost = "holt_events_lost_total",
+      HoltEventsDropped = "holt_events_dropped_total",
+      HoltHandlersRaise = "holt_handler_errors_total",
+      HoltJournalDamaged = 'holt_journal_damaged_total{journal="sales"}',
+    }) do
+      for cluster, values in pairs({ sick = { 7, "10+60x20" }, healthy = { 0, "10+60x20" }, old = { 7, "900+60x20" } }) do
+        add_series(series, counter, scrape_labels(rule, cluster), values[1])
+        add_series(series, "holt_uptime_seconds", scrape_labels(rule, cluster), values[2])
+      end
+      table.insert(firing, { labels = ('{alertname="%s",cluster="sick"}'):format(rule), value = 2 })
+    end
+    local expr = "count by (alertname, cluster) (ALERTS)"
+    run_promtool(series, { { expr = expr, eval_time = "4m", exp_samples = firing }, { expr = expr, eval_time = "5m" } })
   end)
 end)

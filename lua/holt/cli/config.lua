@@ -191,6 +191,11 @@ local function warn_of_keys(node, not_issued)
   if unreadable then
     term.say("warning: node '%s': %s", node.name, not_issued or unreadable.message)
   end
+  local http_keys = value_of(node, "http_keys")
+  local http_error = http_keys and select(2, tls.read(http_keys))
+  if http_error then
+    term.say("warning: node '%s': option 'http_keys': %s", node.name, http_error.message)
+  end
   for _, address in ipairs(value_of(node, "transport") == "tcp" and not value_of(node, "insecure") and list_of(node, "listen") or {}) do
     if not address:find("^unix:") and not core.address_is_local(address) then
       term.say("warning: node '%s' listens at %s, which other machines can reach; it starts only with 'keys', or with insecure = true",

@@ -96,6 +96,7 @@ local verb = {
     { "data", value = "FOLDER", help = "data directory for the cluster's log and snapshots (default: none; they are kept in memory)" },
     { "http", value = "ADDRESS",
       help = "serve the dashboard, /metrics, /health, /live, /ready and /status on this address; implies --trace" },
+    { "http-keys", value = "FILE", help = "serve HTTPS on the --http port with this certificate and key, instead of those of --keys" },
     { "http-reuse-port", help = "share the --http port with other nodes on this machine" },
     { "http-links", help = "with --keys: accept links at /holt on the --http port, for nodes that connect with wss://" },
     { "trusted-proxies", value = "NETWORK", is_repeatable = true,

@@ -229,11 +229,27 @@ end
 
 --- Keys ---------------------------------------------------------------------------------------------------------------
 
-local function read_keys(key_files)
+local function read_pem(key_files)
   if #key_files == 1 and tls_secret.is_folder(key_files[1]) then
     return tls_secret.read(key_files[1])
   end
   return read_files(key_files)
+end
+
+local function read_keys(node, key_files)
+  local pem, err = read_pem(key_files)
+  if not pem then
+    return nil, err
+  end
+  local settings = node:settings()
+  local link_keys = (settings.keys or {}).value
+  if link_keys and key_files[1] == (settings.http_keys or {}).value then
+    local problem = tls.http_keys_problem(node, link_keys, pem)
+    if problem then
+      return errors.fail("invalid", ("%s: %s"):format(key_files[1], problem))
+    end
+  end
+  return pem
 end
 
 -- Returns the error, if they cannot be used.
@@ -272,7 +288,7 @@ local function watch_keys(self)
   while true do
     warn_of_expiry(self)
     core.sleep(tls.interval)
-    local pem, err = read_keys(self.key_files)
+    local pem, err = read_keys(self.node, self.key_files)
     if pem and pem ~= self.pem then
       err = use_keys(self, pem)
     end
@@ -360,7 +376,7 @@ function Server.new(node, settings, key_files, wire)
     departed = wait_queue.new() }, Server)
   self:configure(settings)
   self.evictable = { open = Lru.new(), work = Lru.new() }
-  local pem, err = read_keys(key_files) -- without waiting: no event and no request may come before the script has set its handlers
+  local pem, err = read_keys(node, key_files) -- without waiting: no event and no request may come before the script has set its handlers
   if not err then
     self.listener, err = core.listen(settings.listen, settings.reuse_port)
   end

@@ -5,6 +5,7 @@
 local core = require("holt.core")
 local decode = require("holt.util.text").decode
 local errors = require("holt.errors")
+local lists = require("holt.util.lists")
 local log_limit = require("holt.script.log_limit")
 local paths = require("holt.util.paths")
 local revocations = require("holt.link.revocations")
@@ -17,6 +18,7 @@ local M = {}
 M.interval = 10
 
 local DAY = 24 * 60 * 60
+local CERTIFICATE = "%-%-%-%-%-BEGIN CERTIFICATE%-%-%-%-%-.-%-%-%-%-%-END CERTIFICATE%-%-%-%-%-"
 local SAVED_LISTS = "revocations.pem" -- in the data directory
 local SOON = 30 * DAY -- a certificate that ends within this time is warned about
 
@@ -142,6 +144,43 @@ local function rules_of(node, text)
     local is_own = certificate.name == node.name or certificate.name == node.name:match("^(.*)#")
     if is_own and certificate.rules then
       return (core.rules_read(certificate.rules))
+    end
+  end
+end
+
+---@param text string
+---@return table[]
+local function certificates_in(text)
+  local keys = core.keys_read(text)
+  return keys and keys.certificates or {}
+end
+
+---Whether an authority in `keys` has signed a certificate that is not self-signed.
+---@param certificate string
+---@param keys string
+---@return boolean
+local function is_issued_by(certificate, keys)
+  local alone = certificates_in(certificate)[1] or {}
+  local with_keys = certificates_in(certificate .. "\n" .. keys)[1] or {}
+  return with_keys.is_vouched == true and not alone.is_vouched
+end
+
+---Why a node must not use a text as its `http_keys`, or nil.
+---@param node holt.Node
+---@param path string Its option `keys`.
+---@param text string
+---@return string|nil
+function M.http_keys_problem(node, path, text)
+  local files = files_of[node]
+  local keys = files and files.in_force or M.read(path) or ""
+  local own = lists.find_by(certificates_in(keys), "has_key", true)
+  if not own or not own.rules then
+    return nil
+  end
+  for certificate in text:gmatch(CERTIFICATE) do
+    if is_issued_by(certificate, keys) then
+      return "its certificate is from the authority of the links, where it could bypass this node's rules; "
+        .. "take http_keys from another authority: holt keys init --dir keys/http"
     end
   end
 end

@@ -28,6 +28,7 @@ M.METRICS = {
     { "events_queued", "queued", "Events that wait for their handlers." },
     { "handler_errors_total", "errors", "Handlers and tasks that raised an error." },
     { "slow_handlers_total", "slow_handlers", "Times that Lua code blocked the event loop for longer than handler_warning." },
+    { "uptime_seconds", "uptime", "Time since the node started. A reload does not reset it." },
     { "tasks", "tasks", "Tasks that have not ended, handlers included." },
     { "links", "links", "Links that are up, without the links of clients." },
     { "data_deleted", "data_deleted", "Whether files that the node writes to were deleted from its data directory." },
@@ -269,6 +270,15 @@ M.ALERTS = {
   copy_stopped = { rules = "HoltCopyStopped", has_error_code = true, when = "An offline copy cannot follow the cluster." },
 }
 
+---An expression for a counter that rose within five minutes. `increase` alone misses what a node counted before its first scrape.
+---@param counter string
+---@param label? string The counter's own label.
+---@return string
+local function has_risen(counter, label)
+  local operator = label and ("and ignoring (%s)"):format(label) or "and"
+  return ("increase(%s[5m]) > 0 or (%s > 0 %s holt_uptime_seconds < 300)"):format(counter, counter, operator)
+end
+
 ---The name, the expression, and for how long it must hold. A rule may also tell of something that no node raises.
 ---A rule aggregates with `without`, so that it keeps the labels of the scrape and does not mix two clusters.
 ---@type { [1]: string, [2]: string, [3]?: string, summary?: string }[]
@@ -286,7 +296,7 @@ M.RULES = {
     .. "and holt_cluster_max_state_bytes > holt_cluster_own_max_state_bytes" },
   { "HoltJournalStopped", "holt_journal_writable == 0" },
   { "HoltJournalStalled", "holt_journal_stalls > 0", "1m" },
-  { "HoltJournalDamaged", "increase(holt_journal_damaged_total[5m]) > 0" },
+  { "HoltJournalDamaged", has_risen("holt_journal_damaged_total", "journal") },
   { "HoltCopyStopped", "holt_copy_stopped == 1", "1m" },
   { "HoltCopyIsStale", "holt_copy_age_seconds >= 300 and holt_copy_current == 0", "1m" },
   { "HoltMemberAway", "holt_member_linked == 0", "5m" },
@@ -298,12 +308,12 @@ M.RULES = {
     summary = '{{ or $labels.client "Further clients" }}: {{ or $labels.problem "see holt fleet" }}' },
   { "HoltClientCertificateEnds", "min without (instance, pod) (holt_fleet_certificate_expiry_timestamp_seconds) - time() < 14 * 86400",
     summary = 'The certificate of {{ or $labels.client "a further client" }} ends within 14 days' },
-  { "HoltEventsLost", "increase(holt_events_lost_total[5m]) > 0" },
-  { "HoltEventsDropped", "increase(holt_events_dropped_total[5m]) > 0" },
+  { "HoltEventsLost", has_risen("holt_events_lost_total") },
+  { "HoltEventsDropped", has_risen("holt_events_dropped_total") },
   { "HoltLinkDown", "holt_link_up == 0 unless ignoring (peer) holt_client_served", "5m" },
   { "HoltSlowReceiver", "holt_slow_receiver_lag_seconds > 0", "1m" },
   { "HoltSpansDropped", "increase(holt_spans_dropped_total[5m]) > 0" },
-  { "HoltHandlersRaise", "increase(holt_handler_errors_total[5m]) > 0" },
+  { "HoltHandlersRaise", has_risen("holt_handler_errors_total") },
   { "HoltHandlerKeepsFailing", "increase(holt_handler_failures_total[5m]) > 0", "10m" },
   { "HoltHandlerEnded", "holt_handler_ended == 1" },
   { "HoltHandlerHangs",

@@ -289,6 +289,7 @@ end
 return function(node, rules)
   local out, stats, links = {}, assert(node:stats()), labelled("peer", (peers_of(node)))
   stats.tasks, stats.memory, stats.resident, stats.links = core.task_count(), core.memory().bytes, resident_bytes(), 0
+  stats.uptime = core.now() - node._started_at
   stats.errors = node.error_count or 0
   stats.data_deleted = node._is_data_deleted and 1 or 0
   for _, link in pairs(links) do

@@ -69,6 +69,7 @@ M.rules = {
   api_tokens = { "string" },
   http = { "string", example = 'http = ":8080"' },
   http_reuse_port = { "boolean" },
+  http_keys = { "string" },
   http_links = { "boolean" },
   dashboard_actions = { "boolean" },
   trusted_proxies = { "string|list", example = 'trusted_proxies = "10.0.0.0/8"' },

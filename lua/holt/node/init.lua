@@ -58,6 +58,7 @@ local MSGPACK = core.constants.codec.msgpack
 ---@field emitter_id? integer
 ---@field locks? table<table, any> The leases of the locks that it holds.
 ---@field own_rules? holt.Rules Those of its certificate.
+---@field _started_at number By the clock of `core.now`.
 ---@field is_tidy? boolean It has withdrawn what an earlier start left in the shared objects.
 local Node = {}
 Node.__index = Node
@@ -185,11 +186,13 @@ local function settings_problem(settings, origins)
       return ("option 'advertise': a cluster stores addresses of up to 127 bytes, not %d"):format(#address)
     end
   end
-  if settings.http_links and not settings.http then
-    return "option 'http_links' needs an address: add --http :8080, or the option http"
+  for _, name in ipairs({ "http_links", "http_keys", "dashboard_actions" }) do
+    if settings[name] and not settings.http then
+      return ("option '%s' needs an address: add --http :8080, or the option http"):format(name)
+    end
   end
-  if settings.dashboard_actions and not settings.http then
-    return "option 'dashboard_actions' needs an address: add --http :8080, or the option http"
+  if settings.http_keys == "" then
+    return "option 'http_keys' is empty: name a PEM file, or leave it out"
   end
   return type(settings.transport) == "table" and transport.problem(settings.transport)
     or tls.problem(settings)
@@ -212,9 +215,9 @@ local function start_monitor(node, settings)
       local text = "the API at %s would let all who reach it read and write everything; give it tokens (api_tokens, --api-tokens FILE)"
       error(errors.new("insecure", text:format(settings.http)), 0)
     end
-    local has_tls = is_outside and settings.keys ~= nil
-    local web = node:http({ listen = settings.http, dashboard = true, tls = has_tls, api = settings.api, api_tokens = settings.api_tokens,
-      insecure = is_outside and not has_tls and settings.insecure, reuse_port = settings.http_reuse_port,
+    local keys = settings.http_keys or (is_outside and settings.keys ~= nil)
+    local web = node:http({ listen = settings.http, dashboard = true, tls = keys, api = settings.api, api_tokens = settings.api_tokens,
+      insecure = is_outside and not keys and settings.insecure, reuse_port = settings.http_reuse_port,
       links = settings.http_links, trusted_proxies = list_of(settings.trusted_proxies), dashboard_actions = settings.dashboard_actions })
     node[fields.HTTP_ADDRESS] = web.url:match("//(.*)")
     core.log("info", ("%s: dashboard at %s/dashboard"):format(node.name, web.url))
@@ -283,6 +286,7 @@ function M.new(given)
   node[peers.CHANGED], node[fields.LINK_PORTS] = wait_queue.new(), {}
   cluster.attach(node, settings)
   node.journals_open = {}
+  node._started_at = core.now()
   node.events = emitter.new("node.events", events.NODE_EVENTS, function(name, count)
     events.listens(node, name, count)
   end)

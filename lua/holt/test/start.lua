@@ -290,6 +290,7 @@ function M.up(what, given)
   local plan, path = resolve(what, env)
   local text, list, http_ports = paths.read(path), {}, {}
   for _, one in ipairs(plan.nodes) do
+    one.options.http_keys = nil -- That file belongs to the real machine.
     one.env = merged(variables(merged(quick(one.options), given.options)), one.env, given.env, data.variables(given.args, given.env), {
       HOLT_DATA = env.HOLT_DATA or data.substitute(one, given.env or {}, type(what) == "table"),
       HOLT_HTTP = env.HOLT_HTTP or free_http_address(one, http_ports),

@@ -86,6 +86,7 @@
 ---@field hold_version? boolean
 ---@field cluster_name? string Replaces the name in `cluster`. A client with neither takes the cluster that it meets.
 ---@field http? string Serve the dashboard, /metrics, /health, /live, /ready and /status at this address. Includes `trace`.
+---@field http_keys? string Serve HTTPS at that port with [these keys](../run/operations.md#from-other-machines) instead of `keys`.
 ---@field http_reuse_port? boolean Share that port with other nodes of this machine that set it too.
 ---@field http_links? boolean Take [links through HTTPS](../use/transports.md#through-https) at `/holt` of that port. It needs `keys`.
 ---@field trusted_proxies? string|string[] Addresses or networks, besides this machine, whose `X-Forwarded-For` counts for such links.

@@ -31,6 +31,7 @@ local function simulate_links()
     local settings, origins = resolve(given)
     had_keys[settings] = settings.keys ~= nil
     settings.keys, settings.accept_plain, settings.insecure = nil, nil, true
+    settings.http_keys = nil
     if settings.transport == "tls" or settings.transport == "unix" then
       settings.transport = nil
     end
