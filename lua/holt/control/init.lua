@@ -133,9 +133,15 @@ local function unpacked(text)
   return select(2, must(core.msgpack_decode(bytes)))
 end
 
+-- A bridge with exports replaces the node's `emit`, and the listeners at its broker are unknown.
+local function may_be_heard(node, subject)
+  return rawget(node, "emit") ~= nil or core.node_may_be_heard(node, subject)
+end
+
 ---Emit an event. With `own` from the node that the socket belongs to, and `no_peer` if it has no peer.
 ---`packed` has the arguments exactly, as MessagePack in base64, and wins over `args`.
----@param request { subject: string, args?: any[], packed?: string, own?: boolean }
+---With `check_listeners` it gives `is_unheard`: whether the node knows that the event has no listener.
+---@param request { subject: string, args?: any[], packed?: string, own?: boolean, check_listeners?: boolean }
 function operations.emit(context, request, peer)
   local node = node_of(context, request, peer)
   if request.args and require("holt.api.schema").problem(request.args, { type = "array" }) then
@@ -149,6 +155,9 @@ function operations.emit(context, request, peer)
   end
   if before and node:stats().no_peer > before then
     error(errors.new("no_peer", ("node %s has no peer: the event went nowhere"):format(node.name)), 0)
+  end
+  if request.check_listeners then
+    return { is_unheard = not may_be_heard(node, request.subject) }
   end
   return true
 end

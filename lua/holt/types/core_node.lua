@@ -149,6 +149,12 @@ function core.cap_timeout(seconds) end
 ---@return number|nil
 function core.caller_time_left() end
 
+---False if the node knows the subscriptions behind all its links, and none takes an event that it emits with this subject.
+---@param node table
+---@param subject string A valid subject.
+---@return boolean
+function core.node_may_be_heard(node, subject) end
+
 ---Subjects and patterns that this node listens to, serves or emitted lately, and what others serve; some more than once.
 ---@param node table
 ---@param only_served? boolean

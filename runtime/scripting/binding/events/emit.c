@@ -9,6 +9,7 @@
 
 #include "base/cold.h"
 #include "base/mem.h"
+#include "scripting/binding/base/types.h"
 #include "scripting/binding/events/events.h"
 #include "scripting/binding/script/trace.h"
 
@@ -244,6 +245,15 @@ static int l_backlog(lua_State *L) {
   return 1;
 }
 
+/* may_be_heard(node, subject) -> boolean, for a subject that emit has accepted */
+static int l_may_be_heard(lua_State *L) {
+  const struct lua_node *node = holt__check_node(L, 1);
+  struct holt_buf subject = holt__check_buf(L, 2);
+  luaL_argcheck(L, subject.len > 0 && subject.len <= HOLT_SUBJECT_MAX, 2, "expected a subject");
+  lua_pushboolean(L, node->node == NULL || holt_events_may_be_heard(holt_node_events(node->node), subject));
+  return 1;
+}
+
 void holt__binding_emits(lua_State *L) {
   static const luaL_Reg functions[] = {{"node_emit", l_emit},
                                        {"on_unblockable_send", l_on_unblockable_send},
@@ -251,6 +261,7 @@ void holt__binding_emits(lua_State *L) {
                                        {"node_import", l_import},
                                        {"node_import_value", l_import_value},
                                        {"node_backlog", l_backlog},
+                                       {"node_may_be_heard", l_may_be_heard},
                                        {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
 }
