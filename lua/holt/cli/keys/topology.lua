@@ -15,7 +15,7 @@ local lists = require("holt.util.lists")
 local paths = require("holt.util.paths")
 local rows = require("holt.topology.rows")
 local term = require("holt.cli.lib.term")
-local topology = require("holt.topology")
+local topology = require("holt.topology") ---@type table The public type has only the shapes.
 local transfer = require("holt.cli.lib.transfer")
 
 local IS_WILDCARD = lists.set({ "0.0.0.0", "::" })
