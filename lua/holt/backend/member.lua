@@ -104,6 +104,10 @@ function M.further_subjects()
   return {}
 end
 
+---False if it is known that no listener takes an event that this node emits.
+---@type fun(node: holt.Node, subject: string): boolean
+M.may_be_heard = core.node_may_be_heard
+
 ---The boots of the graph's nodes, for a node that is no part of the graph.
 ---@type fun(node: holt.Node, timeout: number): string[]|nil
 function M.further_boots()

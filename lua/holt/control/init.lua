@@ -135,7 +135,7 @@ end
 
 -- A bridge with exports replaces the node's `emit`, and the listeners at its broker are unknown.
 local function may_be_heard(node, subject)
-  return rawget(node, "emit") ~= nil or core.node_may_be_heard(node, subject)
+  return rawget(node, "emit") ~= nil or node.backend.may_be_heard(node, tostring(subject))
 end
 
 ---Emit an event. With `own` from the node that the socket belongs to, and `no_peer` if it has no peer.
@@ -147,6 +147,7 @@ function operations.emit(context, request, peer)
   if request.args and require("holt.api.schema").problem(request.args, { type = "array" }) then
     error(errors.new("invalid", "emit may have \"args\", a list"), 0)
   end
+  local is_unheard = request.check_listeners and not may_be_heard(node, request.subject) -- The event may end a listener of `once`.
   local before = request.own and node:stats().no_peer
   if request.packed then
     must(node:emit(request.subject, unpacked(request.packed)))
@@ -157,7 +158,7 @@ function operations.emit(context, request, peer)
     error(errors.new("no_peer", ("node %s has no peer: the event went nowhere"):format(node.name)), 0)
   end
   if request.check_listeners then
-    return { is_unheard = not may_be_heard(node, request.subject) }
+    return { is_unheard = is_unheard }
   end
   return true
 end

@@ -151,9 +151,10 @@ function core.caller_time_left() end
 
 ---False if the node knows the subscriptions behind all its links, and none takes an event that it emits with this subject.
 ---@param node table
----@param subject string A valid subject.
+---@param subject string
+---@param is_of_client? boolean A client emits the event, so the node's own listeners count too.
 ---@return boolean
-function core.node_may_be_heard(node, subject) end
+function core.node_may_be_heard(node, subject, is_of_client) end
 
 ---Subjects and patterns that this node listens to, serves or emitted lately, and what others serve; some more than once.
 ---@param node table

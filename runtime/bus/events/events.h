@@ -151,9 +151,9 @@ struct holt_emission {
 /* As holt_events_emit. */
 int holt_events_send_own(struct holt_events *events, const struct holt_emission *emission,
                          struct holt_err *err);
-/* Whether an own event with this valid subject may reach a listener. It is also true while the subscriptions
- * behind some link are unknown, as they always are at a client. */
-bool holt_events_may_be_heard(struct holt_events *events, struct holt_buf subject);
+/* Whether an event of this node or of its client, with this valid subject, may reach a listener. It is also
+ * true while the subscriptions behind some link are unknown, as they always are at a client. */
+bool holt_events_may_be_heard(struct holt_events *events, struct holt_buf subject, bool is_of_client);
 /* Bytes of imports that are not done. The caller bounds them. */
 size_t holt_events_own_backlog(const struct holt_events *events);
 

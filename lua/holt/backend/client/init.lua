@@ -55,6 +55,9 @@ return {
   further_subjects = function(node, prefix)
     return ask.call(node, 1, "subjects.served", prefix) or {}
   end,
+  may_be_heard = function(node, subject)
+    return ask.call(node, 0.25, "subjects.may_be_heard", subject) ~= false -- A slow member, or one before 0.8, does not tell.
+  end,
   further_boots = function(node, timeout)
     return ask.call(node, timeout, "graph.boots")
   end,

@@ -1,4 +1,4 @@
---- A client knows no routes, so its member tells it which subjects are served. The other side is holt.control.complete.
+--- A client knows no routes, so its member tells it which subjects are served or heard. The other side is holt.control.
 -- @module holt.backend.server.subjects
 local core = require("holt.core")
 
@@ -19,6 +19,14 @@ function M.now.served(asker, prefix)
     end
   end
   return list
+end
+
+---Whether an event of the client may reach a listener.
+---@param asker holt.Asker
+---@param subject any
+---@return boolean
+function M.now.may_be_heard(asker, subject)
+  return core.node_may_be_heard(asker.node, tostring(subject), true)
 end
 
 return M

@@ -9,6 +9,7 @@
 
 #include "base/cold.h"
 #include "base/mem.h"
+#include "net/wire/subject.h"
 #include "scripting/binding/base/types.h"
 #include "scripting/binding/events/events.h"
 #include "scripting/binding/script/trace.h"
@@ -245,12 +246,15 @@ static int l_backlog(lua_State *L) {
   return 1;
 }
 
-/* may_be_heard(node, subject) -> boolean, for a subject that emit has accepted */
+/* may_be_heard(node, subject, is_of_client) -> boolean */
 static int l_may_be_heard(lua_State *L) {
   const struct lua_node *node = holt__check_node(L, 1);
   struct holt_buf subject = holt__check_buf(L, 2);
-  luaL_argcheck(L, subject.len > 0 && subject.len <= HOLT_SUBJECT_MAX, 2, "expected a subject");
-  lua_pushboolean(L, node->node == NULL || holt_events_may_be_heard(holt_node_events(node->node), subject));
+  struct holt_err err;
+  bool can_tell =
+      node->node != NULL && holt_subject_check((const char *)subject.data, subject.len, false, &err) == 0;
+  lua_pushboolean(
+      L, !can_tell || holt_events_may_be_heard(holt_node_events(node->node), subject, lua_toboolean(L, 3)));
   return 1;
 }
 
