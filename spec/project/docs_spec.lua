@@ -192,6 +192,7 @@ local ELSEWHERE = {
   ["docs/start/guide.md"] = "spec/project/guide_spec.lua",
   ["docs/start/background-work.md"] = "spec/project/postgres_tutorial_spec.lua",
   ["docs/start/devices.md"] = "spec/project/devices_tutorial_spec.lua",
+  ["docs/start/three-machines.md"] = "spec/project/three_machines_spec.lua",
   ["docs/start/install.md"] = "below",
   ["docs/use/redis.md"] = "spec/outside/redis_spec.lua",
   ["docs/use/remote-map.md"] = "spec/map/remote_map_spec.lua",
