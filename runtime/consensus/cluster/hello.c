@@ -108,8 +108,8 @@ void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
   holt_write_u64(&body, holt__quota_own_bytes(c));
   holt_write_u32(&body, holt__serving_load(c));
   write_tail(c, holt__stopping_flags(c, to), &body);
-  if (holt_link_post(to->link, HOLT_WIRE_CLUSTER, holt_buf(body.data, body.len)) == 0)
-    to->head_hash = head_hash;
+  int rc = holt_link_post(to->link, HOLT_WIRE_CLUSTER, holt_buf(body.data, body.len));
+  if (holt__neighbour_check_post(to, body.len, rc)) to->head_hash = head_hash;
   holt_writer_free(&body);
 }
 

@@ -13,6 +13,7 @@
  *
  * The other half is for the buffers of connections: frames that have come in part, kept payloads, and
  * control bytes to be sent. A batch of messages that the system does not take at once is not counted.
+ * Nor is one frame of Raft to and from each member (connection/output.c).
  * - Beyond it, connections are cut: those whose frame does not move, the one silent for longest first; then
  *   the one with the largest buffers. */
 #include "net/link/eviction.h"

@@ -26,7 +26,7 @@ int holt_frame_read(const uint8_t header[HOLT_WIRE_HEADER], uint32_t len_max, st
   *out = (struct holt_frame){.len = holt_get_u32(header),
                              .type = header[4],
                              .flags = header[5],
-                             .lane = header[6],
+                             .lane = holt_frame_lane(header),
                              .age_ms = holt_get_u32(header + 8)};
   if (out->len > len_max)
     return holt_err_set(err, HOLT_EPROTOCOL, "a frame of %u bytes came, at most %u are allowed", out->len,

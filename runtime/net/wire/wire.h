@@ -89,6 +89,10 @@ struct holt_frame {
 };
 
 void holt_frame_write(uint8_t out[HOLT_WIRE_HEADER], const struct holt_frame *frame);
+/* The lane that a header names. It may be invalid. */
+static inline uint8_t holt_frame_lane(const uint8_t header[HOLT_WIRE_HEADER]) {
+  return header[6];
+}
 /* Reads a header. HOLT_EPROTOCOL with a sentence when lane, type or length cannot be. */
 int holt_frame_read(const uint8_t header[HOLT_WIRE_HEADER], uint32_t len_max, struct holt_frame *out,
                     struct holt_err *err);
@@ -101,7 +105,12 @@ int holt_frame_read(const uint8_t header[HOLT_WIRE_HEADER], uint32_t len_max, st
 #define HOLT_WIRE_TAKES_PIECES   16u /* also those of a journal between those of other lanes */
 #define HOLT_WIRE_TAKES_CONTEXTS 32u
 #define HOLT_WIRE_KEEPS_PAYLOADS 64u
+#define HOLT_WIRE_HAS_EXTENSIONS 128u
 #define HOLT_WIRE_TAG_SHIFT      8 /* the bits from here on stand for the cluster of a member */
+
+/* Extensions are further features. If both HELLOs have HOLT_WIRE_HAS_EXTENSIONS, they are the bits in the
+ * place of the age of a RESUME's frame. A node ignores the bits that it does not know. */
+#define HOLT_WIRE_TAKES_LARGE_RAFT 1u /* This member's raft lane takes at least HOLT_WIRE_FRAME_MAX. */
 
 /* First message of each side. */
 struct holt_hello {

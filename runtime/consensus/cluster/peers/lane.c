@@ -7,18 +7,25 @@
  * - The last heartbeat, or the last answer to one, is the link's pulse, which it repeats between large
  *   messages. Raft allows copies of any message.
  * - An older member sends a large message whole, and no pulse. While such a message arrives, its last
- *   heartbeat or answer is repeated here. */
+ *   heartbeat or answer is repeated here.
+ * - The link is down or full, or memory is short: the message is lost, and its sender repeats it.
+ * - A message exceeds frame_max, which limits this lane only towards an older member: no retry can succeed,
+ *   so a warning names the option. */
 #include <string.h>
 
+#include "base/log.h"
 #include "consensus/cluster/peers/peers.h"
+#include "net/link/failover.h"
 
 enum { QUEUED_MIN_MS = 25, ENTRIES_WINDOW_BYTES = 4 << 20 };
 
 /* What is under way may wait in the links, which cut connections at half of their memory. */
+uint64_t holt__lane_window_max(const struct holt_cluster *c) {
+  return holt_links_config(c->links)->max_link_memory / 8;
+}
+
 void holt__lane_set_windows(const struct holt_cluster *c, struct holt_raft_options *options) {
-  struct holt_limit memory;
-  holt_links_limit(c->links, HOLT_LIMIT_MEMORY, &memory);
-  uint64_t most = memory.max / 8;
+  uint64_t most = holt__lane_window_max(c);
   options->inflight_bytes = ENTRIES_WINDOW_BYTES;
   if (most < options->inflight_total_bytes) options->inflight_total_bytes = (uint32_t)most;
   if (most < options->snapshot_window_bytes) options->snapshot_window_bytes = (uint32_t)most;
@@ -40,7 +47,17 @@ void holt__lane_use_pieces(struct holt_cluster *c, struct holt__neighbour *next)
   holt_link_use_pieces(next->link, queued_ms < QUEUED_MIN_MS ? QUEUED_MIN_MS : (uint32_t)queued_ms);
 }
 
-/* A message that the link refuses is lost: Raft copes. */
+static void warn_of_size(struct holt_cluster *c, struct holt__neighbour *to) {
+  size_t len = to->oversized_bytes;
+  to->oversized_bytes = 0;
+  if (!holt__neighbour_is_ours(c, to)) return;
+  if (!holt_log_limit_admits(&to->size_warning, holt__cluster_now(c))) return;
+  holt_log(HOLT_LOG_WARN,
+           "%s: cannot send a cluster message of %zu bytes to '%s', because frame_max limits their link to "
+           "%zu bytes; upgrade that member, or raise frame_max to 8 MiB on both",
+           c->node_name, len, to->name, holt_link_post_max(to->link));
+}
+
 void holt__lane_send(void *arg, const struct holt_raft_message *message, struct holt_buf bytes) {
   struct holt_cluster *c = arg;
   struct holt__neighbour *to = holt__neighbour_by_id(c, message->to);
@@ -48,10 +65,11 @@ void holt__lane_send(void *arg, const struct holt_raft_message *message, struct 
   if (waits_its_turn(message->type)) {
     /* News of a commit goes with the next write of the caller that waited for it. */
     bool may_wait = message->type == HOLT_RAFT_APPEND && message->count == 0 && !holt_env_is_held(c->env);
-    (void)(may_wait ? holt_link_post_with_next : holt_link_post_in_turn)(to->link, bytes);
+    int rc = (may_wait ? holt_link_post_with_next : holt_link_post_in_turn)(to->link, bytes);
+    holt__neighbour_check_post(to, bytes.len, rc);
     return;
   }
-  (void)holt_link_post(to->link, HOLT_WIRE_RAFT, bytes);
+  holt__neighbour_check_post(to, bytes.len, holt_link_post(to->link, HOLT_WIRE_RAFT, bytes));
   if (message->type == HOLT_RAFT_HEARTBEAT) {
     holt_link_pulse(to->link, bytes, 2 * c->config.heartbeat_ms);
     if (holt_link_has_backlog(to->link)) to->is_overtaken = true;
@@ -86,6 +104,7 @@ void holt__lane_receive(struct holt_cluster *c, struct holt_link *link, struct h
 
 void holt__lane_tick(struct holt_cluster *c) {
   HOLT__EACH_NEIGHBOUR(c, next) {
+    if (next->oversized_bytes != 0) warn_of_size(c, next);
     if (next->pulse_len == 0) continue;
     if (!holt_link_is_post_arriving(next->link, next->pulse_ms + c->config.heartbeat_ms)) continue;
     uint8_t pulse[sizeof next->pulse];

@@ -85,6 +85,8 @@ struct holt__neighbour {
   uint8_t pulse[HOLT_PULSE_MAX]; /* if it takes no pieces: its last heartbeat, or answer to one */
   uint8_t pulse_len;
   uint64_t pulse_ms;
+  size_t oversized_bytes; /* A message of this size was too large for the link since the last tick; or 0. */
+  struct holt_log_limit size_warning;
 };
 
 /* --- neighbours.c -------------------------------------------------------------------------------------- */
@@ -113,6 +115,8 @@ uint64_t holt__neighbour_away_since(const struct holt_cluster *c, uint64_t id);
 /* Dial a node that another node has named, unless it is linked. */
 void holt__neighbour_meet(struct holt_cluster *c, const char *name, const char *address);
 
+/* Handle the result of a post of `len` bytes to the neighbour. Returns whether the link has taken it. */
+bool holt__neighbour_check_post(struct holt__neighbour *to, size_t len, int rc);
 /* Messages may be lost. `body` is taken. */
 void holt__neighbour_post(struct holt__neighbour *to, struct holt_writer *body);
 void holt__neighbour_post_id(struct holt__neighbour *to, uint8_t kind, uint64_t id);
@@ -171,6 +175,8 @@ void holt__outdated_tick(struct holt_cluster *c);
 /* See holt_raft_driver_io. */
 void holt__lane_send(void *arg, const struct holt_raft_message *message, struct holt_buf bytes);
 void holt__lane_receive(struct holt_cluster *c, struct holt_link *link, struct holt_buf bytes);
+/* The most bytes of entries, commands or snapshots that may be in flight, apart from the last message. */
+uint64_t holt__lane_window_max(const struct holt_cluster *c);
 void holt__lane_set_windows(const struct holt_cluster *c, struct holt_raft_options *options);
 /* The neighbour's hello allows that. */
 void holt__lane_use_pieces(struct holt_cluster *c, struct holt__neighbour *next);

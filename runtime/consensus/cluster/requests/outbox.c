@@ -103,6 +103,7 @@ static bool may_send(const struct holt_cluster *c) {
   if (!has_room_for_answers(c->requests)) return false;
   if (outbox->bytes < WINDOW_LEAST) return true;
   if (outbox->bytes >= c->requests->window_bytes_max) return false;
+  if (outbox->bytes >= holt__lane_window_max(c)) return false;
   return outbox->bytes < WINDOW_BYTES && outbox->bytes < outbox->ended_bytes[0] + outbox->ended_bytes[1];
 }
 

@@ -10,6 +10,7 @@
  * steps then shows the remote that the sender is still there.
  * - The connection ends: posts are lost, and a numbered message is sent again from its beginning. */
 #include "base/assert.h"
+#include "base/bounds.h"
 #include "net/link/connection/connection_impl.h"
 
 enum { WHOLE_STEP = 64 << 10 }; /* where frames go whole */
@@ -236,13 +237,20 @@ void holt__conn_hold(struct holt_conn *conn, bool is_held) {
 
 size_t holt__conn_post_max(const struct holt_conn *conn) {
   uint32_t ours = conn->links->config.frame_max, theirs = conn->greeting.hello.frame_max;
-  return ours < theirs ? ours : theirs;
+  return holt__conn_body_max(conn, HOLT_LANE_RAFT, ours < theirs ? ours : theirs);
+}
+
+/* The channel between a client and its member repeats a refused post. So it is made to wait well before
+ * max_link_memory would cut its connection. */
+static uint64_t queued_max(const struct holt_conn *conn) {
+  bool has_client = conn->links->config.is_client || conn->greeting.is_client;
+  return has_client ? holt_min(holt__links_half_memory(conn->links) / 4, HOLT_POST_MAX) : HOLT_POST_MAX;
 }
 
 static int check_post(const struct holt_conn *conn, size_t len) {
   HOLT_ASSERT(conn->state == HOLT_CONN_UP);
   if (len > holt__conn_post_max(conn)) return HOLT_ETOOLARGE;
-  return conn->control.len + holt__bulk_backlog(&conn->bulk) + len > HOLT_POST_MAX ? HOLT_EFULL : 0;
+  return holt__conn_queued(conn) + len > queued_max(conn) ? HOLT_EFULL : 0;
 }
 
 /* A small message with nothing in its way joins the control frames, which saves a copy. */

@@ -163,6 +163,11 @@ void holt__conn_set_greeting(struct holt_conn *conn, const struct holt_greeting 
   conn->has_greeting = true;
 }
 
+void holt__conn_set_extensions(struct holt_conn *conn, uint32_t extensions) {
+  HOLT_ASSERT(conn->state == HOLT_CONN_OPENING);
+  conn->has_large_raft = (extensions & HOLT_WIRE_TAKES_LARGE_RAFT) != 0;
+}
+
 void holt__conn_establish(struct holt_conn *conn, struct holt__resend *resend, uint64_t silence_ms,
                           const struct holt_conn_link_ops *ops, struct holt_link *link) {
   conn->resend = resend;

@@ -16,6 +16,7 @@ struct holt_greeting {
   struct holt_hello hello;
   uint32_t tag; /* See failover.h. */
   bool takes_choices, takes_contexts, takes_pieces, takes_clients, keeps_payloads, is_client, falls_back;
+  bool has_extensions;
 };
 
 /* How a connection has ended. All is borrowed. */
@@ -67,6 +68,8 @@ void holt__conn_own(struct holt_conn *conn, const struct holt_conn_owner_ops *op
 void *holt__conn_owner(const struct holt_conn *conn);
 /* The other side has said hello. Copied. */
 void holt__conn_set_greeting(struct holt_conn *conn, const struct holt_greeting *greeting);
+/* Both sides have announced these extensions (wire.h). */
+void holt__conn_set_extensions(struct holt_conn *conn, uint32_t extensions);
 /* The handshake is over: the connection is up. `silence_ms` is that of holt_link_pace. */
 void holt__conn_establish(struct holt_conn *conn, struct holt__resend *resend, uint64_t silence_ms,
                           const struct holt_conn_link_ops *ops, struct holt_link *link);
@@ -99,6 +102,7 @@ void holt__conn_wake(struct holt_conn *conn);
 /* Queue a control frame. `body` is copied, and may be NULL. */
 void holt__conn_control(struct holt_conn *conn, enum holt_wire_type type, const struct holt_writer *body);
 void holt__conn_send_hello(struct holt_conn *conn, uint32_t features, const struct holt_writer *body);
+void holt__conn_send_resume(struct holt_conn *conn, uint32_t extensions, const struct holt_writer *body);
 /* Queue a REFUSE or a BYE. */
 void holt__conn_send_reason(struct holt_conn *conn, enum holt_wire_type type, const char *word,
                             const char *text);

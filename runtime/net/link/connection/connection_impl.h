@@ -109,6 +109,7 @@ struct holt_conn {
   struct holt__resend *resend;
   struct holt_greeting greeting;
   bool has_greeting, is_dialled;
+  bool has_large_raft;               /* Both sides have HOLT_WIRE_TAKES_LARGE_RAFT. */
   struct holt_ingress_ticket ticket; /* of one that came in */
 
   struct holt_writer in;      /* a frame that has come in part */
@@ -150,6 +151,12 @@ struct holt__conns {
   struct holt_ingress ingress;
   uint64_t memory;
 };
+
+/* The largest body that a side with this `frame_max` takes in the lane. */
+static inline uint32_t holt__conn_body_max(const struct holt_conn *conn, uint8_t lane, uint32_t frame_max) {
+  if (frame_max >= HOLT_WIRE_FRAME_MAX) return frame_max;
+  return lane == HOLT_LANE_RAFT && conn->has_large_raft ? HOLT_WIRE_FRAME_MAX : frame_max;
+}
 
 /* output.c */
 void holt__put_frame(struct holt_writer *out, enum holt_wire_type type, enum holt_lane lane, uint64_t age_ms,

@@ -134,8 +134,9 @@ static HOLT_NOINLINE void on_piece(struct holt_conn *conn, struct holt_frame fra
   holt_writer_free(&whole);
 }
 
-static uint32_t body_max(const struct holt_conn *conn) {
-  return conn->state == HOLT_CONN_UP ? conn->links->config.frame_max : HOLT_WIRE_HELLO_MAX;
+static uint32_t body_max(const struct holt_conn *conn, const uint8_t *header) {
+  if (conn->state != HOLT_CONN_UP) return HOLT_WIRE_HELLO_MAX;
+  return holt__conn_body_max(conn, holt_frame_lane(header), conn->links->config.frame_max);
 }
 
 static bool is_tls_record(const uint8_t *data) {
@@ -147,9 +148,10 @@ static HOLT_INLINE size_t take_frame(struct holt_conn *conn, const uint8_t *data
   struct holt_frame frame;
   struct holt_err err;
   if (len < HOLT_WIRE_HEADER) return 0;
-  if (conn->state == HOLT_CONN_UP && holt_get_u32(data) > body_max(conn))
+  uint32_t len_max = body_max(conn, data);
+  if (conn->state == HOLT_CONN_UP && holt_get_u32(data) > len_max)
     holt__limit_count(conn->links, HOLT_LIMIT_FRAME);
-  if (holt_frame_read(data, body_max(conn), &frame, &err) != 0) {
+  if (holt_frame_read(data, len_max, &frame, &err) != 0) {
     bool is_tls = !conn->has_greeting && is_tls_record(data);
     if (is_tls)
       holt_err_set(&err, HOLT_ENOTLS,

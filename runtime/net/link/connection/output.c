@@ -1,6 +1,7 @@
 /* output.c - queues the control frames of a connection, and counts the memory of its buffers. */
 #include <stdio.h>
 
+#include "base/bounds.h"
 #include "net/link/connection/connection_impl.h"
 
 void holt__conn_wake(struct holt_conn *conn) {
@@ -20,6 +21,16 @@ void holt__put_frame(struct holt_writer *out, enum holt_wire_type type, enum hol
   if (len > 0) memcpy(at + HOLT_WIRE_HEADER, body, len);
 }
 
+/* The log must go on under any max_link_memory, so one frame of Raft in each direction does not count.
+ * A member uses pieces only with the nodes of its own cluster, so no other node gets this allowance. */
+static uint64_t exempt_bytes(const struct holt_conn *conn) {
+  const struct holt_bulk *bulk = &conn->bulk;
+  if (!conn->has_large_raft || !bulk->is_cutting) return 0;
+  uint64_t outgoing = holt_min(holt__bulk_backlog(bulk), HOLT_WIRE_FRAME_MAX);
+  uint64_t incoming = holt_min(bulk->joined[HOLT_BULK_RAFT].len, HOLT_WIRE_FRAME_MAX);
+  return outgoing + incoming;
+}
+
 void holt__conn_weigh(struct holt_conn *conn) {
   struct holt_links *links = conn->links;
   if (conn->state == HOLT_CONN_CLOSED) return;
@@ -27,6 +38,7 @@ void holt__conn_weigh(struct holt_conn *conn) {
   bytes += holt__bulk_backlog(&conn->bulk);
   bytes += holt__bulk_joined(&conn->bulk);
   bytes += conn->payloads.kept.len;
+  bytes -= exempt_bytes(conn);
   links->conns->memory += bytes - conn->memory;
   conn->memory = bytes;
   if (links->conns->memory > holt__links_half_memory(links)) holt_env_post(links->env, &links->eviction);
@@ -56,7 +68,7 @@ void holt__conn_take_control(struct holt_conn *conn, struct holt_writer *out) {
   conn->control.len = 0;
 }
 
-/* The features of a hello and the progress in a pong take the place of the frame's age. */
+/* The features of a handshake and the progress in a pong take the place of the frame's age. */
 static void queue_control(struct holt_conn *conn, enum holt_wire_type type, uint32_t features,
                           const struct holt_writer *body) {
   holt__put_frame(&conn->control, type, HOLT_LANE_CONTROL, features, body == NULL ? NULL : body->data,
@@ -71,6 +83,10 @@ void holt__conn_control(struct holt_conn *conn, enum holt_wire_type type, const 
 
 void holt__conn_send_hello(struct holt_conn *conn, uint32_t features, const struct holt_writer *body) {
   queue_control(conn, HOLT_WIRE_HELLO, features, body);
+}
+
+void holt__conn_send_resume(struct holt_conn *conn, uint32_t extensions, const struct holt_writer *body) {
+  queue_control(conn, HOLT_WIRE_RESUME, extensions, body);
 }
 
 void holt__conn_send_reason(struct holt_conn *conn, enum holt_wire_type type, const char *word,

@@ -45,7 +45,8 @@ int holt__pieces_join(struct holt_conn *conn, struct holt_frame *frame, struct h
   holt_write_bytes(joined, piece.data, piece.len);
   if (joined->len < HOLT_WIRE_HEADER)
     return holt_err_set(err, HOLT_EPROTOCOL, "the first piece of a frame came without its header");
-  int rc = holt_frame_read(joined->data, conn->links->config.frame_max, frame, err);
+  uint32_t len_max = holt__conn_body_max(conn, lane, conn->links->config.frame_max);
+  int rc = holt_frame_read(joined->data, len_max, frame, err);
   if (rc != 0) return rc;
   if (frame->lane != lane || frame->type == HOLT_WIRE_PIECE || joined->len > holt__cost(frame->len))
     return holt_err_set(err, HOLT_EPROTOCOL, "a piece came in lane %u that does not fit its frame", lane);

@@ -44,7 +44,7 @@ static void accept(struct holt__handshake *handshake) {
   holt__handshake_move(handshake, HANDSHAKE_RESUME);
   struct holt_writer body = {0};
   holt_resume_write(&body, &resume);
-  holt__conn_control(handshake->conn, HOLT_WIRE_RESUME, &body);
+  holt__conn_send_resume(handshake->conn, holt__handshake_extensions(handshake), &body);
   holt_writer_free(&body);
   holt__conn_watch(handshake->conn);
   if (handshake->has_resume) holt__handshake_finish(handshake);

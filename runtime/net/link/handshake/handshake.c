@@ -46,7 +46,7 @@ static void on_hello(struct holt__handshake *handshake, uint32_t features, struc
   if (holt__handshake_check_hello(handshake, &err) != 0) holt__handshake_refuse(handshake, &err);
 }
 
-static void on_resume(struct holt__handshake *handshake, struct holt_buf body) {
+static void on_resume(struct holt__handshake *handshake, uint32_t extensions, struct holt_buf body) {
   struct holt_err err;
   if (handshake->state == HANDSHAKE_AUTHENTICATING) {
     holt__auth_unproven(handshake, &err);
@@ -57,6 +57,7 @@ static void on_resume(struct holt__handshake *handshake, struct holt_buf body) {
     holt__handshake_refuse(handshake, &err);
     return;
   }
+  holt__conn_set_extensions(handshake->conn, extensions & holt__handshake_extensions(handshake));
   handshake->has_resume = true;
   if (handshake->state == HANDSHAKE_RESUME) holt__handshake_finish(handshake);
 }
@@ -109,7 +110,7 @@ static void on_handshake(void *arg, const struct holt_frame *frame, struct holt_
     holt__auth_on_proof(handshake, body);
     break;
   case HOLT_WIRE_RESUME:
-    on_resume(handshake, body);
+    on_resume(handshake, frame->age_ms, body);
     break;
   case HOLT_WIRE_REFUSE:
     on_refuse(handshake, body);

@@ -61,6 +61,8 @@ void holt__handshake_send_hello(struct holt__handshake *handshake, struct holt_w
 /* Read the other side's hello, and give it to the connection. */
 int holt__handshake_receive_hello(struct holt__handshake *handshake, uint32_t features, struct holt_buf body,
                                   struct holt_err *err);
+/* The extensions that this side announces, once it has the other side's hello. */
+uint32_t holt__handshake_extensions(const struct holt__handshake *handshake);
 /* What speaks against the other side, whatever other connections there are. */
 int holt__handshake_check_hello(const struct holt__handshake *handshake, struct holt_err *err);
 

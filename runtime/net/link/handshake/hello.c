@@ -16,12 +16,19 @@ void holt_links_fall_back(struct holt_links *links) {
 
 static uint32_t features_of(const struct holt_links *links) {
   uint32_t features = HOLT_WIRE_TAKES_CHOICES | HOLT_WIRE_TAKES_PIECES | HOLT_WIRE_TAKES_CONTEXTS;
-  features |= HOLT_WIRE_KEEPS_PAYLOADS;
+  features |= HOLT_WIRE_KEEPS_PAYLOADS | HOLT_WIRE_HAS_EXTENSIONS;
   features |= links->handshakes->tag << HOLT_WIRE_TAG_SHIFT;
   if (links->config.takes_clients) features |= HOLT_WIRE_TAKES_CLIENTS;
   if (links->config.is_client) features |= HOLT_WIRE_IS_CLIENT;
   if (links->handshakes->falls_back) features |= HOLT_WIRE_FALLS_BACK;
   return features;
+}
+
+uint32_t holt__handshake_extensions(const struct holt__handshake *handshake) {
+  const struct holt_greeting *greeting = handshake->greeting;
+  if (!greeting->has_extensions) return 0;
+  bool joins_members = handshake->links->config.takes_clients && greeting->takes_clients;
+  return joins_members && !greeting->is_client ? HOLT_WIRE_TAKES_LARGE_RAFT : 0;
 }
 
 /* The link that the hello may speak of. A node that has yet to prove the secret learns nothing of it. */
@@ -57,6 +64,7 @@ int holt__handshake_receive_hello(struct holt__handshake *handshake, uint32_t fe
   greeting.takes_contexts = greeting.takes_choices && (features & HOLT_WIRE_TAKES_CONTEXTS) != 0;
   greeting.takes_pieces = (features & HOLT_WIRE_TAKES_PIECES) != 0;
   greeting.keeps_payloads = (features & HOLT_WIRE_KEEPS_PAYLOADS) != 0;
+  greeting.has_extensions = (features & HOLT_WIRE_HAS_EXTENSIONS) != 0;
   greeting.takes_clients = (features & HOLT_WIRE_TAKES_CLIENTS) != 0;
   greeting.is_client = handshake->peer == NULL && (features & HOLT_WIRE_IS_CLIENT) != 0;
   greeting.falls_back = greeting.is_client && (features & HOLT_WIRE_FALLS_BACK) != 0;
