@@ -170,11 +170,15 @@ static void leave_joint(struct holt_raft *r) {
   append_conf(r, &conf, 0);
 }
 
+static bool is_heard(const struct holt_raft *r, const struct holt__raft_progress *p) {
+  return r->now_ms < p->heard_ms + r->options.election_ms;
+}
+
 /* Caught up: everything the leader had at the beginning of a round came within an election time-out. */
 static bool has_caught_up(struct holt_raft *r, uint64_t id) {
   struct holt__raft_progress *p = holt__raft_progress(r, id);
   if (!p || p->state != PROGRESS_REPLICATE) return false;
-  if (r->now_ms >= p->heard_ms + r->options.election_ms) return false;
+  if (!is_heard(r, p)) return false;
   if (p->match < p->catch_up_target) return false;
   bool is_quick = r->now_ms - p->catch_up_began_ms < r->options.election_ms + holt__raft_write_ms(r, id);
   p->catch_up_target = holt__raft_log_last(r);
@@ -209,7 +213,7 @@ static struct holt__raft_progress *best_heir(struct holt_raft *r) {
     const struct holt_raft_member *m = &r->conf.members[i];
     struct holt__raft_progress *p = holt__raft_progress(r, m->id);
     if (!p || !m->can_lead || (m->role != HOLT_RAFT_VOTER && m->role != HOLT_RAFT_INCOMING)) continue;
-    if (r->now_ms >= p->heard_ms + r->options.election_ms) continue;
+    if (!is_heard(r, p)) continue;
     bool is_better =
         !best || p->match > best->match || (p->match == best->match && m->priority > best_priority);
     if (best && holt__raft_health(r, p->id) != holt__raft_health(r, best->id))
@@ -285,6 +289,9 @@ void holt__raft_transfer(struct holt_raft *r, uint64_t id) {
   }
   int place = holt_raft_conf_find(&r->conf, id);
   if (!holt__raft_member_votes(&r->conf, place) || !r->conf.members[place].can_lead) return;
+  /* A transfer blocks proposals, so none begins that cannot end. The caller asks again. */
+  const struct holt__raft_progress *successor = holt__raft_progress(r, id);
+  if (!successor || !is_heard(r, successor)) return;
   r->transfer_to = id;
   r->transfer_until_ms = r->now_ms + r->options.election_ms + 2 * holt__raft_write_ms(r, id);
   r->transfer_sent = false;

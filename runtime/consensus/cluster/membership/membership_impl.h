@@ -61,6 +61,8 @@ bool holt__removal_lacks_quorum(struct holt_cluster *c, uint64_t id);
 void holt__removal_explain_pending(struct holt_cluster *c, uint64_t id, struct holt_err *err);
 /* The error of a removal that lacks that quorum, which names the absent voters. */
 void holt__removal_explain_wait(struct holt_cluster *c, uint64_t id, struct holt_err *err);
+/* Sets `err` only if the successor is absent. */
+void holt__transfer_explain_wait(struct holt_cluster *c, uint64_t successor, struct holt_err *err);
 
 /* --- change.c ------------------------------------------------------------------------------------------ */
 

@@ -150,6 +150,8 @@ static void expire(struct holt_cluster *c, struct holt_cluster_request **place, 
     holt__removal_explain_pending(c, removed, &err);
   else if (c->leader && holt__removal_lacks_quorum(c, removed))
     holt__removal_explain_wait(c, removed, &err);
+  else if (c->leader && request == c->membership->transferring)
+    holt__transfer_explain_wait(c, c->membership->successor.id, &err);
   *place = NULL;
   holt_cluster_request_end(request, err.code, holt_buf_text(err.message), 0);
 }

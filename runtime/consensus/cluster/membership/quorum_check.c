@@ -80,3 +80,9 @@ void holt__removal_explain_wait(struct holt_cluster *c, uint64_t id, struct holt
                "start or remove those members first",
                holt_cluster_member_name(c, id), absent);
 }
+
+void holt__transfer_explain_wait(struct holt_cluster *c, uint64_t successor, struct holt_err *err) {
+  if (successor == 0 || is_present(c, successor)) return;
+  holt_err_set(err, HOLT_ETIMEOUT, "'%s' is not answering, so '%s' stays the leader",
+               holt_cluster_member_name(c, successor), holt_cluster_member_name(c, c->leader));
+}
