@@ -19,6 +19,7 @@ local FORWARDS_MAX = 256
 local LINE_MAX = 64 * 1024
 local IDLE = 60 -- seconds without an answer after which a session is void
 local WAIT_MAX = 86400
+local RECONNECT = 1 -- seconds that an operator's node may be unreachable before its command counts as gone
 local LOGS_MAX = 60 -- The most refusals that are logged in a minute.
 
 ---@class holt.admin.Session
@@ -62,6 +63,22 @@ end
 
 --- Inside the session ------------------------------------------------------------------------------------------------
 
+---@param node holt.Node
+---@param boot string Of the node that the operator's command has made.
+---@return fun(): boolean is_gone Never true for a node that the graph has not shown, since rules may hide it.
+local function watch_operator(node, boot)
+  local seen_at ---@type number?
+  local function is_gone()
+    local vertex = core.probe_graph(node)[tonumber(boot, 16)]
+    if vertex and vertex.is_reachable then
+      seen_at = core.now()
+    end
+    return seen_at ~= nil and core.now() > seen_at + RECONNECT
+  end
+  is_gone()
+  return is_gone
+end
+
 ---@param self holt.admin.Server
 ---@param session holt.admin.Session
 ---@param request table
@@ -92,6 +109,9 @@ local function perform(self, session, request)
   session.last_op = operation.name
   core.log(is_routine and "debug" or "info", ("%s runs %s"):format(self.node.name, what))
   request.op, request.target = nil, nil
+  if type(request.caller_boot) == "string" then
+    origin.is_gone = watch_operator(self.node, request.caller_boot)
+  end
   return api.perform(self.node, operation.name, request, origin)
 end
 

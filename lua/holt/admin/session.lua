@@ -103,6 +103,7 @@ function Session:request(request, timeout)
     return errors.fail("closed", ("the session with %s has ended"):format(self.target.name))
   end
   request.target = self.target.name
+  request.caller_boot = request.needs_caller and self.node.boot or nil
   self.unsent = self.tunnel:step("", assert(json.encode(request)) .. "\n")
   local line, err = exchange(self, timeout)
   local answer = line and json.decode(line)

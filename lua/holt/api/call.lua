@@ -13,6 +13,7 @@ local trace = require("holt.trace")
 local M = {}
 
 local WORKFLOW_NAME_MAX = 100
+local CALLER_POLL = 0.1 -- seconds; neither the control socket nor the graph gives notice when a caller leaves
 local HEALTH_CHECK = 1 -- seconds between two checks during a wait
 
 ---@class holt.api.Caller: holt.audit.Origin What asks for an operation.
@@ -276,6 +277,25 @@ function Call:wait(seconds, f)
     error(result, 0)
   end
   return result
+end
+
+---Run `f`, and cancel it once the command that has asked with `needs_caller` has gone.
+---@param f fun(): any, holt.Error?
+---@return boolean is_finished False if it was canceled.
+---@return any result
+---@return holt.Error? err
+function Call:while_caller_waits(f)
+  local is_gone = self.caller.is_gone
+  if not is_gone then
+    return true, f()
+  end
+  local function await_leaving()
+    repeat
+      core.sleep(CALLER_POLL)
+    until is_gone()
+  end
+  local winner, result, err = must(require("holt.script.concurrent").race({ f, await_leaving }))
+  return winner == 1, result, err
 end
 
 ---The call has waited only for a turn at its queue. So its handle can serve later calls, unless the wait was canceled.

@@ -45,7 +45,7 @@ local function run_quota(values, size)
   if problem then
     term.stop(2, "member quota: '%s' %s", size, problem)
   end
-  local cluster = asking.must_ask(values, { op = "object", method = "quota", bytes = bytes }, size ~= nil)
+  local cluster = asking.must_ask(values, { op = "object", method = "quota", bytes = bytes, needs_caller = true }, size ~= nil)
   term.print(values.json and assert(json.encode(cluster)) or status.quota_line(cluster))
   if size then
     warn_of_quota(cluster)
@@ -57,7 +57,7 @@ local function run_lift_hold(values, extra)
   if extra then
     term.stop(2, "member lift-hold: '%s' is one argument too many; the hold is lifted for the whole cluster", extra)
   end
-  local answer = asking.must_ask(values, { op = "object", method = "lift_hold" }, true)
+  local answer = asking.must_ask(values, { op = "object", method = "lift_hold", needs_caller = true }, true)
   term.print(values.json and assert(json.encode(answer)) or ("the cluster has version %d"):format(answer.version))
   return 0
 end
@@ -67,7 +67,7 @@ local function run_scrub(values, extra)
     term.stop(2, "member scrub: '%s' is one argument too many; all members scrub their data directories", extra)
   end
   values.timeout = values.timeout or defaults.scrub.timeout
-  local answer = asking.must_ask(values, { op = "object", method = "scrub" }, true)
+  local answer = asking.must_ask(values, { op = "object", method = "scrub", needs_caller = true }, true)
   term.print(values.json and assert(json.encode(answer)) or ("scrubbed: " .. table.concat(answer.members, ", ")))
   return 0
 end
@@ -82,7 +82,8 @@ end
 local function run_remove(values, name)
   local client = asking.connect(values)
   local is_running = is_connected(client, name)
-  local _, problem, code = asking.question(client, values, { op = "object", method = "member", action = "remove", name = name }, true)
+  local request = { op = "object", method = "member", action = "remove", name = name, needs_caller = true }
+  local _, problem, code = asking.question(client, values, request, true)
   if problem then
     term.stop(code or 1, "%s", problem)
   elseif is_running then
@@ -132,7 +133,8 @@ return {
     elseif action == "remove" then
       return run_remove(values, arguments[2])
     end
-    local list = asking.must_ask(values, { op = "object", method = "member", action = action, name = arguments[2] }, action ~= nil)
+    local request = { op = "object", method = "member", action = action, name = arguments[2], needs_caller = true }
+    local list = asking.must_ask(values, request, action ~= nil)
     if not action and #list == 0 then
       term.say("this node is not a member yet: its cluster is not bootstrapped, or it is still joining; holt status says what it waits for")
     end

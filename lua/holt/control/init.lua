@@ -182,7 +182,7 @@ function operations.session(_, request, peer)
 end
 
 ---Read and write shared objects, and change the members of the cluster. With `needs_caller`, a `pop` takes nothing once the caller has
----closed its side of the connection.
+---closed its side of the connection, and a change of the cluster that has not begun is withdrawn.
 ---@param request { method: string, name?: string, timeout?: number, needs_caller?: boolean }
 function operations.object(context, request, peer)
   local api = require("holt.api")

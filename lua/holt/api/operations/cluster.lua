@@ -17,6 +17,18 @@ local function member_for(call, what)
   return must(call:cluster().backend.holds_state(call.node, what)) and call.node
 end
 
+---Wait for a change of the cluster. If the command ends first, a change that has not begun is withdrawn.
+---@param call holt.api.Call
+---@param change fun(opts: { timeout?: number }): any, holt.Error?
+---@return any result
+local function await_change(call, change)
+  local is_finished, result, err = call:while_caller_waits(function() return change({ timeout = call.timeout }) end)
+  if not is_finished then
+    fail("closed", "the command has gone, so its request was withdrawn; a change that has begun still happens")
+  end
+  return (must(result, err))
+end
+
 local AT_ANY_NODE = { copy_all = true, read = true } -- A node without a cluster has journals too.
 local AT_MEMBERS = { copy = "a backup", accept_lost = "holt backup --accept-lost" }
 
@@ -76,7 +88,8 @@ return {
         return (must(call:cluster():members()))
       end
       local node = member_for(call, "holt member " .. request.action)
-      return (must((request.action == "remove" and node.remove_member or node.transfer)(node, request.name, { timeout = call.timeout })))
+      local change = request.action == "remove" and node.remove_member or node.transfer
+      return await_change(call, function(opts) return change(node, request.name, opts) end)
     end,
   },
   object_quota = {
@@ -89,7 +102,7 @@ return {
     run = function(call, request)
       local node = member_for(call, "holt member quota")
       if request.bytes then
-        must(node:set_quota(request.bytes ~= 0 and request.bytes or nil, { timeout = call.timeout }))
+        await_change(call, function(opts) return node:set_quota(request.bytes ~= 0 and request.bytes or nil, opts) end)
       end
       return node:status().cluster or fail("closed", "node '%s' is closed", node.name)
     end,
@@ -101,7 +114,7 @@ return {
     request = schema.object({}), answer = schema.object({ version = schema.integer("") }),
     run = function(call)
       local node = member_for(call, "holt member lift-hold")
-      must(node:lift_hold({ timeout = call.timeout }))
+      await_change(call, function(opts) return node:lift_hold(opts) end)
       return { version = (node:status().cluster or fail("closed", "node '%s' is closed", node.name)).version }
     end,
   },
@@ -111,7 +124,8 @@ return {
     summary = "Take deleted data off the disks: every member writes a new snapshot, and removes its older log and snapshots.",
     request = schema.object({}), answer = schema.object({ members = schema.list("", schema.text("")) }),
     run = function(call)
-      return { members = must(member_for(call, "holt member scrub"):scrub({ timeout = call.timeout })) }
+      local node = member_for(call, "holt member scrub")
+      return { members = await_change(call, function(opts) return node:scrub(opts) end) }
     end,
   },
   cluster_backup = {

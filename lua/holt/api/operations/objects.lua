@@ -15,7 +15,6 @@ local schema = require("holt.api.schema")
 local fail = calls.fail
 local KEYED, QUEUE = { "map", "record" }, { "queue" }
 
-local CALLER_POLL = 0.1 -- seconds; the control socket gives no notice when a caller leaves
 local SLICE = 250 -- entries of a long list that are encoded in one turn of the loop
 
 local NAME, ANY = schema.text("The name of the object.", 255), {}
@@ -158,20 +157,12 @@ end
 ---Pop an item. If the caller leaves before it has the item, the queue keeps it.
 ---@param queue holt.Queue
 ---@param opts table As for `queue:pop`.
----@param is_gone? fun(): boolean
+---@param call holt.api.Call
 ---@return any item
-local function pop(queue, opts, is_gone)
-  if not is_gone then
-    return (must(queue:pop(opts)))
-  end
-  local function await_leaving()
-    repeat
-      core.sleep(CALLER_POLL)
-    until is_gone()
-  end
-  local race = require("holt.script.concurrent").race
-  local _, item, err = must(race({ function() return queue:pop(opts) end, await_leaving }))
-  if item ~= nil and is_gone() then
+local function pop(queue, opts, call)
+  local is_gone = call.caller.is_gone
+  local _, item, err = call:while_caller_waits(function() return queue:pop(opts) end)
+  if item ~= nil and is_gone and is_gone() then
     local bytes = must(core.object_encode(queue[1], item))
     require("holt.jobs.returns").expect_item(queue, function() return true, bytes end)
     return nil
@@ -221,7 +212,7 @@ return {
     request = schema.object({ name = NAME, wait = schema.seconds("Wait for an item (0).", 0) }, "name"), answer = FOUND,
     run = function(call, request)
       local queue = call:find(request, { kinds = QUEUE, default = (request.wait or 0) > 0 and "queue" or nil })
-      local item = pop(queue, { wait = request.wait, timeout = call.timeout }, call.caller.is_gone)
+      local item = pop(queue, { wait = request.wait, timeout = call.timeout }, call)
       call.has_changed_nothing = item == nil
       return found(item)
     end,
