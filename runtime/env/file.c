@@ -63,8 +63,8 @@ int holt_dir_read(struct holt_dir *dir, const char *name, size_t max_bytes, stru
 }
 
 static const char *op_word(enum holt_file_op_type type) {
-  static const char *const words[HOLT_FILE_OP_TYPES] = {"operate on", "create", "reserve", "write to", "read",
-                                                        "sync",       "rename", "remove",  "sync"};
+  static const char *const words[HOLT_FILE_OP_TYPES] = {
+      "operate on", "create", "reserve", "write to", "read", "sync", "rename", "remove", "sync", "find"};
   return words[type];
 }
 

@@ -33,6 +33,7 @@ enum holt_file_op_type {
   HOLT_FILE_RENAME,   /* `name` becomes `to`, which is replaced when it is there */
   HOLT_FILE_UNLINK,   /* `name`; none of that name is no error */
   HOLT_FILE_SYNC_DIR, /* the directory's names are on the disk */
+  HOLT_FILE_FIND,     /* HOLT_ENOTFOUND if holt_dir_lacks `name` */
   HOLT_FILE_OP_TYPES
 };
 

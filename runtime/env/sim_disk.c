@@ -324,6 +324,7 @@ static int run_op(struct holt_sim_disk *disk, const struct holt_file_op *op, int
     if (inode != NULL && op->type == HOLT_FILE_SYNC) settle(disk, inode, false);
     return fault;
   }
+  if (op->type == HOLT_FILE_FIND) return 0;
   if (op->type == HOLT_FILE_SYNC_DIR) {
     disk->stats.syncs++;
     settle(disk, NULL, true);

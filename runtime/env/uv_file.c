@@ -241,6 +241,8 @@ static int run_op(struct uv_dir *d, const struct holt_file_op *op) {
     return unlink_file(d, op->name);
   case HOLT_FILE_SYNC_DIR:
     return sync_error(fsync(d->fd));
+  case HOLT_FILE_FIND:
+    return lacks(&d->dir, op->name) ? ENOENT : 0;
   case HOLT_FILE_ALLOCATE:
   case HOLT_FILE_WRITE:
   case HOLT_FILE_READ:

@@ -68,6 +68,27 @@ describe("a node whose files are deleted", function()
     end)
   end
 
+  it("notices the loss of its snapshot and of its identity while idle, and a scrub repairs each #slow", function()
+    local node, data = start("m", MEMBER)
+    node:eval("set() assert(node:scrub())")
+    for _, name in ipairs({ "snapshot", "identity" }) do
+      run("find", data, "-name", name .. "*", "-delete")
+      node:wait_output(name .. "[^\n]*was deleted[^\n]*holt member scrub")
+      assert.is_true(node:eval("has_alert()"))
+      shell("member", "scrub", "--control", node.control)
+      node:wait_for("not has_alert()")
+    end
+    node:kill()
+    node:restart()
+    assert.equal(1, node:eval("assert(node:barrier(20)) return node:map('m'):size()"))
+  end)
+
+  it("is silent about the snapshots that it replaces itself #slow", function()
+    local node = start("m", "{ members = 1, snapshot_threshold = 10 }")
+    node:eval("local deadline = holt.now() + 2 while holt.now() < deadline do set() end")
+    assert.not_matches("deleted", node:output())
+  end)
+
   it("saves each confirmed write after it has failed to begin a new file #slow", function()
     local node, data = start("m", MEMBER)
     node:eval("emit() assert(node:ready(20))")

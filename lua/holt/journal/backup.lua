@@ -223,7 +223,8 @@ end
 ---@param node table
 ---@return boolean
 local function has_journals(node)
-  if next(node.journals_open) or (node._is_data_deleted and node._has_opened_journal) then
+  local has_lost_files = node._is_data_deleted or node._lacks_member_file
+  if next(node.journals_open) or (has_lost_files and node._has_opened_journal) then
     return true
   end
   local data = node.cluster_settings.data

@@ -31,7 +31,7 @@ M.METRICS = {
     { "uptime_seconds", "uptime", "Time since the node started. A reload does not reset it." },
     { "tasks", "tasks", "Tasks that have not ended, handlers included." },
     { "links", "links", "Links that are up, without the links of clients." },
-    { "data_deleted", "data_deleted", "Whether files that the node writes to were deleted from its data directory." },
+    { "data_deleted", "data_deleted", "Whether files that the node needs were deleted from its data directory." },
     { "lua_memory_bytes", "memory", "Memory of the Lua state." },
     { "resident_memory_bytes", "resident", "Resident memory of the process." },
   },
@@ -200,8 +200,9 @@ M.ALERTS = {
   sick_member = { rules = "HoltMemberStalled HoltMemberSlow", when = "A member is slow, stalled or failed.",
     advice = "Look at the disk and the log of that member (docs/run/health.md). The cluster works around it while a majority is healthy." },
   disk_full = { rules = "HoltDiskFull", when = "The disk of this member is full." },
-  data_deleted = { rules = "HoltDataDeleted", when = "Files that the node writes to were deleted from its data directory.",
-    advice = "Do not stop the node yet. `holt backup FILE --local --journals` saves its objects and journals (docs/run/backup.md)." },
+  data_deleted = { rules = "HoltDataDeleted", when = "Files that the node needs were deleted from its data directory.",
+    advice = "Do not stop the node yet. `holt backup FILE --local --journals` saves its objects and journals (docs/run/backup.md). "
+      .. "If only a member's snapshot or identity was deleted, `holt member scrub` repairs that." },
   near_quota = { rules = "HoltStateNearQuota", when = "The state has reached 80 % of its quota.",
     advice = "At the quota, writes that grow the state are refused. Remove entries, start workers, or raise the quota: "
       .. "`holt member quota SIZE` (docs/run/full-state.md)." },

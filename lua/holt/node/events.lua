@@ -101,6 +101,10 @@ function tells.data_deleted(node)
   require("holt.node.deleted_data").report(node)
 end
 
+function tells.missing_file(node, _, told)
+  require("holt.node.deleted_data").report_member_file(node, told.name or "")
+end
+
 ---A client was refused, because a live one has its name. Only the fleet takes note of that.
 function tells.namesake() end
 

@@ -123,7 +123,7 @@ function Node:status()
     handlers = codec.array(records),
     handler_count = handler_count,
     drain_timeout = drain.timeout_of(self),
-    data_deleted = self._is_data_deleted,
+    data_deleted = self._is_data_deleted or self._lacks_member_file,
     certificate = tls.certificate(self),
     copies = codec.array(copies.of(self)),
     outboxes = outbox_list[1] and codec.array(outbox_list),

@@ -59,7 +59,7 @@
 ---@field handshake_timeout? number The time that a connecting node has for the handshake; at most `timeout`. Default 10.
 ---Bytes that all links hold together. At least four times `frame_max`, and by default at least four times `buffer_bytes`.
 ---@field max_link_memory? integer Default 256 MiB.
----@field frame_max? integer Bytes of the largest event or message that is accepted. Default 8 MiB.
+---@field frame_max? integer Bytes of the largest event, request or reply that is accepted. Default 8 MiB.
 ---@field backoff_min? number First wait before reconnecting to an address; it doubles each time. Default 0.1.
 ---@field backoff_max? number Longest such wait; up to 20 times as long while keys stay refused. Default 30.
 ---How long after `holt.node` the script counts as started at the latest. Until it has started, the events that other nodes kept for this
@@ -251,7 +251,7 @@ function Node:stats() end
 ---`lag` in seconds. `groups` lists the groups of its handlers, each with `name` and `patterns`. A member's clients are not among its
 ---`peers`: `cluster.clients` counts them. A client has `cluster.via`. `cluster.health` is "healthy", "slow", "stalled" or "failed", and
 ---`cluster.health_reason` says why. `advertise` lists the addresses that it advertises.
----`data_deleted` is true once the node has noticed that files of its data directory were deleted.
+---`data_deleted` is true while the node knows that files of its data directory are missing.
 ---`script.digest` identifies the running script with its modules and schemas.
 ---`handlers` has up to 200 records as in `holt top --json`, the troubled and the busiest first; `handler_count` counts all.
 ---A peer that has returned from another IP address than the dialled one has `place`, the remote end of its connection.

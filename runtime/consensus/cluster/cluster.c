@@ -265,6 +265,7 @@ static void tick(struct holt_cluster *c) {
   holt__checkup_tick(c);
   holt__recall_tick(c);
   holt__scrubber_tick(c);
+  holt__file_check_tick(c);
   holt__stopping_report(c);
   if (c->proxy) c->proxy->tick(c->proxy_arg);
 }

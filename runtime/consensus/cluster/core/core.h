@@ -87,6 +87,7 @@ struct holt_cluster {
   struct holt__snapshot_files *snapshot_files;
   struct holt__disk *disk;
   struct holt__snapshots *snapshots;
+  struct holt__file_check *file_check;
   struct holt__scrubber *scrubber;
   struct holt__quota *quota;
   struct holt__version *version;

@@ -4,6 +4,7 @@
  *   earlier entries, or entries that a leader has overwritten.
  * - A snapshot replaces all entries of the older segments, and the log drops those.
  * - Older snapshots are removed, and so are the logs and snapshots of this node's former ids.
+ * - A deleted `identity` is written again, so a scrub repairs what file_check.c reports.
  * - The file `scrubbed` notes the result: the ids of cluster and member, and the entry's index, each u64.
  * - The process ends before that, or the file is lost: the scrub begins again at the next start.
  * - A step fails, as on a full disk: it is tried again once a second.
@@ -134,7 +135,8 @@ static void sweep(struct holt_cluster *c, struct holt_store *store) {
                                   .removes_former = !are_former_clean,
                                   .note_name = NOTE,
                                   .note = holt_buf(note, sizeof note)};
-  int rc = holt__sweep_start(c, &plan, &s->sweep, on_swept);
+  int rc = holt__file_check_lacks_identity(c) ? holt__disk_save_identity(c, NULL) : 0;
+  if (rc == 0) rc = holt__sweep_start(c, &plan, &s->sweep, on_swept);
   if (rc != 0) warn(c, rc);
 }
 

@@ -22,6 +22,7 @@ void holt__storage_init(struct holt_cluster *c, holt__installed_cb installed_cb)
   holt__disk_init(c);
   holt__snapshots_init(c, installed_cb);
   holt__scrubber_init(c);
+  holt__file_check_init(c);
 }
 
 void holt__storage_close(struct holt_cluster *c) {
@@ -32,6 +33,7 @@ void holt__storage_close(struct holt_cluster *c) {
 
 void holt__storage_free(struct holt_cluster *c) {
   HOLT_ASSERT(c->is_closed);
+  holt__file_check_free(c);
   holt__scrubber_free(c);
   holt__snapshots_free(c);
   holt__disk_free(c);

@@ -67,6 +67,10 @@ void holt__snapshot_discard(struct holt_cluster *c);
 /* The newest snapshot; its index is 0 if there is none. Borrowed until the loop turns. */
 const struct holt_raft_snapshot *holt__source_newest(const struct holt_cluster *c);
 
+/* --- file_check.c --------------------------------------------------------------------------------------- */
+
+void holt__file_check_tick(struct holt_cluster *c);
+
 /* --- scrubber.c ---------------------------------------------------------------------------------------- */
 
 /* Go on with this member's part of the last scrub in its state. */

@@ -84,6 +84,13 @@ void holt__snapshots_free(struct holt_cluster *c);
 void holt__snapshot_adopt(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
                           struct holt__machine *machine);
 
+/* --- file_check.c --------------------------------------------------------------------------------------- */
+
+void holt__file_check_init(struct holt_cluster *c);
+void holt__file_check_free(struct holt_cluster *c);
+/* Whether the last check found that the file `identity` was deleted. */
+bool holt__file_check_lacks_identity(const struct holt_cluster *c);
+
 /* --- scrubber.c ---------------------------------------------------------------------------------------- */
 
 void holt__scrubber_init(struct holt_cluster *c);

@@ -120,6 +120,7 @@ static const char *const cluster_kinds[] = {
     [HOLT_CLUSTER_ERROR] = "cluster_error",
     [HOLT_CLUSTER_STATUS] = "cluster_status",
     [HOLT_CLUSTER_REPLACED] = "cluster_replaced",
+    [HOLT_CLUSTER_MISSING_FILE] = "missing_file",
     [HOLT_CLUSTER_WAITING] = "cluster_waiting",
 };
 

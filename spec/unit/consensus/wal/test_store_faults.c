@@ -54,7 +54,7 @@ static void a_shortage_that_lasts_holds_the_log_up_until_it_ends(void **state) {
   static struct model tried;
   unsigned short_of = 0, crashes = 0;
   for (uint64_t seed = 1; seed <= 600; seed++) {
-    enum holt_file_op_type type = (enum holt_file_op_type)(seed % HOLT_FILE_OP_TYPES); /* 0: any */
+    enum holt_file_op_type type = (enum holt_file_op_type)(seed % (HOLT_FILE_SYNC_DIR + 1)); /* 0: any */
     int code = codes[seed / 2 % 3];
     bool is_open = false; /* whether `tried` may come back with a crash */
     life_begin(&life, seed);
