@@ -76,6 +76,7 @@ describe("holt restart", function()
       ["'a', { name = 'b', listen = ':seven' }"] = "seven",
       ["'a', { name = 'b', options = { keys = 'absent.keys' } }"] = "absent.keys",
       ["'a', 'b', { name = 'c', count = 2, options = { http = ':8080' } }"] = "both have http",
+      [("'a', { name = 'b', options = { http = ':%d' } }"):format(launcher.port(5))] = "is in use",
       ["'new', 'a', 'b'"] = "at which 'a' still listens",
       [("'a', { name = 'b', listen = ':%d' }"):format(launcher.port(1))] = "both listen",
       [("'a', { name = 'b', listen = ':%d' }"):format(launcher.port(5))] = "another program listens",
@@ -104,6 +105,29 @@ describe("holt restart", function()
     assert.equal(other, pid("a"))
     os.remove(test.folder() .. "/fault")
     assert.same({ "starting b", "restarting a" }, steps_in(restart("--all")))
+  end)
+
+  it("issues no keys for the nodes after a failed one, and does not keep the authority locked", function()
+    local function allow(rule)
+      local row = ("{ name = 'n', count = 2, listen = false, allow = { %q } }"):format(rule)
+      test.write("topology.lua", ("return { script = 'node.lua', authority = 'keys', nodes = { %s } }"):format(row))
+    end
+    local function read(name)
+      return assert(require("holt.file").read(test.folder() .. "/keys/" .. name))
+    end
+    launcher.write("assert(not io.open('fault'))", "")
+    allow("emit one")
+    launcher.spawn("up"):wait_output("nodes are ready")
+    local keys = read("n2.keys")
+    local index = read("issued.ndjson")
+    allow("emit two")
+    test.write("keys/issued.ndjson", "damaged\n")
+    assert.matches("issued.ndjson", (select(2, holt("restart", "--all"))))
+    test.write("keys/issued.ndjson", index)
+    assert.equal(0, (holt("keys", "issue", "ops")))
+    test.write("fault", "")
+    assert.matches("issued keys/n1.keys", (select(2, holt("restart", "--all"))))
+    assert.equal(keys, read("n2.keys"))
   end)
 
   it("reports the failure of the last node, with which holt up ends", function()
@@ -185,6 +209,7 @@ describe("holt restart in a cluster", function()
       local options = ("cluster = { members = %d }, data = "):format(members)
       up_with_value(rows, options .. "'data/{name}'")
       restart("--all")
+      assert(os.execute(("cd %s && mkdir -p elsewhere/a elsewhere/b"):format(test.folder())))
       edit(rows, options .. "'elsewhere/{name}'")
       assert.equal(2, (holt("restart", "--all")))
       assert.equal("kept", eval("a", READ))
@@ -217,6 +242,44 @@ describe("holt restart in a cluster", function()
     edit("'a', 'b'", options)
     restart("b")
     assert.equal("kept", eval("b", READ))
+  end)
+
+  it("starts a member that has lost its disk only after one with data", function()
+    local options = "data = 'data/{name}', cluster = { members = 1 }"
+    local up = up_with_value("{ name = 'w', client = true }, 'a'", options)
+    edit("{ name = 'w', client = true }, 'a', 'b'", options)
+    restart("b")
+    kill(up, "a")
+    kill(up, "b")
+    assert(os.execute(("rm -r %s/data/b"):format(test.folder())))
+    local code, output = holt("restart", "b")
+    assert.equal(2, code, output)
+    assert.matches("first run: holt restart a", output)
+  end)
+
+  it("does not replace all voters at once", function()
+    local options = "data = 'data/{name}', cluster = { members = 1 }"
+    up_with_value("'a'", options)
+    edit(("{ name = 'b', listen = ':%d' }"):format(launcher.port(2)), options)
+    assert.equal(2, (holt("restart", "--all")))
+  end)
+
+  it("leaves a node alone that it cannot ask", function()
+    launcher.write("print 'started'", "{ name = 'a', env = { HOLT_CONTROL = 'none' } }", "cluster = { members = 1 }")
+    launcher.spawn("up"):wait_output("started")
+    assert.equal(2, (holt("restart", "a")))
+  end)
+
+  it("takes no second member down when a failed restart is repeated #slow", function()
+    up_with_value(THREE, "cluster = { members = 3 }")
+    local before = pids("b", "c")
+    edit(THREE, "cluster = { members = 3, name = 'typo' }")
+    assert.equal(4, (holt("restart", "a", "--timeout=1")))
+    assert.equal(4, (holt("restart", "--all", "--timeout=1")))
+    assert.same(before, pids("b", "c"))
+    edit(THREE, "cluster = { members = 3 }")
+    restart("--all")
+    assert.equal("kept", eval("a", READ))
   end)
 
   it("says that a removed member stays a voter, and keeps one that the majority needs", function()

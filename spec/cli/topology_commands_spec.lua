@@ -27,24 +27,43 @@ describe("holt run TOPOLOGY", function()
 end)
 
 describe("a reload after an edit of the topology", function()
+  -- On a busy machine a reload may give up on the file, and say only that it has changed.
+  local function reload()
+    local code, output
+    test.wait_until(function()
+      code, output = holt("reload", "--all")
+      return not (output .. "\n"):find("until a restart\n")
+    end)
+    return code, output
+  end
+
+  it("says nothing of a variable that extends an inherited one, and does not await a file that hangs", function()
+    local row = "{ name = 'a', env = { PATH = '/opt:' .. os.getenv 'PATH' } }"
+    launcher.up("", row)
+    edit(row .. " --[[ A comment. ]]")
+    assert.not_matches("restart", (select(2, reload())))
+    test.write("topology.lua", "require('holt').sleep(600)")
+    assert.equal(0, (holt("reload", "a", "--timeout=20")))
+  end)
+
   it("names the settings that need a restart, also after a crash, until that restart", function()
     local up = launcher.up("", "'a', 'b'", "", "--restart=always")
     edit("'a', { name = 'b', args = { 'fast' }, options = { buffer_max = 7 } }")
     launcher.signal("KILL", pid("b"))
     up:wait_output("b | ready again")
-    local code, output = holt("reload", "--all")
+    local code, output = reload()
     assert.equal(0, code)
     assert.matches("b: changes in topology.lua need a restart: args, buffer_max", output)
     assert.not_matches("a: ", output)
     assert.equal(0, (holt("restart", "b")))
-    assert.not_matches("restart", (select(2, holt("reload", "--all"))))
+    assert.not_matches("restart", (select(2, reload())))
   end)
 
   it("succeeds although the file is broken, and says so", function()
     launcher.write("print 'started'", "'a'")
     launcher.spawn("run", "topology.lua", "--name=a"):wait_output("started")
     edit("'a' 'b'")
-    local code, output = holt("reload", "a")
+    local code, output = reload()
     assert.equal(0, code)
     assert.matches("keeps its settings.*topology.lua:1", output)
   end)
@@ -58,8 +77,23 @@ describe("holt up", function()
         nodes = { "a", { name = "b", args = { ":%d" } }, "c" } }
     ]]):format(launcher.port(1), launcher.port(1)))
     local up = launcher.spawn("up")
-    up:wait_output("warning: c cannot join the cluster 'default'")
+    up:wait_output("no link leads from c to")
     assert.equal(0, (up:stop()))
+  end)
+
+  it("reads a topology from a pipe only once", function()
+    launcher.write("", "")
+    local text = ("return { script = '%s/node.lua', nodes = { { name = 'a', listen = false } } }"):format(test.folder())
+    local line = 'exec "$0" up <(echo "$1")'
+    local command = { env = { HOLT_SOCKETS = test.folder() .. "/s" }, "bash", "-c", line, test.executable, text }
+    require("holt.test.program").start(command):wait_output("nodes are ready")
+  end)
+
+  it("with --watch ignores a broken module that the running script has not loaded", function()
+    test.write("fast.lua", "return 1ULL")
+    local up = launcher.up("if jit then require 'fast' end", "'a'", "", "--watch")
+    edit("'a'", "buffer_max = 7")
+    up:wait_output("a | ready again")
   end)
 
   it("with --watch applies a topology only once its ports are free and its scripts compile", function()

@@ -162,7 +162,8 @@ describe("a newcomer is told what to do about", function()
 
   it("a topology file given to holt run", function()
     local path = nodes.write("t.lua", 'return { script = "s.lua", base_port = 7001, nodes = { "a" } }')
-    assert.same({ 2, ("holt: %s is a topology file; start its nodes with: holt up %s"):format(path, path) }, holt("run", path))
+    local message = "holt: %s is a topology file; add --name to run one node, or start all with: holt up %s"
+    assert.same({ 2, message:format(path, path) }, holt("run", path))
   end)
 
   it("a script given to holt up", function()

@@ -64,7 +64,7 @@ end
 --- Inside the session ------------------------------------------------------------------------------------------------
 
 ---@param node holt.Node
----@param boot string Of the node that the operator's command has made.
+---@param boot string The boot id of the command's temporary node.
 ---@return fun(): boolean is_gone Never true for a node that the graph has not shown, since rules may hide it.
 local function watch_operator(node, boot)
   local seen_at ---@type number?

@@ -29,34 +29,43 @@ local verb = {
 ---A running `holt up`.
 ---@class holt.Launcher
 ---@field topology string
----@field client holt.ControlClient
+---@field client? holt.ControlClient
+---@field problem? string
 ---@field names string[] Of its nodes.
----@field takes_new boolean It runs all nodes of its file.
+---@field takes_new? boolean It runs all nodes of its file.
 ---@field wanted? string[] The names of the nodes that it is to restart.
 
 ---@param up { pid: integer, topology: string, socket: string }
----@return holt.Launcher
+---@return holt.Launcher One that cannot be asked has a `problem`, and no names.
 local function connect(up)
   local subject = ("`holt up %s` (process %d)"):format(up.topology, up.pid)
+  local function unusable(problem)
+    return { topology = up.topology, names = {}, problem = subject .. " " .. problem }
+  end
   if launched.is_suspended(up.pid) then
-    term.stop(1, "%s is suspended; resume it with fg in its terminal", subject)
+    return unusable("is suspended; resume it with fg in its terminal")
   end
   local client = control.connect(up.socket)
   if not client then
-    return term.stop(1, "%s takes no requests, as before holt 0.8; stop it with holt down, and start it again", subject)
+    return unusable(("takes no requests, as before holt 0.8; run `holt down %s`, and start it again"):format(up.topology))
   end
   local answer, err = client:request({ op = "nodes" }, asking.TIMEOUT)
   if not answer then
-    term.stop(1, "%s does not answer: %s", subject, tostring(err))
+    return unusable("does not answer: " .. tostring(err))
   end
   return { topology = up.topology, client = client, names = answer.names, takes_new = answer.takes_new }
 end
 
+-- Stop the command unless these launchers run the same file, and all of them answer.
 ---@param launchers holt.Launcher[]
 local function require_one_file(launchers)
   local files = lists.keys(lists.set(lists.pluck(launchers, "topology")))
   if files[2] then
     term.stop(2, "several topologies are running; choose one with --topology: %s", table.concat(files, ", "))
+  end
+  local problem = lists.pluck(launchers, "problem")[1]
+  if problem then
+    term.stop(1, "%s", problem)
   end
 end
 

@@ -368,7 +368,7 @@ function verb.run(values, arguments, rest)
     if name ~= "" and not values.topology then
       require("holt.cli.lib.launch.own_row").run_node(path, name, without_script(command_line, path))
     end
-    term.stop(2, "%s is a topology file; start its nodes with: holt up %s", path, path)
+    term.stop(2, "%s is a topology file; add --name to run one node, or start all with: holt up %s", path, path)
   end
   warn_alone(context.nodes)
   notify.ready()

@@ -220,7 +220,7 @@ local function print_handlers(list)
   end
 end
 
--- How well a peer describes its link: by a dialled address, by the place from which its node has returned, or not at all.
+-- Ranks the peer records of a link: 2 for a dialled address, 1 for a changed one, and 0 for an incoming connection.
 local function rank_of(peer)
   if peer.address == "" then
     return 0

@@ -71,7 +71,7 @@ function verb.command_of(kept, file, values)
   local node = kept.node
   local command = { core.executable(), "run", node.script, "--topology", file, "--name", node.name }
   command = lists.joined(command, passed_flags(values), node.args[1] and { "--" }, node.args)
-  local baseline = kept.version and edits.baseline(kept.version, node)
+  local baseline = edits.baseline(kept.version, node)
   local seeded = merged(node, { connect = lists.joined(node.connect, kept.seeds) })
   command.env = merged(node.env, handover.variables(seeded, baseline))
   command.env.HOLT_UP = tostring(core.pid())
@@ -229,8 +229,8 @@ function verb.run(values, arguments)
   function host.go(f, ...)
     table.insert(tasks, core.go(f, ...))
   end
-  function host.provide_keys(nodes)
-    return term.guard("up", provide_keys, nodes) == nil
+  function host.provide_keys(node)
+    return node.grant and provide(node.grant.folder, { node.grant }) or {}
   end
   function host.command(kept)
     if values.watch then -- The file may have new nodes or rules.

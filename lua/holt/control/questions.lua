@@ -33,9 +33,14 @@ M.LAUNCH = [[(function()
     drain_timeout = node and (node:settings().drain_timeout or {}).value }
 end)()]]
 
+-- The absolute path of a node's data directory, or false.
+M.DATA = [[(function(data)
+  return data and data.value and require("holt.core").real_path(data.value) or false
+end)(node:settings().data)]]
+
 M.EXPORT = 'require("holt.workflow.audit").%s(node, require("holt.workflow.store").unpack(require("holt.base64").decode("%s")))'
 
-local READS = { [M.PING] = true, [M.PROCESS] = true, [M.UNREADY] = true, [M.TOPOLOGY_OF] = true, [M.LAUNCH] = true }
+local READS = lists.set({ M.PING, M.PROCESS, M.UNREADY, M.TOPOLOGY_OF, M.LAUNCH, M.DATA })
 local RELOADS = { [M.RELOAD:format(nil)] = true, [M.RELOAD:format(false)] = true, [M.RELOAD:format(true)] = true }
 local EXPORTS = { "export_ids", "export_runs" }
 

@@ -14,6 +14,8 @@ local urls = require("holt.link.urls")
 
 local M = {}
 
+M.REACHES_ITSELF = "reaches itself at" -- These words mark a warning that does not hold if a flag replaces `connect`.
+
 ---@class holt.PlannedNode
 ---@field name string
 ---@field script string
@@ -242,7 +244,7 @@ local function dialled_address(plan, node, other)
   end
   local advertised = addresses.of(other, "advertise")[1]
   if not advertised and not node.env.HOLT_CONNECT then
-    local warning = "node '%s' reaches itself at %s, the address of '%s'; give '%s' options = { advertise = \"HOST:%s\" }"
+    local warning = "node '%s' " .. M.REACHES_ITSELF .. " %s, the address of '%s'; give '%s' options = { advertise = \"HOST:%s\" }"
     table.insert(plan.warnings, warning:format(node.name, address, other.name, other.name, wildcard_port(address)))
   end
   return advertised or address

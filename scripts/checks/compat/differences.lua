@@ -17,6 +17,8 @@ return {
     failure = "heard 5, missed 0", reason = REPAIRED },
   { spec = "a misfit keeps to the option per_tenant, at a cost that grows with the runs #slow", failure = "is stuck, not done",
     reason = "its seed draws a longer backoff, so the runs end a few seconds after the spec has stopped waiting" },
+  { spec = "a topology file given to holt run", failure = "add --name to run one node",
+    reason = "the words of an error about misuse: they name --name" },
   { spec = "the option defaults says what to write for a wrong value", failure = "Expected strings to match",
     reason = "the words of an error about misuse: they name the defaults of 0.8" },
 }

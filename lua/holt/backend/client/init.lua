@@ -56,7 +56,7 @@ return {
     return ask.call(node, 1, "subjects.served", prefix) or {}
   end,
   may_be_heard = function(node, subject)
-    return ask.call(node, 0.25, "subjects.may_be_heard", subject) ~= false -- A slow member, or one before 0.8, does not tell.
+    return ask.call(node, 0.25, "subjects.may_be_heard", subject) ~= false -- Without an answer, assume a listener.
   end,
   further_boots = function(node, timeout)
     return ask.call(node, timeout, "graph.boots")

@@ -9,6 +9,7 @@
 -- A failure stops the verb.
 -- @module holt.cli.keys.folder
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local file_of = require("holt.link.grants").file_of
 local host_names = require("holt.cli.keys.hosts")
 local index = require("holt.cli.keys.index")
@@ -132,6 +133,12 @@ function M.open(values)
   local path = values.dir or DEFAULT
   check_authority(path)
   local files = lock(path)
+  local is_open = false
+  local _ <close> = defer(function() -- `holt up` outlives a failure, and must not keep the lock.
+    if not is_open then
+      files:close()
+    end
+  end)
   local self = setmetatable({ path = path, files = files }, Folder)
   self.issued = M.issued(values)
   self.certificate, self.key = must_read(path .. "/authority.pem"), must_read(path .. "/authority.key")
@@ -142,6 +149,7 @@ function M.open(values)
     end
   end
   warn_shared(path)
+  is_open = true
   return self
 end
 

@@ -44,7 +44,7 @@ static void note_refused(struct holt_cluster *c, const char *by, const struct ho
   holt_cluster_tell_error(c, HOLT_CLUSTER_ERROR, &err);
 }
 
-/* The refusal of a name promises admission, which holds only while there is a leader to repeat it. */
+/* Clear a name-in-use refusal once no leader repeats it, since its text promises admission. */
 static void expire_refusal(struct holt_cluster *c) {
   const struct holt__membership *m = c->membership;
   if (!m->is_name_refused) return;

@@ -64,7 +64,8 @@ void holt__file_check_tick(struct holt_cluster *c) {
   if (check->is_running || holt__cluster_now(c) < check->due_ms) return;
   const struct holt_store *store = holt__disk_store(c);
   if (!store || c->state != STATE_MEMBER) return;
-  if (holt_dir_simulated(c->dir)) return; /* It lacks no file, and jobs would keep time from being skipped. */
+  /* Simulated disks lose no files, and periodic jobs would prevent skipping idle time. */
+  if (holt_dir_simulated(c->dir)) return;
   submit(c, holt_store_state(store)->snapshot.index);
 }
 

@@ -9,23 +9,37 @@ local sources = require("holt.cli.lib.launch.sources")
 
 local M = {}
 
+local TIMEOUT = 0.75 -- A reload waits at most this many seconds for the edited file.
+
 ---The plan with which a node was started.
 ---@class holt.PlanBaseline
 ---@field version integer Of the topology file.
 ---@field fingerprint string[] Of the node's settings.
+---@field env table<string, string|false> The variables of the node's `env`, as the file saw them.
 
 ---A checksum of a topology file and its modules.
 ---@param path string
----@return integer
+---@return integer|nil version Nil for a pipe, which can be read only once.
 function M.version(path)
-  return core.checksum(0, sources.read(path).mark)
+  local status = require("holt.file").stat(path)
+  if status and status.kind == "file" then
+    return core.checksum(0, sources.read(path).mark)
+  end
+  return nil
 end
 
----@param version integer
+---@param version? integer
 ---@param node holt.PlannedNode
----@return holt.PlanBaseline
+---@return holt.PlanBaseline|nil
 function M.baseline(version, node)
-  return { version = version, fingerprint = same_plan.fingerprint({ node }) }
+  local env = {}
+  for name, value in pairs(node.env) do
+    local inherited = os.getenv(name)
+    if not inherited or tostring(value):find(inherited, 1, true) then -- A value that `env` replaces may be a secret.
+      env[name] = inherited or false
+    end
+  end
+  return version and { version = version, fingerprint = same_plan.fingerprint({ node }), env = env }
 end
 
 ---@param before string[]
@@ -53,9 +67,10 @@ function M.reporter(path, name, baseline)
     if M.version(path) == baseline.version then
       return nil
     end
-    local fingerprint, problem = same_plan.fingerprint_elsewhere(path, { name }, directory)
+    local process = { directory = directory, env = baseline.env, timeout = TIMEOUT }
+    local fingerprint, problem = same_plan.fingerprint_elsewhere(path, { name }, process)
     if not fingerprint then
-      return ("%s: the node keeps its settings, but its topology has changed: %s"):format(name, problem)
+      return ("%s: %s has changed, but the node keeps its settings until a restart%s"):format(name, path, problem and "; " .. problem or "")
     end
     local changed = changed_settings(baseline.fingerprint, fingerprint)
     if changed[1] then

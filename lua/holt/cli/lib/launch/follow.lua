@@ -114,7 +114,7 @@ local function steps_to(host, plan)
     end
   end
   for _, node in ipairs(host.takes_new and plan.nodes or {}) do
-    if not lists.find_by(host.keepers, "name", node.name) and not probe.socket_of(node.name) then
+    if not lists.find_by(host.keepers, "name", node.name) and not probe.runs_elsewhere(node) then
       table.insert(added, { name = node.name, node = node })
     end
   end

@@ -34,13 +34,14 @@ local SIGNALS = {
 ---@class holt.Keeper
 ---@field name string
 ---@field node table From the topology.
----@field version integer Of the topology file that `node` is from.
+---@field version? integer Of the topology file that `node` is from.
 ---@field seeds? string[] Addresses that it dials besides those of its plan.
----@field is_member boolean It has opened as a member of a cluster, or to become one.
+---@field cluster? string The name of the cluster, if it has opened as a member or to become one.
+---@field data? string The data directory of such a node.
 ---@field is_volatile boolean It is such a node, and has no data directory.
 ---@field child table Its present or last process.
 ---@field count integer Restarts until now.
----@field mark string|false Of the files that its process has read; false without --watch.
+---@field mark string|false Of the files that its process has read; false if its script is a pipe.
 ---@field has_failed boolean It ended for good, and not well.
 ---@field private is_given_up boolean `run` has returned: only `replace` starts it again.
 ---@field has_been_ready boolean
@@ -55,9 +56,9 @@ Keeper.__index = Keeper
 ---@field takes_new boolean It starts the nodes that are added to the file.
 ---@field setting_flags string[] The flags that change the settings of all nodes.
 ---@field busy_with? string The change of its nodes that is in progress. There is one at a time.
----@field add fun(node: table, version: integer, seeds?: string[]): holt.Keeper|nil Starts a node that it does not have yet.
+---@field add fun(node: table, version?: integer, seeds?: string[]): holt.Keeper|nil Starts a node that it does not have yet.
 ---@field go fun(f: function, ...) Runs a task that `holt up` awaits before it ends.
----@field provide_keys fun(nodes: table[]): boolean
+---@field provide_keys fun(node: table): string[] Returns notes, and raises what stops a command.
 ---@field command fun(keeper: holt.Keeper): table As for holt.core.spawn.
 ---@field on_line fun(child: table, line: string, which: string): integer The number of the line, among those of all nodes.
 ---@field last_lines fun(keeper: holt.Keeper, lines: { text: string, number: integer }[]) Shows what it said before it ended.
@@ -116,6 +117,17 @@ local function has_ended_well(child)
   return child.code == 0 and not child.signal
 end
 
+-- A rolling restart needs these facts also while the node is down or frozen.
+local function note_membership(self, status)
+  local is_member = status.cluster ~= nil and status.cluster.role ~= "client"
+  self.cluster = is_member and status.cluster.name or nil
+  self.is_volatile = is_member and status.cluster.disk == "none"
+  self.data = nil
+  if is_member and not self.is_volatile then
+    core.go(function() self.data = probe.data_directory(self.child.control) end)
+  end
+end
+
 -- Restarts and clients wait only until the node answers. The line "ready" also waits for its script, unless that fails.
 local function follow_start(self, child)
   local _ <close> = defer(child.announced.open, child.announced)
@@ -125,8 +137,7 @@ local function follow_start(self, child)
   if not status then
     return
   end
-  self.is_member = status.cluster ~= nil and status.cluster.role ~= "client"
-  self.is_volatile = self.is_member and status.cluster.disk == "none"
+  note_membership(self, status)
   core.go(wait_started, child, status, core.now() + START_WAIT):join(START_WAIT) -- A script that computes delays the answer.
   local is_well = child.is_running or has_ended_well(child)
   if is_well and not self.host.group.is_stopping then
@@ -141,7 +152,7 @@ end
 function Keeper:start()
   local host = self.host
   self.lines, self.began = {}, core.now()
-  self.mark = host.is_watching and sources.read(self.node.script).mark
+  self.mark = (host.is_watching or core.real_path(self.node.script) ~= nil) and sources.read(self.node.script).mark
   local function on_line(child, line, which)
     table.insert(self.lines, { text = line, number = host.on_line(child, line, which) })
     if #self.lines > LAST_LINES then
@@ -234,12 +245,16 @@ end
 
 ---@return holt.ProbedStatus|nil status Nil if it does not answer.
 function Keeper:status()
-  return self.child.is_running and probe.status(self.child.control) or nil
+  local status = self.child.is_running and probe.status(self.child.control) or nil
+  if status and not self.child.is_ready then -- It has opened its node only after READY_AFTER_MAX.
+    note_membership(self, status)
+  end
+  return status
 end
 
 ---End its process and start another, at once. Whether there is a new one.
 ---@param node table Its description, which may have changed.
----@param version integer
+---@param version? integer
 ---@param seeds? string[]
 ---@return boolean
 function Keeper:replace(node, version, seeds)
@@ -260,7 +275,7 @@ function Keeper:replace(node, version, seeds)
   return self.child ~= old
 end
 
----Wait until its script has started, or it has ended. Whether it is well.
+---Wait until its script has started, or it has ended. Returns true if the script started or exited with 0.
 ---@return boolean
 function Keeper:await_start()
   local new = self.child

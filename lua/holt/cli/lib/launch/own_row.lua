@@ -35,6 +35,14 @@ local function must(value, why)
   return value or term.stop(2, "%s", tostring(why))
 end
 
+---@param flag string
+---@param variable string
+---@return boolean
+local function is_overridden(flag, variable)
+  local has_flag = lists.filter(arg, function(word) return word:find(flag, 1, true) == 1 end)[1]
+  return (has_flag or os.getenv(variable)) ~= nil
+end
+
 -- The file runs in any case, because a script may count on what it does, such as setting package.path.
 ---@param handed holt.Handover
 ---@param path string
@@ -73,6 +81,10 @@ local function evaluate(path, name)
     plan = must(file.evaluate(path, missing))
     node = merged(must(plans.node(plan, node.name)), { script = node.script, args = node.args })
   end
+  local has_own_links = is_overridden("--connect", "HOLT_CONNECT") or lists.find(arg, "-c")
+  if has_own_links then
+    plan.warnings = lists.filter(plan.warnings, function(warning) return not warning:find(plans.REACHES_ITSELF, 1, true) end)
+  end
   topology.warn(plan)
   local baseline = edits.baseline(edits.version(path), node)
   return { settings = plans.settings(node), own_cluster = node.own_cluster, node = node, missing = missing, baseline = baseline }
@@ -90,14 +102,6 @@ function M.read(path, name)
     add_unsent(handed, path)
   end
   return { settings = handed.settings, own_cluster = handed.own_cluster, baseline = handed.baseline }
-end
-
----@param flag string
----@param variable string
----@return boolean
-local function is_overridden(flag, variable)
-  local has_flag = lists.filter(arg, function(word) return word:find(flag, 1, true) == 1 end)[1]
-  return (has_flag or os.getenv(variable)) ~= nil
 end
 
 ---@param node holt.PlannedNode

@@ -15,10 +15,13 @@ local M = {}
 ---@field node? holt.PlannedNode The new plan. A removed node has none.
 
 ---@param nodes holt.PlannedNode[]
+---@param running holt.Keeper[]
 ---@return string|nil
-local function script_problem(nodes)
+local function script_problem(nodes, running)
+  local marks = lists.map(running, function(keeper) return keeper.child.is_ready and keeper.mark or "" end)
+  local working = sources.versions(table.concat(marks, "\n"))
   for _, script in ipairs(lists.keys(lists.set(lists.pluck(nodes, "script")))) do
-    local problem = sources.read(script).problem
+    local problem = sources.read(script, working).problem
     if problem then
       return problem
     end
@@ -43,6 +46,20 @@ local function clash_on_the_way(steps, running)
   return nil
 end
 
+---Whether a program listens at this address, if it is one of TCP.
+---@param address string
+---@return boolean
+function M.is_in_use(address)
+  if not address:find("^[^/]*:%d+$") then
+    return false
+  end
+  local listener, err = core.listen(address)
+  if listener then
+    listener:close()
+  end
+  return errors.has_code(err, "address_in_use")
+end
+
 ---@param nodes holt.PlannedNode[]
 ---@param running holt.PlannedNode[]
 ---@return string|nil
@@ -55,13 +72,8 @@ local function foreign_port(nodes, running)
   end
   for _, node in ipairs(nodes) do
     for _, address in ipairs(addresses.tcp(node)) do
-      if address:find("^[^/]*:%d+$") and not is_ours[address:match("%d*$")] then
-        local listener, err = core.listen(address)
-        if listener then
-          listener:close()
-        elseif errors.has_code(err, "address_in_use") then
-          return ("another program listens at %s; give '%s' another port"):format(address, node.name)
-        end
+      if not is_ours[address:match("%d*$")] and M.is_in_use(address) then
+        return ("another program listens at %s; give '%s' another port"):format(address, node.name)
       end
     end
   end
@@ -74,8 +86,9 @@ end
 ---@return string|nil
 function M.problem(steps, keepers)
   local nodes = lists.pluck(steps, "node")
-  local running = lists.pluck(lists.filter(keepers, function(keeper) return keeper:is_running() end), "node")
-  return script_problem(nodes) or addresses.clash(nodes) or clash_on_the_way(steps, running) or foreign_port(nodes, running)
+  local running = lists.filter(keepers, function(keeper) return keeper:is_running() end)
+  local holders = lists.pluck(running, "node")
+  return script_problem(nodes, running) or addresses.clash(nodes) or clash_on_the_way(steps, holders) or foreign_port(nodes, holders)
 end
 
 return M

@@ -34,6 +34,18 @@ function M.status(path)
   return status
 end
 
+---@param path string Of a control socket.
+---@return string|nil directory The node's data directory.
+function M.data_directory(path)
+  local client = control.connect(path, TIMEOUT)
+  if not client then
+    return nil
+  end
+  local _ <close> = defer(client.close, client)
+  local answer = client:request({ op = "eval", code = questions.DATA }, TIMEOUT)
+  return answer and answer[1] or nil
+end
+
 ---The default control socket of the node with this name, if a process listens there.
 ---@param name string
 ---@return string|nil
@@ -43,6 +55,13 @@ function M.socket_of(name)
     return path
   end
   return nil
+end
+
+---Whether another process has the control socket of a node that this launcher does not run, as after `holt up --only`.
+---@param node holt.PlannedNode
+---@return boolean
+function M.runs_elsewhere(node)
+  return not node.env.HOLT_CONTROL and M.socket_of(node.name) ~= nil
 end
 
 ---@param status holt.ProbedStatus

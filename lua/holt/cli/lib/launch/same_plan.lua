@@ -41,16 +41,16 @@ end
 ---The fingerprint of the plan that another process makes of the file.
 ---@param path string
 ---@param only? string[] The names of the nodes, if not all are meant.
----@param directory? string The working directory of that process.
+---@param opts table Options of holt.process.run.
 ---@return string[]|nil
----@return string? problem
-function M.fingerprint_elsewhere(path, only, directory)
+---@return string? problem The error in the file, if it has run.
+function M.fingerprint_elsewhere(path, only, opts)
   local flags = lists.map(only or {}, function(name) return "--only=" .. name end)
   local command = lists.joined({ core.executable(), "config" }, flags, { "--", path })
-  local env = { [M.ASKED] = "1", HOLT_LOG_FORMAT = false }
-  local exit, err = require("holt.process").run(command, { env = env, timeout = TIMEOUT, directory = directory })
+  local env = merged(opts.env, { [M.ASKED] = "1", HOLT_LOG_FORMAT = false })
+  local exit = require("holt.process").run(command, merged(opts, { env = env }))
   if not exit then
-    return nil, tostring(err)
+    return nil
   elseif not exit.ok then
     return nil, exit.stderr:match(".*holt: ([^\n]*)") or "it does not load"
   end
@@ -66,7 +66,7 @@ function M.difference(path, nodes, only)
   local own = M.fingerprint(nodes)
   local has_pairs = (paths.read(path) or ""):find("%f[%w]pairs")
   for _ = 1, has_pairs and TRIES_WITH_PAIRS or TRIES do
-    local other = M.fingerprint_elsewhere(path, only)
+    local other = M.fingerprint_elsewhere(path, only, { timeout = TIMEOUT })
     if not other then
       return "the file fails to load there"
     end

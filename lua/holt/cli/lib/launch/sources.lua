@@ -13,8 +13,9 @@ local M = {}
 
 ---Read a script and its modules.
 ---@param script string
+---@param working? table<string, true> Versions of files with which a node runs. Their errors do not count, since it has not loaded them.
 ---@return holt.Sources
-function M.read(script)
+function M.read(script, working)
   local folder = script:match("^(.*/)[^/]*$") or "./"
   local files, seen, marks, problem = { script }, { [script] = true }, {}, nil
   local i = 1
@@ -23,8 +24,10 @@ function M.read(script)
     local source, err = text.read_lua(path)
     if source then
       local _, broken = load(source, "@" .. path, "t")
-      problem = problem or broken
       marks[i] = ("%s %d %d"):format(path, #source, core.checksum(0, source))
+      if not (working and working[marks[i]]) then
+        problem = problem or broken
+      end
     else
       problem = problem or err.message
       marks[i] = path .. " " .. err.message

@@ -55,7 +55,7 @@ function M.warn(keepers, file)
       return is_alone and status.cluster.state ~= "member" and status.cluster.role ~= "client"
     end)
     if waiting[1] and clusters[name][2] then
-      term.say("warning: %s cannot join the cluster '%s' without a link to its other members; connect them in %s, as with: "
+      term.say("warning: no link leads from %s to the other members of the cluster '%s' yet; connect them in %s, as with: "
         .. 'nodes = require("holt.topology").mesh { … }', table.concat(lists.pluck(waiting, "name"), ", "), name, file)
     end
   end

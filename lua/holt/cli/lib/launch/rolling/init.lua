@@ -2,12 +2,13 @@
 --
 -- - steps.lua checks the edited topology, and orders the nodes.
 -- - A node stops when quorum.lua allows it. If it was ready, the next node waits until it is ready again.
--- - Other nodes may need the later steps to become ready, so the restart awaits them at its end.
+-- - Added, stopped and unready nodes may need each other, so they are awaited together, before a ready node stops.
 -- - A failure, a timeout or the end of the command leaves the remaining nodes as they are.
 -- @module holt.cli.lib.launch.rolling
 local children = require("holt.cli.lib.launch.children")
 local core = require("holt.core")
 local lists = require("holt.util.lists")
+local paths = require("holt.util.paths")
 local probe = require("holt.cli.lib.launch.probe")
 local quorum = require("holt.cli.lib.launch.rolling.quorum")
 local steps = require("holt.cli.lib.launch.rolling.steps")
@@ -30,7 +31,6 @@ local RELINK_WAIT = 3 -- A node without a cluster has this many seconds to regai
 ---@field host holt.KeeperHost
 ---@field caller holt.RestartCaller
 ---@field plan holt.RestartPlan
----@field is_removed table<string, true>
 ---@field unchanged string[] The names of the nodes whose step has not begun.
 ---@field unawaited holt.Keeper[] These have started, but are not known to be ready.
 local Restart = {}
@@ -112,18 +112,21 @@ function Restart:await_ready(keeper, before)
   end
 end
 
----The running nodes that the topology connects to this one. An empty node dials them itself, so that it bootstraps no second cluster
----while they have not dialled it yet.
+---The running nodes that the topology connects to this one, and those of its cluster. An empty node dials them itself, so that it
+---bootstraps no second cluster while they have not dialled it yet.
 ---@param node holt.PlannedNode
+---@param cluster? string
 ---@return string[] addresses
-function Restart:seeds_of(node)
+function Restart:seeds_of(node, cluster)
   local seeds = {}
   for _, keeper in ipairs(self.host.keepers) do
     local planned = self.plan.topology.by_name[keeper.name]
-    local is_dialler = planned and planned ~= node and lists.find(planned.connect, node.listen[1])
     local address = keeper:is_running() and keeper.node.listen[1]
-    if is_dialler and address and not lists.find(node.connect, address) then
-      table.insert(seeds, address)
+    if planned and planned ~= node and address then
+      local is_related = lists.find(planned.connect, node.listen[1]) or (cluster and keeper.cluster == cluster)
+      if is_related and not lists.find(node.connect, address) then
+        table.insert(seeds, address)
+      end
     end
   end
   return seeds
@@ -134,7 +137,7 @@ end
 ---@return holt.Keeper
 function Restart:start(step)
   local node = assert(step.node)
-  local seeds = quorum.starts_empty(step) and self:seeds_of(node) or nil
+  local seeds = quorum.starts_empty(step) and self:seeds_of(node, step.keeper and step.keeper.cluster) or nil
   local keeper = step.keeper
   if not keeper then
     keeper = self.host.add(node, self.plan.version, seeds)
@@ -165,11 +168,40 @@ function Restart:remove(keeper, before)
   local was_voter = quorum.is_voter(before, keeper.name) and not keeper.is_volatile
   if was_voter then
     self.caller.tell(("%s has stopped, but stays a voter until you run: holt member remove %s"):format(keeper.name, keeper.name))
-  elseif keeper.is_member and not before then
+  elseif keeper.cluster and not before then
     self.caller.tell(("%s has stopped; if holt member still lists it, run: holt member remove %s"):format(keeper.name, keeper.name))
   else
     self.caller.tell(keeper.name .. " has stopped")
   end
+end
+
+---A running node loads a new key file by itself, so each gets its own only when its turn has come.
+---@param node holt.PlannedNode
+function Restart:provide_keys(node)
+  for _, note in ipairs(self.host.provide_keys(node)) do
+    self.caller.tell(note)
+  end
+  if node.grant and not paths.exists(node.options.keys) then
+    fail(EXIT.failed, "%s has no keys", node.name)
+  end
+end
+
+---Wait until a running node may stop.
+---@param step holt.RestartStep
+---@return holt.ProbedStatus|nil status
+function Restart:await_turn(step)
+  local keeper = assert(step.keeper)
+  local status = keeper:status()
+  if not status then
+    self.caller.tell(step.name .. " does not answer; it will be killed unless it stops in time")
+  end
+  if not step.node or (status and not status.unready) then
+    self:await_started_nodes()
+  end
+  self:await(step.name .. " may not stop", EXIT.no_quorum, function()
+    return quorum.stop_problem(step, self.host.keepers)
+  end)
+  return status and keeper:status()
 end
 
 ---@param number integer
@@ -177,14 +209,15 @@ end
 function Restart:take(number, step)
   local keeper = step.keeper
   local action = "starting"
+  local before
   if keeper and keeper:is_running() then
     action = "restarting"
-    self:await(step.name .. " may not stop", EXIT.no_quorum, function()
-      return quorum.stop_problem(step, self.host.keepers, self.is_removed)
-    end)
+    before = self:await_turn(step)
   end
-  local before = keeper and keeper:status()
   self:check_wanted()
+  if step.node then
+    self:provide_keys(step.node)
+  end
   lists.remove(self.unchanged, step.name)
   self.caller.tell(("[%d/%d] %s %s"):format(number, #self.plan.steps, step.node and action or "removing", step.name))
   if not step.node then
@@ -204,9 +237,6 @@ end
 
 function Restart:run()
   for number, step in ipairs(self.plan.steps) do
-    if not step.node then
-      self:await_started_nodes() -- They may be the replacements of the removed nodes.
-    end
     self:take(number, step)
   end
   self:await_started_nodes()
@@ -220,15 +250,11 @@ function M.run(host, caller)
   local plan, problem = steps.plan(host, caller.names)
   if not plan then
     return EXIT.usage, "nothing was restarted: " .. problem
-  elseif not host.provide_keys(lists.pluck(plan.steps, "node")) then
-    return EXIT.failed, "nothing was restarted: the keys could not be issued; holt up says why"
   end
-  local removed = lists.filter(plan.steps, function(step) return not step.node end)
   local restart = setmetatable({
     host = host,
     caller = caller,
     plan = plan,
-    is_removed = lists.set(lists.pluck(removed, "name")),
     unchanged = lists.pluck(plan.steps, "name"),
     unawaited = {},
   }, Restart)

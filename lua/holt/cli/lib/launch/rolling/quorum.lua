@@ -38,15 +38,23 @@ local function data_of(node)
   return node.env.HOLT_DATA or node.options.data
 end
 
--- Whether the edited topology gives a node another data directory, which does not exist yet, or takes its own away.
+---@param directory? string
+---@return boolean
+local function has_identity(directory)
+  return directory ~= nil and paths.exists(directory .. "/identity")
+end
+
+-- Whether a member's next process finds no data, because its directory was emptied or the edited topology names another.
 ---@param step holt.RestartStep
 ---@return boolean
 local function leaves_its_data(step)
-  if not (step.keeper and step.node) then
+  local keeper = step.keeper
+  if not (keeper and keeper.cluster and step.node) then
     return false
+  elseif data_of(step.node) ~= data_of(keeper.node) then
+    return not has_identity(data_of(step.node))
   end
-  local data = data_of(step.node)
-  return data ~= data_of(step.keeper.node) and not (data and paths.exists(data))
+  return keeper.data ~= nil and not has_identity(keeper.data)
 end
 
 ---Whether a node may start without the state of its cluster.
@@ -114,10 +122,41 @@ function M.state_loss(step, view)
   end
   local is_needed = view and not keeper.is_volatile and voter_count < 3
   if is_needed and leaves_its_data(step) then
-    return ("%s would start without its present data directory, which its cluster needs; move that between holt down and holt up")
-      :format(step.name)
+    local advice = "put its directory back, or move it between holt down and holt up"
+    return ("%s would start without its data, which its cluster needs; %s"):format(step.name, advice)
   end
   return nil
+end
+
+---Why a node that is not running could bootstrap a second cluster if it started now; otherwise nil.
+---@param step holt.RestartStep
+---@param keepers holt.Keeper[]
+---@return string|nil
+function M.split_risk(step, keepers)
+  if not step.node or step.node.is_client or not M.starts_empty(step) then
+    return nil
+  end
+  local cluster = step.keeper and step.keeper.cluster -- That of an added node is not known yet.
+  local members = lists.filter(keepers, function(keeper)
+    return keeper.cluster and keeper.cluster == (cluster or keeper.cluster)
+  end)
+  local holders = lists.filter(members, function(keeper) return keeper ~= step.keeper and has_identity(keeper.data) end)
+  if holders[1] and not lists.any(members, function(keeper) return keeper:is_running() end) then
+    local names = table.concat(lists.pluck(holders, "name"), " ")
+    return ("%s has no data, and could bootstrap a second cluster; first run: holt restart %s"):format(step.name, names)
+  end
+  return nil
+end
+
+---Why these nodes cannot all be removed: they are the voters of one cluster. Otherwise nil.
+---@param status holt.ProbedStatus Of one of them.
+---@param is_removed table<string, true>
+---@return string|nil
+function M.removal_problem(status, is_removed)
+  if not M.is_voter(status, status.name) or lists.any(voters_of(status), function(voter) return not is_removed[voter.name] end) then
+    return nil
+  end
+  return ("the cluster '%s' would lose all its voters; let new members join first, or %s"):format(status.cluster.name, COLD_START)
 end
 
 -- How many of the other voters must be available while this one is stopped.
@@ -138,9 +177,8 @@ end
 ---Why a running node may not stop now; nil if it may.
 ---@param step holt.RestartStep
 ---@param keepers holt.Keeper[] All nodes of the launcher.
----@param is_removed table<string, true> The names of the nodes that this restart removes.
 ---@return string|nil
-function M.stop_problem(step, keepers, is_removed)
+function M.stop_problem(step, keepers)
   local keeper = assert(step.keeper)
   local own = keeper:status()
   local view = view_of(keeper, own, keepers)
@@ -149,17 +187,16 @@ function M.stop_problem(step, keepers, is_removed)
     return loss
   end ---@cast view -nil
   local voters = voters_of(view)
-  if not lists.any(voters, function(voter) return not is_removed[voter.name] end) then
-    return nil -- The whole cluster has left the topology.
-  end
   local absent = lists.filter(voters, function(voter) return voter.name ~= step.name and not is_available(voter, view) end)
   local remaining = #voters - #absent - 1
   if remaining >= voters_needed(step, #voters, own ~= nil and keeper.is_volatile) then
     return nil
   end
-  local advice = ("bring back %s, or drop it with holt member remove"):format(table.concat(lists.pluck(absent, "name"), ", "))
+  local advice = "bring back " .. table.concat(lists.pluck(absent, "name"), ", ")
   if not absent[1] then
     advice = ("first run: holt eval 'assert(node:leave())' --node %s"):format(step.name)
+  elseif view.cluster.quorum then
+    advice = advice .. ", or drop it with holt member remove"
   end
   return ("without %s, only %d of %d voters would be left; %s"):format(step.name, remaining, #voters, advice)
 end
@@ -171,8 +208,11 @@ end
 ---@return string|nil
 function M.return_problem(node, status, before)
   before = as_member(before)
-  if status.unready or not (before and as_member(status)) then
-    return status.unready or nil
+  if status.unready then
+    local peer = lists.first(status.peers, function(peer) return not peer.up and peer.problem end)
+    return status.unready .. (peer and ("; its link to %s: %s"):format(peer.name or peer.address, peer.problem) or "")
+  elseif not (before and as_member(status)) then
+    return nil
   end
   local may_vote = (node.options.cluster or {}).voter ~= false
   if status.cluster.id ~= before.cluster.id then

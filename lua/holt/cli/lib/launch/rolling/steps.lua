@@ -16,7 +16,7 @@ local M = {}
 
 local CONFIG_TIMEOUT = 60 -- seconds
 
--- Nodes that do no work go before those that do. The leader follows the other members, so that there is only one election.
+-- Stopped and unready nodes go before ready ones. The leader follows the other members, so that there is only one election.
 local ORDER = { "added", "down", "unready", "running", "leader", "client", "removed client", "removed" }
 
 ---@param step holt.RestartStep
@@ -45,7 +45,7 @@ local function all_names(host, plan)
   local names = lists.pluck(host.keepers, "name")
   local is_kept = lists.set(names)
   for _, node in ipairs(host.takes_new and plan.nodes or {}) do
-    if not is_kept[node.name] and not probe.socket_of(node.name) then
+    if not is_kept[node.name] and not probe.runs_elsewhere(node) then
       table.insert(names, node.name)
     end
   end
@@ -58,8 +58,10 @@ end
 local function name_problem(step, plan)
   if step.keeper then
     return nil
+  elseif step.node and probe.runs_elsewhere(step.node) then
+    return ("a node '%s' runs already, but not under this holt up"):format(step.name)
   elseif step.node then
-    return probe.socket_of(step.name) and ("a node '%s' runs already, but not under this holt up"):format(step.name)
+    return nil
   end
   local known = lists.pluck(plan.nodes, "name")
   local near = options.nearest(step.name, known)
@@ -80,27 +82,48 @@ local function address_problem(node)
   return nil
 end
 
--- `holt config` opens no file and no port, so it finds neither missing keys nor two nodes at one new HTTP port.
+---@param step holt.RestartStep
+---@param keepers holt.Keeper[]
+---@return string|nil
+local function keys_problem(step, keepers)
+  local node = assert(step.node)
+  local before = step.keeper and step.keeper.node.options or {}
+  if node.grant and not paths.exists(node.options.keys) then
+    local uses_old_authority = lists.any(keepers, function(keeper) return keeper:is_running() and keeper.node.grant end)
+    if uses_old_authority and not paths.exists(node.grant.folder .. "/authority.pem") then
+      return ("%s has no certificate authority, and the running nodes would not trust a new one; put it back"):format(node.grant.folder)
+    end
+  end
+  for _, option in ipairs(node.grant and { "http_keys" } or { "keys", "http_keys" }) do
+    local path = node.options[option]
+    if type(path) == "string" and path ~= before[option] and not paths.exists(path) then
+      return ("'%s' lacks its key file %s; holt keys issue --topology issues it"):format(node.name, path)
+    end
+  end
+  return nil
+end
+
 ---@param step holt.RestartStep
 ---@param nodes holt.PlannedNode[]
 ---@return string|nil
-local function edit_problem(step, nodes)
+local function http_problem(step, nodes)
   local node = assert(step.node)
-  local before = step.keeper and step.keeper.node.options or {}
-  local keys = node.options.keys
-  local has_new_keys = type(keys) == "string" and keys ~= before.keys
-  if has_new_keys and not node.grant and not paths.exists(keys) then
-    return ("the keys of '%s' are missing: there is no %s"):format(node.name, keys)
-  end
   local http = node.options.http or ":0"
-  if http == before.http or http:find(":0$") or node.options.http_reuse_port then
+  local before = step.keeper and step.keeper.node.options.http or ""
+  local keeps_port = http:match("%d*$") == before:match("%d*$")
+  if keeps_port or http:find(":0$") or node.options.http_reuse_port then
     return nil
   end
   local other = lists.first(nodes, function(each) return each ~= node and each.options.http == http end)
-  return other and ("'%s' and '%s' both have http = %q; give each its own port, or set http_reuse_port"):format(node.name, other.name, http)
+  if other then
+    return ("'%s' and '%s' both have http = %q; give each its own port, or set http_reuse_port"):format(node.name, other.name, http)
+  elseif preflight.is_in_use(http) then
+    return ("%s is in use; give '%s' another `http`"):format(http, node.name)
+  end
+  return nil
 end
 
--- `holt config` finds the settings with which a node would not open.
+-- `holt config` finds the settings with which a node would not open, but it opens no file and no port.
 ---@param host holt.KeeperHost
 ---@param steps holt.RestartStep[]
 ---@return string|nil
@@ -111,7 +134,8 @@ local function settings_problem(host, steps)
   end
   local has_only_tcp = not lists.any(lists.pluck(host.keepers, "node"), address_problem)
   for _, step in ipairs(lists.filter(steps, function(step) return step.node end)) do
-    local problem = has_only_tcp and address_problem(step.node) or edit_problem(step, nodes)
+    local problem = has_only_tcp and address_problem(step.node)
+    problem = problem or keys_problem(step, host.keepers) or http_problem(step, nodes)
     if problem then
       return problem
     end
@@ -127,30 +151,47 @@ local function settings_problem(host, steps)
   return nil
 end
 
+---@alias holt.StatusByName table<string, holt.ProbedStatus>
+
 ---@param steps holt.RestartStep[]
----@return holt.RestartStep[] ordered
----@return string|nil loss Why they would lose a cluster's state.
-local function order(steps)
-  local by_kind = {}
-  local loss
-  for _, step in ipairs(steps) do
-    local status = step.keeper and step.keeper:status()
-    local kind = kind_of(step, status)
-    by_kind[kind] = by_kind[kind] or {}
-    table.insert(by_kind[kind], step)
-    if status and step.node then
-      loss = loss or quorum.state_loss(step, status)
-    end
-  end
+---@param statuses holt.StatusByName
+---@return holt.RestartStep[]
+local function order(steps, statuses)
   local ordered = {}
   for _, kind in ipairs(ORDER) do
-    ordered = lists.joined(ordered, by_kind[kind])
+    ordered = lists.joined(ordered, lists.filter(steps, function(step) return kind_of(step, statuses[step.name]) == kind end))
   end
-  local may_gain_voters = lists.any(by_kind.added or {}, function(step) return not step.node.is_client end)
-  if may_gain_voters then
-    return ordered, nil -- Each stop is checked again when its turn comes.
+  return ordered
+end
+
+-- Why these steps, in their order, could lose or split the state of a cluster. Each stop is checked again when its turn comes.
+---@param steps holt.RestartStep[]
+---@param statuses holt.StatusByName
+---@param keepers holt.Keeper[]
+---@return string|nil
+local function state_problem(steps, statuses, keepers)
+  local is_removed = lists.set(lists.pluck(lists.filter(steps, function(step) return not step.node end), "name"))
+  local may_gain_voters = false
+  for _, step in ipairs(steps) do
+    local status = statuses[step.name]
+    local keeper = step.keeper
+    local problem
+    if not keeper or not keeper:is_running() then
+      problem = quorum.split_risk(step, keepers)
+    elseif keeper.child.control == "none" and not keeper.node.is_client then
+      problem = ("%s has no control socket, so holt cannot tell whether it may stop; use holt down and holt up instead"):format(step.name)
+    elseif status and not step.node then
+      problem = quorum.removal_problem(status, is_removed)
+    elseif status and not may_gain_voters then
+      problem = quorum.state_loss(step, status)
+    end
+    if problem then
+      return problem
+    elseif step.node and not step.node.is_client then
+      may_gain_voters = may_gain_voters or not status or status.unready ~= false
+    end
   end
-  return ordered, loss
+  return nil
 end
 
 ---@class holt.RestartPlan
@@ -164,6 +205,9 @@ end
 ---@return string? problem
 function M.plan(host, names)
   local version = edits.version(host.file)
+  if not version then
+    return nil, ("%s is not a file that can be read again"):format(host.file)
+  end
   local plan, err = topology.load(host.file)
   if not plan then
     return nil, tostring(err)
@@ -176,8 +220,13 @@ function M.plan(host, names)
       return nil, problem
     end
   end
-  local ordered, loss = order(steps)
-  local problem = preflight.problem(ordered, host.keepers) or settings_problem(host, ordered) or loss
+  local statuses = {}
+  for _, keeper in ipairs(lists.pluck(steps, "keeper")) do
+    statuses[keeper.name] = keeper:status()
+  end
+  local ordered = order(steps, statuses)
+  local problem = preflight.problem(ordered, host.keepers) or settings_problem(host, ordered)
+  problem = problem or state_problem(ordered, statuses, host.keepers)
   if problem then
     return nil, problem
   end
