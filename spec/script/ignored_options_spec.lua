@@ -84,7 +84,7 @@ local TAKE_A_TABLE = { ["Metric:add"] = "amount", ["StandIn:notify"] = "payload"
 local REFUSE_SURPLUS = lists.set { "Scenario:throttle", "Scenario:throttle_uplink", "Scenario:hang_disk" }
 -- In 0.6.0 these calls took no options, and only warned of a table.
 local ONLY_WARN = lists.set { "Shared:once", "Map:on", "Record:on", "Queue:on", "Counter:on", "SharedEmitter:on", "Subscriptions:on",
-  "Subscriptions:once" }
+  "Subscriptions:once", "Scenario:cut" }
 
 -- The positions at which a script may write options, each with the outcomes that are right for an unknown one.
 local function probes_of(call, has_safe_defaults)

@@ -334,6 +334,12 @@ function methods.cut(run, a, b, given)
   elseif is_cut_options(b) and not b[1] then
     return methods.cut(run, a, nil, b)
   end
+  if not is_cut_options(given) then -- Up to 0.7 a further argument only got a warning, whatever the defaults.
+    if type(given) == "table" and next(given) ~= nil then
+      options.warn("s:cut: the table is ignored; its only option is one_way")
+    end
+    given = nil
+  end
   given = options.tolerate("s:cut", given, CUT)
   local from, to = sides(run, a, b)
   if not given.one_way then
