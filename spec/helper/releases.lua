@@ -7,7 +7,7 @@ local M = {}
 
 -- The newest version of the shared objects that each release supports.
 local VERSIONS = { HOLT_PREVIOUS = 7, HOLT_0_6 = 7, HOLT_0_5 = 6, HOLT_0_4 = 5, HOLT_OLD = 4, HOLT_OLDER = 3, HOLT_OLDEST = 2 }
-M.NEWEST = 7 -- that of today's program
+M.NEWEST = 8 -- that of today's program
 
 ---Define the spec `f(old, new, version)` for the release in one variable. It gets both programs, and may set `test.executable` to either.
 function M.one(variable, name, f)

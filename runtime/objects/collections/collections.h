@@ -366,7 +366,7 @@ enum holt_command_class holt_command_names(const struct holt_data_model *model, 
 /* The version that all members support. Operations and kinds of later versions are invalid (HOLT_EINVAL), as
  * they are to members that do not support them: ask holt_cluster_knows before you propose. 1 at first; it
  * never decreases. Part of the state. */
-enum { HOLT_COLLECTIONS_VERSION = 7 };
+enum { HOLT_COLLECTIONS_VERSION = 8 };
 void holt_collections_set_version(struct holt_collections *c, uint8_t version);
 uint8_t holt_collections_version(const struct holt_collections *c);
 

@@ -8,11 +8,12 @@
 enum { IDENTITY_MAGIC = 0x44494c48, WAS_MEMBER = 1, RENEWED = 2, WAS_HELD = 4, FILE_BYTES_MAX = 65536 };
 
 /* Later layouts have the fields of layout 2. They mark a folder with a version of the shared objects. */
-enum { OLDEST_WRITTEN = 2, VERSION = 4 };
-_Static_assert(HOLT_COLLECTIONS_VERSION == 7, "a new version needs a new layout");
+enum { OLDEST_WRITTEN = 2, VERSION = 5 };
+_Static_assert(HOLT_COLLECTIONS_VERSION == 8, "a new version needs a new layout");
 
 static uint32_t layout_for(uint8_t version) {
-  if (version >= 7) return 4;
+  if (version >= 8) return 5;
+  if (version == 7) return 4;
   if (version == 6) return 3;
   return OLDEST_WRITTEN;
 }
