@@ -1,5 +1,6 @@
 --- Request and reply: the methods with which a node serves a subject and calls one.
 -- @module holt.node.requests
+local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local handlers = require("holt.script.handlers")
@@ -12,7 +13,7 @@ local trace = require("holt.trace")
 local M = {}
 
 local SERVE_RULES = { concurrency = { "integer", min = 1 } }
-local CALL_RULES = { timeout = { "seconds" } }
+local CALL_RULES = { timeout = { "seconds" }, wait = { "seconds" } }
 
 local Node = {}
 M.methods = Node
@@ -48,6 +49,7 @@ end
 
 local WAYS_KNOWN = 0.5 -- seconds that this node needs after a link came up to learn which services it reaches
 local RETRY_PAUSE = 0.01 -- seconds until a call without a route is repeated
+local RETRY_PAUSE_MAX = 0.25 -- With the option `wait`, that pause doubles up to this many seconds.
 
 -- Whether a link is up, and its notice still waits in the queue.
 -- Two nodes that have dialled each other have two peers for one link, and only one of these may be told.
@@ -116,6 +118,38 @@ local function call_in_span(node, subject, count, request, began, deadline)
   return span:pass(conclude(node, subject, count, request, began, deadline, ask(node, subject, count, request, deadline)))
 end
 
+-- Whether these results of a call say that no handler has run or will, and that a later attempt may reach one.
+local function is_repeatable(result, err)
+  if result ~= nil or not errors.is_marked(err) then
+    return false
+  end
+  return err.may_have_run == false and errors.is_transient(err, "no_responder", "unreachable", "buffer_full")
+end
+
+-- Each attempt has its own timeout, and the last one begins when `wait` is over.
+local function repeat_call(node, subject, request, timeout, wait)
+  local give_up_at = core.now() + wait
+  local pauses = backoff.new(RETRY_PAUSE, RETRY_PAUSE_MAX)
+  while true do
+    local began = core.now()
+    local deadline = began + timeout
+    local results = table.pack(conclude(node, subject, 1, request, began, deadline, ask(node, subject, 1, request, deadline)))
+    local time_left = give_up_at - core.now()
+    if time_left <= 0 or not is_repeatable(results[1], results[2]) then
+      return table.unpack(results, 1, results.n)
+    end
+    core.sleep(math.min(pauses:next_delay(), math.max(time_left, RETRY_PAUSE)))
+  end
+end
+
+local function call_with_wait(node, subject, ...)
+  if not trace.is_on then
+    return repeat_call(node, subject, ...)
+  end
+  local span <close> = trace.enter(trace.current(), require("holt.trace.bus").describe_call, subject)
+  return span:pass(repeat_call(node, subject, ...))
+end
+
 ---Ask the nearest node that serves the subject, and wait for what its handler returns.
 function Node:call(subject, ...)
   local count = select("#", ...)
@@ -125,6 +159,9 @@ function Node:call(subject, ...)
     error("node:call: takes a subject, one request and a table of options; put several values into one table", 2)
   end
   local timeout = opts ~= nil and options.check("node:call", opts, CALL_RULES).timeout or self.cluster_settings.request_timeout
+  if opts and opts.wait then
+    return call_with_wait(self, subject, request, timeout, opts.wait)
+  end
   local began = core.now()
   local deadline = began + timeout
   if trace.is_on then

@@ -179,9 +179,11 @@ function Node:serve(subject, f, options) end
 ---Ask the nearest node that serves the subject, and wait for what its handler returns. This node comes first; equally near nodes take
 ---turns. A second node is asked only if the request certainly did not reach the first. After an error, `err.node` names the node that was
 ---asked, and `err.may_have_run` says whether its handler has run or still can.
+---
+---For `wait` seconds, a request is repeated if it certainly has not run, as while no node serves the subject.
 ---@param subject string
 ---@param request? any One value; put several into a table.
----@param options? { timeout?: number } Default: the node's `request_timeout`.
+---@param options? { timeout?: number, wait?: number } `timeout` bounds each attempt. Default: the node's `request_timeout`.
 ---@return any ... What the handler returned.
 ---@return holt.Error? err no_responder, timeout, unreachable, remote_error, too_large, buffer_full, limit, codec, closed
 function Node:call(subject, request, options) end
