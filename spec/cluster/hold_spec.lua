@@ -3,7 +3,7 @@
 local json = require("holt.json")
 local test = require("holt.test")
 
-local HELD, NEWEST = 6, 7
+local HELD, NEWEST = 7, 8
 local MEMBER = 'node = require("holt").node { hold_version = arg[1] == "hold", cluster = { members = 3 } }'
 local SINGLE = 'node = require("holt").node { cluster = { members = 1 } }'
 local ONE_HOLDS = { { name = "n1" }, { name = "n2", connect = { "n1" } }, { name = "n3", connect = { "n1", "n2" }, args = { "hold" } } }
@@ -144,13 +144,13 @@ describe("a hold", function()
       assert.equal(code, (verb:wait()), verb:output())
       return verb:output()
     end
-    node:wait_output("held at version 6; `holt member lift%-hold`")
-    assert.matches("\nversion  6 of 7; HELD until holt member lift-hold\n", shell(0, "status"), 1, true)
+    node:wait_output("held at version 7; `holt member lift%-hold`")
+    assert.matches("\nversion  7 of 8; HELD until holt member lift-hold\n", shell(0, "status"), 1, true)
     assert.is_true(json.decode(shell(0, "status", "--json")).cluster.version_held)
     assert.matches("holds the version", shell(0, "member"))
     assert.matches("one argument too many", shell(2, "member", "lift-hold", "n"))
     assert.same({ version = NEWEST }, json.decode(shell(0, "member", "lift-hold", "--json")))
-    assert.matches("\nversion  7\n", shell(0, "status"), 1, true)
+    assert.matches("\nversion  8\n", shell(0, "status"), 1, true)
     assert.not_matches("holds", shell(0, "member"))
   end)
 
@@ -168,7 +168,7 @@ describe("a hold", function()
       test.write("held.lua", SINGLE .. ' assert(node:ready(20)) print("version " .. node:status().cluster.version)')
       local topology = 'return { script = "held.lua", base_port = %d, options = { hold_version = %s }, nodes = { { name = "n" } } }'
       local file = test.write("topology.lua", topology:format(test.free_port(), given.option))
-      test.holt("up", file, given.flag):wait_output("version 6\n")
+      test.holt("up", file, given.flag):wait_output("version 7\n")
     end)
   end
 end)

@@ -86,7 +86,6 @@ end
 
 describe("a held upgrade", function()
   local function go_back_and_up(OLD, NEW, HELD)
-    local can_rise = HELD < NEWEST
     local members, tills, acknowledged, starts = {}, {}, {}, 0
     local traces = test.trace() -- The new release traces all its work, and the previous one must read what that leaves behind.
     local function start(name, script, given)
@@ -155,12 +154,10 @@ describe("a held upgrade", function()
     let_work()
 
     replace(1, NEW)
-    if can_rise then
-      local status = members[1]:holt("status")
-      status:wait()
-      assert.matches(("version  %d of %d; HELD[^\n]*; m2 runs an older holt"):format(HELD, NEWEST), status:output())
-      assert.matches("member 'm[23]' runs an older holt", members[1]:eval("select(2, node:lift_hold()).message"))
-    end
+    local status = members[1]:holt("status")
+    status:wait()
+    assert.matches(("version  %d of %d; HELD[^\n]*; m2 runs an older holt"):format(HELD, NEWEST), status:output())
+    assert.matches("member 'm[23]' runs an older holt", members[1]:eval("select(2, node:lift_hold()).message"))
     replace(2, NEW)
     replace(3, NEW)
     replace_till(NEW)
@@ -192,7 +189,7 @@ describe("a held upgrade", function()
     replace(2, NEW)
     expect(NEWEST)
     restore = back_up("lifted")
-    assert.same({ not can_rise, can_rise }, { restore.ok, restore.stderr:find("newer holt") ~= nil }, restore.stderr)
+    assert.same({ false, true }, { restore.ok, restore.stderr:find("newer holt") ~= nil }, restore.stderr)
     test.wait_until("a job has kept its context", function() return count_continued("process bills") > 0 end)
 
     for _, till in ipairs(tills) do
@@ -212,9 +209,6 @@ describe("a held upgrade", function()
       assert.equal("packed " .. id, members[1]:eval(("return select(2, orders:result(%q, { wait = 50 }))"):format(id), 60))
     end
 
-    if not can_rise then
-      return
-    end
     for _, member in ipairs(members) do
       assert.equal(0, member:stop())
       local before = contents(data_of(member.name))
@@ -249,7 +243,7 @@ describe("a held upgrade", function()
       member:restart()
     end
 
-    releases.one("HOLT_0_5", "keeps it out, says so, and takes it back after its upgrade", function(OLD, NEW)
+    releases.one("HOLT_PREVIOUS", "keeps it out, says so, and takes it back after its upgrade", function(OLD, NEW)
       local m1, m2, m3 = start_three()
       m3:pause()
       assert.is_true(m1:eval("node:lift_hold()"))
@@ -267,7 +261,7 @@ describe("a held upgrade", function()
       assert.is_nil((m1:eval("node:status().cluster.problem")))
     end)
 
-    releases.one("HOLT_0_5", "follows a majority of such members, which drops the rise", function(OLD, _, HELD)
+    releases.one("HOLT_PREVIOUS", "follows a majority of such members, which drops the rise", function(OLD, _, HELD)
       local m1, m2, m3 = start_three()
       m2:pause()
       m3:pause()

@@ -25,7 +25,7 @@ local SCRIPT = [[
 local function start(program, name, given)
   test.executable = program
   given.name = name
-  return test.run(test.write("entries.lua", SCRIPT), given)
+  return test.run(test.write("entries.lua", (given.env or {}).HOLT_HOLD_VERSION and releases.HOLD_AT_6 .. SCRIPT or SCRIPT), given)
 end
 
 local function shares(node)

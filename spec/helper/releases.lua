@@ -8,6 +8,7 @@ local M = {}
 -- The newest version of the shared objects that each release supports.
 local VERSIONS = { HOLT_PREVIOUS = 7, HOLT_0_6 = 7, HOLT_0_5 = 6, HOLT_0_4 = 5, HOLT_OLD = 4, HOLT_OLDER = 3, HOLT_OLDEST = 2 }
 M.NEWEST = 8 -- that of today's program
+M.HOLD_AT_6 = 'require("holt.cluster.settings").barred_version = 7 ' -- Before a script, it makes a hold bootstrap at version 6.
 
 ---Define the spec `f(old, new, version)` for the release in one variable. It gets both programs, and may set `test.executable` to either.
 function M.one(variable, name, f)
@@ -21,13 +22,13 @@ function M.one(variable, name, f)
   end)
 end
 
----The same for the releases from which the version of the shared objects rises, and to which a hold keeps the way back.
+---The same for the two oldest releases to which a hold keeps the way back.
 function M.held(name, f)
   M.one("HOLT_0_5", name, f)
   M.one("HOLT_0_4", name, f)
 end
 
----The same for the last release, and for 0.5, the last with an older version of the shared objects.
+---The same for the last release, and for 0.5, the last with version 6 of the shared objects.
 function M.recent(name, f)
   M.one("HOLT_PREVIOUS", name, f)
   M.one("HOLT_0_5", name, f)

@@ -1,4 +1,5 @@
 -- The updates of one key take turns among members and clients, in simulation.
+local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -24,7 +25,7 @@ local SCRIPT = [[
 ]]
 
 local function options(clients, seeds, is_held)
-  local script = test.write(is_held and "held.lua" or "turns.lua", SCRIPT:format(is_held == true))
+  local script = test.write(is_held and "held.lua" or "turns.lua", releases.HOLD_AT_6 .. SCRIPT:format(is_held == true))
   return { script = script, nodes = 3, clients = clients, seeds = seeds or 1 }
 end
 

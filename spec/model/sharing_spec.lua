@@ -1,5 +1,6 @@
 -- Each history of a queue runs twice: with shared log entries, and in a cluster that is held at a version without them.
 -- A history is a list of turns. In a turn many callers put at once, and workers end their jobs.
+local releases = require("spec.helper.releases")
 local steps = require("spec.model.steps")
 local test = require("holt.test")
 
@@ -139,7 +140,8 @@ end
 ---@return integer entries Of the log, for all turns.
 local function play(turns, is_client, is_held)
   local seen, entries
-  local given = { script = test.write("sharing.lua", SCRIPT), clients = 1, seeds = 1, options = { hold_version = is_held } }
+  local script = test.write("sharing.lua", releases.HOLD_AT_6 .. SCRIPT)
+  local given = { script = script, clients = 1, seeds = 1, options = { hold_version = is_held } }
   test.sim("a history", given, function(s)
     s:ready()
     local caller = is_client and "c1" or follower(s)

@@ -105,7 +105,7 @@ describe("a job that expires", function()
   end)
 
   it("may have run if it got its second lease during the hold of an upgrade", function()
-    local node = test.start({ name = "m", script = SCRIPT:format(1), flags = { "--hold-version" } })
+    local node = test.start({ name = "m", script = releases.HOLD_AT_6 .. SCRIPT:format(1), flags = { "--hold-version" } })
     node:eval("assert(node:ready(600) and codes:put('again', { id = 'again', expires = 600 }) and codes:reserve { wait = 5 }:give_back())")
     node:eval("job = assert(codes:reserve { wait = 5 })")
     assert.equal(0, (node:holt("member", "lift-hold"):wait()))

@@ -61,7 +61,7 @@ describe("a run keeps the attempts and the last error of a job", function()
 
   it("only once the hold of an upgrade is lifted, since members of the previous release must have the same replies", function()
     local script = 'node = require("holt").node { cluster = { members = 1 } } ' .. SCRIPT
-    local node = test.start({ name = "m", script = script, flags = { "--hold-version" } })
+    local node = test.start({ name = "m", script = releases.HOLD_AT_6 .. script, flags = { "--hold-version" } })
     node:eval("assert(node:ready(600) and flow:start('held', { failures = 1 }))")
     assert.same({ has_failed = false }, node:wait_for("charge('held')"))
     assert.equal(0, (node:holt("member", "lift-hold"):wait()))

@@ -1,10 +1,14 @@
 --- The option `cluster` of a node: its rules, and what the C side and the node keep of it.
 -- @module holt.cluster.settings
+local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local options = require("holt.util.options")
 local tables = require("holt.util.tables")
 
 local M = {}
+
+---A hold keeps a cluster below this version. Specs lower it to get a cluster that an earlier upgrade has left held.
+M.barred_version = core.constants.limit.version
 
 M.RULES = {
   name = { "string" },
@@ -96,7 +100,7 @@ function M.for_core(settings)
   end
   local advertise = settings.advertise
   local own = { address = type(advertise) == "table" and advertise[1] or advertise or "", directory = settings.data }
-  own.hold_version = settings.hold_version
+  own.barred_version = settings.hold_version and M.barred_version or nil
   return setmetatable(own, { __index = given })
 end
 

@@ -38,9 +38,9 @@ struct holt_cluster_config {
   uint32_t members;      /* begin a cluster once so many empty nodes of it have met; 0: only join one */
   uint64_t election_ms, heartbeat_ms;
   bool can_lead, is_voter;
-  bool may_be_one_off; /* its settings do not show that it is meant to last, see membership/one_off.c */
-  bool holds_version;  /* keep the cluster at its version until holt_cluster_lift_hold */
-  bool is_client;      /* node/ then calls holt_client_new; `name` may be "": whichever cluster it meets */
+  bool may_be_one_off;    /* its settings do not show that it is meant to last, see membership/one_off.c */
+  uint8_t barred_version; /* keep the cluster below it until holt_cluster_lift_hold; 0: no hold */
+  bool is_client;         /* node/ then calls holt_client_new; `name` may be "": whichever cluster it meets */
   bool has_slow_heartbeat; /* A client is idle also while it waits for work. */
   uint64_t
       client_timeout_ms; /* as the leader: the session of a client that no member has seen for so long ends */

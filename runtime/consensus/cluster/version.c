@@ -45,7 +45,7 @@ void holt__version_free(struct holt_cluster *c) {
 /* --- The hold ------------------------------------------------------------------------------------------ */
 
 uint8_t holt__version_barred(const struct holt_cluster *c) {
-  return c->config.holds_version ? HOLT_COLLECTIONS_VERSION : c->identity.barred_version;
+  return c->config.barred_version != 0 ? c->config.barred_version : c->identity.barred_version;
 }
 
 uint8_t holt__version_lifted(const struct holt_cluster *c) {
@@ -99,7 +99,7 @@ static void tell_hold(struct holt_cluster *c) {
     holt_log(HOLT_LOG_WARN,
              "%s: the cluster is held at version %u; `holt member lift-hold` completes the upgrade",
              c->node_name, agreed(c));
-  } else if (c->config.holds_version) {
+  } else if (c->config.barred_version != 0) {
     holt_log(
         c->identity.was_held ? HOLT_LOG_INFO : HOLT_LOG_WARN,
         "%s: --hold-version (HOLT_HOLD_VERSION) has no effect: the cluster has version %u already, so a "

@@ -44,7 +44,7 @@ void holt__cluster_config(lua_State *L, struct holt_node_config *node) {
   config->snapshot_entries = holt__option_integer(L, -1, "snapshot_threshold", config->snapshot_entries);
   config->state_bytes_max = holt__option_integer(L, -1, "max_state_bytes", config->state_bytes_max);
   config->entry_bytes_max = (uint32_t)holt__option_integer(L, -1, "max_entry_bytes", config->entry_bytes_max);
-  config->holds_version = holt__option_bool(L, -1, "hold_version", false);
+  config->barred_version = (uint8_t)holt__option_integer(L, -1, "barred_version", 0);
   config->is_client = holt__option_bool(L, -1, "client", false);
   config->has_slow_heartbeat = holt__option_bool(L, -1, "slow_heartbeat", false);
   config->client_timeout_ms = holt__option_ms(L, -1, "client_timeout", config->client_timeout_ms);

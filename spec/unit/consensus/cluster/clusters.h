@@ -104,7 +104,7 @@ static inline void start(struct room *room, int i, uint32_t members) {
   if (s->is_durable) config.cluster.directory = folder;
   config.cluster.can_lead = !s->follows;
   config.cluster.priority = s->priority;
-  config.cluster.holds_version = s->holds_version;
+  config.cluster.barred_version = s->holds_version ? HOLT_COLLECTIONS_VERSION : 0;
   config.cluster.segment_bytes = room->segment_bytes;
   config.cluster.keep_entries = room->keep_entries;
   config.cluster.block_bytes = room->block_bytes;

@@ -3,7 +3,7 @@
 #include "clusters.h"
 #include "env/sim_disk.h"
 
-enum { HELD = 6, NEWEST = 7, OLD_LAYOUT = 3, NEW_LAYOUT = 4, SEEDS = 8 };
+enum { HELD = 7, NEWEST = 8, OLD_LAYOUT = 4, NEW_LAYOUT = 5, SEEDS = 8 };
 
 static struct holt_sim_disk *folder_of(struct room *room, int i) {
   return holt_sim_disk_of(room->sim, room->stations[i].name, "data");
