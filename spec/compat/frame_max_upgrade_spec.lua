@@ -11,7 +11,7 @@ local SCRIPT = [[
 ]]
 
 local function start(leader_program, learner_program)
-  local leader = test.start { name = "a", program = leader_program, script = SCRIPT:format(true) }
+  local leader = test.start { name = "a", program = leader_program, script = SCRIPT:format(true), flags = { "--hold-version" } }
   leader:wait_for("node:ready(1)")
   local learner = test.start { name = "b", program = learner_program, script = SCRIPT:format(false), connect = { leader },
     flags = { "--join-only", "--data", test.folder() .. "/b" } }

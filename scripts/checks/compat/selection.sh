@@ -9,6 +9,8 @@ files_left_out=(
   'clients/again_all' 'outside/columns'
   # They need the programs of still earlier releases, with which today's specs run.
   'compat/([a-z_]*upgrade|mixed|verbs|workflow_[a-z]+)'
+  # Nearly each spec compares the number of the newest version. Today's file differs only in that number.
+  'cluster/hold'
   # They call the private functions of holt.core, or plant faults in private modules.
   'script/wrong_values' 'workflow/workflow_planted'
 )
