@@ -1,0 +1,13 @@
+-- The control plane of a video conference: holt up examples/conference/topology.lua
+local shape = require("holt.topology")
+
+return {
+  base_port = 8001,
+  restart = "on-failure",
+  options = { defaults = "0.8" },
+  nodes = shape.mesh({
+    { name = "m", count = 3, script = "member.lua" },
+    { name = "media", count = 2, script = "media.lua", client = true },
+    { name = "guests", script = "guests.lua", client = true },
+  }),
+}
