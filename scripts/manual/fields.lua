@@ -18,7 +18,7 @@ local OPTIONS = [[
 -- %s
 
 ---The options from `visibility` on are stored with the queue. A handle uses the stored value of each option that it does not name, and
----always the stored `rate`, `concurrency`, `per_tenant` and `keep`. A `backoff` that is a number sets `min`.
+---always the stored `rate`, `concurrency`, `max_jobs`, `per_tenant` and `keep`. A `backoff` that is a number sets `min`.
 ---@class holt.QueueOptions
 ---@field codec? string|table As for a map.
 ---@field initial? any[] Items that are pushed in one step if the queue has never had a job.

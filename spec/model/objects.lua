@@ -459,12 +459,29 @@ local function view(queue, job)
     origin_number = job.from and job.origin_number, unique_key = job.unique_key, expires_at = job.expires_at }
 end
 
+local function is_duplicate(queue, id)
+  local known = id and queue.ids[id]
+  return known and (not known.is_brief or filter(queue.jobs, function(job) return job.number == known.number end)[1])
+end
+
+local function exceeds_bound(queue, step)
+  local added = {}
+  local count = 0
+  for i, job in ipairs(queue.kind == "queue" and step.jobs or {}) do
+    if not added[job.id or i] and not is_duplicate(queue, job.id) then
+      added[job.id or i] = true
+      count = count + 1
+    end
+  end
+  return count > 0 and #queue.jobs + count > (queue.options.max_jobs or math.huge)
+end
+
 local function put(world, queue, given)
   local known = given.id and queue.ids[given.id]
   if given.reply then
     world.by_name[given.reply].exists = true
   end
-  if known and (not known.is_brief or filter(queue.jobs, function(job) return job.number == known.number end)[1]) then
+  if is_duplicate(queue, given.id) then
     return { is_duplicate = true, id = given.id, number = known.number }
   end
   local job = enter(world, queue, { body = given.body, id = given.id, key = given.key, priority = given.priority or 0, attempts = 0,
@@ -635,7 +652,7 @@ define("queue", "write", {
   end,
   configure = function(_, queue, step)
     queue.exists, queue.has_default_backoff = true, false
-    for _, name in ipairs({ "timeout", "remember", "keep", "per_tenant", "concurrency" }) do
+    for _, name in ipairs({ "timeout", "remember", "keep", "per_tenant", "concurrency", "max_jobs" }) do
       if step.changes[name] ~= nil then
         queue.options[name] = step.changes[name] or nil
       end
@@ -749,6 +766,8 @@ local function run(world, step)
   local operation, object = M.operations[step.op], world.by_name[step.name]
   if operation.kind and operation.kind ~= object.kind then
     return { error = "wrong_kind" }
+  elseif not step.is_part and exceeds_bound(object, step) then
+    return { error = "full" }
   end
   world.op = step.op
   local outcome = operation.run(world, object, step)
@@ -766,6 +785,8 @@ define(nil, "write", {
   txn = function(world, _, step)
     if step.aborts or is_guard_broken(world, step) then
       return { error = step.aborts and "canceled" or "contended" }
+    elseif filter(step.parts, function(part) return exceeds_bound(world.by_name[part.name], part) end)[1] then
+      return { error = "full" }
     end
     local parts = {}
     for i, part in ipairs(step.parts) do

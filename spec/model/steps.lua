@@ -272,7 +272,8 @@ local DRAWS = {
     local times = { M.HOUR, 2 * M.HOUR, false }
     return { changes = { attempts = d.object.attempts, dead = d.object.dead, backoff = { min = M.HOUR, max = M.HOUR },
       [d.dice:pick({ "timeout", "remember" })] = d.dice:pick(times), keep = d.dice:roll(5) > 1 and M.HOUR,
-      per_tenant = d.dice:roll(2) == 1 and { workers = d.dice:roll(2) }, concurrency = d.dice:roll(2) == 1 and d.dice:roll(3) } }
+      per_tenant = d.dice:roll(2) == 1 and { workers = d.dice:roll(2) }, concurrency = d.dice:roll(2) == 1 and d.dice:roll(3),
+      max_jobs = d.object.dead ~= nil and d.dice:roll(3) == 1 and d.dice:roll(5) } }
   end },
   options = { 1, plain },
   pause_tenant = { 2, function(d) return { tenant = d.dice:pick(TENANTS), is_paused = d.dice:roll(3) == 1 } end },

@@ -1,8 +1,9 @@
--- The bytes that puts and a queue's options have in the log. Release 0.5.0 writes the same: it passes this file as HOLT_PROGRAM.
+-- The bytes that puts and a queue's options have in the log. Release 0.5.0 writes the same, except for `max_jobs`.
 local test = require("holt.test")
 
 local PUT, PUT_AT, PUT_BACK, CONFIGURE, PUT_FOR, PUT_BACK_FOR = 12, 33, 36, 39, 41, 43
 local DECLARE, DECLARE_BACK, PUT_UNTIL, CONFIGURE_MORE, DECLARE_MORE, DECLARE_BACK_MORE = 53, 54, 64, 66, 67, 68
+local SET_OPTIONS = 72
 local DAY_MS, ABSENT, LATER = 86400000, -1, 4000000000
 
 -- An operation on the first object of its command.
@@ -69,6 +70,13 @@ describe("the log of a member", function()
     assert_logs({ ("q:import { kind = 'queue', items = {}, jobs = { %s } }"):format(job) }, {
       operation(PUT_BACK, "x", { 7, 2, 3, 4000, 0, 5000 }, { "k", "i", "e", "b", "f" }),
       operation(PUT_BACK_FOR, "y", { 0, 0, 0, 0, LATER * 1000, 0 }, { "", "", "", "", "", "t" }),
+    })
+  end)
+
+  it("has the options from max_jobs on in a tagged tail", function()
+    assert_logs({ "node:queue('bounded', { max_jobs = 20 }):options()", "q:configure { max_jobs = false }" }, {
+      operation(SET_OPTIONS, nil, { 1, 1 }, { string.pack("<Bi8", 12, 20), "m" }),
+      operation(SET_OPTIONS, nil, { 0, 0 }, { string.pack("<Bi8", 12, ABSENT), "" }),
     })
   end)
 

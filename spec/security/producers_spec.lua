@@ -70,6 +70,16 @@ describe("the right produce", function()
     assert.not_matches("inspect", hub:output())
   end)
 
+  it("lets a client wait for room in a bounded queue", function()
+    local hub = start_hub()
+    local client = start_client(hub)
+    hub:eval("assert(mail:configure { max_jobs = 1 })")
+    client:eval("holt.go(function() is_put = mail:put('hello', { wait = 60 }) end)")
+    hub:wait_for("mail:counts().refusals == 1")
+    hub:eval("assert(mail:cancel('later'))")
+    client:wait_for("is_put")
+  end)
+
   it("follows from write, and falls with read or write", function()
     for _, row in ipairs({
       { true, "produce", "allow write mail" },

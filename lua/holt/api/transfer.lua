@@ -346,6 +346,9 @@ end
 local function command(step, first, last)
   local list, ops = { version = step.version, now = clock.now(step.node) }, object.ops(step.kind)
   list.hold_ms = step.steps_left and HOLD_UNTIL_LAST_MS or HOLD_REPLIES_MS
+  if step.kind == "queue" then -- This marks the command as an import, which may exceed `max_jobs`.
+    since(8, list, ops.skip_to, false, false, { 0 })
+  end
   for i = first, last do
     builders[step.items[i][1]](ops, list, table.unpack(step.items[i], 2))
   end

@@ -38,6 +38,8 @@ local function counts_of(figures)
     dead = figures.outside_letters or 0,
     failing = figures.failing,
     failures = figures.failures,
+    max_jobs = figures.max_jobs,
+    refusals = figures.refusals,
     finished = figures.finished,
     waits = figures.finished and { count = figures.waits, seconds = figures.waited_ms / 1000 },
     runs = figures.finished and { count = figures.runs, seconds = figures.ran_ms / 1000 },

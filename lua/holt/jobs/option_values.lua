@@ -10,6 +10,8 @@ local M = {}
 
 local SLACK = core.constants.job.rate_slack_ms / 1000
 local NAME_MAX, RATE_MAX = 255, 0xFFFFFFFF
+local TAGGED_VERSION = 8 -- The options from this version on share one operation: see runtime/objects/jobs/forms.c.
+local TAGGED_PAGE = 1
 
 ---The first version of the cluster that stores options.
 M.FIRST_VERSION = 4
@@ -72,6 +74,9 @@ function M.problem(name, given, is_change)
     if problem then
       return ("option '%s': %s"):format(option.name, problem)
     end
+  end
+  if given.initial and #given.initial > (given.max_jobs or math.huge) then
+    return "option 'initial' has more items than 'max_jobs' allows"
   end
   local backoff = given.backoff
   if type(backoff) == "table" then
@@ -188,6 +193,23 @@ function M.declarations(operation, subject, ...)
   for page = 0, core.constants.job.option_pages - 1 do
     add_step(steps, operation(subject, page, ...))
   end
+  return steps
+end
+
+---The operations that declare the options of a script, the oldest first.
+---@param values holt.QueueValues
+---@param node_name string
+---@param is_member boolean|nil
+---@return holt.QueueStep[]
+function M.declaration(values, node_name, is_member)
+  local untagged = {}
+  local tagged = {}
+  for _, option in ipairs(M.STORED) do
+    local part = option.version >= TAGGED_VERSION and tagged or untagged
+    part[option.stored] = values[option.stored]
+  end
+  local steps = M.declarations(core.declare_operation, untagged, node_name, is_member)
+  add_step(steps, core.declare_operation(tagged, TAGGED_PAGE, node_name, is_member))
   return steps
 end
 

@@ -211,7 +211,7 @@ end
 ---@return holt.Error? err
 local function declare(queue, changes)
   local node = queue.node
-  local steps = values.declarations(core.declare_operation, queue.settings.own, node.name, node.backend.holds_state(node))
+  local steps = values.declaration(queue.settings.own, node.name, (node.backend.holds_state(node)))
   local ok, err = node.backend.has_declaration(queue, table.unpack(steps[1].args, 2))
   if not ok and not err then
     ok, err = submit(queue, steps[1])
@@ -462,12 +462,12 @@ function M.extend(Queue)
   end
 end
 
----The time that is left for a write, which comes after the initial items.
+---The time that is left for a write, which comes after the initial items and the handle's bound.
 ---@param queue holt.Queue
 ---@param timeout number
 ---@return number
 function M.after_initial(queue, timeout)
-  if queue.is_beginning and queue.initial then
+  if queue.is_beginning and (queue.initial or queue.settings.own.max_jobs) then
     return M.await(queue, timeout)
   end
   return timeout

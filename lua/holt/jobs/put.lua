@@ -24,6 +24,7 @@ local REPLY_CODECS = codecs.agreement(codecs.raw, codecs.msgpack)
 local ms = jobs.ms
 
 local PUT_RULES = tables.merged(fields.by_name(fields.with(fields.JOB, "is_option")), { timeout = { "seconds" }, fence = { "integer" } })
+local WAITING_RULES = tables.merged(PUT_RULES, { wait = { "seconds" } }) -- Only `queue:put` can wait.
 local FIRST_VERSION = 2 -- of the cluster that has `put`
 
 ---@type table<holt.Queue, true> A put has worked with these handles, so all members support it.
@@ -127,9 +128,10 @@ end
 ---@param queue holt.Queue
 ---@param method string For messages.
 ---@param opts any
+---@param rules? table<string, holt.OptionRule>
 ---@return table|nil replies The queue of the option `reply`. The command must name it, and `reply_to` must follow the put.
-function M.check(queue, method, opts)
-  options.check(method, opts, PUT_RULES)
+function M.check(queue, method, opts, rules)
+  options.check(method, opts, rules or PUT_RULES)
   if opts.key then
     check_text(method, "key", opts.key)
   end
@@ -231,7 +233,12 @@ local function put_by_options(self, item, opts, context)
   if opts == nil then
     opts = {}
   end
-  local replies, timeout = M.check(self, "queue:put", opts), opts.timeout
+  local replies, timeout = M.check(self, "queue:put", opts, WAITING_RULES), opts.timeout
+  if opts.wait then
+    local once = tables.merged(opts)
+    once.wait = nil
+    return require("holt.jobs.room").put(self, opts.wait, function() return put_by_options(self, item, once, context) end)
+  end
   if (opts.at or opts.expires) and clock.state(self.node) == "unknown" then
     timeout = clock.await(self.node, timeout or core.cap_timeout(self.timeout))
     if opts.expires and clock.state(self.node) == "unknown" then

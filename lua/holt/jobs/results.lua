@@ -167,7 +167,7 @@ end
 ---@param queue holt.Queue
 ---@param gate holt.Gate
 ---@return holt.Guard
-local function tie(queue, gate)
+function M.tie(queue, gate)
   local own = gates_of[queue] or {}
   own[gate], gates_of[queue] = true, own
   return defer(function() own[gate] = nil end)
@@ -201,7 +201,7 @@ function M.await(node, name, ids, wait, timeout, queue)
     end
   end
   local _ <close> = enlist(node, name, numbers, gate)
-  local _ <close> = queue and tie(queue, gate)
+  local _ <close> = queue and M.tie(queue, gate)
   while pending == #ids and core.now() < deadline do
     if queue and queue.closed then
       break

@@ -125,6 +125,8 @@ M.METRICS = {
     { "queue_busy_workers", "leased", "Leases that are held in the whole cluster, by scripts, clients and users of the API." },
     { "queue_idle_workers", "idle_workers", "Workers that wait at this member: its own, its clients' and long polls. Sum over members." },
     { "queue_unattended_seconds", "unattended", "For how long jobs have been free to take, while no worker took or held one." },
+    { "queue_max_jobs", "max_jobs", "The option max_jobs of a bounded queue." },
+    { "queue_refused_writes_total", "refusals", "Writes that the option max_jobs has refused." },
     { "queue_paused", "is_paused", "Whether the queue is paused." },
     { "queue_last_error_info", 1, "The last error of a queue that has failing or dead jobs.", labels = "queue error" },
   },

@@ -33,6 +33,7 @@ local TAKEN = "row %d: holt.start has no effect, because run '%s' of workflow '%
 local REPEATED = "row %d: run '%s' of workflow '%s' may get signal '%s' a second time. The row is older than the last resume, "
   .. "and the run remembers only its latest signals"
 local OF_ROW = lists.set({ "codec", "denied", "invalid", "limit", "option_conflict", "too_large", "wrong_kind", "wrong_version" })
+local ROOM_WAIT = 1 -- Seconds for which a row waits at a full queue, before the relay reports that and lets signals overtake.
 local OF_SIZE = lists.set({ "contended", "full" }) -- Fewer rows may pass, but these errors say nothing about a row.
 
 ---What one run of the transaction's body has done.
@@ -309,6 +310,13 @@ local function is_fault_of_row(raised)
   return not errors.is(raised) or OF_ROW[raised.code] ~= nil -- A wrong argument raises a string.
 end
 
+---@param relay holt.outbox.Relay
+---@param err any
+---@return boolean|nil may_retry
+local function await_room(relay, err)
+  return quota.is_queue_full(err) and relay.node.backend.await_room(relay.targets.queues[err.queue], ROOM_WAIT)
+end
+
 ---Commit rows, and move the position. Raises error tables.
 ---@param relay holt.outbox.Relay
 ---@param rows holt.outbox.Row[] In the order of their numbers.
@@ -326,6 +334,8 @@ function M.commit(relay, rows, position)
   elseif is_of_row and rows[1] and not rows[1].failure then
     rows[1].failure = errors.text(result)
     relay.targets:close()
+    return M.commit(relay, rows, position)
+  elseif await_room(relay, result) then
     return M.commit(relay, rows, position)
   end
   error(result, 0)

@@ -408,7 +408,7 @@ function Relay:turn()
   end
   local is_committed, err = pcall(self.commit, self, batch)
   if not is_committed then
-    if quota.is_refusal(err) then
+    if quota.is_refusal(err) or quota.is_queue_full(err) then
       self:relay_signals()
     end
     error(err, 0)

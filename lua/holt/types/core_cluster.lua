@@ -702,6 +702,8 @@ function core.object_past(box, since, prefix, wants_destroys) end
 ---@field waited_ms integer
 ---@field runs integer
 ---@field ran_ms integer
+---@field max_jobs? integer
+---@field refusals? integer
 ---@field unattended_ms integer
 ---@field age_ms integer
 ---@field ready_age_ms? integer

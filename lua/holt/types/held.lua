@@ -116,6 +116,8 @@ function Job:detach() end
 ---@field finished? integer Jobs that were acknowledged or popped, since this member started or got a snapshot.
 ---@field waits? { count: integer, seconds: number } Since the same moment: jobs taken, and their total time in the state ready.
 ---@field runs? { count: integer, seconds: number } Since the same moment: ended leases, and their total duration.
+---@field max_jobs? integer The stored option.
+---@field refusals? integer With `max_jobs`: the writes that it has refused since this member loaded the queue.
 ---@field unattended? number Seconds for which jobs have been free to take, while no worker in the cluster took or held one.
 ---@field idle_workers? integer Workers that wait for a job at this member or its clients. Only in a member's `status()` and `queues()`.
 ---@field oldest number The highest `age` of a job in the queue, to within a second; 0 if none has one.

@@ -42,9 +42,9 @@ function Queue:pairs(options) end
 
 ---Add a job, for `reserve` and `work`. Returns true and its number; or false and the number of an earlier job with the same `id`.
 ---@param item any
----@param options? holt.PutOptions|holt.WriteOptions
+---@param options? holt.PutOptions|holt.WriteOptions|{ wait?: number } `wait`: seconds to wait for room under `max_jobs`.
 ---@return boolean|nil accepted
----@return integer|holt.Error number Or the error: no_quorum, unknown, timeout, closed.
+---@return integer|holt.Error number Or the error: full, no_quorum, unknown, timeout, closed.
 function Queue:put(item, options) end
 
 ---Lease the next job; nil if there is none within `wait` seconds.

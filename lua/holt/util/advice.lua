@@ -30,7 +30,8 @@ return {
   fenced = "The lock was lost. Stop the work that it protects, and take the lock again.",
   foreign = "The other node or the data directory belongs to another cluster, or the directory to another node. The message names both.",
   full = "Nothing was written. Remove entries or start workers; node:objects() shows the sizes. If the members have the memory, raise the "
-    .. "quota with `holt member quota SIZE` or cluster.max_state_bytes (docs/run/full-state.md).",
+    .. "quota with `holt member quota SIZE` or cluster.max_state_bytes (docs/run/full-state.md). If the error names "
+    .. "a queue's max_jobs, add workers, raise that option, or give queue:put the option wait.",
   insecure = "Outside this machine holt needs --keys FILE (docs/run/security.md), or insecure = true where the network is safe.",
   internal = "This is a bug in holt. Please report it, with the message, the log and the steps that led to it.",
   invalid = "The message says which argument or option is wrong, and what is expected.",

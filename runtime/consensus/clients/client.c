@@ -287,7 +287,7 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
   holt_write_u64(out, c->seen);
   holt_write_u64(out, c->session);
   holt_write_u8(out, HOLT__CAN_MOVE | HOLT__TAKES_TIME | HOLT__KEEPS_MARK | HOLT__TAKES_REFERRAL |
-                         HOLT__TAKES_RUNS);
+                         HOLT__TAKES_RUNS | HOLT__KNOWS_BOUNDS);
   holt__client_clock_greet(c, out);
   holt__history_greet(c, out);
 }

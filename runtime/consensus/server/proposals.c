@@ -14,6 +14,7 @@
 #include "consensus/cluster/quota.h"
 #include "consensus/server/server_impl.h"
 #include "net/link/rights.h"
+#include "objects/jobs/bound.h"
 #include "objects/runs/open_run.h"
 #include "objects/runs/runs.h"
 
@@ -143,12 +144,17 @@ static void pass_answer(const struct relay *relay, struct holt_buf bytes) {
   struct holt_err err;
   bool is_read = holt_answer_read(&answer, bytes) == 0;
   bool is_error = is_read && answer.type == HOLT_ANSWER_ERROR;
-  if (is_error && answer.code == HOLT_EQUOTA) {
+  bool is_bounded = is_error && answer.bounded.len > 0;
+  if (is_bounded && !(relay->conn->features & HOLT__KNOWS_BOUNDS)) {
+    send_answer(relay->conn, relay->number, HOLT_EQUOTA, true, holt_buf_text(HOLT_BOUND_REFUSAL));
+    return;
+  }
+  if (is_error && answer.code == HOLT_EQUOTA && !is_bounded) {
     holt_cluster_refusal(relay->conn->server->end.cluster, &err);
     send_answer(relay->conn, relay->number, err.code, true, holt_buf_text(err.message));
     return;
   }
-  if (is_error) describe(relay->conn, relay->name);
+  if (is_error && !is_bounded) describe(relay->conn, relay->name);
   bool wants_runs = (relay->conn->features & HOLT__TAKES_RUNS) && holt_workflow_of_queue(relay->name).len > 0;
   if (wants_runs && is_read && answer.type == HOLT_ANSWER_DONE) send_runs(relay, &answer);
   send_answer(relay->conn, relay->number, 0, true, bytes);

@@ -1,4 +1,4 @@
-/* apply.c - one command: its objects, its conditions, the quota, and then its operations. */
+/* apply.c - one command: its objects, its conditions, bounds and the quota, and then its operations. */
 #include <string.h>
 
 #include "objects/collections/catalog.h"
@@ -120,6 +120,23 @@ static bool is_consistent(const struct holt__command_view *view) {
   return true;
 }
 
+/* A refusal differs from that of the quota by the object's number plus one, which its name follows. */
+static bool check_bounds(struct holt__run *run, struct holt__command_view *view) {
+  for (uint32_t i = 0; i < view->object_count; i++) {
+    /* `resolve` has set it. NOLINTNEXTLINE(clang-analyzer-core.uninitialized.Assign) */
+    const struct holt_object *object = run->objects[i];
+    if (!object || object->bound == 0) continue;
+    struct holt_reader ops = view->rest;
+    bool is_kept = object->type->keeps_bound(run, view, i);
+    view->rest = ops;
+    if (is_kept) continue;
+    answer_error(run, HOLT_EQUOTA, i + 1);
+    holt_write_sized(run->answer, view->objects[i].name);
+    return false;
+  }
+  return true;
+}
+
 void holt_collections_apply(struct holt_collections *c, uint64_t revision, struct holt_buf command,
                             struct holt_writer *answer) {
   struct holt__command_view view;
@@ -152,6 +169,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
     holt_write_u32(answer, i);
     return;
   }
+  if (!check_bounds(&run, &view)) return;
   if (!holt__quota_admits(&run, &view)) {
     answer_error(&run, HOLT_EQUOTA, 0);
     return;

@@ -82,6 +82,7 @@ struct holt_object {
 
   struct holt_list activity; /* in the list of busy or of idle objects: catalog.h */
   bool is_busy;
+  uint64_t bound;          /* Derived by its kind: the most items that it accepts, or 0 for no limit. */
   uint64_t listed_bytes;   /* the memory of that part of `index` which is the same at all members */
   uint64_t searched_bytes; /* a further such part, which counts from version 6 on */
 };
@@ -206,6 +207,9 @@ enum holt_op {
   /* ticket; key -> always REFUSED, because the map does not change: see turns.h */
   HOLT_OP_ASK_TURN,
   HOLT_OP_END_TURN,
+  /* whether it declares, whether a member sends it; options, node -> as HOLT_OP_CONFIGURE or HOLT_OP_DECLARE.
+   * Each option is its number u8, from HOLT_OPTION_MAX_JOBS on, and its value u64. A configure has one. */
+  HOLT_OP_SET_OPTIONS,
   HOLT_OPS
 };
 
@@ -397,6 +401,7 @@ struct holt_answer {
   enum holt_answer_type type;
   int code; /* HOLT_EWRONGKIND, HOLT_EOPTIONS, HOLT_EINVAL, HOLT_EQUOTA */
   uint32_t at, count;
+  struct holt_buf bounded; /* With HOLT_EQUOTA: the name of the object at its bound. Empty for the quota. */
   struct holt_reader rest;
 };
 

@@ -482,6 +482,7 @@ int holt_answer_read(struct holt_answer *answer, struct holt_buf bytes) {
     answer->count = holt_read_u32(&answer->rest);
   else
     answer->at = holt_read_u32(&answer->rest);
+  if (answer->code == HOLT_EQUOTA && answer->at != 0) answer->bounded = holt_read_sized(&answer->rest);
   return answer->rest.failed ? HOLT_EPROTOCOL : 0;
 }
 

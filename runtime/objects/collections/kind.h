@@ -63,6 +63,8 @@ struct holt__kind {
   bool has_waiters;            /* Watchers are told of an insert even if the command is silent. */
   /* Note what an operation frees, and return what it adds. NULL: estimate.c knows the operations. */
   uint64_t (*estimate)(struct holt__estimate *estimate, const struct holt__op *op);
+  /* Whether the command keeps the `bound` of its object number `at`. It reads the operations of `view`. */
+  bool (*keeps_bound)(struct holt__run *run, struct holt__command_view *view, uint32_t at);
   /* The condition HOLT_IF_LEASED. NULL: it never holds. */
   bool (*is_leased)(struct holt__run *run, const struct holt_object *object, struct holt_buf key,
                     uint64_t fence);

@@ -39,6 +39,10 @@ void holt__flow_put(struct holt_object *queue) {
   if (flow_of(queue)->use == HOLT_USE_UNKNOWN) flow_of(queue)->use = HOLT_USE_JOBS;
 }
 
+void holt__flow_refused(const struct holt_collections *c, struct holt_object *queue) {
+  flow_of(queue)->refusals += !holt__queues(c)->is_replaying;
+}
+
 bool holt__flow_clash(struct holt_object *queue) {
   bool is_first = !flow_of(queue)->has_id_clash;
   flow_of(queue)->has_id_clash = true;

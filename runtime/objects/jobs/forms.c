@@ -3,6 +3,13 @@
 
 #define ABSENT UINT64_MAX /* The number of an option that is not stored, not named, or removed. */
 
+/* HOLT_OP_SET_OPTIONS carries the options of the second page from FIRST_TAGGED on. */
+enum {
+  FIRST_TAGGED = HOLT_OPTION_MAX_JOBS,
+  TAGGED_END = HOLT_PAGE_OPTIONS + HOLT_PAGE_NUMBERS,
+  TAGGED_BYTES = 9
+};
+
 uint8_t holt_op_family(uint8_t op) {
   static const uint8_t OLDEST[UINT8_MAX + 1] = {
       [HOLT_OP_PUT_AT] = HOLT_OP_PUT,
@@ -10,6 +17,7 @@ uint8_t holt_op_family(uint8_t op) {
       [HOLT_OP_PUT_UNTIL] = HOLT_OP_PUT,
       [HOLT_OP_PUT_BACK_FOR] = HOLT_OP_PUT_BACK,
       [HOLT_OP_CONFIGURE_MORE] = HOLT_OP_CONFIGURE,
+      [HOLT_OP_SET_OPTIONS] = HOLT_OP_CONFIGURE, /* It may also declare. */
       [HOLT_OP_DECLARE_MORE] = HOLT_OP_DECLARE,
       [HOLT_OP_DECLARE_BACK_MORE] = HOLT_OP_DECLARE_BACK,
   };
@@ -98,7 +106,31 @@ struct holt_buf holt__options_page_write(const struct holt_queue_options *option
   return page == 0 ? options->dead : holt_buf("", 0);
 }
 
+static struct holt_options_change read_tagged(const struct holt__op *op) {
+  struct holt_options_change change = {.page = 1, .node = op->texts[1], .is_member = op->numbers[1] != 0};
+  change.family = op->numbers[0] != 0 ? HOLT_OP_DECLARE : HOLT_OP_CONFIGURE;
+  struct holt_buf tail = op->texts[0];
+  for (size_t at = 0; at < tail.len; at += TAGGED_BYTES) {
+    change.option = tail.data[at];
+    read_number(&change.options, change.option, holt_get_u64(tail.data + at + 1));
+  }
+  return change;
+}
+
+/* The result borrows from `room`. It is empty if the change names no tagged option. */
+static struct holt_buf write_tagged(const struct holt_options_change *change, uint8_t *room) {
+  size_t len = 0;
+  for (int option = FIRST_TAGGED; option < TAGGED_END; option++) {
+    if (option != change->option && !change->options.has[option]) continue;
+    room[len] = (uint8_t)option;
+    holt_put_u64(room + len + 1, number_of(&change->options, option));
+    len += TAGGED_BYTES;
+  }
+  return holt_buf(room, len);
+}
+
 struct holt_options_change holt__options_change_read(const struct holt__op *op) {
+  if (op->op == HOLT_OP_SET_OPTIONS) return read_tagged(op);
   struct holt_options_change change = {.family = holt_op_family(op->op)};
   change.page = op->op == change.family ? 0 : 1;
   if (change.family == HOLT_OP_CONFIGURE) {
@@ -115,8 +147,14 @@ struct holt_options_change holt__options_change_read(const struct holt__op *op) 
   return change;
 }
 
-uint8_t holt_options_change_write(const struct holt_options_change *change, uint8_t room[HOLT_PAGE_BYTES],
-                                  struct holt_op_args *args) {
+uint8_t holt_options_change_write(const struct holt_options_change *change,
+                                  uint8_t room[HOLT_OPTIONS_ROOM_BYTES], struct holt_op_args *args) {
+  struct holt_buf tail = write_tagged(change, room);
+  if (tail.len > 0) { /* Older options need a change of their own, which an older cluster accepts too. */
+    *args = (struct holt_op_args){.numbers = {change->family == HOLT_OP_DECLARE, change->is_member},
+                                  .texts = {tail, change->node}};
+    return HOLT_OP_SET_OPTIONS;
+  }
   if (change->family == HOLT_OP_CONFIGURE) {
     *args = (struct holt_op_args){.numbers = {(uint64_t)change->option % HOLT_PAGE_OPTIONS}};
     if (change->option == HOLT_OPTION_DEAD)
@@ -148,6 +186,15 @@ static bool is_fitting_number(uint64_t number) {
   return number <= HOLT__FAR_MS || number == ABSENT;
 }
 
+static bool is_fitting_tail(struct holt_buf tail, bool is_declaration) {
+  if (is_declaration ? tail.len % TAGGED_BYTES != 0 : tail.len != TAGGED_BYTES) return false;
+  for (size_t at = 0; at < tail.len; at += TAGGED_BYTES) {
+    if (tail.data[at] < FIRST_TAGGED || tail.data[at] >= TAGGED_END) return false;
+    if (!is_fitting_number(holt_get_u64(tail.data + at + 1))) return false;
+  }
+  return true;
+}
+
 bool holt__form_is_fitting(const struct holt__op *op) {
   const uint64_t *numbers = op->numbers;
   uint8_t family = holt_op_family(op->op);
@@ -159,6 +206,7 @@ bool holt__form_is_fitting(const struct holt__op *op) {
     if (numbers[0] >= HOLT__NUMBER_END || numbers[2] > UINT32_MAX) return false;
     return has_fitting_names(op, op->texts[5]) && op->texts[4].len <= UINT8_MAX;
   case HOLT_OP_CONFIGURE:
+    if (op->op == HOLT_OP_SET_OPTIONS) return is_fitting_tail(op->texts[0], numbers[0] != 0);
     if (numbers[0] > (is_first_page ? HOLT_OPTION_DEAD : 0)) return false; /* Version 6 has one more. */
     return op->texts[0].len <= UINT8_MAX && is_fitting_number(numbers[1]);
   case HOLT_OP_DECLARE:

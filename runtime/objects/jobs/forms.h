@@ -8,7 +8,7 @@
 #include "objects/jobs/jobs.h"
 
 /* The columns are those of the other operations in queue.c, which names the handlers. */
-#define HOLT_JOB_FORMS(X, put, put_back, configure, declare, declare_back)                                   \
+#define HOLT_JOB_FORMS(X, put, put_back, configure, declare, declare_back, set_options)                      \
   X(HOLT_OP_PUT, "put", put, true, 3, 2, 2, true)                                                            \
   X(HOLT_OP_PUT_AT, "put_at", put, true, 3, 2, 3, true)                                                      \
   X(HOLT_OP_PUT_FOR, "put_for", put, true, 4, 3, 4, true)                                                    \
@@ -17,11 +17,13 @@
   X(HOLT_OP_PUT_BACK_FOR, "put_back_for", put_back, true, 6, 6, 4, true)                                     \
   X(HOLT_OP_CONFIGURE, "configure", configure, false, 2, 1, 4, false)                                        \
   X(HOLT_OP_CONFIGURE_MORE, "configure_more", configure, false, 2, 0, 6, false)                              \
+  X(HOLT_OP_SET_OPTIONS, "set_options", set_options, false, 2, 2, 8, false)                                  \
   X(HOLT_OP_DECLARE, "declare", declare, false, 1, 3, 5, false)                                              \
   X(HOLT_OP_DECLARE_MORE, "declare_more", declare, false, 1, 3, 6, false)                                    \
   X(HOLT_OP_DECLARE_BACK, "declare_back", declare_back, false, 0, 1, 5, false)                               \
   X(HOLT_OP_DECLARE_BACK_MORE, "declare_back_more", declare_back, false, 0, 1, 6, false)
 
+enum { HOLT_OPTIONS_ROOM_BYTES = HOLT_PAGE_BYTES + HOLT_PAGE_NUMBERS }; /* A page with its tags. */
 enum { HOLT_REMEMBER_DEFAULT_MS = 86400000 };
 
 struct holt_job_put {
@@ -53,8 +55,8 @@ struct holt_job_put holt__job_put_read(const struct holt__op *op); /* A push is 
 struct holt_options_change holt__options_change_read(const struct holt__op *op);
 /* Both fill `args`, and return the oldest operation that can carry the struct. `args` borrows `room`. */
 uint8_t holt_job_put_write(const struct holt_job_put *put, struct holt_op_args *args);
-uint8_t holt_options_change_write(const struct holt_options_change *change, uint8_t room[HOLT_PAGE_BYTES],
-                                  struct holt_op_args *args);
+uint8_t holt_options_change_write(const struct holt_options_change *change,
+                                  uint8_t room[HOLT_OPTIONS_ROOM_BYTES], struct holt_op_args *args);
 /* The numbers of one page, as the state and declarations have them. Only the first page has `dead`. */
 void holt_options_page_read(struct holt_queue_options *out, int page, const uint8_t bytes[HOLT_PAGE_BYTES],
                             struct holt_buf dead);

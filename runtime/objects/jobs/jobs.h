@@ -235,6 +235,7 @@ enum holt_queue_use { HOLT_USE_UNKNOWN, HOLT_USE_ITEMS, HOLT_USE_JOBS };
 
 struct holt_queue_flow {
   uint64_t finished;           /* jobs that were acknowledged or popped */
+  uint64_t refusals;           /* commands that the option `max_jobs` has refused */
   struct holt_job_times waits; /* from ready until taken, for each attempt */
   struct holt_job_times runs;  /* from the reserve until the lease ended, in any way but a cancel */
   uint64_t stirred_ms;         /* the last time that workers acted, or that jobs became free for them */

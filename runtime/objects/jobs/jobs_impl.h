@@ -6,7 +6,7 @@
  *   structures  alarm.c, lists.c, origins.c, index.c, turn.c, flow.c, tenant.c, key.c, id.c,
  *               result.c, store.c, clash.c, name.c
  *   life cycle  tombstone.c, state.c, tombstone_reap.c, reply.c, options.c, park.c, end.c
- *   operations  growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c
+ *   operations  bound.c, growth.c, purge.c, import.c, letter.c, work.c, unreserve.c, steer.c, expiry.c
  *   outside     queue.c has the descriptor and the data model; view.c, by_prefix.c and check.c read */
 #ifndef HOLT_JOBS_JOBS_IMPL_H
 #define HOLT_JOBS_JOBS_IMPL_H
@@ -293,6 +293,7 @@ void holt__index_restored(struct holt_collections *c, struct holt_object *queue,
 
 /* Jobs may have become free for workers: the time without a worker begins anew. */
 void holt__flow_stir(const struct holt_collections *c, struct holt_object *queue);
+void holt__flow_refused(const struct holt_collections *c, struct holt_object *queue);
 void holt__flow_put(struct holt_object *queue);
 /* Note a clash of ids. True: it is the first. */
 bool holt__flow_clash(struct holt_object *queue);
@@ -597,20 +598,22 @@ void holt__job_come_again(struct holt__run *run, struct holt_object *queue, stru
                           bool was_tried, uint64_t delay_ms);
 
 /* The handlers and operations of the kind. */
+bool holt__queue_keeps_bound(struct holt__run *run, struct holt__command_view *view, uint32_t at);
 uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *op);
 void holt__purge_finalize(struct holt__run *run, const char *name, const struct holt_item *record);
 void holt__queue_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref);
 
 typedef void holt__op_cb(struct holt__run *run, struct holt_object *queue, const struct holt__op *op);
 holt__op_cb holt__op_put_back, holt__op_remember, holt__op_skip_to, holt__op_reply_to, holt__op_recall,
-    holt__op_identify;                                                                       /* import.c */
-holt__op_cb holt__op_pick, holt__op_retry, holt__op_retry_one;                               /* letter.c */
-holt__op_cb holt__op_configure, holt__op_declare, holt__op_declare_back, holt__op_pause_for; /* options.c */
-holt__op_cb holt__op_purge, holt__op_replace;                                                /* purge.c */
-holt__op_cb holt__op_keep;                                                                   /* result.c */
-holt__op_cb holt__op_pause, holt__op_cancel, holt__op_promote;                               /* steer.c */
-holt__op_cb holt__op_pause_tenant;                                                           /* tenant.c */
-holt__op_cb holt__op_unreserve;                                                              /* unreserve.c */
+    holt__op_identify;                                         /* import.c */
+holt__op_cb holt__op_pick, holt__op_retry, holt__op_retry_one; /* letter.c */
+holt__op_cb holt__op_configure, holt__op_declare, holt__op_declare_back, holt__op_set_options,
+    holt__op_pause_for;                                        /* options.c */
+holt__op_cb holt__op_purge, holt__op_replace;                  /* purge.c */
+holt__op_cb holt__op_keep;                                     /* result.c */
+holt__op_cb holt__op_pause, holt__op_cancel, holt__op_promote; /* steer.c */
+holt__op_cb holt__op_pause_tenant;                             /* tenant.c */
+holt__op_cb holt__op_unreserve;                                /* unreserve.c */
 holt__op_cb holt__op_put, holt__op_reserve, holt__op_ack, holt__op_fail, holt__op_nack, holt__op_extend,
     holt__op_progress, holt__op_snooze_at; /* work.c */
 

@@ -18,6 +18,7 @@ enum holt_queue_option {
   HOLT_OPTION_TENANT_RATE = 9,
   HOLT_OPTION_DEAD = 10,
   HOLT_OPTION_CONCURRENCY = 11,
+  HOLT_OPTION_MAX_JOBS = 12,
   HOLT_OPTION_COUNT
 };
 
@@ -34,6 +35,7 @@ static const char *const HOLT_OPTION_NAMES[HOLT_OPTION_COUNT] = {
   "tenant_rate",
   "dead",
   "concurrency",
+  "max_jobs",
 };
 /* clang-format on */
 

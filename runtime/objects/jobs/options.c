@@ -44,8 +44,15 @@ static bool are_same(const struct holt_queue_options *a, const struct holt_queue
   return true;
 }
 
-static void note_concurrency(struct holt_object *queue) {
+/* holt's own queues hold work that was accepted before, so they have no bound. */
+static bool is_internal(const struct holt_object *queue) {
+  return strncmp(queue->name, "workflow.", strlen("workflow.")) == 0 ||
+         strncmp(queue->name, "holt.", strlen("holt.")) == 0;
+}
+
+static void note_limits(struct holt_object *queue) {
   queue->tallies[HOLT__CONCURRENCY] = holt__queue_option(queue, HOLT_OPTION_CONCURRENCY);
+  queue->bound = is_internal(queue) ? 0 : holt__queue_option(queue, HOLT_OPTION_MAX_JOBS);
 }
 
 static void put_page(struct holt__run *run, struct holt_object *queue, const struct holt__op *op, int page,
@@ -63,10 +70,12 @@ static void store(struct holt__run *run, struct holt_object *queue, const struct
   holt_queue_options(queue, &before);
   if (page > 0) put_page(run, queue, op, 0, &before); /* This changes the stamp. */
   put_page(run, queue, op, page, options);
-  note_concurrency(queue);
+  note_limits(queue);
   if (!is_same(&before, options, HOLT_OPTION_TENANT_WORKERS) ||
       !is_same(&before, options, HOLT_OPTION_TENANT_RATE))
     holt__tenants_review(run, queue);
+  if (!is_same(&before, options, HOLT_OPTION_MAX_JOBS)) /* Waiting producers check for room again. */
+    holt__result_tell(run, queue, HOLT_JOB_NONE);
   holt__flow_stir(run->c, queue);
   wake(run, queue);
 }
@@ -108,6 +117,13 @@ void holt__op_declare(struct holt__run *run, struct holt_object *queue, const st
   if (is_news) put_item(run, queue, op, HOLT__DECLARED_KEY(change.page), holt__declared_bytes(&declared));
   if (!are_same(&options, &before)) store(run, queue, op, change.page, &options);
   holt__run_answer(run, is_news, NULL);
+}
+
+void holt__op_set_options(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
+  if (holt__options_change_read(op).family == HOLT_OP_DECLARE)
+    holt__op_declare(run, queue, op);
+  else
+    holt__op_configure(run, queue, op);
 }
 
 void holt__op_declare_back(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
@@ -176,7 +192,7 @@ void holt__options_restored(struct holt_collections *c, struct holt_object *queu
                             const struct holt_item *item) {
   if (item == holt__settings_item(queue, HOLT__PAUSE_KEY))
     holt__due_add(c, queue, holt__queue_resumes_ms(queue), PAUSE_REF);
-  if (holt_buf_is_equal(holt_item_key(item), HOLT__OPTIONS_KEY(1))) note_concurrency(queue);
+  if (holt_buf_is_equal(holt_item_key(item), HOLT__OPTIONS_KEY(1))) note_limits(queue);
 }
 
 /* --- Reserving ----------------------------------------------------------------------------------------- */
@@ -242,7 +258,7 @@ void holt__options_clear_rest(struct holt__run *run, struct holt_object *queue, 
   keep_item(run, queue, &before, HOLT__DECLARED_KEY(0));
   keep_item(run, queue, &before, HOLT__DECLARED_KEY(1));
   keep_item(run, queue, &before, HOLT__OPTIONS_KEY(1));
-  note_concurrency(queue);
+  note_limits(queue);
   holt__tenants_keep_pauses(run, queue, &before);
   keep_item(run, queue, &before, HOLT__OPTIONS_KEY(0));
   holt_tree_bury(&before, &run->c->grave);

@@ -141,7 +141,7 @@ const struct holt__kind holt__queue = {
     .ops = {
       [HOLT_OP_FENCE] = &holt__op_fence,
       HOLT_JOB_FORMS(OP, holt__op_put, holt__op_put_back, holt__op_configure, holt__op_declare,
-                     holt__op_declare_back)
+                     holt__op_declare_back, holt__op_set_options)
       OP(HOLT_OP_PUSH, "push", push, true, 0, 0, 1, false)
       OP(HOLT_OP_POP, "pop", pop, false, 0, 0, 1, false)
       OP(HOLT_OP_CLEAR, "clear", holt__op_purge, false, 0, 0, 1, false)
@@ -188,6 +188,7 @@ const struct holt__kind holt__queue = {
     .has_waiters = true,
     .shared_bytes = sizeof(struct holt__queues),
     .estimate = holt__growth_estimate,
+    .keeps_bound = holt__queue_keeps_bound,
     .is_leased = is_leased,
     .is_dead = holt__job_is_dead,
     .has_job = holt__job_exists,

@@ -309,10 +309,16 @@ function M.shared.queues(node)
     end
   end
   local paused = node:queue("paused")
+  local bounded = node:queue("bounded", { max_jobs = 1 })
   return {
     ["Node:queue"] = opening(function() return node:queue("configured", { attempts = 3, timeout = 60 }) end),
     ["Queue:push"] = adding("push", 1),
     ["Queue:put"] = adding("put", 1),
+    ["Queue:put, at a full queue"] = function(try)
+      assert(bounded:put(1))
+      try(function() return bounded:put(2, WAIT) end, function() assert(bounded:pop()) end)
+      assert(bounded:clear())
+    end,
     ["Queue:pop"] = taking("pop", WAIT),
     ["Queue:reserve"] = taking("reserve", WAIT),
     ["Queue:reserve_many"] = taking("reserve_many", 2, WAIT),

@@ -8,7 +8,7 @@ local exactly, list, with = values.exactly, values.list, values.with
 local M = { name = "api", speaks = "http", has_options = true, has_tokens = true, batch = 3, forms = {} }
 
 local STATUSES = { denied = 403, not_found = 404, locked = 409, fenced = 409, wrong_kind = 409,
-  exists = 412, contended = 412, too_large = 413 }
+  exists = 412, contended = 412, too_large = 413, full = 503 }
 
 local function escape(text)
   return (tostring(text):gsub("[^%w._-]", function(c) return ("%%%02X"):format(c:byte()) end))
@@ -168,7 +168,8 @@ for _, op in ipairs({ "cancel", "promote" }) do
 end
 
 local function stored(o)
-  return ok({ options = with({ timeout = o.timeout, remember = o.remember, concurrency = o.concurrency }, "timeout remember concurrency") })
+  return ok({ options = with({ timeout = o.timeout, remember = o.remember, concurrency = o.concurrency, max_jobs = o.max_jobs },
+    "timeout remember concurrency max_jobs") })
 end
 
 form("options", "queue_options", function(s) return { "GET", ("/queues/%s/options"):format(s.name), { stale = s.is_local } } end, stored,

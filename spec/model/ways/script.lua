@@ -151,8 +151,8 @@ form("retry", function(s) return call(s, "retry", { id = s.id }) end, function(o
 form("pause", function(s) return call(s, s.is_paused and "pause" or "resume") end, yes)
 form("configure", function(s) return call(s, "configure", s.changes) end, yes)
 form("options", function(s) return call(s, "options", read(s)) end,
-  function(o) return { values.with({ timeout = o.timeout, remember = o.remember, concurrency = o.concurrency },
-    "timeout remember concurrency") } end)
+  function(o) return { values.with({ timeout = o.timeout, remember = o.remember, concurrency = o.concurrency, max_jobs = o.max_jobs },
+    "timeout remember concurrency max_jobs") } end)
 form("pause_tenant", function(s) return call(s, s.is_paused and "pause" or "resume", { tenant = s.tenant }) end, yes)
 form("tenant_counts", function(s) return call(s, "counts", read(s, { tenant = s.tenant })) end, function(o) return { o } end)
 form("purge", function(s) return call(s, "clear") end, yes)

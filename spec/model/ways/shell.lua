@@ -50,7 +50,8 @@ local function steered(o)
 end
 
 local function stored(o)
-  return with({ timeout = o.timeout, remember = o.remember, concurrency = o.concurrency }, "timeout remember concurrency")
+  return with({ timeout = o.timeout, remember = o.remember, concurrency = o.concurrency, max_jobs = o.max_jobs },
+    "timeout remember concurrency max_jobs")
 end
 
 form("set", "set", function(s) return { key = s.key, value = s.value } end, found("found"))

@@ -41,10 +41,31 @@ function member.ended_leases(queue, leases, wait)
   return require("holt.jobs.lease_watch").await(queue.node, queue.name, leases, wait)
 end
 
+---Wait at most `wait` seconds until the queue is below its `max_jobs`, or the handle is closed. False: the time is over.
+---@type fun(queue: holt.Queue, wait: number): boolean|nil, holt.Error?
+function member.await_room(queue, wait)
+  return require("holt.jobs.room").await(queue.node, queue.name, wait, queue)
+end
+
 --- At a client --------------------------------------------------------------------------------------------------------
+
+---After a move the next member begins the wait anew, so the client keeps the time.
+---@type fun(queue: holt.Queue, wait: number): boolean|nil, holt.Error?
+local function ask_for_room(queue, wait)
+  local deadline = core.now() + wait
+  while wait > 0 and not queue.closed do
+    local has_room, err = ask.through(queue.node, queue[1], math.min(ask.ASK_AGAIN, wait), wait, "workers.await_room", queue.name)
+    if has_room or err.code ~= "timeout" then
+      return has_room, err
+    end
+    wait = deadline - core.now()
+  end
+  return queue.closed == true
+end
 
 ---@type holt.JobsBackend
 local client = {
+  await_room = ask_for_room,
   has_declaration = function(queue, ...)
     return ask.call(queue.node, queue.timeout, "workers.has_declaration", queue.name, ...)
   end,

@@ -52,7 +52,8 @@ function showQueues({ queues: { list, count }, now, boot }) {
   $("jobs").hidden = count === 0;
   const head = ["queue", "ready", "leased", "delayed", "waiting", "failing", "dead", "oldest", "jobs/s", "waited", "ran", "workers"];
   table("queues", [...head, "last error"], list.map(queue => [
-    make("span", {}, make("button", { "data-queue": queue.name }, queue.name), queue.is_paused ? " (paused)" : ""), queue.ready,
+    make("span", {}, make("button", { "data-queue": queue.name }, queue.name), queue.is_paused ? " (paused)" : "",
+      queue.max_jobs ? ` (max ${queue.max_jobs})` : ""), queue.ready,
     queue.leased, queue.delayed, queue.waiting, alarming(queue, "failing"), alarming(queue, "dead"),
     queue.oldest > 0 ? span(queue.oldest) : null, ...flowOf(queue, now),
     queue.lacks_worker ? marked("warning", "none") : `${queue.leased} busy, ${queue.idle_workers} idle`,

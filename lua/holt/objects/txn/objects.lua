@@ -76,13 +76,14 @@ function M.check_open(t, method)
   end
 end
 
----The option `initial` of a counter or queue takes effect first: the body runs again after that.
+---The option `initial` of a counter or queue, and `max_jobs`, take effect first: the body runs again after that.
 ---@param t holt.TxnRun
 ---@param handle table
 ---@param method string
 function M.check_ready(t, handle, method)
   local is_awaited = t.series.awaited and t.series.awaited[handle]
-  if handle.initial and handle.is_beginning and not is_awaited then
+  local has_pending_option = handle.is_beginning and (handle.initial or handle.given.max_jobs)
+  if has_pending_option and not is_awaited then
     t.unready = handle
     error(errors.new("again", ("t:%s: %s '%s' is not ready; the body runs again"):format(method, handle.kind, handle.name)), 0)
   end

@@ -17,6 +17,7 @@
 
 #include "base/mem.h"
 #include "consensus/cluster/quota.h"
+#include "objects/jobs/bound.h"
 #include "scripting/binding/binding.h"
 #include "scripting/binding/cluster/quota.h"
 
@@ -130,6 +131,17 @@ static int push_commit(lua_State *L, struct holt_answer *answer) {
   return 2;
 }
 
+/* The field `queue` tells this error from that of the quota, which has the same code. */
+static int fail_at_bound(lua_State *L, struct holt_buf queue) {
+  struct holt_err err;
+  holt_err_set(&err, HOLT_EQUOTA, "queue '%.*s': %s", (int)queue.len, (const char *)queue.data,
+               HOLT_BOUND_REFUSAL);
+  int count = holt_lua_fail(L, &err);
+  lua_pushlstring(L, (const char *)queue.data, queue.len);
+  lua_setfield(L, -2, "queue");
+  return count;
+}
+
 static int push_answer(lua_State *L, struct lua_node *node, const struct blame *blame, enum shape shape,
                        struct holt_buf bytes) {
   if (shape == SHAPE_NOTHING) {
@@ -143,6 +155,7 @@ static int push_answer(lua_State *L, struct lua_node *node, const struct blame *
   struct holt_answer answer;
   int rc = holt_answer_read(&answer, bytes);
   if (rc != 0) return holt__call_fail(L, node, blame, rc);
+  if (answer.bounded.len > 0) return fail_at_bound(L, answer.bounded);
   if (answer.type == HOLT_ANSWER_ERROR) return holt__call_fail(L, node, blame, answer.code);
   if (answer.type == HOLT_ANSWER_CONFLICT) {
     lua_pushboolean(L, 0);

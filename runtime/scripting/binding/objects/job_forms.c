@@ -78,7 +78,7 @@ static bool read_options(lua_State *L, int first, int end, struct holt_queue_opt
 }
 
 static int push_change(lua_State *L, const struct holt_options_change *change) {
-  uint8_t room[HOLT_PAGE_BYTES];
+  uint8_t room[HOLT_OPTIONS_ROOM_BYTES];
   struct holt_op_args args;
   return push_operation(L, holt_options_change_write(change, room, &args), &args);
 }

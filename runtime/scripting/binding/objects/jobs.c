@@ -119,6 +119,10 @@ static void set_letters(void *arg, struct holt_buf from) {
 static void set_flow(lua_State *L, const struct holt_object *queue, uint64_t unattended_ms) {
   const struct holt_queue_flow *flow = holt_queue_flow(queue);
   holt__set_integer(L, "finished", flow->finished);
+  if (queue->bound != 0) {
+    holt__set_integer(L, "max_jobs", queue->bound);
+    holt__set_integer(L, "refusals", flow->refusals);
+  }
   holt__set_integer(L, "waits", flow->waits.count);
   holt__set_integer(L, "waited_ms", flow->waits.sum_ms);
   holt__set_integer(L, "runs", flow->runs.count);

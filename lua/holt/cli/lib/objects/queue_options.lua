@@ -48,8 +48,10 @@ local function prepare(request, given)
   if next(changes) then
     request.method, request.options = "queue_configure", changes
   end
-  if version > values.FIRST_VERSION then
-    request.method = "queue_configure_more" -- An older node refuses this method.
+  if changes.max_jobs ~= nil then
+    request.method = "queue_configure_bound"
+  elseif version > values.FIRST_VERSION then
+    request.method = "queue_configure_more" -- An older node refuses these methods.
   end
   return values.problem(request.name, changes, true)
 end
@@ -77,8 +79,8 @@ end
 ---@type holt.VerbText
 return {
   summary = "Show or change a queue's stored options. Each flag sets an option before the options are printed, and the value none removes "
-    .. "the option. The rate, concurrency, keep and per-tenant limits apply to all workers. For any other option, a script that sets the "
-    .. "option keeps using its own value. A script overwrites a stored value only when the value in the script changes.",
+    .. "the option. The rate, concurrency, max-jobs, keep and per-tenant limits apply everywhere. For any other option, a script that "
+    .. "sets the option keeps using its own value. A script overwrites a stored value only when the value in the script changes.",
   examples = {
     { "holt queue options mail --node n1", "show the stored options" },
     { "holt queue options mail --rate 10 --node n1", "limit the queue to ten jobs per second" },

@@ -20,7 +20,7 @@ local verbs = require("holt.cli.lib.objects.verbs")
 
 local harmless, print_json = jobs.text, verbs.print_json
 local COUNT_FIELDS = { "ready", "leased", "delayed", "waiting", "dead", "failing", "oldest", "paused", "tenants", "finished", "waited",
-  "ran", "workers", "error" }
+  "ran", "max_jobs", "refusals", "workers", "error" }
 local JOB_FIELDS = { "id", "number", "state", "holder", "priority", "tenant", "key", "attempts", "age", "expires", "from", "reply", "body",
   "error", "trace_id" }
 local AS_OBJECT, AS_BEFORE = { "json",

@@ -91,6 +91,9 @@ function M.notes(counts)
   if (counts.failing or 0) > 0 then
     notes[#notes + 1] = ("%d failing"):format(counts.failing)
   end
+  if counts.max_jobs then
+    notes[#notes + 1] = ("max_jobs %d"):format(counts.max_jobs)
+  end
   if backlog.lacks_worker(counts) then
     notes[#notes + 1] = "no worker for " .. M.span(counts.unattended)
   end

@@ -1,8 +1,10 @@
 --- What the workers of a client ask: which of their leases have ended, and whether the queue knows their script's options.
+-- Its producers wait for room here.
 -- @module holt.jobs.backend.server.workers
 local core = require("holt.core")
 local lease_watch = require("holt.jobs.lease_watch")
 local must = require("holt.util.must")
+local room = require("holt.jobs.room")
 
 local M = { now = {}, later = {} }
 
@@ -24,6 +26,16 @@ end
 function M.now.has_declaration(asker, name, ...)
   must(asker:may_read(name, true))
   return core.queue_has_declaration(asker.node, name, ...)
+end
+
+---@param asker holt.Asker
+---@param name string
+---@return boolean
+function M.later.await_room(asker, name)
+  if not asker:may_produce(name, true) then
+    must(asker:may_read(name))
+  end
+  return room.await(asker.node, name, math.huge)
 end
 
 return M

@@ -19,6 +19,7 @@ local links = require("holt.workflow.store.links")
 local lists = require("holt.util.lists")
 local missing = require("holt.workflow.store.missing")
 local must = require("holt.util.must")
+local quota = require("holt.cluster.quota")
 local relaunch = require("holt.workflow.engine.branches.relaunch")
 local replay_cache = require("holt.workflow.engine.replay.cache")
 local show = require("holt.util.show")
@@ -39,7 +40,8 @@ local ERRORS_MAX, ERROR_BYTES = 10, 500
 ---@field cursors? holt.workflow.Cursors Of a page.
 
 ---@class holt.workflow.LeasedRun
----@field turn_items? integer Replaces TURN_ITEMS, after a turn was too large for one transaction.
+---@field turn_items? integer Replaces TURN_ITEMS, after a turn was too large for one transaction, or for a bounded queue.
+---@field is_target_full? boolean The next turn begins no item, and waits for an open one to make room.
 
 ---@class holt.workflow.Turn
 ---@field record holt.workflow.Record Of the call, as it is after the turn.
@@ -150,6 +152,10 @@ local function fill(run, call, turn, page)
   local counts, bytes = assert(turn.record.counts), 0
   local limit = admission.fan_out_limit(run, call.options.limit or defaults.each.limit)
   local room = math.min(run.turn_items or TURN_ITEMS, limit - #turn.open)
+  if run.is_target_full and turn.open[1] then
+    room = 0
+  end
+  run.is_target_full = nil
   local kind = call.target.kind == "queue" and "job" or "child"
   local keeps_input = call.options.collect or type(call.input) == "function" -- A missing item may begin again after its page is gone.
   for index = counts.begun + 1, math.min(counts.begun + room, page.offset + #page.list) do
@@ -234,6 +240,12 @@ local function advance(run, call, turn)
   local size = math.max(#turn.ended, #turn.launches)
   if size > 1 and errors.has_code(err, "too_large") then
     run.turn_items = size // 2
+    return false
+  elseif quota.is_queue_full(err) and size > 1 then
+    run.turn_items = size // 2
+    return false
+  elseif quota.is_queue_full(err) and turn.launches[1] and turn.open[1] then
+    run.is_target_full = true
     return false
   end
   return ok, err

@@ -1,0 +1,131 @@
+--- Waiting for room in a queue that has the option `max_jobs`.
+--
+-- - The puts of a handle that have the option `wait` take turns, so they enter in the order of their calls.
+-- - A refused put keeps its turn, and waits at a member until a job has left or the bound has changed. That adds nothing to the log.
+-- - Another handle may take the room first. The put then waits again.
+-- @module holt.jobs.room
+local codecs = require("holt.objects.codecs")
+local core = require("holt.core")
+local defer = require("holt.util.defer")
+local errors = require("holt.errors")
+local object = require("holt.objects.object")
+local quota = require("holt.cluster.quota")
+local results = require("holt.jobs.results")
+local wait_queue = require("holt.util.wait_queue")
+
+local M = {}
+
+---@class holt.PutTurns
+---@field waiters holt.WaitQueue
+---@field is_taken boolean
+---@field refusal? holt.Error Set while the put that has the turn waits for room.
+
+---@type table<holt.Queue, holt.PutTurns>
+local turns_of = setmetatable({}, { __mode = "k" })
+
+---@param node holt.Node
+---@param name string
+---@return boolean
+local function is_full(node, name)
+  local figures = core.queue_summary(node, name)
+  if not figures or not figures.max_jobs then
+    return false
+  end
+  return figures.ready + figures.waiting + figures.delayed + figures.leased >= figures.max_jobs
+end
+
+---Wait at a member until the queue is not full.
+---@param node holt.Node
+---@param name string
+---@param wait number Seconds.
+---@param queue? holt.Queue The wait also ends when this handle is closed.
+---@return boolean may_retry False if the time is over.
+function M.await(node, name, wait, queue)
+  local deadline = core.now() + wait
+  local changed = core.gate()
+  local box = core.object_new(node, object.number("queue"), name, "", codecs.raw.core, codecs.raw.core)
+  local _ <close> = defer(core.object_close, box)
+  local _ <close> = queue and results.tie(queue, changed)
+  core.object_watch(box, changed, changed.open, nil, "results")
+  while is_full(node, name) and not (queue and queue.closed) do
+    local left = deadline - core.now()
+    if left <= 0 then
+      return false
+    end
+    changed:wait(left)
+    changed:shut()
+  end
+  return true
+end
+
+---@param turns holt.PutTurns
+local function pass_turn(turns)
+  turns.refusal = nil
+  if turns.waiters.first then
+    turns.waiters:wake(turns.waiters.first, turns)
+  else
+    turns.is_taken = false
+  end
+end
+
+---Beyond its deadline a put only waits for earlier puts that are in flight, since the queue may have room for all of them.
+---@param turns holt.PutTurns
+---@param deadline number
+---@return holt.Error|nil err Nil: the task has the turn.
+local function take_turn(turns, deadline)
+  if not turns.is_taken then
+    turns.is_taken = true
+    return nil
+  end
+  local waiter <close> = turns.waiters:push({ deadline = deadline })
+  waiter:wait(deadline)
+  if waiter.queue and turns.refusal then
+    return turns.refusal
+  end
+  return (select(2, waiter:wait()))
+end
+
+---End the waits that are beyond their deadline with the error of an earlier put, if that concerns them too.
+---@param turns holt.PutTurns
+---@param err holt.Error
+local function dismiss_overdue(turns, err)
+  if quota.is_queue_full(err) or err.code == "no_quorum" then
+    local now = core.now()
+    turns.waiters:wake_all(nil, err, function(waiter) return waiter.deadline <= now end)
+  end
+end
+
+---Call `send` in its turn, and again whenever the queue has room after a refusal.
+---@param queue holt.Queue
+---@param wait number Seconds.
+---@param send fun(): boolean|nil, any
+---@return boolean|nil done
+---@return any number_or_err
+function M.put(queue, wait, send)
+  local deadline = core.now() + wait
+  local turns = turns_of[queue] or { waiters = wait_queue.new(nil, pass_turn), is_taken = false }
+  turns_of[queue] = turns
+  local earlier = take_turn(turns, deadline)
+  if earlier then
+    return errors.fail(earlier.code, earlier.message, { queue = earlier.queue })
+  end
+  local _ <close> = defer(pass_turn, turns)
+  while true do
+    local done, found = send()
+    if done ~= nil then
+      return done, found
+    end
+    dismiss_overdue(turns, found)
+    if not quota.is_queue_full(found) or core.now() >= deadline then
+      return nil, found
+    end
+    turns.refusal = found
+    local may_retry, err = queue.node.backend.await_room(queue, deadline - core.now())
+    turns.refusal = nil
+    if not may_retry then
+      return nil, err or found
+    end
+  end
+end
+
+return M
