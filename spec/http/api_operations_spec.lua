@@ -338,6 +338,16 @@ for _, place in ipairs { "member", "client" } do
       assert.equal(42, member:counter("hits"):get())
     end)
 
+    it("answers 503 at a full queue, and lets the same Idempotency-Key try again", function()
+      assert(node:queue("mail"):put(1))
+      assert.same({ max_jobs = 1 }, ok("PATCH", "/queues/mail/options", { options = { max_jobs = 1 } }).options)
+      local request = { "POST", "/queues/mail/jobs", { jobs = { { body = 2 } } }, { ["Idempotency-Key"] = "bounded" } }
+      local response = send(table.unpack(request))
+      assert.same({ 503, "full", "mail" }, { response.status, response:json().code, response:json().full_queue })
+      assert(node:queue("mail"):pop())
+      ok(table.unpack(request))
+    end)
+
     it("warns that null does not remove an option", function()
       assert(node:queue("mail", { concurrency = 1 }):ready())
       local log = stub(require("holt.core"), "log")

@@ -5,7 +5,7 @@ local test = require("holt.test")
 
 local function assert_full(result, err)
   assert.is_nil(result)
-  assert.same({ "full", "q" }, { err.code, err.queue })
+  assert.same({ "full", "q" }, { err.code, err.full_queue })
 end
 
 describe("a bounded queue", function()
@@ -76,9 +76,11 @@ function consume() queue:work(function(item) got[#got + 1] = item end) end
 ]]
 
 local function story(name, f)
-  test.sim(name, { script = SCRIPT, nodes = 1, clients = 1, seeds = 1 }, function(s)
-    s:ready()
-    f(s)
+  it(name, function()
+    test.sim(name, { script = test.write("bounded.lua", SCRIPT), nodes = 1, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      f(s)
+    end)
   end)
 end
 
@@ -162,7 +164,8 @@ describe("the option max_jobs at running nodes", function()
       local member = test.start(given)
       member:wait_for("queue and queue:ready()")
       test.executable = NEW
-      assert.matches("wrong_version", select(2, shell(member, "queue", "options", "q", "--max-jobs", "1")))
+      local _, output = shell(member, "queue", "options", "q", "--max-jobs", "1")
+      assert.matches(program == OLD and "older holt" or "wrong_version", output)
       assert.same({ concurrency = 2 }, member:eval("assert(queue:import(queue:export())) return queue:options()"))
       member:stop()
     end

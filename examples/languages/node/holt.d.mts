@@ -21,6 +21,8 @@ export class HoltError extends Error {
     mayHaveRun: boolean;
     /** @type {"expired" | undefined} Set if a job has failed because it expired. */
     reason: "expired" | undefined;
+    /** @type {string | undefined} With the code "full": the queue whose option max_jobs has refused the write. */
+    fullQueue: string | undefined;
 }
 /**
  * What a handler gets.

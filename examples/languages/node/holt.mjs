@@ -35,6 +35,8 @@ export class HoltError extends Error {
     this.mayHaveRun = false;
     /** @type {"expired" | undefined} Set if a job has failed because it expired. */
     this.reason = undefined;
+    /** @type {string | undefined} With the code "full": the queue whose option max_jobs has refused the write. */
+    this.fullQueue = undefined;
   }
 }
 
@@ -57,6 +59,7 @@ function refusal(status, answer) {
   }
   const error = new HoltError(code ?? "unreachable", message, status);
   error.mayHaveRun = answer?.may_have_run === true;
+  error.fullQueue = answer?.full_queue;
   return error;
 }
 
@@ -1186,6 +1189,7 @@ class HoltError extends Error {
     this.status = status;
     this.mayHaveRun = false;
     this.reason = undefined;
+    this.fullQueue = undefined;
   }
 }
 function checkOptions(options, names) {
@@ -1204,6 +1208,7 @@ function refusal(status, answer) {
   }
   const error = new HoltError(code ?? "unreachable", message, status);
   error.mayHaveRun = answer?.may_have_run === true;
+  error.fullQueue = answer?.full_queue;
   return error;
 }
 function breakdown({ code = "", message }, isSent) {

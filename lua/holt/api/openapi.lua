@@ -11,6 +11,7 @@ local tables = require("holt.util.tables")
 
 local ERROR = schema.object({ error = schema.text("What went wrong, and what to do."),
   code = schema.text("A stable word; `holt explain CODE` says more. After `unknown` the write may have happened."),
+  full_queue = schema.text("With `full`: the queue whose option `max_jobs` has refused the write. A refusal by the quota lacks it."),
   position = schema.integer("Of a journal's entry that cannot be read."),
   may_have_run = schema.boolean("Of a call: whether its handler has run, or can still run. If true, do not repeat the call.") }, "error")
 local FAILURE = { ["application/json"] = { schema = { ["$ref"] = "#/components/schemas/Error" } } }

@@ -222,7 +222,8 @@ end
 ---@param err holt.Error|table
 ---@return table
 local function error_body(err)
-  return { error = show.utf8(err.message), code = err.code, may_have_run = err.may_have_run, position = err.unreadable_position }
+  return { error = show.utf8(err.message), code = err.code, may_have_run = err.may_have_run, position = err.unreadable_position,
+    full_queue = err.full_queue and show.utf8(err.full_queue) }
 end
 
 ---The route's answer for a stream that has passed its checks. An error after that is its last event.

@@ -42,14 +42,14 @@ end
 ---@param err any
 ---@return boolean
 function M.is_refusal(err)
-  return errors.has_code(err, "full") and not err.queue and tostring(err.message):find(REFUSAL, 1, true) ~= nil
+  return errors.has_code(err, "full") and not err.full_queue and tostring(err.message):find(REFUSAL, 1, true) ~= nil
 end
 
 ---Whether the option `max_jobs` of a queue has refused a write with this error.
 ---@param err any
 ---@return boolean
 function M.is_queue_full(err)
-  return errors.has_code(err, "full") and type(err.queue) == "string"
+  return errors.has_code(err, "full") and type(err.full_queue) == "string"
 end
 
 ---Whether the state is so near its quota, or beyond it, that it needs attention.

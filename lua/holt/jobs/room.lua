@@ -107,7 +107,7 @@ function M.put(queue, wait, send)
   turns_of[queue] = turns
   local earlier = take_turn(turns, deadline)
   if earlier then
-    return errors.fail(earlier.code, earlier.message, { queue = earlier.queue })
+    return errors.fail(earlier.code, earlier.message, { full_queue = earlier.full_queue })
   end
   local _ <close> = defer(pass_turn, turns)
   while true do

@@ -314,7 +314,7 @@ end
 ---@param err any
 ---@return boolean|nil may_retry
 local function await_room(relay, err)
-  return quota.is_queue_full(err) and relay.node.backend.await_room(relay.targets.queues[err.queue], ROOM_WAIT)
+  return quota.is_queue_full(err) and relay.node.backend.await_room(relay.targets.queues[err.full_queue], ROOM_WAIT)
 end
 
 ---Commit rows, and move the position. Raises error tables.

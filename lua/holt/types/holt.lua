@@ -302,7 +302,7 @@ holt.log = log
 ---@field is_lost? boolean The lease of a job or lock has ended, so a repeat cannot succeed. A mere timeout lacks this field.
 ---@field traceback? string Where a task or handler raised it.
 ---@field handler? string In an `error` event: the handler or task that raised it.
----@field queue? string With `full`: the queue whose option `max_jobs` has refused the write. A refusal by the quota lacks this field.
+---@field full_queue? string With `full`: the queue whose `max_jobs` has refused the write. A refusal by the quota lacks this field.
 ---@field is_misfit? boolean With `schema`: the message is well formed, but a value does not fit the type of its field.
 ---@field may_have_run? boolean From `node:call`, `emitter:publish` and `redis:call`: the handler or command has run, or can still run.
 ---From `log:emit`: the entry is written, or may yet be.

@@ -2,7 +2,7 @@
 -- Made by scripts/reference from lua/holt/jobs/fields.lua.
 
 ---The options from `visibility` on are stored with the queue. A handle uses the stored value of each option that it does not name, and
----always the stored `rate`, `concurrency`, `per_tenant` and `keep`. A `backoff` that is a number sets `min`.
+---always the stored `rate`, `concurrency`, `max_jobs`, `per_tenant` and `keep`. A `backoff` that is a number sets `min`.
 ---@class holt.QueueOptions
 ---@field codec? string|table As for a map.
 ---@field initial? any[] Items that are pushed in one step if the queue has never had a job.
@@ -16,6 +16,7 @@
 ---@field dead? string The queue for dead letters. Default, with `attempts`: NAME.dead.
 ---@field rate? number The most jobs that all workers together reserve in any second, rounded up. About 96 % of this rate is sustained.
 ---@field concurrency? integer The most jobs that all workers together have leased at once. Default: no limit.
+---@field max_jobs? integer The most jobs that are ready, waiting, delayed or leased. A further put fails with `full`. Default: no limit.
 ---@field remember? number Seconds for which an id is remembered after its `put`; also while its job is in the queue. Default 86400.
 ---@field keep? number Seconds for which a finished job keeps its result. Default: none.
 ---@field per_tenant? { workers?: integer, rate?: number } Limits for each tenant: leased jobs, and jobs a second.
@@ -29,6 +30,7 @@
 ---@field dead? string
 ---@field rate? number
 ---@field concurrency? integer
+---@field max_jobs? integer
 ---@field remember? number
 ---@field keep? number
 ---@field per_tenant? { workers?: integer, rate?: number }
@@ -42,6 +44,7 @@
 ---@field dead? string|false
 ---@field rate? number|false
 ---@field concurrency? integer|false
+---@field max_jobs? integer|false
 ---@field remember? number|false
 ---@field keep? number|false
 ---@field per_tenant? { workers?: integer|false, rate?: number|false }|false A field that is not named stays.

@@ -334,12 +334,11 @@ end
 
 ---What was raised, as the fields of an error.
 ---@param value any
----@return { code: string, message: string, hint?: string, node?: string, may_have_run?: true, queue?: string }
+---@return { code: string, message: string, hint?: string, node?: string, may_have_run?: true }
 function M.error(value)
   if errors.is(value) then
     local message = value.message and show.utf8(tostring(value.message))
-    return { code = value.code, message = message, hint = value.hint, node = value.node, may_have_run = value.may_have_run == true or nil,
-      queue = value.code == "full" and type(value.queue) == "string" and show.utf8(value.queue) or nil }
+    return { code = value.code, message = message, hint = value.hint, node = value.node, may_have_run = value.may_have_run == true or nil }
   end
   local code = type(value) == "table" and type(value.code) == "string" and value.code or "script_error"
   local text = errors.text(value):gsub("^lua/holt/[%w_/]+%.lua:%d+: ", "") -- no positions in holt's code

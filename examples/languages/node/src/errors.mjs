@@ -17,7 +17,7 @@ export class HoltError extends Error {
     /** @type {"expired" | undefined} Set if a job has failed because it expired. */
     this.reason = undefined;
     /** @type {string | undefined} With the code "full": the queue whose option max_jobs has refused the write. */
-    this.queue = undefined;
+    this.fullQueue = undefined;
   }
 }
 
@@ -40,7 +40,7 @@ export function refusal(status, answer) {
   }
   const error = new HoltError(code ?? "unreachable", message, status);
   error.mayHaveRun = answer?.may_have_run === true;
-  error.queue = answer?.queue;
+  error.fullQueue = answer?.full_queue;
   return error;
 }
 

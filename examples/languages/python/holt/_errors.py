@@ -8,13 +8,13 @@ class HoltError(Exception):
 
     `may_have_run` is true if a member has said that the handler of a call has run, or can still run, or that an expired job may have run.
     `reason` is "expired" if a job has failed because it expired.
-    `queue` is set with the code "full" if that queue's option max_jobs has refused the write, and not the cluster's quota.
+    `full_queue` is set with the code "full" if that queue's option max_jobs has refused the write, and not the cluster's quota.
     """
 
     __module__ = "holt"
     may_have_run = False
     reason: str | None = None
-    queue: str | None = None
+    full_queue: str | None = None
 
     def __init__(self, code: str, message: str, status: int = 0) -> None:
         super().__init__(code, message, status)
@@ -39,7 +39,7 @@ def refusal(status: int, text: bytes) -> HoltError:
         code, message = "invalid", message + "; check the URL, and that the member runs with --api"
     error = HoltError(code or "unreachable", message, status)
     error.may_have_run = answer.get("may_have_run") is True
-    error.queue = answer.get("queue")
+    error.full_queue = answer.get("full_queue")
     return error
 
 

@@ -76,14 +76,19 @@ function M.check_open(t, method)
   end
 end
 
+---@param handle table
+---@return any
+local function must_begin_first(handle)
+  return handle.initial or (handle.kind == "queue" and handle.settings.own.max_jobs)
+end
+
 ---The option `initial` of a counter or queue, and `max_jobs`, take effect first: the body runs again after that.
 ---@param t holt.TxnRun
 ---@param handle table
 ---@param method string
 function M.check_ready(t, handle, method)
   local is_awaited = t.series.awaited and t.series.awaited[handle]
-  local has_pending_option = handle.is_beginning and (handle.initial or handle.given.max_jobs)
-  if has_pending_option and not is_awaited then
+  if handle.is_beginning and not is_awaited and must_begin_first(handle) then
     t.unready = handle
     error(errors.new("again", ("t:%s: %s '%s' is not ready; the body runs again"):format(method, handle.kind, handle.name)), 0)
   end

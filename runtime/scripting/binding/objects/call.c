@@ -131,14 +131,14 @@ static int push_commit(lua_State *L, struct holt_answer *answer) {
   return 2;
 }
 
-/* The field `queue` tells this error from that of the quota, which has the same code. */
+/* The field `full_queue` tells this error from that of the quota, which has the same code. */
 static int fail_at_bound(lua_State *L, struct holt_buf queue) {
   struct holt_err err;
   holt_err_set(&err, HOLT_EQUOTA, "queue '%.*s': %s", (int)queue.len, (const char *)queue.data,
                HOLT_BOUND_REFUSAL);
   int count = holt_lua_fail(L, &err);
   lua_pushlstring(L, (const char *)queue.data, queue.len);
-  lua_setfield(L, -2, "queue");
+  lua_setfield(L, -2, "full_queue");
   return count;
 }
 
