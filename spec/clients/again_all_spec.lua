@@ -30,6 +30,7 @@ local LEFT_OUT = {
   ["objects/long_loops"] = "it is about the tasks of a member; a client waits for each read anyway",
   ["objects/off"] = "it runs its listeners at a member and at a client",
   ["objects/serial_listeners"] = "it runs its listeners at a member and at a client",
+  ["queue/bounded_queues"] = HAS_CLIENTS,
   ["queue/counts_moment"] = HAS_CLIENTS,
   ["queue/dispatch"] = "it starts its own clients beside the workers of members",
   ["queue/job_expiry"] = HAS_NODES,

@@ -29,6 +29,11 @@ uint64_t holt_cluster_write_bytes_max(const struct holt_cluster *cluster);
  * commands always pass, and so do those that record the work on a job. */
 int holt_cluster_check_room(const struct holt_cluster *cluster, struct holt_buf command,
                             struct holt_err *err);
+/* Describes a write that the bound of a queue has refused. That has the same code as the quota. */
+#define HOLT_BOUND_REFUSAL                                                                                   \
+  "the write would exceed the queue's option max_jobs; nothing was done; try again when workers have "       \
+  "finished jobs"
+
 /* Count a write that was refused, and describe why. Returns HOLT_EQUOTA. */
 int holt_cluster_refusal(struct holt_cluster *cluster, struct holt_err *err);
 

@@ -14,7 +14,6 @@
 #include "consensus/cluster/quota.h"
 #include "consensus/server/server_impl.h"
 #include "net/link/rights.h"
-#include "objects/jobs/bound.h"
 #include "objects/runs/open_run.h"
 #include "objects/runs/runs.h"
 

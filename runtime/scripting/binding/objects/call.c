@@ -17,7 +17,6 @@
 
 #include "base/mem.h"
 #include "consensus/cluster/quota.h"
-#include "objects/jobs/bound.h"
 #include "scripting/binding/binding.h"
 #include "scripting/binding/cluster/quota.h"
 
