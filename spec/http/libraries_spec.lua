@@ -286,6 +286,14 @@ for language, driver in pairs(DRIVERS) do
       end
     end)
 
+    it("spends no attempt on a handler that meets a full queue #slow", function()
+      open("bounded", "max_jobs = 1, attempts = 1")
+      put("bounded", "first", { forwards = true })
+      start("work", "bounded", { patience = 3 }):wait_output("max_jobs")
+      nodes.n1:eval("assert(node:queue('bounded'):configure { max_jobs = false })")
+      assert.equal(1, result("bounded", "first").value.attempts)
+    end)
+
     it("says that a job may have run that has expired after an attempt", function()
       open("begun", "concurrency = 1")
       nodes.n1:eval([[

@@ -24,6 +24,7 @@ async function handle(job) {
   if (body.raise) throw new Error(`${body.raise}\0\ud800`);
   if (body.wide) return [2n ** 64n];
   if (body.tells_unique_key) return job.uniqueKey;
+  if (body.forwards) await queue.put({ size: 0 });
   if (body.tells_key) return job.idempotencyKey;
   return body.odd ? new Set() : { attempts: job.attempts, tenant: job.tenant, text: "x".repeat(body.size ?? 0) };
 }

@@ -34,6 +34,8 @@ def handle(job):
         return [2**64]
     if "tells_unique_key" in body:
         return job.unique_key
+    if "forwards" in body:
+        queue.put({"size": 0})
     if "tells_key" in body:
         return job.idempotency_key
     return handle.__code__ if "odd" in body else {"attempts": job.attempts, "tenant": job.tenant, "text": "x" * body.get("size", 0)}

@@ -173,11 +173,60 @@ static void a_member_that_restarts_from_snapshots_answers_any_command_as_one_tha
   assert_true(ended > count * 10);
 }
 
+/* Most tails of options are valid, and the others have a wrong length, option or value. */
+static void draw_bounded_command(struct holt_rand *rand, struct holt_writer *out) {
+  static const uint8_t OPS[] = {HOLT_OP_PUSH, HOLT_OP_PUT, HOLT_OP_PUT, HOLT_OP_POP, HOLT_OP_CANCEL};
+  struct holt_command command;
+  holt_command_begin(&command, MODEL, out, false);
+  holt_command_object(&command, HOLT_KIND_QUEUE, "q", holt_buf(NULL, 0));
+  uint64_t count = holt_rand_below(rand, 6);
+  if (count == 0) {
+    uint8_t tail[18] = {HOLT_OPTION_MAX_JOBS, (uint8_t)(1 + holt_rand_below(rand, 5))};
+    if (holt_rand_below(rand, 4) == 0) tail[holt_rand_below(rand, 10)] = (uint8_t)holt_rand_below(rand, 256);
+    size_t len = holt_rand_below(rand, 4) > 0 ? 9 : (size_t)holt_rand_below(rand, sizeof tail + 1);
+    struct holt_op_args args = {.numbers = {holt_rand_below(rand, 2)}, .texts = {holt_buf(tail, len)}};
+    holt_command_op_args(&command, 0, HOLT_OP_SET_OPTIONS, &args);
+  }
+  for (; count > 0; count--) {
+    uint8_t op = OPS[holt_rand_below(rand, sizeof OPS)];
+    struct holt_op_args args = {0};
+    args.texts[op == HOLT_OP_PUT] = holt_buf(&"abc"[holt_rand_below(rand, 3)], 1);
+    holt_command_op_args(&command, 0, op, &args);
+  }
+  holt_command_end(&command);
+}
+
+static void no_command_grows_a_queue_beyond_its_bound(void **state) {
+  (void)state;
+  struct holt_rand rand;
+  holt_rand_seed(&rand, 1);
+  struct replica r = replica_new(8);
+  item_op(&r, HOLT_OP_PUSH, "x");
+  for (int step = 0; step < 5000; step++) {
+    const struct holt_object *queue = holt_collections_find(r.c, "q");
+    uint64_t before = queue->tree.count;
+    struct holt_writer command = {0};
+    draw_bounded_command(&rand, &command);
+    replica_pass(&r, 1);
+    r.answer.len = 0;
+    holt_collections_apply(r.c, r.revision, holt_buf(command.data, command.len), &r.answer);
+    holt_writer_free(&command);
+    uint64_t bound = queue->bound;
+    assert_true(bound == 0 || queue->tree.count <= before || queue->tree.count <= bound);
+    if (step % 100 != 0) continue;
+    restart(&r);
+    assert_int_equal(holt_collections_find(r.c, "q")->bound, bound);
+  }
+  assert_true(holt_queue_flow(holt_collections_find(r.c, "q"))->refusals > 0);
+  replica_free(&r);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(a_queue_gives_items_in_the_order_they_came),
       cmocka_unit_test(a_lease_that_has_ended_gives_way_only_to_the_next_lease_of_its_job),
       cmocka_unit_test(jobs_do_not_push_out_the_fences_of_locks),
+      cmocka_unit_test(no_command_grows_a_queue_beyond_its_bound),
       cmocka_unit_test(a_destroyed_queue_leaves_no_alarm),
       cmocka_unit_test(a_member_that_restarts_from_snapshots_answers_any_command_as_one_that_does_not),
   };
