@@ -22,6 +22,7 @@ local LEFT_OUT = {
   ["lock/lock_destroy"] = HAS_NODES,
   ["lock/lock_waiters"] = HAS_NODES,
   ["map/client_remote_map"] = HAS_CLIENTS,
+  ["map/leases"] = "it writes at a member and at a client",
   ["map/remote_map_leader"] = "it is about the leader, which runs the store",
   ["map/update_turns"] = HAS_CLIENTS,
   ["objects/carry"] = "it is about the folders and backups of members; client_verbs_spec.lua exports through a client",

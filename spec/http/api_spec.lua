@@ -268,6 +268,21 @@ describe("the HTTP API", function()
       assert.is_true(nodes.b:eval("local lock <close> = node:lock('door') return lock ~= nil"))
     end)
 
+    it("takes a lock that the caller holds as the lease of an entry", function()
+      ok("a", "POST", "/locks/seat/acquire", { ttl = 0.05 })
+      local lease = ok("a", "POST", "/locks/seat/acquire", { ttl = 600, wait = 10 }).lease
+      local body = { value = 1, lock = "seat", lease = lease }
+      ok("b", "PUT", "/maps/seats/entries/plain", body)
+      ok("c", "PUT", "/maps/seats/entries/new", body, { ["If-None-Match"] = "*" })
+      refused(400, "needs both", "a", "PUT", "/maps/seats/entries/k", { value = 1, lease = lease })
+      refused(400, "either", "a", "PUT", "/maps/seats/entries/k", { value = 1, lock = "seat", lease = lease, ttl = 1 })
+      refused(400, "does not belong", "a", "PUT", "/maps/seats/entries/k", { value = 1, lock = "other", lease = lease })
+      assert.equal(2, #ok("a", "GET", "/maps/seats/entries").entries)
+      ok("a", "POST", "/locks/seat/release", { lease = lease })
+      refused(409, "the lease has ended", "b", "PUT", "/maps/seats/entries/late", body)
+      assert.same({}, ok("a", "GET", "/maps/seats/entries").entries)
+    end)
+
     it("appends to a journal, and reads it in pages", function()
       local hashes = {}
       for i = 1, 3 do

@@ -2,6 +2,7 @@
 --
 -- An operation takes the world, its object and a step, and returns an outcome: a table of facts, or { error = code }.
 -- The ways (ways/) say how each of them asks for a step, and how it tells an outcome.
+local core = require("holt.core")
 local values = require("spec.model.values")
 
 local M = {}
@@ -76,6 +77,23 @@ local function grant(world, object, step)
   return lease
 end
 
+---The entries of a hold expire at one revision, in the order of their encoded keys.
+local function expire_entries(world, lease)
+  for _, map in ipairs(world.objects) do
+    local keys = {}
+    for key, entry in pairs(map.entries) do
+      if entry.hold == lease then
+        table.insert(keys, key)
+      end
+    end
+    table.sort(keys, function(a, b) return core.msgpack_encode(a) < core.msgpack_encode(b) end)
+    for _, key in ipairs(keys) do
+      map.entries[key] = nil
+      table.insert(map.changes, { type = "expire", key = key, revision = revision(world) })
+    end
+  end
+end
+
 define("lock", "write", {
   lock = function(world, lock, step)
     if lock.lease then
@@ -88,9 +106,10 @@ define("lock", "write", {
   prolong = function(_, lock, step)
     return { done = lock.lease == step.lease }
   end,
-  unlock = function(_, lock, step)
+  unlock = function(world, lock, step)
     local done = lock.lease == step.lease
     lock.lease = not done and lock.lease or nil
+    expire_entries(world, step.lease)
     return { done = done }
   end,
 })
@@ -127,12 +146,12 @@ local function look(map, key)
 end
 
 ---Set an entry, or remove it.
-local function write(world, map, key, value, ttl)
+local function write(world, map, key, value, ttl, hold)
   local old = look(map, key).value
   if old == nil and value == nil then
     return { done = false }
   end
-  local entry = { key = normal(key), value = value, revision = revision(world), expires = ttl ~= nil }
+  local entry = { key = normal(key), value = value, revision = revision(world), expires = ttl ~= nil, hold = hold }
   entry.type = value == nil and "remove" or old == nil and "insert" or "update"
   map.exists, map.entries[entry.key], map.changes[#map.changes + 1] = true, value ~= nil and entry or nil, entry
   return { done = true, found = old, revision = entry.revision }
@@ -161,6 +180,12 @@ end
 define("map", "write", {
   set = function(world, map, step)
     return is_fenced(map, step.lease) and { error = "fenced" } or write(world, map, step.key, step.value, step.ttl)
+  end,
+  set_leased = function(world, map, step)
+    if step.lease.object.lease ~= step.lease then
+      return { error = "fenced" }
+    end
+    return write(world, map, step.key, step.value, nil, step.lease)
   end,
   remove = write_if(function() return true end),
   insert = write_if(function(entry) return entry.value == nil end),
@@ -838,6 +863,8 @@ function M.allows(world, step, may)
     or (step.op == "update_if" or step.op == "remove_if") and not has_value(look(object, step.key), step)
   if step.op == "txn" then
     return allows_txn(world, step, may)
+  elseif step.op == "set_leased" and step.owner.name == "api" and not may("read", "lock:" .. step.lease.object.name) then
+    return nil -- The node that serves the API must read the lock, while the token needs no such right.
   elseif finds_nothing and not may("write", step.name) and may("read", step.name) then
     return nil -- a reader may be told that there is nothing to do
   elseif not may(right, object.kind == "lock" and "lock:" .. step.name or step.name) or not may_reply(step, may) then

@@ -150,6 +150,12 @@ local function fenced(draw)
   end
 end
 
+---A write whose lease is a hold of this caller, mostly its last one.
+local function written_with_lease(d)
+  local own = leases(d, function(lease) return lease.object.kind == "lock" and lease.owner == d.owner end)
+  return own[1] and { key = key(d), value = value(d), lease = d.dice:rarely(4, own) or own[#own] }
+end
+
 local function prefix(d)
   return d.dice:rarely(2, { "", "a", "a/", ".", "é" })
 end
@@ -204,6 +210,7 @@ end
 ---By operation: how often, and its fields; no fields if the world has nothing to do it with.
 local DRAWS = {
   set = { 8, fenced(written) },
+  set_leased = { 16, written_with_lease },
   insert = { 2, written },
   remove = { 2, keyed },
   update_if = { 2, expecting(written) },

@@ -103,6 +103,9 @@ function Story:take(call, form, step)
       self.fault = { kind = ("%s by %s"):format(step.op, call.way.name), line = line, wanted = values.text(wanted) }
     end
   end
+  if step.op == "unlock" then -- The entries of that hold expire before the next entry of the log is applied.
+    script.send(self.session, { node = self.session.cluster.nodes[1], scope = self.seed }, 'node:map("absent"):remove(1)')
+  end
   if step.op == "page" and outcome.has_more then -- The cursor must work at any node, and through any way.
     self:take_given({ op = "page", name = step.name, kind = "queue", state = step.state, tenant = step.tenant, limit = step.limit,
       after = outcome.cursor.value, skip = (step.skip or 0) + step.limit })

@@ -118,6 +118,9 @@ local function export_entries(carrier, about, write, needed)
       export_runs.note(needed, bytes, about.now)
     end
   until answer.bytes == ""
+  if about.leased then
+    term.say("export: map '%s' has %d leased entries, which are left out: a lease holds only in its own cluster", about.name, about.leased)
+  end
 end
 
 -- `exported` has the names of all objects of this export.

@@ -29,6 +29,7 @@ M.EVENTS = {
   "term",
   "quorum_lost",
   "quorum_regained",
+  "lease_lost",
   "snapshot",
   "conf_changed",
   "disk_error",

@@ -74,7 +74,7 @@ function M.each_entry(bytes, is_removed, now, f)
   end
 end
 
----Add `entries` to the export of a map or record; and `ttls` and `initial`, if it has any.
+---Add `entries` to the export of a map or record; and `ttls`, `initial` and the number of omitted `leased` entries, if it has any.
 ---@param handle holt.Map|holt.Record
 ---@param result table
 function M.export_entries(handle, result)
@@ -84,13 +84,20 @@ function M.export_entries(handle, result)
   end
   local view <close>, about = core.object_view(handle.node, handle.name, true)
   local default = handle.ttl and handle.ttl > 0 and 0 or nil -- an import would give such an entry the handle's ttl
-  if not view or not about or (about.marks == 0 and not default) then
+  if not view or not about or (about.marks == 0 and not default and not about.leased) then
     return
+  end
+  if about.leased then -- Only the view leaves them out.
+    result.leased = about.leased
+    result.entries = {}
   end
   local ttls, initial = {}, {}
   repeat
     local bytes, is_removed = view:read(M.PIECE)
     M.each_entry(bytes, is_removed, about.now, function(key, value, ttl, is_initial)
+      if value and about.leased then
+        table.insert(result.entries, { object.decoded(handle[1], key, true), object.decoded(handle[1], value) })
+      end
       if value and (ttl or default) then
         ttls[#ttls + 1] = { object.decoded(handle[1], key, true), ttl or default }
       end
@@ -126,7 +133,7 @@ local CONTENT = {
 }
 
 local KNOWN = {
-  map = { "kind", "name", "revision", "entries", "ttls", "initial" },
+  map = { "kind", "name", "revision", "entries", "ttls", "initial", "leased" },
   record = { "kind", "name", "revision", "entries", "initial" },
 }
 

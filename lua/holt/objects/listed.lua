@@ -9,6 +9,7 @@ local kinds = require("holt.objects.object.kinds")
 local M = {}
 
 local FLEET = "holt.clients"
+local NODE_LEASE = "^lock:holt%.node%." -- The semaphores behind `lease = node` are left out too.
 local DEFAULT_CODECS = "\1\1" -- MessagePack for keys and values.
 local AFTER_RECORDS = "\xA7client0" -- In MessagePack, the first key that follows all keys with the prefix "client/".
 local SAMPLE = 10 -- Entries that are examined at the start of the map, and after its records.
@@ -49,7 +50,9 @@ end
 ---@param found { name: string, kind: string, options: string }
 ---@return boolean
 function M.is_listed(node, found)
-  if found.name ~= FLEET then
+  if found.kind == "semaphore" then
+    return not found.name:find(NODE_LEASE)
+  elseif found.name ~= FLEET then
     return true
   elseif found.kind ~= "map" or found.options ~= DEFAULT_CODECS then
     return true

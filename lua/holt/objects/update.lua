@@ -31,6 +31,7 @@ local turns -- The module is loaded by the first update of a map.
 ---@field deadline number
 ---@field fence? integer
 ---@field ttl? number
+---@field lease? table
 ---@field keep_ttl? boolean
 
 ---The updates of one key.
@@ -145,7 +146,7 @@ end
 ---@param map table
 ---@param key any
 ---@param f any
----@param opts { timeout?: number, fence?: integer, ttl?: number, keep_ttl?: boolean } Checked.
+---@param opts { timeout?: number, fence?: integer, ttl?: number, lease?: table, keep_ttl?: boolean } Checked.
 ---@param write fun(map: table, key: any, update: holt.Update, updates: holt.KeyUpdates): ...
 ---@return boolean|nil is_done
 ---@return any value Or the error.
@@ -153,7 +154,7 @@ function M.run(map, key, f, opts, write)
   local what = map.kind .. ":update"
   local deadline = core.now() + (opts.timeout or core.cap_timeout(map.timeout))
   local update = { node = map.node, what = what, f = arguments.handler(what, f), deadline = deadline, fence = opts.fence, ttl = opts.ttl,
-    keep_ttl = opts.keep_ttl }
+    lease = opts.lease, keep_ttl = opts.keep_ttl }
   local updates, _ <close> = join(map, key)
   local permit <close> = updates.mutex:acquire(deadline)
   if not permit then
@@ -208,6 +209,8 @@ function M.in_txn(map, key, update, updates)
     has_written = wish == "set"
     if wish == "fail" then
       t:abort(value)
+    elseif wish == "set" and update.lease then
+      or_abort(t, pcall(t.set, t, map, key, value, { lease = update.lease, keep_ttl = update.keep_ttl }))
     elseif wish == "set" and update.keep_ttl and present ~= nil then
       or_abort(t, pcall(t.set, t, map, key, value, NO_TTL))
       t.draft:keep_ttl()

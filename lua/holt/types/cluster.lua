@@ -417,9 +417,10 @@ function Container:import(given, options) end
 
 ---@class holt.MapWriteOptions: holt.WriteOptions
 ---@field ttl? number Seconds until the entry expires; 0: never.
+---@field lease? holt.Lock|holt.Node Instead of `ttl`: the entry expires when this hold of a lock ends, or with this node.
 
 ---@class holt.MapUpdateOptions: holt.MapWriteOptions
----@field keep_ttl? boolean An existing entry keeps its expiry, and `ttl` applies only to a new entry.
+---@field keep_ttl? boolean An existing entry keeps its expiry or lease. `ttl` and `lease` apply only to a new entry.
 
 ---@class holt.MapSetOptions: holt.MapWriteOptions
 ---@field with_revision? boolean Return the write's revision as the third result. It may be nil during an upgrade.
@@ -885,14 +886,14 @@ function Txn:expect(object, key, revision) end
 ---@param object holt.Map|holt.Record|holt.Counter
 ---@param key any
 ---@param value? any
----@param options? { ttl?: number }
+---@param options? { ttl?: number, lease?: holt.Lock|holt.Node, keep_ttl?: boolean }
 function Txn:set(object, key, value, options) end
 
 ---Set a key or field that is absent. Returns true, or false and the current value.
 ---@param object holt.Map|holt.Record
 ---@param key any
 ---@param value any
----@param options? { ttl?: number }
+---@param options? { ttl?: number, lease?: holt.Lock|holt.Node }
 ---@return boolean done
 ---@return any found
 function Txn:insert(object, key, value, options) end

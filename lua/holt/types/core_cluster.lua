@@ -601,7 +601,7 @@ function core.object_select(box, keys, prefix, after, limit) end
 ---@type fun(op: integer, bytes: string): integer, integer, integer
 function core.result_of(op, bytes) end
 
----@type fun(value: string): string
+---@type fun(value: string): string, integer
 function core.holder_of(value) end
 
 ---@type fun(number: integer): string

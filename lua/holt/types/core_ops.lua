@@ -47,7 +47,7 @@ function core.journals_restore(directory, may_replace, has_new_key) end
 ---@param name string
 ---@param with_initial? boolean Also the keys that `initial` has set.
 ---@return holt.View|nil view nil: there is no such object.
----@return table|holt.Error|nil about kind, options, size, marks, number, now.
+---@return table|holt.Error|nil about kind, options, size, marks, leased, number, now.
 function core.object_view(node, name, with_initial) end
 
 ---A state outside of any cluster, read from a folder (load) or from the bytes of a copy (feed, finish).

@@ -130,11 +130,11 @@ function Draft:writes(place) end
 ---@param box holt.Box
 ---@param key any
 ---@param value any
----@param ttl_ms? integer
-function Draft:set(place, box, key, value, ttl_ms) end
+---@param expiry? integer Milliseconds, or the fence of a lease.
+---@param is_leased? boolean
+function Draft:set(place, box, key, value, expiry, is_leased) end
 
----Let the last operation, which sets an existing entry of a map without a time to live, leave the entry's expiry. Later reads of the
----draft may miss that write.
+---Let the last operation, which sets an existing entry of a map without a time to live, leave the entry's expiry.
 function Draft:keep_ttl() end
 
 ---@param place integer

@@ -292,6 +292,7 @@ function Node:settings() end
 ---| "term" # (number) A new term has begun.
 ---| "quorum_lost" # () No majority is in touch, and writes fail.
 ---| "quorum_regained" # () A majority is in touch again.
+---| "lease_lost" # () The entries that this node wrote with `lease = node` have expired, or are about to. Write them again.
 ---| "snapshot" # (index) The log up to this index was replaced by a snapshot.
 ---| "conf_changed" # () The members or their votes have changed.
 ---| "disk_error" # (err) The data directory cannot be written, or is damaged.

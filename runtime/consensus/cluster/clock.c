@@ -5,6 +5,8 @@
  *   most ten a second, but the next one at once while due deadlines are left.
  * - The next leader continues from the last time stamp in its log. So while there are later deadlines, an
  *   entry records the time every ten seconds: a change of leaders delays them by no more than that.
+ * - Leaders that each fail within those ten seconds would keep a dead node's leased entries for ever. So
+ * while such entries exist, a new leader records the time every second at first.
  * - A leader that hands over or closes records the time first, so an orderly change costs only its election.
  * - The leader can commit nothing, as when most disks hang: the time stops, as it does without a leader.
  *   Otherwise leases would run out while no holder can get or renew them.
@@ -17,13 +19,15 @@
 #include <stdlib.h>
 
 #include "consensus/cluster/clock.h"
+#include "objects/collections/leases.h"
 
-enum { CLOCK_EVERY_MS = 100, CLOCK_NOTED_MS = 10000, STUCK_MS = 1500 };
+enum { CLOCK_EVERY_MS = 100, CLOCK_NOTED_MS = 10000, CLOCK_NOTED_EARLY_MS = 1000, STUCK_MS = 1500 };
 
 struct holt__clock {
   uint64_t stamp_index, alarm_index; /* of this leader's last entry for each of the two times; 0: none */
   uint64_t stamped_ms;               /* when the entry at stamp_index was proposed */
   uint64_t applied_ms;               /* when the last entry was applied here; 0: never */
+  uint64_t elected_ms;               /* when this leader had the first tick of its term */
   uint64_t term, commit;             /* of this leader at its last tick */
   uint64_t
       stops_ms; /* the time from here on does not count, unless an entry is committed; 0: no entry waits */
@@ -45,6 +49,7 @@ static void stop_while_stuck(struct holt_cluster *c) {
   uint64_t now = holt__cluster_now(c);
   holt_raft_status(c->raft, &raft);
   bool has_moved = raft.term != clock->term || raft.commit != clock->commit;
+  if (raft.term != clock->term) clock->elected_ms = now;
   clock->term = raft.term;
   clock->commit = raft.commit;
   if (raft.role != HOLT_RAFT_LEADER || raft.commit == raft.last) {
@@ -57,12 +62,17 @@ static void stop_while_stuck(struct holt_cluster *c) {
   }
 }
 
+static uint64_t record_period_ms(const struct holt_cluster *c, uint64_t now_ms) {
+  bool is_new_leader = now_ms < c->clock->elected_ms + CLOCK_NOTED_MS;
+  return is_new_leader && holt_leases_exist(c->machine.collections) ? CLOCK_NOTED_EARLY_MS : CLOCK_NOTED_MS;
+}
+
 static void pass_time(struct holt_cluster *c) {
   struct holt__clock *clock = c->clock;
   uint64_t now = holt__cluster_now(c), due_ms = holt_collections_due_ms(c->machine.collections);
   uint64_t stamp_ms = holt_raft_stamp_ms(c->raft, now);
   uint64_t noted_ms = holt_collections_now_ms(c->machine.collections);
-  if (due_ms == UINT64_MAX || (due_ms > stamp_ms && stamp_ms < noted_ms + CLOCK_NOTED_MS)) return;
+  if (due_ms == UINT64_MAX || (due_ms > stamp_ms && stamp_ms < noted_ms + record_period_ms(c, now))) return;
   bool is_behind = due_ms <= noted_ms; /* the last entry left due deadlines */
   if (!is_behind && now < clock->stamped_ms + CLOCK_EVERY_MS) return;
   if (c->machine.applied < clock->stamp_index) return; /* the last entry is not applied yet */

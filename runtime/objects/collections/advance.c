@@ -1,9 +1,10 @@
 /* advance.c - what the machine does by itself before each entry of the log, in bounded pieces: it expires
- * deadlines, finalizes batches, and from version 5 on compacts items near the quota.
+ * deadlines and leased entries, finalizes batches, and from version 5 on compacts items near the quota.
  *
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include <string.h>
 
+#include "objects/collections/leases.h"
 #include "objects/collections/model.h"
 
 enum {
@@ -34,6 +35,7 @@ static uint64_t first_deadline_ms(const struct holt_collections *c) {
 }
 
 static uint64_t next_due_ms(const struct holt_collections *c) {
+  if (c->leased.count > 0 && holt__leases_are_due(c)) return c->now_ms;
   uint64_t deadline_ms = first_deadline_ms(c);
   if (!c->batches) return deadline_ms;
   uint64_t batch_ms = holt__finalizer_due_ms(c);
@@ -63,6 +65,7 @@ static uint32_t meet(struct holt_collections *c, uint64_t revision) {
     holt_item_drop(due);
     holt__object_end_if_idle(c, object);
   }
+  for (; met < PIECE && holt__leases_are_due(c); met++) holt__leases_expire_one(&run);
   return met + holt__finalizer_run(&run);
 }
 

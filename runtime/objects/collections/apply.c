@@ -3,6 +3,7 @@
 
 #include "objects/collections/catalog.h"
 #include "objects/collections/estimate.h"
+#include "objects/collections/leases.h"
 #include "objects/collections/model.h"
 #include "objects/collections/range_read.h"
 
@@ -33,6 +34,7 @@ static bool holds(struct holt__run *run, const struct holt__condition *condition
   if (condition->type == HOLT_IF_FENCE)
     return !object || holt__fence_admits(run->c, object, condition->revision);
   if (condition->type == HOLT_IF_LEASED) return is_leased(run, object, condition);
+  if (condition->type == HOLT_IF_HELD) return holt__lease_is_held(run->c, condition->revision);
   if (condition->type == HOLT_IF_NOT_DEAD) return !is_dead(run, object, condition);
   if (condition->type == HOLT_IF_NO_JOB) return !knows_job(run, object, condition->key);
   if (condition->type == HOLT_IF_RANGE)

@@ -59,6 +59,7 @@ bool holt_collections_free_some(struct holt_collections *c) {
   }
   holt_tree_bury(&c->due, &c->grave);
   holt_tree_bury(&c->turns, &c->grave);
+  holt_tree_bury(&c->leased, &c->grave);
   holt_tree_bury(&c->watches, &c->grave);
   holt_tree_bury(&c->catalog, &c->grave);
   holt_tree_bury(&c->deferred, &c->grave);

@@ -43,6 +43,9 @@ enum { HOLT_SIDES = 4, HOLT_NUMBERS = 4, HOLT_FENCE = 3, HOLT_TALLIES = 11 };
 /* The side of a map or record with the keys that HOLT_OP_INITIAL has seen; their values are empty. */
 enum { HOLT_SIDE_INITIAL = 1 };
 
+/* The side of a map with the keys of its leased entries: see leases.c. */
+enum { HOLT_SIDE_LEASED = 2 };
+
 /* The side of a semaphore with its waiters, by ticket. */
 enum { HOLT_SIDE_WAITERS = 0 };
 
@@ -210,6 +213,7 @@ enum holt_op {
   /* whether it declares, whether a member sends it; options, node -> as HOLT_OP_CONFIGURE or HOLT_OP_DECLARE.
    * Each option is its number u8, from HOLT_OPTION_MAX_JOBS on, and its value u64. A configure has one. */
   HOLT_OP_SET_OPTIONS,
+  HOLT_OP_LEASE, /* key, fence, flags -> as HOLT_OP_TOUCH: the entry expires when this hold of a lock ends */
   HOLT_OPS
 };
 
@@ -281,6 +285,7 @@ enum holt_condition {
   HOLT_IF_RANGE,      /* value: a range of keys is as it was read, see range_read.h; from version 5 on */
   HOLT_IF_NOT_DEAD,   /* key: id; revision: number: the job is no dead letter; from version 5 on */
   HOLT_IF_NO_JOB,     /* key: id: the queue has no such job, nor its dead letter; from version 6 on */
+  HOLT_IF_HELD,       /* revision: a holder of any lock has this fence; from version 8 on */
   HOLT_CONDITIONS
 };
 

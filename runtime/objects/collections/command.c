@@ -28,6 +28,7 @@ static const uint8_t CONDITION_FIELDS[HOLT_CONDITIONS] = {
     [HOLT_IF_RANGE] = HAS_VALUE,
     [HOLT_IF_NOT_DEAD] = HAS_KEY | HAS_REVISION,
     [HOLT_IF_NO_JOB] = HAS_KEY,
+    [HOLT_IF_HELD] = HAS_REVISION,
 };
 
 /* One of the kind's operations, or the one that all kinds have; NULL: neither. */
@@ -92,8 +93,8 @@ static void begin_ops(struct holt_command *command) {
 
 uint8_t holt_condition_version(uint8_t type) {
   static const uint8_t VERSIONS[HOLT_CONDITIONS] = {
-      [HOLT_IF_FENCE] = 2, [HOLT_IF_LEASED] = 3,   [HOLT_IF_FITS] = 4,
-      [HOLT_IF_RANGE] = 5, [HOLT_IF_NOT_DEAD] = 5, [HOLT_IF_NO_JOB] = 6};
+      [HOLT_IF_FENCE] = 2,    [HOLT_IF_LEASED] = 3, [HOLT_IF_FITS] = 4, [HOLT_IF_RANGE] = 5,
+      [HOLT_IF_NOT_DEAD] = 5, [HOLT_IF_NO_JOB] = 6, [HOLT_IF_HELD] = 8};
   return type < HOLT_CONDITIONS && VERSIONS[type] ? VERSIONS[type] : 1;
 }
 
@@ -455,7 +456,7 @@ bool holt_command_has_lease(const struct holt_data_model *model, struct holt_buf
   if (holt__command_view(&view, model, command) != 0) return false;
   for (uint32_t i = 0; i < view.condition_count; i++) {
     holt__condition_next(&view, &condition);
-    if (condition.type == HOLT_IF_LEASED) return true;
+    if (condition.type == HOLT_IF_LEASED || condition.type == HOLT_IF_HELD) return true;
   }
   holt__ops_begin(&view);
   for (uint32_t i = 0; i < view.op_count; i++) {

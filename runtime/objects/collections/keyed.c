@@ -2,9 +2,11 @@
  *
  * Whether an operation is done depends on the value under its key, which is also its answer.
  * Entries of a map may expire: sides[ENDS] has the time under the same key, eight bytes, and there is a
- * deadline for the same time. sides[HOLT_SIDE_INITIAL] has the keys that the option `initial` has named. */
+ * deadline for the same time. sides[HOLT_SIDE_INITIAL] has the keys that the option `initial` has named.
+ * An entry may have a lease instead of a time: see leases.c. */
 #include <string.h>
 
+#include "objects/collections/leases.h"
 #include "objects/collections/model.h"
 
 enum { ENDS = 0 };
@@ -23,6 +25,7 @@ uint64_t holt_object_ends_ms(const struct holt_object *object, struct holt_buf k
 }
 
 static void last(struct holt__run *run, struct holt_object *object, struct holt_buf key) {
+  if (object->sides[HOLT_SIDE_LEASED].count > 0) holt__lease_detach(run, object, key);
   if (object->sides[ENDS].count == 0) return;
   uint64_t ends_ms = holt_object_ends_ms(object, key);
   if (ends_ms == 0) return;
@@ -31,10 +34,15 @@ static void last(struct holt__run *run, struct holt_object *object, struct holt_
   holt__run_side_take(run, object, ENDS, key);
 }
 
+static bool has_target(const struct holt__run *run, const struct holt_object *object,
+                       const struct holt__op *op) {
+  bool is_meant = !(op->numbers[1] & HOLT_TOUCH_WRITTEN) || run->was_done;
+  return is_meant && holt_tree_get(&object->tree, op->key);
+}
+
 static void touch(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
   uint64_t ttl_ms = op->numbers[0];
-  bool is_meant = !(op->numbers[1] & HOLT_TOUCH_WRITTEN) || run->was_done;
-  bool is_done = is_meant && holt_tree_get(&object->tree, op->key);
+  bool is_done = has_target(run, object, op);
   holt__run_answer(run, is_done, NULL);
   if (!is_done) return;
   last(run, object, op->key);
@@ -46,9 +54,23 @@ static void touch(struct holt__run *run, struct holt_object *object, const struc
   trigger(run->c, object, op->key, HOLT__EXPIRY_ADDED);
 }
 
+static void lease(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
+  uint64_t fence = op->numbers[0];
+  bool is_done = has_target(run, object, op) && holt__lease_is_held(run->c, fence);
+  holt__run_answer(run, is_done, NULL);
+  if (!is_done) return;
+  last(run, object, op->key);
+  holt__lease_attach(run, object, op->key, fence);
+}
+
+/* The entry's time has come, or its lease has ended. */
 static void expire(struct holt__run *run, struct holt_object *object, struct holt_buf key) {
-  trigger(run->c, object, key, HOLT__EXPIRY_ENDING);
-  holt__run_side_take(run, object, ENDS, key);
+  if (holt_tree_get(&object->sides[HOLT_SIDE_LEASED], key)) {
+    holt__lease_detach(run, object, key);
+  } else {
+    trigger(run->c, object, key, HOLT__EXPIRY_ENDING);
+    holt__run_side_take(run, object, ENDS, key);
+  }
   trigger(run->c, object, key, HOLT__VALUE_ENDING);
   holt__run_take(run, object, key, HOLT_CHANGE_EXPIRE);
 }
@@ -198,6 +220,8 @@ const struct holt__op_type holt__op_remove_if = {{.name = "remove_if",
 
 static const struct holt__op_type TOUCH = {
     {.name = "touch", .op = HOLT_OP_TOUCH, .fields = HOLT_HAS_KEY, .numbers = 2, .version = 2}, touch};
+static const struct holt__op_type LEASE = {
+    {.name = "lease", .op = HOLT_OP_LEASE, .fields = HOLT_HAS_KEY, .numbers = 2, .version = 8}, lease};
 static const struct holt__op_type UPDATE_VALUE = {
     {.name = "update_value", .op = HOLT_OP_UPDATE_VALUE, .fields = KEY_VALUE, .version = 7}, update_value};
 static const struct holt__op_type NOTE_REFUSALS = {{.name = "note_refusals",
@@ -224,7 +248,8 @@ const struct holt__kind holt__map = {
     .has_initial = true,
     .ops = {KEYED_OPS, [HOLT_OP_TOUCH] = &TOUCH, [HOLT_OP_NOTE_REFUSALS] = &NOTE_REFUSALS,
             [HOLT_OP_UPDATE_VALUE] = &UPDATE_VALUE, [HOLT_OP_ASK_TURN] = &holt__op_ask_turn,
-            [HOLT_OP_END_TURN] = &holt__op_end_turn},
+            [HOLT_OP_END_TURN] = &holt__op_end_turn, [HOLT_OP_LEASE] = &LEASE},
+    .emptying = holt__leases_forget_map,
     .due = expire,
     .restored = restored};
 const struct holt__kind holt__record = {.has_past = true, .has_initial = true, .ops = {KEYED_OPS}};

@@ -5,7 +5,7 @@
  *   bytes     tree.c, key_range.c, range_read.c, floors.c, kinds.c
  *   state     catalog.c, quota.c, past.c, fence.c, due.c, finalizer.c, objects.c
  *   changes   change.c, common.c, command.c, written_keys.c
- *   kinds     turns.c, keyed.c, emitter.c, counter.c, semaphore.c, remote_map.c; plain.c lists them
+ *   kinds     turns.c, leases.c, keyed.c, emitter.c, counter.c, semaphore.c, remote_map.c; plain.c lists them
  *   the log   estimate.c, apply.c, advance.c, collections.c, snapshot.c */
 #ifndef HOLT_COLLECTIONS_MACHINE_H
 #define HOLT_COLLECTIONS_MACHINE_H
@@ -104,6 +104,7 @@ struct holt_collections {
   uint64_t loaded_ms;   /* the time of the snapshot that it began with */
   struct holt_writer due_key; /* room for one */
   struct holt_tree turns;     /* See turns.c. It is in no snapshot and no hash. */
+  struct holt_tree leased;    /* The maps of each lease, derived from the objects: leases.c. */
 };
 
 /* A new, empty object at the end of the list. `options` are copied. */

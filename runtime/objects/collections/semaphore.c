@@ -14,6 +14,7 @@
  * slow returns with its ticket, and so to its position. */
 #include "base/assert.h"
 #include "objects/collections/kind.h"
+#include "objects/collections/leases.h"
 
 enum { LINE = HOLT_SIDE_WAITERS, LEASES };
 enum { LEASE_REF_BYTES = 9 }; /* The deadline of a waiter's lease is named by the ticket and a zero byte. */
@@ -68,10 +69,19 @@ static void remove_turn(struct holt__run *run, struct holt_object *object, const
   uint8_t key[8];
   ticket_key(turn->ticket, key);
   holt__due_remove(run->c, object, turn->ends_ms, holt_buf(key, 8));
-  if (turn->fence != 0)
+  if (turn->fence != 0) {
     holt__run_take(run, object, holt_buf(key, 8), as);
-  else
+    holt__lease_end(run->c, turn->fence);
+  } else {
     holt__run_side_take(run, object, LINE, holt_buf(key, 8));
+  }
+}
+
+static void end_holds(struct holt_collections *c, const struct holt_object *object) {
+  struct holt_cursor cursor;
+  holt_cursor_seek(&cursor, &object->tree, holt_buf(NULL, 0));
+  for (const struct holt_item *item; (item = holt_cursor_next(&cursor)) != NULL;)
+    holt__lease_end(c, read_turn(item).fence);
 }
 
 /* Remove the lease of a waiter. False: it has none. */
@@ -293,6 +303,7 @@ const struct holt__kind holt__semaphore = {
             [HOLT_OP_WAIT] = &WAIT,
             [HOLT_OP_KEEP_WAITING] = &KEEP_WAITING},
     .due = due,
+    .emptying = end_holds,
     .restored = restored,
     .weigh = weigh,
 };

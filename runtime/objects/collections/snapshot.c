@@ -16,6 +16,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "objects/collections/leases.h"
 #include "objects/collections/model.h"
 
 enum { MAGIC = 0x544c4f48, ITEM_HEAD_BYTES = 16 };
@@ -374,6 +375,7 @@ int holt_restore_finish(struct holt_restore *restore, struct holt_collections **
   if (!is_whole || restore->needs_floors) return HOLT_EPROTOCOL;
   restore->c->made = restore->made;
   if (holt_collections_hash(restore->c) != restore->hash) return HOLT_EPROTOCOL;
+  holt__leases_restore(restore->c);
   *out = restore->c;
   restore->c = holt_collections_new(restore->c->model);
   restore->has_head = false;

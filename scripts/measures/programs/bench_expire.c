@@ -5,6 +5,8 @@
  * Two processes: a leader fills a map whose entries all end within the second SECONDS after its start; a
  * member joins before that, and so takes a snapshot with their deadlines in. Operations go on meanwhile. Each
  * turn of the loop is timed. With a FOLDER the leader is durable, and is opened again before the entries end.
+ * With LEASED=1 in the environment the entries have no times, but one lock as their lease, which expires
+ * then.
  */
 #include <signal.h>
 #include <sys/mman.h>
@@ -36,6 +38,7 @@ static struct {
   struct holt_node *node;
   struct holt_cluster *cluster;
   uint64_t entries, filled, worked, ends_ns, snapshot;
+  uint64_t fence; /* of the lock that is the lease of all entries, or 0 */
   struct task tasks[FILLING + WORKING];
   struct turns turns;
 } me;
@@ -60,8 +63,8 @@ static void add(struct holt_command *command, uint8_t map, uint64_t number, uint
   snprintf(key, sizeof key, "%016llx", (unsigned long long)holt_hash_u64(number)); /* all over the tree */
   struct holt_op_args args = {.key = holt_buf(key, 16), .value = holt_buf(value, sizeof value)};
   holt_command_op_args(command, map, HOLT_OP_SET, &args);
-  args.numbers[0] = ttl_ms;
-  if (ttl_ms > 0) holt_command_op_args(command, map, HOLT_OP_TOUCH, &args);
+  args.numbers[0] = me.fence != 0 ? me.fence : ttl_ms;
+  if (ttl_ms > 0) holt_command_op_args(command, map, me.fence != 0 ? HOLT_OP_LEASE : HOLT_OP_TOUCH, &args);
 }
 
 static void submit(struct task *task) {
@@ -89,6 +92,29 @@ static void submit(struct task *task) {
 static void turn(bool is_working) {
   for (size_t i = 0; is_working && i < FILLING + WORKING; i++) submit(&me.tasks[i]);
   turns_turn(&me.turns, me.env);
+}
+
+static void on_lock(void *arg, int code, struct holt_buf bytes, uint64_t number) {
+  (void)arg, (void)number;
+  struct holt_answer answer;
+  struct holt_result result;
+  if (code != 0 || holt_answer_read(&answer, bytes) != 0 || holt_answer_next(&answer, &result) != 0)
+    give_up("no lock");
+  me.fence = holt_get_u64(result.value.data + 8);
+}
+
+static void take_lock(void) {
+  static struct holt_cluster_request request = {.cb = on_lock};
+  struct holt_writer out = {0};
+  struct holt_command command;
+  struct holt_op_args args = {.numbers = {(me.ends_ns - nanoseconds(CLOCK_MONOTONIC)) / 1000000 + 100, 0, 1}};
+  holt_command_begin(&command, HOLT_CLUSTER_MODEL, &out, false);
+  uint8_t lock = holt_command_object(&command, HOLT_KIND_SEMAPHORE, "lock:lease", holt_buf(NULL, 0));
+  holt_command_op_args(&command, lock, HOLT_OP_ACQUIRE, &args);
+  holt_command_end(&command);
+  holt_cluster_submit(me.cluster, &request, holt_buf(out.data, out.len), 600000);
+  holt_writer_free(&out);
+  while (me.fence == 0) turn(false);
 }
 
 static uint64_t left(void) {
@@ -132,6 +158,7 @@ static void lead(void) {
   while (!holt_cluster_is_leader(me.cluster) ||
          holt_collections_version(holt_cluster_collections(me.cluster)) < HOLT_COLLECTIONS_VERSION)
     turn(false);
+  if (getenv("LEASED")) take_lock();
   for (int i = 0; i < FILLING; i++) me.tasks[i].is_filling = true;
   while (left() < me.entries) turn(true);
   for (uint64_t last = me.snapshot; me.snapshot == last;) turn(true);

@@ -79,6 +79,9 @@ end
 
 form("set", "map_set", function(s) return entry("PUT", s, { value = s.value, ttl = s.ttl, fence = s.lease and s.lease.fence.value }) end,
   written())
+form("set_leased", "map_set", function(s)
+  return entry("PUT", s, { value = s.value, lock = s.lease.object.name, lease = s.lease.text.value })
+end, written())
 form("insert", "map_set", function(s) return entry("PUT", s, { value = s.value, ttl = s.ttl }, "If-None-Match: *") end, written("exists"))
 form("update_at", "map_set", function(s) return entry("PUT", s, { value = s.value, ttl = s.ttl }, if_match(s)) end, written("contended"))
 form("remove", "map_remove", function(s) return entry("DELETE", s, {}) end, function() return ok({}) end)

@@ -40,6 +40,20 @@ local function read_revision(call, map, request)
   end
 end
 
+---@param call holt.api.Call
+---@param request table
+---@return table|nil lease For the option of that name.
+local function lease_of(call, request)
+  if not request.lease and not request.lock then
+    return nil
+  elseif not request.lease or not request.lock then
+    fail("invalid", "a leased entry needs both 'lock', the name of the lock, and 'lease', which acquiring it has returned")
+  elseif request.ttl then
+    fail("invalid", "an entry has either 'ttl' or 'lease'; pass only one of them")
+  end
+  return (must(require("holt.objects.lock").find_detached(call:cluster(), request.lock, request.lease, call.timeout)))
+end
+
 ---A write that has a condition or a record.
 ---@param call holt.api.Call
 ---@param map any
@@ -50,6 +64,7 @@ local function write_in_txn(call, map, request)
   if request.if_none_match and request.if_none_match ~= "*" then
     fail("invalid", "If-None-Match takes only *")
   end
+  local lease = lease_of(call, request)
   local committed, err = once.commit(call, map, { revision = is_set and 0 or nil }, function(t)
     if request.fence then
       t:fence(map, request.fence)
@@ -61,7 +76,7 @@ local function write_in_txn(call, map, request)
       t:expect(map, key, false)
     end
     if is_set then
-      t:set(map, key, request.value, { ttl = request.ttl })
+      t:set(map, key, request.value, { ttl = request.ttl, lease = lease })
     else
       txn_entries.discard(t --[[@as any]], map, key, function(is_done) call.has_changed_nothing = not is_done end)
     end
@@ -85,7 +100,7 @@ local function write(call, request)
   if call.caller.key or request.if_match or request.if_none_match then
     return write_in_txn(call, map, request)
   end
-  local opts = { ttl = request.ttl, fence = request.fence, timeout = call.timeout, with_revision = true }
+  local opts = { ttl = request.ttl, lease = lease_of(call, request), fence = request.fence, timeout = call.timeout, with_revision = true }
   if request.value == nil then
     local is_done, old = must(map:remove(request.key, opts))
     call.has_changed_nothing = not is_done
@@ -154,6 +169,8 @@ return {
     request = schema.object({ name = NAME, key = KEY, value = VALUE, fence = schema.FENCE, if_match = IF_MATCH,
       if_none_match = schema.text("*: only if there is no such entry.", 64),
       ttl = schema.seconds("Seconds after which the entry expires; 0: never. Default: as the script has opened the map.", 0),
+      lock = schema.text("The name of a lock that the caller holds. The entry expires when that hold ends.", 250),
+      lease = schema.text("With `lock`: the lease that acquiring it has returned.", 64),
     }, "name", "key", "value"),
     answer = schema.object({ revision = schema.integer("The revision of this write. It can be absent until all members are updated.") }),
     run = write,

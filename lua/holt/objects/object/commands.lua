@@ -5,6 +5,7 @@ local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local kinds = require("holt.objects.object.kinds")
+local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 local unwrap_timeout = require("holt.util.arguments").unwrap_timeout
@@ -16,6 +17,8 @@ local KINDS = kinds.KINDS
 
 local FENCED = "a newer holder has written to it; the fence %d is too old"
 M.FENCED = FENCED
+local LEASE_ENDED = "the lease has ended; nothing was written"
+M.LEASE_ENDED = LEASE_ENDED
 local CLOSED = "this handle of %s '%s' is closed"
 M.CLOSED = CLOSED
 
@@ -185,12 +188,19 @@ local function succeeded()
   return true
 end
 
+-- The conditions, followed by one that the lease with this fence has not ended.
+local function with_lease(conditions, fence)
+  return lists.joined(conditions, { 1, kinds.IF.held, false, false, fence })
+end
+
 -- What M.change returns for the results of its command, whose operation is at `place`.
 local function changed(self, shape, place, fence, ok, done, bytes, revision)
   if ok then
     return shape(done[place], bytes[place], revision)
-  elseif ok == false then
+  elseif ok == false and fence and done == 1 then
     return M.fail(self, "fenced", FENCED, fence)
+  elseif ok == false then
+    return M.fail(self, "fenced", LEASE_ENDED)
   end
   return later(done, function(...)
     return changed(self, shape, place, fence, ...)
@@ -198,7 +208,7 @@ local function changed(self, shape, place, fence, ok, done, bytes, revision)
 end
 
 ---Run one operation of any shape, after the fence if there is one, and return `shape(done, bytes, revision)` of its answer.
----`is_held`: the operation concerns a job or lock that outlives the handle.
+---`is_held`: the operation concerns a job or lock that outlives the handle. `also.lease`: the fence of a hold that must last.
 ---@param self holt.Object
 ---@param method string For messages.
 ---@param op integer
@@ -230,6 +240,9 @@ function M.change(self, method, op, opts, args, shape)
   end
   if args.also then -- a second operation on the same key
     table.move({ 1, args.also[1], key, false, args.also[2] }, 1, 5, #ops + 1, ops)
+    if args.also.lease then
+      conditions = with_lease(conditions, args.also.lease)
+    end
   end
   self.alone = self.alone or { self[1] }
   local other = args.beside and beside(self, args.beside) or args.reply and args.reply[1]
@@ -369,7 +382,7 @@ end
 ---update_if and remove_if where bytes cannot be compared: look, compare here, propose "if still at that revision".
 ---`false` never comes from a replica that is not confirmed.
 ---@param op "set"|"remove"
----@param more? { fence?: integer, also?: any[], equal?: function } As in M.change; `equal` replaces that of the handle.
+---@param more? { fence?: integer, also?: table, equal?: function } As in M.change; `equal` replaces that of the handle.
 function M.compare_and(self, box, op, key, value, expected, timeout, more)
   local deadline = core.now() + timeout
   local equal = self.equal or codecs.same
@@ -403,10 +416,15 @@ function M.compare_and(self, box, op, key, value, expected, timeout, more)
       table.move(also and { 1, also[1], key_bytes, false, also[2] } or {}, 1, 5, 6, ops)
       table.move(fence and { 1, kinds.IF.fence, false, false, fence } or {}, 1, 5, 6, conditions)
       table.move(fence and { 1, kinds.ops(self.kind).fence, false, false, { fence } } or {}, 1, 5, #ops + 1, ops)
+      if also and also.lease then
+        conditions = with_lease(conditions, also.lease)
+      end
     end
     local done, problem = M.submit(self.node, core.now() + left, false, { box }, conditions, ops)
-    if done == false and problem == 2 then
+    if done == false and fence and problem == 2 then
       return M.fail(self, "fenced", FENCED, fence)
+    elseif done == false and problem > 1 then
+      return M.fail(self, "fenced", LEASE_ENDED)
     end
     if done == nil then
       return later(problem, function(is_done, why)

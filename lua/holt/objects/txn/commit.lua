@@ -73,6 +73,8 @@ local function refused(t, draft, number)
     return "failed", counters.too_large(handle)
   elseif type == IF.fence then
     return "failed", errors.new("fenced", "node:txn: " .. object.FENCED:format(revision))
+  elseif type == IF.held then
+    return "failed", errors.new("fenced", "node:txn: " .. object.LEASE_ENDED)
   elseif note ~= nil then
     return "failed", unexpected(handle, note, type == IF.revision and revision or nil)
   end

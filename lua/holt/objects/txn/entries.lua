@@ -12,7 +12,9 @@ local Txn = {}
 local M = { methods = Txn }
 
 local IF, KEYED, enter, is_counter = object.IF, objects.KEYED, objects.enter, counters.is_counter
-local SET_RULES = { map = { ttl = { "seconds" } }, record = {} }
+local INSERT_RULES = { map = { ttl = { "seconds" }, lease = { "table" } }, record = {} }
+local SET_RULES = { map = { ttl = { "seconds" }, lease = { "table" }, keep_ttl = { "boolean" } }, record = {} }
+local NO_OPTIONS = {}
 local COPY_SIZE = 256 -- entries, doubled with each run that was overtaken
 
 ---Each field of a record may have its own codec.
@@ -91,12 +93,18 @@ local function read(t, handle, method, key)
   return value, revision, place, bytes
 end
 
+---@param t holt.TxnRun
+---@param place integer
 ---@param handle table
 ---@param call string For messages.
----@param opts any
----@return integer|nil
-local function ttl_ms(handle, call, opts)
-  local ttl = opts ~= nil and options.tolerate(call, opts, SET_RULES[handle.kind], handle.node).ttl or handle.ttl
+---@param opts table
+---@return integer|nil expiry Milliseconds, or the fence of a lease.
+---@return boolean? is_leased
+local function expiry_of(t, place, handle, call, opts)
+  if opts.lease then
+    return require("holt.objects.entry_lease").require_held(t, place, call, opts), true
+  end
+  local ttl = opts.ttl or handle.ttl
   if ttl and ttl > 0 then
     return object.ms(ttl)
   end
@@ -139,7 +147,14 @@ function Txn.set(t, handle, key, value, opts)
   if value == nil then
     objects.refuse_nil("set")
   end
-  draft:set(place, box, key, value, ttl_ms(handle, "t:set", opts))
+  opts = opts ~= nil and options.tolerate("t:set", opts, SET_RULES[handle.kind], handle.node) or NO_OPTIONS
+  local expiry, is_leased = expiry_of(t, place, handle, "t:set", opts)
+  if opts.keep_ttl and read(t, handle, "set", key) ~= nil then
+    draft:set(place, box, key, value)
+    draft:keep_ttl()
+  else
+    draft:set(place, box, key, value, expiry, is_leased)
+  end
 end
 
 ---@param t holt.TxnRun
@@ -148,11 +163,12 @@ function Txn.insert(t, handle, key, value, opts)
   if value == nil then
     objects.refuse_nil("insert")
   end
-  local ttl, found = ttl_ms(handle, "t:insert", opts), read(t, handle, "insert", key)
+  opts = opts ~= nil and options.tolerate("t:insert", opts, INSERT_RULES[handle.kind], handle.node) or NO_OPTIONS
+  local found = read(t, handle, "insert", key)
   if found ~= nil then
     return false, found
   end
-  draft:set(place, box, key, value, ttl)
+  draft:set(place, box, key, value, expiry_of(t, place, handle, "t:insert", opts))
   return true
 end
 

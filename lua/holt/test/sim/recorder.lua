@@ -51,8 +51,8 @@ local function record(handle, name, method)
     options = type(options) == "table" and options or {}
     if method == "get" and not options.linearizable and histories[name].reads ~= "all" then
       return own(self, ...)
-    elseif options.ttl then
-      tell("unrecordable", name, "ttl")
+    elseif options.ttl or options.lease then
+      tell("unrecordable", name, options.ttl and "ttl" or "lease")
     end
     local id, arguments = next_id(), table.pack(...)
     for i = 1, method == "push" and arguments.n or 0 do
@@ -312,8 +312,8 @@ local function watch_draft(t, steps)
       local options = (method == "set" or method == "insert") and select(3, ...)
       if name and (method == "clear" or method == "cancel") then
         tell("unrecordable", name, method)
-      elseif name and type(options) == "table" and options.ttl then
-        tell("unrecordable", name, "ttl")
+      elseif name and type(options) == "table" and (options.ttl or options.lease) then
+        tell("unrecordable", name, options.ttl and "ttl" or "lease")
       end
       if not (name and STEPS[method]) then
         return t[method](t, subject, ...)

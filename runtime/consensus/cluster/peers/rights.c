@@ -7,6 +7,7 @@
  *   what is written. Over its link come answers, questions, and proposals that are looked at one by one; it
  *   neither removes members nor hands leadership over.
  * - All members hold a copy of all objects: reading is not narrowed. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -94,6 +95,7 @@ bool holt__rights_allow_message(struct holt__neighbour *next, uint8_t kind, stru
 /* --- Proposals ----------------------------------------------------------------------------------------- */
 
 struct look {
+  bool is_for_lock; /* The first object of the command is a semaphore. */
   struct holt_link *link;
   struct holt_err *err;
   int code;
@@ -110,9 +112,18 @@ static bool look_at_name(void *arg, struct holt_buf name) {
   return false;
 }
 
+/* A node that may write anything needs no rule for the semaphore behind its own `lease = node`. */
+static bool is_own_lease(const struct holt_link *link, struct holt_buf name) {
+  char own[256];
+  snprintf(own, sizeof own, "lock:holt.node.%.240s", holt_link_name(link));
+  return holt_buf_is_equal(name, holt_buf_text(own)) && holt_link_may_any(link, HOLT_MAY_WRITE);
+}
+
 static bool look_at_listed(void *arg, struct holt_buf name) {
   struct look *look = arg;
+  bool is_lock = look->is_for_lock && look->listed == 0;
   bool is_produced = look->is_produced[look->listed++];
+  if (is_lock && is_own_lease(look->link, name)) return true;
   if (is_produced && holt_link_may_put(look->link, (const char *)name.data, name.len)) return true;
   return look_at_name(look, name);
 }
@@ -121,6 +132,7 @@ int holt__rights_check_command(const struct holt_cluster *c, struct holt_link *l
                                struct holt_err *err) {
   if (holt_link_may_all(link, HOLT_MAY_WRITE)) return 0;
   struct look look = {.link = link, .err = err};
+  look.is_for_lock = holt_command_is_for(HOLT_CLUSTER_MODEL, command, HOLT_KIND_SEMAPHORE);
   holt_command_produces(HOLT_CLUSTER_MODEL, command, look.is_produced);
   if (holt_command_names(HOLT_CLUSTER_MODEL, command, look_at_listed, &look) == HOLT_COMMAND_INVALID)
     return HOLT_EINVAL;

@@ -24,6 +24,7 @@ static const struct {
     {"condition", "range", HOLT_IF_RANGE},
     {"condition", "not_dead", HOLT_IF_NOT_DEAD},
     {"condition", "no_job", HOLT_IF_NO_JOB},
+    {"condition", "held", HOLT_IF_HELD},
     {"job", "none", (int)HOLT_JOB_NONE},
     {"job", "option_pages", HOLT_PAGES},
     {"job", "rate_slack_ms", HOLT_RATE_SLACK_MS},

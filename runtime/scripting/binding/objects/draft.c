@@ -126,7 +126,8 @@ const struct holt_tree *holt__draft_writes(struct draft *draft, uint8_t object) 
     const struct draft_op *op = &draft->ops[draft->indexed_count++];
     struct holt_tree *written = &draft->objects[op->object].written;
     if (op->shape->op == HOLT_OP_CLEAR) holt_tree_clear(written);
-    if (op->shape->op == HOLT_OP_SET || op->shape->op == HOLT_OP_REMOVE)
+    if (op->shape->op == HOLT_OP_SET || op->shape->op == HOLT_OP_UPDATE_VALUE ||
+        op->shape->op == HOLT_OP_REMOVE)
       put_key(written, holt__draft_bytes(draft, op->key), op->id);
   }
   return &draft->objects[object].written;

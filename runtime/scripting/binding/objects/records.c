@@ -76,12 +76,14 @@ static int l_result_of(lua_State *L) {
   }
 }
 
-/* holder_of(value) -> the name in an entry of a semaphore (semaphore.c) */
+/* holder_of(value) -> the name and the fence in an entry of a semaphore (semaphore.c) */
 static int l_holder_of(lua_State *L) {
   struct holt_reader in = check_reader(L, 1);
-  holt_read_bytes(&in, 4 * sizeof(uint64_t));
+  holt_read_bytes(&in, 3 * sizeof(uint64_t));
+  uint64_t fence = holt_read_u64(&in);
   holt__push_buf(L, holt_read_bytes(&in, holt_reader_left(&in)));
-  return finish(L, &in, 1);
+  lua_pushinteger(L, (lua_Integer)fence);
+  return finish(L, &in, 2);
 }
 
 /* --- Keys ---------------------------------------------------------------------------------------------- */

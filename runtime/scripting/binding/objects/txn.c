@@ -331,15 +331,15 @@ struct draft_span holt__txn_set(lua_State *L, struct lua_draft *self, uint8_t ob
   return key;
 }
 
-/* set(place, box, key, value, ttl_ms | nil) */
+/* set(place, box, key, value, ttl_ms or fence | nil, is_leased) */
 static int l_set(lua_State *L) {
   struct lua_draft *self = holt__txn_check(L);
   uint8_t object = check_place(L, self);
   const struct lua_object *codecs = holt__check_object(L, 3);
-  lua_settop(L, 6);
+  lua_settop(L, 7);
   struct draft_span key = holt__txn_set(L, self, object, codecs, 4);
   if (!lua_toboolean(L, 6)) return 0;
-  struct draft_op *op = add_op(L, self, object, HOLT_OP_TOUCH);
+  struct draft_op *op = add_op(L, self, object, lua_toboolean(L, 7) ? HOLT_OP_LEASE : HOLT_OP_TOUCH);
   op->key = key;
   op->numbers[0] = (uint64_t)lua_tointeger(L, 6);
   return 0;

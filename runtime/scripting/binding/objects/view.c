@@ -2,7 +2,8 @@
  *
  * A view shares the object's trees, so it costs no memory until the object changes; then it retains the old
  * items. Each entry is key, value and marks, each with its length in four bytes, little-endian. The marks:
- * eight bytes with the time at which it expires, if it does; then one byte if `initial` has set the key. */
+ * eight bytes with the time at which it expires, if it does; then one byte if `initial` has set the key.
+ * Leased entries are left out, because their locks are not exported. */
 #include <string.h>
 
 #include "scripting/binding/base/types.h"
@@ -14,7 +15,7 @@
 
 enum { PIECE_MAX = 3 << 20 };
 
-enum { ENTRIES, INITIAL, ENDS, TREES }; /* the first two are read in turn */
+enum { ENTRIES, INITIAL, ENDS, LEASED, TREES }; /* the first two are read in turn */
 
 struct view {
   struct holt_tree trees[TREES];
@@ -33,7 +34,9 @@ static int l_view_close(lua_State *L) {
 
 static void write_item(const struct view *view, const struct holt_item *item, struct holt_writer *out) {
   struct holt_buf key = holt_item_key(item);
-  if (view->at == INITIAL && holt_tree_get(&view->trees[ENTRIES], key) != NULL) return;
+  bool is_leased = holt_tree_get(&view->trees[LEASED], key) != NULL;
+  if (view->at == ENTRIES && is_leased) return;
+  if (view->at == INITIAL && !is_leased && holt_tree_get(&view->trees[ENTRIES], key) != NULL) return;
   const struct holt_item *ends = holt_tree_get(&view->trees[ENDS], key);
   uint8_t marks[9] = {0};
   size_t len = ends != NULL && ends->value_len == 8 ? 8 : 0;
@@ -70,8 +73,8 @@ static int l_view_read(lua_State *L) {
   return 2;
 }
 
-/* object_view(node, name, with_initial?) -> view, { kind, options, size, marks, number, now } | nil: there is
- * no such object | nil, err */
+/* object_view(node, name, with_initial?) -> view, { kind, options, size, marks, leased, number, now } | nil:
+ * there is no such object | nil, err */
 static int l_object_view(lua_State *L) {
   struct lua_node *node = holt__node_of(L, 1);
   const char *name = luaL_checkstring(L, 2);
@@ -89,6 +92,7 @@ static int l_object_view(lua_State *L) {
   if (holt_kind_form(object->kind) == HOLT_FORM_ENTRIES) {
     view->trees[ENTRIES] = holt_tree_share(&object->tree);
     view->trees[ENDS] = holt_tree_share(&object->sides[0]);
+    view->trees[LEASED] = holt_tree_share(&object->sides[HOLT_SIDE_LEASED]);
     if (with_initial) view->trees[INITIAL] = holt_tree_share(&object->sides[HOLT_SIDE_INITIAL]);
   }
   begin_tree(view);
@@ -97,6 +101,7 @@ static int l_object_view(lua_State *L) {
   holt__set_buf(L, "options", object->options);
   holt__set_integer(L, "size", object->tree.count);
   holt__set_integer(L, "marks", view->trees[ENDS].count + view->trees[INITIAL].count);
+  if (view->trees[LEASED].count > 0) holt__set_integer(L, "leased", view->trees[LEASED].count);
   holt__set_integer(L, "number", object->numbers[0]);
   holt__set_integer(L, "now", holt_collections_now_ms(all));
   return 2;
