@@ -1,5 +1,5 @@
 -- Entries that expire with the hold of a lock, or with their node.
--- Tags: asan sample=2
+-- Tags: asan sample=3
 local test = require("holt.test")
 
 local TTL = 10
