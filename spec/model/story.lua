@@ -142,6 +142,19 @@ function Story:take_any(ways)
   until form and fits(form, step) and self:take(call, form, step)
 end
 
+---Random steps seldom release a lock that has entries, so this writes some and returns the step that ends them.
+function Story:lease_entries()
+  local names = {}
+  for _, object in ipairs(self.world.objects) do
+    names[object.kind] = object.name
+  end
+  local lease = self:take_given({ op = "lock", kind = "lock", name = names.lock }).lease
+  for _, key in ipairs({ "b", "a" }) do
+    self:take_given({ op = "set_leased", kind = "map", name = names.map, key = key, value = 1, lease = lease })
+  end
+  return { op = "unlock", kind = "lock", name = names.lock, lease = lease }
+end
+
 ---Compare all that the objects hold at a member and at a client.
 function Story:compare_state()
   for _, object in ipairs(self.world.objects) do
@@ -205,7 +218,11 @@ function M.run(session, seed, seen)
   local dice, all = self.dice, session.cluster.nodes
   self.focus = dice:pick({ "map", "map", "queue", "queue", "queue", "lock" })
   self.nodes = { dice:pick(all), dice:pick(all), all[dice:roll(3)] }
+  local release = self.focus == "map" and self:lease_entries()
   for count = 1, STEPS + (seed % VERBS_EVERY == 1 and VERBS or 0) do
+    if release and count == STEPS // 2 then
+      self:take_given(release)
+    end
     if not self.fault then
       self:take_any(count > STEPS and { verb } or { script, script, api, api, shell })
     end
