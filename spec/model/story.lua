@@ -152,6 +152,7 @@ function Story:lease_entries()
   for _, key in ipairs({ "b", "a" }) do
     self:take_given({ op = "set_leased", kind = "map", name = names.map, key = key, value = 1, lease = lease })
   end
+  self:take_given({ op = "prolong", kind = "lock", name = names.lock, lease = lease })
   return { op = "unlock", kind = "lock", name = names.lock, lease = lease }
 end
 
