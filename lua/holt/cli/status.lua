@@ -273,6 +273,9 @@ local function print_status(status)
   for _, slow in ipairs(status.slow or {}) do
     term.print(("slow     %s is %.1f s behind, and delays events"):format(slow.name, slow.lag))
   end
+  for _, owned in ipairs(status.owners or {}) do
+    term.print(("owner    %s: %d key%s"):format(jobs.text(owned.map), owned.keys, owned.keys == 1 and "" or "s"))
+  end
   print_handlers(status.handlers or {})
   for _, line in ipairs(limits.lines(status.limits or {})) do
     term.print("limit    " .. line)

@@ -321,6 +321,7 @@ function M.new(given)
     core.node_codec(node, id, custom.encode, custom.decode)
   end
   core.node_use_codec(node, plan.default)
+  core.node_use_codec(node, MSGPACK, "_holt.owners.>")
   core.node_use_codec(node, MSGPACK, "_holt.inspect.*") -- whatever codec the script has
   admin.start(node, list_of(settings.admin))
   for _, rule in ipairs(plan.subjects) do

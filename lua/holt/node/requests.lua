@@ -4,6 +4,7 @@ local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local handlers = require("holt.script.handlers")
+local invoke = require("holt.script.invoke")
 local links = require("holt.node.links")
 local options = require("holt.util.options")
 local peers = require("holt.link.peers")
@@ -83,23 +84,13 @@ local function ask(node, subject, count, request, deadline)
   return core.node_call(node, subject, timeout, request)
 end
 
--- An error that a handler has returned comes as a plain table. One of holt's own gets its metatable back. A node of 0.4 leaves its
--- `may_have_run` as it was for the call that the handler made.
----@param err table
-local function restore_returned(err)
-  if err.may_have_run ~= nil and core.is_error_code(err.code) then
-    err.may_have_run = true
-    core.mark_err(err)
-  end
-end
-
 -- The result of a call. A call without a route is repeated while a route may still appear.
 local function conclude(node, subject, count, request, began, deadline, ...)
   local result, err = ...
   if result ~= nil or not errors.is(err) then
     return ...
   elseif not errors.is_marked(err) then
-    restore_returned(err)
+    invoke.restore_returned(err)
     return ...
   end
   local has_no_way = err.code == "no_responder" and err.may_have_run == false

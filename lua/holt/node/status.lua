@@ -94,6 +94,16 @@ local function journals_of(node)
   return {}
 end
 
+---@param node holt.Node
+---@return { map: string, keys: integer }[]|nil
+local function owners_of(node)
+  local list = {}
+  for name, host in pairs(node.owner_hosts or {}) do
+    table.insert(list, { map = name, keys = host.owner_count })
+  end
+  return list[1] and tables.sort_by(list, "map")
+end
+
 ---What `holt status --json` shows.
 function Node:status()
   local list = lists.filter(core.node_peers(self, true), function(peer) return not peer.self end)
@@ -128,6 +138,7 @@ function Node:status()
     copies = codec.array(copies.of(self)),
     outboxes = outbox_list[1] and codec.array(outbox_list),
     duplicate_clients = duplicate_list[1] and codec.array(duplicate_list),
+    owners = owners_of(self),
     limits = limits.of(self),
     tracing = otlp.status(),
     journals = codec.array(journals_of(self)),

@@ -22,7 +22,7 @@ local M = {}
 M.KINDS = { "server", "connection",
   "node", "handler", "service", "listener", "subscriber", "worker", "job", "schedule", "on_leader", "lock", "watch", "offline map",
   "journal handler", "codec", "remote map", "route", "udp", "timer", "task", "child", "hook", "bridge", "mqtt", "nats", "postgres",
-  "handle", "channel" }
+  "handle", "channel", "owner" }
 
 local MOVES = { preparing = { active = true, closed = true }, active = { draining = true }, draining = { closed = true }, closed = {} }
 local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must not spin

@@ -583,6 +583,23 @@ function Map:copy(options) end
 ---@return holt.Watch
 function Map:watch(options) end
 
+---Run `f(key, owner)` in a task for each key of this node's share. It starts again after an error or a reload, and is canceled when the
+---key or the ownership ends.
+---@param f fun(key: any, owner: holt.Owner): ...
+---@param options? holt.OwnOptions
+---@return holt.Owners|nil owners
+---@return holt.Error? err exists, limit, closed
+function Map:own(f, options) end
+
+---Ask the owner of a key, and wait for what its handler returns. The call waits through a hand-over, and runs at most once. After an
+---error, `err.may_have_run` says whether the handler has run or still can.
+---@param key any
+---@param request? any One value; put several into a table.
+---@param options? holt.Timeout
+---@return any ... What the handler returned.
+---@return holt.Error? err not_found, no_responder, timeout, unreachable, remote_error, denied, too_large, limit, codec, closed
+function Map:call(key, request, options) end
+
 ---Iterate over a snapshot of keys and values. A failed read raises its error.
 ---@param options? holt.RangeOptions
 ---@return fun(): any, any
@@ -606,6 +623,40 @@ function Map:values(options) end
 function Map:on(name, f, options) end
 
 -- Records ------------------------------------------------------------------------------------------------------------
+
+---Options of `map:own`.
+---@class holt.OwnOptions
+---@field ttl? number Seconds until other nodes take over the keys of a silent node. Default 10.
+
+---This node's share of the keys of a map.
+---@class holt.Owners
+local Owners = {}
+
+---Hand the keys over to other nodes, and wait for that. Returns false if it was closed already.
+---@param options? { timeout?: number } The hand-over continues after a timeout.
+---@return boolean|nil was_open
+---@return holt.Error? err timeout
+function Owners:close(options) end
+
+---The ownership of one key.
+---@class holt.Owner
+---@field revision integer A fencing token for outside stores. It rises whenever the key moves to another node.
+local Owner = {}
+
+---Answer `map:call` for this key, one call at a time, also after the owner's function has returned. It replaces an earlier handler.
+---@param f fun(request: any): ...
+function Owner:serve(f) end
+
+---Like `node:txn`, but it fails with `fenced` once the ownership has ended. After `unknown`, the owner's function starts again.
+---@param body fun(t: holt.Txn): ...
+---@param options? { timeout?: number, fence?: integer, optimistic?: boolean }
+---@return true|nil ok
+---@return any ... What the body returned, or the error.
+function Owner:txn(body, options) end
+
+---Whether the ownership lasts, by this node's clock. It does not wait.
+---@return boolean
+function Owner:is_held() end
 
 ---@class holt.RecordOptions
 ---@field codec? string|table For fields that are not in `codecs`.

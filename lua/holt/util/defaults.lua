@@ -21,6 +21,7 @@ return {
   -- Shared objects, jobs and workflows
   object = { events_max = 100000, max_batch_bytes = 256 * KIB },
   lock = { wait = 0, ttl = 10 },
+  own = { ttl = 10 },
   work = { workers = 1 },
   job_page = { limit = 100 },
   result = { wait = 0 },
