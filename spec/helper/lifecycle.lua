@@ -92,6 +92,14 @@ M.ROWS = {
     give = 'node:call("piece", n)', is_answered = true,
     cells = cells {},
   },
+  owner = { -- a call waits for the next owner of its key
+    open = [[
+      node:map("pieces", { initial = { key = true } }):own(function(_, owner)
+        owner:serve(function(n) work(n) return true end)
+      end, { ttl = LEASE })]],
+    give = 'node:map("pieces"):call("key", n, { timeout = 60 })', is_answered = true, is_serial = true,
+    cells = cells { sigterm = KEPT, reload = IN_TURN, stall = { "cut:old", "old", "old" } },
+  },
   listener = { -- it hears to the end, because work under way may wait for a change
     open = 'assert(node:barrier()) node:map("pieces"):on("insert", work)', -- behind what a restart replays
     give = 'node:map("pieces"):set(n, true)',

@@ -87,6 +87,7 @@ describe("every call", function()
       RemoteMap = node:remote_map("far", { store = store }), Workflow = node:workflow("w"), Test = test, TestProgram = process,
       Workers = node:queue("idle"):work(os.time), TestNode = process, TestGroup = test.group { process },
       Channel = holt.channel(1), ChannelWorkers = holt.channel(1):work(os.time), Outbox = outbox, TestTraces = test.trace(),
+      Owner = require("spec.helper.owner_of")(node:map("owned")), Owners = node:map("empty"):own(os.time),
       Web = web, Redis = redis, Files = holt.file, File = file, Subscriptions = node:emitter("e").subscriptions,
     }
     local by_name = { bytes = 1 << 20, rate = 0, address = server.address, url = web.url, command = { "true" }, ids = { "a" },

@@ -20,6 +20,7 @@ local DESCRIBED_BY = {
   process_run = { "RunOptions" },
   time_format = { "TimeFormatOptions" },
   object = { "MapOptions", "RecordOptions", "QueueOptions" },
+  own = { "OwnOptions" },
   lock = { "LockOptions" },
   work = { "WorkOptions" },
   channel_work = { "ChannelWorkOptions" },

@@ -142,6 +142,7 @@ WORDS["docs/use/results.md"] = { begin = start_cluster, finish = has_answers(5) 
 WORDS["docs/use/workflows.md"] = { begin = start_cluster, finish = has_answers(8) }
 WORDS["docs/run/workflows.md"] = { begin = start_cluster, finish = has_answers(3) }
 WORDS["docs/use/locks.md"] = { begin = start_cluster }
+WORDS["docs/use/owners.md"] = { begin = start_cluster }
 WORDS["docs/use/transactions.md"] = { begin = start_cluster }
 WORDS["docs/use/objects.md"] = {
   begin = start_cluster,

@@ -209,6 +209,8 @@ describe("what the editor shows is what there is:", function()
       assert(node:queue("q"):put(1))
       return assert(node:queue("q"):reserve())
     end,
+    ["holt.Owner"] = function() return (require("spec.helper.owner_of")(node:map("owned"))) end,
+    ["holt.Owners"] = function() return node:map("empty"):own(print) end,
     ["holt.Workers"] = function() return node:queue("w"):work(print) end,
     ["holt.Http"] = function() return holt.http end,
     ["holt.Server"] = function()
@@ -294,6 +296,7 @@ describe("what the editor shows is what there is:", function()
     ["holt.QueueOptions"] = function() node:queue("o", { ["?"] = 1 }) end,
     ["holt.RecordOptions"] = function() node:record("o", { ["?"] = 1 }) end,
     ["holt.RemoteMapOptions"] = function() node:remote_map("o", { ["?"] = 1 }) end,
+    ["holt.OwnOptions"] = function() node:map("owned"):own(print, { ["?"] = 1 }) end,
     ["holt.LockOptions"] = function() node:lock("o", { ["?"] = 1 }) end,
     ["holt.ScheduleOptions"] = function() node:every("@daily", { ["?"] = 1 }, print) end,
     ["holt.JournalOptions"] = function() node:journal("o", { ["?"] = 1 }) end,

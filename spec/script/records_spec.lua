@@ -45,6 +45,10 @@ local HANDLERS = {
     step = "node:workflow('w', function(w) w:step('s', bad) end):start('r')",
   },
   schedule = { schedule = "node:every({ interval = 1, id = 's' }, bad)" },
+  owner = {
+    owner = "m = node:map('m') m:set('k', 1) m:own(bad)",
+    service = "m = node:map('m') m:set('k', 1) m:own(function(_, owner) owner:serve(bad) end) m:call('k')",
+  },
   on_leader = { leader = "node:on_leader(bad)" },
   watch = { watch = "m = node:map('m') m:set('k', 1) holt.go(function() for _ in m:watch { resync = true } do bad() end end)" },
   ["journal handler"] = { journal = "j = node:journal('j', { codec = 'json' }) j:on('A', bad, { cursor = 'c' }) j:emit('A', {})" },

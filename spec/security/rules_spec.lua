@@ -68,6 +68,30 @@ describe("a node whose certificate has rules", function()
     assert.equal(0, guest:eval("billed"))
   end)
 
+  it("owns and calls keys with the permissions that the manual names", function()
+    local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
+    local function client(name, ...)
+      local rules = {}
+      for i, rule in ipairs { "use shop", "read rooms", ... } do
+        rules[i] = "--allow=" .. rule
+      end
+      return start(name, { cluster = "cluster = { name = 'shop', role = 'client' }", connect = { hub }, rules = rules })
+    end
+    local own = "node:map('rooms'):own(function(_, owner) owner:serve(function() return node.name end) end) return true"
+    local call = "node:map('rooms'):call('lobby')"
+    hub:eval("assert(node:map('rooms'):set('lobby', true))")
+    local guest = client("guest", "read holt.owners.rooms")
+    guest:eval(own)
+    guest:wait_output("cannot own keys[^\n]*denied")
+    local mute = client("mute", "write holt.owners.rooms")
+    mute:eval(own)
+    mute:wait_output("may not serve '_holt.owners.rooms")
+    mute:stop()
+    client("host", "write holt.owners.rooms", "serve _holt.owners.rooms.*"):eval(own)
+    assert.equal("host", client("caller", "read holt.owners.rooms", "call _holt.owners.rooms.*"):eval(call))
+    assert.equal("denied", (guest:eval("fails(" .. call .. ")")))
+  end)
+
   it("calls and serves only what it may", function()
     local hub = start("hub", {})
     hub:eval([[node:serve("price", function() return 3 end) node:serve("stock", function() return 4 end)]])

@@ -18,6 +18,10 @@ local check_member = cluster.check_member
 
 local Node = {}
 
+--- Owners -------------------------------------------------------------------------------------------------------------
+
+classes.map_owners = "holt.owners"
+
 --- Emitters -----------------------------------------------------------------------------------------------------------
 
 classes.register("emitter", "holt.emitter")

@@ -35,7 +35,7 @@ local TXN_RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 }, opt
 ---@field partition holt.OwnerPartition
 ---@field registration holt.OwnerRegistration
 ---@field state "active"|"draining"|"canceled"
----@field turn holt.LocalSemaphore Calls wait here. Its one permit comes with the first handler.
+---@field turn? holt.LocalSemaphore Only while calls wait for the first handler, or for an earlier call.
 ---@field write_count integer Transactions in flight.
 ---@field handler? function
 ---@field record? holt.HandlerRecord Of the handler.
@@ -112,7 +112,9 @@ function M.retire(self)
     return
   end
   self.state = "draining"
-  self.turn:dismiss()
+  if self.turn then
+    self.turn:dismiss()
+  end
   if not self.call then
     cancel(self)
   end
@@ -189,7 +191,6 @@ function M.start(host, partition, encoded_key, pauses)
     partition = partition,
     registration = registration,
     state = "active",
-    turn = semaphore.new(0),
     write_count = 0,
   }, Owner)
   self.task = core.name_task(core.go(run, self, pauses), "owner", registration.f)
@@ -203,6 +204,27 @@ end
 
 --- Calls ---------------------------------------------------------------------------------------------------------------
 
+---@param self holt.Activation
+---@return boolean has_turn False if the owner retires, or the caller's time is nearly over.
+local function await_turn(self)
+  if self.handler and not self.call and not self.turn then
+    return true
+  end
+  self.turn = self.turn or semaphore.new(0)
+  return self.turn:acquire(core.now() + core.cap_timeout(assert(core.event()).left or 0)) ~= nil
+end
+
+---@param self holt.Activation
+local function pass_turn(self)
+  local turn = self.turn
+  if turn then
+    turn:release()
+    if turn:is_free() then
+      self.turn = nil
+    end
+  end
+end
+
 ---Answer `map:call` for this key. A later handler replaces an earlier one.
 ---@param handler function
 function Owner:serve(handler)
@@ -210,7 +232,7 @@ function Owner:serve(handler)
   if self.state ~= "active" then
     return
   elseif not self.handler then
-    self.turn:release()
+    pass_turn(self)
   end
   local entry = self.registration.entry
   local record = records.of(self.host.node, "service", self.host.map.name, handler, entry.scope)
@@ -223,7 +245,7 @@ local Call = {
   __close = function(call)
     local self = call.owner
     self.call = nil
-    self.turn:release()
+    pass_turn(self)
     notify(self)
   end,
 }
@@ -233,15 +255,7 @@ local Call = {
 ---@param request any
 ---@return any ...
 function M.answer(self, request)
-  if not self or self.state ~= "active" then
-    return nil, register.NOT_TAKEN
-  end
-  local turn = self.turn
-  local deadline ---@type number|nil
-  if not turn:is_free() then
-    deadline = core.now() + core.cap_timeout(assert(core.event()).left or 0)
-  end
-  if not turn:acquire(deadline) then
+  if not self or self.state ~= "active" or not await_turn(self) then
     return nil, register.NOT_TAKEN
   end
   local call <close> = setmetatable({ owner = self, current = core.current(), cancel = core.canceler() }, Call)

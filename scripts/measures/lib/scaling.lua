@@ -29,7 +29,7 @@ end
 ---The median processor time of an operation, in seconds.
 ---@param operation function
 ---@return number
-local function time(operation)
+function M.time(operation)
   local times = {}
   for round = 1, ROUNDS do
     local count, began = 0, os.clock()
@@ -53,7 +53,7 @@ function M.compare(names, prepare)
     holt.sleep(0.1)
     collectgarbage()
     for i, name in ipairs(names) do
-      local seconds = time(operations[i])
+      local seconds = M.time(operations[i])
       first[i] = first[i] or seconds
       M.tell(("%s_%d"):format(name, size), "cpu", seconds * 1e6, "us")
       M.tell(("%s_%d"):format(name, size), "growth", seconds / first[i], "times")

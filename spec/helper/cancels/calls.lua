@@ -7,6 +7,7 @@ local certificates = require("spec.helper.certificates")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local holt = require("holt")
+local owner_of = require("spec.helper.owner_of")
 local trial = require("spec.helper.cancels.trial")
 local views = require("holt.backend.client.view")
 
@@ -62,6 +63,21 @@ end
 --- In a simulation, at a member and at a client ---------------------------------------------------------------------------
 
 M.shared = {}
+
+function M.shared.owners(node)
+  local map = node:map("owned")
+  local owner = owner_of(map)
+  owner:serve(function() return holt.sleep(0.01) end)
+  return {
+    ["Map:call"] = { continues = true, run = plain(map, "call", "a") },
+    ["Owner:txn"] = { continues = true, run = plain(owner, "txn", function(t) t:set(map, "a", 1) end) },
+    ["Owners:close"] = { continues = true, run = function(try)
+      local _, owners = owner_of(node:map("handed over"))
+      try(function() return owners:close() end)
+      owners:close()
+    end },
+  }
+end
 
 function M.shared.node(node)
   local gate = core.gate()

@@ -63,6 +63,7 @@ function M.shared(node)
       return until_closed(function() return watch:close() and handle:close() end)
     end,
     Lock = function(name) return assert(node:lock(name)) end,
+    Owners = function() return select(2, require("spec.helper.owner_of")(node:map("owned and closed"))) end,
     Workers = function()
       local done = core.gate()
       local workers = queue:work(function() done:open() end)

@@ -49,6 +49,8 @@ M.map = {
   { "map:entry(key)",                             "payload" },
   { "map:ttl_of(key)",                            "1",                                before = "map:touch(key, DAY)" },
   { "map:touch(key, DAY)",                        "1" },
+  { "map:own(f):close()",                         "1" },
+  { "not map:call('absent', value)",              "1" },
   { "map:size()",                                 "1" },
   { "map:is_empty() == false",                    "1" },
   { "map:set(key, other)",                        "listeners * payload" },
