@@ -22,7 +22,7 @@ local PAGES = {
   { "node", "Nodes and peers", { "node", "schedule" }, "Manual: [Events](../use/events.md), [Schedules](../use/schedules.md)." },
   { "collections", "Clusters and shared objects", { "cluster", "job_fields", "jobs", "held", "fleet" },
     "Manual: [A cluster](../use/cluster.md), [Maps](../use/maps.md), [Jobs](../use/jobs.md), [Locks](../use/locks.md), "
-      .. "[Transactions](../use/transactions.md).", has_shared_errors = true },
+      .. "[Transactions](../use/transactions.md), [Owners](../use/owners.md).", has_shared_errors = true },
   { "journal", "Journals", { "journal" }, "Manual: [Journals](../use/journal.md)." },
   { "http", "HTTP", { "http" }, "Manual: [HTTP](../use/http.md).", has_statuses = true },
   { "net", "Sockets", { "net", "udp" }, "Manual: [Sockets](../use/sockets.md)." },

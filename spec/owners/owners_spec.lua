@@ -1,6 +1,7 @@
 -- `map:own` and `map:call` in simulations: the life of a key, shares and hand-overs.
 -- Tags: sample=4
 -- luacheck: globals holt node rooms counts owners owned starts running seen ticker
+local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local TTL = 4
@@ -33,7 +34,8 @@ local function scenario(name, shape, body)
   it(name, function()
     local members = shape.members or 1
     local script = SCRIPT:gsub("MEMBERS", members):gsub("OWNERS", ("%q"):format(shape.owners or "^$"))
-    local given = { script = test.write("rooms.lua", script), nodes = members, clients = shape.clients, seeds = 3, errors = shape.errors }
+    local given = { script = test.write("rooms.lua", script), nodes = members, clients = shape.clients, errors = shape.errors }
+    given.seeds = seeds.count(3)
     given.options = shape.options
     local report = test.sim.run(given, function(s)
       local traces = shape.is_traced and s:trace()
@@ -123,7 +125,7 @@ describe("the owner of a key", function()
     s:go("n1", "seen = select(2, rooms:call(1, 100, { timeout = 200 }))")
     s:run(0.1)
     assert(s:reload("c1"))
-    assert.same({ "c1", true }, { s:eval("n1", "rooms:call(1), seen.may_have_run") })
+    assert.same({ "c1", "unreachable", true }, { s:eval("n1", "rooms:call(1), seen.code, seen.may_have_run") })
   end)
 
   scenario("is fenced by the next claim before it has heard of it", { clients = 1, owners = "c1" }, function(s)
@@ -169,7 +171,7 @@ describe("the owners of a map", function()
     assert(moved <= 4500, moved)
   end)
 
-  scenario("fail no call in growth, reloads and rolling restarts", { members = 3, clients = 3, owners = "[nc][12]", keys = 12 }, function(s)
+  scenario("fail no call in growth, reloads and restarts #slow", { members = 3, clients = 3, owners = "[12]", keys = 12 }, function(s)
     s:stop("c1")
     s:stop("c2")
     s:eval("c3", function()

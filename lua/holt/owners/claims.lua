@@ -9,6 +9,7 @@ local register = require("holt.owners.register")
 local M = {}
 
 local RENEWALS = 3 -- within one TTL
+local TICK = 0.001 -- The resolution of timers, in seconds.
 
 ---The TTL for a write of the offer. A reload may have lowered it, and the write may succeed without an answer.
 ---@param host holt.OwnerHost
@@ -57,7 +58,7 @@ function M.expire(host)
   while true do
     host.changed:wait_until(function() return host:is_held() end)
     while host:is_held() do
-      host.changed:wait(host.held_until)
+      host.changed:wait(math.max(host.held_until, core.now() + TICK))
     end
     host:lose_all()
   end

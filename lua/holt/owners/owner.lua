@@ -250,6 +250,28 @@ local Call = {
   end,
 }
 
+---@type holt.SpanDescriber
+local function describe_call(name)
+  return name, "server", { ["rpc.system"] = "holt", ["rpc.method"] = name, ["holt.origin"] = assert(core.event()).origin }
+end
+
+---@param self holt.Activation
+---@param outcome holt.Outcome
+---@param ... any
+---@return any ...
+local function reply(self, outcome, ...)
+  local problem = ...
+  if outcome == "returned" then
+    return ...
+  elseif outcome == "failed" then
+    return nil, problem
+  elseif is_held(self) or not errors.is_transient(problem.value, "canceled", "fenced") then
+    invoke.raise_again(problem)
+  end
+  local text = ("map:call: the ownership of '%s' in map '%s' has ended during the call"):format(self.key, self.host.map.name)
+  return errors.fail("unreachable", text, { may_have_run = true, node = self.host.node.name })
+end
+
 ---Give a request to the handler, in the task of that request.
 ---@param self holt.Activation|nil
 ---@param request any
@@ -263,7 +285,12 @@ function M.answer(self, request)
   if self.state ~= "active" or not is_held(self) then
     return nil, register.NOT_TAKEN
   end
-  return invoke.ask(self.record --[[@as holt.HandlerRecord]], self.handler --[[@as function]], request)
+  local record, handler = assert(self.record), assert(self.handler)
+  if not trace.is_on then
+    return reply(self, invoke.try(record, handler, request))
+  end
+  local span <close> = trace.enter(require("holt.trace.bus").checked(core.request_context()), describe_call, self.host.map.name)
+  return span:pass(reply(self, invoke.try(record, handler, request)))
 end
 
 --- Transactions --------------------------------------------------------------------------------------------------------

@@ -10,7 +10,6 @@ local M = {}
 local enter, current = trace.enter, trace.current
 
 local OWN_SUBJECT = "^_holt%."
-local OWNERS_SUBJECT = "^_holt%.owners%.([^.]+)" -- It captures the map of a `map:call`.
 
 ---@param bytes any From another node.
 ---@return string|nil context
@@ -77,8 +76,7 @@ end
 ---@type holt.SpanDescriber
 local function describe_request()
   local request = assert(core.event())
-  local name = request.subject:match(OWNERS_SUBJECT) or request.subject
-  return name, "server", { ["rpc.system"] = "holt", ["rpc.method"] = name, ["holt.origin"] = request.origin }
+  return request.subject, "server", { ["rpc.system"] = "holt", ["rpc.method"] = request.subject, ["holt.origin"] = request.origin }
 end
 
 --- Emitters ------------------------------------------------------------------------------------------------------------
