@@ -26,7 +26,7 @@ return {
       outbox subscribe serve listen connect
       disconnect is_open peers stats status settings]],
     NodeEvents = "on", Service = "close", Subscription = "close", Office = "close", Schedule = "next close",
-    Shared = "once off close", Map = "on", Record = "on", Counter = "on", SharedEmitter = "stats on", Watch = "close",
+    Shared = "once off close", Map = "own on", Record = "on", Counter = "on", SharedEmitter = "stats on", Watch = "close",
     Queue = "attach on", Job = "is_held detach", Workers = "pause", Lock = "is_held on detach",
     Log = "on once off skip register_codec heads stats known_peers get cursor", Entry = "ack", Reader = "close", JournalEvents = "on",
     Http = "escape", HttpResponse = "json close", Web = "get post put patch delete any before files websocket events",
@@ -41,5 +41,6 @@ return {
     Run = "has began again start", History = "check", StandIn = "lose stop start publish notify commit outbox", StandInOutbox = "*",
     Scenario = [[now at random note go output state address always history stand_in cut heal delay throttle throttle_uplink bytes drop
       crash pause resume skew set_clock slow_disk hang_disk heal_disk limit_disk disk_usage copy_disk restore_disk replace add trace]],
+    Owner = "serve is_held",
   },
 }

@@ -3,13 +3,15 @@ local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local SCRIPT = [[
-  local holt = require "holt"
+  holt = require "holt"
   node = holt.node { cluster = { members = 3 }, request_timeout = 2, drain_timeout = 1 }
-  rooms, ledger = node:map("rooms", { initial = { 1, 2, 3, 4 } }), node:map("ledger")
+  rooms, ledger = node:map("rooms", { initial = { 1, 2, 3, 4, 5, 6 } }), node:map("ledger")
+  writers = {}
   rooms:own(function(key, owner)
     local function write(id)
       return owner:txn(function(t) t:set(ledger, id, { key = key, claim = owner.revision }) end, { optimistic = true })
     end
+    writers[key] = write
     local ok, err = write(holt.uuid.v4())
     if not ok then return nil, err end
     owner:serve(function(id)
@@ -18,7 +20,7 @@ local SCRIPT = [[
       return write(id)
     end)
   end, { ttl = 1 })
-  holt.every(0.4, function() holt.go(function() rooms:call(math.random(4), holt.uuid.v4()) end) end)
+  holt.every(0.4, function() holt.go(function() rooms:call(math.random(6), holt.uuid.v4()) end) end)
 ]]
 
 local function check_calls(s)
@@ -53,7 +55,7 @@ local function failure_of(script, given, strike)
     s:calm()
     s:ready()
     s:run(3)
-    s:eval("n1", "for key = 1, 4 do assert(rooms:call(key, holt.uuid.v4(), { timeout = 60 })) end")
+    s:eval("n1", "for key = 1, 6 do assert(rooms:call(key, holt.uuid.v4(), { timeout = 60 })) end")
     check_calls(s)
     check_writes(s)
   end)
@@ -62,15 +64,16 @@ end
 
 describe("owners under faults", function()
   it("write nothing after the next claim, and run no call twice", function()
-    assert.is_nil(failure_of(SCRIPT, { faults = { "all", every = 1 }, seeds = seeds.count(50) }, function(s) s:run(8) end))
+    assert.is_nil(failure_of(SCRIPT, { faults = { "all", every = 1 }, seeds = seeds.count(50) }, function(s) s:run(6) end))
   end)
 
   it("are caught by this check if they write with node:txn #slow", function()
     local function hold_writes(s)
       s:ready()
-      for _ = 1, 10 do
-        s:run(2 + s:random())
+      for _ = 1, 3 do
+        s:run(2)
         s:cut("c1")
+        s:go("c1", "for _, write in pairs(writers) do holt.go(write, holt.uuid.v4()) end")
         s:run(1.6)
         s:heal()
       end

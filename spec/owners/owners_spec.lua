@@ -157,7 +157,7 @@ describe("the owners of a map", function()
       end
       table.sort(shares)
       assert(shares[owner_count] <= 1.1 * shares[1], table.concat(shares, " "))
-      return places(s)
+      return s:each("running")
     end
     s:stop("c4")
     s:stop("c5")
@@ -165,10 +165,13 @@ describe("the owners of a map", function()
     s:restart("c4")
     s:restart("c5")
     local moved = 0
-    for key, name in ipairs(settled_places(5)) do
-      moved = moved + (name == before[key] and 0 or 1)
+    for name, keys in pairs(settled_places(5)) do
+      local had = before[name] or {}
+      for key in pairs(keys) do
+        moved = moved + (had[key] and 0 or 1)
+      end
     end
-    assert(moved <= 4500, moved)
+    assert(moved >= 3500 and moved <= 4500, moved)
   end)
 
   scenario("fail no call in growth, reloads and restarts #slow", { members = 3, clients = 3, owners = "[12]", keys = 12 }, function(s)

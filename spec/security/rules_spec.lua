@@ -75,7 +75,7 @@ describe("a node whose certificate has rules", function()
       for i, rule in ipairs { "use shop", "read rooms", ... } do
         rules[i] = "--allow=" .. rule
       end
-      return start(name, { cluster = "cluster = { name = 'shop', role = 'client' }", connect = { hub }, rules = rules })
+      return start(name, { cluster = "cluster = { name = 'shop', client = true }", connect = { hub }, listen = false, rules = rules })
     end
     local own = "node:map('rooms'):own(function(_, owner) owner:serve(function() return node.name end) end) return true"
     local call = "node:map('rooms'):call('lobby')"

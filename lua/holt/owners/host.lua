@@ -37,6 +37,7 @@ local RETRY_MIN, RETRY_MAX = 0.05, 0.5 -- Seconds until a loop that has failed r
 ---@field partitions holt.OwnerPartition[]
 ---@field owners table<string, holt.Activation> Those of all partitions.
 ---@field owner_count integer
+---@field waiting_calls integer
 ---@field offer_number integer
 ---@field held_until number The `core.now()` before which the offer cannot expire.
 ---@field has_offer? boolean
@@ -242,6 +243,7 @@ function M.of(map)
     partitions = {},
     owners = {},
     owner_count = 0,
+    waiting_calls = 0,
     offer_number = 1,
     held_until = 0,
     changed = wait_queue.new(),

@@ -210,6 +210,9 @@ local function await_turn(self)
   if self.handler and not self.call and not self.turn then
     return true
   end
+  local host = self.host
+  host.waiting_calls = host.waiting_calls + 1
+  local _ <close> = defer(function() host.waiting_calls = host.waiting_calls - 1 end)
   self.turn = self.turn or semaphore.new(0)
   return self.turn:acquire(core.now() + core.cap_timeout(assert(core.event()).left or 0)) ~= nil
 end
@@ -225,6 +228,12 @@ local function pass_turn(self)
   end
 end
 
+---@param host holt.OwnerHost
+---@return integer
+local function backlog_of(host)
+  return host.waiting_calls
+end
+
 ---Answer `map:call` for this key. A later handler replaces an earlier one.
 ---@param handler function
 function Owner:serve(handler)
@@ -237,7 +246,8 @@ function Owner:serve(handler)
   local entry = self.registration.entry
   local record = records.of(self.host.node, "service", self.host.map.name, handler, entry.scope)
   records.tie(record, entry)
-  self.record = records.without_backlog(record)
+  records.add_backlog(record, self.host, backlog_of)
+  self.record = record
   self.handler = handler
 end
 
