@@ -131,6 +131,16 @@ end
 
 --- The function --------------------------------------------------------------------------------------------------------
 
+---A hand-over cancels thousands of functions at once, and a traceback for each would hold the loop for seconds.
+---@param value any
+---@return holt.Raised
+local function catch(value)
+  if errors.has_code(value, "canceled") then
+    return { value = value }
+  end
+  return invoke.catch(value)
+end
+
 ---@param self holt.Activation
 local function leave_function(self)
   scope.background_runs[assert(self.current)] = nil
@@ -154,7 +164,7 @@ local function run(self, pauses)
     return
   end
   local began = core.now()
-  local outcome, problem = invoke.try(registration.record, registration.f, self.key, self)
+  local outcome, problem = core.record_try(registration.record.counters, catch, registration.f, self.key, self)
   guard:dismiss()
   leave_function(self)
   if outcome == "returned" then
