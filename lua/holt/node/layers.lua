@@ -5,6 +5,7 @@ local classes = require("holt.objects.classes")
 local cluster = require("holt.cluster")
 local core = require("holt.core")
 local jobs_backend = require("holt.jobs.backend")
+local map_owners = require("holt.objects.map_owners")
 local objects = require("holt.objects")
 local options = require("holt.util.options")
 local owners = require("holt.jobs.owners")
@@ -20,7 +21,7 @@ local Node = {}
 
 --- Owners -------------------------------------------------------------------------------------------------------------
 
-classes.map_owners = "holt.owners"
+map_owners.register("holt.owners")
 
 --- Emitters -----------------------------------------------------------------------------------------------------------
 

@@ -20,10 +20,6 @@ function M.register(kind, module)
   modules[kind] = module
 end
 
----The name of the module that has `map:own` and `map:call`.
----@type string
-M.map_owners = nil
-
 ---@param kind string
 ---@return holt.KindModule
 function M.of(kind)
