@@ -246,9 +246,9 @@ function core.is_handler() end
 ---@param node table
 ---@param subject string
 ---@param timeout number
----@param request? any
+---@param ... any The arguments of the handler.
 ---@return any ...
-function core.node_call(node, subject, timeout, request) end
+function core.node_call(node, subject, timeout, ...) end
 
 ---The same for holt's own modules: always in MessagePack. Without a responder, a route or room it waits until the deadline
 ---instead of failing at once.
