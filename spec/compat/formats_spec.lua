@@ -16,7 +16,7 @@ local function open(folder)
 end
 
 describe("a data folder of format", function()
-  for _, format in ipairs({ 1, 2, 3, 4, 5, 6, 7, 8 }) do
+  for _, format in ipairs({ 1, 2, 3, 4, 5, 6, 7, 8, 9 }) do
     describe(tostring(format), function()
       local original, node
       lazy_setup(function()
@@ -153,7 +153,8 @@ describe("a data folder of format", function()
   end
 end)
 
-for _, case in ipairs({ { 6, "snapshot" }, { 6, "log" }, { 7, "snapshot" }, { 7, "log" }, { 8, "snapshot" }, { 8, "log" } }) do
+for _, case in ipairs({ { 6, "snapshot" }, { 6, "log" }, { 7, "snapshot" }, { 7, "log" }, { 8, "snapshot" }, { 8, "log" },
+  { 9, "snapshot" }, { 9, "log" } }) do
   local format, source = case[1], case[2]
   describe(("the %s of format %d%s"):format(source, format, format >= 7 and " #slow" or ""), function()
     local place = source .. "-"
@@ -259,6 +260,16 @@ for _, case in ipairs({ { 6, "snapshot" }, { 6, "log" }, { 7, "snapshot" }, { 7,
       it("has the value of an update that took a turn, with the time to live that it kept", function()
         assert.equal(21, node:map(place .. "turns"):get("k"))
         assert.is_true(node:map(place .. "turns"):ttl_of("k") > 9e8)
+      end)
+    end
+
+    if format >= 9 then
+      it("has entries that end with their lock, and the bound of a queue", function()
+        local guests = node:map(place .. "guests")
+        assert.same({ 1, 2 }, { guests:get("ada"), (guests:get("bob")) })
+        assert(node:release_lock(place .. "host", (guests:get("receipt"))))
+        nodes.wait_until(function() return guests:size() == 1 end)
+        assert.equal("full", select(2, node:queue(place .. "clips"):put(3)).code)
       end)
     end
 

@@ -64,6 +64,16 @@ local MISSING = [[
   return missing
 ]]
 
+-- Owners need no new version, unlike leases and bounds.
+local USE_VERSION_8 = [[
+  local function outcome(ok, err) return ok and "done" or err.code end
+  local rooms = node:map("rooms of " .. node.name)
+  assert(rooms:set("lobby", true))
+  local _ <close> = rooms:own(function(_, owner) owner:serve(string.upper) end)
+  return { (rooms:call("lobby", "hello")), outcome(node:map("guests"):set(node.name, true, { lease = node })),
+    outcome(node:queue("clips"):configure { max_jobs = 5 }) }
+]]
+
 local function data_of(name)
   return test.folder() .. "/" .. name
 end
@@ -162,6 +172,9 @@ describe("a held upgrade", function()
     replace(3, NEW)
     replace_till(NEW)
     expect(HELD)
+    for _, node in ipairs({ members[1], tills[1] }) do
+      assert.same({ "HELLO", "wrong_version", "wrong_version" }, node:eval(USE_VERSION_8, 60))
+    end
     local snapshot = members[1]:eval("node:status().cluster.last")
     for _, member in ipairs(members) do
       wait_slowly(member, "node:status().cluster.snapshot > " .. snapshot)
@@ -186,6 +199,7 @@ describe("a held upgrade", function()
 
     assert.equal(0, (members[2]:holt("member", "lift-hold"):wait()))
     expect(NEWEST)
+    assert.same({ "HELLO", "done", "done" }, tills[1]:eval(USE_VERSION_8, 60))
     replace(2, NEW)
     expect(NEWEST)
     restore = back_up("lifted")

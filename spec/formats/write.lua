@@ -284,6 +284,19 @@ local function write_pages(place)
   end))
 end
 
+-- Two entries have the lease of a detached lock, and a queue is full.
+local function write_lease_and_bound(place)
+  if tonumber(arg[1]) < 9 then
+    return
+  end
+  local lock = assert(node:lock(place .. "host", { ttl = 1e6 }))
+  local guests = node:map(place .. "guests")
+  assert(guests:set("ada", 1, { lease = lock }) and guests:set("bob", 2, { lease = lock }))
+  assert(guests:set("receipt", lock:detach()))
+  local clips = node:queue(place .. "clips", { max_jobs = 2 })
+  assert(clips:put(1) and clips:put(2))
+end
+
 -- A write overtakes the update, which then asks for the key's turn. The entry keeps its time to live.
 local function write_turn(place)
   if tonumber(arg[1]) < 8 then
@@ -356,6 +369,7 @@ local function write_version_5(place, snapshot_threshold)
   write_owned_jobs(place)
   write_pages(place)
   write_turn(place)
+  write_lease_and_bound(place)
   write_shared_entry(place)
   write_purge(place, snapshot_threshold)
   node:close()
