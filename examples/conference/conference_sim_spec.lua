@@ -1,3 +1,4 @@
+-- luacheck: read globals node
 local test = require "holt.test"
 
 local OPTIONS = { topology = "examples/conference/topology.lua", seeds = 2 }

@@ -1,3 +1,4 @@
+-- luacheck: read globals node
 local test = require "holt.test"
 
 test.pedantic()

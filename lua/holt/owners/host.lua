@@ -251,7 +251,13 @@ function M.of(map)
   for number = 1, register.PARTITIONS do
     self.partitions[number] = { number = number, keys = {}, owners = {} }
   end
-  local service, err = core.node_serve(node, register.subject_of(map.name, self.id), function(encoded_key, request)
+  local subject = register.subject_of(map.name, self.id)
+  if node.own_rules and not node.own_rules:allow("serve", subject) then -- It would take a share that no other node can call.
+    local text = ("map:own: this node may not serve '%s' (rules of its certificate)"):format(register.subject_of(map.name, "*"))
+    core.log("warn", node.name .. ": " .. text)
+    return errors.fail("denied", text)
+  end
+  local service, err = core.node_serve(node, subject, function(encoded_key, request)
     return owner.answer(self.owners[encoded_key], request)
   end)
   if not service then

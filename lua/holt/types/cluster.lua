@@ -588,7 +588,7 @@ function Map:watch(options) end
 ---@param f fun(key: any, owner: holt.Owner): ...
 ---@param options? holt.OwnOptions
 ---@return holt.Owners|nil owners
----@return holt.Error? err exists, limit, closed
+---@return holt.Error? err exists, denied, limit, closed
 function Map:own(f, options) end
 
 ---Ask the owner of a key, and wait for what its handler returns. The call waits through a hand-over, and runs at most once. After an
