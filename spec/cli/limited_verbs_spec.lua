@@ -108,7 +108,7 @@ describe("verbs that look for nodes", function()
       local killed = up_without_nodes("a.lua", { HOLT_SOCKETS = apart })
       killed.process:kill("KILL")
       killed:wait()
-      assert.equal(1, #files.list(apart))
+      assert.equal(2, #files.list(apart)) -- These are its pid file and its socket.
       assert.equal(1, (nodes.holt("down", "--sockets", apart):wait()))
       assert.same({}, files.list(apart))
     end)

@@ -95,6 +95,9 @@ const BATCH_BYTES = 512 * 1024;
  * @typedef {(items: any[]) => Promise<any[]>} Send It returns an answer for each item.
  */
 
+/** Whether a part of the refused request may succeed. @param {HoltError} error */
+const mayAcceptPart = (error) => [400, 413].includes(error.status) || error.code === "wrong_version" || Boolean(error.fullQueue);
+
 /** Returns the calls that remain. @param {Call[]} calls @param {Stall} stall */
 function failOverdue(calls, { at, error }) {
   const code = error.code === "unknown" ? "unreachable" : error.code;
@@ -147,13 +150,13 @@ class Batches {
       const answers = await send(calls.map((call) => call.item));
       calls.forEach((call, i) => call.resolve(answers[i]));
     } catch (error) {
-      if (calls.length > 1 && error instanceof HoltError && ([400, 413].includes(error.status) || error.code === "wrong_version")) {
+      if (calls.length > 1 && error instanceof HoltError && mayAcceptPart(error)) {
         const sent = this.#send(calls.slice(0, calls.length >> 1), send, stall); // nothing has changed: find the call that is at fault
         if (this.#isOrdered) stall = await sent;
         stall = await this.#send(calls.slice(calls.length >> 1), send, stall);
       } else {
         for (const call of calls) call.reject(error);
-        if (error instanceof HoltError && isTransient(error)) stall = { at: now(), error };
+        if (error instanceof HoltError && isTransient(error) && !error.fullQueue) stall = { at: now(), error };
       }
     }
     return stall;
@@ -610,12 +613,12 @@ const isUnconnected = (error) => error.code === "unreachable" && error.status ==
 class Failures {
   /** @type {Map<string, { host: Host, address?: string, error: HoltError }>} A name that cannot be resolved has no address. */
   #attempts = new Map();
-  #mayHaveRun = false;
+  mayHaveRun = false;
 
   /** @param {Host} host @param {string | undefined} address @param {HoltError} error */
   add(host, address, error) {
     this.#attempts.set(`${host.url} ${address}`, { host, address, error });
-    this.#mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
+    this.mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
   }
 
   /** Whether each address of a host that took a connection has shown a certificate that is not trusted. @param {Host} host */
@@ -628,7 +631,7 @@ class Failures {
   summary(code, last) {
     const attempts = [...this.#attempts.values()];
     const reasons = attempts.map(({ host, address, error }) => `${host.label(address)}: ${error.message}`).join("; ");
-    if (this.#mayHaveRun) return new HoltError("unknown", `no member has confirmed the request, which may have been done (${reasons})`);
+    if (this.mayHaveRun) return new HoltError("unknown", `no member has confirmed the request, which may have been done (${reasons})`);
     const refusal = [last, ...attempts.map((each) => each.error)].find((each) => each?.status && each.code !== "unreachable");
     return new HoltError(refusal?.code ?? code, `no member has taken the request (${reasons})`);
   }
@@ -1018,6 +1021,7 @@ class Members {
         const isFinal = error.code === "timeout" || error.mayHaveRun; // A repeat would get the same answer.
         if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
         failures.add(host, address, error);
+        if (error.fullQueue && !failures.mayHaveRun) throw error; // All members have the same queue.
         if (address) {
           host.leave(address);
           tried.add(address);
@@ -1225,6 +1229,7 @@ const TICK = 0.05; // The pause between two looks at the leases.
 const now = () => performance.now() / 1000;
 const BATCH_MAX = 1000;
 const BATCH_BYTES = 512 * 1024;
+const mayAcceptPart = (error) => [400, 413].includes(error.status) || error.code === "wrong_version" || Boolean(error.fullQueue);
 function failOverdue(calls, { at, error }) {
   const code = error.code === "unknown" ? "unreachable" : error.code;
   const unsent = new HoltError(code, \`nothing was sent, because an earlier request has timed out: \${error.message}\`);
@@ -1262,13 +1267,13 @@ class Batches {
       const answers = await send(calls.map((call) => call.item));
       calls.forEach((call, i) => call.resolve(answers[i]));
     } catch (error) {
-      if (calls.length > 1 && error instanceof HoltError && ([400, 413].includes(error.status) || error.code === "wrong_version")) {
+      if (calls.length > 1 && error instanceof HoltError && mayAcceptPart(error)) {
         const sent = this.#send(calls.slice(0, calls.length >> 1), send, stall); // nothing has changed: find the call that is at fault
         if (this.#isOrdered) stall = await sent;
         stall = await this.#send(calls.slice(calls.length >> 1), send, stall);
       } else {
         for (const call of calls) call.reject(error);
-        if (error instanceof HoltError && isTransient(error)) stall = { at: now(), error };
+        if (error instanceof HoltError && isTransient(error) && !error.fullQueue) stall = { at: now(), error };
       }
     }
     return stall;
@@ -1365,10 +1370,10 @@ function exchange({ url, root, header, transport, agent }, address, outgoing, { 
 const isUnconnected = (error) => error.code === "unreachable" && error.status === 0;
 class Failures {
   #attempts = new Map();
-  #mayHaveRun = false;
+  mayHaveRun = false;
   add(host, address, error) {
     this.#attempts.set(\`\${host.url} \${address}\`, { host, address, error });
-    this.#mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
+    this.mayHaveRun ||= error.code === "unknown" || [500, 502, 504].includes(error.status);
   }
   isUntrusted(host) {
     const connected = [...this.#attempts.values()].filter((each) => each.host.url === host.url && !isUnconnected(each.error));
@@ -1377,7 +1382,7 @@ class Failures {
   summary(code, last) {
     const attempts = [...this.#attempts.values()];
     const reasons = attempts.map(({ host, address, error }) => \`\${host.label(address)}: \${error.message}\`).join("; ");
-    if (this.#mayHaveRun) return new HoltError("unknown", \`no member has confirmed the request, which may have been done (\${reasons})\`);
+    if (this.mayHaveRun) return new HoltError("unknown", \`no member has confirmed the request, which may have been done (\${reasons})\`);
     const refusal = [last, ...attempts.map((each) => each.error)].find((each) => each?.status && each.code !== "unreachable");
     return new HoltError(refusal?.code ?? code, \`no member has taken the request (\${reasons})\`);
   }
@@ -1640,6 +1645,7 @@ class Members {
         const isFinal = error.code === "timeout" || error.mayHaveRun; // A repeat would get the same answer.
         if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
         failures.add(host, address, error);
+        if (error.fullQueue && !failures.mayHaveRun) throw error; // All members have the same queue.
         if (address) {
           host.leave(address);
           tried.add(address);

@@ -333,6 +333,7 @@ function M.shared.queues(node)
     ["Queue:put, at a full queue"] = function(try)
       assert(bounded:put(1))
       try(function() return bounded:put(2, WAIT) end, function() assert(bounded:pop()) end)
+      bounded:put(0) -- A canceled put may still be on its way, and this one follows it.
       assert(bounded:clear())
     end,
     ["Queue:pop"] = taking("pop", WAIT),

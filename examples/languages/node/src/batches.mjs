@@ -12,6 +12,9 @@ const BATCH_BYTES = 512 * 1024;
  * @typedef {(items: any[]) => Promise<any[]>} Send It returns an answer for each item.
  */
 
+/** Whether a part of the refused request may succeed. @param {HoltError} error */
+const mayAcceptPart = (error) => [400, 413].includes(error.status) || error.code === "wrong_version" || Boolean(error.fullQueue);
+
 /** Returns the calls that remain. @param {Call[]} calls @param {Stall} stall */
 function failOverdue(calls, { at, error }) {
   const code = error.code === "unknown" ? "unreachable" : error.code;
@@ -64,13 +67,13 @@ export class Batches {
       const answers = await send(calls.map((call) => call.item));
       calls.forEach((call, i) => call.resolve(answers[i]));
     } catch (error) {
-      if (calls.length > 1 && error instanceof HoltError && ([400, 413].includes(error.status) || error.code === "wrong_version")) {
+      if (calls.length > 1 && error instanceof HoltError && mayAcceptPart(error)) {
         const sent = this.#send(calls.slice(0, calls.length >> 1), send, stall); // nothing has changed: find the call that is at fault
         if (this.#isOrdered) stall = await sent;
         stall = await this.#send(calls.slice(calls.length >> 1), send, stall);
       } else {
         for (const call of calls) call.reject(error);
-        if (error instanceof HoltError && isTransient(error)) stall = { at: now(), error };
+        if (error instanceof HoltError && isTransient(error) && !error.fullQueue) stall = { at: now(), error };
       }
     }
     return stall;

@@ -90,6 +90,7 @@ export class Members {
         const isFinal = error.code === "timeout" || error.mayHaveRun; // A repeat would get the same answer.
         if (isFinal && outgoing.path.startsWith("/calls/")) throw error;
         failures.add(host, address, error);
+        if (error.fullQueue && !failures.mayHaveRun) throw error; // All members have the same queue.
         if (address) {
           host.leave(address);
           tried.add(address);

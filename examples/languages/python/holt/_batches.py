@@ -20,6 +20,11 @@ _BATCH_BYTES = 512 * 1024
 _Send = Callable[[list[Any], Callable[..., bool]], list[Any]]
 
 
+def _may_accept_part(error: HoltError) -> bool:
+    """Whether a part of the refused request may succeed."""
+    return error.status in (400, 413) or error.code == "wrong_version" or error.full_queue is not None
+
+
 class _Call(NamedTuple):
     item: Any
     size: int
@@ -106,7 +111,7 @@ class Batches:
         try:
             answers = send([call.item for call in calls], lambda *_: not all(call.future.cancelled() for call in calls))
         except Exception as error:
-            if len(calls) > 1 and isinstance(error, HoltError) and (error.status in (400, 413) or error.code == "wrong_version"):
+            if len(calls) > 1 and isinstance(error, HoltError) and _may_accept_part(error):
                 stall = self._send(calls[: len(calls) // 2], send, stall)  # nothing has changed: find the call that is at fault
                 stall = self._send(calls[len(calls) // 2 :], send, stall)
             else:

@@ -12,11 +12,11 @@ def is_unconnected(error: HoltError) -> bool:
 class Failures:
     def __init__(self) -> None:
         self._errors: dict[tuple[Host, Address | None], HoltError] = {}  # A name that cannot be resolved has no address.
-        self._may_have_run = False
+        self.may_have_run = False
 
     def add(self, host: Host, address: Address | None, error: HoltError) -> None:
         self._errors[host, address] = error
-        self._may_have_run |= error.code == "unknown" or error.status in (500, 502, 504)
+        self.may_have_run |= error.code == "unknown" or error.status in (500, 502, 504)
 
     def is_untrusted(self, host: Host) -> bool:
         """Whether each address of a host that took a connection has shown a certificate that is not trusted."""
@@ -24,7 +24,7 @@ class Failures:
 
     def summary(self, last: HoltError) -> HoltError:
         reasons = "; ".join(f"{host.label(address)}: {error}" for (host, address), error in self._errors.items())
-        if self._may_have_run:
+        if self.may_have_run:
             return HoltError("unknown", f"no member has confirmed the request, which may have been done ({reasons})")
         refusals = (each for each in (last, *self._errors.values()) if each.status and each.code != "unreachable")
         return HoltError(next(refusals, last).code, f"no member has taken the request ({reasons})")

@@ -180,6 +180,8 @@ class Members:
                     raise
                 last = error
             failures.add(host, address, last)
+            if last.full_queue and not failures.may_have_run:  # All members have the same queue.
+                raise last
             deadline = min(latest, deadline + now() - began)  # The time that the operation may take does not count.
             if address:
                 host.leave(address)
