@@ -286,6 +286,19 @@ for language, driver in pairs(DRIVERS) do
       end
     end)
 
+    it("fills a bounded queue with puts that come together, and refuses the rest #slow", function()
+      open("narrow", "max_jobs = 3")
+      local jobs, outcomes = {}, { accepted = 0, full = 0 }
+      for n = 1, 10 do
+        jobs[n] = { body = n }
+      end
+      for _, answer in ipairs(call("put", "narrow", jobs)) do
+        local outcome = answer.code or "accepted"
+        outcomes[outcome] = outcomes[outcome] + 1
+      end
+      assert.same({ accepted = 3, full = 7 }, outcomes)
+    end)
+
     it("spends no attempt on a handler that meets a full queue #slow", function()
       open("bounded", "max_jobs = 1, attempts = 1")
       put("bounded", "first", { forwards = true })

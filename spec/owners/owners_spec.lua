@@ -69,6 +69,22 @@ local function places(s, caller)
 end
 
 describe("the owner of a key", function()
+  scenario("forgets at a client what a restore has discarded", { clients = 1, owners = "c1" }, function(s)
+    local copy = s:copy_disk("n1")
+    s:eval("n1", "for _ = 1, 5 do assert(rooms:call(1, 0)) end")
+    s:restore_disk("n1", copy)
+    s:restart("n1")
+    s:ready()
+    s:eval("n1", "assert(rooms:call(1, 0, { timeout = 30 }))")
+    assert.equal(1, s:eval("n1", "counts:get(1, { linearizable = true })"))
+  end)
+
+  scenario("reports a call that holds up the next", { owners = "n1", warns = true }, function(s)
+    s:eval("n1", "rooms:call(1, 600)")
+    s:eval("n1", "rooms:call(1)")
+    s:wait_output("n1", "the owner of '1' was busy")
+  end)
+
   for _, at in ipairs { "n1", "c1" } do
     scenario("follows its key, and takes one call at a time, at " .. at, { clients = 1, owners = at }, function(s)
       s:eval("n1", function()

@@ -155,6 +155,9 @@ end
 ---The cluster of this client has another history, in which its leases may belong to other holders.
 ---@param node holt.Node
 function M.replaced(node)
+  for _, host in pairs(node.owner_hosts or {}) do
+    host:lose_all() -- Its owners may remember writes that the cluster has lost.
+  end
   if node.locks then
     require("holt.objects.lock").void_leases(node)
   end

@@ -82,7 +82,7 @@ local function confirm(self, hold, deadline)
     return nil
   elseif is_held == false or hold.renewal:is_replaced() then
     forget(self, hold)
-    if not self.node.events:fire("lease_lost") then
+    if not self.node.events:fire("lease_lost") then ---@diagnostic disable-line: invisible
       core.log("warn", self.node.name .. ": the node's lease has ended, so the entries that it wrote with lease = node expire")
     end
   elseif is_held then
@@ -117,7 +117,9 @@ local function acquire(self, deadline)
   local asked_at = core.now()
   local args = { object.ms(TTL), 0, math.maxinteger, core.cluster_self(node) or 0, node.name }
   local is_held, answer = submit(self, deadline, OP.acquire, args)
-  if is_held == nil then
+  if is_held == nil and answer.code == "denied" then
+    return errors.new("denied", ("node '%s' may not write any map, so it gets no lease (rules of its certificate)"):format(node.name))
+  elseif is_held == nil then
     return answer
   elseif is_held and not self.is_closed then
     local ticket, fence = core.result_of(OP.acquire, answer)

@@ -109,7 +109,7 @@ local function conclude(map, key, encoded_key, request, deadline, pauses, ...)
   end
   pauses = pauses or backoff.new(RETRY_MIN, RETRY_MAX)
   if not pauses:sleep(deadline) then
-    local text = ("map:call: no owner of '%s' in map '%s' has taken the call in time"):format(key, map.name)
+    local text = ("map:call: '%s' in map '%s' has no owner that serves, or earlier calls have kept it busy"):format(key, map.name)
     return fail_unsent(errors.new("no_responder", text, { cause = errors.is(err) and err or read_err }))
   end
   return conclude(map, key, encoded_key, request, deadline, pauses, ask(map, key, encoded_key, request, deadline, true))

@@ -45,7 +45,7 @@ function M.renew(host)
     if host.has_offer then
       host.held_until = sent_at + math.min(ttl, host.ttl)
       host.changed:wake_all()
-      host.changed:wait_until(function() return host.ttl ~= ttl end, sent_at + ttl / RENEWALS)
+      host.changed:wait_until(function() return host.ttl ~= ttl or not host:is_held() end, sent_at + ttl / RENEWALS)
     else
       host.offer_number = host.offer_number + 1 -- The claims of an expired offer must never count again.
     end

@@ -224,7 +224,13 @@ local function await_turn(self)
   host.waiting_calls = host.waiting_calls + 1
   local _ <close> = defer(function() host.waiting_calls = host.waiting_calls - 1 end)
   self.turn = self.turn or semaphore.new(0)
-  return self.turn:acquire(core.now() + core.cap_timeout(assert(core.event()).left or 0)) ~= nil
+  local earlier = self.call
+  if self.turn:acquire(core.now() + core.cap_timeout(assert(core.event()).left or 0)) then
+    return true
+  elseif earlier and self.call == earlier and self.state == "active" then
+    warn(self, "was busy with one call until the next had timed out; holt tasks shows where it waits")
+  end
+  return false
 end
 
 ---@param self holt.Activation

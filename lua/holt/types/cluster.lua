@@ -595,7 +595,7 @@ function Map:own(f, options) end
 ---error, `err.may_have_run` says whether the handler has run or still can.
 ---@param key any
 ---@param request? any One value; put several into a table.
----@param options? holt.Timeout
+---@param options? { timeout?: number } Default: the handle's timeout.
 ---@return any ... What the handler returned.
 ---@return holt.Error? err not_found, no_responder, timeout, unreachable, remote_error, denied, too_large, limit, codec, closed
 function Map:call(key, request, options) end

@@ -19,7 +19,7 @@ end
 
 ---Wait for a change of the cluster. If the command ends first, a change that has not begun is withdrawn.
 ---@param call holt.api.Call
----@param change fun(opts: { timeout?: number }): any, holt.Error?
+---@param change fun(opts: table): any, holt.Error?
 ---@return any result
 local function await_change(call, change)
   local is_finished, result, err = call:while_caller_waits(function() return change({ timeout = call.timeout }) end)
