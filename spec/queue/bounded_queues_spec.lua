@@ -75,9 +75,9 @@ end
 function consume() queue:work(function(item) got[#got + 1] = item end) end
 ]]
 
-local function story(name, f)
+local function story(name, f, errors)
   it(name, function()
-    test.sim(name, { script = test.write("bounded.lua", SCRIPT), nodes = 1, clients = 1, seeds = 1 }, function(s)
+    test.sim(name, { script = test.write("bounded.lua", SCRIPT), nodes = 1, clients = 1, seeds = 1, errors = errors }, function(s)
       s:ready()
       f(s)
     end)
@@ -122,6 +122,22 @@ describe("a full queue", function()
     assert.same({ 1, 2, 3, 4 }, s:eval("n1", "got"))
   end)
 
+  story("costs a step no attempt, whether it returns or raises the refusal", function(s)
+    s:eval("c1", [[
+      assert(queue:push(1, 2))
+      flow = node:workflow("flow", { attempts = 1 }, function(w, input)
+        w:step("put", function()
+          if input == 3 then return queue:put(3) end
+          assert(queue:put(4))
+        end)
+      end)
+      assert(flow:start("a", 3) and flow:start("b", 4))]])
+    s:run(5)
+    s:eval("n1", "consume()")
+    s:run(10)
+    assert.same({ 1, 2, 3, 4 }, s:eval("n1", "table.sort(got) return got"))
+  end, "ignore")
+
   story("costs workers, runs and fan-outs no attempt", function(s)
     s:eval("c1", [[
       assert(queue:push(1, 2))
@@ -156,6 +172,20 @@ describe("the option max_jobs at running nodes", function()
     assert.same({ 2, 1 }, member:eval("{ #queue, queue:options().max_jobs }"))
   end)
 
+  it("fails the puts of its handle and an import until a hold is lifted #slow", function()
+    local member = test.start({ name = "m", script = SCRIPT, flags = { "--hold-version" } })
+    member:wait_for("queue and queue:ready()")
+    for _, call in ipairs({ "put(1)", "push(1)", "push(1, 2)" }) do
+      assert.equal("wrong_version", member:eval(("select(2, queue:%s).code"):format(call)))
+    end
+    local file = test.write("bound.jsonl", '{"object":"other","kind":"queue","settings":{"max_jobs":5,"attempts":3}}\n')
+    local code, output = shell(member, "import", file)
+    assert.equal(1, code, output)
+    assert.matches("wrong_version", output)
+    member:eval("assert(node:lift_hold())")
+    member:wait_for("queue:put(1)")
+  end)
+
   releases.one("HOLT_PREVIOUS", "is refused by the last release and during a hold", function(OLD, NEW)
     local given = { name = "m", script = SCRIPT:gsub("max_jobs", "concurrency"), env = { HOLT_HOLD_VERSION = "1" },
       flags = { "--data=" .. test.folder() .. "/held" } }
@@ -180,5 +210,11 @@ describe("the option max_jobs at running nodes", function()
     client:wait_for("node:ready(1)")
     assert.equal("full", client:eval("select(2, node:queue('q'):put(3)).code"))
     assert.is_true(client:eval("node:queue('q'):reserve():ack() and (node:queue('q'):put(3))"))
+    client:eval([[
+      local source = node:queue("source", { attempts = 1 })
+      tries = 0
+      source:work(function() tries = tries + 1 return node:queue("q"):put(4) end)
+      assert(source:put(1))]])
+    client:wait_for("tries > 1")
   end)
 end)

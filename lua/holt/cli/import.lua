@@ -253,11 +253,12 @@ end
 -- Stop unless the cluster would take this operation.
 ---@param carrier holt.Carrier
 ---@param of holt.ImportedObject
----@param sample { line: integer, item: string }
+---@param sample { line: integer, item: string, needs?: table }
 ---@return integer? replaces The jobs of a queue that has been in use.
 local function try(carrier, of, sample)
   local ok, answer = send(carrier, "try", of, sample.item)
-  while ok and answer.code == "wrong_version" and of.version ~= 2 do
+  local may_go_without = not (sample.needs and sample.needs.name == "max_jobs") -- An older form would lose the other options too.
+  while may_go_without and ok and answer.code == "wrong_version" and of.version ~= 2 do
     of.version = (of.version or 4) - 1
     ok, answer = send(carrier, "try", of, sample.item)
   end

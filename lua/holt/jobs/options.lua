@@ -36,6 +36,7 @@ local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while the cluster i
 ---@field run? holt.Scope The last run of the script for which `own` was stored.
 ---@field stored? holt.QueueValues The stored options that were last read.
 ---@field closing holt.Gate It opens when the handle is closed.
+---@field bound_refusal? string Why the cluster's version has no `max_jobs`. The handle adds no job meanwhile.
 ---@field is_storing? boolean A task still tries that.
 ---@field are_lost? boolean The queue has lost its stored `remember`. Each workflow stores one, so its queue was destroyed.
 ---@field has_doubted_export? boolean A warning has said that an export may lack `own`.
@@ -326,6 +327,11 @@ local function persist(queue, run, release)
     if err and not has_warned and (code == "denied" or code == "full" or code == "wrong_version" and needs_store) then
       has_warned = true
       core.log("warn", ("%s: queue '%s': its options are not stored: %s"):format(queue.node.name, queue.name, tostring(err)))
+    end
+    if ok then
+      queue.settings.bound_refusal = nil
+    elseif code == "wrong_version" and queue.settings.own.max_jobs then
+      queue.settings.bound_refusal = tostring(err and err.message)
     end
     if ok or LASTING[code] then
       break

@@ -4,6 +4,7 @@ local clock = require("holt.cluster.clock")
 local codecs = require("holt.objects.codecs")
 local contents = require("holt.jobs.contents")
 local core = require("holt.core")
+local errors = require("holt.errors")
 local fields = require("holt.jobs.fields")
 local jobs = require("holt.jobs.job")
 local must = require("holt.util.must")
@@ -248,6 +249,9 @@ local function put_by_options(self, item, opts, context)
   end
   if self.is_beginning then
     timeout = queue_options.await(self, timeout)
+  end
+  if self.settings.bound_refusal then
+    return errors.fail("wrong_version", self.settings.bound_refusal)
   end
   local done, found = send(self, item, context, replies, timeout, opts.fence, M.operation(self, opts))
   if done == nil and found.code == "wrong_version" and opts.at then

@@ -5,6 +5,7 @@ local cluster_status = require("holt.cluster.status")
 local codecs = require("holt.objects.codecs")
 local contents = require("holt.jobs.contents")
 local core = require("holt.core")
+local errors = require("holt.errors")
 local initial = require("holt.objects.initial")
 local jobs = require("holt.jobs.job")
 local lease_watch = require("holt.jobs.lease_watch")
@@ -60,7 +61,11 @@ local Queue = object.class()
 local after_initial = queue_options.after_initial
 
 local function push_list(self, list)
-  return object.run(self, list, after_initial(self, core.cap_timeout(self.timeout)), nil, false, not self.splits_pushes)
+  local timeout = after_initial(self, core.cap_timeout(self.timeout))
+  if self.settings.bound_refusal then
+    return errors.fail("wrong_version", self.settings.bound_refusal)
+  end
+  return object.run(self, list, timeout, nil, false, not self.splits_pushes)
 end
 
 local function push_in_span(self, list, span)
@@ -81,7 +86,11 @@ function Queue:push(...)
   if count == 1 and not context then
     local item = ...
     object.check_value(self, "push", item, "item")
-    local ok, err = write(self[1], OP.push, after_initial(self, core.cap_timeout(self.timeout)), nil, item)
+    local timeout = after_initial(self, core.cap_timeout(self.timeout))
+    if self.settings.bound_refusal then
+      return errors.fail("wrong_version", self.settings.bound_refusal)
+    end
+    local ok, err = write(self[1], OP.push, timeout, nil, item)
     return ok, err
   end
   if count > 1 then

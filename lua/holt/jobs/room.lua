@@ -85,7 +85,7 @@ local function take_turn(turns, deadline)
   return (select(2, waiter:wait()))
 end
 
----End the waits that are beyond their deadline with the error of an earlier put, if that concerns them too.
+---If the queue is full or the quorum is lost, fail the waiting puts that are overdue.
 ---@param turns holt.PutTurns
 ---@param err holt.Error
 local function dismiss_overdue(turns, err)

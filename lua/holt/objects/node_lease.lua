@@ -104,7 +104,7 @@ local function watch(self, hold)
   end
 end
 
----A place whose answer is lost has no entries, and expires by itself.
+---If the reply is lost, the unused permit expires by itself.
 ---@param self holt.NodeLease
 ---@param deadline number
 ---@return holt.Error|nil

@@ -145,7 +145,9 @@ static void pass_answer(const struct relay *relay, struct holt_buf bytes) {
   bool is_error = is_read && answer.type == HOLT_ANSWER_ERROR;
   bool is_bounded = is_error && answer.bounded.len > 0;
   if (is_bounded && !(relay->conn->features & HOLT__KNOWS_BOUNDS)) {
-    send_answer(relay->conn, relay->number, HOLT_EQUOTA, true, holt_buf_text(HOLT_BOUND_REFUSAL));
+    /* A worker before 0.8 spends no attempt if the error has the words of the quota. */
+    const char *text = "the cluster's state is full for this queue: " HOLT_BOUND_REFUSAL;
+    send_answer(relay->conn, relay->number, HOLT_EQUOTA, true, holt_buf_text(text));
     return;
   }
   if (is_error && answer.code == HOLT_EQUOTA && !is_bounded) {

@@ -122,7 +122,7 @@ static bool is_consistent(const struct holt__command_view *view) {
   return true;
 }
 
-/* A refusal differs from that of the quota by the object's number plus one, which its name follows. */
+/* A bound's refusal carries the object's index plus one, and then its name. The quota's carries 0. */
 static bool check_bounds(struct holt__run *run, struct holt__command_view *view) {
   for (uint32_t i = 0; i < view->object_count; i++) {
     /* `resolve` has set it. NOLINTNEXTLINE(clang-analyzer-core.uninitialized.Assign) */

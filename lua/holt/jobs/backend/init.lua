@@ -49,7 +49,7 @@ end
 
 --- At a client --------------------------------------------------------------------------------------------------------
 
----After a move the next member begins the wait anew, so the client keeps the time.
+---A failover restarts the member's wait, so the client tracks the deadline.
 ---@type fun(queue: holt.Queue, wait: number): boolean|nil, holt.Error?
 local function ask_for_room(queue, wait)
   local deadline = core.now() + wait

@@ -112,7 +112,7 @@ static bool look_at_name(void *arg, struct holt_buf name) {
   return false;
 }
 
-/* A node that may write anything needs no rule for the semaphore behind its own `lease = node`. */
+/* A node with any write permission needs no rule for the semaphore behind its own `lease = node`. */
 static bool is_own_lease(const struct holt_link *link, struct holt_buf name) {
   char own[256];
   snprintf(own, sizeof own, "lock:holt.node.%.240s", holt_link_name(link));

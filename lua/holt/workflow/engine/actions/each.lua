@@ -41,6 +41,7 @@ local ERRORS_MAX, ERROR_BYTES = 10, 500
 
 ---@class holt.workflow.LeasedRun
 ---@field turn_items? integer Replaces TURN_ITEMS, after a turn was too large for one transaction, or for a bounded queue.
+---@field regrows_turn? boolean A full queue has lowered `turn_items`, so each full turn doubles it again.
 ---@field is_target_full? boolean The next turn begins no item, and waits for an open one to make room.
 
 ---@class holt.workflow.Turn
@@ -243,10 +244,13 @@ local function advance(run, call, turn)
     return false
   elseif quota.is_queue_full(err) and size > 1 then
     run.turn_items = size // 2
+    run.regrows_turn = true
     return false
   elseif quota.is_queue_full(err) and turn.launches[1] and turn.open[1] then
     run.is_target_full = true
     return false
+  elseif ok and run.regrows_turn and size == run.turn_items then
+    run.turn_items = math.min(TURN_ITEMS, 2 * size)
   end
   return ok, err
 end

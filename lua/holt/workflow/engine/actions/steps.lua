@@ -54,7 +54,7 @@ local function fill(run, call, record, ...)
   if why and not first and workers.has_caught_cancel(run.worker, why) then
     error(why, 0)
   elseif first == nil and errors.is(why) then
-    return "failed", errors.new(why.code, ("%s: %s"):format(replays.words(call), why.message))
+    return "failed", errors.new(why.code, ("%s: %s"):format(replays.words(call), why.message), { full_queue = why.full_queue })
   elseif first == nil and why ~= nil then
     return "failed", ("%s: %s"):format(replays.words(call), store.text_of(why))
   end
@@ -78,8 +78,10 @@ end
 local function error_of(run, call, caught)
   local raised = caught.value
   local code, text = "script_error", errors.text(raised)
+  local fields = { cause = raised, traceback = caught.traceback }
   if errors.is(raised) then
     code, text = raised.code, raised.message
+    fields.full_queue = raised.full_queue
   end
   if code == "canceled" then
     return raised
@@ -89,7 +91,7 @@ local function error_of(run, call, caught)
   if not text:find(":%d+: ") then
     text = ("%s: %s"):format(run.replay:line(), text)
   end
-  return errors.new(code, ("%s: %s"):format(replays.words(call), text), { cause = raised, traceback = caught.traceback })
+  return errors.new(code, ("%s: %s"):format(replays.words(call), text), fields)
 end
 
 ---@class holt.workflow.Job
