@@ -47,7 +47,8 @@ end
 local function save_and_restore(node, data)
   local file = test.folder() .. "/saved.backup"
   node:wait_output("holt backup FILE %-%-local %-%-journals")
-  assert.matches(("'%s' were deleted"):format(data), node:output(), 1, true)
+  -- A member may miss its identity before a write misses the log.
+  assert.matches("'" .. data:gsub("%p", "%%%0") .. "[^']*' %l+ deleted", node:output())
   shell("backup", file, "--local", "--journals", "--control", node.control)
   node:stop()
   shell("restore", file, "--data", data, "--replace")

@@ -46,6 +46,13 @@ local objects = {
 }
 local nats = holt.nats { url = "nats://" .. silent:address(), timeout = 0.01 }
 objects.Subscription, objects.Channel = { (node:subscribe("s", nothing)) }, { holt.channel(1) }
+local rooms = node:map("rooms")
+objects.Owners = { (rooms:own(function(_, owner)
+  objects.Owner = { owner }
+  owner:serve(nothing)
+end)) }
+assert(rooms:set("lobby", true))
+rooms:call("lobby", nil, { timeout = 60 })
 objects.ChannelWorkers = { holt.channel(1):work(nothing) }
 objects.Nats, objects.NatsSubscription = { nats }, { nats:subscribe("a", nothing) }
 objects.NatsFeed = { nats:feed(log, { stream = "S", subject = "a" }) }

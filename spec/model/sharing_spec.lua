@@ -1,6 +1,5 @@
 -- Each history of a queue runs twice: with shared log entries, and in a cluster that is held at a version without them.
 -- A history is a list of turns. In a turn many callers put at once, and workers end their jobs.
-local releases = require("spec.helper.releases")
 local steps = require("spec.model.steps")
 local test = require("holt.test")
 
@@ -140,7 +139,7 @@ end
 ---@return integer entries Of the log, for all turns.
 local function play(turns, is_client, is_held)
   local seen, entries
-  local script = test.write("sharing.lua", releases.HOLD_AT_6 .. SCRIPT)
+  local script = test.write("sharing.lua", 'require("holt.cluster.settings").barred_version = 7 ' .. SCRIPT)
   local given = { script = script, clients = 1, seeds = 1, options = { hold_version = is_held } }
   test.sim("a history", given, function(s)
     s:ready()
