@@ -86,6 +86,11 @@ local STREAMS = {
   end },
 }
 
+-- The system enlarges the buffer of a socket that is read quickly. So even the reading ahead of an idle peer can make room for everything.
+local function freeze(peer)
+  peer.stream:hold()
+end
+
 -- The system resets a connection whose closed end gets an answer.
 local function read_slowly_and_answer(peer)
   local read = peer.read_line or peer.receive
@@ -134,6 +139,8 @@ for _, ending in ipairs(ENDINGS) do
         if ending.stream == "delivered" then
           program:wait_output("ending")
           assert.equal(BACKLOG, read_slowly_and_answer(peer))
+        elseif ending.stream == "warned" and transport.warning == UNSENT then
+          freeze(peer)
         end
         assert_end(program, ending, ending.stream == "warned" and transport.warning)
       end)
