@@ -284,9 +284,10 @@ end
 ---@param request holt.EmitterRequest
 function Queue:release(request, heard, err, arrival)
   local pool = self.pool
+  local calls = request.calls - 1
   end_call(self, pool, request.size, heard, arrival)
-  request.calls = request.calls - 1
-  if request.calls == 0 then
+  request.calls = calls
+  if calls == 0 then
     pool.bytes = pool.bytes - request.size
     if request.payload then
       core.payload_close(request.payload)
@@ -351,7 +352,7 @@ function Queue:finish(receiver, request, heard, err, arrival)
   elseif not (request.event or arrival) then
     compat.split(self, receiver, request, request.emitter.timeout)
   end
-  return self:release(request, heard, err, arrival)
+  return Queue.release(self, request, heard, err, arrival)
 end
 
 local post_count = 0
@@ -377,7 +378,7 @@ function Pool:post(receivers, subjects, request, timeout)
         queue.last_arrival = arrival
       end
     end
-    return queue:finish(receiver, request, heard, err, arrival)
+    return Queue.finish(queue, receiver, request, heard, err, arrival)
   end
   local body = request.payload or request.fields ---@cast body -nil
   local ok, err = node_post(self.node, subjects, timeout, on_reply, request.context, body, request.absence_max)
@@ -394,8 +395,8 @@ end
 ---@type fun(receivers: holt.Receiver[], request: holt.EmitterRequest, timeout: number)
 function M.send(receivers, request, timeout)
   local pool = request.emitter.node._send_pool ---@cast pool -nil
-  local subjects, needs_compat = pool:charge(receivers, request)
-  pool:post(receivers, subjects, request, timeout)
+  local subjects, needs_compat = Pool.charge(pool, receivers, request) -- Hot paths save the lookup through the metatable.
+  Pool.post(pool, receivers, subjects, request, timeout)
   if needs_compat then
     for i, receiver in ipairs(receivers) do
       if not subjects[i] then
