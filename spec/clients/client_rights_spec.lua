@@ -48,13 +48,13 @@ describe("a client with rules", function()
     end
   end)
 
-  it("needs only the right to write a map for its own lease, and cannot take that of another node", function()
+  it("needs only the right to write a map for its own lease, which gives it no lock or map", function()
     keys("init")
     local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }
     local panel = start("panel", hub, "", keys("issue", "panel", "use shop", "write seats"))
     panel:eval([[assert(node:map("seats"):set("a", 1, { lease = node }))]])
-    assert.equal("denied", panel:eval([[select(2, node:lock("holt.node.hub")).code]]))
-    assert.equal("denied", panel:eval([[select(2, node:map("lock:holt.node.panel"):set(1, 1)).code]]))
+    assert.equal("denied", panel:eval([[select(2, node:lock("holt.node.panel")).code]]))
+    assert.equal("denied", panel:eval([[select(2, node:map("holt.lease:panel"):set(1, 1)).code]]))
   end)
 
   it("subscribes and publishes without a warning, and leaves the subscription of a live namesake alone", function()

@@ -154,6 +154,25 @@ describe("a lease", function()
     end)
   end)
 
+  it("shares nothing with a script's lock, whatever its name", function()
+    simulate(function(s)
+      s:eval("n1", "sit('ada') locks = { assert(node:lock('holt.node.n1')), assert(node:lock('holt.lease:n1')) }")
+      assert.same({ 3, 3 }, { s:eval("n1", "#node:objects()"), s:eval("c1", "assert(node:barrier()) return #node:objects()") })
+    end)
+  end)
+
+  it("of a wrong type is ignored by a transaction, or raises with the safe defaults", function()
+    for _, options in ipairs({ {}, { defaults = "0.6" } }) do
+      simulate(function(s)
+        for _, write in ipairs({ "set(seats, 'a', 1, { lease = true })", "insert(seats, 'b', 1, { lease = {} })" }) do
+          assert.equal(not options.defaults, (s:eval("n1", "(pcall(node.txn, node, function(t) t:" .. write .. " end))")))
+        end
+        assert.equal(options.defaults and "" or "a b", keys(s))
+        assert.equal(options.defaults and 0 or 2, select(2, s:output("n1"):gsub("an option is ignored", "")))
+      end, options)
+    end
+  end)
+
   it("is a lock or the node, comes without a ttl, and adds no object to the list", function()
     simulate(function(s)
       assert.is_false((s:eval("n1", "pcall(seats.set, seats, 'k', 1, { lease = { fence = 1 } })")))

@@ -178,12 +178,17 @@ describe("the option max_jobs at running nodes", function()
     for _, call in ipairs({ "put(1)", "push(1)", "push(1, 2)" }) do
       assert.equal("wrong_version", member:eval(("select(2, queue:%s).code"):format(call)))
     end
+    for _, body in ipairs({ "t:put(queue, 1)", "t:push(queue, 1)", "t:pop(queue) t:put(queue, 1, { id = 'a' })" }) do
+      assert.equal("wrong_version", member:eval(("select(2, node:txn(function(t) %s end)).code"):format(body)))
+    end
+    member:eval("assert(node:txn(function(t) t:pop(queue) t:put(node:queue('free'), 1) end))")
     local file = test.write("bound.jsonl", '{"object":"other","kind":"queue","settings":{"max_jobs":5,"attempts":3}}\n')
     local code, output = shell(member, "import", file)
     assert.equal(1, code, output)
     assert.matches("wrong_version", output)
     member:eval("assert(node:lift_hold())")
     member:wait_for("queue:put(1)")
+    member:eval("assert(node:txn(function(t) t:put(queue, 2) end))")
   end)
 
   releases.one("HOLT_PREVIOUS", "is refused by the last release and during a hold", function(OLD, NEW)

@@ -9,6 +9,7 @@
 -- @module holt.jobs.options
 local core = require("holt.core")
 local errors = require("holt.errors")
+local extensions = require("holt.objects.txn.extensions")
 local fields = require("holt.jobs.fields")
 local initial = require("holt.objects.initial")
 local lists = require("holt.util.lists")
@@ -312,6 +313,19 @@ function M.abandon(queue)
   end
 end
 
+---The error for a transaction that adds a job through a handle whose `max_jobs` the cluster has refused.
+---@param draft holt.Draft
+---@return holt.Error|nil
+local function refuse_unbounded(draft)
+  local place, queue = draft:next_puts(0, true)
+  while place do
+    if queue.settings and queue.settings.bound_refusal then
+      return errors.new("wrong_version", queue.settings.bound_refusal)
+    end
+    place, queue = draft:next_puts(place, true)
+  end
+end
+
 ---@param queue holt.Queue
 ---@param run holt.Scope
 ---@param release fun()
@@ -332,6 +346,7 @@ local function persist(queue, run, release)
       queue.settings.bound_refusal = nil
     elseif code == "wrong_version" and queue.settings.own.max_jobs then
       queue.settings.bound_refusal = tostring(err and err.message)
+      extensions.check_draft = refuse_unbounded
     end
     if ok or LASTING[code] then
       break

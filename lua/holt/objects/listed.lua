@@ -9,7 +9,7 @@ local kinds = require("holt.objects.object.kinds")
 local M = {}
 
 local FLEET = "holt.clients"
-local NODE_LEASE = "^lock:holt%.node%." -- The semaphores behind `lease = node` are left out too.
+local NODE_LEASE = "^holt%.lease:" -- The semaphores behind `lease = node` are left out too. Those of scripts begin with "lock:".
 local DEFAULT_CODECS = "\1\1" -- MessagePack for keys and values.
 local AFTER_RECORDS = "\xA7client0" -- In MessagePack, the first key that follows all keys with the prefix "client/".
 local SAMPLE = 10 -- Entries that are examined at the start of the map, and after its records.

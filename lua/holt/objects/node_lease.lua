@@ -14,7 +14,7 @@ local M = {}
 
 local OP = object.ops("semaphore")
 local VERSION = 8
-local PREFIX = "lock:holt.node." -- A node needs no permission for its own semaphore: see cluster/peers/rights.c.
+local PREFIX = "holt.lease:" -- No lock of a script has this prefix. A node needs no permission for its own: see cluster/peers/rights.c.
 local TTL = 10 -- seconds
 local RETRY_PAUSE = 0.2 -- seconds
 local RELEASE_TIMEOUT = 1 -- seconds

@@ -173,10 +173,11 @@ function Draft:set_context(context) end
 
 ---The next object after `place` with puts whose context is not decided.
 ---@param place integer
+---@param wants_all? boolean Puts with a context count too.
 ---@return integer|nil place
 ---@return any handle
 ---@return integer count Of those puts.
-function Draft:next_puts(place) end
+function Draft:next_puts(place, wants_all) end
 
 ---Decide the context of those puts.
 ---@param place integer

@@ -135,6 +135,10 @@ function M.run(t, draft, state, body, fence)
   elseif t.results and state == "writes" then
     warnings.check_commit(t._wrapped or body, t.results)
   end
+  local refusal = extensions.check_draft and extensions.check_draft(draft)
+  if refusal then
+    return "failed", refusal
+  end
   if t.counters then
     counters.require_room(t, draft)
   end

@@ -102,7 +102,10 @@ end
 ---@return boolean? is_leased
 local function expiry_of(t, place, handle, call, opts)
   if opts.lease then
-    return require("holt.objects.entry_lease").require_held(t, place, call, opts), true
+    local entry_lease = require("holt.objects.entry_lease")
+    if entry_lease.tolerate(call, t.node, opts.lease) then
+      return entry_lease.require_held(t, place, call, opts), true
+    end
   end
   local ttl = opts.ttl or handle.ttl
   if ttl and ttl > 0 then

@@ -115,7 +115,7 @@ static bool look_at_name(void *arg, struct holt_buf name) {
 /* A node with any write permission needs no rule for the semaphore behind its own `lease = node`. */
 static bool is_own_lease(const struct holt_link *link, struct holt_buf name) {
   char own[256];
-  snprintf(own, sizeof own, "lock:holt.node.%.240s", holt_link_name(link));
+  snprintf(own, sizeof own, "holt.lease:%.244s", holt_link_name(link));
   return holt_buf_is_equal(name, holt_buf_text(own)) && holt_link_may_any(link, HOLT_MAY_WRITE);
 }
 
