@@ -348,6 +348,14 @@ for _, place in ipairs { "member", "client" } do
       ok(table.unpack(request))
     end)
 
+    it("answers 413 to a batch that is larger than max_jobs", function()
+      assert(node:queue("mail"):configure({ max_jobs = 1 }))
+      for _, headers in ipairs({ {}, { ["Idempotency-Key"] = "large" } }) do
+        local response = send("POST", "/queues/mail/jobs", { jobs = { { body = 1 }, { body = 2 } } }, headers)
+        assert.same({ 413, "full", "mail" }, { response.status, response:json().code, response:json().full_queue })
+      end
+    end)
+
     it("warns that null does not remove an option", function()
       assert(node:queue("mail", { concurrency = 1 }):ready())
       local log = stub(require("holt.core"), "log")

@@ -97,6 +97,23 @@ for _, here in ipairs({ "n1", "c1" }) do
       assert.equal("full", s:eval(here, "ends[5]"))
     end)
 
+    story("report a known id as a duplicate, also behind another put", function(s)
+      local number = s:eval(here, "assert(queue:put(1)) return select(2, queue:put(2, { id = 'a' }))")
+      s:eval(here, "produce(3, 900)")
+      for _, wait in ipairs({ 0, 1 }) do
+        assert.same({ false, number }, s:eval(here, ("{ queue:put(4, { id = 'a', wait = %d }) }"):format(wait)))
+        assert.equal("full", s:eval(here, ("select(2, queue:put(4, { id = 'b', wait = %d })).code"):format(wait)))
+      end
+    end)
+
+    story("name their queue when the node closes", function(s)
+      s:eval(here, "assert(queue:push(1, 2)) holt.go(function() print('ended', select(2, queue:put(3, { wait = 900 }))) end)")
+      s:run(1)
+      s:eval(here, "holt.go(function() holt.sleep(0.1) node:close() holt.sleep(900) end)")
+      s:run(30)
+      assert.matches("ended[^\n]*queue 'q'[^\n]*closed", s:output(here))
+    end)
+
     story("are woken by a higher bound, a clear and a close", function(s)
       s:eval(here, "for i = 1, 8 do produce(i, 900) end")
       for _, step in ipairs({ { "queue:configure { max_jobs = 3 }", 3 }, { "queue:clear()", 6 }, { "queue:close()", 8 } }) do
@@ -121,6 +138,41 @@ describe("a full queue", function()
     s:run(1)
     assert.same({ 1, 2, 3, 4 }, s:eval("n1", "got"))
   end)
+
+  for _, retry in ipairs({ "false", "true" }) do
+    story("makes the puts of a schedule wait, with retry = " .. retry, function(s)
+      s:eval("c1", "retry = " .. retry)
+      s:eval("c1", [[
+        assert(queue:put(1) and queue:put(2))
+        node:every({ id = "hourly", interval = 3600, retry = retry }, function()
+          table.insert(ends, select(2, queue:put(0, { wait = 0 })).code)
+          holt.all { function() queue:put(3) end, function() queue:put(4, { key = "k" }) end }
+        end)]])
+      s:run(s:eval("c1", "3600 - node:time() % 3600 + 100"))
+      s:eval("n1", "consume()")
+      s:run(5)
+      assert.same({ 1, 2, 3, 4 }, s:eval("n1", "table.sort(got) return got"))
+      assert.same({ "full" }, s:eval("c1", "ends"))
+    end)
+  end
+
+  story("costs an attempt only for a batch that can never fit", function(s)
+    s:eval("c1", [[
+      assert(queue:push(1))
+      source = node:queue("source", { attempts = 1 })
+      source:work(function(items) return queue:push(table.unpack(items)) end)
+      assert(source:push({ 2, 3 }, { 4, 5, 6 }))
+      tries = 0
+      local flow = node:workflow("flow", { attempts = 1 }, function(w)
+        w:step("push", function() tries = tries + 1 return queue:push(7, 8, 9) end)
+      end)
+      assert(flow:start("a"))]])
+    s:run(10)
+    s:eval("n1", "consume()")
+    s:run(5)
+    assert.same({ 1, 2, 3 }, s:eval("n1", "got"))
+    assert.same({ 1, 1 }, s:eval("c1", "{ #node:queue('source.dead'), tries }"))
+  end, "ignore")
 
   story("costs a step no attempt, whether it returns or raises the refusal", function(s)
     s:eval("c1", [[

@@ -2156,7 +2156,7 @@ export class Worker {
     } catch (error) {
       if (!job._isCanceled) this.#warn(`job ${job.id} has failed`, error);
       job._span?.fail(error);
-      const lacksRoom = error instanceof HoltError && error.fullQueue; // A full queue costs no attempt.
+      const lacksRoom = error instanceof HoltError && error.fullQueue && error.status === 503; // A full queue costs no attempt.
       if (lacksRoom) return job._outcome ?? { verb: "snooze", fields: '"seconds":1' };
       return job._outcome ?? failure("nack", error instanceof Error || typeof error === "string" ? error : inspect(error));
     }

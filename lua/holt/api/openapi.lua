@@ -39,6 +39,9 @@ local function failures(operation, method)
   for _, code in ipairs(operation.errors) do
     add(code, operation.statuses and operation.statuses[code] or places.STATUSES[code])
   end
+  if operation.name == "job_put" then -- A batch may be larger than `max_jobs`.
+    add("full", 413)
+  end
   for code, status in pairs(method ~= "GET" and KEY_ERRORS or {}) do
     add(code, status)
   end

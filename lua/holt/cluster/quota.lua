@@ -17,6 +17,10 @@ local AGAIN = 1 -- seconds between two proposals of a quota
 local ALERT_PERCENT = 80
 local REFUSAL = "the cluster's state is full" -- see holt_cluster_refusal
 
+---The tasks that run the function of a schedule without `retry`. Their puts wait for room under `max_jobs`.
+---@type table<any, true>
+M.schedule_tasks = {}
+
 ---@param may_use true|nil
 ---@return holt.Guard
 local function allow_reserve(may_use)
@@ -45,11 +49,18 @@ function M.is_refusal(err)
   return errors.has_code(err, "full") and not err.full_queue and tostring(err.message):find(REFUSAL, 1, true) ~= nil
 end
 
----Whether the option `max_jobs` of a queue has refused a write with this error.
+---Whether a write has failed because it alone adds more than `max_jobs`. Waiting for room does not help.
+---@param err any
+---@return boolean
+function M.never_fits(err)
+  return errors.has_code(err, "full") and err.full_queue ~= nil and err.http_status == 413
+end
+
+---Whether the option `max_jobs` of a queue has refused a write that can fit later.
 ---@param err any
 ---@return boolean
 function M.is_queue_full(err)
-  return errors.has_code(err, "full") and type(err.full_queue) == "string"
+  return errors.has_code(err, "full") and type(err.full_queue) == "string" and not M.never_fits(err)
 end
 
 ---Whether the state is so near its quota, or beyond it, that it needs attention.

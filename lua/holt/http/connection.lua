@@ -222,6 +222,9 @@ local function encode(status, body, headers)
   elseif status == nil and body ~= nil then
     local err = body
     status = errors.is(err) and STATUSES[err.code] or error(err, 0)
+    if err.full_queue then -- A batch that can never fit has its own status.
+      status = err.http_status or status
+    end
     body = select(2, responses.refusal(status, err.message))
     body.code, body.may_have_run = err.code, invoke.for_caller(err).may_have_run
   elseif status == nil or status == true then

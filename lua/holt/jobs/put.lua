@@ -26,6 +26,7 @@ local ms = jobs.ms
 
 local PUT_RULES = tables.merged(fields.by_name(fields.with(fields.JOB, "is_option")), { timeout = { "seconds" }, fence = { "integer" } })
 local WAITING_RULES = tables.merged(PUT_RULES, { wait = { "seconds" } }) -- Only `queue:put` can wait.
+local UNTIL_ROOM = { wait = math.huge }
 local FIRST_VERSION = 2 -- of the cluster that has `put`
 
 ---@type table<holt.Queue, true> A put has worked with these handles, so all members support it.
@@ -224,21 +225,27 @@ local function send(self, item, context, replies, timeout, fence, version, op, .
   end)
 end
 
+---@param err holt.Error
+---@return boolean
+local function waits_by_default(err)
+  return err.full_queue ~= nil and require("holt.jobs.room").is_in_schedule()
+end
+
 ---@param self any
 ---@param item any
 ---@param opts any
 ---@param context string|nil
+---@param has_turn? boolean This is one attempt of a put that waits.
 ---@return boolean|nil done
 ---@return any number_or_err
-local function put_by_options(self, item, opts, context)
+local function put_by_options(self, item, opts, context, has_turn)
   if opts == nil then
     opts = {}
   end
   local replies, timeout = M.check(self, "queue:put", opts, WAITING_RULES), opts.timeout
-  if opts.wait then
-    local once = tables.merged(opts)
-    once.wait = nil
-    return require("holt.jobs.room").put(self, opts.wait, function() return put_by_options(self, item, once, context) end)
+  if opts.wait and not has_turn then
+    local copy = tables.merged(opts)
+    return require("holt.jobs.room").put(self, copy, function() return put_by_options(self, item, copy, context, true) end)
   end
   if (opts.at or opts.expires) and clock.state(self.node) == "unknown" then
     timeout = clock.await(self.node, timeout or core.cap_timeout(self.timeout))
@@ -256,6 +263,8 @@ local function put_by_options(self, item, opts, context)
   local done, found = send(self, item, context, replies, timeout, opts.fence, M.operation(self, opts))
   if done == nil and found.code == "wrong_version" and opts.at then
     return send(self, item, context, replies, timeout, opts.fence, M.operation(self, opts, true))
+  elseif done == nil and not has_turn and waits_by_default(found) then
+    return put_by_options(self, item, tables.merged(opts, UNTIL_ROOM), context)
   end
   return done, found
 end
@@ -289,6 +298,8 @@ function M.put(self, item, opts, surplus)
     local done, found = core.queue_put(self[1], OP.put, core.cap_timeout(self.timeout), item, context)
     if done then
       return true, found
+    elseif done == nil and waits_by_default(found) then
+      return put_by_options(self, item, UNTIL_ROOM, context)
     end
     return object.applied(numbered, self, done, found)
   end

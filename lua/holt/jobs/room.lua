@@ -4,10 +4,12 @@
 -- - A refused put keeps its turn, and waits at a member until a job has left or the bound has changed. That adds nothing to the log.
 -- - Another handle may take the room first. The put then waits again.
 -- @module holt.jobs.room
+local branches = require("holt.script.branches")
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local leases = require("holt.objects.txn.leases")
 local object = require("holt.objects.object")
 local quota = require("holt.cluster.quota")
 local results = require("holt.jobs.results")
@@ -95,19 +97,48 @@ local function dismiss_overdue(turns, err)
   end
 end
 
+---The result of a put whose time has ended behind another. It only reads, because a write could overtake that put.
+---@param queue holt.Queue
+---@param opts { id?: string, timeout?: number }
+---@param earlier holt.Error Of the other put.
+---@return false|nil done
+---@return any number_or_err
+local function conclude_unsent(queue, opts, earlier)
+  local timeout = opts.timeout or core.cap_timeout(queue.timeout)
+  if opts.id and earlier.full_queue and core.cluster_wait(queue.node, "barrier", timeout) then
+    local number = queue.node.backend.find_duplicate(queue, opts.id, timeout)
+    if number then
+      return false, number
+    end
+  end
+  return errors.fail(earlier.code, earlier.message, { full_queue = earlier.full_queue })
+end
+
+---Whether the function of a schedule is running. Its puts wait by default, because running it again would repeat its other effects.
+---@return boolean
+function M.is_in_schedule()
+  local task = core.current()
+  task = branches.callers[task] or task
+  local job = leases.by_task[task]
+  if job then
+    return job.queue.name:find("^holt%.schedule%.") ~= nil
+  end
+  return quota.schedule_tasks[task] == true
+end
+
 ---Call `send` in its turn, and again whenever the queue has room after a refusal.
 ---@param queue holt.Queue
----@param wait number Seconds.
+---@param opts { wait: number, id?: string, timeout?: number }
 ---@param send fun(): boolean|nil, any
 ---@return boolean|nil done
 ---@return any number_or_err
-function M.put(queue, wait, send)
-  local deadline = core.now() + wait
+function M.put(queue, opts, send)
+  local deadline = core.now() + opts.wait
   local turns = turns_of[queue] or { waiters = wait_queue.new(nil, pass_turn), is_taken = false }
   turns_of[queue] = turns
   local earlier = take_turn(turns, deadline)
   if earlier then
-    return errors.fail(earlier.code, earlier.message, { full_queue = earlier.full_queue })
+    return conclude_unsent(queue, opts, earlier)
   end
   local _ <close> = defer(pass_turn, turns)
   while true do
@@ -122,7 +153,9 @@ function M.put(queue, wait, send)
     turns.refusal = found
     local may_retry, err = queue.node.backend.await_room(queue, deadline - core.now())
     turns.refusal = nil
-    if not may_retry then
+    if errors.has_code(err, "closed") then
+      return object.fail(queue, "closed", "it was closed while a put waited for room; the job was not enqueued")
+    elseif not may_retry then
       return nil, err or found
     end
   end

@@ -40,7 +40,11 @@ return function(intake, f, topic, payload, is_retained, qos)
     elseif not errors.is(err) then
       return invoke.log_failure(intake.record, err)
     end
-    if message.qos == 0 or intake.state == "closed" or not (errors.is(err) and errors.is_transient(err, table.unpack(OUTAGES))) then
+    local is_outage = errors.is(err) and errors.is_transient(err, table.unpack(OUTAGES))
+    if is_outage and err.full_queue then
+      is_outage = err.http_status ~= 413 -- A batch that is larger than `max_jobs` never fits.
+    end
+    if message.qos == 0 or intake.state == "closed" or not is_outage then
       core.name_task(intake.subscriber.worker --[[@as holt.Task]], ("MQTT handler of %q"):format(topic), f)
       error(err, 0)
     elseif not pauses then

@@ -320,9 +320,11 @@ local function run(self, due, claim_seconds)
     local own = { current = core.current(), cancel = core.canceler(), overrun = 0 }
     local _ <close> = defer(function()
       self.ran = { from = due, to = clock.now(self.node) }
+      quota.schedule_tasks[own.current] = nil
       end_run(self, own)
       ended:open()
     end)
+    quota.schedule_tasks[own.current] = true
     self.runs[own] = true
     core.go_quiet(watch_run, self, own, due, ended)
     local _ <close> = self._marks and keep_mark(self, due, claim_seconds)

@@ -837,6 +837,13 @@ function core.queue_names(node, idle_max) end
 ---@return holt.QueueFigures|nil
 function core.queue_summary(node, name) end
 
+---At a member: the number with which a put of this id would be refused as a duplicate.
+---@param node holt.Node
+---@param name string
+---@param id string
+---@return integer|nil
+function core.queue_duplicate(node, name, id) end
+
 ---@param box holt.Box
 ---@param count? integer
 ---@param omits_letters? boolean

@@ -32,7 +32,9 @@ int holt_cluster_check_room(const struct holt_cluster *cluster, struct holt_buf 
 /* Describes a write that the bound of a queue has refused. That has the same code as the quota. */
 #define HOLT_BOUND_REFUSAL                                                                                   \
   "the write would exceed the queue's option max_jobs; nothing was done; try again when workers have "       \
-  "finished jobs, and split a batch that is larger than max_jobs"
+  "finished jobs"
+#define HOLT_BATCH_REFUSAL                                                                                   \
+  "the write adds more jobs than the queue's option max_jobs, so it can never fit; split it"
 
 /* Count a write that was refused, and describe why. Returns HOLT_EQUOTA. */
 int holt_cluster_refusal(struct holt_cluster *cluster, struct holt_err *err);

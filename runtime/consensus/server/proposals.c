@@ -147,6 +147,7 @@ static void pass_answer(const struct relay *relay, struct holt_buf bytes) {
   if (is_bounded && !(relay->conn->features & HOLT__KNOWS_BOUNDS)) {
     /* A worker before 0.8 spends no attempt if the error has the words of the quota. */
     const char *text = "the cluster's state is full for this queue: " HOLT_BOUND_REFUSAL;
+    if (answer.never_fits) text = HOLT_BATCH_REFUSAL;
     send_answer(relay->conn, relay->number, HOLT_EQUOTA, true, holt_buf_text(text));
     return;
   }

@@ -122,18 +122,19 @@ static bool is_consistent(const struct holt__command_view *view) {
   return true;
 }
 
-/* A bound's refusal carries the object's index plus one, and then its name. The quota's carries 0. */
+/* A bound's refusal has the object's index plus one, its name, and `never_fits` u8. The quota's has 0. */
 static bool check_bounds(struct holt__run *run, struct holt__command_view *view) {
   for (uint32_t i = 0; i < view->object_count; i++) {
     /* `resolve` has set it. NOLINTNEXTLINE(clang-analyzer-core.uninitialized.Assign) */
     const struct holt_object *object = run->objects[i];
     if (!object || object->bound == 0) continue;
     struct holt_reader ops = view->rest;
-    bool is_kept = object->type->keeps_bound(run, view, i);
+    enum holt__fit fit = object->type->check_bound(run, view, i);
     view->rest = ops;
-    if (is_kept) continue;
+    if (fit == HOLT__FITS) continue;
     answer_error(run, HOLT_EQUOTA, i + 1);
     holt_write_sized(run->answer, view->objects[i].name);
+    holt_write_u8(run->answer, fit == HOLT__NEVER_FITS);
     return false;
   }
   return true;

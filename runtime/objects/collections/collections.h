@@ -351,7 +351,8 @@ bool holt_command_is_for(const struct holt_data_model *model, struct holt_buf co
 uint8_t holt_command_version(const struct holt_data_model *model, struct holt_buf command);
 /* Whether it reports on a leased job, or on an operation of a remote map: the work is lost without it. */
 bool holt_command_records_work(const struct holt_data_model *model, struct holt_buf command);
-/* Whether it refers to a lease: a place of a semaphore by its ticket, or a job by its number and fence. */
+/* Whether it refers to a lease: a place of a semaphore by its ticket, a lock's hold by its fence, or a job by
+ * its number and fence. */
 bool holt_command_has_lease(const struct holt_data_model *model, struct holt_buf command);
 /* The mean size of the entries or ready jobs of its first object, one of which its answer may hold. */
 size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf command);
@@ -407,6 +408,7 @@ struct holt_answer {
   int code; /* HOLT_EWRONGKIND, HOLT_EOPTIONS, HOLT_EINVAL, HOLT_EQUOTA */
   uint32_t at, count;
   struct holt_buf bounded; /* With HOLT_EQUOTA: the name of the object at its bound. Empty for the quota. */
+  bool never_fits;         /* With `bounded`: the command alone adds more than the bound. */
   struct holt_reader rest;
 };
 

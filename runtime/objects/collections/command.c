@@ -483,7 +483,10 @@ int holt_answer_read(struct holt_answer *answer, struct holt_buf bytes) {
     answer->count = holt_read_u32(&answer->rest);
   else
     answer->at = holt_read_u32(&answer->rest);
-  if (answer->code == HOLT_EQUOTA && answer->at != 0) answer->bounded = holt_read_sized(&answer->rest);
+  if (answer->code == HOLT_EQUOTA && answer->at != 0) {
+    answer->bounded = holt_read_sized(&answer->rest);
+    answer->never_fits = holt_read_u8(&answer->rest) != 0;
+  }
   return answer->rest.failed ? HOLT_EPROTOCOL : 0;
 }
 

@@ -52,6 +52,8 @@ struct holt__op_type {
   void (*run)(struct holt__run *run, struct holt_object *object, const struct holt__op *op);
 };
 
+enum holt__fit { HOLT__FITS, HOLT__FITS_LATER, HOLT__NEVER_FITS };
+
 struct holt__kind {
   bool has_past;     /* its last changes are retained: past.c */
   bool has_initial;  /* sides[HOLT_SIDE_INITIAL] outlasts `clear` */
@@ -64,7 +66,7 @@ struct holt__kind {
   /* Note what an operation frees, and return what it adds. NULL: estimate.c knows the operations. */
   uint64_t (*estimate)(struct holt__estimate *estimate, const struct holt__op *op);
   /* Whether the command keeps the `bound` of its object number `at`. It reads the operations of `view`. */
-  bool (*keeps_bound)(struct holt__run *run, struct holt__command_view *view, uint32_t at);
+  enum holt__fit (*check_bound)(struct holt__run *run, struct holt__command_view *view, uint32_t at);
   /* The condition HOLT_IF_LEASED. NULL: it never holds. */
   bool (*is_leased)(struct holt__run *run, const struct holt_object *object, struct holt_buf key,
                     uint64_t fence);

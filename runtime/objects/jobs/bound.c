@@ -11,6 +11,7 @@ enum { BOUND_VERSION = 8 };
 struct forecast {
   const struct holt_object *queue; /* NULL once the command has emptied it. */
   uint64_t job_count;
+  uint64_t added_count;
   struct holt_map ended;    /* The numbers of the jobs that have left, plus one. */
   struct holt_map new_ids;  /* The hashes of the ids that were put. */
   struct holt_cursor ready; /* It stands before the job of the next pop. */
@@ -29,6 +30,7 @@ static void note_put(struct forecast *f, struct holt_buf id) {
   if (is_known && !holt_map_get(&f->ended, number + 1)) return;
   if (id.len > 0 && holt_map_set(&f->new_ids, holt_hash_bytes(0, id.data, id.len) | 1, f)) return;
   f->job_count++;
+  f->added_count++;
 }
 
 /* Load the job that the operation ends, if there is one. Close it either way. */
@@ -64,6 +66,7 @@ static void note_operation(struct forecast *f, const struct holt__op *op) {
   case HOLT_OP_DESTROY:
     f->queue = NULL;
     f->job_count = 0;
+    f->added_count = 0;
     holt_map_free(&f->new_ids);
     f->new_ids = (struct holt_map){0};
     break;
@@ -78,10 +81,15 @@ static void note_operation(struct forecast *f, const struct holt__op *op) {
   }
 }
 
-bool holt__queue_keeps_bound(struct holt__run *run, struct holt__command_view *view, uint32_t at) {
+uint64_t holt_queue_duplicate(const struct holt_object *queue, struct holt_buf id) {
+  uint64_t number;
+  return holt__id_is_duplicate(queue, BOUND_VERSION, id, &number) ? number : HOLT_JOB_NONE;
+}
+
+enum holt__fit holt__queue_check_bound(struct holt__run *run, struct holt__command_view *view, uint32_t at) {
   struct holt_object *queue = run->objects[at];
   uint64_t count_before = count_jobs(queue);
-  if (run->c->version < BOUND_VERSION || count_before + view->op_count <= queue->bound) return true;
+  if (run->c->version < BOUND_VERSION || count_before + view->op_count <= queue->bound) return HOLT__FITS;
   struct forecast f = {.queue = queue, .job_count = count_before};
   holt_cursor_seek(&f.ready, &queue->tree, holt_buf(NULL, 0));
   holt__ops_begin(view);
@@ -92,7 +100,7 @@ bool holt__queue_keeps_bound(struct holt__run *run, struct holt__command_view *v
   }
   holt_map_free(&f.ended);
   holt_map_free(&f.new_ids);
-  if (f.is_import || f.job_count <= count_before || f.job_count <= queue->bound) return true;
+  if (f.is_import || f.job_count <= count_before || f.job_count <= queue->bound) return HOLT__FITS;
   holt__flow_refused(run->c, queue);
-  return false;
+  return f.added_count > queue->bound ? HOLT__NEVER_FITS : HOLT__FITS_LATER;
 }

@@ -68,6 +68,8 @@ uint64_t holt_queue_letter_of(const struct holt_object *queue, struct holt_buf f
 bool holt_queue_job(const struct holt_object *queue, const struct holt_item *item, struct holt_job_info *out);
 /* The number of the first job of a key, which blocks the others; HOLT_JOB_NONE: the key has no job. */
 uint64_t holt_queue_first_of_key(const struct holt_object *queue, struct holt_buf key);
+/* The number with which a put of this id would be refused as a duplicate, or HOLT_JOB_NONE. */
+uint64_t holt_queue_duplicate(const struct holt_object *queue, struct holt_buf id);
 /* For how long the queue still remembers an id; 0: it does not, or only as long as the job exists. */
 uint64_t holt_queue_remembers_ms(const struct holt_object *queue, struct holt_buf id, uint64_t now_ms);
 

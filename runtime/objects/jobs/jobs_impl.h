@@ -598,7 +598,7 @@ void holt__job_come_again(struct holt__run *run, struct holt_object *queue, stru
                           bool was_tried, uint64_t delay_ms);
 
 /* The handlers and operations of the kind. */
-bool holt__queue_keeps_bound(struct holt__run *run, struct holt__command_view *view, uint32_t at);
+enum holt__fit holt__queue_check_bound(struct holt__run *run, struct holt__command_view *view, uint32_t at);
 uint64_t holt__growth_estimate(struct holt__estimate *e, const struct holt__op *op);
 void holt__purge_finalize(struct holt__run *run, const char *name, const struct holt_item *record);
 void holt__queue_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref);

@@ -211,7 +211,7 @@ class Worker:
             job._fail_span(error)
             if not job.signal.is_set():
                 self._warn(f"job {job.id} has failed", error)
-            if isinstance(error, HoltError) and error.full_queue:  # A full queue costs no attempt.
+            if isinstance(error, HoltError) and error.full_queue and error.status == 503:  # A full queue costs no attempt.
                 return job._outcome or Step("snooze", '"seconds":1')
             return job._outcome or failure("nack", describe(error), error)
         if job._outcome:

@@ -47,6 +47,12 @@ function member.await_room(queue, wait)
   return require("holt.jobs.room").await(queue.node, queue.name, wait, queue)
 end
 
+---The number with which a put of this id would be refused as a duplicate.
+---@type fun(queue: holt.Queue, id: string, timeout: number): integer|nil, holt.Error?
+function member.find_duplicate(queue, id)
+  return core.queue_duplicate(queue.node, queue.name, id)
+end
+
 --- At a client --------------------------------------------------------------------------------------------------------
 
 ---A failover restarts the member's wait, so the client tracks the deadline.
@@ -66,6 +72,9 @@ end
 ---@type holt.JobsBackend
 local client = {
   await_room = ask_for_room,
+  find_duplicate = function(queue, id, timeout)
+    return ask.call(queue.node, timeout, "workers.find_duplicate", queue.name, id)
+  end,
   has_declaration = function(queue, ...)
     return ask.call(queue.node, queue.timeout, "workers.has_declaration", queue.name, ...)
   end,

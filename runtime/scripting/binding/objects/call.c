@@ -11,6 +11,7 @@
  * pop or reserve has an `outcome`, so that Lua can return what was taken.
  * - The node closes: nil, closed. */
 #include "scripting/binding/objects/call.h"
+#include "scripting/binding/base/types.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -130,14 +131,17 @@ static int push_commit(lua_State *L, struct holt_answer *answer) {
   return 2;
 }
 
-/* The field `full_queue` tells this error from that of the quota, which has the same code. */
-static int fail_at_bound(lua_State *L, struct holt_buf queue) {
+/* The field `full_queue` tells this error from that of the quota, which has the same code. The status 413
+ * marks a write that must not be repeated. */
+static int fail_at_bound(lua_State *L, const struct holt_answer *answer) {
+  struct holt_buf queue = answer->bounded;
   struct holt_err err;
   holt_err_set(&err, HOLT_EQUOTA, "queue '%.*s': %s", (int)queue.len, (const char *)queue.data,
-               HOLT_BOUND_REFUSAL);
+               answer->never_fits ? HOLT_BATCH_REFUSAL : HOLT_BOUND_REFUSAL);
   int count = holt_lua_fail(L, &err);
   lua_pushlstring(L, (const char *)queue.data, queue.len);
   lua_setfield(L, -2, "full_queue");
+  if (answer->never_fits) holt__set_integer(L, "http_status", 413);
   return count;
 }
 
@@ -154,7 +158,7 @@ static int push_answer(lua_State *L, struct lua_node *node, const struct blame *
   struct holt_answer answer;
   int rc = holt_answer_read(&answer, bytes);
   if (rc != 0) return holt__call_fail(L, node, blame, rc);
-  if (answer.bounded.len > 0) return fail_at_bound(L, answer.bounded);
+  if (answer.bounded.len > 0) return fail_at_bound(L, &answer);
   if (answer.type == HOLT_ANSWER_ERROR) return holt__call_fail(L, node, blame, answer.code);
   if (answer.type == HOLT_ANSWER_CONFLICT) {
     lua_pushboolean(L, 0);

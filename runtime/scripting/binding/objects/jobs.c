@@ -362,6 +362,20 @@ static int l_queue_names(lua_State *L) {
   return 1;
 }
 
+/* queue_duplicate(node, name, id) -> the number of the earlier job with this id | nil; at a member */
+static int l_queue_duplicate(lua_State *L) {
+  struct holt_cluster *cluster = holt__open_cluster(holt__node_of(L, 1), NULL);
+  const char *name = luaL_checkstring(L, 2);
+  struct holt_buf id = holt__check_buf(L, 3);
+  if (cluster == NULL || id.len > HOLT_JOB_TEXT_MAX) return 0;
+  const struct holt_object *queue = holt_collections_find(holt_cluster_collections(cluster), name);
+  if (queue == NULL || queue->kind != HOLT_KIND_QUEUE) return 0;
+  uint64_t number = holt_queue_duplicate(queue, id);
+  if (number == HOLT_JOB_NONE) return 0;
+  lua_pushinteger(L, (lua_Integer)number);
+  return 1;
+}
+
 /* queue_summary(node, name) -> the figures of the queue without `letters` | nil; at a member */
 static int l_queue_summary(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(holt__node_of(L, 1), NULL);
@@ -675,6 +689,7 @@ void holt__binding_jobs(lua_State *L) {
   static const luaL_Reg functions[] = {{"object_jobs", l_object_jobs},
                                        {"queue_figures", l_queue_figures},
                                        {"queue_names", l_queue_names},
+                                       {"queue_duplicate", l_queue_duplicate},
                                        {"queue_summary", l_queue_summary},
                                        {"queue_first_of_key", l_queue_first_of_key},
                                        {"queue_has_declaration", l_queue_has_declaration},

@@ -30,11 +30,26 @@ end
 
 ---@param asker holt.Asker
 ---@param name string
----@return boolean
-function M.later.await_room(asker, name)
+local function check_producer(asker, name)
   if not asker:may_produce(name, true) then
     must(asker:may_read(name))
   end
+end
+
+---@param asker holt.Asker
+---@param name string
+---@param id string
+---@return integer|nil
+function M.now.find_duplicate(asker, name, id)
+  check_producer(asker, name)
+  return core.queue_duplicate(asker.node, name, id)
+end
+
+---@param asker holt.Asker
+---@param name string
+---@return boolean
+function M.later.await_room(asker, name)
+  check_producer(asker, name)
   return room.await(asker.node, name, math.huge)
 end
 

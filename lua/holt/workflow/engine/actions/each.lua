@@ -242,7 +242,7 @@ local function advance(run, call, turn)
   if size > 1 and errors.has_code(err, "too_large") then
     run.turn_items = size // 2
     return false
-  elseif quota.is_queue_full(err) and size > 1 then
+  elseif size > 1 and (quota.is_queue_full(err) or quota.never_fits(err)) then
     run.turn_items = size // 2
     run.regrows_turn = true
     return false

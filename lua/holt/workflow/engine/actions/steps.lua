@@ -54,7 +54,8 @@ local function fill(run, call, record, ...)
   if why and not first and workers.has_caught_cancel(run.worker, why) then
     error(why, 0)
   elseif first == nil and errors.is(why) then
-    return "failed", errors.new(why.code, ("%s: %s"):format(replays.words(call), why.message), { full_queue = why.full_queue })
+    local fields = { full_queue = quota.is_queue_full(why) and why.full_queue or nil }
+    return "failed", errors.new(why.code, ("%s: %s"):format(replays.words(call), why.message), fields)
   elseif first == nil and why ~= nil then
     return "failed", ("%s: %s"):format(replays.words(call), store.text_of(why))
   end
@@ -81,7 +82,7 @@ local function error_of(run, call, caught)
   local fields = { cause = raised, traceback = caught.traceback }
   if errors.is(raised) then
     code, text = raised.code, raised.message
-    fields.full_queue = raised.full_queue
+    fields.full_queue = quota.is_queue_full(raised) and raised.full_queue or nil
   end
   if code == "canceled" then
     return raised
