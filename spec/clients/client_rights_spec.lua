@@ -57,6 +57,23 @@ describe("a client with rules", function()
     assert.equal("denied", panel:eval([[select(2, node:map("holt.lease:panel"):set(1, 1)).code]]))
   end)
 
+  it("keeps its lease, its keys and a waiting put when new rules reconnect it #slow", function()
+    keys("init")
+    local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }
+    local panel = start("panel", hub, [[
+      local rooms, clips = node:map("rooms"), node:queue("clips", { max_jobs = 1 })
+      assert(rooms:set("lobby", 1, { lease = node }) and clips:put(1))
+      rooms:own(function(_, owner) owner:serve(function() return owner.revision end) end, { ttl = 600 })
+      holt.go(function() is_put = clips:put(2, { wait = 600 }) end)]], keys("issue", "panel", "use shop", "write >", "serve >"))
+    local call = "node:map('rooms'):call('lobby', nil, { timeout = 30 })"
+    local revision = assert(hub:eval(call))
+    keys("renew", "panel", "use shop", "write >", "serve >", "hear news")
+    panel:wait_for("node:status().peers[1].connects > 1 and node:barrier()")
+    assert.equal(revision, hub:eval(call))
+    hub:eval("assert(node:queue('clips'):pop())")
+    panel:wait_for("is_put")
+  end)
+
   it("subscribes and publishes without a warning, and leaves the subscription of a live namesake alone", function()
     keys("init")
     local m1 = test.start { name = "m1", script = MEMBER, args = { "2" }, flags = { keys("issue", "m1") } }

@@ -5,7 +5,7 @@ local core = require("holt.core")
 local holt = require("holt")
 
 local FILES = { "cluster", "crypto", "held", "holt", "http", "jobs", "journal", "mqtt", "nats", "node", "redis", "postgres", "schedule",
-  "system", "topology" }
+  "txn", "system", "topology" }
 local LEFT_OUT = { ["holt.exit"] = true, ["holt.run"] = true, ["Node:leave"] = true } -- they end this script
 for name in ([[PostgresTransaction:query PostgresTransaction:execute PostgresTransaction:rows PostgresListener:close
   PostgresSession:query PostgresSession:execute PostgresSession:transaction]]):gmatch("%S+") do

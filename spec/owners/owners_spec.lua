@@ -69,6 +69,29 @@ local function places(s, caller)
 end
 
 describe("the owner of a key", function()
+  scenario("is named by a call that times out", { clients = 1, owners = "n1" }, function(s)
+    for _, caller in ipairs({ "n1", "c1" }) do
+      assert.matches("'1' in map 'rooms'.*timeout", s:eval(caller, "tostring(select(2, rooms:call(1, 2, { timeout = 1 })))"))
+      s:run(2)
+    end
+  end)
+
+  scenario("moves and answers while the quota is exceeded, and leases last", { clients = 2, owners = "c", keys = 20 }, function(s)
+    s:eval("c1", "assert(counts:set('seat', 1, { lease = node }))")
+    s:eval("n1", [[
+      assert(node:set_quota(1 << 18))
+      local filler = node:queue("filler")
+      repeat until not filler:push(("x"):rep(500))]])
+    s:crash("c2")
+    s:run(10 * TTL)
+    assert.equal(("c1"):rep(20), table.concat(places(s)))
+    s:restart("c2")
+    s:run(10 * TTL)
+    assert.matches("c2", table.concat(places(s)))
+    assert.equal("full", s:eval("c2", "select(2, counts:set('late', ('x'):rep(2000), { lease = node })).code"))
+    assert.equal(1, s:eval("n1", "counts:get('seat')"))
+  end)
+
   scenario("forgets at a client what a restore has discarded", { clients = 1, owners = "c1" }, function(s)
     local copy = s:copy_disk("n1")
     s:eval("n1", "for _ = 1, 5 do assert(rooms:call(1, 0)) end")

@@ -258,7 +258,10 @@ end
 local function try(carrier, of, sample)
   local ok, answer = send(carrier, "try", of, sample.item)
   local may_go_without = not (sample.needs and sample.needs.name == "max_jobs") -- An older form would lose the other options too.
-  while may_go_without and ok and answer.code == "wrong_version" and of.version ~= 2 do
+  while ok and answer.code == "wrong_version" do
+    if of.version == 2 or not may_go_without then
+      break
+    end
     of.version = (of.version or 4) - 1
     ok, answer = send(carrier, "try", of, sample.item)
   end

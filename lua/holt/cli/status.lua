@@ -244,7 +244,11 @@ local function link_line(peer, is_client)
     return ("link     %s %s removed: %s"):format(peer.name or "?", peer.address, peer.problem)
   end
   local address = peer.place or peer.address
-  local line = ("link     %s %s %s"):format((peer.up or not is_client) and peer.name or "?", address, peer.up and "up" or "down")
+  local name = peer.name or "?"
+  if is_client and not peer.up then
+    name = "?"
+  end
+  local line = ("link     %s %s %s"):format(name, address, peer.up and "up" or "down")
   if peer.silent then
     line = line .. ", SILENT"
   end

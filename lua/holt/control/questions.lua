@@ -35,7 +35,10 @@ end)()]]
 
 -- The absolute path of a node's data directory, or false.
 M.DATA = [[(function(data)
-  return data and data.value and require("holt.core").real_path(data.value) or false
+  if not (data and data.value) then
+    return false
+  end
+  return require("holt.core").real_path(data.value) or false
 end)(node:settings().data)]]
 
 M.EXPORT = 'require("holt.workflow.audit").%s(node, require("holt.workflow.store").unpack(require("holt.base64").decode("%s")))'

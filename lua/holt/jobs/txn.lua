@@ -1,5 +1,5 @@
 --- Jobs in a transaction: puts, and reports on leases. `peek`, `pop` and `pairs` of the same body do not see their effects.
--- lua/holt/types/cluster.lua describes the methods.
+-- lua/holt/types/txn.lua describes the methods.
 -- @module holt.jobs.txn
 local core = require("holt.core")
 local extensions = require("holt.objects.txn.extensions")

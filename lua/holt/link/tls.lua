@@ -172,7 +172,10 @@ end
 ---@return string|nil
 function M.http_keys_problem(node, path, text)
   local files = files_of[node]
-  local keys = files and files.in_force or M.read(path) or ""
+  local keys = files and files.in_force
+  if not keys then
+    keys = M.read(path) or ""
+  end
   local own = lists.find_by(certificates_in(keys), "has_key", true)
   if not own or not own.rules then
     return nil

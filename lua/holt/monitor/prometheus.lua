@@ -291,7 +291,8 @@ return function(node, rules)
   stats.tasks, stats.memory, stats.resident, stats.links = core.task_count(), core.memory().bytes, resident_bytes(), 0
   stats.uptime = core.now() - node._started_at
   stats.errors = node.error_count or 0
-  stats.data_deleted = (node._is_data_deleted or node._lacks_member_file) and 1 or 0
+  local is_data_deleted = node._is_data_deleted or node._lacks_member_file
+  stats.data_deleted = is_data_deleted and 1 or 0
   for _, link in pairs(links) do
     stats.links = stats.links + (link.up and 1 or 0)
   end

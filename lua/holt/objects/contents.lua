@@ -84,7 +84,9 @@ function M.export_entries(handle, result)
   end
   local view <close>, about = core.object_view(handle.node, handle.name, true)
   local default = handle.ttl and handle.ttl > 0 and 0 or nil -- an import would give such an entry the handle's ttl
-  if not view or not about or (about.marks == 0 and not default and not about.leased) then
+  if not view or not about then
+    return
+  elseif about.marks == 0 and not default and not about.leased then
     return
   end
   if about.leased then -- Only the view leaves them out.

@@ -100,6 +100,8 @@ local function conclude(map, key, encoded_key, request, deadline, pauses, ...)
   elseif not is_repeatable(err) then
     if errors.is(err) and not errors.is_marked(err) then
       invoke.restore_returned(err)
+    elseif errors.has_code(err, "timeout") then
+      err.message = ("map:call: '%s' in map '%s': %s"):format(key, map.name, err.message)
     end
     return ...
   end

@@ -71,7 +71,8 @@ local function visit_ending(self, visit)
     return false
   end
   for _, each in pairs(assert(self.host).owners) do
-    if each.registration == self and visit(each, each.call and each.call.current or each.current) then
+    local task = each.call and each.call.current or each.current
+    if each.registration == self and visit(each, task) then
       return true
     end
   end

@@ -182,7 +182,8 @@ return function(values, arguments)
   end
   local plan = transfer.must(topology.load(values.topology))
   local first_grant = plan.nodes[1].grant
-  local path = values.dir or (first_grant and first_grant.folder or folder.DEFAULT)
+  local planned_path = first_grant and first_grant.folder
+  local path = values.dir or planned_path or folder.DEFAULT
   local days = values.days or grant.DAYS
   local names = names_in(plan)
   local revoked_count = issue_all(path, wanted_by(plan.nodes, "keys", names), days)

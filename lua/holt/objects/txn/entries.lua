@@ -1,4 +1,4 @@
---- Single entries of maps and records in a transaction. lua/holt/types/cluster.lua describes the methods.
+--- Single entries of maps and records in a transaction. lua/holt/types/txn.lua describes the methods.
 -- @module holt.objects.txn.entries
 local codecs = require("holt.objects.codecs")
 local core = require("holt.core")

@@ -1,5 +1,5 @@
 --- The class of `t`: the methods of the files beside this one, those that take objects of several kinds, and those of higher layers.
--- lua/holt/types/cluster.lua describes them.
+-- lua/holt/types/txn.lua describes them.
 -- @module holt.objects.txn.methods
 local core = require("holt.core")
 local counters = require("holt.objects.txn.counters")

@@ -310,9 +310,10 @@ local function watch_draft(t, steps)
     return function(_, subject, ...)
       local name = names[type(subject) == "table" and rawget(subject, "queue") or subject]
       local options = (method == "set" or method == "insert") and select(3, ...)
+      options = type(options) == "table" and options or {}
       if name and (method == "clear" or method == "cancel") then
         tell("unrecordable", name, method)
-      elseif name and type(options) == "table" and (options.ttl or options.lease) then
+      elseif name and (options.ttl or options.lease) then
         tell("unrecordable", name, options.ttl and "ttl" or "lease")
       end
       if not (name and STEPS[method]) then

@@ -459,7 +459,8 @@ static int l_set_context(lua_State *L) {
   return 0;
 }
 
-/* next_puts(place, wants_all) -> the next place with puts whose context is not set, its handle, their number | nothing
+/* next_puts(place, wants_all) -> the next place with puts whose context is not set, its handle, their number
+ * | nothing
  */
 static int l_next_puts(lua_State *L) {
   const struct draft *draft = &holt__txn_check(L)->draft;

@@ -88,7 +88,11 @@ function M.problem(steps, keepers)
   local nodes = lists.pluck(steps, "node")
   local running = lists.filter(keepers, function(keeper) return keeper:is_running() end)
   local holders = lists.pluck(running, "node")
-  return script_problem(nodes, running) or addresses.clash(nodes) or clash_on_the_way(steps, holders) or foreign_port(nodes, holders)
+  local problem = script_problem(nodes, running) or addresses.clash(nodes)
+  if problem then
+    return problem
+  end
+  return clash_on_the_way(steps, holders) or foreign_port(nodes, holders)
 end
 
 return M

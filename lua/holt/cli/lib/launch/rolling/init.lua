@@ -137,7 +137,10 @@ end
 ---@return holt.Keeper
 function Restart:start(step)
   local node = assert(step.node)
-  local seeds = quorum.starts_empty(step) and self:seeds_of(node, step.keeper and step.keeper.cluster) or nil
+  local seeds
+  if quorum.starts_empty(step) then
+    seeds = self:seeds_of(node, step.keeper and step.keeper.cluster)
+  end
   local keeper = step.keeper
   if not keeper then
     keeper = self.host.add(node, self.plan.version, seeds)

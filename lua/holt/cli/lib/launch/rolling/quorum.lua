@@ -210,7 +210,10 @@ function M.return_problem(node, status, before)
   before = as_member(before)
   if status.unready then
     local peer = lists.first(status.peers, function(peer) return not peer.up and peer.problem end)
-    return status.unready .. (peer and ("; its link to %s: %s"):format(peer.name or peer.address, peer.problem) or "")
+    if peer then
+      return ("%s; its link to %s: %s"):format(status.unready, peer.name or peer.address, peer.problem)
+    end
+    return status.unready
   elseif not (before and as_member(status)) then
     return nil
   end

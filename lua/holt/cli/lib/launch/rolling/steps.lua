@@ -34,7 +34,10 @@ local function kind_of(step, status)
   elseif not status or status.unready then
     return "unready"
   end
-  return status.cluster and status.cluster.role == "leader" and "leader" or "running"
+  if status.cluster and status.cluster.role == "leader" then
+    return "leader"
+  end
+  return "running"
 end
 
 -- The names of all nodes that this launcher runs or should run. A new node that another process runs already is left alone.
