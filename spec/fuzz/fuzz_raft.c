@@ -90,6 +90,7 @@ static void begin_with(unsigned role) {
   o.uncommitted_bytes = 100;
   o.reads_max = 4;
   o.keep_entries = role & 16 ? 2 : 0;
+  if (role & 128) o.tail_bytes = 1;
   o.lease_reads = role & 32;
   now_ms = apply_to = applied = seq = commit = 0;
   is_storing = is_over = false;
@@ -249,6 +250,7 @@ static void do_one(struct holt_reader *in) {
     if (holt_raft_snapshot_at(raft, applied, &snapshot) != 0) break;
     snapshot.size_bytes = byte(in);
     step((struct holt_raft_event){.type = HOLT_RAFT_EV_SNAPSHOT_TAKEN, .snapshot = &snapshot});
+    if (!is_over) step((struct holt_raft_event){.type = HOLT_RAFT_EV_SNAPSHOT_FROZEN, .snapshot = &snapshot});
     break;
   case 13:
     step((struct holt_raft_event){.type = HOLT_RAFT_EV_UNREACHABLE, .id = byte(in) % 5});

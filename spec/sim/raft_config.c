@@ -86,22 +86,23 @@ struct holt_raft_sim_config holt_raft_sim_draw(uint64_t seed, enum holt_raft_sim
   }
   if (profile != HOLT_RAFT_SIM_CALM && holt_rand_next(r) % 3 == 0) c.faults |= BIT(REFUSED);
   if (profile != HOLT_RAFT_SIM_CALM && holt_rand_next(r) % 4 == 0) c.faults |= BIT(THROTTLE);
+  c.tail_bytes = PICK(r, 1, 300, 3000, 1 << 24, 1 << 24);
   return c;
 }
 
 void holt_raft_sim_describe(const struct holt_raft_sim_config *c, char out[500]) {
-  size_t at = (size_t)snprintf(out, 500,
-                               "seed %llu, %llu events: %u voters, %u learners, %u clients, %s%s%s%s, "
-                               "election %u ms, heartbeat %u ms, "
-                               "append %u, inflight %u, snapshot after %u, keep %u;",
-                               (unsigned long long)c->seed, (unsigned long long)c->events, c->voters,
-                               c->learners, c->clients,
-                               c->is_memory  ? "logs in memory"
-                               : c->real_log ? "segment logs"
-                                             : "logs on disk",
-                               c->lease_reads ? ", leases" : "", c->has_priorities ? ", priorities" : "",
-                               c->syncs_at_once ? ", syncs at once" : "", c->election_ms, c->heartbeat_ms,
-                               c->append_bytes, c->inflight_messages, c->snapshot_entries, c->keep_entries);
+  size_t at = (size_t)snprintf(
+      out, 500,
+      "seed %llu, %llu events: %u voters, %u learners, %u clients, %s%s%s%s, "
+      "election %u ms, heartbeat %u ms, "
+      "append %u, inflight %u, snapshot after %u, keep %u, tail %u;",
+      (unsigned long long)c->seed, (unsigned long long)c->events, c->voters, c->learners, c->clients,
+      c->is_memory  ? "logs in memory"
+      : c->real_log ? "segment logs"
+                    : "logs on disk",
+      c->lease_reads ? ", leases" : "", c->has_priorities ? ", priorities" : "",
+      c->syncs_at_once ? ", syncs at once" : "", c->election_ms, c->heartbeat_ms, c->append_bytes,
+      c->inflight_messages, c->snapshot_entries, c->keep_entries, c->tail_bytes);
   for (unsigned i = 0; i < HOLT_RAFT_SIM_FAULT_COUNT && at < 480; i++)
     if (c->faults >> i & 1) at += (size_t)snprintf(out + at, 500 - at, " %s", fault_words[i]);
 }

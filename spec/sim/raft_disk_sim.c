@@ -199,20 +199,16 @@ struct rsim_file *holt__rsim_disk_file(struct rsim_disk *disk, uint64_t index) {
   return NULL;
 }
 
-/* Remove what lies before the snapshot that the durable log refers to, but for one, and what is being sent.
- */
+/* Remove what lies before the snapshot that the durable log refers to, but for one. */
 static void clean(struct rsim_host *h) {
   struct rsim_disk *d = &h->self->disk;
-  struct holt_raft_status status = {0};
   uint64_t before = 0;
-  if (h->is_up) holt_raft_status(h->raft, &status);
   for (int i = 0; i < RSIM_FILES; i++)
     if (d->file[i].meta.index < d->snapshot_index && d->file[i].meta.index > before)
       before = d->file[i].meta.index;
   for (int i = 0; i < RSIM_FILES; i++) {
     uint64_t index = d->file[i].meta.index;
-    if (index == 0 || index >= d->snapshot_index || index == before || index == status.sending_index)
-      continue;
+    if (index == 0 || index >= d->snapshot_index || index == before) continue;
     free(d->file[i].bytes);
     d->file[i] = (struct rsim_file){0};
   }

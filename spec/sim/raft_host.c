@@ -95,24 +95,30 @@ static void io_apply(void *arg, const struct holt_raft_entry *entry) {
   if (h->wait_count > 0) holt__rsim_client_applied(w, h, entry, result);
 }
 
+static const struct holt_raft_entry *io_entry_read(void *arg, uint64_t index) {
+  const struct rsim_host *h = arg;
+  if (index <= h->self->disk.log.base) return NULL;
+  return &h->found[index - h->found[0].index];
+}
+
 static void io_done(void *arg, const struct holt_raft_done *done) {
   struct rsim_host *h = arg;
   if (!h->world->has_failed) holt__rsim_client_done(h->world, h, done);
 }
 
-static void freeze(struct rsim_host *h) {
+static void freeze(struct rsim_host *h, struct rsim_file *file) {
   struct holt_writer out = {0};
   holt__rsim_fsm_save(&h->fsm, h->self->id + h->life, &out);
-  free(h->taking.bytes);
-  h->taking.bytes = out.data;
-  h->taking.len = out.len;
+  free(file->bytes);
+  file->bytes = out.data;
+  file->len = out.len;
 }
 
 static int io_snapshot_take(void *arg, const struct holt_raft_snapshot *snapshot) {
   struct rsim_host *h = arg;
   struct rsim *w = h->world;
   h->taking.meta = *snapshot;
-  if (!HOLT_BUG(37)) freeze(h);
+  if (!HOLT_BUG(37)) freeze(h, &h->taking);
   holt__rsim_at(w, holt__rsim_between(&w->disk_rand, 100, 5000),
                 (struct rsim_event){.type = RSIM_TAKEN, .host = h->place, .life = h->life});
   return 0;
@@ -125,11 +131,25 @@ static bool snapshot_fails(struct rsim *w, uint32_t ppm) {
   return true;
 }
 
+static uint64_t io_snapshot_freeze(void *arg, const struct holt_raft_snapshot *snapshot) {
+  struct rsim_host *h = arg;
+  HOLT_ASSERT(h->sending.bytes == NULL);
+  h->sending.meta = *snapshot;
+  freeze(h, &h->sending);
+  return h->sending.len;
+}
+
+static void io_snapshot_release(void *arg) {
+  struct rsim_host *h = arg;
+  free(h->sending.bytes);
+  h->sending = (struct rsim_file){0};
+}
+
 static int io_snapshot_read(void *arg, const struct holt_raft_snapshot *snapshot, uint64_t offset,
                             uint8_t *out, uint32_t *len) {
   struct rsim_host *h = arg;
-  struct rsim_file *file = holt__rsim_disk_file(&h->self->disk, snapshot->index);
-  if (file == NULL) return HOLT_ENOTFOUND;
+  const struct rsim_file *file = &h->sending;
+  if (file->meta.index != snapshot->index) return HOLT_ENOTFOUND;
   if (snapshot_fails(h->world, 20000)) return offset / 16 % 2 == 1 ? HOLT_EBUSY : HOLT_ENOTFOUND;
   if (offset > file->len) return HOLT_EINVAL;
   if (*len > file->len - offset) *len = (uint32_t)(file->len - offset);
@@ -170,6 +190,9 @@ static const struct holt_raft_driver_io host_io = {
     .apply = io_apply,
     .done = io_done,
     .snapshot_take = io_snapshot_take,
+    .entry_read = io_entry_read,
+    .snapshot_freeze = io_snapshot_freeze,
+    .snapshot_release = io_snapshot_release,
     .snapshot_read = io_snapshot_read,
     .snapshot_part = io_snapshot_part,
     .observe = io_observe,
@@ -227,6 +250,7 @@ static void options_of(struct rsim *w, struct rsim_host *h, struct holt_raft_opt
   o->inflight_bytes = c->inflight_bytes;
   o->uncommitted_bytes = c->uncommitted_bytes;
   o->keep_entries = c->keep_entries;
+  o->tail_bytes = c->tail_bytes;
   o->lease_reads = c->lease_reads;
 }
 
@@ -255,6 +279,17 @@ static bool load_state(struct rsim *w, struct rsim_host *h, struct holt_raft_res
   return true;
 }
 
+/* Leave the committed entries before the tail on the disk. */
+static void keep_tail(struct holt_raft_restore *restore, struct holt_raft_snapshot *base,
+                      uint64_t tail_bytes) {
+  *base = restore->snapshot ? *restore->snapshot : (struct holt_raft_snapshot){0};
+  restore->base = base;
+  while (base->index < restore->commit && restore->count * HOLT_RAFT_ENTRY_BYTES > tail_bytes) {
+    holt_raft_snapshot_advance(base, restore->entries++);
+    restore->count--;
+  }
+}
+
 /* 39: a member that finds nothing begins a cluster by itself. */
 static void begin_alone(struct rsim_host *h) {
   struct holt_raft_conf conf = {.count = 1,
@@ -281,10 +316,12 @@ void holt__rsim_host_start(struct rsim *w, struct rsim_host *h) {
                                        .rolled_back = d->rolled_back};
   if (!load_state(w, h, &restore)) return;
   options_of(w, h, &options);
-  struct holt_raft_entry *entries = restore_entries(&d->log);
-  restore.entries = entries;
+  struct holt_raft_snapshot base;
+  free(h->found);
+  h->found = restore_entries(&d->log);
+  restore.entries = h->found;
+  keep_tail(&restore, &base, options.tail_bytes);
   int rc = holt_raft_new(&options, &restore, holt__rsim_host_now(w, h), &h->raft);
-  free(entries);
   if (rc != 0) {
     holt__rsim_fail(w, "restore", "n%u cannot start from what its disk holds: %s", h->place,
                     holt_err_text(rc));
@@ -318,6 +355,7 @@ static void end(struct rsim_host *h) {
   h->role = HOLT_RAFT_FOLLOWER;
   h->incoming_len = 0;
   h->wait_count = 0;
+  io_snapshot_release(h);
   free(h->taking.bytes);
   h->taking = (struct rsim_file){0};
 }
@@ -351,6 +389,7 @@ void holt__rsim_host_close(struct rsim *w, struct rsim_host *h) {
   holt__rsim_log_free(&h->log);
   free(h->incoming);
   free(h->records);
+  free(h->found);
   free(h->taking.bytes);
 }
 
@@ -442,7 +481,7 @@ static void on_message(struct rsim *w, struct rsim_host *h, const struct rsim_ev
 }
 
 static void on_taken(struct rsim *w, struct rsim_host *h) {
-  if (HOLT_BUG(37)) freeze(h); /* 37: the state as it is now, under the index of then */
+  if (HOLT_BUG(37)) freeze(h, &h->taking); /* 37: the state as it is now, under the index of then */
   int code = snapshot_fails(w, 100000) ? HOLT_EIO : 0;
   uint64_t size = h->taking.len;
   h->taking.meta.size_bytes = size;

@@ -77,6 +77,7 @@ struct holt_raft_sim_config {
   bool has_priorities;       /* members differ in priority, some never lead */
   uint32_t election_ms, heartbeat_ms;
   uint32_t append_bytes, chunk_bytes, inflight_messages, inflight_bytes, uncommitted_bytes, keep_entries;
+  uint32_t tail_bytes;
   uint32_t snapshot_entries, apply_max;
   uint32_t think_us;      /* a client between two operations, on average */
   uint32_t mean_fault_ms; /* between two faults of a kind */

@@ -206,6 +206,8 @@ struct rsim_host {
   uint64_t heard_ms;               /* its clock when it last heard its leader; 0: not in this life and term */
   struct holt_raft_conf conf;      /* as of the last step */
   struct rsim_file taking;         /* frozen, being written */
+  struct rsim_file sending;        /* frozen for other members */
+  struct holt_raft_entry *found;   /* the entries that were on the disk at the start */
   uint8_t *incoming;               /* pieces of a received snapshot */
   size_t incoming_len, incoming_cap;
   struct holt_raft_snapshot incoming_meta;

@@ -86,7 +86,7 @@ M.METRICS = {
     { "cluster_client_sessions", "client_sessions", "Sessions of clients in the whole cluster." },
     { "cluster_commit_index", "commit", "The last committed entry of the log." },
     { "cluster_applied_index", "applied", "The last entry that is applied here." },
-    { "cluster_log_bytes", "log_bytes", "Size of the log." },
+    { "cluster_log_bytes", "log_bytes", "Size of the log entries in memory." },
     { "cluster_state_bytes", "state_bytes", "Memory of all shared objects." },
     { "cluster_max_state_bytes", "max_state_bytes", "The quota: writes that grow the state beyond it are refused." },
     { "cluster_own_max_state_bytes", "own_max_state_bytes", "The size of the state that this member's own setting allows." },

@@ -48,6 +48,7 @@ struct holt_cluster_config holt_cluster_defaults(void) {
                                       .is_voter = true,
                                       .client_timeout_ms = 30000,
                                       .snapshot_bytes = 64 << 20,
+                                      .tail_bytes = HOLT_RAFT_TAIL_BYTES,
                                       .entry_bytes_max = 4 << 20};
 }
 
@@ -129,6 +130,9 @@ static const struct holt_raft_driver_io driver_io = {.persist = holt__disk_persi
                                                      .apply = io_apply,
                                                      .done = io_done,
                                                      .snapshot_take = holt__snapshot_take,
+                                                     .entry_read = holt__replay_read,
+                                                     .snapshot_freeze = holt__source_freeze,
+                                                     .snapshot_release = holt__source_release,
                                                      .snapshot_read = holt__source_read,
                                                      .snapshot_part = holt__snapshot_part,
                                                      .may_apply = io_may_apply,
@@ -264,6 +268,7 @@ static void tick(struct holt_cluster *c) {
   holt__quota_tick(c);
   holt__checkup_tick(c);
   holt__recall_tick(c);
+  holt__replay_tick(c);
   holt__scrubber_tick(c);
   holt__file_check_tick(c);
   holt__stopping_report(c);

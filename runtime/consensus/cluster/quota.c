@@ -30,7 +30,6 @@
 enum { STATE_SHARE = 4, LOG_SHARE = 8, KEPT_SHARE = 32 };
 /* A write in the window is copied into messages, the log and the disk's buffer. */
 enum { WRITES_SHARE = 8, ANSWERS_SHARE = 64, WINDOW_SHARE = 256 };
-enum { ENTRY_BYTES = 112 };    /* of an entry in memory, beside its data */
 enum { SHORT_ENTRIES = 1024 }; /* the least that a snapshot for lack of memory replaces */
 enum { WARN_PERCENT = 80, CALM_PERCENT = 70 };
 
@@ -96,6 +95,7 @@ static void *log_alloc(void *arg, void *old, size_t size_bytes) {
 
 void holt__quota_fit_log(struct holt_cluster *c, struct holt_raft_options *options) {
   options->keep_bytes = holt_min(options->keep_bytes, share_of_memory(c, KEPT_SHARE));
+  options->tail_bytes = holt_min(c->config.tail_bytes, options->keep_bytes);
   options->uncommitted_bytes = holt_min(options->uncommitted_bytes, share_of_memory(c, WRITES_SHARE));
   options->alloc = log_alloc;
   options->alloc_arg = c;
@@ -109,7 +109,7 @@ uint64_t holt__quota_log_bytes_max(const struct holt_cluster *c) {
 bool holt__quota_wants_snapshot(void *arg, uint64_t entries, uint64_t bytes) {
   const struct holt_cluster *c = arg;
   const struct holt_cluster_config *config = &c->config;
-  uint64_t log_bytes = bytes + entries * ENTRY_BYTES;
+  uint64_t log_bytes = bytes + entries * HOLT_RAFT_ENTRY_BYTES;
   uint64_t operations = entries + c->driver.extra_weight;
   if (config->snapshot_entries != 0 && operations >= config->snapshot_entries) return true;
   if (log_bytes >= holt_min(share_of_memory(c, LOG_SHARE), LOG_BYTES_MAX)) return true;
@@ -118,8 +118,8 @@ bool holt__quota_wants_snapshot(void *arg, uint64_t entries, uint64_t bytes) {
                  (config->snapshot_bytes != 0 && bytes >= config->snapshot_bytes);
   if (!is_long || !c->dir) return is_long; /* without a folder a snapshot writes nothing */
   /* A state that grows with its log is written each time that it has doubled. */
-  return log_bytes >=
-         holt_min(holt__source_newest(c)->size_bytes, holt_collections_bytes(c->machine.collections));
+  return log_bytes >= holt_min(holt_raft_newest_snapshot(c->raft)->size_bytes,
+                               holt_collections_bytes(c->machine.collections));
 }
 
 /* --- Agreeing ------------------------------------------------------------------------------------------ */

@@ -140,8 +140,8 @@ void holt__raft_conf_at(const struct holt_raft *r, uint64_t index, struct holt_r
     *conf_index = i;
     return;
   }
-  *conf = r->snapshot.conf;
-  *conf_index = r->snapshot.conf_index;
+  *conf = r->base.conf;
+  *conf_index = r->base.conf_index;
 }
 
 void holt__raft_conf_refresh(struct holt_raft *r) {

@@ -25,6 +25,9 @@ void holt_raft_driver_init(struct holt_raft_driver *driver, struct holt_raft *ra
   driver->applied = driver->apply_to = driver->applied_told = applied;
   driver->snapshot_index = applied;
   driver->apply_left = options->apply_max;
+  struct holt_raft_status status;
+  holt_raft_status(raft, &status);
+  driver->replay_to = status.first - 1;
 }
 
 static void drop_held(struct holt_raft_driver *d) {
@@ -128,6 +131,11 @@ static void take_part(struct holt_raft_driver *d, const struct holt_raft_part *p
   d->stored_code = rc;
 }
 
+static void release_frozen(struct holt_raft_driver *d) {
+  if (d->frozen_index != 0) d->io.snapshot_release(d->arg);
+  d->frozen_index = 0;
+}
+
 static void perform(struct holt_raft_driver *d, const struct holt_raft_update *update) {
   d->deadline_ms = update->deadline_ms;
   if (update->persist.seq != 0 && !d->has_failed) {
@@ -136,6 +144,8 @@ static void perform(struct holt_raft_driver *d, const struct holt_raft_update *u
     if (rc < 0) fail_disk(d);
   }
   for (size_t i = 0; i < update->out_count; i++) send(d, &update->out[i]);
+  if (update->sending_index != d->frozen_index) release_frozen(d);
+  d->wants_frozen = update->wants_frozen;
   take_part(d, &update->part);
   if (update->apply_to > d->apply_to) d->apply_to = update->apply_to;
   for (size_t i = 0; i < update->done_count; i++) d->io.done(d->arg, &update->done[i]);
@@ -161,15 +171,25 @@ static int step(struct holt_raft_driver *d, const struct holt_raft_event *event)
 
 enum { HOLT__APPLY_BYTES = 512 };
 
+/* NULL: the driver has stopped. */
+static const struct holt_raft_entry *next_to_apply(struct holt_raft_driver *d) {
+  uint64_t index = d->applied + 1;
+  bool is_on_disk = index <= d->replay_to;
+  const struct holt_raft_entry *entry =
+      is_on_disk ? d->io.entry_read(d->arg, index) : holt_raft_entry_at(d->raft, index);
+  if (entry != NULL) return entry;
+  d->fatal = is_on_disk ? "its log cannot be read; check the disk, and restart the node"
+                        : "an entry to be applied is not in memory";
+  d->apply_to = d->applied;
+  return NULL;
+}
+
 static void apply(struct holt_raft_driver *d) {
   bool is_bounded = d->options.apply_max != 0;
   while (d->applied < d->apply_to && !(is_bounded && d->apply_left == 0)) {
     if (d->io.may_apply != NULL && !d->io.may_apply(d->arg)) return;
-    const struct holt_raft_entry *entry = holt_raft_entry_at(d->raft, d->applied + 1);
-    if (entry == NULL) {
-      d->fatal = "an entry to be applied is not in memory";
-      return;
-    }
+    const struct holt_raft_entry *entry = next_to_apply(d);
+    if (entry == NULL) return;
     d->io.apply(d->arg, entry);
     d->applied++;
     d->bytes_since += entry->len;
@@ -180,6 +200,7 @@ static void apply(struct holt_raft_driver *d) {
 }
 
 static bool may_take_snapshot(const struct holt_raft_driver *d) {
+  if (d->applied < d->replay_to) return false;
   return d->taking.index == 0 && !d->is_storing && !d->has_failed && d->applied > d->snapshot_index;
 }
 
@@ -231,6 +252,19 @@ static int finish_stored(struct holt_raft_driver *d, uint64_t now_ms) {
   return 0;
 }
 
+static int freeze(struct holt_raft_driver *d, uint64_t now_ms) {
+  struct holt_raft_snapshot snapshot;
+  int rc = holt_raft_snapshot_at(d->raft, d->applied, &snapshot);
+  HOLT_ASSERT(rc == 0);
+  release_frozen(d);
+  snapshot.size_bytes = d->io.snapshot_freeze(d->arg, &snapshot);
+  d->frozen_index = snapshot.index;
+  struct holt_raft_event event = {
+      .type = HOLT_RAFT_EV_SNAPSHOT_FROZEN, .now_ms = now_ms, .snapshot = &snapshot};
+  rc = step(d, &event);
+  return rc == HOLT_EINVAL ? 0 : rc; /* The receiver has fallen silent, or this member leads no more. */
+}
+
 /* Tell one thing that is due. 1: nothing is. */
 static int tell(struct holt_raft_driver *d, uint64_t now_ms) {
   struct holt_raft_event event = {.now_ms = now_ms};
@@ -259,7 +293,7 @@ static int tell(struct holt_raft_driver *d, uint64_t now_ms) {
     if ((rc = step(d, &event)) == 0) d->applied_told = event.index;
     return rc;
   }
-  return 1;
+  return d->wants_frozen ? freeze(d, now_ms) : 1;
 }
 
 /* Round and round, until the raft has nothing more to say. */

@@ -20,12 +20,20 @@ struct holt_raft_driver_io {
   void (*send)(void *arg, const struct holt_raft_message *message, struct holt_buf bytes);
   /* Apply the entry (borrowed): each index once, in order. */
   void (*apply)(void *arg, const struct holt_raft_entry *entry);
+  /* Read a committed entry that the start has left on the disk (holt_raft_restore.base). It is borrowed
+   * until the next such call, or until the driver returns. NULL: it cannot be read, and the member stops. */
+  const struct holt_raft_entry *(*entry_read)(void *arg, uint64_t index);
   /* An answer of the raft's (borrowed). */
   void (*done)(void *arg, const struct holt_raft_done *done);
   /* Freeze the state as it is now, which is what `snapshot` (borrowed) stands for; write it, keep the one
    * before; then holt_raft_driver_snapshot_taken. An error: try again later. */
   int (*snapshot_take)(void *arg, const struct holt_raft_snapshot *snapshot);
-  /* Copy up to *len bytes at `offset` of the snapshot into `out`; *len: how many. HOLT_EBUSY: not now, the
+  /* Freeze the state as it is now, which is what `snapshot` (borrowed) stands for, to be sent to other
+   * members. Nothing is written. Returns its size in bytes. At most one is frozen at a time. */
+  uint64_t (*snapshot_freeze)(void *arg, const struct holt_raft_snapshot *snapshot);
+  /* No member needs that state any more. */
+  void (*snapshot_release)(void *arg);
+  /* Copy up to *len bytes at `offset` of that state into `out`; *len: how many. HOLT_EBUSY: not now, the
    * piece is asked for again after a heartbeat; other HOLT_E*: not there any more. */
   int (*snapshot_read)(void *arg, const struct holt_raft_snapshot *snapshot, uint64_t offset, uint8_t *out,
                        uint32_t *len);
@@ -80,6 +88,9 @@ struct holt_raft_driver {
   uint64_t tried_index; /* of the last one begun: after a failure the next waits as long as after a success */
   uint64_t bytes_since; /* applied since */
   uint64_t extra_weight; /* The weight of those entries, less their number. */
+  uint64_t replay_to;    /* The entries up to this index are applied from the disk. */
+  uint64_t frozen_index; /* The state of this index is frozen for other members; 0: none. */
+  bool wants_frozen;
   uint64_t gone[HOLT_RAFT_MEMBERS_MAX];
   size_t gone_count;
   int taken_code, stored_code;

@@ -201,7 +201,7 @@ void holt__raft_log_truncate(struct holt_raft *r, uint64_t index) {
   if (r->stable >= index && !HOLT_BUG(111)) r->stable = index - 1;
   /* Time stamps of dropped entries do not count. */
   const struct holt_raft_entry *newest = holt__raft_log_at(r, holt__raft_log_last(r));
-  r->stamp_seen_ms = newest ? newest->stamp_ms : r->snapshot.stamp_ms;
+  r->stamp_seen_ms = newest ? newest->stamp_ms : r->base.stamp_ms;
 }
 
 void holt__raft_log_compact(struct holt_raft *r, uint64_t index, uint64_t term) {
@@ -214,6 +214,7 @@ void holt__raft_log_compact(struct holt_raft *r, uint64_t index, uint64_t term) 
         holt__raft_done(r, HOLT_RAFT_DONE_PROPOSE, slot->tag, HOLT_EUNKNOWN, entry->index, entry->term);
       log->tagged--;
     }
+    holt_raft_snapshot_advance(&r->base, entry);
     log->base_term = entry->term;
     log->bytes -= entry->len;
     log->dropped++;

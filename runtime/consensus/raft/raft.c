@@ -17,6 +17,7 @@ void holt_raft_options_default(struct holt_raft_options *options) {
       .reads_max = 65536,
       .keep_entries = 1024,
       .keep_bytes = 32 << 20,
+      .tail_bytes = HOLT_RAFT_TAIL_BYTES,
   };
 }
 
@@ -53,10 +54,13 @@ static int restore_all(struct holt_raft *r, const struct holt_raft_restore *rest
   if (s) {
     if (s->index == 0 || s->term > restore->term) return HOLT_EINVAL;
     r->snapshot = *s;
-    r->log.base_index = r->commit = r->applied = s->index;
-    r->log.base_term = s->term;
-    r->stamp_seen_ms = s->stamp_ms;
+    r->applied = s->index;
   }
+  r->base = restore->base ? *restore->base : r->snapshot;
+  if (r->base.index < r->snapshot.index || r->base.term > restore->term) return HOLT_EINVAL;
+  r->log.base_index = r->commit = r->base.index;
+  r->log.base_term = r->base.term;
+  r->stamp_seen_ms = r->base.stamp_ms;
   int rc = restore_entries(r, restore);
   r->stable = holt__raft_log_last(r);
   r->persist_from = 0;
@@ -122,6 +126,7 @@ void holt_raft_status(const struct holt_raft *r, struct holt_raft_status *out) {
       .commit = r->commit,
       .applied = r->applied,
       .snapshot_index = r->snapshot.index,
+      .sending_index = r->sending.index,
       .conf_index = r->conf_index,
       .uncommitted_bytes = r->uncommitted_bytes,
       .log_bytes = r->log.bytes,
@@ -133,8 +138,6 @@ void holt_raft_status(const struct holt_raft *r, struct holt_raft_status *out) {
   out->peer_count = r->progress_count;
   for (size_t i = 0; i < r->progress_count; i++) {
     const struct holt__raft_progress *p = &r->progress[i];
-    if (p->state == PROGRESS_SNAPSHOT && p->snapshot_index == r->sending.index)
-      out->sending_index = r->sending.index;
     out->peers[i] = (struct holt_raft_peer_status){.id = p->id,
                                                    .match = p->match,
                                                    .next = p->next,

@@ -165,6 +165,9 @@ int holt_raft_conf_find(const struct holt_raft_conf *conf, uint64_t id);
 /* Like realloc(3): size 0 frees, NULL means no memory. */
 typedef void *(*holt_raft_alloc_cb)(void *arg, void *old, size_t size_bytes);
 
+enum { HOLT_RAFT_TAIL_BYTES = 16 << 20 };
+enum { HOLT_RAFT_ENTRY_BYTES = 112 }; /* An entry takes this much memory beside its data. */
+
 struct holt_raft_options {
   uint64_t self, cluster; /* ids, never 0 */
   uint64_t seed;          /* for election time-outs */
@@ -183,6 +186,9 @@ struct holt_raft_options {
   bool lease_reads;                           /* answer reads on a lease: trusts everybody's clock rate */
   holt_raft_alloc_cb alloc;                   /* NULL: realloc and free */
   void *alloc_arg;
+  /* The log stays in memory up to this size plus a sixteenth of the snapshot. Beyond that, it keeps only the
+   * entries that are not applied yet, and at a leader those that a member lacks. */
+  uint64_t tail_bytes;
   /* How many entries one counts as, if it carries several operations: at least 1. NULL: always 1. */
   uint32_t (*weigh)(const struct holt_raft_entry *entry);
 };
@@ -190,10 +196,13 @@ struct holt_raft_options {
 /* Sensible values for everything but self, cluster and seed. */
 void holt_raft_options_default(struct holt_raft_options *options);
 
-/* What the log store found. Entries follow the snapshot (or index 0) without a gap; all is copied. */
+/* What the log store found. Entries follow the base without a gap; all is copied. */
 struct holt_raft_restore {
   uint64_t term, vote;
   const struct holt_raft_snapshot *snapshot; /* NULL: none */
+  /* The entries from the snapshot up to this one are committed, and the driver reads them from the disk.
+   * NULL: the snapshot, or index 0, is the base. */
+  const struct holt_raft_snapshot *base;
   const struct holt_raft_entry *entries;
   size_t count;
   uint64_t commit;      /* known to be committed up to here; 0: only what the snapshot covers */
@@ -231,6 +240,7 @@ enum holt_raft_event_type {
   HOLT_RAFT_EV_OVERTAKEN,       /* id: a heartbeat to it has passed messages that are still on their way */
   HOLT_RAFT_EV_LEADER_GONE,     /* id: its connection closed, and a new one was refused */
   HOLT_RAFT_EV_HEALTH,          /* id (this member or another), health, sync_ms: how long its disk takes */
+  HOLT_RAFT_EV_SNAPSHOT_FROZEN, /* snapshot: the answer to wants_frozen; it need not be durable */
 };
 
 struct holt_raft_event {
@@ -315,6 +325,8 @@ struct holt_raft_update {
   const struct holt_raft_done *done;
   size_t done_count;
   struct holt_raft_part part;
+  bool wants_frozen;      /* A member needs a snapshot: freeze the applied state, and say SNAPSHOT_FROZEN. */
+  uint64_t sending_index; /* Members receive the frozen state of this index. Any other may be dropped. */
   enum holt_raft_role role;
   uint64_t leader, term, commit;
   bool conf_changed;
@@ -343,7 +355,7 @@ struct holt_raft_status {
   bool is_failed, is_installing, is_transferring;
   enum holt_raft_end end;
   uint64_t term, vote, leader, first, last, stable, commit, applied, snapshot_index, conf_index;
-  uint64_t sending_index; /* the snapshot that members are receiving: keep it; 0: none */
+  uint64_t sending_index; /* the frozen state that members are receiving; 0: none */
   uint64_t uncommitted_bytes, log_bytes, refused_messages;
   uint64_t trip_ms; /* The slowest answer of a voter since this member heard a leader. */
   size_t reads, peer_count;
@@ -366,5 +378,7 @@ const struct holt_raft_snapshot *holt_raft_newest_snapshot(const struct holt_raf
 /* Term and membership for a snapshot of everything up to `index` (at most what was applied).
  * HOLT_ENOTFOUND when that is not in memory any more. */
 int holt_raft_snapshot_at(const struct holt_raft *raft, uint64_t index, struct holt_raft_snapshot *out);
+/* Make `snapshot` stand for the state after `entry`, which is its next one. Its size stays. */
+void holt_raft_snapshot_advance(struct holt_raft_snapshot *snapshot, const struct holt_raft_entry *entry);
 
 #endif /* HOLT_RAFT_RAFT_H */

@@ -82,6 +82,7 @@ struct holt_raft {
   uint64_t term, vote;
   struct holt__raft_log log;
   struct holt_raft_snapshot snapshot; /* newest durable one; index 0: none */
+  struct holt_raft_snapshot base;     /* It has the membership and the time stamp at log.base_index. */
 
   /* what is durable of it */
   uint64_t seq, durable_seq, vote_seq; /* last persist; last durable; the last that wrote term or vote */
@@ -253,6 +254,10 @@ void holt__raft_send_snapshot(struct holt_raft *r, struct holt__raft_progress *p
 void holt__raft_on_snapshot(struct holt_raft *r, const struct holt_raft_message *m);
 void holt__raft_on_snapshot_reply(struct holt_raft *r, const struct holt_raft_message *m);
 int holt__raft_snapshot_taken(struct holt_raft *r, const struct holt_raft_snapshot *snapshot);
+bool holt__raft_wants_frozen(const struct holt_raft *r);
+int holt__raft_snapshot_frozen(struct holt_raft *r, const struct holt_raft_snapshot *snapshot);
+/* Drop the frozen state, and the entries before the tail, unless a member needs them. */
+void holt__raft_trim(struct holt_raft *r);
 int holt__raft_snapshot_stored(struct holt_raft *r, int code);
 
 /* --- read.c -------------------------------------------------------------------------------------------- */

@@ -186,7 +186,6 @@ static void send_append(struct holt_raft *r, struct holt__raft_progress *p, bool
 /* Send what the member's state and window allow. */
 static void pump(struct holt_raft *r, struct holt__raft_progress *p) {
   if (p->state != PROGRESS_SNAPSHOT && p->next <= r->log.base_index) {
-    if (r->snapshot.index < r->log.base_index) return; /* never: compaction follows a snapshot */
     p->state = PROGRESS_SNAPSHOT;
     p->snapshot_index = 0;
     p->is_waiting = false;

@@ -1,16 +1,18 @@
 /* snapshot.c - instead of the log: taken here, sent in chunks, received (paper 7; thesis 5).
  *
  * - The driver takes snapshots of what it applied, makes them durable and tells; the log before them may go.
- * - A member that needs what is gone receives the snapshot in chunks; each answer names the next byte it
- * wants, so lost, repeated and restarted transfers all mend themselves.
+ * - Between snapshots, only the tail of the applied entries stays in memory.
+ * - For a member that needs what is gone, the driver freezes the present state. It is sent in chunks; each
+ *   answer names the next byte that is wanted, so lost, repeated and restarted transfers all mend themselves.
  * - One chunk goes alone, at first and after a loss. Once the member has taken it, a window of them follows.
  * - The receiver collects, lets the driver store and restore, and only then replaces its log. Meanwhile it
  *   takes no entries. Chunks of different leaders are never mixed: their bytes may differ. */
 #include <string.h>
 
+#include "base/bounds.h"
 #include "consensus/raft/raft_impl.h"
 
-enum { CHUNKS_PER_STEP = 4 };
+enum { CHUNKS_PER_STEP = 4, TRIMMED_PER_STEP = 4096, TAIL_SHARE = 16 };
 
 /* --- Sending ------------------------------------------------------------------------------------------- */
 
@@ -18,11 +20,20 @@ static bool is_alive(const struct holt_raft *r, const struct holt__raft_progress
   return r->now_ms < p->heard_ms + 2 * (uint64_t)r->options.election_ms;
 }
 
+static bool is_receiving(const struct holt_raft *r, const struct holt__raft_progress *p) {
+  return p->state == PROGRESS_SNAPSHOT && p->snapshot_index != 0 && p->snapshot_index == r->sending.index;
+}
+
+/* Whether a state is frozen, and the log still has all entries after it. */
+static bool is_frozen_usable(const struct holt_raft *r) {
+  return r->sending.index != 0 && r->sending.index >= r->log.base_index;
+}
+
 static bool is_being_sent(const struct holt_raft *r) {
   if (r->role != HOLT_RAFT_LEADER || r->sending.index == 0) return false;
   for (size_t i = 0; i < r->progress_count; i++) {
     const struct holt__raft_progress *p = &r->progress[i];
-    if (p->state == PROGRESS_SNAPSHOT && p->snapshot_index == r->sending.index && is_alive(r, p)) return true;
+    if (is_receiving(r, p) && is_alive(r, p)) return true;
   }
   return false;
 }
@@ -57,10 +68,27 @@ static void send_chunk(struct holt_raft *r, struct holt__raft_progress *p) {
   p->sent_round = r->round;
 }
 
+/* One state is frozen at a time, for all receivers. A restarted leader first applies the log on its disk. */
+bool holt__raft_wants_frozen(const struct holt_raft *r) {
+  if (r->role != HOLT_RAFT_LEADER) return false;
+  for (size_t i = 0; i < r->progress_count; i++) {
+    const struct holt__raft_progress *p = &r->progress[i];
+    if (p->state != PROGRESS_SNAPSHOT || p->is_waiting || is_receiving(r, p)) continue;
+    if (is_alive(r, p)) return !is_frozen_usable(r) && r->applied >= r->log.base_index;
+  }
+  return false;
+}
+
+int holt__raft_snapshot_frozen(struct holt_raft *r, const struct holt_raft_snapshot *snapshot) {
+  if (!holt__raft_wants_frozen(r) || snapshot->index != r->applied) return HOLT_EINVAL;
+  r->sending = *snapshot;
+  return 0;
+}
+
 void holt__raft_send_snapshot(struct holt_raft *r, struct holt__raft_progress *p) {
-  if (p->snapshot_index == 0 || p->snapshot_index != r->sending.index) {
-    /* One snapshot at a time, so that its bytes are kept for all; a newer one when the log has gone on. */
-    if (!is_being_sent(r) || r->sending.index < r->log.base_index) r->sending = r->snapshot;
+  if (!is_alive(r, p)) return;
+  if (!is_receiving(r, p)) {
+    if (!is_frozen_usable(r)) return;
     p->snapshot_index = r->sending.index;
     p->offset = 0;
     p->is_streaming = false;
@@ -116,12 +144,13 @@ static bool is_same(const struct holt_raft_snapshot *a, const struct holt_raft_s
   return a->index == b->index && a->term == b->term && a->size_bytes == b->size_bytes;
 }
 
-/* Whether the snapshot comes from another history than the entries committed here. Beyond the log, terms
+/* Whether the snapshot comes from another history than the entries committed here. Outside the log, terms
  * decide, because they never decrease. */
 static bool contradicts(const struct holt_raft *r, const struct holt_raft_snapshot *s) {
   uint64_t known = holt__raft_known(r);
   if (s->index > known) return s->term < holt__raft_log_term(r, known);
-  return s->index >= r->log.base_index && s->term != holt__raft_log_term(r, s->index);
+  if (s->index < r->log.base_index) return s->term > r->log.base_term;
+  return s->term != holt__raft_log_term(r, s->index);
 }
 
 void holt__raft_on_snapshot(struct holt_raft *r, const struct holt_raft_message *m) {
@@ -176,6 +205,7 @@ static void install(struct holt_raft *r) {
     r->persist_from = r->truncate_from = 0;
   }
   holt__raft_log_compact(r, is_kept ? index : UINT64_MAX, r->incoming.term);
+  r->base = r->incoming;
   if (!is_kept) {
     r->log.base_index = index;
     r->stable = index;
@@ -205,7 +235,22 @@ const struct holt_raft_snapshot *holt_raft_newest_snapshot(const struct holt_raf
   return &r->snapshot;
 }
 
+void holt_raft_snapshot_advance(struct holt_raft_snapshot *snapshot, const struct holt_raft_entry *entry) {
+  snapshot->index = entry->index;
+  snapshot->term = entry->term;
+  snapshot->stamp_ms = entry->stamp_ms;
+  if (entry->type != HOLT_RAFT_CONF || HOLT_BUG(41)) return;
+  struct holt_raft_conf conf;
+  if (holt_raft_conf_decode(holt_buf(entry->data, entry->len), &conf) != 0) return; /* checked on append */
+  snapshot->conf = conf;
+  snapshot->conf_index = entry->index;
+}
+
 int holt_raft_snapshot_at(const struct holt_raft *r, uint64_t index, struct holt_raft_snapshot *out) {
+  if (index != 0 && index == r->log.base_index) {
+    *out = r->base;
+    return 0;
+  }
   const struct holt_raft_entry *entry = holt__raft_log_at(r, index);
   if (!entry || index > r->commit) return HOLT_ENOTFOUND;
   memset(out, 0, sizeof *out);
@@ -232,7 +277,7 @@ static uint64_t keep_behind(const struct holt_raft *r, uint64_t index) {
 
 int holt__raft_snapshot_taken(struct holt_raft *r, const struct holt_raft_snapshot *snapshot) {
   if (snapshot->index <= r->snapshot.index || snapshot->index > r->applied) return HOLT_EINVAL;
-  if (r->is_installing || holt__raft_log_term(r, snapshot->index) != snapshot->term) return HOLT_EINVAL;
+  if (r->is_installing || contradicts(r, snapshot)) return HOLT_EINVAL;
   r->snapshot = *snapshot;
   r->snapshot_changed = true;
   uint64_t to = keep_behind(r, snapshot->index);
@@ -245,4 +290,38 @@ int holt__raft_snapshot_taken(struct holt_raft *r, const struct holt_raft_snapsh
   if (r->log.bytes <= snapshot->size_bytes) to = slowest(r, to);
   if (to > r->log.base_index) holt__raft_log_compact(r, to, holt__raft_log_term(r, to));
   return 0;
+}
+
+/* --- The tail ------------------------------------------------------------------------------------------ */
+
+/* A silent receiver may go on where it stopped, as long as the log continues the frozen state. */
+static bool is_frozen_needed(const struct holt_raft *r) {
+  if (r->role != HOLT_RAFT_LEADER) return false;
+  if (!is_frozen_usable(r)) return is_being_sent(r);
+  for (size_t i = 0; i < r->progress_count; i++)
+    if (is_receiving(r, &r->progress[i])) return true;
+  return false;
+}
+
+/* The last entry that nobody needs. Only a leader's next snapshot drops the entries of an absent member. */
+static uint64_t last_unneeded(const struct holt_raft *r) {
+  uint64_t index = HOLT_BUG(141) ? r->commit : r->applied;
+  if (r->role != HOLT_RAFT_LEADER) return index;
+  for (size_t i = 0; i < r->progress_count; i++)
+    if (r->progress[i].state != PROGRESS_SNAPSHOT) index = holt_min(index, r->progress[i].match);
+  return is_frozen_usable(r) ? holt_min(index, r->sending.index) : index;
+}
+
+void holt__raft_trim(struct holt_raft *r) {
+  if (r->sending.index != 0 && !is_frozen_needed(r)) r->sending.index = 0;
+  uint64_t bytes = r->log.bytes + r->log.count * HOLT_RAFT_ENTRY_BYTES;
+  uint64_t bytes_max = r->options.tail_bytes + r->snapshot.size_bytes / TAIL_SHARE;
+  if (bytes <= bytes_max || r->is_installing || r->fatal) return;
+  uint64_t to = r->log.base_index;
+  uint64_t to_max = holt_min(last_unneeded(r), to + TRIMMED_PER_STEP);
+  while (to < to_max && bytes > bytes_max) {
+    to++;
+    bytes -= holt__raft_log_at(r, to)->len + HOLT_RAFT_ENTRY_BYTES;
+  }
+  if (to > r->log.base_index) holt__raft_log_compact(r, to, holt__raft_log_term(r, to));
 }

@@ -302,7 +302,10 @@ static void disk_failed(struct holt_raft *r) {
 static void unreachable(struct holt_raft *r, uint64_t id) {
   struct holt__raft_progress *p = r->role == HOLT_RAFT_LEADER ? holt__raft_progress(r, id) : NULL;
   if (r->role != HOLT_RAFT_LEADER) r->trip_ms = 0;
-  if (p && p->state == PROGRESS_REPLICATE) holt__raft_probe(r, p);
+  if (!p || p->state != PROGRESS_REPLICATE) return;
+  holt__raft_probe(r, p);
+  /* The member may have more than it has acknowledged. Only its refusal justifies a snapshot. */
+  if (p->next <= r->log.base_index) p->next = r->log.base_index + 1;
 }
 
 /* Answers to the heartbeats so far say nothing about what was lost. */
@@ -372,6 +375,8 @@ static int act(struct holt_raft *r, const struct holt_raft_event *event) {
     return holt__raft_snapshot_taken(r, event->snapshot);
   case HOLT_RAFT_EV_SNAPSHOT_STORED:
     return holt__raft_snapshot_stored(r, event->code);
+  case HOLT_RAFT_EV_SNAPSHOT_FROZEN:
+    return holt__raft_snapshot_frozen(r, event->snapshot);
   case HOLT_RAFT_EV_SNAPSHOT_GONE:
     snapshot_gone(r, event->id);
     return 0;
@@ -464,6 +469,8 @@ static void hand_out(struct holt_raft *r, struct holt_raft_update *update) {
   update->done = r->done;
   update->done_count = r->done_count;
   update->part = r->part;
+  update->wants_frozen = holt__raft_wants_frozen(r);
+  update->sending_index = r->sending.index;
   /* Applied is what a majority holds and this disk does too. */
   update->apply_to = r->commit < r->stable || HOLT_BUG(112) ? r->commit : r->stable;
   if (r->reset_seq <= r->durable_seq) update->note = update->apply_to;
@@ -498,6 +505,7 @@ int holt_raft_step(struct holt_raft *r, const struct holt_raft_event *event,
     check_leadership(r);
     rc = act(r, event);
     if (r->role == HOLT_RAFT_LEADER && !r->fatal) holt__raft_lead(r);
+    holt__raft_trim(r);
   }
   holt__raft_log_drop_copies(r);
   hand_out(r, update);

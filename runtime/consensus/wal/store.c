@@ -146,8 +146,18 @@ struct holt_store_activity holt_store_activity(const struct holt_store *store) {
   return store->activity;
 }
 
-int holt_store_restore(struct holt_store *store, struct holt_wal_restored *out, struct holt_err *err) {
-  return holt_wal_restore(store->wal, &store->files, out, err);
+int holt_store_restore(struct holt_store *store, uint64_t tail_bytes, struct holt_wal_restored *out,
+                       struct holt_err *err) {
+  return holt_wal_restore_after(store->wal, &store->files, holt_wal_tail_base(store->wal, tail_bytes), out,
+                                err);
+}
+
+int holt_store_read(struct holt_store *store, uint64_t first, uint64_t last, size_t max_bytes,
+                    struct holt_writer *bytes, struct holt_raft_entry *entries, uint32_t *count,
+                    uint32_t entry_max, struct holt_err *err) {
+  HOLT_ASSERT(last <= holt_wal_state(store->wal)->commit);
+  return holt_wal_read(store->wal, &store->files, first, last, max_bytes, bytes, entries, count, entry_max,
+                       err);
 }
 
 static void dir_closed(void *arg) {

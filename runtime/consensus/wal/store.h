@@ -45,8 +45,14 @@ void holt_store_forget(struct holt_store *store);
 const struct holt_wal_state *holt_store_state(const struct holt_store *store);
 /* The system's message for the last failed operation on the disk; NULL: the text of the code is enough. */
 const char *holt_store_why(const struct holt_store *store);
-/* For holt_raft_new; before anything is written. Holds the loop up. Frees as holt_wal_restored_free. */
-int holt_store_restore(struct holt_store *store, struct holt_wal_restored *out, struct holt_err *err);
+/* The log's tail (holt_wal_tail_base) for holt_raft_new; before anything is written. Holds the loop up. Frees
+ * as holt_wal_restored_free. */
+int holt_store_restore(struct holt_store *store, uint64_t tail_bytes, struct holt_wal_restored *out,
+                       struct holt_err *err);
+/* See holt_wal_read. It holds the loop up. The entries must be committed, since a write may be in flight. */
+int holt_store_read(struct holt_store *store, uint64_t first, uint64_t last, size_t max_bytes,
+                    struct holt_writer *bytes, struct holt_raft_entry *entries, uint32_t *count,
+                    uint32_t entry_max, struct holt_err *err);
 
 /* Write what the core wants persisted, at the end of this turn or when the job under way has ended, together
  * with all that comes until then. `persist` is copied; its seq must be one more than the last. Errors: those

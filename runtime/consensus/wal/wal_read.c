@@ -137,10 +137,25 @@ static int read_all(const struct holt_wal *wal, const struct holt_wal_files *fil
   return 0;
 }
 
+uint64_t holt_wal_tail_base(const struct holt_wal *wal, uint64_t tail_bytes) {
+  uint64_t base = wal->state.last;
+  for (uint64_t bytes = 0; base > wal->state.snapshot.index; base--) {
+    if (bytes >= tail_bytes && base <= wal->state.commit) return base;
+    bytes += holt__wal_place(wal, base)->len + HOLT_RAFT_ENTRY_BYTES;
+  }
+  return wal->state.snapshot.index;
+}
+
 int holt_wal_restore(const struct holt_wal *wal, const struct holt_wal_files *files,
                      struct holt_wal_restored *out, struct holt_err *err) {
+  return holt_wal_restore_after(wal, files, wal->state.snapshot.index, out, err);
+}
+
+int holt_wal_restore_after(const struct holt_wal *wal, const struct holt_wal_files *files,
+                           uint64_t base_index, struct holt_wal_restored *out, struct holt_err *err) {
   const struct holt_wal_state *state = &wal->state;
-  uint64_t first = state->snapshot.index + 1;
+  HOLT_ASSERT(base_index >= state->snapshot.index);
+  uint64_t first = base_index + 1;
   size_t size = 0;
   *out = (struct holt_wal_restored){.restore = {.term = state->term,
                                                 .vote = state->vote,

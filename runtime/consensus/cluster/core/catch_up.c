@@ -7,6 +7,7 @@ struct holt__catch_up {
   uint64_t settled_as;             /* the id under which this node had the state last; 0: never */
   uint64_t settling_as, settle_at; /* that id has the state once that entry is applied */
   uint64_t replay_to;
+  uint8_t version_on_disk;
 };
 
 void holt__catch_up_init(struct holt_cluster *c) {
@@ -46,6 +47,24 @@ void holt__catch_up_check(struct holt_cluster *c) {
 
 void holt__catch_up_replay_to(struct holt_cluster *c, uint64_t index) {
   c->catch_up->replay_to = index;
+}
+
+void holt__catch_up_note_committed(struct holt_cluster *c, const struct holt_raft_entry *entries,
+                                   size_t count) {
+  for (size_t i = 0; i < count; i++) {
+    uint8_t version = holt__entry_version(&entries[i]);
+    if (version > c->catch_up->version_on_disk) c->catch_up->version_on_disk = version;
+  }
+}
+
+uint8_t holt__catch_up_version(const struct holt_cluster *c) {
+  uint8_t applied = holt_collections_version(c->machine.collections);
+  return applied > c->catch_up->version_on_disk ? applied : c->catch_up->version_on_disk;
+}
+
+void holt__catch_up_forget_log(struct holt_cluster *c) {
+  c->catch_up->replay_to = 0;
+  c->catch_up->version_on_disk = 0;
 }
 
 bool holt__catch_up_is_replay(const struct holt_cluster *c, uint64_t index) {

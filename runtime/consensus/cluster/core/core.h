@@ -83,6 +83,7 @@ struct holt_cluster {
   struct holt__neighbours *neighbours;
   struct holt__failover *failover;
   struct holt__deferred *deferred;
+  struct holt__replay *replay; /* NULL unless a start is applying entries from the disk. */
   struct holt__sources *sources;
   struct holt__snapshot_files *snapshot_files;
   struct holt__disk *disk;
@@ -140,7 +141,7 @@ void holt__labels_free(struct holt_cluster *c);
 const struct holt__label *holt__label_of(const struct holt_cluster *c, uint64_t id);
 const struct holt__label *holt__label_of_founder(const struct holt_cluster *c, uint64_t id);
 /* Remember the labels in the log that was found at the start. */
-void holt__labels_read_log(struct holt_cluster *c, const struct holt_raft_restore *restore);
+void holt__labels_read_log(struct holt_cluster *c, const struct holt_raft_entry *entries, size_t count);
 void holt__label_propose(struct holt_cluster *c, uint64_t id, const char *name, const char *address);
 
 /* --- reports.c ----------------------------------------------------------------------------------------- */
@@ -189,6 +190,13 @@ void holt__catch_up_check(struct holt_cluster *c);
 void holt__catch_up_finish(struct holt_cluster *c);
 /* `index` is the last entry of the log that this process found on its disk. */
 void holt__catch_up_replay_to(struct holt_cluster *c, uint64_t index);
+/* These entries of that log are committed, and will be applied from the disk. */
+void holt__catch_up_note_committed(struct holt_cluster *c, const struct holt_raft_entry *entries,
+                                   size_t count);
+/* The version of the shared objects once those entries are applied. */
+uint8_t holt__catch_up_version(const struct holt_cluster *c);
+/* This node has discarded that log. */
+void holt__catch_up_forget_log(struct holt_cluster *c);
 /* Whether the entry at `index` took effect before this node had the state. */
 bool holt__catch_up_is_replay(const struct holt_cluster *c, uint64_t index);
 

@@ -37,9 +37,9 @@ static void hint(struct holt_cluster *c, const struct holt__label *label) {
   if (at == labels->hint_count) labels->hint_count++;
 }
 
-void holt__labels_read_log(struct holt_cluster *c, const struct holt_raft_restore *restore) {
-  for (size_t i = 0; i < restore->count; i++) {
-    const struct holt_raft_entry *entry = &restore->entries[i];
+void holt__labels_read_log(struct holt_cluster *c, const struct holt_raft_entry *entries, size_t count) {
+  for (size_t i = 0; i < count; i++) {
+    const struct holt_raft_entry *entry = &entries[i];
     struct holt__label label;
     if (entry->type != HOLT_RAFT_COMMAND || entry->len == 0 || entry->data[0] != HOLT__ENTRY_LABEL) continue;
     struct holt_reader in = holt_reader(holt_buf(entry->data + 1, entry->len - 1));

@@ -66,8 +66,8 @@ int holt__incarnation_resume(struct holt_cluster *c, uint64_t cluster_id,
                              const struct holt_raft_restore *restore) {
   int rc = make_raft(c, cluster_id, restore);
   if (rc != 0) return rc;
-  holt__catch_up_replay_to(c, restore->count > 0 ? restore->entries[restore->count - 1].index : 0);
-  holt__labels_read_log(c, restore);
+  holt__catch_up_replay_to(c, restore->base->index + restore->count);
+  holt__labels_read_log(c, restore->entries, restore->count);
   bool is_member = holt_raft_conf_find(holt_raft_conf(c->raft), c->self) >= 0;
   holt__cluster_move(c, is_member ? STATE_MEMBER : STATE_JOINING);
   if (c->machine.applied > 0) holt__membership_applied(c);
@@ -114,7 +114,7 @@ void holt__incarnation_discard(struct holt_cluster *c) {
   if (c->proxy) c->proxy->on_discard(c->proxy_arg);
   holt__defer_machine(c, &c->machine);
   holt__machine_init(&c->machine);
-  holt__catch_up_replay_to(c, 0);
+  holt__catch_up_forget_log(c);
   holt_collections_on_change(c->machine.collections, holt__notify_change, c);
   if (c->ops->on_replaced) c->ops->on_replaced(c->arg);
   holt__notify_role(c, HOLT_RAFT_FOLLOWER);

@@ -7,6 +7,7 @@
  *   exchanges no votes with it. So no older program ever holds the rise, or anything after it.
  * - It still follows such a member. By the rules of Raft that one leads only if the rise was never committed.
  *   Its entries then replace the rise, and it is outdated no more. */
+#include "base/bounds.h"
 #include "base/log.h"
 #include "consensus/cluster/peers/peers.h"
 
@@ -15,15 +16,16 @@
 static uint8_t version_of_log(const struct holt_cluster *c, struct holt__log_scan *scan) {
   const struct holt_raft_entry *entry = holt_raft_entry_at(c->raft, scan->index);
   if (!entry || entry->term != scan->term || scan->cluster_id != c->cluster_id)
-    *scan = (struct holt__log_scan){.cluster_id = c->cluster_id, .index = c->machine.applied};
+    *scan = (struct holt__log_scan){.cluster_id = c->cluster_id,
+                                    .index = holt_max(c->machine.applied, c->driver.replay_to)};
   while ((entry = holt_raft_entry_at(c->raft, scan->index + 1)) != NULL) {
     uint8_t version = holt__entry_version(entry);
     if (version > scan->version) scan->version = version;
     scan->index = entry->index;
     scan->term = entry->term;
   }
-  uint8_t applied = holt_collections_version(c->machine.collections);
-  return scan->version > applied ? scan->version : applied;
+  uint8_t committed = holt__catch_up_version(c);
+  return scan->version > committed ? scan->version : committed;
 }
 
 static bool is_outdated(const struct holt_cluster *c, struct holt__neighbour *next) {

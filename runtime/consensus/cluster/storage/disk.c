@@ -42,6 +42,7 @@ static bool is_waiting(const struct holt_cluster *c) {
 
 static void close_store(struct holt_cluster *c) {
   struct holt__disk *disk = c->disk;
+  holt__replay_end(c);
   if (disk->store) holt_store_close(disk->store, NULL, NULL);
   disk->store = NULL;
 }

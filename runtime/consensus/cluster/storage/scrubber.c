@@ -91,7 +91,7 @@ static void compact(struct holt_cluster *c, struct holt_store *store) {
   struct holt__scrubber *s = c->scrubber;
   uint64_t durable = holt_store_state(store)->snapshot.index;
   if (!suffices(s, store, durable)) {
-    bool is_needed = !suffices(s, store, holt__source_newest(c)->index);
+    bool is_needed = !suffices(s, store, holt_raft_newest_snapshot(c->raft)->index);
     if (is_needed && suffices(s, store, c->driver.applied) && take_try(c))
       holt_raft_driver_snapshot(&c->driver);
   } else if (holt_store_segments(store, 0).oldest >= s->clean_segment) {

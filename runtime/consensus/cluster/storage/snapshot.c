@@ -1,7 +1,7 @@
 /* snapshot.c - snapshots: taken and taken in, so that no turn of the loop does more than a slice of the work.
  *
- * - To take one, the state is frozen in an instant. In memory that is all. With a directory it is written to
- *   a file, a block a turn, and the core is told once the file is durable.
+ * - To take one, the state is frozen in an instant and written to a file, a block a turn. Once the file is
+ *   durable, the frozen state is dropped and the core is told. Without a directory the core is only told.
  * - Pieces from the leader are read in as they come. After the last one the machine that they make is frozen
  *   and written to a file in the same way; then it takes the place of ours, on a later turn.
  * - What was replaced is freed a piece a turn (deferred_free.c); pieces for others are written out of what
@@ -64,10 +64,14 @@ int holt__snapshot_take(void *arg, const struct holt_raft_snapshot *snapshot) {
   struct holt_cluster *c = arg;
   struct holt__snapshots *s = c->snapshots;
   if (s->freezing.index != 0 || s->phase >= RECEIVED || !may_write_file(c)) return HOLT_EBUSY;
-  holt__machine_freeze(&c->machine, &s->freeze);
   s->freezing = *snapshot;
-  s->freezing.size_bytes = holt__freeze_size(&s->freeze);
-  if (c->dir) holt__snapshot_file_begin(c, &s->freezing, &s->freeze, on_written);
+  if (c->dir) {
+    holt__machine_freeze(&c->machine, &s->freeze);
+    s->freezing.size_bytes = holt__freeze_size(&s->freeze);
+    holt__snapshot_file_begin(c, &s->freezing, &s->freeze, on_written);
+  } else {
+    s->freezing.size_bytes = holt_collections_bytes(c->machine.collections);
+  }
   holt_cluster_stir(c);
   return 0;
 }
@@ -77,10 +81,7 @@ static void freeze_done(struct holt_cluster *c, int code) {
   struct holt__snapshots *s = c->snapshots;
   struct holt_raft_snapshot meta = s->freezing;
   s->freezing.index = 0;
-  if (code == 0)
-    holt__source_keep(c, &meta, &s->freeze);
-  else
-    holt__defer_freeze(c, &s->freeze);
+  holt__defer_freeze(c, &s->freeze);
   holt_raft_driver_snapshot_taken(&c->driver, code, meta.size_bytes, holt__cluster_now(c));
   if (code == 0) holt_cluster_tell(c, HOLT_CLUSTER_SNAPSHOT, "", "", meta.index);
 }
@@ -111,9 +112,8 @@ int holt__snapshot_part(void *arg, const struct holt_raft_part *part) {
   return 0;
 }
 
-/* The machine that `meta` stands for takes the place of ours. */
-static void take_place(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
-                       struct holt__machine *machine) {
+void holt__snapshot_adopt(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
+                          struct holt__machine *machine) {
   uint64_t applied = c->machine.applied;
   holt__machine_stand(machine, meta);
   holt__defer_machine(c, &c->machine);
@@ -135,8 +135,8 @@ static void thaw_done(struct holt_cluster *c, int code) {
   struct holt__snapshots *s = c->snapshots;
   struct holt_raft_snapshot meta = s->thawing;
   if (code == 0) {
-    take_place(c, &meta, &s->made.machine);
-    holt__source_keep(c, &meta, &s->made.freeze);
+    holt__snapshot_adopt(c, &meta, &s->made.machine);
+    holt__defer_freeze(c, &s->made.freeze);
     memset(&s->made, 0, sizeof s->made);
   } else {
     drop_made(c);
@@ -196,14 +196,6 @@ static void on_written(struct holt_cluster *c, int status) {
   holt_cluster_stir(c);
 }
 
-void holt__snapshot_adopt(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
-                          struct holt__machine *machine) {
-  struct holt__freeze freeze;
-  holt__machine_freeze(machine, &freeze);
-  take_place(c, meta, machine);
-  holt__source_keep(c, meta, &freeze);
-}
-
 /* --- Work ---------------------------------------------------------------------------------------------- */
 
 void holt__snapshot_turn(struct holt_cluster *c) {
@@ -230,7 +222,7 @@ void holt__snapshot_discard(struct holt_cluster *c) {
   abandon_thaw(c);
   drop_made(c);
   move(c, IDLE);
-  holt__source_discard(c);
+  holt__source_release(c);
 }
 
 void holt__snapshots_init(struct holt_cluster *c, holt__installed_cb installed_cb) {

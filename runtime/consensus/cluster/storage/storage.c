@@ -101,11 +101,15 @@ static int on_found(void *arg, const struct holt_wal_state *state, struct holt_e
 
 static int restore(struct holt_cluster *c, struct opening *opening, struct holt_err *err) {
   struct holt_wal_restored restored;
-  int rc = holt_store_restore(opening->store, &restored, err);
+  int rc = holt_store_restore(opening->store, c->config.tail_bytes, &restored, err);
   if (rc != 0) return rc;
   if (opening->has_machine) holt__snapshot_adopt(c, restored.restore.snapshot, &opening->machine);
   opening->has_machine = false;
-  rc = holt__snapshot_file_clean(c, err);
+  struct holt_raft_snapshot base;
+  uint64_t base_index = holt_store_state(opening->store)->last - restored.restore.count;
+  rc = holt__replay_begin(c, opening->store, base_index, &base, err);
+  restored.restore.base = &base;
+  if (rc == 0) rc = holt__snapshot_file_clean(c, err);
   if (rc == 0 && opening->resume_cb(c, holt_store_state(opening->store)->cluster, &restored.restore) != 0)
     rc = holt_err_set(err, HOLT_ECORRUPT, "%s: the log is inconsistent", holt_dir_path(c->dir));
   holt_wal_restored_free(&restored);

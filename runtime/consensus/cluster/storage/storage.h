@@ -54,9 +54,11 @@ const char *holt__disk_error(const struct holt_cluster *c);
 
 /* --- snapshot.c, source.c ------------------------------------------------------------------------------ */
 
-/* These three belong to holt_raft_driver_io. HOLT_EBUSY: ask again later. */
+/* These five belong to holt_raft_driver_io. HOLT_EBUSY: ask again later. */
 int holt__snapshot_take(void *arg, const struct holt_raft_snapshot *snapshot);
 int holt__snapshot_part(void *arg, const struct holt_raft_part *part);
+uint64_t holt__source_freeze(void *arg, const struct holt_raft_snapshot *snapshot);
+void holt__source_release(void *arg);
 int holt__source_read(void *arg, const struct holt_raft_snapshot *snapshot, uint64_t offset, uint8_t *out,
                       uint32_t *len);
 /* Do a slice of the work. */
@@ -64,8 +66,13 @@ void holt__snapshot_turn(struct holt_cluster *c);
 bool holt__snapshot_has_work(struct holt_cluster *c);
 /* Forget all snapshots, and those under way. */
 void holt__snapshot_discard(struct holt_cluster *c);
-/* The newest snapshot; its index is 0 if there is none. Borrowed until the loop turns. */
-const struct holt_raft_snapshot *holt__source_newest(const struct holt_cluster *c);
+
+/* --- replay.c ------------------------------------------------------------------------------------------ */
+
+/* It is `entry_read` of holt_raft_driver_io. */
+const struct holt_raft_entry *holt__replay_read(void *arg, uint64_t index);
+/* Free the replay's memory once all of it is applied. */
+void holt__replay_tick(struct holt_cluster *c);
 
 /* --- file_check.c --------------------------------------------------------------------------------------- */
 

@@ -20,12 +20,16 @@ void holt__deferred_free(struct holt_cluster *c);
 
 void holt__sources_init(struct holt_cluster *c);
 void holt__sources_free(struct holt_cluster *c);
-/* It is the newest one from now on; `freeze` is taken. */
-void holt__source_keep(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
-                       struct holt__freeze *freeze);
 void holt__source_turn(struct holt_cluster *c);
 bool holt__source_has_work(struct holt_cluster *c);
-void holt__source_discard(struct holt_cluster *c);
+
+/* --- replay.c ------------------------------------------------------------------------------------------ */
+
+/* At the start: the entries up to `last` stay on the disk, and `base` gets what a snapshot of them would say.
+ * `store` is borrowed until holt__replay_end. Errors: those of holt_store_read. */
+int holt__replay_begin(struct holt_cluster *c, struct holt_store *store, uint64_t last,
+                       struct holt_raft_snapshot *base, struct holt_err *err);
+void holt__replay_end(struct holt_cluster *c);
 
 /* --- snapshot_file.c ----------------------------------------------------------------------------------- */
 
@@ -80,7 +84,7 @@ bool holt__disk_names_snapshot(const struct holt_cluster *c);
 
 void holt__snapshots_init(struct holt_cluster *c, holt__installed_cb installed_cb);
 void holt__snapshots_free(struct holt_cluster *c);
-/* At the start: `machine` (taken) is the state that `meta` stands for. */
+/* `machine` (taken) is the state that `meta` stands for, and replaces the member's. */
 void holt__snapshot_adopt(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
                           struct holt__machine *machine);
 

@@ -32,7 +32,7 @@ struct room {
   uint64_t seed;
   bool is_durable;
   uint64_t snapshot_entries;
-  uint32_t segment_bytes, keep_entries;                                    /* of logs; 0: as usual */
+  uint32_t segment_bytes, keep_entries, tail_bytes;                        /* of logs; 0: as usual */
   void (*on_cluster)(void *arg, const struct holt_cluster_notice *notice); /* NULL: only printed */
   uint32_t block_bytes;
   void (*on_host)(struct holt_env *env); /* If set, it runs before each node starts. */
@@ -107,6 +107,7 @@ static inline void start(struct room *room, int i, uint32_t members) {
   config.cluster.barred_version = s->holds_version ? HOLT_COLLECTIONS_VERSION : 0;
   config.cluster.segment_bytes = room->segment_bytes;
   config.cluster.keep_entries = room->keep_entries;
+  if (room->tail_bytes) config.cluster.tail_bytes = room->tail_bytes;
   config.cluster.block_bytes = room->block_bytes;
   if (room->snapshot_entries) config.cluster.snapshot_entries = room->snapshot_entries;
   if (room->election_ms) config.cluster.election_ms = room->election_ms;

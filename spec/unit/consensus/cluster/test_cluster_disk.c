@@ -62,6 +62,7 @@ static void begin_story_of(struct story *story, uint64_t seed, uint32_t segment_
   story->room->snapshot_entries = 25;
   story->room->segment_bytes = segment_bytes;
   story->room->keep_entries = seed % 2 ? 5 : 0;
+  story->room->tail_bytes = seed % 3 ? 400 : 0;
   story->room->on_cluster = on_told;
   for (int i = 0; i < 3; i++) start(story->room, i, 3);
   for (int i = 0; i < 3; i++) ready(story->room, i, 20000);
@@ -539,7 +540,7 @@ static void contradict(struct holt_cluster *c) {
                                       .to = c->self,
                                       .term = status.term + 1,
                                       .index = status.commit - 1,
-                                      .log_term = holt_raft_entry_at(c->raft, status.commit - 1)->term,
+                                      .log_term = status.term,
                                       .entries = &entry,
                                       .count = 1};
   holt_raft_message_encode(&bytes, &message);

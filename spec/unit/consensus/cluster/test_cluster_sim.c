@@ -437,6 +437,7 @@ static void run_seed(uint64_t seed, struct sums *sums) {
   run.room->count = run.count;
   run.room->is_durable = chance(&run, 60);
   run.room->snapshot_entries = chance(&run, 50) ? 5 + holt_rand_below(&run.rand, 100) : 0;
+  run.room->tail_bytes = chance(&run, 60) ? 1 + (uint32_t)holt_rand_below(&run.rand, 2000) : 0;
   if (seed % 3 != 0) run.room->block_bytes = 16U << (seed % 7); /* a snapshot is of many blocks */
   for (uint32_t k = 0; k < CLIENTS; k++) run.clients[k] = (struct client){.run = &run, .number = k};
   for (int i = 0; i < run.count; i++) start(run.room, i, (uint32_t)run.count);

@@ -542,6 +542,7 @@ static void run_seed(uint64_t seed, struct sums *sums) {
   run.room->count = chance(&run, 70) ? 3 : 5;
   run.room->is_durable = chance(&run, 60);
   run.room->snapshot_entries = chance(&run, 50) ? between(&run, 5, 100) : 0;
+  run.room->tail_bytes = chance(&run, 50) ? (uint32_t)between(&run, 1, 2000) : 0;
   run.worker_count = run.room->count * WORKERS_EACH;
   for (int i = 0; i < run.worker_count; i++)
     run.workers[i] = (struct worker){.run = &run, .station = i % run.room->count};

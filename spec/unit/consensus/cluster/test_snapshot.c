@@ -176,8 +176,8 @@ static void pieces_are_read_from_any_place(void **state) {
   set_some(room, 0, 40);
   holt_sim_run(room->sim, 1000);
   struct holt_cluster *c = cluster_of(room, 0);
-  struct holt_raft_snapshot meta = *holt__source_newest(c);
-  assert_int_equal(meta.index, snapshot_index(room));
+  struct holt_raft_snapshot meta = {.index = c->machine.applied};
+  meta.size_bytes = holt__source_freeze(c, &meta);
   uint8_t *whole = holt_alloc((size_t)meta.size_bytes), piece[32];
   uint32_t len;
   for (uint64_t at = 0; at < meta.size_bytes; at += len) {
@@ -208,6 +208,81 @@ static void pieces_are_read_from_any_place(void **state) {
   room_free(room);
 }
 
+enum { FRONT_WRITES = 3000, TAIL_BYTES = 4000 };
+
+/* A sole member that has just started. Most of its log is on the disk only. */
+static struct room *restarted_with_long_log(void) {
+  struct room *room = room_new(3);
+  room->is_durable = true;
+  room->tail_bytes = TAIL_BYTES;
+  start(room, 0, 1);
+  ready(room, 0, 10000);
+  set_some(room, 0, FRONT_WRITES);
+  holt_sim_run(room->sim, 1000);
+  kill_one(room, 0);
+  holt_sim_run(room->sim, 100);
+  start(room, 0, 1);
+  return room;
+}
+
+static void a_start_leaves_a_long_log_to_later_turns(void **state) {
+  (void)state;
+  struct room *room = restarted_with_long_log();
+  struct holt_raft_status status;
+  holt_raft_status(cluster_of(room, 0)->raft, &status);
+  assert_in_range(status.log_bytes, 1, TAIL_BYTES);
+  assert_in_range(cluster_of(room, 0)->machine.applied, 0, FRONT_WRITES / 4);
+  ready(room, 0, 10000);
+  assert_has(room, FRONT_WRITES);
+  assert_int_equal(snapshot_index(room), 0);
+  room_free(room);
+}
+
+static void replayed_entries_count_toward_the_next_snapshot(void **state) {
+  (void)state;
+  struct room *room = restarted_with_long_log();
+  kill_one(room, 0);
+  holt_sim_run(room->sim, 100);
+  room->snapshot_entries = FRONT_WRITES / 2;
+  start(room, 0, 1);
+  ready(room, 0, 10000);
+  holt_sim_run(room->sim, 1000);
+  assert_true(snapshot_index(room) >= FRONT_WRITES / 2);
+  assert_has(room, FRONT_WRITES);
+  room_free(room);
+}
+
+static void a_log_that_vanishes_during_the_replay_stops_the_member(void **state) {
+  (void)state;
+  struct room *room = restarted_with_long_log();
+  char log_name[64], path[80], segment[64];
+  holt__disk_log_name(cluster_of(room, 0), log_name);
+  snprintf(path, sizeof path, "data/%s", log_name);
+  struct holt_sim_disk *disk = holt_sim_disk_of(room->sim, "n1", path);
+  while (holt_sim_disk_name(disk, 0)) {
+    snprintf(segment, sizeof segment, "%s", holt_sim_disk_name(disk, 0));
+    struct holt_file_op op = {.type = HOLT_FILE_UNLINK, .name = segment};
+    assert_int_equal(holt_sim_disk_run(disk, &op, 1, NULL), 0);
+  }
+  holt_sim_run(room->sim, 1000);
+  assert_int_equal(cluster_of(room, 0)->state, STATE_FAILED);
+  assert_in_range(cluster_of(room, 0)->machine.applied, 0, FRONT_WRITES - 1);
+  room_free(room);
+}
+
+static void a_newcomer_gets_a_state_that_is_frozen_only_for_it(void **state) {
+  (void)state;
+  struct room *room = restarted_with_long_log();
+  start(room, 1, 0);
+  ready(room, 1, 20000);
+  holt_sim_run(room->sim, 1000);
+  assert_string_equal(get(room, 1, "k0"), "v0");
+  assert_int_equal(count_files(room, "snapshot"), 0);
+  assert_true(cluster_of(room, 1)->driver.snapshot_index >= FRONT_WRITES);
+  assert_int_equal(cluster_of(room, 0)->driver.frozen_index, 0);
+  room_free(room);
+}
+
 static void a_log_that_got_no_memory_is_shortened_once(void **state) {
   (void)state;
   struct room *room = room_new(1);
@@ -232,6 +307,10 @@ int main(void) {
       cmocka_unit_test(it_may_die_at_any_time_while_a_snapshot_is_written),
       cmocka_unit_test(leftovers_go_at_the_start),
       cmocka_unit_test(pieces_are_read_from_any_place),
+      cmocka_unit_test(a_start_leaves_a_long_log_to_later_turns),
+      cmocka_unit_test(replayed_entries_count_toward_the_next_snapshot),
+      cmocka_unit_test(a_log_that_vanishes_during_the_replay_stops_the_member),
+      cmocka_unit_test(a_newcomer_gets_a_state_that_is_frozen_only_for_it),
       cmocka_unit_test(a_log_that_got_no_memory_is_shortened_once),
   };
   holt_log_set_level(HOLT_LOG_SILENT); /* of every snapshot that fails */

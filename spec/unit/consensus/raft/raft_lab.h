@@ -390,6 +390,8 @@ static void lab_take(struct lab_node *n, const struct holt_raft_update *u) {
   lab_check_commit(n, commit, u->commit);
 }
 
+static void lab_freeze(struct lab_node *n);
+
 /* Steps once; without memory, an event of the member's own is repeated and a message is lost. */
 static int lab_step(struct lab_node *n, struct holt_raft_event event) {
   struct holt_raft_update update;
@@ -412,7 +414,17 @@ static int lab_step(struct lab_node *n, struct holt_raft_event event) {
     return rc;
   }
   if (rc != 0) lab_tell("n%u says %s", (unsigned)n->id, holt_err_word(rc));
+  if (update.wants_frozen) lab_freeze(n);
   return rc;
+}
+
+static void lab_freeze(struct lab_node *n) {
+  struct holt_raft_snapshot snapshot;
+  int rc = holt_raft_snapshot_at(n->raft, n->applied, &snapshot);
+  HOLT_ASSERT(rc == 0);
+  snapshot.size_bytes = lab.snapshot_bytes;
+  lab_tell("n%u freezes its state at %u", (unsigned)n->id, (unsigned)n->applied);
+  lab_step(n, (struct holt_raft_event){.type = HOLT_RAFT_EV_SNAPSHOT_FROZEN, .snapshot = &snapshot});
 }
 
 /* --- What a driver does ----------------------------------------------------------------------------------

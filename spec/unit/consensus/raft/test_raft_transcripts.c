@@ -73,6 +73,7 @@ static struct holt_raft_options options_of(const struct command *c) {
   o.election_ms = (uint32_t)number_of(c, "election", 100);
   o.heartbeat_ms = (uint32_t)number_of(c, "heartbeat", 20);
   o.keep_entries = (uint32_t)number_of(c, "keep", 0);
+  o.tail_bytes = number_of(c, "tail", o.tail_bytes);
   o.keep_bytes = number_of(c, "keep-bytes", o.keep_bytes);
   o.chunk_bytes = (uint32_t)number_of(c, "chunk", 10);
   o.snapshot_window_bytes = (uint32_t)number_of(c, "window", 0);

@@ -114,7 +114,7 @@ static void what_was_told_durable_is_there_after_a_restart(struct member *m) {
   assert_int_equal(state->last, 100);
   assert_int_equal(state->boot, 2);
   struct holt_wal_restored restored;
-  assert_int_equal(holt_store_restore(m->store, &restored, NULL), 0);
+  assert_int_equal(holt_store_restore(m->store, UINT64_MAX, &restored, NULL), 0);
   assert_int_equal(restored.restore.count, 100);
   for (uint64_t i = 0; i < 100; i++) {
     assert_int_equal(restored.restore.entries[i].index, i + 1);
@@ -337,7 +337,7 @@ static uint64_t live_and_die(uint64_t seed, unsigned *deaths) {
     assert_true(holt_store_state(m.store)->last >= safe);
     assert_true(holt_store_state(m.store)->last <= last);
     struct holt_wal_restored restored;
-    assert_int_equal(holt_store_restore(m.store, &restored, NULL), 0);
+    assert_int_equal(holt_store_restore(m.store, UINT64_MAX, &restored, NULL), 0);
     for (size_t i = 0; i < restored.restore.count; i++)
       assert_int_equal(restored.restore.entries[i].data[99], (uint8_t)restored.restore.entries[i].index);
     holt_wal_restored_free(&restored);
