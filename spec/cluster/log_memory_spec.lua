@@ -18,7 +18,7 @@ describe("a member of a cluster", function()
       }
       assert.is_true(node:eval("return node:ready(20) and write(200)", 60))
       nodes.wait_until(function() -- a snapshot may be under way
-        return node:eval("return node:status().cluster.log_bytes") < 110 << 20
+        return node:eval("return node:status().cluster.log_bytes") < 17 << 20
       end)
       local pipe <close> = assert(io.open(("/proc/%d/status"):format(node.process:pid())))
       assert.is_true(tonumber(pipe:read("a"):match("VmRSS:%s+(%d+)")) < 260 << 10)

@@ -53,6 +53,33 @@ static void heartbeats_leave_room_on_a_narrow_path(void **state) {
   room_free(room);
 }
 
+/* The state takes about twenty seconds on that path. The writes meanwhile are many times the log's tail. */
+static void a_newcomer_on_a_narrow_path_catches_up_with_one_snapshot_under_steady_writes(void **state) {
+  (void)state;
+  enum { KEYS = 400, PAUSE_MS = 100 };
+  struct room *room = room_new(first_seed());
+  room->is_durable = true;
+  room->tail_bytes = 2000;
+  room->block_bytes = 2000;
+  start(room, 0, 1);
+  ready(room, 0, 10000);
+  char key[16], value[200];
+  for (int i = 0; i < KEYS; i++) {
+    snprintf(key, sizeof key, "k%d", i);
+    snprintf(value, sizeof value, "%0199d", i);
+    assert_int_equal(set(room, 0, key, value, 10000), 0);
+  }
+  start(room, 1, 0);
+  holt_sim_throttle(room->sim, room->stations[0].name, room->stations[1].name, 6000);
+  for (int i = 0; i < KEYS; i++) {
+    assert_int_equal(set(room, 0, "k", "v", 10000), 0);
+    holt_sim_run(room->sim, PAUSE_MS);
+  }
+  assert_in_range(status_of(room, 1).snapshot_index, KEYS, KEYS + 50);
+  assert_in_range(status_of(room, 0).applied - status_of(room, 1).applied, 0, 5);
+  room_free(room);
+}
+
 /* Six labels are proposed. At eight repeats a second, one round trip would make 38 entries of them. */
 static void proposals_that_are_under_way_do_not_swell_the_log(void **state) {
   (void)state;
@@ -149,6 +176,7 @@ int main(void) {
       cmocka_unit_test(members_warn_when_their_path_becomes_too_slow_and_not_when_it_is_cut),
       cmocka_unit_test(members_whose_round_trip_exceeds_the_election_timeout_keep_a_leader),
       cmocka_unit_test(heartbeats_leave_room_on_a_narrow_path),
+      cmocka_unit_test(a_newcomer_on_a_narrow_path_catches_up_with_one_snapshot_under_steady_writes),
       cmocka_unit_test(proposals_that_are_under_way_do_not_swell_the_log),
       cmocka_unit_test(a_far_member_may_be_silent_for_three_round_trips),
       cmocka_unit_test(a_leader_whose_path_has_recovered_steps_down_after_the_set_timeout),
