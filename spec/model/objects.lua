@@ -489,7 +489,7 @@ local function is_duplicate(queue, id)
   return known and (not known.is_brief or filter(queue.jobs, function(job) return job.number == known.number end)[1])
 end
 
-local function exceeds_bound(queue, step)
+local function count_new_jobs(queue, step)
   local added = {}
   local count = 0
   for i, job in ipairs(queue.kind == "queue" and step.jobs or {}) do
@@ -498,6 +498,11 @@ local function exceeds_bound(queue, step)
       count = count + 1
     end
   end
+  return count
+end
+
+local function exceeds_bound(queue, step)
+  local count = count_new_jobs(queue, step)
   return count > 0 and #queue.jobs + count > (queue.options.max_jobs or math.huge)
 end
 
@@ -792,7 +797,7 @@ local function run(world, step)
   if operation.kind and operation.kind ~= object.kind then
     return { error = "wrong_kind" }
   elseif not step.is_part and exceeds_bound(object, step) then
-    return { error = "full" }
+    return { error = "full", never_fits = count_new_jobs(object, step) > object.options.max_jobs }
   end
   world.op = step.op
   local outcome = operation.run(world, object, step)

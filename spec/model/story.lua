@@ -65,7 +65,10 @@ function Story:expect(call, form, step)
   if has_written then -- a node that has written has applied all earlier writes
     self.fresh = (step.op == "set" or step.op == "push" or step.op == "add") and not outcome.error and way ~= verb and call.node
   end
-  return outcome.error and way.failure(outcome.error) or form.answer(outcome, step), outcome, has_written and not outcome.error
+  if outcome.error then
+    return way.failure(outcome.error, outcome.never_fits), outcome, false
+  end
+  return form.answer(outcome, step), outcome, has_written
 end
 
 ---Some writes of the API have an Idempotency-Key, and go to a second node too. With a key, a job without an id would get a UUID.

@@ -40,8 +40,8 @@ function M.tell(request)
     .. (request.key and " Idempotency-Key: " .. request.key or "")
 end
 
-function M.failure(code)
-  return { STATUSES[code], with({ code = code }) }
+function M.failure(code, never_fits)
+  return { never_fits and 413 or STATUSES[code], with({ code = code }) }
 end
 
 local function ok(fields, absent)
