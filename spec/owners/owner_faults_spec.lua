@@ -64,7 +64,8 @@ end
 
 describe("owners under faults", function()
   it("write nothing after the next claim, and run no call twice", function()
-    assert.is_nil(failure_of(SCRIPT, { faults = { "all", every = 1 }, seeds = seeds.count(50) }, function(s) s:run(6) end))
+    local given = { faults = { "all", every = 1 }, seed = seeds.first, seeds = seeds.count(50) }
+    assert.is_nil(failure_of(SCRIPT, given, function(s) s:run(6) end))
   end)
 
   it("are caught by this check if they write with node:txn #slow", function()
