@@ -11,6 +11,16 @@ local wait_queues = require("holt.backend.server.wait_queue")
 local M = { now = {}, later = {} }
 
 local ROUTE, ANSWER = 1, 5 -- seconds until a route to a new subscriber is known; until a subscriber that moves has answered
+local DIGESTS_MAX = 1000 -- A member that has cached this many digests drops them all.
+
+---The digests of lists of subscribers, by emitter and event. Each is valid for one revision of its emitter.
+---@class holt.DigestCache
+---@field member_id? integer A member that starts anew gets another id, and may then join a cluster whose revisions mean other states.
+---@field count integer
+---@field entries table<string, { revision: integer, digest: string }>
+
+---@type table<holt.Node, holt.DigestCache>
+local digest_caches = setmetatable({}, { __mode = "k" })
 
 ---@type holt.WaitRules
 local RULES = {
@@ -25,22 +35,46 @@ local RULES = {
   end,
 }
 
+---@param node holt.Node
+---@return holt.DigestCache cache It has room for one more entry.
+local function digest_cache(node)
+  local cache = digest_caches[node]
+  local member_id = core.cluster_self(node)
+  if not cache or cache.member_id ~= member_id or cache.count >= DIGESTS_MAX then
+    cache = { member_id = member_id, count = 0, entries = {} }
+    digest_caches[node] = cache
+  end
+  return cache
+end
+
 ---The subscriptions, as `core.emitter_list` gives them; "unchanged" if `only.unless` is their digest. A member of 0.6 ignores that.
 ---@param asker holt.Asker
 ---@param name string
 ---@param agreement string
----@param only holt.SubscriptionFilter
+---@param only holt.SubscriptionFilter With `unless`, it has an `event` and no other filter.
 ---@return any[]|"unchanged"|nil
 ---@return holt.Error? err
 function M.later.list(asker, name, agreement, only)
   local box = wait_queues.box(asker, RULES, name, agreement)
-  local list, err = namesakes.list(box, only)
-  if not list then
-    return nil, err
-  elseif only.unless and only.unless == core.sha256_hex(assert(core.msgpack_encode(list))) then
+  if not only.unless then
+    return namesakes.list(box, only)
+  end
+  local cache = digest_cache(asker.node)
+  local key = string.pack("ss", name, only.event)
+  local cached = cache.entries[key]
+  local size, revision = core.object_size(box, true)
+  if cached and cached.revision == revision and cached.digest == only.unless then
     return "unchanged"
   end
-  return list
+  local list, err = core.emitter_list(box, only.event)
+  if not list or only.unless ~= core.sha256_hex(assert(core.msgpack_encode(list))) then
+    return list, err
+  end
+  if size and list[1] then ---@cast revision integer
+    cache.count = cache.count + (cached and 0 or 1)
+    cache.entries[key] = { revision = revision, digest = only.unless }
+  end
+  return "unchanged"
 end
 
 ---The state of the route to each subscribed node with one of these ids.
