@@ -14,7 +14,7 @@ local function assert_fills_table(name, figures)
   local file <close> = assert(io.open("scripts/measures/manual/tables.md"))
   local rows = assert(file:read("a"):match("\n## " .. name .. "\n\n(.-)\n\n"))
   for workload, metric in rows:gmatch("{(%S+) (%S+)}") do
-    local key = workload:gsub("_%d+$", "_1") .. " " .. metric
+    local key = workload:gsub("_%d+$", "_1"):gsub("%d+MB", "1MB") .. " " .. metric
     assert.is_table(figures[key], key)
   end
 end
@@ -31,10 +31,21 @@ describe("the measure", function()
     assert_fills_table("maps", measure("scripts/measures/client-maps"))
   end)
 
+  it("mass-expiry fills its table", function()
+    assert_fills_table("expiry", measure("scripts/measures/mass-expiry", "1"))
+  end)
+
+  it("state-memory fills its table, with a state of the given size", function()
+    local figures = measure("scripts/measures/state-memory", "1", "1")
+    assert_fills_table("state", figures)
+    assert.near(1e6, figures["state_1MB_1 state"].median, 1e5)
+  end)
+
   it("deliveries fills its table, and counts one uploaded payload for one subscriber", function()
     local figures = measure("scripts/measures/deliveries", "1", "1")
     assert_fills_table("deliveries", figures)
     assert.near(50000, figures["notify_upload_1 uploaded"].median, 2000)
+    assert.near(50000, figures["emit_upload_1 uploaded"].median, 2000)
     assert.near(50000, figures["nats_upload_1 uploaded"].median, 2000)
   end)
 end)

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # scripts/bench sets runs and repeated
 # What `scripts/bench manual` measures for tables.md, and `scripts/bench details` for details.md. With 3 runs of 1 second, each takes
-# about ten minutes on two cores.
+# ten to twenty minutes on two cores.
 
 # In the lines of a run, `measure: NAME` precedes what that measure has printed. The conditions come last.
 step() { # NAME [ARGUMENT...]
@@ -94,13 +94,18 @@ measure_manual() {
   step waiting-runs "$(scaled 20000)"
   step tenants
   step long-runs
+  step owners
+  step state-memory 200 1
+  step state-memory 200 3
+  step state-memory 1000 1
+  step state-memory 1000 3
   step failover "$(scaled 5)"
   for ((run = 1; run <= runs; run++)); do
     step bus
     step members
     step emitter
     step tls bus_raw_64B bus_call_64B
-    for name in client-sets client-jobs node-jobs workflows client-maps deliveries contention; do step "$name"; done
+    for name in client-sets client-jobs node-jobs workflows client-maps mass-expiry deliveries contention; do step "$name"; done
   done
   end_run
 }

@@ -1,7 +1,7 @@
 -- The clients of scripts/measures/deliveries:
 --
---   deliveries.lua subscribers notify|nats CLIENTS
---   deliveries.lua sender notify|nats CLIENTS SERVER_PID WORKLOAD...
+--   deliveries.lua subscribers emit|notify|nats CLIENTS
+--   deliveries.lua sender emit|notify|nats CLIENTS SERVER_PID WORKLOAD...
 local holt = require("holt")
 local report = require("holt.cli.bench.report")
 
@@ -16,14 +16,37 @@ local WORKLOADS = {
 local system = arg[2]
 local client_count = tonumber(arg[3])
 
--- Each function connects one client, and subscribes it if there is a handler. `settle` waits until no answer is outstanding.
-local connect = {}
-
-function connect.notify(name, on_event)
+local function new_client(name)
   local node = holt.node { name = name, connect = "127.0.0.1:14735", cluster = { client = true }, request_timeout = report.PATIENCE }
   require("holt.node").on_new = nil -- The flags are for the first node only.
   assert(node:ready(report.PATIENCE))
-  local emitter = node:emitter("bench")
+  return node
+end
+
+-- Each function connects one client, and subscribes it if there is a handler. `settle` waits until no answer is outstanding.
+local connect = {}
+
+function connect.emit(name, on_event)
+  local node = new_client(name)
+  local function settle()
+    assert(node:barrier())
+  end
+  if on_event then
+    node:on("event", on_event)
+  end
+  settle()
+  return {
+    send = function(workload)
+      for _ = 1, workload.events do
+        assert(node:emit("event", workload.payload))
+      end
+    end,
+    settle = settle,
+  }
+end
+
+function connect.notify(name, on_event)
+  local emitter = new_client(name):emitter("bench")
   if on_event then
     assert(emitter:subscribe("event", on_event))
   end
