@@ -504,6 +504,8 @@ bool holt_frozen_free_some(struct holt_frozen *frozen);
 uint64_t holt_frozen_size(const struct holt_frozen *frozen);
 /* The next bytes, at most `cap`; 0 at the end. */
 size_t holt_frozen_read(struct holt_frozen *frozen, uint8_t *out, size_t cap);
+/* Free a piece of what was read and has changed since. `frozen` must not be shared, now or later. */
+void holt_frozen_drop_read(struct holt_frozen *frozen);
 
 struct holt_restore;
 

@@ -47,6 +47,7 @@ struct holt_frozen {
   struct holt_cursor cursor;
   struct holt_writer piece; /* what is due and did not fit yet */
   size_t piece_at;
+  size_t dropped; /* The trees of this many objects were read and dropped. */
 };
 
 static size_t count_with_batches(const struct holt_collections *c) {
@@ -125,12 +126,16 @@ struct holt_frozen *holt_frozen_share(const struct holt_frozen *frozen) {
   return frozen_new(frozen->state);
 }
 
+static void bury_trees(struct frozen_state *state, struct frozen_object *object, int count) {
+  for (int tree = 0; tree < count; tree++) holt_tree_bury(&object->trees[tree], &state->grave);
+}
+
 /* The last who held it is gone. False once nothing is left. */
 static bool free_state(struct frozen_state *state) {
   if (holt_grave_dig(&state->grave, DIG_NODES)) return true;
   for (int left = DIG_OBJECTS; left > 0 && state->count > 0; left--) {
     struct frozen_object *object = &state->objects[--state->count];
-    for (int tree = 0; tree <= HOLT_SIDES; tree++) holt_tree_bury(&object->trees[tree], &state->grave);
+    bury_trees(state, object, HOLT_SIDES + 1);
     holt_writer_free(&object->head);
   }
   if (state->count > 0 || state->grave.count > 0) return true;
@@ -207,6 +212,18 @@ size_t holt_frozen_read(struct holt_frozen *frozen, uint8_t *out, size_t cap) {
     done += len;
   }
   return done;
+}
+
+void holt_frozen_drop_read(struct holt_frozen *frozen) {
+  struct frozen_state *state = frozen->state;
+  HOLT_ASSERT(state->refs == 1);
+  if (frozen->at >= state->count) return;
+  for (; frozen->dropped < frozen->at; frozen->dropped++)
+    bury_trees(state, &state->objects[frozen->dropped], HOLT_SIDES + 1);
+  struct frozen_object *object = &state->objects[frozen->at];
+  bury_trees(state, object, frozen->tree);
+  holt_tree_bury_passed(&object->trees[frozen->tree], &frozen->cursor, &state->grave);
+  (void)holt_grave_dig(&state->grave, DIG_NODES);
 }
 
 /* --- In ------------------------------------------------------------------------------------------------ */

@@ -319,6 +319,7 @@ void holt_tree_clear(struct holt_tree *tree) {
 }
 
 static void bury(struct holt_grave *grave, struct holt_tree_node *node) {
+  if (!node) return;
   if (grave->count == grave->cap) {
     grave->cap = grave->cap ? 2 * grave->cap : 64;
     grave->nodes = holt_realloc(grave->nodes, grave->cap * sizeof(struct holt_tree_node *));
@@ -327,7 +328,7 @@ static void bury(struct holt_grave *grave, struct holt_tree_node *node) {
 }
 
 void holt_tree_bury(struct holt_tree *tree, struct holt_grave *grave) {
-  if (tree->root) bury(grave, tree->root);
+  bury(grave, tree->root);
   memset(tree, 0, sizeof *tree);
 }
 
@@ -403,4 +404,20 @@ struct holt_item *holt_cursor_next(struct holt_cursor *cursor) {
     return node->slots[at].item;
   }
   return NULL;
+}
+
+/* Below a node that another tree shares there is nothing to free. */
+void holt_tree_bury_passed(struct holt_tree *tree, const struct holt_cursor *cursor,
+                           struct holt_grave *grave) {
+  struct holt_tree_node *node = tree->root;
+  for (int depth = 0; depth < cursor->depth; depth++) {
+    HOLT_ASSERT(node == cursor->path[depth].node);
+    if (node->is_leaf || node->refs > 1) return;
+    uint32_t at = cursor->path[depth].at;
+    for (uint32_t i = 0; i < at; i++) {
+      bury(grave, node->children[i]);
+      node->children[i] = NULL;
+    }
+    node = node->children[at];
+  }
 }

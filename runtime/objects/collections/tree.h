@@ -81,6 +81,10 @@ struct holt_grave {
 
 /* Empty the tree at once; its nodes go when holt_grave_dig comes to them. */
 void holt_tree_bury(struct holt_tree *tree, struct holt_grave *grave);
+/* Bury the subtrees that `cursor` has passed. Afterwards only that cursor may read the tree, which must be
+ * buried in the end. */
+void holt_tree_bury_passed(struct holt_tree *tree, const struct holt_cursor *cursor,
+                           struct holt_grave *grave);
 /* Free about `node_max` nodes. Returns false when nothing is left. */
 bool holt_grave_dig(struct holt_grave *grave, size_t node_max);
 void holt_grave_free(struct holt_grave *grave);

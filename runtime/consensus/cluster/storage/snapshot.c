@@ -1,7 +1,7 @@
 /* snapshot.c - snapshots: taken and taken in, so that no turn of the loop does more than a slice of the work.
  *
- * - To take one, the state is frozen in an instant and written to a file, a block a turn. Once the file is
- *   durable, the frozen state is dropped and the core is told. Without a directory the core is only told.
+ * - To take one, the state is frozen in an instant and written to a file, a block a turn. What is written is
+ *   dropped. The core is told once the file is durable. Without a directory the core is only told.
  * - Pieces from the leader are read in as they come. After the last one the machine that they make is frozen
  *   and written to a file in the same way; then it takes the place of ours, on a later turn.
  * - What was replaced is freed a piece a turn (deferred_free.c); pieces for others are written out of what
@@ -29,7 +29,6 @@ struct made {
 
 struct holt__snapshots {
   struct holt_raft_snapshot freezing; /* the snapshot that is being taken; index 0: none */
-  struct holt__freeze freeze;
 
   enum phase phase;
   struct holt_raft_snapshot thawing; /* the snapshot that is being received */
@@ -66,9 +65,10 @@ int holt__snapshot_take(void *arg, const struct holt_raft_snapshot *snapshot) {
   if (s->freezing.index != 0 || s->phase >= RECEIVED || !may_write_file(c)) return HOLT_EBUSY;
   s->freezing = *snapshot;
   if (c->dir) {
-    holt__machine_freeze(&c->machine, &s->freeze);
-    s->freezing.size_bytes = holt__freeze_size(&s->freeze);
-    holt__snapshot_file_begin(c, &s->freezing, &s->freeze, on_written);
+    struct holt__freeze freeze;
+    holt__machine_freeze(&c->machine, &freeze);
+    s->freezing.size_bytes = holt__freeze_size(&freeze);
+    holt__snapshot_file_begin(c, &s->freezing, &freeze, on_written);
   } else {
     s->freezing.size_bytes = holt_collections_bytes(c->machine.collections);
   }
@@ -81,7 +81,6 @@ static void freeze_done(struct holt_cluster *c, int code) {
   struct holt__snapshots *s = c->snapshots;
   struct holt_raft_snapshot meta = s->freezing;
   s->freezing.index = 0;
-  holt__defer_freeze(c, &s->freeze);
   holt_raft_driver_snapshot_taken(&c->driver, code, meta.size_bytes, holt__cluster_now(c));
   if (code == 0) holt_cluster_tell(c, HOLT_CLUSTER_SNAPSHOT, "", "", meta.index);
 }
@@ -217,7 +216,6 @@ bool holt__snapshot_has_work(struct holt_cluster *c) {
 
 void holt__snapshot_discard(struct holt_cluster *c) {
   if (c->dir) holt__snapshot_file_forget(c);
-  holt__defer_freeze(c, &c->snapshots->freeze);
   c->snapshots->freezing.index = 0;
   abandon_thaw(c);
   drop_made(c);

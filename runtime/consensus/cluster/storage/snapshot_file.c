@@ -187,7 +187,7 @@ bool holt__snapshot_file_cancel(struct holt_cluster *c) {
 /* --- Writing ------------------------------------------------------------------------------------------- */
 
 void holt__snapshot_file_begin(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
-                               const struct holt__freeze *freeze, holt__written_cb cb) {
+                               struct holt__freeze *freeze, holt__written_cb cb) {
   struct holt__snapshot_files *files = c->snapshot_files;
   HOLT_ASSERT(!files->writing);
   struct holt__snapshot_file *f = files->writing = holt_alloc(sizeof *f);
@@ -195,7 +195,8 @@ void holt__snapshot_file_begin(struct holt_cluster *c, const struct holt_raft_sn
   f->cluster = c;
   f->meta = *meta;
   f->block_bytes = c->config.block_bytes ? c->config.block_bytes : BLOCK_BYTES;
-  holt__freeze_share(freeze, &f->freeze);
+  f->freeze = *freeze;
+  *freeze = (struct holt__freeze){0};
   for (int i = 0; i < BLOCKS; i++) f->blocks[i].file = f;
   holt__snapshot_file_name(c->self, meta->index, f->name);
   holt__snapshot_file_name(c->self, files->previous, f->old);
@@ -254,6 +255,7 @@ void holt__snapshot_file_turn(struct holt_cluster *c) {
   for (; done < f->block_bytes && got > 0; done += got)
     got = holt__freeze_read(&f->freeze, block->bytes + done, f->block_bytes - done);
   if (done > 0) write_block(f, block, done);
+  holt_frozen_drop_read(f->freeze.frozen);
   if (f->offset < f->meta.size_bytes) return;
   HOLT_ASSERT(f->offset == f->meta.size_bytes);
   f->is_read = true;

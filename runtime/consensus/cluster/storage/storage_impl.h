@@ -38,9 +38,9 @@ typedef void (*holt__written_cb)(struct holt_cluster *c, int status);
 
 void holt__snapshot_files_init(struct holt_cluster *c);
 void holt__snapshot_files_free(struct holt_cluster *c);
-/* Write the state in `freeze` (shared) to its file, one file at a time. `cb` runs on a later turn. */
+/* Write the state in `freeze` (taken) to its file, one file at a time. `cb` runs on a later turn. */
 void holt__snapshot_file_begin(struct holt_cluster *c, const struct holt_raft_snapshot *meta,
-                               const struct holt__freeze *freeze, holt__written_cb cb);
+                               struct holt__freeze *freeze, holt__written_cb cb);
 bool holt__snapshot_file_is_writing(const struct holt_cluster *c);
 /* True: the file is given up, and its callback will not run. False: it is too late for that. */
 bool holt__snapshot_file_cancel(struct holt_cluster *c);

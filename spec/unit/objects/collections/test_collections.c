@@ -123,6 +123,37 @@ static void keys_of_zero_bytes_sort_by_their_length(void **state) {
   assert_null(tree.root);
 }
 
+static void a_walk_frees_the_overwritten_items_that_it_has_passed(void **state) {
+  (void)state;
+  static struct holt_item *olds[KEYS];
+  struct holt_tree tree = {0};
+  struct holt_grave grave = {0};
+  struct holt_cursor cursor;
+  char text[16];
+  for (uint32_t n = 0; n < KEYS; n++)
+    holt_tree_put(&tree, holt_item_new(key_of(n, text), holt_buf(NULL, 0), 1));
+  struct holt_tree frozen = holt_tree_share(&tree);
+  holt_cursor_seek(&cursor, &frozen, holt_buf(NULL, 0));
+  for (uint32_t n = 0; n < KEYS; n++) {
+    assert_int_equal(holt_cursor_next(&cursor)->revision, 1);
+    olds[n] = holt_tree_put(&tree, holt_item_new(key_of(n, text), holt_buf(NULL, 0), 2));
+    holt_tree_bury_passed(&frozen, &cursor, &grave);
+    (void)holt_grave_dig(&grave, SIZE_MAX);
+  }
+  assert_null(holt_cursor_next(&cursor));
+  uint32_t kept = 0;
+  for (uint32_t n = 0; n < KEYS; n++) {
+    assert_int_equal(holt_tree_get(&tree, key_of(n, text))->revision, 2);
+    kept += olds[n]->refs > 1;
+    holt_item_drop(olds[n]);
+  }
+  assert_in_range(kept, 1, KEYS / 20); /* Only the nodes on the path to the last item remain. */
+  holt_tree_bury(&frozen, &grave);
+  (void)holt_grave_dig(&grave, SIZE_MAX);
+  holt_grave_free(&grave);
+  holt_tree_clear(&tree);
+}
+
 static void a_walk_begins_at_the_key_sought(void **state) {
   (void)state;
   struct holt_tree tree = {0};
@@ -541,6 +572,7 @@ int main(void) {
       cmocka_unit_test(a_tree_holds_what_a_plain_table_would),
       cmocka_unit_test(a_shared_tree_does_not_see_later_changes),
       cmocka_unit_test(keys_of_zero_bytes_sort_by_their_length),
+      cmocka_unit_test(a_walk_frees_the_overwritten_items_that_it_has_passed),
       cmocka_unit_test(a_walk_begins_at_the_key_sought),
       STORY(each_operation_on_a_map_answers),
       STORY(a_member_that_leaves_takes_its_subscriptions_along),
