@@ -199,7 +199,7 @@ end
 ---@param answer table
 function M.amend(call, answer)
   settle(call.node, function()
-    return records_of(call):set(call.caller.key, record(call, { answer = answer }), { ttl = call.caller.key_ttl })
+    return records_of(call):set(call.caller.key, record(call, { answer = answer }), { ttl = call.caller.key_ttl, with_old = false })
   end)
 end
 
@@ -267,7 +267,7 @@ function M.run(call, request, answer)
   elseif withdraw and (ok or errors.is(result) and result.code ~= "canceled") then
     local bytes = record(call, ok and { answer = result } or { error = recorded_error(result) })
     settle(call.node, function()
-      return records_of(call):set(call.caller.key, bytes, { ttl = call.caller.key_ttl })
+      return records_of(call):set(call.caller.key, bytes, { ttl = call.caller.key_ttl, with_old = false })
     end)
   end
   return ok and result or error(result, 0)

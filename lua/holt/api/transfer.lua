@@ -356,7 +356,7 @@ local function command(step, first, last)
   if is_last and step.kind == "queue" then -- No further job comes back.
     since(5, list, ops.identify, false, false, { 0, 0, core.constants.job.none, 0, "", "" })
   end
-  return object.submit(step.node, core.now() + step.timeout, false, { step.box }, step.conditions, list)
+  return object.submit(step.node, core.now() + step.timeout, false, { step.box }, step.conditions, list, true)
 end
 
 -- Write all in one step; if that is too large for one entry of the log, split it in halves.

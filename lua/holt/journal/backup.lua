@@ -215,7 +215,7 @@ function M.accept_lost(node, timeout)
     for i = first, math.min(first + WRITE_KEYS - 1, #keys) do
       records[keys[i]] = lost[keys[i]]
     end
-    must(node:map(PLACES):set_all(records, { timeout = timeout }))
+    must(node:map(PLACES):set_all(records, { timeout = timeout, with_old = false }))
   end
   return journal_names(absent)
 end

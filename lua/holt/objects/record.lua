@@ -17,7 +17,9 @@ local M = {}
 local OP, IF = object.ops("record"), object.IF
 local write = core.object_write
 
-local RULES = tables.merged(maps.RULES, { codecs = { "table" }, initial = { "table" } })
+local RULES = tables.merged(maps.RULES, { codecs = { "table" }, initial = { "table" }, with_old = { "boolean" } })
+local FIELD_RULES = { set = object.OVERWRITE_RULES, insert = object.WRITE_RULES, remove = object.OVERWRITE_RULES }
+local NO_OPTIONS = {}
 local EVENTS = { "insert", "update", "remove", "clear", "resync", "close" }
 
 ---@class holt.Record: holt.Object
@@ -90,11 +92,12 @@ function Record:pairs(opts)
 end
 
 local function write_field(self, method, opts, field, value)
-  local timeout, box = object.timeout(self, method, opts), box_of(self, field)
-  if object.fence(opts) then
+  opts = opts == nil and NO_OPTIONS or options.check("record:" .. method, opts, FIELD_RULES[method])
+  local box = box_of(self, field)
+  if opts.fence then
     return object.write_more(self, method, OP[method], opts, { key = field, value = value, box = box })
   end
-  return write(box, OP[method], timeout, field, value)
+  return write(box, OP[method], opts.timeout or core.cap_timeout(self.timeout), field, value, nil, false, object.omits_old(self, opts))
 end
 
 ---Set a field: true and what was there.
@@ -214,7 +217,7 @@ function Record:update_all_if(new, expected, opts)
       return false, self:get_all()
     end
     table.move(guard, 1, #guard, #conditions + 1, conditions)
-    local done, failed = object.submit(self.node, deadline, false, { self[1] }, conditions, ops)
+    local done, failed = object.submit(self.node, deadline, false, { self[1] }, conditions, ops, true)
     if done then
       return true
     elseif done == false and conditions[5 * (failed - 1) + 2] == IF.fence then

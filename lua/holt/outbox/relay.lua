@@ -142,7 +142,7 @@ function Relay:resume()
   local position = math.min(self.state.position, found.last)
   for _, aside in ipairs(states.asides(self.node, self.name)) do
     if aside.number > position then
-      must(self.map:remove(states.aside_key(self.name, aside.number)))
+      must(self.map:remove(states.aside_key(self.name, aside.number), { with_old = false }))
     end
   end
   self:update({ position = position, skipped = found.trimmed, last_number = false, last_id = false, may_resume = false,

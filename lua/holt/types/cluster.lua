@@ -387,6 +387,9 @@ function Container:import(given, options) end
 ---@field timeout? number Seconds.
 ---@field fence? integer
 
+---@class holt.OverwriteOptions: holt.WriteOptions
+---@field with_old? boolean With false, the write returns no old values. Default: the handle's.
+
 -- Maps ---------------------------------------------------------------------------------------------------------------
 
 ---@class holt.MapOptions
@@ -400,6 +403,7 @@ function Container:import(given, options) end
 ---@field max_batch_bytes? integer Split calls such as `set_all` into writes of about this size. Default 256 KiB.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
 ---@field ttl? number Seconds until an entry expires, if the write has no `ttl` of its own. Default: never.
+---@field with_old? boolean With false, sets and removes return no old values, which saves copying them. Default true.
 ---@field offline? boolean At a client, keep a copy in the data directory, and answer local reads from it.
 ---@field prefix? string With `offline`: the copy, loops, `size`, listeners and watches have only the keys that begin with it.
 
@@ -422,10 +426,13 @@ function Container:import(given, options) end
 ---@class holt.MapUpdateOptions: holt.MapWriteOptions
 ---@field keep_ttl? boolean An existing entry keeps its expiry or lease. `ttl` and `lease` apply only to a new entry.
 
----@class holt.MapSetOptions: holt.MapWriteOptions
+---@class holt.MapInsertOptions: holt.MapWriteOptions
 ---@field with_revision? boolean Return the write's revision as the third result. It may be nil during an upgrade.
 
----@class holt.MapRemoveOptions: holt.WriteOptions
+---@class holt.MapSetOptions: holt.MapInsertOptions
+---@field with_old? boolean With false, the write returns no old value. Default: the handle's.
+
+---@class holt.MapRemoveOptions: holt.OverwriteOptions
 ---@field with_revision? boolean As for `set`.
 
 ---@class holt.MapEntry
@@ -495,7 +502,7 @@ function Map:set(key, value, options) end
 ---Set a key that is absent. Returns true, or false and the current value.
 ---@param key any
 ---@param value any
----@param options? holt.MapSetOptions
+---@param options? holt.MapInsertOptions
 ---@return boolean|nil done
 ---@return any found Or the error: no_quorum, unknown, timeout, closed.
 ---@return integer? revision
@@ -538,7 +545,7 @@ function Map:remove_if(key, expected, options) end
 ---Set many entries. Returns true and the old values by key. Large tables take several writes (`max_batch_bytes`): after a failure,
 ---`err.done` entries remain set.
 ---@param entries table
----@param options? holt.WriteOptions
+---@param options? holt.OverwriteOptions
 ---@return true|nil done
 ---@return any olds Or the error: no_quorum, unknown, timeout, closed.
 function Map:set_all(entries, options) end
@@ -552,7 +559,7 @@ function Map:insert_all(entries, options) end
 
 ---Remove many keys. Returns true and the old values by key.
 ---@param keys any[]
----@param options? holt.WriteOptions
+---@param options? holt.OverwriteOptions
 ---@return true|nil done
 ---@return any removed Or the error: no_quorum, unknown, timeout, closed.
 function Map:remove_all(keys, options) end
@@ -665,6 +672,7 @@ function Owner:is_held() end
 ---@field codecs? table<string, string|table> By field.
 ---@field equal? fun(found: any, expected: any): boolean As for a map.
 ---@field initial? table<string, any> Fields that are inserted once in the life of the record: a removed field stays removed.
+---@field with_old? boolean As for a map.
 ---@field request_timeout? number Default: the node's.
 ---@field max_batch_bytes? integer Has no effect, which a warning or an error says: each call of a record is one atomic write.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
@@ -704,7 +712,7 @@ function Record:pairs(options) end
 ---Set a field. Returns true and the old value.
 ---@param field string
 ---@param value any
----@param options? holt.WriteOptions
+---@param options? holt.OverwriteOptions
 ---@return boolean|nil done
 ---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Record:set(field, value, options) end
@@ -728,7 +736,7 @@ function Record:update_if(field, value, expected, options) end
 
 ---Remove a field. Returns true and the old value, or false if it was absent.
 ---@param field string
----@param options? holt.WriteOptions
+---@param options? holt.OverwriteOptions
 ---@return boolean|nil done
 ---@return any removed Or the error: no_quorum, unknown, timeout, closed.
 function Record:remove(field, options) end
@@ -742,7 +750,7 @@ function Record:insert_all(fields, options) end
 
 ---Set many fields. Returns true and the old values.
 ---@param fields table<string, any>
----@param options? holt.WriteOptions
+---@param options? holt.OverwriteOptions
 ---@return boolean|nil done
 ---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Record:set_all(fields, options) end

@@ -481,11 +481,13 @@ function core.object_pairs(box, is_raw, prefix, after, limit) end
 ---@param key? any
 ---@param value? any
 ---@param expected? any
----@param with_revision? boolean
+---@param with_revision? boolean It excludes the next two.
+---@param omits_old? boolean
+---@param ttl_ms? integer|false For an entry of a map. The caller knows that all members support it.
 ---@return boolean|nil done
 ---@return any found Or the error.
 ---@return integer? revision
-function core.object_write(box, op, timeout, key, value, expected, with_revision) end
+function core.object_write(box, op, timeout, key, value, expected, with_revision, omits_old, ttl_ms) end
 
 ---Several operations under conditions, all as bytes, in one step. `operations.contexts` may have trace contexts, by the number of the
 ---operation.
@@ -495,11 +497,12 @@ function core.object_write(box, op, timeout, key, value, expected, with_revision
 ---@param boxes holt.Box[]
 ---@param conditions any[] Five to a condition: place of the box, type, key, value, revision.
 ---@param operations any[] Five to an operation: place of the box, op, key, value, expected.
+---@param omits_old? boolean The caller ignores the values that the command overwrites or removes.
 ---@return boolean|nil done false: a condition does not hold.
 ---@return any dones Or the number of that condition, or the error.
 ---@return (string|false)[]? bytes
 ---@return integer? revision Of its entry; before version 4 it may be unknown.
-function core.command(node, timeout, is_silent, boxes, conditions, operations) end
+function core.command(node, timeout, is_silent, boxes, conditions, operations, omits_old) end
 
 ---One operation without key and conditions, which all members support. If the task is canceled meanwhile, the `cause` of that error
 ---has an `outcome`.

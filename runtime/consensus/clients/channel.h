@@ -60,7 +60,8 @@ enum {
   HOLT__TAKES_CONTEXTS = 1,
   HOLT__SHARES = 2,
   HOLT__TAKES_DRAINING = 4,
-  HOLT__TAKES_LOOKUPS = 8
+  HOLT__TAKES_LOOKUPS = 8,
+  HOLT__OMITS_OLD = 16
 };                                                   /* of FEATURES */
 enum { HOLT__IS_CLAIM = 1, HOLT__MAY_SHARE = 2 };    /* of OPERATION */
 enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };       /* of CHANGE */

@@ -61,6 +61,7 @@ static bool on_session(struct holt_client *c, uint64_t session, int code, struct
 static void write_command(const struct holt_client *c, struct holt_writer *out, struct holt_buf command) {
   size_t at = out->len;
   holt_write_bytes(out, command.data, command.len);
+  if (!(c->member_features & HOLT__OMITS_OLD)) holt_command_set_omit_old(out->data + at, command.len, false);
   if (c->member_features & HOLT__TAKES_CONTEXTS) return;
   out->len = at + holt_command_drop_contexts(out->data + at, command.len);
 }

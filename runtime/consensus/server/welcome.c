@@ -63,8 +63,9 @@ static void welcome(struct holt__connection *conn, enum holt_history history) {
   holt_write_u8(out, conn->session != 0);
   holt_write_text8(out, s->name);
   if (history != HOLT_HISTORY_SAME) holt_write_u8(out, (uint8_t)history);
-  holt_write_u8(holt__to_client(conn, HOLT__M_FEATURES),
-                HOLT__TAKES_CONTEXTS | HOLT__SHARES | HOLT__TAKES_DRAINING | HOLT__TAKES_LOOKUPS);
+  holt_write_u8(holt__to_client(conn, HOLT__M_FEATURES), HOLT__TAKES_CONTEXTS | HOLT__SHARES |
+                                                             HOLT__TAKES_DRAINING | HOLT__TAKES_LOOKUPS |
+                                                             HOLT__OMITS_OLD);
 }
 
 void holt__welcome_review(struct holt__connection *conn) {

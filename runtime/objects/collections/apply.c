@@ -158,6 +158,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
   int rc = holt__command_view(&view, c->model, command);
   if (rc == 0 && (view.version > c->version || !is_consistent(&view))) rc = HOLT_EINVAL;
   if (rc == 0 && view.contexts.len > 0 && c->version < HOLT_CONTEXT_VERSION) rc = HOLT_EINVAL;
+  if (rc == 0 && view.omits_old && c->version < HOLT_OMIT_OLD_VERSION) rc = HOLT_EINVAL;
   if (rc == 0) rc = resolve(&run, &view, &at);
   if (rc != 0) {
     answer_error(&run, rc, at);
@@ -180,6 +181,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
   uint64_t before_bytes = c->bytes;
   for (uint32_t i = 0; i < view.object_count; i++) need(&run, &view, i);
   run.is_silent = view.is_silent;
+  run.omits_old = view.omits_old;
   holt__ops_begin(&view);
   holt_write_u8(answer, HOLT_ANSWER_DONE);
   size_t count_at = answer->len;

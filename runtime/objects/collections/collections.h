@@ -333,6 +333,11 @@ size_t holt_command_bare_len(struct holt_buf command);
 /* Remove the contexts in place, and return that length. */
 size_t holt_command_drop_contexts(uint8_t *command, size_t len);
 
+/* A command may ask that its answer omit the values which it overwrites or removes under keys. This is a
+ * hint, which is dropped where it is not understood: so its sender must ignore such values. */
+enum { HOLT_OMIT_OLD_VERSION = 8 };
+void holt_command_set_omit_old(uint8_t *command, size_t len, bool omits_old);
+
 /* A command that pops ends with the cluster's time of day, so that it takes no job which has expired. The
  * member that proposes it adds that time, after any contexts. */
 enum { HOLT_COMMAND_TIME_VERSION = 6, HOLT_COMMAND_TIME_BYTES = 8 };

@@ -12,7 +12,8 @@
 #include "base/assert.h"
 #include "objects/collections/model.h"
 
-enum { VERSION = 1, SILENT = 1, RESERVE = 2, CONTEXTS = 4, TIMED = 8, AT_FLAGS = 1, AT_FIRST_KIND = 3 };
+enum { VERSION = 1, SILENT = 1, RESERVE = 2, CONTEXTS = 4, TIMED = 8, OMIT_OLD = 16 };
+enum { AT_FLAGS = 1, AT_FIRST_KIND = 3 };
 enum { HEAD_BYTES = 2, CONTEXT_HEAD_BYTES = 6, CONTEXTS_END_BYTES = 4 };
 
 enum { HAS_KEY = 1, HAS_VALUE = 2, HAS_REVISION = 4 };
@@ -63,6 +64,12 @@ void holt_command_begin(struct holt_command *command, const struct holt_data_mod
 void holt_command_use_reserve(struct holt_writer *out) {
   HOLT_ASSERT(out->len > AT_FLAGS);
   out->data[AT_FLAGS] |= RESERVE;
+}
+
+void holt_command_set_omit_old(uint8_t *command, size_t len, bool omits_old) {
+  if (len <= AT_FLAGS) return;
+  command[AT_FLAGS] &= (uint8_t)~OMIT_OLD;
+  if (omits_old) command[AT_FLAGS] |= OMIT_OLD;
 }
 
 uint8_t holt_command_object(struct holt_command *command, uint8_t kind, const char *name,
@@ -320,8 +327,9 @@ int holt__command_view(struct holt__command_view *view, const struct holt_data_m
   if (has_time) bytes.len -= HOLT_COMMAND_TIME_BYTES;
   if (bytes.len < HEAD_BYTES || bytes.data[0] != VERSION) return HOLT_EINVAL;
   uint8_t flags = bytes.data[AT_FLAGS];
-  if (flags & ~(SILENT | RESERVE | CONTEXTS | (has_time ? TIMED : 0))) return HOLT_EINVAL;
+  if (flags & ~(SILENT | RESERVE | CONTEXTS | OMIT_OLD | (has_time ? TIMED : 0))) return HOLT_EINVAL;
   view->is_silent = flags & SILENT;
+  view->omits_old = flags & OMIT_OLD;
   view->may_use_reserve = flags & RESERVE;
   view->contexts.len = 0;
   if ((flags & CONTEXTS) && !find_contexts(view, bytes)) return HOLT_EINVAL;

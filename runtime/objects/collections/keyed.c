@@ -106,8 +106,13 @@ static void take(struct holt__run *run, struct holt_object *object, struct holt_
   holt__run_take(run, object, key, HOLT_CHANGE_REMOVE);
 }
 
+/* A refusal always carries the present value. */
+static void answer_found(struct holt__run *run, bool is_done, const struct holt_item *there) {
+  holt__run_answer(run, is_done, is_done && run->omits_old ? NULL : there);
+}
+
 static void set(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
-  holt__run_answer(run, true, holt_tree_get(&object->tree, op->key));
+  holt__run_answer(run, true, run->omits_old ? NULL : holt_tree_get(&object->tree, op->key));
   put(run, object, op);
 }
 
@@ -119,33 +124,33 @@ static void insert(struct holt__run *run, struct holt_object *object, const stru
 
 static void update(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
   const struct holt_item *there = holt_tree_get(&object->tree, op->key);
-  holt__run_answer(run, there, there);
+  answer_found(run, there, there);
   if (there) put(run, object, op);
 }
 
 static void update_value(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
   const struct holt_item *there = holt_tree_get(&object->tree, op->key);
-  holt__run_answer(run, there, there);
+  answer_found(run, there, there);
   if (there) store(run, object, op->key, op->value);
 }
 
 static void update_if(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
   const struct holt_item *there = holt_tree_get(&object->tree, op->key);
   bool is_done = there && holt__item_is(there, op->expected);
-  holt__run_answer(run, is_done, there);
+  answer_found(run, is_done, there);
   if (is_done) put(run, object, op);
 }
 
 static void remove_key(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
   const struct holt_item *there = holt_tree_get(&object->tree, op->key);
-  holt__run_answer(run, there, there);
+  answer_found(run, there, there);
   if (there) take(run, object, op->key);
 }
 
 static void remove_if(struct holt__run *run, struct holt_object *object, const struct holt__op *op) {
   const struct holt_item *there = holt_tree_get(&object->tree, op->key);
   bool is_done = there && holt__item_is(there, op->expected);
-  holt__run_answer(run, is_done, there);
+  answer_found(run, is_done, there);
   if (is_done) take(run, object, op->key);
 }
 

@@ -21,6 +21,7 @@ struct holt__run {
   struct holt_collections *c;
   uint64_t revision;
   bool is_silent;
+  bool omits_old;             /* See holt_command_set_omit_old. */
   struct holt_writer *answer; /* NULL: no answer is needed */
   size_t answer_at;           /* Where the answer to this command begins in `answer`. */
   bool was_done;              /* the result of the previous operation */

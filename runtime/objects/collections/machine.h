@@ -187,7 +187,7 @@ enum { HOLT__CHECKED_OPS = 2 }; /* Most commands have no more operations, and so
 /* A command taken apart; conditions and operations are read one by one, in order. */
 struct holt__command_view {
   const struct holt_data_model *model;
-  bool is_silent, may_use_reserve;
+  bool is_silent, may_use_reserve, omits_old;
   enum holt_command_class class;
   uint8_t version; /* the first cluster version that supports the whole command */
   uint32_t object_count, condition_count, op_count;

@@ -101,6 +101,7 @@ local function write(call, request)
     return write_in_txn(call, map, request)
   end
   local opts = { ttl = request.ttl, lease = lease_of(call, request), fence = request.fence, timeout = call.timeout, with_revision = true }
+  opts.with_old = true -- The handle may be that of a script, with another default.
   if request.value == nil then
     local is_done, old = must(map:remove(request.key, opts))
     call.has_changed_nothing = not is_done

@@ -94,6 +94,14 @@ local function get(call, request)
   return found((ok or errors.has_code(entry, "not_found") or error(entry, 0)) and entry.value)
 end
 
+---The answer has the old value, also if the handle is that of a script with `with_old = false`.
+---@param call holt.api.Call
+---@param handle table
+---@return table
+local function overwrite_options(call, handle)
+  return { timeout = call.timeout, with_old = handle.omits_old or nil }
+end
+
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
@@ -106,7 +114,7 @@ local function set(call, request)
   elseif handle.kind == "map" then
     return found(maps.map_set.run(call, { name = request.name, key = request.key, value = request.value }).old)
   end
-  local _, old = must(handle:set(request.key, request.value, { timeout = call.timeout }))
+  local _, old = must(handle:set(request.key, request.value, overwrite_options(call, handle)))
   return found(old)
 end
 
@@ -119,7 +127,7 @@ local function remove(call, request)
     local answer = maps.map_remove.run(call, { name = request.name, key = request.key })
     return { found = answer.is_done, value = answer.old }
   end
-  local is_done, old = must(handle:remove(request.key, { timeout = call.timeout }))
+  local is_done, old = must(handle:remove(request.key, overwrite_options(call, handle)))
   call.has_changed_nothing = not is_done
   return { found = is_done, value = old }
 end

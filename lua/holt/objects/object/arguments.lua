@@ -11,6 +11,7 @@ local KINDS = kinds.KINDS
 
 M.READ_RULES = { linearizable = { "boolean" }, timeout = { "seconds" } }
 M.WRITE_RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 } }
+M.OVERWRITE_RULES = { timeout = M.WRITE_RULES.timeout, fence = M.WRITE_RULES.fence, with_old = { "boolean" } }
 local UNFENCED_RULES = { timeout = { "seconds" } } -- of kinds without fences
 local FAR = 1e12 -- seconds
 
@@ -109,6 +110,17 @@ function M.timeout(self, method, opts)
   end
   local rules = KINDS[self.kind].ops.fence and M.WRITE_RULES or UNFENCED_RULES
   return options.check(self.kind .. ":" .. method, opts, rules).timeout or core.cap_timeout(self.timeout)
+end
+
+---Whether a write returns no old value, by its option `with_old` or else that of the handle.
+---@param self table
+---@param opts table
+---@return boolean
+function M.omits_old(self, opts)
+  if opts.with_old == nil then
+    return self.omits_old
+  end
+  return not opts.with_old
 end
 
 ---The fencing token of one write; nil: none.

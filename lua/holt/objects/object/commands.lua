@@ -134,13 +134,15 @@ end
 ---core.command with a deadline; waits while the members are about to agree on a version that has the operations.
 ---@param node holt.Node
 ---@param deadline number
+---@param omits_old? boolean The caller ignores the values that the command overwrites or removes.
 ---@return boolean|nil ok False: a condition has failed.
 ---@return any done By operation; or the number of that condition; or the error.
 ---@return any bytes By operation.
 ---@return integer? revision Of the command's entry. It may be unknown while the cluster has members before version 4.
-function M.submit(node, deadline, is_silent, boxes, conditions, ops)
+function M.submit(node, deadline, is_silent, boxes, conditions, ops, omits_old)
   while true do
-    local ok, done, bytes, revision = core.command(node, math.max(0, deadline - core.now()), is_silent, boxes, conditions, ops)
+    local left = math.max(0, deadline - core.now())
+    local ok, done, bytes, revision = core.command(node, left, is_silent, boxes, conditions, ops, omits_old)
     if ok ~= nil then
       return ok, done, bytes, revision
     end
@@ -213,7 +215,7 @@ end
 ---@param method string For messages.
 ---@param op integer
 ---@param opts? { timeout?: number, fence?: integer }
----@param args table key, value, numbers, texts, beside, reply, also, box, is_held, context; each may be absent
+---@param args table key, value, numbers, texts, beside, reply, also, box, is_held, context, omits_old; each may be absent
 ---@param shape? fun(done: boolean, bytes: string|false, revision: integer?): ... By default the result is `done`.
 function M.change(self, method, op, opts, args, shape)
   opts = opts and options.check(self.kind .. ":" .. method, opts, arguments.WRITE_RULES) or NONE
@@ -248,7 +250,7 @@ function M.change(self, method, op, opts, args, shape)
   local other = args.beside and beside(self, args.beside) or args.reply and args.reply[1]
   local boxes = other and { self[1], other } or self.alone
   shape = shape or whether_done
-  return changed(self, shape, opts.fence and 2 or 1, opts.fence, M.submit(self.node, deadline, false, boxes, conditions, ops))
+  return changed(self, shape, opts.fence and 2 or 1, opts.fence, M.submit(self.node, deadline, false, boxes, conditions, ops, args.omits_old))
 end
 
 ---A write with a fence, a second operation or `with_revision`: true and the previous value, or false and the present value.
@@ -256,7 +258,11 @@ end
 ---@param args table As in M.change.
 function M.write_more(self, method, op, opts, args)
   local with_revision = opts.with_revision
+  args.omits_old = arguments.omits_old(self, opts)
   return M.change(self, method, op, M.write_options(opts), args, function(done, bytes, revision)
+    if done and args.omits_old then
+      bytes = false -- An older cluster sends the value all the same.
+    end
     if with_revision then
       return done, M.decode(args.box or self[1], bytes), revision
     elseif bytes then
@@ -277,6 +283,7 @@ function M.run(self, list, timeout, shape, is_silent, is_whole, fence)
     return nil, values
   end
   local all_done, all_bytes, boxes, places = {}, {}, { self[1] }, {}
+  local omits_old = shape == nil
   shape = shape or succeeded
   local go_on -- from that operation on
 
@@ -332,7 +339,7 @@ function M.run(self, list, timeout, shape, is_silent, is_whole, fence)
           table.move({ 1, also[1], key, false, also[2] }, 1, 5, n + 6, ops)
         end
       end
-      local ok, done, answers = M.submit(self.node, core.now() + left, is_silent or false, boxes, conditions, ops)
+      local ok, done, answers = M.submit(self.node, core.now() + left, is_silent or false, boxes, conditions, ops, omits_old)
       if ok == false then
         return partly(select(2, M.fail(self, "fenced", FENCED, fence)), first - 1, #list)
       elseif not ok then
@@ -420,7 +427,7 @@ function M.compare_and(self, box, op, key, value, expected, timeout, more)
         conditions = with_lease(conditions, also.lease)
       end
     end
-    local done, problem = M.submit(self.node, core.now() + left, false, { box }, conditions, ops)
+    local done, problem = M.submit(self.node, core.now() + left, false, { box }, conditions, ops, true)
     if done == false and fence and problem == 2 then
       return M.fail(self, "fenced", FENCED, fence)
     elseif done == false and problem > 1 then

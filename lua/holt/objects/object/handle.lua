@@ -69,6 +69,7 @@ function M.new(node, class, name, spec)
     timeout = spec.options.request_timeout or node.cluster_settings.request_timeout,
     batch_bytes = spec.options.max_batch_bytes or defaults.object.max_batch_bytes,
     equal = spec.options.equal,
+    omits_old = spec.options.with_old == false,
     is_canonical = spec.value.canonical and not spec.options.equal,
     agreement = codecs.agreement(spec.key, spec.value, spec.fields),
     spec = spec,

@@ -138,10 +138,18 @@ static bool set_time(struct holt_cluster *c, struct holt__op *op) {
   return true;
 }
 
+/* A client does not know the cluster's version, and leaves this to its member. */
+static void fit_to_version(const struct holt_cluster *c, struct holt__op *op) {
+  if (!c->raft || holt_collections_version(c->machine.collections) >= HOLT_OMIT_OLD_VERSION) return;
+  size_t len = holt__entry_command(holt_buf(op->command, op->len)).len;
+  holt_command_set_omit_old(op->command + op->len - len, len, false);
+}
+
 static void note_sent(struct holt_cluster *c, struct holt__op *op, uint64_t now) {
   HOLT_ASSERT(op->place == OP_HERE);
   HOLT_ASSERT(!op->is_answered);
   holt_list_remove(&op->queue);
+  fit_to_version(c, op);
   c->requests->outbox.bytes += op->len;
   op->answer_bytes = expect_answer(c, op);
   c->requests->outbox.answer_bytes += op->answer_bytes;

@@ -82,7 +82,8 @@ static void add_contexts(lua_State *L, const struct holt_command *command) {
   lua_pop(L, 1);
 }
 
-/* command(node, timeout, is_silent, boxes, conditions, operations) -> true, { done, … }, { bytes or false, …
+/* command(node, timeout, is_silent, boxes, conditions, operations, omits_old) -> true, { done, … }, { bytes
+ * or false, …
  * }, revision | false, number of the condition that failed | nil, err. Conditions: { place of the box, type,
  * key, value, revision, … }, operations: { place of the box, op, key, value, expected or { number, …, text, …
  * }, … }, bytes or false. The revision is that of the command's entry. Before version 4 it is nil if the
@@ -91,6 +92,7 @@ static int l_command(lua_State *L) {
   struct lua_node *node = holt__node_of(L, 1);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
   bool is_silent = lua_toboolean(L, 3);
+  bool omits_old = lua_toboolean(L, 7);
   for (int i = 4; i <= 6; i++) luaL_checktype(L, i, LUA_TTABLE);
   lua_settop(L, 6);
   holt_wait_check(L);
@@ -129,6 +131,7 @@ static int l_command(lua_State *L) {
   }
   if (write_ops(L, &command, &version, &err) != 0) return holt_lua_fail(L, &err);
   holt_command_end(&command);
+  holt_command_set_omit_old(command.out->data, command.out->len, omits_old);
   add_contexts(L, &command);
   struct holt_cluster *cluster = version > 1 ? holt__open_cluster(node, NULL) : NULL;
   if (cluster != NULL && holt_cluster_knows(cluster, version, &err) != 0) {

@@ -3,7 +3,7 @@
 #include "scripting/binding/binding.h"
 #include "scripting/binding/objects/call.h"
 
-enum { KEY = 4, VALUE, EXPECTED }; /* places on the stack */
+enum { KEY = 4, VALUE, EXPECTED, WITH_REVISION, OMITS_OLD, TTL_MS }; /* places on the stack */
 
 struct operands {
   struct holt_buf key, value, expected;
@@ -31,8 +31,14 @@ static int encode_operands(lua_State *L, const struct lua_object *object, const 
   return rc == 0 && had_proxies ? encode_each(L, object, shape, out, err) : rc;
 }
 
-/* object_write(box, op, timeout, key, value, expected, with_revision) -> true, old | false, found | nil, err;
- * the revision is a third result */
+static void add_touch(struct holt_command *command, uint8_t object, struct holt_buf key, uint64_t ttl_ms) {
+  struct holt_op_args args = {.key = key, .numbers = {ttl_ms, HOLT_TOUCH_WRITTEN}};
+  holt_command_op_args(command, object, HOLT_OP_TOUCH, &args);
+}
+
+/* object_write(box, op, timeout, key, value, expected, with_revision, omits_old, ttl_ms)
+ * -> true, old | false, found | nil, err. The revision is a third result, and excludes the last two
+ * arguments. */
 static int l_object_write(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   lua_Integer op = luaL_checkinteger(L, 2);
@@ -43,8 +49,13 @@ static int l_object_write(lua_State *L) {
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
   enum shape results = shape->result == HOLT_RESULT_FOUND ? SHAPE_IF : SHAPE_WRITE;
   if (op == HOLT_OP_POP) results = SHAPE_POP;
-  if (lua_toboolean(L, 7)) results = SHAPE_REVISED;
-  lua_settop(L, 6);
+  uint64_t ttl_ms = 0;
+  if (lua_gettop(L) > EXPECTED) {
+    if (lua_toboolean(L, OMITS_OLD)) results = SHAPE_IF;
+    if (lua_toboolean(L, WITH_REVISION)) results = SHAPE_REVISED;
+    if (object->kind == HOLT_KIND_MAP) ttl_ms = (uint64_t)lua_tointeger(L, TTL_MS);
+  }
+  lua_settop(L, EXPECTED);
   holt_wait_check(L);
   struct lua_node *node = object->node;
   struct operands operands = {0};
@@ -59,7 +70,9 @@ static int l_object_write(lua_State *L) {
   holt_command_begin(&command, HOLT_CLUSTER_MODEL, &node->scratch.command, false);
   uint8_t number = holt_command_object(&command, object->kind, object->name, object->options);
   holt_command_op(&command, number, (uint8_t)op, operands.key, operands.value, operands.expected);
+  if (ttl_ms != 0) add_touch(&command, number, operands.key, ttl_ms);
   holt_command_end(&command);
+  if (results == SHAPE_IF) holt_command_set_omit_old(command.out->data, command.out->len, true);
   return holt__call_submit(L, node, object, timeout_ms, results, false);
 }
 
