@@ -9,11 +9,22 @@
 #include "base/rand.h"
 #include "consensus/raft/bug.h"
 
+/* In a snapshot, this bit of an answer's length marks it as evictable. Its index u64 then follows its bytes.
+ */
+enum { EVICTABLE_BIT = 1 << 30 };
+
+/* The list has no sentinel, because a table is moved by assignment. */
+struct holt__evictable {
+  struct holt__evictable *older, *newer;
+  uint64_t index, client, seq;
+};
+
 struct answer {
   uint64_t seq;
   uint64_t hash; /* What it has added to the hash of the sessions. */
   uint32_t len;
-  uint8_t *data; /* ours */
+  uint8_t *data;                     /* ours */
+  struct holt__evictable *evictable; /* Owned, or NULL. */
 };
 
 struct holt__session {
@@ -33,8 +44,32 @@ static void hash_answer(struct holt_sessions *sessions, uint64_t id, struct answ
   sessions->hash += a->hash;
 }
 
-static void session_free(struct holt__session *session) {
-  for (size_t i = 0; i < session->count; i++) free(session->answers[session->head + i].data);
+static void link_newest(struct holt_sessions *sessions, struct holt__evictable *item) {
+  item->older = sessions->newest;
+  item->newer = NULL;
+  *(item->older ? &item->older->newer : &sessions->oldest) = item;
+  sessions->newest = item;
+}
+
+static void free_result(struct holt_sessions *sessions, struct answer *answer) {
+  struct holt__evictable *item = answer->evictable;
+  free(answer->data);
+  if (item == NULL) return;
+  *(item->older ? &item->older->newer : &sessions->oldest) = item->newer;
+  *(item->newer ? &item->newer->older : &sessions->newest) = item->older;
+  sessions->evictable_bytes -= answer->len;
+  sessions->hash -= holt_hash_u64(item->index);
+  free(item);
+}
+
+static void erase(struct holt_sessions *sessions, uint64_t client, struct answer *answer) {
+  free_result(sessions, answer);
+  *answer = (struct answer){.seq = answer->seq, .hash = answer->hash, .data = holt_alloc(1)};
+  hash_answer(sessions, client, answer);
+}
+
+static void session_free(struct holt_sessions *sessions, struct holt__session *session) {
+  for (size_t i = 0; i < session->count; i++) free_result(sessions, &session->answers[session->head + i]);
   free(session->answers);
   free(session);
 }
@@ -43,7 +78,7 @@ void holt_sessions_free(struct holt_sessions *sessions) {
   size_t cursor = 0;
   uint64_t id;
   void *value;
-  while (holt_map_next(&sessions->clients, &cursor, &id, &value)) session_free(value);
+  while (holt_map_next(&sessions->clients, &cursor, &id, &value)) session_free(sessions, value);
   holt_map_free(&sessions->clients);
   *sessions = (struct holt_sessions){0};
 }
@@ -78,7 +113,7 @@ static void forget_below(struct holt_sessions *sessions, struct holt__session *s
   while (session->count > 0 && session->answers[session->head].seq < low) {
     struct answer *first = &session->answers[session->head];
     sessions->hash -= first->hash;
-    free(first->data);
+    free_result(sessions, first);
     session->head++;
     session->count--;
   }
@@ -89,7 +124,7 @@ bool holt_sessions_close(struct holt_sessions *sessions, uint64_t client) {
   if (session == NULL) return false;
   forget_below(sessions, session, UINT64_MAX);
   sessions->hash -= client_hash(client, session->low);
-  session_free(session);
+  session_free(sessions, session);
   return true;
 }
 
@@ -129,11 +164,7 @@ void holt_sessions_erase_answers(struct holt_sessions *sessions) {
   void *value;
   while (holt_map_next(&sessions->clients, &cursor, &id, &value)) {
     struct holt__session *session = value;
-    for (size_t i = 0; i < session->count; i++) {
-      struct answer *answer = &session->answers[session->head + i];
-      answer->len = 0;
-      hash_answer(sessions, id, answer);
-    }
+    for (size_t i = 0; i < session->count; i++) erase(sessions, id, &session->answers[session->head + i]);
   }
 }
 
@@ -164,6 +195,66 @@ void holt_sessions_end(struct holt_sessions *sessions, uint64_t client, uint64_t
   hash_answer(sessions, client, slot);
 }
 
+/* --- Eviction ------------------------------------------------------------------------------------------ */
+
+static int by_seq(const void *seq, const void *answer) {
+  uint64_t a = *(const uint64_t *)seq, b = ((const struct answer *)answer)->seq;
+  return a < b ? -1 : a > b;
+}
+
+static struct answer *stored_answer(const struct holt_sessions *sessions, uint64_t client, uint64_t seq) {
+  const struct holt__session *session = holt_map_get(&sessions->clients, client);
+  HOLT_ASSERT(session != NULL);
+  struct answer *answer =
+      bsearch(&seq, session->answers + session->head, session->count, sizeof *answer, by_seq);
+  HOLT_ASSERT(answer != NULL);
+  return answer;
+}
+
+void holt_sessions_allow_eviction(struct holt_sessions *sessions, uint64_t client, uint64_t seq,
+                                  uint64_t index) {
+  struct answer *answer = stored_answer(sessions, client, seq);
+  HOLT_ASSERT(answer->evictable == NULL);
+  answer->evictable = holt_alloc(sizeof *answer->evictable);
+  *answer->evictable = (struct holt__evictable){.index = index, .client = client, .seq = seq};
+  link_newest(sessions, answer->evictable);
+  sessions->evictable_bytes += answer->len;
+  sessions->hash += holt_hash_u64(index);
+}
+
+uint64_t holt_sessions_oldest_evictable(const struct holt_sessions *sessions) {
+  return sessions->oldest ? sessions->oldest->index : UINT64_MAX;
+}
+
+void holt_sessions_evict(struct holt_sessions *sessions) {
+  const struct holt__evictable *oldest = sessions->oldest;
+  HOLT_ASSERT(oldest != NULL);
+  erase(sessions, oldest->client, stored_answer(sessions, oldest->client, oldest->seq));
+}
+
+static int by_index(const void *left, const void *right) {
+  uint64_t a = (*(struct holt__evictable *const *)left)->index;
+  uint64_t b = (*(struct holt__evictable *const *)right)->index;
+  return a < b ? -1 : a > b;
+}
+
+/* A snapshot has the answers in the order of their clients. */
+static void sort_evictable(struct holt_sessions *sessions) {
+  size_t count = 0, cap = 0;
+  struct holt__evictable **items = NULL;
+  for (struct holt__evictable *item = sessions->oldest; item; item = item->newer) {
+    items = holt_grow(items, count, &cap, sizeof(struct holt__evictable *));
+    items[count++] = item;
+  }
+  if (items == NULL) return;
+  qsort(items, count, sizeof(struct holt__evictable *), by_index);
+  sessions->newest = NULL;
+  for (size_t i = 0; i < count; i++) link_newest(sessions, items[i]);
+  free(items);
+}
+
+/* --- Snapshots ----------------------------------------------------------------------------------------- */
+
 static int by_id(const void *left, const void *right) {
   uint64_t a = (*(struct holt__session *const *)left)->id, b = (*(struct holt__session *const *)right)->id;
   return a < b ? -1 : a > b;
@@ -185,8 +276,9 @@ void holt_sessions_encode(const struct holt_sessions *sessions, struct holt_writ
     for (size_t k = 0; k < session->count; k++) {
       const struct answer *a = &session->answers[session->head + k];
       holt_write_u64(out, a->seq);
-      holt_write_u32(out, a->len);
+      holt_write_u32(out, a->evictable ? a->len | EVICTABLE_BIT : a->len);
       holt_write_bytes(out, a->data, a->len);
+      if (a->evictable) holt_write_u64(out, a->evictable->index);
     }
   }
   free(sorted);
@@ -202,10 +294,15 @@ static int decode_client(struct holt_sessions *sessions, struct holt_reader *in)
   for (uint32_t i = 0; i < count; i++) {
     uint64_t seq = holt_read_u64(in);
     uint32_t len = holt_read_u32(in);
+    bool is_evictable = len & EVICTABLE_BIT;
+    len &= ~(uint32_t)EVICTABLE_BIT;
     struct holt_buf bytes = holt_read_bytes(in, len);
+    uint64_t index = is_evictable ? holt_read_u64(in) : 0;
+    if (index == UINT64_MAX) return HOLT_EPROTOCOL;
     if (in->failed || len > HOLT_SESSION_RESULT_MAX || seq < low || seq <= last) return HOLT_EPROTOCOL;
     if (seq - low >= HOLT_SESSION_WINDOW) return HOLT_EPROTOCOL;
     holt_sessions_end(sessions, id, seq, bytes);
+    if (is_evictable) holt_sessions_allow_eviction(sessions, id, seq, index);
     last = seq;
   }
   return 0;
@@ -217,6 +314,7 @@ int holt_sessions_decode(struct holt_sessions *sessions, struct holt_reader *in)
   for (uint32_t i = 0; i < count && !in->failed; i++) {
     if (decode_client(sessions, in) != 0) in->failed = true;
   }
+  sort_evictable(sessions);
   if (!in->failed) return 0;
   holt_sessions_free(sessions);
   return HOLT_EPROTOCOL;

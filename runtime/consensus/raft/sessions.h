@@ -27,8 +27,10 @@ enum holt_session_verdict {
 
 /* Zero-initialised is empty. */
 struct holt_sessions {
-  struct holt_map clients; /* id -> struct holt__session */
-  uint64_t hash;           /* of the whole table, kept up with each change */
+  struct holt_map clients;                 /* id -> struct holt__session */
+  uint64_t hash;                           /* of the whole table, kept up with each change */
+  struct holt__evictable *oldest, *newest; /* The answers that may be evicted, by log index. */
+  uint64_t evictable_bytes;                /* Their total size. */
 };
 
 void holt_sessions_free(struct holt_sessions *sessions);
@@ -45,6 +47,14 @@ enum holt_session_verdict holt_sessions_begin(struct holt_sessions *sessions, ui
 void holt_sessions_end(struct holt_sessions *sessions, uint64_t client, uint64_t seq, struct holt_buf result);
 /* The answer that is kept for an operation, borrowed until the next change. It is empty if there is none. */
 struct holt_buf holt_sessions_answer(const struct holt_sessions *sessions, uint64_t client, uint64_t seq);
+/* Allow the eviction of an answer that holt_sessions_end has just stored. `index` is that of its entry, and
+ * must rise from call to call. */
+void holt_sessions_allow_eviction(struct holt_sessions *sessions, uint64_t client, uint64_t seq,
+                                  uint64_t index);
+/* The index of the oldest evictable answer, or UINT64_MAX. */
+uint64_t holt_sessions_oldest_evictable(const struct holt_sessions *sessions);
+/* Empty that answer, which must exist. A repeat of its operation is still a duplicate, without a result. */
+void holt_sessions_evict(struct holt_sessions *sessions);
 /* Empty all answers that are kept. A repeat of such an operation is still a duplicate, without a result. */
 void holt_sessions_erase_answers(struct holt_sessions *sessions);
 /* The number of clients open. */

@@ -359,6 +359,9 @@ bool holt_command_records_work(const struct holt_data_model *model, struct holt_
 /* Whether it refers to a lease: a place of a semaphore by its ticket, a lock's hold by its fence, or a job by
  * its number and fence. */
 bool holt_command_has_lease(const struct holt_data_model *model, struct holt_buf command);
+/* Whether it only stores values under keys, so that its answer hands nothing
+ * over. Members must agree on this: a change needs a new version. */
+bool holt_command_only_stores(const struct holt_data_model *model, struct holt_buf command);
 /* The mean size of the entries or ready jobs of its first object, one of which its answer may hold. */
 size_t holt_command_item_bytes(struct holt_collections *c, struct holt_buf command);
 

@@ -429,6 +429,25 @@ bool holt_command_records_work(const struct holt_data_model *model, struct holt_
   return false;
 }
 
+bool holt_command_only_stores(const struct holt_data_model *model, struct holt_buf command) {
+  static const bool STORES[HOLT_OPS] = {
+      [HOLT_OP_SET] = true,          [HOLT_OP_INSERT] = true,  [HOLT_OP_UPDATE_IF] = true,
+      [HOLT_OP_UPDATE_VALUE] = true, [HOLT_OP_TOUCH] = true,   [HOLT_OP_LEASE] = true,
+      [HOLT_OP_FENCE] = true,        [HOLT_OP_END_TURN] = true};
+  struct holt__command_view view;
+  struct holt__condition condition;
+  if (command.len <= AT_FIRST_KIND || command.data[AT_FIRST_KIND] == HOLT_KIND_QUEUE) return false;
+  if (holt__command_view(&view, model, command) != 0) return false;
+  for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
+  holt__ops_begin(&view);
+  for (uint32_t i = 0; i < view.op_count; i++) {
+    struct holt__op op;
+    holt__op_next(&view, &op);
+    if (!STORES[op.op]) return false;
+  }
+  return true;
+}
+
 /* Most commands name no queue, and are not read beyond their objects. */
 static bool names_queue(const struct holt_data_model *model, struct holt_buf command) {
   struct holt__command_view view;

@@ -7,11 +7,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bounds.h"
 #include "base/size.h"
 #include "consensus/cluster/core/machine.h"
 #include "consensus/cluster/core/shared_entry.h"
 #include "consensus/cluster/quota.h"
 #include "objects/jobs/unique_key.h"
+
+/* The bound on the old values that sessions keep. All members must use the same numbers. */
+enum { EVICTION_VERSION = 8, LARGE_ANSWER_BYTES = 256, KEPT_QUOTA_SHARE = 4, KEPT_BYTES_MIN = 16 << 20 };
 
 void holt__machine_init(struct holt__machine *machine) {
   memset(machine, 0, sizeof *machine);
@@ -144,6 +148,17 @@ static uint64_t quota_bytes(const struct holt__machine *machine) {
   return machine->set_bytes != 0 ? machine->set_bytes : machine->voters_bytes;
 }
 
+/* Evict the oldest answers, of members and clients alike, until the rest is within the bound. */
+static void bound_answers(struct holt__machine *machine) {
+  struct holt_sessions *members = &machine->sessions;
+  struct holt_sessions *clients = &machine->roster.sessions;
+  uint64_t bytes_max = holt_max(quota_bytes(machine) / KEPT_QUOTA_SHARE, KEPT_BYTES_MIN);
+  while (members->evictable_bytes + clients->evictable_bytes > bytes_max) {
+    bool is_of_member = holt_sessions_oldest_evictable(members) < holt_sessions_oldest_evictable(clients);
+    holt_sessions_evict(is_of_member ? members : clients);
+  }
+}
+
 static void set_quota(struct holt__machine *machine, uint8_t whose, struct holt_reader *in) {
   struct holt_collections *collections = machine->collections;
   uint64_t bytes = holt_read_u64(in), before = quota_bytes(machine);
@@ -151,6 +166,7 @@ static void set_quota(struct holt__machine *machine, uint8_t whose, struct holt_
   *(whose == HOLT__QUOTA_SET ? &machine->set_bytes : &machine->voters_bytes) = bytes;
   if (quota_bytes(machine) != before)
     holt_collections_set_quota(collections, holt_quota_begin(collections, quota_bytes(machine)));
+  bound_answers(machine);
 }
 
 static void set_version(struct holt__machine *machine, struct holt_reader *in) {
@@ -204,6 +220,14 @@ struct named {
   uint64_t client, seq, low;
 };
 
+/* The index orders evictable answers, so only the first part of an entry can have one. */
+static bool is_evictable(const struct holt__machine *machine, struct holt_buf command,
+                         struct holt_buf answer) {
+  if (answer.len < LARGE_ANSWER_BYTES || machine->part != 0) return false;
+  if (holt_collections_version(machine->collections) < EVICTION_VERSION) return false;
+  return holt_command_only_stores(HOLT_CLUSTER_MODEL, command);
+}
+
 static enum holt_session_verdict operate(struct holt__machine *machine, uint64_t index, struct named named,
                                          struct holt_buf command, struct holt__applied *applied) {
   struct holt_buf kept = {0};
@@ -225,6 +249,10 @@ static enum holt_session_verdict operate(struct holt__machine *machine, uint64_t
     /* An answer too long to be kept is given to whoever waits now, and not a second time. */
     if (keep.len > HOLT_SESSION_RESULT_MAX) keep.len = 0;
     holt_sessions_end(named.sessions, named.client, named.seq, keep);
+    if (is_evictable(machine, command, keep)) {
+      holt_sessions_allow_eviction(named.sessions, named.client, named.seq, index);
+      bound_answers(machine);
+    }
   } else if (verdict == HOLT_SESSION_DUPLICATE) {
     applied->answer = kept;
     if (kept.len == 0) applied->code = HOLT_ETOOLARGE;

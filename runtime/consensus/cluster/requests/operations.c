@@ -20,6 +20,7 @@
 /* What has ended is out of its list before it is freed; the analyser does not see that through the list's
  * ring. NOLINTBEGIN(clang-analyzer-unix.Malloc,clang-analyzer-core.NullDereference) */
 
+enum { RELEASE_BYTES = 64 << 10, RELEASE_IDLE_MS = 200, RELEASE_TIMEOUT_MS = 60000 };
 enum { ORPHANS_MAX = 4096 };
 enum { SHORT_MS = 40 };         /* A hold ends at a tick, which is too late for a time-out of two ticks. */
 enum { SMALL_BYTES = 4 << 10 }; /* Such a command costs about as much memory as the task that waits for it. */
@@ -67,6 +68,7 @@ static struct holt__op *op_new(struct holt_cluster *c, struct holt_cluster_reque
   memcpy(op->command, head.data, head.len);
   if (rest.len > 0) memcpy(op->command + head.len, rest.data, rest.len);
   op->seq = r->next_seq++;
+  op->is_oldest = holt_list_is_empty(&r->ops);
   holt_list_push(&r->unsent, &op->queue);
   holt_list_push(&r->ops, &op->node);
   holt_map_set(&r->op_by_seq, op->seq, op);
@@ -128,6 +130,29 @@ uint64_t holt__op_relay(struct holt_cluster *c, struct holt_cluster_request *req
   return op->seq;
 }
 
+/* --- The answers that the session keeps ---------------------------------------------------------------- */
+
+/* A claim may have been declined without an entry, and then releases nothing. */
+static void count_answer(struct holt_cluster *c, const struct holt__op *op, struct holt_buf answer) {
+  struct holt__requests *r = c->requests;
+  if (op->is_oldest && !op->is_claimed) r->kept_bytes = 0;
+  r->kept_bytes += answer.len;
+  if (r->kept_bytes >= RELEASE_BYTES) r->answered_ms = holt__cluster_now(c);
+}
+
+void holt__ops_release_answers(struct holt_cluster *c, uint64_t now) {
+  struct holt__requests *r = c->requests;
+  if (r->kept_bytes < RELEASE_BYTES || now < r->answered_ms + RELEASE_IDLE_MS) return;
+  if (r->own_bytes > 0 || c->leader == 0 || c->closing_ms != 0) return;
+  struct holt_writer bytes = {0};
+  struct holt_command empty;
+  holt_command_begin(&empty, HOLT_CLUSTER_MODEL, &bytes, false);
+  holt_command_end(&empty);
+  holt_cluster_submit_upkeep(c, NULL, holt_buf(bytes.data, bytes.len), RELEASE_TIMEOUT_MS);
+  holt_writer_free(&bytes);
+  r->kept_bytes = 0;
+}
+
 /* --- Ending -------------------------------------------------------------------------------------------- */
 
 static void move_to_answered(struct holt__requests *r, struct holt__op *op) {
@@ -147,6 +172,7 @@ void holt__op_end(struct holt_cluster *c, struct holt__op *op, int code, struct 
   struct holt_cluster_request *request = op->request;
   uint64_t seq = op->seq;
   op->request = NULL;
+  if (code == 0 && !op->is_relayed) count_answer(c, op, answer);
   if (!request && !op->is_relayed && !op->is_forgotten && code != HOLT_EUNKNOWN) {
     op->code = code;
     uint8_t *copy = holt_alloc(answer.len + 1);
@@ -186,6 +212,7 @@ void holt__ops_end_too_large(struct holt_cluster *c) {
  * cluster the numbers of their sessions name other clients. */
 void holt__ops_end_sent(struct holt_cluster *c) {
   struct holt__requests *r = c->requests;
+  r->kept_bytes = 0;
   struct holt_list *at = r->ops.next;
   while (at != &r->ops) {
     struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, node);

@@ -125,6 +125,7 @@ void holt__requests_tick(struct holt_cluster *c) {
   holt__ops_expire(c, now);
   holt__reads_repeat(c, now);
   holt__ops_forget_orphans(c);
+  holt__ops_release_answers(c, now);
   holt_cluster_stir(c);
 }
 

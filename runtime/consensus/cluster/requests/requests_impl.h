@@ -27,6 +27,7 @@ struct holt__op {
   bool is_forgotten;       /* no caller waits for its outcome */
   bool is_upkeep;          /* It passes holt_cluster_hold_from. */
   bool is_unshared;        /* See holt_cluster_unshare. */
+  bool is_oldest;          /* No other was open: its entry releases all earlier answers. */
   bool is_answered;        /* kept for holt_cluster_outcome only */
   int code;
   struct holt_buf answer; /* then: ours */
@@ -84,6 +85,8 @@ struct holt__requests {
     uint64_t large_bytes; /* The total size of the large answers. */
   } answered;
   uint64_t own_bytes;        /* of the commands of this node's own operations */
+  uint64_t kept_bytes;       /* The size of the received answers that this node's session may still keep. */
+  uint64_t answered_ms;      /* When the last of them came. */
   bool has_too_large;        /* among `unsent` */
   uint64_t looked_to;        /* holt_cluster_committed has read the log up to this index */
   struct holt_list outcomes; /* the requests of holt_cluster_outcome */
@@ -132,6 +135,8 @@ void holt__ops_end_sent(struct holt_cluster *c);
 void holt__ops_end_too_large(struct holt_cluster *c);
 void holt__ops_expire(struct holt_cluster *c, uint64_t now);
 void holt__ops_forget_orphans(struct holt_cluster *c);
+/* If this node is idle, and its session keeps large answers, send an empty write so that it forgets them. */
+void holt__ops_release_answers(struct holt_cluster *c, uint64_t now);
 void holt__ops_fail(struct holt_cluster *c, int code);
 void holt__outcomes_answer(struct holt_cluster *c);
 void holt__outcomes_fail(struct holt_cluster *c);
