@@ -1,14 +1,20 @@
 /* advance.c - what the machine does by itself before each entry of the log, in bounded pieces: it expires
  * deadlines and leased entries, finalizes batches, and from version 5 on compacts items near the quota.
  *
+ * From version 8 on, the due TTLs that an entry leaves behind are a backlog. Other deadlines pass it, a write
+ * expires only a few of them and those that it touches (apply.c), and the leader's clock entries do the rest.
+ *
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include <string.h>
 
+#include "base/bounds.h"
 #include "objects/collections/leases.h"
 #include "objects/collections/model.h"
 
 enum {
-  PIECE = 256, /* One entry expires so many deadlines, and compacts so many items: a few milliseconds. */
+  PIECE = HOLT__DUE_PIECE, /* One entry also compacts so many items. */
+  SHARE_MIN = 2,           /* A write expires so many TTLs of a backlog, */
+  SHARE_BYTES = 16,        /* and one more for so many of its bytes. */
   COMPACT_PERCENT =
       70, /* Of the quota. It is below the level of the alert, so what can shrink rarely raises that. */
   COMPACT_MS = 100, /* If no entry comes for so long, the leader writes one in order to compact. */
@@ -29,14 +35,29 @@ static uint32_t compact(struct holt_collections *c, uint64_t revision) {
   return PIECE;
 }
 
-static uint64_t first_deadline_ms(const struct holt_collections *c) {
-  const struct holt_item *first = holt_tree_first(&c->due);
-  return first ? holt__position_of(first->bytes) : UINT64_MAX;
+static const struct holt_item *first_map(const struct holt_collections *c) {
+  return holt_tree_first(&c->due_maps);
+}
+
+static const struct holt_item *first_other(const struct holt_collections *c) {
+  return holt_tree_first(&c->due);
+}
+
+static const struct holt_item *first_of_all(const struct holt_collections *c) {
+  if (c->due_maps.count == 0) return first_other(c);
+  const struct holt_item *map = first_map(c);
+  const struct holt_item *other = first_other(c);
+  if (other == NULL) return map;
+  return holt_buf_compare(holt_item_key(map), holt_item_key(other)) < 0 ? map : other;
+}
+
+static uint64_t deadline_ms_of(const struct holt_item *item) {
+  return item ? holt__position_of(item->bytes) : UINT64_MAX;
 }
 
 static uint64_t next_due_ms(const struct holt_collections *c) {
   if (c->leased.count > 0 && holt__leases_are_due(c)) return c->now_ms;
-  uint64_t deadline_ms = first_deadline_ms(c);
+  uint64_t deadline_ms = deadline_ms_of(first_of_all(c));
   if (!c->batches) return deadline_ms;
   uint64_t batch_ms = holt__finalizer_due_ms(c);
   return batch_ms < deadline_ms ? batch_ms : deadline_ms;
@@ -52,28 +73,49 @@ uint64_t holt_collections_now_ms(const struct holt_collections *c) {
   return c->now_ms;
 }
 
-static uint32_t meet(struct holt_collections *c, uint64_t revision) {
-  struct holt__run run = {.c = c, .revision = revision};
-  uint32_t met = 0;
-  for (; met < PIECE && first_deadline_ms(c) <= c->now_ms; met++) {
+/* Expire at most `count_max` due deadlines, of the objects that `first` gives. Returns how many. */
+static uint32_t meet(struct holt__run *run,
+                     const struct holt_item *(*first)(const struct holt_collections *c), uint32_t count_max) {
+  for (uint32_t count = 0; count < count_max; count++) {
+    const struct holt_item *item = first(run->c);
+    if (item == NULL || deadline_ms_of(item) > run->c->now_ms) return count;
     struct holt_object *object;
-    memcpy(&object, holt_item_value(holt_tree_first(&c->due)).data, sizeof(struct holt_object *));
-    struct holt_item *due = holt_item_hold(holt_tree_first(&object->due));
-    holt_item_drop(holt_tree_remove(&object->due, holt_item_key(due)));
-    holt__due_refresh(c, object);
-    object->type->due(&run, object, holt_buf(due->bytes + 8, due->key_len - 8));
-    holt_item_drop(due);
-    holt__object_end_if_idle(c, object);
+    memcpy(&object, holt_item_value(item).data, sizeof(struct holt_object *));
+    holt__due_meet_first(run, object);
+    holt__object_end_if_idle(run->c, object);
   }
+  return count_max;
+}
+
+/* How many TTLs of a backlog an entry expires. A write expires more than it can add. */
+static uint32_t backlog_share(size_t write_bytes) {
+  if (write_bytes == 0) return PIECE;
+  return (uint32_t)holt_min(SHARE_MIN + write_bytes / SHARE_BYTES, PIECE);
+}
+
+static uint32_t expire(struct holt_collections *c, bool has_backlog, size_t write_bytes) {
+  struct holt__run run = {.c = c, .revision = c->revision};
+  uint32_t met = meet(&run, has_backlog ? first_other : first_of_all, PIECE);
   for (; met < PIECE && holt__leases_are_due(c); met++) holt__leases_expire_one(&run);
+  if (has_backlog) met += meet(&run, first_map, backlog_share(write_bytes));
   return met + holt__finalizer_run(&run);
 }
 
-uint32_t holt_collections_advance(struct holt_collections *c, uint64_t revision, uint64_t now_ms) {
+uint32_t holt_collections_advance_for(struct holt_collections *c, uint64_t revision, uint64_t now_ms,
+                                      size_t write_bytes) {
+  uint64_t previous_ms = c->now_ms;
   if (now_ms > c->now_ms) c->now_ms = now_ms;
   if (c->past_from == UINT64_MAX) c->past_from = revision - 1;
   c->revision = revision;
-  uint32_t met = next_due_ms(c) <= c->now_ms ? meet(c, revision) : 0;
+  uint32_t met = 0;
+  if (next_due_ms(c) <= c->now_ms) {
+    bool has_backlog = c->version >= HOLT__BACKLOG_VERSION && deadline_ms_of(first_map(c)) <= previous_ms;
+    met = expire(c, has_backlog, write_bytes);
+  }
   if (needs_compaction(c)) met += compact(c, revision);
   return met;
+}
+
+uint32_t holt_collections_advance(struct holt_collections *c, uint64_t revision, uint64_t now_ms) {
+  return holt_collections_advance_for(c, revision, now_ms, 0);
 }

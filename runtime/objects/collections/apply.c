@@ -54,6 +54,52 @@ static bool holds(struct holt__run *run, const struct holt__condition *condition
   }
 }
 
+/* --- A backlog of TTLs --------------------------------------------------------------------------------- */
+
+static bool has_backlog(const struct holt__run *run, const struct holt_object *object) {
+  if (!object || !holt__is_plain_map(object)) return false;
+  return object->due_ms != 0 && object->due_ms <= run->c->now_ms;
+}
+
+static void expire_key(struct holt__run *run, struct holt_object *object, struct holt_buf key) {
+  if (!has_backlog(run, object)) return;
+  uint64_t ends_ms = holt_object_ends_ms(object, key);
+  if (ends_ms == 0 || ends_ms > run->c->now_ms) return;
+  holt__due_remove(run->c, object, ends_ms, key);
+  object->type->due(run, object, key);
+}
+
+static bool names_backlog(const struct holt__run *run, const struct holt__command_view *view) {
+  if (run->c->due_maps.count == 0 || run->c->version < HOLT__BACKLOG_VERSION) return false;
+  for (uint32_t i = 0; i < view->object_count; i++)
+    if (has_backlog(run, run->objects[i])) return true;
+  return false;
+}
+
+/* Expire the overdue entries whose keys a command names, so that it does not find them. Conditions on ranges
+ * or whole maps get one piece of the backlog. */
+static void expire_touched(struct holt__run *run, struct holt__command_view *view) {
+  struct holt_reader start = view->rest;
+  uint32_t piece = HOLT__DUE_PIECE;
+  for (uint32_t i = 0; i < view->condition_count; i++) {
+    struct holt__condition condition;
+    holt__condition_next(view, &condition);
+    struct holt_object *object = run->objects[condition.object];
+    if (condition.type == HOLT_IF_RANGE || condition.type == HOLT_IF_UNCHANGED) {
+      for (; piece > 0 && has_backlog(run, object); piece--) holt__due_meet_first(run, object);
+    } else if (condition.key.data != NULL) {
+      expire_key(run, object, condition.key);
+    }
+  }
+  holt__ops_begin(view);
+  for (uint32_t i = 0; i < view->op_count; i++) {
+    struct holt__op op;
+    if (holt__op_next(view, &op)->shape.fields & HOLT_HAS_KEY)
+      expire_key(run, run->objects[op.object], op.key);
+  }
+  view->rest = start;
+}
+
 /* --- Applying ------------------------------------------------------------------------------------------ */
 
 static void answer_error(struct holt__run *run, int code, uint32_t at) {
@@ -164,6 +210,7 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
     answer_error(&run, rc, at);
     return;
   }
+  if (names_backlog(&run, &view)) expire_touched(&run, &view);
   for (uint32_t i = 0; i < view.condition_count; i++) {
     struct holt__condition condition;
     holt__condition_next(&view, &condition);

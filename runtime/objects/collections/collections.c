@@ -58,6 +58,7 @@ bool holt_collections_free_some(struct holt_collections *c) {
     if (type && type->bury_shared) type->bury_shared(c);
   }
   holt_tree_bury(&c->due, &c->grave);
+  holt_tree_bury(&c->due_maps, &c->grave);
   holt_tree_bury(&c->turns, &c->grave);
   holt_tree_bury(&c->leased, &c->grave);
   holt_tree_bury(&c->watches, &c->grave);

@@ -2,8 +2,8 @@
  *
  * Each object has its deadlines in order: time u64, big-endian, then a reference that the kind defines.
  * Another tree orders the objects by their first deadline: time and the object's number, u64 big-endian each,
- * to the object's address. Both trees
- * are derived from the objects, so they are in no snapshot and no hash. */
+ * to the object's address. Plain maps have such a tree of their own, so that other deadlines can pass a
+ * backlog of TTLs. All trees are derived from the objects, so they are in no snapshot and no hash. */
 #include "objects/collections/kind.h"
 
 static struct holt_buf object_key(const struct holt_object *object, uint8_t out[16]) {
@@ -18,11 +18,12 @@ void holt__due_refresh(struct holt_collections *c, struct holt_object *object) {
   uint8_t key[16];
   holt__quota_count(c, object);
   if (due_ms == object->due_ms) return;
-  if (object->due_ms != 0) holt_item_drop(holt_tree_remove(&c->due, object_key(object, key)));
+  struct holt_tree *objects = holt__is_plain_map(object) ? &c->due_maps : &c->due;
+  if (object->due_ms != 0) holt_item_drop(holt_tree_remove(objects, object_key(object, key)));
   object->due_ms = due_ms;
   if (due_ms == 0) return;
   struct holt_buf address = holt_buf(&object, sizeof(struct holt_object *));
-  holt_item_drop(holt_tree_put(&c->due, holt_item_new(object_key(object, key), address, 0)));
+  holt_item_drop(holt_tree_put(objects, holt_item_new(object_key(object, key), address, 0)));
 }
 
 static struct holt_buf deadline_key(struct holt_collections *c, uint64_t at_ms, struct holt_buf ref) {
@@ -46,4 +47,11 @@ void holt__due_remove(struct holt_collections *c, struct holt_object *object, ui
                       struct holt_buf ref) {
   holt_item_drop(holt_tree_remove(&object->due, deadline_key(c, at_ms, ref)));
   holt__due_refresh(c, object);
+}
+
+void holt__due_meet_first(struct holt__run *run, struct holt_object *object) {
+  struct holt_item *due = holt_tree_remove(&object->due, holt_item_key(holt_tree_first(&object->due)));
+  holt__due_refresh(run->c, object);
+  object->type->due(run, object, holt_buf(due->bytes + 8, due->key_len - 8));
+  holt_item_drop(due);
 }

@@ -199,5 +199,17 @@ void holt__due_remove(struct holt_collections *c, struct holt_object *object, ui
                       struct holt_buf ref);
 /* Call it after `object->due` was changed directly. */
 void holt__due_refresh(struct holt_collections *c, struct holt_object *object);
+/* Remove the object's first deadline, which must exist, and pass it to the kind's `due`. */
+void holt__due_meet_first(struct holt__run *run, struct holt_object *object);
+
+enum {
+  HOLT__DUE_PIECE = 256,     /* One entry of the log expires so many deadlines: a few milliseconds. */
+  HOLT__BACKLOG_VERSION = 8, /* From this version on, a backlog of TTLs has the rules of advance.c. */
+};
+
+/* Whether its deadlines are TTLs on which no other state depends. */
+static inline bool holt__is_plain_map(const struct holt_object *object) {
+  return object->kind == HOLT_KIND_MAP && object->policy == NULL;
+}
 
 #endif /* HOLT_COLLECTIONS_KIND_H */

@@ -359,6 +359,13 @@ static void apply_shared(struct holt__machine *machine, const struct holt_raft_e
   machine->part = 0;
 }
 
+/* 0 for an entry without operations, such as one of the clock. */
+static size_t write_bytes_of(const struct holt_raft_entry *entry) {
+  if (entry->type != HOLT_RAFT_COMMAND) return 0;
+  if (holt__entry_is_shared(entry)) return entry->len;
+  return holt__entry_command(holt_buf(entry->data, entry->len)).len;
+}
+
 void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_entry *entry,
                          struct holt__applied *applied) {
   clear_result(applied);
@@ -366,7 +373,8 @@ void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_e
   machine->applied = entry->index;
   machine->applied_term = entry->term;
   holt_collections_set_chance(machine->collections, chance_of(machine));
-  applied->deadlines = holt_collections_advance(machine->collections, entry->index, entry->stamp_ms);
+  applied->deadlines = holt_collections_advance_for(machine->collections, entry->index, entry->stamp_ms,
+                                                    write_bytes_of(entry));
   if (entry->type == HOLT_RAFT_CONF)
     change_conf(machine, entry);
   else if (holt__entry_is_shared(entry))
