@@ -416,7 +416,7 @@ function Place:save(opts)
     end
     local ok, err
     if authors[1] then
-      ok, err = map:set_all(records, opts)
+      ok, err = map:set_all(records, { fence = opts.fence, timeout = opts.timeout, with_old = false })
     elseif not self.forks:is_saved() then
       ok, err = self.forks:save(opts)
     elseif not self.is_marked then

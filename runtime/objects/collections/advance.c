@@ -1,8 +1,9 @@
 /* advance.c - what the machine does by itself before each entry of the log, in bounded pieces: it expires
  * deadlines and leased entries, finalizes batches, and from version 5 on compacts items near the quota.
  *
- * From version 8 on, the due TTLs that an entry leaves behind are a backlog. Other deadlines pass it, a write
- * expires only a few of them and those that it touches (apply.c), and the leader's clock entries do the rest.
+ * From version 8 on, the due TTLs that an entry leaves behind are a backlog. A write expires only a few of
+ * them, and those that it touches (apply.c). The leader's clock entries do the rest. Deadlines keep their
+ * order, so while that of a lock or job waits behind the backlog, each write expires a whole piece.
  *
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include <string.h>
@@ -73,31 +74,27 @@ uint64_t holt_collections_now_ms(const struct holt_collections *c) {
   return c->now_ms;
 }
 
-/* Expire at most `count_max` due deadlines, of the objects that `first` gives. Returns how many. */
-static uint32_t meet(struct holt__run *run,
-                     const struct holt_item *(*first)(const struct holt_collections *c), uint32_t count_max) {
-  for (uint32_t count = 0; count < count_max; count++) {
-    const struct holt_item *item = first(run->c);
-    if (item == NULL || deadline_ms_of(item) > run->c->now_ms) return count;
-    struct holt_object *object;
-    memcpy(&object, holt_item_value(item).data, sizeof(struct holt_object *));
-    holt__due_meet_first(run, object);
-    holt__object_end_if_idle(run->c, object);
-  }
-  return count_max;
-}
-
-/* How many TTLs of a backlog an entry expires. A write expires more than it can add. */
-static uint32_t backlog_share(size_t write_bytes) {
-  if (write_bytes == 0) return PIECE;
+/* How many deadlines an entry may expire. `previous_ms` is the time of the entry before it. */
+static uint32_t deadlines_max(const struct holt_collections *c, uint64_t previous_ms, size_t write_bytes) {
+  if (write_bytes == 0 || c->version < HOLT__BACKLOG_VERSION) return PIECE;
+  bool has_backlog = deadline_ms_of(first_map(c)) <= previous_ms;
+  bool delays_others = deadline_ms_of(first_other(c)) <= c->now_ms;
+  if (!has_backlog || delays_others) return PIECE;
   return (uint32_t)holt_min(SHARE_MIN + write_bytes / SHARE_BYTES, PIECE);
 }
 
-static uint32_t expire(struct holt_collections *c, bool has_backlog, size_t write_bytes) {
+static uint32_t meet(struct holt_collections *c, uint32_t count_max) {
   struct holt__run run = {.c = c, .revision = c->revision};
-  uint32_t met = meet(&run, has_backlog ? first_other : first_of_all, PIECE);
+  uint32_t met = 0;
+  for (; met < count_max; met++) {
+    const struct holt_item *first = first_of_all(c);
+    if (first == NULL || deadline_ms_of(first) > c->now_ms) break;
+    struct holt_object *object;
+    memcpy(&object, holt_item_value(first).data, sizeof(struct holt_object *));
+    holt__due_meet_first(&run, object);
+    holt__object_end_if_idle(c, object);
+  }
   for (; met < PIECE && holt__leases_are_due(c); met++) holt__leases_expire_one(&run);
-  if (has_backlog) met += meet(&run, first_map, backlog_share(write_bytes));
   return met + holt__finalizer_run(&run);
 }
 
@@ -107,11 +104,7 @@ uint32_t holt_collections_advance_for(struct holt_collections *c, uint64_t revis
   if (now_ms > c->now_ms) c->now_ms = now_ms;
   if (c->past_from == UINT64_MAX) c->past_from = revision - 1;
   c->revision = revision;
-  uint32_t met = 0;
-  if (next_due_ms(c) <= c->now_ms) {
-    bool has_backlog = c->version >= HOLT__BACKLOG_VERSION && deadline_ms_of(first_map(c)) <= previous_ms;
-    met = expire(c, has_backlog, write_bytes);
-  }
+  uint32_t met = next_due_ms(c) <= c->now_ms ? meet(c, deadlines_max(c, previous_ms, write_bytes)) : 0;
   if (needs_compaction(c)) met += compact(c, revision);
   return met;
 }

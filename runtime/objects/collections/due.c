@@ -2,8 +2,8 @@
  *
  * Each object has its deadlines in order: time u64, big-endian, then a reference that the kind defines.
  * Another tree orders the objects by their first deadline: time and the object's number, u64 big-endian each,
- * to the object's address. Plain maps have such a tree of their own, so that other deadlines can pass a
- * backlog of TTLs. All trees are derived from the objects, so they are in no snapshot and no hash. */
+ * to the object's address. Plain maps have a separate one, so that advance.c can tell a backlog of TTLs
+ * from other deadlines. All trees are derived from the objects, so they are in no snapshot and no hash. */
 #include "objects/collections/kind.h"
 
 static struct holt_buf object_key(const struct holt_object *object, uint8_t out[16]) {

@@ -149,6 +149,76 @@ static void many_entries_that_end_together_go_a_piece_at_a_time(void **state) {
   replica_free(&b);
 }
 
+/* --- A backlog ----------------------------------------------------------------------------------------- */
+
+/* 2,000 entries are due, and one entry of the log has expired the first 256. */
+static struct replica with_backlog(uint8_t version) {
+  struct replica b = replica_new(version);
+  char key[16];
+  for (int i = 0; i < 2000; i++) {
+    snprintf(key, sizeof key, "%04d", i);
+    set(&b, key, 100);
+  }
+  b.now_ms += 100;
+  assert_int_equal(holt_collections_advance_for(b.c, ++b.revision, b.now_ms, 48), 256);
+  return b;
+}
+
+static void a_write_expires_little_of_a_backlog_from_version_8_on(void **state) {
+  (void)state;
+  for (uint8_t version = 7; version <= 8; version++) {
+    struct replica b = with_backlog(version);
+    struct holt_collections *restored = replica_copy(b.c);
+    holt_collections_stand(restored, b.revision++, b.now_ms);
+    assert_int_equal(holt_collections_advance_for(b.c, b.revision, b.now_ms, 48),
+                     version == 8 ? 2 + 48 / 16 : 256);
+    holt_collections_advance_for(restored, b.revision, b.now_ms, 48);
+    assert_true(holt_collections_hash(restored) == holt_collections_hash(b.c));
+    assert_int_equal(holt_collections_advance(b.c, ++b.revision, b.now_ms), 256);
+    holt_collections_free(restored);
+    replica_free(&b);
+  }
+}
+
+static void a_write_finds_no_entry_of_a_backlog_from_version_8_on(void **state) {
+  (void)state;
+  for (uint8_t version = 7; version <= 8; version++) {
+    struct replica b = with_backlog(version);
+    struct one insert = {.kind = HOLT_KIND_MAP, .op = HOLT_OP_INSERT, .key = "1999", .value = "w"};
+    assert_int_equal(run(&b, insert).is_done, version == 8);
+
+    struct holt_writer out = {0};
+    struct holt_command command;
+    holt_command_begin(&command, MODEL, &out, false);
+    holt_command_object(&command, HOLT_KIND_MAP, "map", holt_buf(NULL, 0));
+    holt_command_condition(&command, 0, HOLT_IF_ABSENT, holt_buf_text("1998"), holt_buf(NULL, 0), 0);
+    holt_command_end(&command);
+    b.answer.len = 0;
+    holt_collections_apply(b.c, b.revision, holt_buf(out.data, out.len), &b.answer);
+    assert_int_equal(b.answer.data[0], version == 8 ? HOLT_ANSWER_DONE : HOLT_ANSWER_CONFLICT);
+    holt_writer_free(&out);
+
+    while (holt_collections_due_ms(b.c) != UINT64_MAX) replica_pass(&b, 0);
+    assert_int_equal(has(&b, "1999"), version == 8);
+    replica_free(&b);
+  }
+}
+
+static void writes_clear_a_backlog_at_full_speed_while_a_lock_waits_behind_it(void **state) {
+  (void)state;
+  struct replica b = with_backlog(8);
+  struct holt_op_args acquire = {.numbers = {50, 0, 1, 7}};
+  assert_true(replica_run(&b, HOLT_KIND_SEMAPHORE, "lock", HOLT_OP_ACQUIRE, &acquire, 0, NULL).is_done);
+  assert_int_equal(holt_collections_advance_for(b.c, ++b.revision, b.now_ms + 49, 48), 5);
+  for (int i = 0; i < 6; i++) {
+    assert_non_null(holt_collections_find(b.c, "lock"));
+    holt_collections_advance_for(b.c, ++b.revision, b.now_ms + 50, 48);
+  }
+  assert_null(holt_collections_find(b.c, "lock"));
+  assert_false(has(&b, "1999"));
+  replica_free(&b);
+}
+
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(an_entry_ends_at_its_time_and_not_before),
@@ -157,6 +227,9 @@ int main(void) {
       cmocka_unit_test(a_cluster_of_an_older_version_takes_nothing_new),
       cmocka_unit_test(many_entries_that_end_together_go_a_piece_at_a_time),
       cmocka_unit_test(members_from_log_and_from_snapshot_let_the_same_end),
+      cmocka_unit_test(a_write_expires_little_of_a_backlog_from_version_8_on),
+      cmocka_unit_test(a_write_finds_no_entry_of_a_backlog_from_version_8_on),
+      cmocka_unit_test(writes_clear_a_backlog_at_full_speed_while_a_lock_waits_behind_it),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }
