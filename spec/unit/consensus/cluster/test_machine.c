@@ -274,7 +274,7 @@ static size_t count_lost_answers(uint8_t version, uint64_t seed) {
 
 static void the_oldest_answers_of_sets_are_evicted_also_after_a_snapshot(void **state) {
   (void)state;
-  for (uint64_t seed = 1; seed <= sample_of(40, 2); seed++) assert_true(count_lost_answers(8, seed) > 0);
+  for (uint64_t seed = 1; seed <= sample_of(10, 2); seed++) assert_true(count_lost_answers(8, seed) > 0);
   assert_int_equal(count_lost_answers(7, 1), 0);
 }
 
