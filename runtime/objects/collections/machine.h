@@ -127,6 +127,9 @@ uint64_t holt__object_hash(const struct holt_object *object);
 /* The share of `now` minus that of `old`. For large items it is faster than two calls of holt__item_hash. */
 uint64_t holt__item_hash_change(const struct holt_object *object, int side, const struct holt_item *old,
                                 const struct holt_item *now);
+/* The same for the object's tree, while it copies `value` into `now`, which has only its key so far. */
+uint64_t holt__item_fill(const struct holt_object *object, const struct holt_item *old, struct holt_item *now,
+                         struct holt_buf value);
 /* The object's share of the hash has changed. */
 void holt__object_changed(struct holt_collections *c, struct holt_object *object);
 

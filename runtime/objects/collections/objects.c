@@ -108,6 +108,14 @@ uint64_t holt__item_hash_change(const struct holt_object *object, int side, cons
   return hashes[1] - hashes[0];
 }
 
+uint64_t holt__item_fill(const struct holt_object *object, const struct holt_item *old, struct holt_item *now,
+                         struct holt_buf value) {
+  uint64_t hashes[2] = {item_seed(object, -1, old), item_seed(object, -1, now)};
+  holt_hash_pair_appending(hashes, holt_buf(old->bytes, old->key_len + old->value_len), now->bytes,
+                           now->key_len, value);
+  return hashes[1] - hashes[0];
+}
+
 uint64_t holt__object_hash(const struct holt_object *object) {
   uint64_t hash = object->identity + object->items_hash;
   uint64_t numbers[] = {object->revision, object->head, object->tail};
