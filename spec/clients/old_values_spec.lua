@@ -85,6 +85,19 @@ for _, is_held in ipairs({ false, true }) do
   end)
 end
 
+describe("a recorded history", function()
+  local script = test.write("recorded.lua", SCRIPT:format("members = 1"))
+
+  test.sim("of writes without old values is linearizable", { script = script, nodes = 1, seeds = 1 }, function(s)
+    s:history("m")
+    s:ready()
+    assert.same({ { true }, { true }, { true } }, s:eval("n1", [[
+      local map = node:map("m", { with_old = false })
+      return { { map:set("k", 1) }, { map:set("k", 2) }, { map:remove("k") } }
+    ]]))
+  end)
+end)
+
 describe("a member of the previous release", function()
   releases.one("HOLT_PREVIOUS", "takes a client's writes without old values, and its empty write", function(program)
     local old = test.start({ name = "old", script = SCRIPT:format("members = 1"), program = program })

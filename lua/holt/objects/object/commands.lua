@@ -250,7 +250,8 @@ function M.change(self, method, op, opts, args, shape)
   local other = args.beside and beside(self, args.beside) or args.reply and args.reply[1]
   local boxes = other and { self[1], other } or self.alone
   shape = shape or whether_done
-  return changed(self, shape, opts.fence and 2 or 1, opts.fence, M.submit(self.node, deadline, false, boxes, conditions, ops, args.omits_old))
+  local place = opts.fence and 2 or 1
+  return changed(self, shape, place, opts.fence, M.submit(self.node, deadline, false, boxes, conditions, ops, args.omits_old))
 end
 
 ---A write with a fence, a second operation or `with_revision`: true and the previous value, or false and the present value.

@@ -3,6 +3,7 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local parcel = require("holt.test.sim.parcel")
+local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -12,7 +13,7 @@ local KINDS = { -- the methods that are recorded, and those that the checkers do
   record = { KEYED, "set_all insert_all update_all_if clear import" },
   queue = { "push pop", "clear import cancel retry attach" },
 }
-local OPTIONS_AT = { get = 2, set = 3, insert = 3, update_if = 4 }
+local OPTIONS_AT = { get = 2, remove = 2, set = 3, insert = 3, update_if = 4 }
 local CONFLICT = errors.new("contended", "the body runs again")
 
 local histories, tell
@@ -44,6 +45,24 @@ local function answered(name, id, ...)
   return ...
 end
 
+local function omits_old(handle, method, options)
+  if method ~= "set" and method ~= "remove" then
+    return false
+  elseif options.with_old == nil then
+    return handle.omits_old
+  end
+  return options.with_old == false
+end
+
+local function without_old(done, found, ...)
+  if done == nil then
+    return nil, found
+  elseif select("#", ...) > 0 then
+    return done, nil, ...
+  end
+  return done
+end
+
 local function record(handle, name, method)
   local own = handle[method]
   handle[method] = own and function(self, ...)
@@ -59,6 +78,10 @@ local function record(handle, name, method)
       arguments[i] = as_stored(handle, arguments[i])
     end
     tell("called", name, id, core.now(), method, table.unpack(arguments, 1, arguments.n))
+    if omits_old(handle, method, options) then -- The checker needs the old value, although the script does not.
+      arguments[OPTIONS_AT[method]] = tables.merged(options, { with_old = true })
+      return without_old(answered(name, id, own(self, table.unpack(arguments, 1, OPTIONS_AT[method]))))
+    end
     return answered(name, id, own(self, ...))
   end
 end

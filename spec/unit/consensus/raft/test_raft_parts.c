@@ -82,6 +82,7 @@ static void a_table_comes_back_from_its_bytes(void **state) {
     for (uint64_t seq = 1; seq <= client % 5; seq++) {
       begin(&s, client * 977, seq, 1);
       answer(&s, client * 977, seq, "answer");
+      if (seq == 2) holt_sessions_allow_eviction(&s, client * 977, seq, client);
     }
   }
   struct holt_writer bytes = {0}, again = {0};
@@ -97,6 +98,13 @@ static void a_table_comes_back_from_its_bytes(void **state) {
     in = holt_reader(holt_buf(bytes.data, cut));
     assert_int_equal(HOLT_EPROTOCOL, holt_sessions_decode(&other, &in));
     assert_int_equal(0, holt_sessions_count(&other));
+  }
+  for (size_t at = 0; at < bytes.len; at++) { /* A damaged table is refused, or is consistent. */
+    bytes.data[at] ^= 0x40;
+    in = holt_reader(holt_buf(bytes.data, bytes.len));
+    if (holt_sessions_decode(&other, &in) == 0)
+      while (other.evictable_bytes > 0) holt_sessions_evict(&other);
+    bytes.data[at] ^= 0x40;
   }
   holt_writer_free(&bytes);
   holt_writer_free(&again);
