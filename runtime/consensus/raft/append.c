@@ -34,10 +34,9 @@ static uint32_t skip_committed(const struct holt_raft *r, const struct holt_raft
   return (uint32_t)skip;
 }
 
-/* Whether the entry at `prev` is ours too. Below the base only committed entries were dropped, and none
- * of them had a later term than the base. */
+/* Whether the entry at `prev` is ours too. Below the base only what is committed was dropped. */
 static bool is_held(const struct holt_raft *r, uint64_t prev, uint64_t prev_term) {
-  if (prev < r->log.base_index) return prev_term <= r->log.base_term;
+  if (prev < r->log.base_index) return holt__raft_log_may_have_had(r, prev, prev_term);
   if (prev > holt__raft_log_last(r)) return false;
   return holt__raft_log_term(r, prev) == prev_term;
 }

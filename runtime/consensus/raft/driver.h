@@ -31,10 +31,10 @@ struct holt_raft_driver_io {
   /* Freeze the state as it is now, which is what `snapshot` (borrowed) stands for, to be sent to other
    * members. Nothing is written. Returns its size in bytes. At most one is frozen at a time. */
   uint64_t (*snapshot_freeze)(void *arg, const struct holt_raft_snapshot *snapshot);
-  /* No member needs that state any more. */
+  /* No member needs the frozen state any more. */
   void (*snapshot_release)(void *arg);
-  /* Copy up to *len bytes at `offset` of that state into `out`; *len: how many. HOLT_EBUSY: not now, the
-   * piece is asked for again after a heartbeat; other HOLT_E*: not there any more. */
+  /* Copy up to *len bytes at `offset` of the frozen state into `out`; *len: how many. HOLT_EBUSY: not now,
+   * the piece is asked for again after a heartbeat; other HOLT_E*: not there any more. */
   int (*snapshot_read)(void *arg, const struct holt_raft_snapshot *snapshot, uint64_t offset, uint8_t *out,
                        uint32_t *len);
   /* Store a piece (borrowed) that arrived; after the last one make it durable, put the state machine in its

@@ -161,6 +161,13 @@ uint64_t holt__raft_log_term(const struct holt_raft *r, uint64_t index) {
   return entry ? entry->term : 0;
 }
 
+/* Terms never decrease along a log. */
+bool holt__raft_log_may_have_had(const struct holt_raft *r, uint64_t index, uint64_t term) {
+  HOLT_ASSERT(index < r->log.base_index);
+  if (index < r->base.term_start) return term < r->log.base_term;
+  return term <= r->log.base_term;
+}
+
 uint64_t holt__raft_log_last_term(const struct holt_raft *r) {
   return holt__raft_log_term(r, holt__raft_log_last(r));
 }

@@ -97,6 +97,7 @@ struct holt_raft_snapshot {
   uint64_t size_bytes;
   uint64_t stamp_ms;   /* of the entry at `index` */
   uint64_t conf_index; /* of the entry that made `conf` */
+  uint64_t term_start; /* The first entry of `term` has this index; 0: unknown. It is not encoded. */
   struct holt_raft_conf conf;
 };
 

@@ -167,6 +167,8 @@ uint64_t holt__raft_log_last(const struct holt_raft *r);
 /* Term of the entry at `index`; 0 when the log does not hold it. */
 uint64_t holt__raft_log_term(const struct holt_raft *r, uint64_t index);
 uint64_t holt__raft_log_last_term(const struct holt_raft *r);
+/* Whether the dropped entry at `index`, which is below the base, can have had this term. */
+bool holt__raft_log_may_have_had(const struct holt_raft *r, uint64_t index, uint64_t term);
 struct holt_raft_entry *holt__raft_log_at(const struct holt_raft *r, uint64_t index);
 /* Append; room was reserved, `entry->data` becomes the log's own. */
 void holt__raft_log_push(struct holt_raft *r, const struct holt_raft_entry *entry, uint64_t tag);

@@ -149,7 +149,7 @@ static bool is_same(const struct holt_raft_snapshot *a, const struct holt_raft_s
 static bool contradicts(const struct holt_raft *r, const struct holt_raft_snapshot *s) {
   uint64_t known = holt__raft_known(r);
   if (s->index > known) return s->term < holt__raft_log_term(r, known);
-  if (s->index < r->log.base_index) return s->term > r->log.base_term;
+  if (s->index < r->log.base_index) return !holt__raft_log_may_have_had(r, s->index, s->term);
   return s->term != holt__raft_log_term(r, s->index);
 }
 
@@ -236,6 +236,7 @@ const struct holt_raft_snapshot *holt_raft_newest_snapshot(const struct holt_raf
 }
 
 void holt_raft_snapshot_advance(struct holt_raft_snapshot *snapshot, const struct holt_raft_entry *entry) {
+  if (entry->term != snapshot->term) snapshot->term_start = entry->index;
   snapshot->index = entry->index;
   snapshot->term = entry->term;
   snapshot->stamp_ms = entry->stamp_ms;
@@ -294,7 +295,7 @@ int holt__raft_snapshot_taken(struct holt_raft *r, const struct holt_raft_snapsh
 
 /* --- The tail ------------------------------------------------------------------------------------------ */
 
-/* A silent receiver may go on where it stopped, as long as the log continues the frozen state. */
+/* A silent receiver may go on where it stopped, as long as the entries after its snapshot are kept. */
 static bool is_frozen_needed(const struct holt_raft *r) {
   if (r->role != HOLT_RAFT_LEADER) return false;
   if (!is_frozen_usable(r)) return is_being_sent(r);
