@@ -100,7 +100,7 @@ end
 ---The result of a put whose time has ended behind another. It only reads, because a write could overtake that put.
 ---@param queue holt.Queue
 ---@param opts { id?: string, timeout?: number }
----@param earlier holt.Error Of the other put.
+---@param earlier holt.Error The refusal of the put that waits ahead of this one.
 ---@return false|nil done
 ---@return any number_or_err
 local function conclude_unsent(queue, opts, earlier)

@@ -2,8 +2,8 @@
  * deadlines and leased entries, finalizes batches, and from version 5 on compacts items near the quota.
  *
  * From version 8 on, the due TTLs that an entry leaves behind are a backlog. A write expires only a few of
- * them, and those that it touches (apply.c). The leader's clock entries do the rest. Deadlines keep their
- * order, so while that of a lock or job waits behind the backlog, each write expires a whole piece.
+ * them, and the leader's clock entries do the rest. Deadlines keep their order. So a write expires a whole
+ * piece if it touches an overdue entry (apply.c), or if the deadline of a lock or job waits behind them.
  *
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include <string.h>
@@ -13,7 +13,7 @@
 #include "objects/collections/model.h"
 
 enum {
-  PIECE = HOLT__DUE_PIECE, /* One entry also compacts so many items. */
+  PIECE = HOLT__DUE_PIECE, /* One entry expires so many deadlines, and compacts so many items. */
   SHARE_MIN = 2,           /* A write expires so many TTLs of a backlog, */
   SHARE_BYTES = 16,        /* and one more for so many of its bytes. */
   COMPACT_PERCENT =
@@ -83,17 +83,34 @@ static uint32_t deadlines_max(const struct holt_collections *c, uint64_t previou
   return (uint32_t)holt_min(SHARE_MIN + write_bytes / SHARE_BYTES, PIECE);
 }
 
-static uint32_t meet(struct holt_collections *c, uint32_t count_max) {
-  struct holt__run run = {.c = c, .revision = c->revision};
+static uint32_t expire(struct holt__run *run, uint32_t count_max) {
+  struct holt_collections *c = run->c;
   uint32_t met = 0;
   for (; met < count_max; met++) {
     const struct holt_item *first = first_of_all(c);
     if (first == NULL || deadline_ms_of(first) > c->now_ms) break;
     struct holt_object *object;
     memcpy(&object, holt_item_value(first).data, sizeof(struct holt_object *));
-    holt__due_meet_first(&run, object);
+    holt__due_meet_first(run, object);
     holt__object_end_if_idle(c, object);
   }
+  return met;
+}
+
+void holt__expire_deferred(struct holt_collections *c) {
+  struct holt__run run = {.c = c, .revision = c->revision};
+  c->expired_by_commands = expire(&run, c->deferred_deadlines);
+  c->deferred_deadlines = 0;
+}
+
+uint32_t holt_collections_expired_by_commands(const struct holt_collections *c) {
+  return c->expired_by_commands;
+}
+
+static uint32_t meet(struct holt_collections *c, uint32_t count_max) {
+  struct holt__run run = {.c = c, .revision = c->revision};
+  uint32_t met = expire(&run, count_max);
+  c->deferred_deadlines = PIECE - count_max;
   for (; met < PIECE && holt__leases_are_due(c); met++) holt__leases_expire_one(&run);
   return met + holt__finalizer_run(&run);
 }
@@ -104,6 +121,8 @@ uint32_t holt_collections_advance_for(struct holt_collections *c, uint64_t revis
   if (now_ms > c->now_ms) c->now_ms = now_ms;
   if (c->past_from == UINT64_MAX) c->past_from = revision - 1;
   c->revision = revision;
+  c->expired_by_commands = 0;
+  c->deferred_deadlines = 0;
   uint32_t met = next_due_ms(c) <= c->now_ms ? meet(c, deadlines_max(c, previous_ms, write_bytes)) : 0;
   if (needs_compaction(c)) met += compact(c, revision);
   return met;

@@ -61,43 +61,43 @@ static bool has_backlog(const struct holt__run *run, const struct holt_object *o
   return object->due_ms != 0 && object->due_ms <= run->c->now_ms;
 }
 
-static void expire_key(struct holt__run *run, struct holt_object *object, struct holt_buf key) {
-  if (!has_backlog(run, object)) return;
-  uint64_t ends_ms = holt_object_ends_ms(object, key);
-  if (ends_ms == 0 || ends_ms > run->c->now_ms) return;
-  holt__due_remove(run->c, object, ends_ms, key);
-  object->type->due(run, object, key);
+/* Without a key, the question is about any entry of the object. */
+static bool is_overdue(const struct holt__run *run, const struct holt_object *object,
+                       const struct holt_buf *key) {
+  if (!has_backlog(run, object)) return false;
+  if (key == NULL) return true;
+  uint64_t ends_ms = holt_object_ends_ms(object, *key);
+  return ends_ms != 0 && ends_ms <= run->c->now_ms;
 }
 
 static bool names_backlog(const struct holt__run *run, const struct holt__command_view *view) {
-  if (run->c->due_maps.count == 0 || run->c->version < HOLT__BACKLOG_VERSION) return false;
+  if (run->c->deferred_deadlines == 0) return false;
   for (uint32_t i = 0; i < view->object_count; i++)
     if (has_backlog(run, run->objects[i])) return true;
   return false;
 }
 
-/* Expire the overdue entries whose keys a command names, so that it does not find them. Conditions on ranges
- * or whole maps get one piece of the backlog. */
-static void expire_touched(struct holt__run *run, struct holt__command_view *view) {
+/* Whether an overdue entry can make a difference to the command. */
+static bool touches_overdue(const struct holt__run *run, struct holt__command_view *view) {
   struct holt_reader start = view->rest;
-  uint32_t piece = HOLT__DUE_PIECE;
+  bool touches = false;
   for (uint32_t i = 0; i < view->condition_count; i++) {
     struct holt__condition condition;
     holt__condition_next(view, &condition);
-    struct holt_object *object = run->objects[condition.object];
-    if (condition.type == HOLT_IF_RANGE || condition.type == HOLT_IF_UNCHANGED) {
-      for (; piece > 0 && has_backlog(run, object); piece--) holt__due_meet_first(run, object);
-    } else if (condition.key.data != NULL) {
-      expire_key(run, object, condition.key);
-    }
+    const struct holt_object *object = run->objects[condition.object];
+    if (condition.type == HOLT_IF_RANGE || condition.type == HOLT_IF_UNCHANGED)
+      touches |= is_overdue(run, object, NULL);
+    else if (condition.key.data != NULL)
+      touches |= is_overdue(run, object, &condition.key);
   }
   holt__ops_begin(view);
-  for (uint32_t i = 0; i < view->op_count; i++) {
+  for (uint32_t i = 0; i < view->op_count && !touches; i++) {
     struct holt__op op;
-    if (holt__op_next(view, &op)->shape.fields & HOLT_HAS_KEY)
-      expire_key(run, run->objects[op.object], op.key);
+    bool has_key = holt__op_next(view, &op)->shape.fields & HOLT_HAS_KEY;
+    touches = is_overdue(run, run->objects[op.object], has_key ? &op.key : NULL);
   }
   view->rest = start;
+  return touches;
 }
 
 /* --- Applying ------------------------------------------------------------------------------------------ */
@@ -206,11 +206,14 @@ void holt_collections_apply(struct holt_collections *c, uint64_t revision, struc
   if (rc == 0 && view.contexts.len > 0 && c->version < HOLT_CONTEXT_VERSION) rc = HOLT_EINVAL;
   if (rc == 0 && view.omits_old && c->version < HOLT_OMIT_OLD_VERSION) rc = HOLT_EINVAL;
   if (rc == 0) rc = resolve(&run, &view, &at);
+  if (rc == 0 && names_backlog(&run, &view) && touches_overdue(&run, &view)) {
+    holt__expire_deferred(c);
+    rc = resolve(&run, &view, &at); /* An object may have ended. */
+  }
   if (rc != 0) {
     answer_error(&run, rc, at);
     return;
   }
-  if (names_backlog(&run, &view)) expire_touched(&run, &view);
   for (uint32_t i = 0; i < view.condition_count; i++) {
     struct holt__condition condition;
     holt__condition_next(&view, &condition);

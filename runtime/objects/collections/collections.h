@@ -395,6 +395,8 @@ uint32_t holt_collections_advance(struct holt_collections *c, uint64_t revision,
 /* The same before a write of `write_bytes`, which expires only a few TTLs of a backlog. 0: it is no write. */
 uint32_t holt_collections_advance_for(struct holt_collections *c, uint64_t revision, uint64_t now_ms,
                                       size_t write_bytes);
+/* How many more have expired since then, because a command has touched an overdue entry. */
+uint32_t holt_collections_expired_by_commands(const struct holt_collections *c);
 /* The next deadline, by those time stamps; UINT64_MAX: none. */
 uint64_t holt_collections_due_ms(const struct holt_collections *c);
 /* Whether the state still has items of cleared objects, which later entries will finalize. */

@@ -201,6 +201,8 @@ void holt__due_remove(struct holt_collections *c, struct holt_object *object, ui
 void holt__due_refresh(struct holt_collections *c, struct holt_object *object);
 /* Remove the object's first deadline, which must exist, and pass it to the kind's `due`. */
 void holt__due_meet_first(struct holt__run *run, struct holt_object *object);
+/* Expire the rest of the present entry's piece, which it has left out because it is a write. */
+void holt__expire_deferred(struct holt_collections *c);
 
 enum {
   HOLT__DUE_PIECE = 256,     /* One entry of the log expires so many deadlines: a few milliseconds. */

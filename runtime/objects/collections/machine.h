@@ -101,7 +101,9 @@ struct holt_collections {
   uint64_t revision;    /* of the entry applied last */
   uint64_t now_ms;      /* by the time stamps of the log */
   struct holt_tree due; /* objects by their first deadline: due.c */
-  struct holt_tree due_maps;  /* The same for maps without a policy, which are not in `due`. */
+  struct holt_tree due_maps;   /* The same for maps without a policy, which are not in `due`. */
+  uint32_t deferred_deadlines; /* See holt__expire_deferred. Each entry sets it anew. */
+  uint32_t expired_by_commands;
   uint64_t loaded_ms;         /* the time of the snapshot that it began with */
   struct holt_writer due_key; /* room for one */
   struct holt_tree turns;     /* See turns.c. It is in no snapshot and no hash. */

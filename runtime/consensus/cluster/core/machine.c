@@ -220,7 +220,7 @@ struct named {
   uint64_t client, seq, low;
 };
 
-/* The index orders evictable answers, so only the first part of an entry can have one. */
+/* Evictable answers are ordered by log index. So of a shared entry, only the first operation can have one. */
 static bool is_evictable(const struct holt__machine *machine, struct holt_buf command,
                          struct holt_buf answer) {
   if (answer.len < LARGE_ANSWER_BYTES || machine->part != 0) return false;
@@ -381,6 +381,7 @@ void holt__machine_apply(struct holt__machine *machine, const struct holt_raft_e
     apply_shared(machine, entry, applied);
   else if (entry->type == HOLT_RAFT_COMMAND)
     apply_command(machine, entry, applied);
+  applied->deadlines += holt_collections_expired_by_commands(machine->collections);
 }
 
 uint64_t holt__machine_hash(const struct holt__machine *machine) {

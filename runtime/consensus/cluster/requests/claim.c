@@ -195,7 +195,7 @@ void holt__claims_on_declined(struct holt_cluster *c, struct holt_reader *in) {
     struct holt__op *op = holt_map_get(&r->op_by_seq, holt_read_u64(in));
     if (!op || op->is_answered || !op->is_claimed || op->tries_open == 0) continue;
     op->is_claimed = false;
-    op->is_oldest = false;                                      /* It may end without an entry. */
+    op->is_oldest = false;                                      /* Without an entry it releases no answers. */
     if (--op->tries_open > 0 || op->place != OP_SENT) continue; /* it is being proposed again */
     op->declined_at = index;
     holt__outbox_remove(c, op);

@@ -138,7 +138,7 @@ static bool set_time(struct holt_cluster *c, struct holt__op *op) {
   return true;
 }
 
-/* A client does not know the cluster's version, and leaves this to its member. */
+/* Older cluster versions cannot omit old values. A member also clears that flag for its clients. */
 static void fit_to_version(const struct holt_cluster *c, struct holt__op *op) {
   if (!c->raft || holt_collections_version(c->machine.collections) >= HOLT_OMIT_OLD_VERSION) return;
   size_t len = holt__entry_command(holt_buf(op->command, op->len)).len;

@@ -27,7 +27,7 @@ struct holt__op {
   bool is_forgotten;       /* no caller waits for its outcome */
   bool is_upkeep;          /* It passes holt_cluster_hold_from. */
   bool is_unshared;        /* See holt_cluster_unshare. */
-  bool is_oldest;          /* No other was open: its entry releases all earlier answers. */
+  bool is_oldest;          /* It began while no operation was open, so it releases all earlier answers. */
   bool is_answered;        /* kept for holt_cluster_outcome only */
   int code;
   struct holt_buf answer; /* then: ours */

@@ -82,9 +82,9 @@ static void add_contexts(lua_State *L, const struct holt_command *command) {
   lua_pop(L, 1);
 }
 
-/* command(node, timeout, is_silent, boxes, conditions, operations, omits_old) -> true, { done, … }, { bytes
- * or false, …
- * }, revision | false, number of the condition that failed | nil, err. Conditions: { place of the box, type,
+/* command(node, timeout, is_silent, boxes, conditions, operations, omits_old)
+ * -> true, { done, … }, { bytes or false, … }, revision
+ * | false, number of the condition that failed | nil, err. Conditions: { place of the box, type,
  * key, value, revision, … }, operations: { place of the box, op, key, value, expected or { number, …, text, …
  * }, … }, bytes or false. The revision is that of the command's entry. Before version 4 it is nil if the
  * answer comes from an older member, or is a repeat from the session. */

@@ -198,7 +198,7 @@ int holt__draft_write(struct draft *draft, struct holt_writer *out, struct holt_
     if (rc != 0) return rc;
   }
   holt_command_end(&command);
-  holt_command_set_omit_old(out->data, out->len, true); /* The body has read what it needs. */
+  holt_command_set_omit_old(out->data, out->len, true); /* A transaction returns no old values. */
   for (size_t i = 0; draft->has_contexts && i < draft->op_count; i++)
     holt_command_add_context(out, (uint32_t)i, holt__draft_bytes(draft, draft->ops[i].context));
   return 0;

@@ -460,8 +460,7 @@ static int l_set_context(lua_State *L) {
 }
 
 /* next_puts(place, wants_all) -> the next place with puts whose context is not set, its handle, their number
- * | nothing
- */
+ * | nothing. With `wants_all`, the puts that have a context count too. */
 static int l_next_puts(lua_State *L) {
   const struct draft *draft = &holt__txn_check(L)->draft;
   lua_Integer after = luaL_checkinteger(L, 2), place = LUA_MAXINTEGER, count = 0;

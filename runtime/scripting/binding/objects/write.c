@@ -37,8 +37,8 @@ static void add_touch(struct holt_command *command, uint8_t object, struct holt_
 }
 
 /* object_write(box, op, timeout, key, value, expected, with_revision, omits_old, ttl_ms)
- * -> true, old | false, found | nil, err. The revision is a third result, and excludes the last two
- * arguments. */
+ * -> true, old | false, found | nil, err. `with_revision` adds a third result, and excludes the last
+ * two arguments. */
 static int l_object_write(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   lua_Integer op = luaL_checkinteger(L, 2);

@@ -180,26 +180,34 @@ static void a_write_expires_little_of_a_backlog_from_version_8_on(void **state) 
   }
 }
 
-static void a_write_finds_no_entry_of_a_backlog_from_version_8_on(void **state) {
+/* Apply one operation on the map as a write of 48 bytes, and return how many entries have expired. */
+static uint32_t expired_by(struct replica *b, uint8_t op, const char *key, const char *absent_key) {
+  const struct holt_buf none = holt_buf(NULL, 0);
+  struct holt_writer out = {0};
+  struct holt_command command;
+  holt_command_begin(&command, MODEL, &out, false);
+  holt_command_object(&command, HOLT_KIND_MAP, "map", none);
+  if (absent_key) holt_command_condition(&command, 0, HOLT_IF_ABSENT, holt_buf_text(absent_key), none, 0);
+  holt_command_op(&command, 0, op, key ? holt_buf_text(key) : none, none, none);
+  holt_command_end(&command);
+  uint32_t count = holt_collections_advance_for(b->c, ++b->revision, b->now_ms, 48);
+  b->answer.len = 0;
+  holt_collections_apply(b->c, b->revision, holt_buf(out.data, out.len), &b->answer);
+  holt_writer_free(&out);
+  return count + holt_collections_expired_by_commands(b->c);
+}
+
+static void a_write_that_touches_a_backlog_expires_a_whole_piece_in_order(void **state) {
   (void)state;
   for (uint8_t version = 7; version <= 8; version++) {
     struct replica b = with_backlog(version);
-    struct one insert = {.kind = HOLT_KIND_MAP, .op = HOLT_OP_INSERT, .key = "1999", .value = "w"};
-    assert_int_equal(run(&b, insert).is_done, version == 8);
-
-    struct holt_writer out = {0};
-    struct holt_command command;
-    holt_command_begin(&command, MODEL, &out, false);
-    holt_command_object(&command, HOLT_KIND_MAP, "map", holt_buf(NULL, 0));
-    holt_command_condition(&command, 0, HOLT_IF_ABSENT, holt_buf_text("1998"), holt_buf(NULL, 0), 0);
-    holt_command_end(&command);
-    b.answer.len = 0;
-    holt_collections_apply(b.c, b.revision, holt_buf(out.data, out.len), &b.answer);
-    assert_int_equal(b.answer.data[0], version == 8 ? HOLT_ANSWER_DONE : HOLT_ANSWER_CONFLICT);
-    holt_writer_free(&out);
-
-    while (holt_collections_due_ms(b.c) != UINT64_MAX) replica_pass(&b, 0);
-    assert_int_equal(has(&b, "1999"), version == 8);
+    assert_int_equal(expired_by(&b, HOLT_OP_REMOVE, "1999", NULL), 256);
+    assert_int_equal(expired_by(&b, HOLT_OP_REMOVE, "other", "1998"), 256);
+    assert_false(has(&b, "0767"));
+    assert_true(has(&b, "0768"));
+    assert_true(has(&b, "1998"));
+    assert_int_equal(expired_by(&b, HOLT_OP_REMOVE, "other", NULL), version == 8 ? 5 : 256);
+    assert_int_equal(expired_by(&b, HOLT_OP_CLEAR, NULL, NULL), 256);
     replica_free(&b);
   }
 }
@@ -228,7 +236,7 @@ int main(void) {
       cmocka_unit_test(many_entries_that_end_together_go_a_piece_at_a_time),
       cmocka_unit_test(members_from_log_and_from_snapshot_let_the_same_end),
       cmocka_unit_test(a_write_expires_little_of_a_backlog_from_version_8_on),
-      cmocka_unit_test(a_write_finds_no_entry_of_a_backlog_from_version_8_on),
+      cmocka_unit_test(a_write_that_touches_a_backlog_expires_a_whole_piece_in_order),
       cmocka_unit_test(writes_clear_a_backlog_at_full_speed_while_a_lock_waits_behind_it),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
