@@ -50,7 +50,7 @@ struct holt_cluster_config {
   uint64_t snapshot_entries;
   uint64_t snapshot_bytes;  /* or so many bytes of them, once the log is as large as the state */
   uint64_t state_bytes_max; /* the quota that this member allows; 0: a share of its memory */
-  uint32_t tail_bytes;      /* See holt_raft_options. A member with little memory takes less. */
+  uint32_t tail_bytes;      /* See holt_raft_options. A running member with little memory keeps less. */
   uint32_t keep_entries;    /* kept behind a snapshot for members that lag; 0: as the core has it */
   uint32_t segment_bytes;   /* of one file of the log; 0: as the store has it */
   uint32_t block_bytes;     /* of a snapshot, written or sent at once; 0: 256 KiB */

@@ -247,7 +247,7 @@ int holt__version_check_joiner(struct holt_cluster *c, const struct holt__neighb
                                struct holt_err *err) {
   uint8_t version = agreed(c);
   /* An entry of this leader, or perhaps of its predecessor, is not applied yet. */
-  bool is_rising = holt__version_is_rising(c) || c->machine.applied_term != c->term;
+  bool is_rising = holt__version_is_rising(c) || !holt__cluster_is_current(c);
   if (joiner && joiner->version >= HOLT_COLLECTIONS_VERSION) return 0;
   if (is_rising || (!joiner && version > 1)) return HOLT_EBUSY;
   if (!joiner || joiner->version >= version) return 0;

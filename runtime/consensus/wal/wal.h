@@ -161,8 +161,8 @@ int holt_wal_restore(const struct holt_wal *wal, const struct holt_wal_files *fi
 /* The same, but only with the entries after `base_index`, which is at least that of the snapshot. */
 int holt_wal_restore_after(const struct holt_wal *wal, const struct holt_wal_files *files,
                            uint64_t base_index, struct holt_wal_restored *out, struct holt_err *err);
-/* The index before the log's tail. The tail has all entries that may be uncommitted, and earlier ones until
- * it would take `tail_bytes` of memory. It begins after the snapshot at the earliest. */
+/* The index before the log's tail. The tail has the last entries after the snapshot that take about
+ * `tail_bytes` of memory, and at least all that may be uncommitted. */
 uint64_t holt_wal_tail_base(const struct holt_wal *wal, uint64_t tail_bytes);
 void holt_wal_restored_free(struct holt_wal_restored *restored);
 

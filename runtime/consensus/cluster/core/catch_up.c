@@ -45,8 +45,10 @@ void holt__catch_up_check(struct holt_cluster *c) {
     holt__catch_up_finish(c);
 }
 
-void holt__catch_up_replay_to(struct holt_cluster *c, uint64_t index) {
-  c->catch_up->replay_to = index;
+void holt__catch_up_resume(struct holt_cluster *c, const struct holt_raft_restore *restore) {
+  uint64_t base_index = restore->base->index;
+  c->catch_up->replay_to = base_index + restore->count;
+  c->current_from = base_index > c->machine.applied ? base_index + 1 : restore->commit;
 }
 
 void holt__catch_up_note_committed(struct holt_cluster *c, const struct holt_raft_entry *entries,
@@ -64,6 +66,7 @@ uint8_t holt__catch_up_version(const struct holt_cluster *c) {
 
 void holt__catch_up_forget_log(struct holt_cluster *c) {
   c->catch_up->replay_to = 0;
+  c->current_from = 0;
   c->catch_up->version_on_disk = 0;
 }
 

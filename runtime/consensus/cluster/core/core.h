@@ -64,7 +64,8 @@ struct holt_cluster {
   uint64_t closing_ms;   /* when this node began to close; 0: it is not closing */
   uint64_t trip_ms;      /* The round trip to the nearest member; 0: it is not known. */
   bool is_closed;
-  uint64_t led_ms; /* When holt__diagnose_distance last saw a leader that had committed. */
+  uint64_t current_from; /* A commit index below this one is from the disk, and not from a leader. */
+  uint64_t led_ms;       /* When holt__diagnose_distance last saw a leader that had committed. */
   struct holt_log_limit distance_warning; /* It warns of slow round trips. */
 
   struct holt_raft *raft; /* NULL while there is no cluster */
@@ -111,6 +112,8 @@ struct holt_cluster {
  */
 void holt__cluster_move(struct holt_cluster *c, enum holt__state to);
 const char *holt__state_name(enum holt__state state);
+/* Whether an entry of the present term is applied, and a leader has told how far the log is committed. */
+bool holt__cluster_is_current(const struct holt_cluster *c);
 
 /* --- step.c -------------------------------------------------------------------------------------------- */
 
@@ -188,14 +191,14 @@ bool holt__catch_up_is_done(const struct holt_cluster *c);
 void holt__catch_up_check(struct holt_cluster *c);
 /* This node has applied all acknowledged writes. */
 void holt__catch_up_finish(struct holt_cluster *c);
-/* `index` is the last entry of the log that this process found on its disk. */
-void holt__catch_up_replay_to(struct holt_cluster *c, uint64_t index);
-/* These entries of that log are committed, and will be applied from the disk. */
+/* This process has found a log on its disk, and has applied none of it yet. `restore` is borrowed. */
+void holt__catch_up_resume(struct holt_cluster *c, const struct holt_raft_restore *restore);
+/* The start leaves these committed entries on the disk, to be applied later. */
 void holt__catch_up_note_committed(struct holt_cluster *c, const struct holt_raft_entry *entries,
                                    size_t count);
 /* The version of the shared objects once those entries are applied. */
 uint8_t holt__catch_up_version(const struct holt_cluster *c);
-/* This node has discarded that log. */
+/* This node has discarded the log that it found at its start. */
 void holt__catch_up_forget_log(struct holt_cluster *c);
 /* Whether the entry at `index` took effect before this node had the state. */
 bool holt__catch_up_is_replay(const struct holt_cluster *c, uint64_t index);

@@ -51,9 +51,13 @@ bool holt_cluster_is_leader(const struct holt_cluster *c) {
   return c->raft && c->role == HOLT_RAFT_LEADER;
 }
 
+bool holt__cluster_is_current(const struct holt_cluster *c) {
+  return c->machine.applied_term == c->term && c->driver.apply_to >= c->current_from;
+}
+
 bool holt_cluster_is_ready(const struct holt_cluster *c) {
   if (!c->raft || c->state != STATE_MEMBER || c->leader == 0 || !c->is_joined) return false;
-  return c->machine.applied_term == c->term;
+  return holt__cluster_is_current(c);
 }
 
 struct holt_collections *holt_cluster_collections(struct holt_cluster *c) {

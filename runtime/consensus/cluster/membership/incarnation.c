@@ -66,7 +66,7 @@ int holt__incarnation_resume(struct holt_cluster *c, uint64_t cluster_id,
                              const struct holt_raft_restore *restore) {
   int rc = make_raft(c, cluster_id, restore);
   if (rc != 0) return rc;
-  holt__catch_up_replay_to(c, restore->base->index + restore->count);
+  holt__catch_up_resume(c, restore);
   holt__labels_read_log(c, restore->entries, restore->count);
   bool is_member = holt_raft_conf_find(holt_raft_conf(c->raft), c->self) >= 0;
   holt__cluster_move(c, is_member ? STATE_MEMBER : STATE_JOINING);

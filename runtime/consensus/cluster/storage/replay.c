@@ -4,7 +4,7 @@
  * - The start scans the front for what the member must know at once: its peers, and the cluster's version.
  * - The driver then applies it, a slice in each turn of the loop. Meanwhile the member votes and answers.
  * - No snapshot is taken meanwhile, so the front stays on the disk. One from the leader ends the replay.
- * - A piece cannot be read again: the member stops taking part. */
+ * - If a later read fails, the member stops taking part. */
 #include <stdlib.h>
 
 #include "base/log.h"

@@ -21,7 +21,7 @@ struct source {
 
 struct holt__sources {
   uint64_t index;             /* The state of this index is frozen; 0: none. */
-  struct holt__freeze freeze; /* It is only shared, so it stays at its beginning. */
+  struct holt__freeze freeze; /* Sources read shares of it; it is never read itself. */
   struct source all[SOURCES];
   uint64_t uses;   /* counts the reads, to find the source that was used least recently */
   bool is_winding; /* a source may have to be wound */

@@ -25,7 +25,7 @@ bool holt__source_has_work(struct holt_cluster *c);
 
 /* --- replay.c ------------------------------------------------------------------------------------------ */
 
-/* At the start: the entries up to `last` stay on the disk, and `base` gets what a snapshot of them would say.
+/* At the start: the entries up to `last` stay on the disk, and `base` gets the term and membership there.
  * `store` is borrowed until holt__replay_end. Errors: those of holt_store_read. */
 int holt__replay_begin(struct holt_cluster *c, struct holt_store *store, uint64_t last,
                        struct holt_raft_snapshot *base, struct holt_err *err);

@@ -270,6 +270,25 @@ static void a_log_that_vanishes_during_the_replay_stops_the_member(void **state)
   room_free(room);
 }
 
+static void a_restarted_follower_is_not_ready_by_what_it_has_replayed(void **state) {
+  (void)state;
+  for (uint64_t snapshot_entries = 0; snapshot_entries <= 60; snapshot_entries += 60) {
+    struct room *room = three_members(4, 0, snapshot_entries);
+    int follower = (leader_of(room) + 1) % 3;
+    set_some(room, 0, 100);
+    holt_sim_run(room->sim, 1000);
+    kill_one(room, follower);
+    holt_sim_run(room->sim, 100);
+    if (snapshot_entries == 0) room->tail_bytes = TAIL_BYTES;
+    holt_sim_delay(room->sim, room->stations[follower].name, room->stations[leader_of(room)].name, 20000);
+    start(room, follower, 3);
+    for (int ms = 0; ms < 10000 && !holt_cluster_is_ready(cluster_of(room, follower)); ms++)
+      holt_sim_run(room->sim, 1);
+    assert_string_equal(get(room, follower, "k99"), "v99");
+    room_free(room);
+  }
+}
+
 static void a_newcomer_gets_a_state_that_is_frozen_only_for_it(void **state) {
   (void)state;
   struct room *room = restarted_with_long_log();
@@ -310,6 +329,7 @@ int main(void) {
       cmocka_unit_test(a_start_leaves_a_long_log_to_later_turns),
       cmocka_unit_test(replayed_entries_count_toward_the_next_snapshot),
       cmocka_unit_test(a_log_that_vanishes_during_the_replay_stops_the_member),
+      cmocka_unit_test(a_restarted_follower_is_not_ready_by_what_it_has_replayed),
       cmocka_unit_test(a_newcomer_gets_a_state_that_is_frozen_only_for_it),
       cmocka_unit_test(a_log_that_got_no_memory_is_shortened_once),
   };
