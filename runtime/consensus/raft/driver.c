@@ -28,6 +28,7 @@ void holt_raft_driver_init(struct holt_raft_driver *driver, struct holt_raft *ra
   struct holt_raft_status status;
   holt_raft_status(raft, &status);
   driver->replay_to = status.first - 1;
+  if (driver->replay_to > applied) driver->apply_left = 0; /* The caller first finishes its start. */
 }
 
 static void drop_held(struct holt_raft_driver *d) {

@@ -231,7 +231,7 @@ static void a_start_leaves_a_long_log_to_later_turns(void **state) {
   struct holt_raft_status status;
   holt_raft_status(cluster_of(room, 0)->raft, &status);
   assert_in_range(status.log_bytes, 1, TAIL_BYTES);
-  assert_in_range(cluster_of(room, 0)->machine.applied, 0, FRONT_WRITES / 4);
+  assert_int_equal(cluster_of(room, 0)->machine.applied, 0);
   ready(room, 0, 10000);
   assert_has(room, FRONT_WRITES);
   assert_int_equal(snapshot_index(room), 0);
