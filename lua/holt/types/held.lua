@@ -185,7 +185,7 @@ function Lock:detach() end
 ---@field type "insert"|"update"|"remove"|"expire"|"clear"|"reset"
 ---@field key any nil with "clear" and "reset".
 ---@field value any The new value.
----@field old any The value before; nil after a "reset", when it is not known.
+---@field old any The value before; nil when a watch with `resync` has skipped changes.
 ---@field revision integer The revision of the write. All changes of a transaction share it.
 
 ---What `map:watch` returns. Calling it waits for the next change, and returns nil at the end.
