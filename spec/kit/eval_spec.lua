@@ -19,6 +19,19 @@ describe("eval of a function", function()
     both = test.group { ada, test.start { name = "bob" } }
   end)
 
+  it("is repeated by wait_eval until it returns a true value", function()
+    assert.same({ ada = "ada 3", bob = "bob 3" }, both:wait_eval(function(_, goal)
+      local count = (rawget(_G, "calls") or 0) + 1
+      rawset(_G, "calls", count)
+      return count == goal and node.name .. " " .. count
+    end, nil, 3))
+  end)
+
+  it("fails wait_eval if it raises, or is no function", function()
+    assert.matches("sold out", failure_of(function() ada:wait_eval(function() error("sold out") end) end))
+    assert.matches("expected a function", failure_of(function() ada:wait_eval("true") end))
+  end)
+
   it("sees the node and the script's globals, and may wait", function()
     assert.equal("ada", ada:eval(function()
       holt.sleep(0)
@@ -81,5 +94,23 @@ describe("eval of a function", function()
     local eve = test.start { name = "eve" }
     eve:kill()
     assert.matches("start it again", failure_of(function() eve:eval(function() end) end))
+  end)
+end)
+
+describe("a script with a global named load", function()
+  local SCRIPT = "load = 0.5 node = require('holt').node {}"
+
+  it("can be asked and reloaded", function()
+    local ada = test.start { name = "ada", script = SCRIPT }
+    assert.equal(0.5, ada:eval("load"))
+    assert.equal(0.5, ada:eval(function() return load end))
+    local reload = ada:holt("reload")
+    assert.equal(0, reload:wait(), reload:output())
+  end)
+
+  test.sim("can be asked in a simulation", { script = test.write("load.lua", SCRIPT), nodes = 1, seeds = 1 }, function(s)
+    s:run(1)
+    assert.equal(0.5, s:eval("n1", "load"))
+    assert.equal(0.5, s:eval("n1", function() return load end))
   end)
 end)

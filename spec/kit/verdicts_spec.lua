@@ -53,6 +53,61 @@ describe("a test run", function()
     end
   end
 
+  it("selects the specs that busted selects", function()
+    local specs = 'it("one #a", function() end) it("two #b", function() end) it("x=3 #c", function() end)'
+    for _, flags in ipairs {
+      { "-o", "TAP", "--filter", "", "--tags", "" },
+      { "-o", "TAP", "-t", "a", "--tags", "b" },
+      { "-o", "TAP", "--exclude-tags=a", "--exclude-tags=b" },
+    } do
+      assert.same({ plain_busted(specs, table.unpack(flags)) }, { holt_test(specs, table.unpack(flags)) })
+    end
+  end)
+
+  it("finds specs in the directory of -C, and in a list with commas", function()
+    test.write("shop/spec/a_spec.lua", 'it("one", function() end)')
+    test.write("shop/spec/b_spec.lua", 'it("two", function() end)')
+    for _, words in ipairs { { "--", "-C", "shop" }, { "spec", "--", "-C", "shop" }, { "shop/spec/a_spec.lua,shop/spec/b_spec.lua" } } do
+      local _, _, output = finish(test.holt { directory = test.folder(), "test", table.unpack(words) })
+      assert.matches("2 successes", output)
+    end
+  end)
+
+  it("keeps the coverage table out of a report that .busted asks for", function()
+    test.write(".busted", 'return { default = { output = "json" } }')
+    local _, report = holt_test('it("good", function() end)', "--coverage")
+    assert.equal(1, #json.decode(report).successes)
+  end)
+
+  it("fails at a signal while a spec computes, and removes its directory #slow", function()
+    local run = test.holt("test", test.write("a_spec.lua", KIT .. [[
+      it("computes", function()
+        io.stderr:write("folder ", test.folder(), "\n")
+        while true do end
+      end)]]))
+    local folder = run:wait_output("folder (%S+)")
+    assert.equal(1, (run:stop("INT")))
+    assert.is_nil(io.open(folder))
+  end)
+
+  it("blames a spec for its own poller, and not for that of a setup", function()
+    local _, report = holt_test(PRELUDE .. [[
+      local polls = 0
+      local function poll()
+        polls = polls + 1
+        holt.after(0.01, poll)
+      end
+      local function wait_for_polls()
+        local goal = polls + 4
+        test.wait_until("it has polled", function() return polls >= goal end)
+      end
+      setup(function() holt.after(0.01, poll) end)
+      it("good", wait_for_polls)
+      it("bad", function() poll() wait_for_polls() end)
+    ]], "-o", "TAP")
+    REPORTS.TAP(report)
+  end)
+
   for _, specs in ipairs {
     'it("exits", function() pcall(os.exit, true, true) end)',
     'it("exits", function() os.exit(256) end)',

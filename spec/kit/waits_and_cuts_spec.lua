@@ -102,6 +102,17 @@ describe("the wait of test.up for the log", function()
     assert.equal(2, count_reads { { term = 1, applied = 1, last = 9 }, { term = 2, applied = 3, last = 3 } })
   end)
 
+  it("continues until the log is applied and has stopped growing", function()
+    local states = { { 5, 5 }, { 6, 6 }, { 6, 7 }, { 6, 7 }, { 7, 7 } }
+    local member = {}
+    function member.status()
+      local applied, last = table.unpack(table.remove(states, 1))
+      return { cluster = { leader = "n1", applied = applied, last = last } }
+    end
+    require("holt.test.settle").wait_quiet_log(function() return { member } end, function() return false end)
+    assert.same({}, states)
+  end)
+
   it("ends although the scripts write without a pause #slow", function()
     local script = test.write("writer.lua", [[
       local holt = require "holt"

@@ -4,6 +4,8 @@ local coverage = require("holt.cli.lib.project.coverage")
 local exists = require("holt.util.paths").exists
 local file = require("holt.file")
 local lists = require("holt.util.lists")
+local quote = require("holt.util.shell").quote
+local runner_notes = require("holt.test.runner_notes")
 local signals = require("holt.cli.lib.launch.signals")
 local term = require("holt.cli.lib.term")
 
@@ -11,8 +13,8 @@ local term = require("holt.cli.lib.term")
 local PASSED = {
   { "filter", value = "PATTERN", help = "run only specs whose name matches this Lua pattern; may be repeated", is_repeatable = true },
   { "filter-out", value = "PATTERN", help = "skip specs whose name matches this Lua pattern; may be repeated", is_repeatable = true },
-  { "tags", "t", value = "TAGS", help = "run only specs with one of these #tags" },
-  { "exclude-tags", value = "TAGS", help = "skip specs with these #tags" },
+  { "tags", "t", value = "TAGS", help = "run only specs with one of these #tags; may be repeated", is_repeatable = true },
+  { "exclude-tags", value = "TAGS", help = "skip specs with these #tags; may be repeated", is_repeatable = true },
   { "shuffle", help = "run files and specs in random order" },
   { "seed", value = "NUMBER", help = "rerun simulations with this seed; with --shuffle, it seeds the order instead", kind = "integer" },
   { "repeat", value = "COUNT", help = "run all specs COUNT times", kind = "integer", min = 1 },
@@ -45,6 +47,7 @@ local verb = {
 }
 
 local MISSING = 71 -- exit code of the process when it lacks a module; busted ends with 0 or 1
+local STOP_TIMEOUT = 2 -- seconds from a signal until the runner is killed
 
 -- Runs in lua5.4. Modules of this program's build come first; holt.core brings the others. The busted of the archive is used only
 -- where Lua finds none, so that the libraries of two installations never mix.
@@ -71,6 +74,8 @@ end
 local run = need("busted.runner", "busted is missing, which runs the specs. Install it: apt-get install lua-busted, or "
   .. "luarocks --lua-version 5.4 install busted")
 local core = need("holt.core", "the Lua module of holt is missing: holt/core.so is not in LUA_CPATH. Install the whole package of holt")
+local notes = require("holt.test.runner_notes")
+notes.path = %q
 local exit = os.exit
 local function stop()
   local folder = package.loaded["holt.test.folder"]
@@ -83,8 +88,9 @@ core.on_signal("SIGHUP", function() end) -- holt test gets it too, and decides
 package.preload["busted.outputHandlers.junit"] = function() return require("holt.test.junit") end
 local load_output = require("busted.modules.output_handler_loader")()
 package.loaded["busted.modules.output_handler_loader"] = function()
-  return function(...) -- This is busted's last step before it runs the project's helper and specs.
-    load_output(...)
+  return function(busted, output, ...) -- This is busted's last step before it runs the project's helper and specs.
+    notes.set("output", output)
+    load_output(busted, output, ...)
     require("holt.test.early_exit").watch(require("busted"))
   end
 end
@@ -142,13 +148,17 @@ local function wants_coverage(values)
   return values.coverage == true or values.coverage_file ~= nil
 end
 
-local function command_of(lua, bundled, values, paths, rest)
+local function command_of(lua, code, values, paths, rest)
   -- busted's own switch to another Lua goes through a shell, which would split and expand the arguments
-  local command = { lua, "-e", RUN:format(MISSING, module_path(), bundled, wants_coverage(values)), "/dev/null", "--ignore-lua" }
+  local command = { lua, "-e", code, "/dev/null", "--ignore-lua" }
   for _, flag in ipairs(PASSED) do
     local given = values[flag[1]:gsub("-", "_")]
     for _, value in ipairs(type(given) == "table" and given or { given }) do
-      command[#command + 1] = "--" .. flag[1] .. (flag.value and "=" .. value or "")
+      if value == "" then -- busted misreads `--filter=`, and would run no spec.
+        command = lists.joined(command, { "--" .. flag[1], "" })
+      else
+        command[#command + 1] = "--" .. flag[1] .. (flag.value and "=" .. value or "")
+      end
     end
   end
   return lists.joined(command, rest, paths)
@@ -167,9 +177,9 @@ local function add_rocks(command)
   table.insert(command, 3, ("package.path, package.cpath = %q .. package.path, %q .. package.cpath"):format(path, cpath))
 end
 
-local function report_coverage(folder, values, paths)
+local function report_coverage(folder, values, paths, output)
   local files = coverage.collect(folder, paths)
-  if values.output and not values.output:find("Terminal$") then -- A program reads stdout.
+  if output and not output:find("Terminal$") then -- A program reads stdout.
     io.stderr:write(coverage.table(files, 2), "\n")
   else
     term.print("\n" .. coverage.table(files, 1))
@@ -180,18 +190,76 @@ local function report_coverage(folder, values, paths)
   end
 end
 
-function verb.run(values, paths, rest)
-  for _, path in ipairs(paths) do
-    if not exists(path) then
-      term.stop(2, "there is no file or folder %s", path)
+-- Whether these options of busted change the directory that paths are relative to.
+---@param rest string[]
+---@return boolean
+local function changes_directory(rest)
+  return lists.any(rest, function(word) return word:find("^%-%a*C") or word:find("^%-%-directory") end)
+end
+
+---@param paths string[] busted splits each at its commas.
+---@param rest string[] These options may name specs or a configuration file.
+local function check_paths(paths, rest)
+  if changes_directory(rest) then
+    return
+  end
+  for _, list in ipairs(paths) do
+    for path in (list .. ","):gmatch("(.-),") do
+      if not exists(path) then
+        term.stop(2, "there is no file or folder %s", path)
+      end
     end
   end
-  if #paths == 0 and not exists("spec") and not exists(".busted") then
+  if #paths + #rest == 0 and not exists("spec") and not exists(".busted") then
     term.stop(2, "there is no directory spec here; give the path of your specs, or start with: holt new NAME")
   end
+end
+
+-- Wait for the runner, and end it at a signal. What the specs have started ends with it.
+---@param process table
+---@return integer code
+---@return boolean is_interrupted
+local function supervise(process)
+  local killer ---@type holt.Task|nil
+  local function kill()
+    process:kill("KILL")
+  end
+  local function stop()
+    process:kill("TERM")
+    killer = core.go(function() -- A spec that computes or blocks does not handle signals.
+      core.sleep(STOP_TIMEOUT)
+      kill()
+    end)
+  end
+  signals.on_hangup(signals.on_end(stop, kill))
+  local code, signal = process:wait()
+  if killer then
+    killer:cancel()
+  end
+  return code, killer ~= nil or signal ~= nil
+end
+
+---@param notes holt.test.RunnerNotes
+local function remove_folders(notes)
+  if notes.folder then
+    os.execute("rm -rf " .. quote(notes.folder) .. " " .. quote(notes.sockets or notes.folder))
+  end
+end
+
+-- Specs must also run where /tmp is read-only.
+---@return string|nil
+local function temporary_file()
+  local ok, path = pcall(os.tmpname)
+  return ok and path or nil
+end
+
+function verb.run(values, paths, rest)
+  check_paths(paths, rest)
   local bundled = bundled_folder()
   local lua = find_lua(bundled)
-  local command = command_of(lua, bundled, values, paths, rest)
+  local notes_path = temporary_file()
+  local runner = RUN:format(MISSING, module_path(), bundled, notes_path, wants_coverage(values))
+  local command = command_of(lua, runner, values, paths, rest)
   command.die_with_parent = true
   command.env = { HOLT_PROGRAM = core.executable(), HOLT_DATA = false, HOLT_SIM_STRICT = values.strict and "1" or nil,
     HOLT_SIM_SEED = values.seed and not values.shuffle and tostring(values.seed) or nil }
@@ -201,19 +269,19 @@ function verb.run(values, paths, rest)
   add_rocks(command)
   local process, err = core.spawn(command)
   if not process then
+    runner_notes.take(notes_path)
     return term.stop(1, "cannot start %s: %s", lua, err.message)
   end
-  local on_hangup = signals.on_end(function() -- what the specs have started ends with their process
-    process:kill("TERM")
-  end, function()
-    process:kill("KILL")
-  end)
-  signals.on_hangup(on_hangup)
-  local code, signal = process:wait()
-  if counters and code ~= MISSING then
-    report_coverage(counters.path, values, paths)
+  local code, is_interrupted = supervise(process)
+  local notes = runner_notes.take(notes_path)
+  if is_interrupted then
+    remove_folders(notes)
+    code = 1
   end
-  return signal and 1 or code == MISSING and 2 or code
+  if counters and code ~= MISSING then
+    report_coverage(counters.path, values, paths, notes.output or values.output)
+  end
+  return code == MISSING and 2 or code
 end
 
 return verb

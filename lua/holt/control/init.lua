@@ -21,6 +21,8 @@ local wide = require("holt.util.wide")
 
 local M = {}
 
+local load = load -- A script may have a global of this name.
+
 -- --- Operations -------------------------------------------------------------------------------------------------
 
 local operations = {}

@@ -22,6 +22,8 @@ local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
+local load = prompt.load
+
 local ITEMS_MAX, BYTES_MAX = 10000, 16 * 1024 * 1024 -- not yet taken by the client
 local PATIENCE = 20 -- seconds that `next` waits for an item
 -- Seconds between two checks whether the client is still there. One that has only closed its sending side gets its answers meanwhile.

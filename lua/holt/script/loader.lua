@@ -14,6 +14,8 @@ local text = require("holt.util.text")
 
 local M = {}
 
+local load = load -- A script may have a global of this name.
+
 -- What is being loaded now: name -> { task, gate }; and which module each task waits for: task -> name.
 core.loading = core.loading or {}
 core.loading_waits = core.loading_waits or {}

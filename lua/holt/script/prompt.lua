@@ -4,6 +4,9 @@ local options = require("holt.util.options")
 
 local M = {}
 
+---Lua's `load`, for modules that are required after a script may have set a global of this name.
+M.load = load
+
 local sources = {} ---@type table<string, true> The chunk names of the code that prompts have run.
 
 local function results(...)

@@ -20,6 +20,8 @@ local text = require("holt.util.text")
 
 local M = {}
 
+local load = load -- A script may have a global of this name.
+
 M.TOP_LEVEL_MAX = 30 -- seconds until the top level must have returned
 local SETTLING = 0.2 -- seconds that a reload waits for the scope that ends: without work under way it is closed by then
 

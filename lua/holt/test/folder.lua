@@ -1,5 +1,6 @@
 --- The folder of the running spec, which is gone at its end.
 -- @module holt.test.folder
+local runner_notes = require("holt.test.runner_notes")
 local tables = require("holt.util.tables")
 
 local M = {}
@@ -29,6 +30,7 @@ end
 function M.path()
   if not folder then
     folder = make((os.getenv("TMPDIR") or ""):match("^(/.-)/*$") or "/tmp")
+    runner_notes.set("folder", folder)
   end
   return folder
 end
@@ -38,6 +40,7 @@ end
 function M.sockets()
   if not socket_folder then
     socket_folder = #M.path() <= SHORT_PATH_MAX and M.path() or make("/tmp")
+    runner_notes.set("sockets", socket_folder)
   end
   return socket_folder
 end
@@ -85,6 +88,8 @@ function M.remove()
   if folder then
     os.execute("rm -rf " .. M.quote(folder) .. " " .. M.quote(socket_folder or folder))
     folder, socket_folder, has_sockets = nil, nil, false
+    runner_notes.set("folder", nil)
+    runner_notes.set("sockets", nil)
   end
 end
 

@@ -25,6 +25,7 @@ local M = {}
 ---@field eval fun(self: holt.test.Group, code: function|string, ...: any): table<string, any> What each returns first.
 ---@field emit fun(self: holt.test.Group, subject: string, ...: any)
 ---@field wait_for fun(self: holt.test.Group, condition: string|function, timeout?: number): table<string, any>
+---@field wait_eval fun(self: holt.test.Group, f: function, ...: any): table<string, any>
 ---@field wait_output fun(self: holt.test.Group, pattern: string, opts?: number|table): table<string, string>
 ---@field cut fun(self: holt.test.Group, other?: holt.test.Others, how?: { silent?: boolean, timeout?: number })
 ---@field heal fun(self: holt.test.Group, other?: holt.test.Others, opts?: { timeout?: number })
@@ -89,7 +90,7 @@ end
 
 local TAKES_ONLY_TIMEOUT = { kill = true, stop = true, restart = true }
 
-for _, verb in ipairs({ "kill", "stop", "pause", "resume", "restart", "eval", "emit", "wait_for", "wait_output" }) do
+for _, verb in ipairs({ "kill", "stop", "pause", "resume", "restart", "eval", "emit", "wait_for", "wait_eval", "wait_output" }) do
   Group[verb] = function(self, ...)
     local values = table.pack(...)
     if TAKES_ONLY_TIMEOUT[verb] and type(values[values.n]) == "table" then -- The tasks of `each` do not know the line of the spec.

@@ -1,6 +1,7 @@
 --- What a spec has left behind in its own process: child processes, files, sockets, timers and tasks, by name.
 -- @module holt.test.leftovers
 local core = require("holt.core")
+local lists = require("holt.util.lists")
 local program = require("holt.test.program")
 local waiting = require("holt.test.waiting")
 
@@ -12,7 +13,13 @@ local PATIENCE = waiting.scaled(2) -- seconds; closing takes a few turns of the 
 
 -- --- Tasks and timers -------------------------------------------------------------------------------------------
 
--- Those that specs began and that have not ended, with the line that did.
+---@class holt.test.Origin
+---@field name string The kind, and the line that began it.
+---@field callback any
+---@field is_from_task boolean A task or a callback began it, and not the body of a spec or hook.
+
+-- Those that specs began and that have not ended.
+---@type table<table, holt.test.Origin>
 local begun = {}
 
 local function caller()
@@ -29,11 +36,12 @@ local function caller()
 end
 
 -- Note where tasks and timers begin.
-local function watch(module, name, what)
+local function watch(module, name, what, callback_index)
   local begin = module[name]
   module[name] = function(...)
     local made = begin(...)
-    begun[made] = ("%s of %s"):format(what, caller())
+    local _, is_main = coroutine.running()
+    begun[made] = { name = ("%s of %s"):format(what, caller()), callback = (select(callback_index, ...)), is_from_task = not is_main }
     return made
   end
 end
@@ -41,9 +49,9 @@ end
 ---Take notes of what `holt.go`, `holt.after` and `holt.every` begin.
 function M.watch_tasks()
   local holt = require("holt")
-  watch(holt, "go", "the task")
-  watch(holt, "after", "the timer")
-  watch(holt, "every", "the timer")
+  watch(holt, "go", "the task", 1)
+  watch(holt, "after", "the timer", 2)
+  watch(holt, "every", "the timer", 2)
 end
 
 local function is_over(made)
@@ -56,14 +64,47 @@ end
 
 local function tasks()
   local list = {}
-  for made, name in pairs(begun) do
+  for made, origin in pairs(begun) do
     if is_over(made) then
       begun[made] = nil
     else
-      list[name] = made
+      list[made] = origin
     end
   end
   return list
+end
+
+-- Whether `new` continues the work of `old`, as the next timer of a poller does.
+---@param new holt.test.Origin
+---@param old holt.test.Origin
+---@return boolean
+local function renews(new, old)
+  return new.is_from_task and (new.name == old.name or new.callback == old.callback)
+end
+
+-- The names of the tasks and timers that are new. Each one that has ended may have one successor.
+---@param before table<table, holt.test.Origin>
+---@param now table<table, holt.test.Origin>
+---@return table<string, boolean>
+local function new_tasks(before, now)
+  local ended = {}
+  for made, origin in pairs(before) do
+    if not now[made] then
+      ended[#ended + 1] = origin
+    end
+  end
+  local names = {}
+  for made, origin in pairs(now) do
+    if not before[made] then
+      local predecessor = lists.filter(ended, function(old) return renews(origin, old) end)[1]
+      if predecessor then
+        lists.remove(ended, predecessor)
+      else
+        names[origin.name] = true
+      end
+    end
+  end
+  return names
 end
 
 -- --- Processes and files ----------------------------------------------------------------------------------------
@@ -133,7 +174,7 @@ end
 ---@field counts table<string, integer>
 ---@field files table<string, string>
 ---@field processes table<string, string>
----@field tasks table<string, table>
+---@field tasks table<table, holt.test.Origin>
 
 ---@return holt.test.Snapshot
 function M.snapshot()
@@ -170,10 +211,9 @@ local function compare(before)
       lines[#lines + 1], is_named.processes = name, true
     end
   end
-  for name, made in pairs(now.tasks) do
-    if before.tasks[name] ~= made then
-      lines[#lines + 1], is_named.tasks = name, true
-    end
+  for name in pairs(new_tasks(before.tasks, now.tasks)) do
+    lines[#lines + 1] = name
+    is_named.tasks = true
   end
   for key, target in pairs(now.files) do
     if not before.files[key] and not target:find("^pipe:") then

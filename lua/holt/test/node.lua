@@ -132,14 +132,18 @@ function Node:wait_start(timeout)
   end
 end
 
+---Whether the node answers, and its script has not yet started.
+---@param self holt.test.Node
+---@return boolean
+function M.is_starting(self)
+  local status = self:request({ op = "status" })
+  return status ~= nil and status.started == false
+end
+
 ---In pedantic mode, wait until the script has started. The node's `start_timeout` is the limit. A crash meanwhile is an incident.
 ---@param self holt.test.Node
 function M.wait_script(self)
-  while incidents.is_pedantic() do
-    local status = self:request({ op = "status" })
-    if not status or status.started ~= false then
-      return
-    end
+  while incidents.is_pedantic() and M.is_starting(self) do
     core.sleep(PAUSE)
   end
 end
@@ -338,6 +342,25 @@ function Node:wait_for(condition, opts)
     local what = type(condition) == "string" and condition or "a function to return true"
     local seen = type(condition) == "string" and left_side(self, condition) or ""
     return ("node %s: waited %s for: %s;%s"):format(self.name, waiting.seconds(timeout), what, seen ~= "" and seen or " in vain")
+  end)
+end
+
+---Call a function in the node until it returns a true value, and return that.
+---@param f function
+---@param ... any Its arguments.
+---@return any
+function Node:wait_eval(f, ...)
+  if type(f) ~= "function" then
+    waiting.fail("wait_eval in node %s: expected a function, got %s; wait_for takes a string of Lua", self.name, type(f))
+  end
+  local args = table.pack(...)
+  local value, err
+  return waiting.until_true(function()
+    value, err = eval_function(self, f, table.unpack(args, 1, args.n))
+    return value
+  end, nil, function()
+    local returned = err == nil and tostring(value) or ("%s, %s"):format(value, err)
+    return ("node %s: waited %s for a function to return a true value; it returned %s"):format(self.name, waiting.seconds(), returned)
   end)
 end
 

@@ -9,6 +9,9 @@ local waiting = require("holt.test.waiting")
 
 local M = {}
 
+local QUIET_TIMEOUT = 2 -- seconds that a start waits for a quiet log
+local STARTING_QUIET = 0.1 -- seconds without an entry that make a log quiet while the top level of a script still runs
+
 ---@class holt.test.Place A node as it is looked at: one of the kit, or one of the process of the spec.
 ---@field name string
 ---@field status fun(self: table): table|nil, string?
@@ -218,10 +221,46 @@ local function look(places, part, seen, goals)
   return problem, ("%d %d"):format(sum(statuses, "emitted"), sum(statuses, "received"))
 end
 
+-- How far the logs are, over all members that have a leader.
+---@param places holt.test.Place[]
+---@return { entry_count: integer, applied_count: integer }
+local function log_totals(places)
+  local totals = { entry_count = 0, applied_count = 0 }
+  for _, place in ipairs(places) do
+    local status = place:status() or {}
+    local cluster = status.cluster or {}
+    if (cluster.leader or "") ~= "" and not is_client(status) then
+      totals.entry_count = totals.entry_count + cluster.last
+      totals.applied_count = totals.applied_count + cluster.applied
+    end
+  end
+  return totals
+end
+
+---Give scripts time to store their seed data. This wait never fails, because a script may write for ever.
+---@param places fun(): holt.test.Place[]
+---@param is_starting fun(): boolean Whether the top level of a script still runs.
+---@param timeout? number
+function M.wait_quiet_log(places, is_starting, timeout)
+  local entry_count, changed_at
+  waiting.until_or_deadline(function()
+    local asked_at = core.now()
+    local quiet_time = is_starting() and STARTING_QUIET or 0
+    local totals = log_totals(places())
+    if totals.entry_count ~= entry_count or totals.applied_count < entry_count then
+      entry_count = totals.entry_count
+      changed_at = core.now()
+      return false
+    end
+    return asked_at - changed_at >= quiet_time
+  end, math.min(waiting.scaled(QUIET_TIMEOUT), timeout or math.huge))
+end
+
 ---Wait until all is at rest.
 ---@param places fun(): holt.test.Place[] The nodes that run.
 ---@param timeout? number
 ---@param part? "links"|"start" Of being at rest; default all.
+---@return boolean has_log Only for "start": some cluster has a leader.
 function M.wait(places, timeout, part)
   local problem, moved, before
   local seen = not part and {} or nil
@@ -238,6 +277,7 @@ function M.wait(places, timeout, part)
     return ("waited %s for the nodes to %s: %s"):format(waiting.seconds(timeout), part and "find each other" or "settle",
       problem or "events keep moving")
   end)
+  return goals ~= nil and next(goals) ~= nil
 end
 
 return M

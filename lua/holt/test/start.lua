@@ -314,7 +314,10 @@ function M.up(what, given)
     node.wait_script(one)
     one.wants = dialled(one, list)
   end
-  settle.wait(M.running, given.timeout, "start")
+  local has_log = settle.wait(M.running, given.timeout, "start")
+  if has_log then
+    settle.wait_quiet_log(M.running, function() return lists.any(list, node.is_starting) end, given.timeout)
+  end
   return group.new(list)
 end
 

@@ -250,6 +250,12 @@ function Node:status(options) end
 ---@return any value
 function Node:wait_for(condition, options) end
 
+---Call a function in the node until it returns a true value, and return that. The wait fails after 10 seconds, or if the function raises.
+---@param f function It is copied to the node, as for `eval`.
+---@param ... any Its arguments.
+---@return any value
+function Node:wait_eval(f, ...) end
+
 ---Wait until exactly this many of its links are up.
 ---@param count integer
 ---@param options? holt.Timeout Default timeout: 10.
@@ -335,6 +341,12 @@ function Group:emit(subject, ...) end
 ---@param options? holt.Timeout Default timeout: 10.
 ---@return table<string, any> values The values by name.
 function Group:wait_for(condition, options) end
+
+---Call a function in each node until it returns a true value there.
+---@param f function
+---@param ... any Its arguments.
+---@return table<string, any> values The values by name.
+function Group:wait_eval(f, ...) end
 
 ---Wait until each node has printed something.
 ---@param pattern string A Lua pattern.

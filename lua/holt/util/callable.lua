@@ -4,6 +4,8 @@ local options = require("holt.util.options")
 
 local M = {}
 
+local load = load -- A script may have a global of this name.
+
 local FORWARDER = "local target = ... return function(...) return target(...) end"
 
 local forwarders = setmetatable({}, { __mode = "k" }) ---@type table<any, function> By callable object.

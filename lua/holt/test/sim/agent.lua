@@ -11,6 +11,8 @@ local parcel = require("holt.test.sim.parcel")
 
 local M = {}
 
+local load = load -- A script may have a global of this name.
+
 local describe = parcel.describe_error
 
 local send, first_node, is_peeking, is_stopping

@@ -8,6 +8,8 @@ local walks = require("holt.util.walk")
 
 local M = {}
 
+local load = require("holt.script.prompt").load
+
 local TAG, DEPTH_MAX = "\0", 40
 local DATA = { ["nil"] = true, boolean = true, number = true, string = true }
 local ERROR = getmetatable(core.mark_err({}))
