@@ -163,16 +163,35 @@ describe("the stored name of a step", function()
   end)
 
   it("costs a run of three steps one commit", function()
-    scenario([[for i = 1, 3 do w[w.id:match("%a+")](w, w.id:match("%a+") .. i, function() end) end]], function(s)
+    scenario([[for i = 1, 3 do w[w.id:match("%a+")](w, "part " .. i, function() end) end]], function(s)
       local function commits(id)
         local before = s:eval("n1", "node:status().cluster.last")
         complete(s, id)
         return s:eval("n1", "node:status().cluster.last") - before
       end
       complete(s, "step 1")
-      assert.equal(commits("txn 1") + 1, commits("step 2")) -- Transactions store no names.
+      assert.equal(commits("step 2") - 1, commits("txn 1")) -- Transactions store no names.
     end)
   end)
+
+  for kind, case in pairs({
+    ["an address"] = { name = "mail ida@example.org", is_shared = false },
+    ["a customer's number"] = { name = "mail 4711", is_shared = false },
+    ["a literal and a step's number"] = { name = "mail 2", is_shared = true },
+    ["a literal outside the function"] = { name = "slips", is_shared = true },
+  }) do
+    it(("%s the next run if it has %s"):format(case.is_shared and "passes to" or "stays out of", kind), function()
+      scenario([[step("mail "); if input then w:step(input, function() end) else w:wait("never") end]], function(s)
+        s:eval("c1", "assert(flow:start('north', ...)) assert(flow:result('north', { wait = 9 }))", case.name)
+        s:eval("c1", "assert(flow:start('south')) assert(flow:delete('north'))")
+        flows.await(s, "c1", "south", "waiting")
+        local stored = s:eval("n1", [[local values = {}
+          for _, value in node:map("workflow.flow.runs"):pairs() do table.insert(values, value) end
+          return holt.json.encode(values)]])
+        assert.equal(case.is_shared, stored:find(case.name, 1, true) ~= nil)
+      end)
+    end)
+  end
 
   for event, cause in pairs({
     cancel = function(s) s:eval("n1", "assert(node:workflow('flow'):cancel('r'))") end,

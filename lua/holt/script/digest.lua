@@ -91,6 +91,32 @@ function M.status()
   return { digest = cached }
 end
 
+local quoted = { texts = {} } ---@type { digest?: string, texts: table<string, true> }
+
+---@param source string
+local function add_quoted(source)
+  for _, pattern in ipairs({ '"([^"\n]+)%f["]', "'([^'\n]+)%f[']" }) do
+    for text in source:gmatch(pattern) do
+      quoted.texts[text] = true
+    end
+  end
+end
+
+---Whether the running script or one of its modules has exactly this text between two quotes.
+---@param text string
+---@return boolean
+function M.has_quoted(text)
+  cached = cached or compute(running, {})
+  if quoted.digest ~= cached then
+    quoted = { digest = cached, texts = {} }
+    add_quoted(running.script or "")
+    for _, source in pairs(running.modules) do
+      add_quoted(source)
+    end
+  end
+  return quoted.texts[text] == true
+end
+
 ---The digest of a function, with the script and the modules that are loaded so far. While a reload prepares, those are the ones
 ---that the new script has required, as after a start of that script.
 ---@param f function It may come from `holt eval`, and is then part of no script.

@@ -1,12 +1,14 @@
 --- The name of a step or an undo is stored before it begins. It counts only if the lease is then lost: see recall.lua.
 --
 -- - The record of a step names the step that has followed it last time at this worker. If that step comes next, it costs no write.
+--   This prediction passes from one run to others, so it is never a name that was built from a run's data.
 -- - Another step comes next: one write corrects that record. The head is left alone, because it may hold a large input.
 -- - This worker has not just recorded a step, or an undo comes next: one write stores the name in the head, which overrides the record.
 -- - A mark in the name of a lease promises all this. Workers of release 0.6 lack the mark, and ignore the stored names.
 -- - The quota refuses the write: the worker gives the lease back, and takes leases without the mark until such a write succeeds.
 -- @module holt.workflow.engine.steps.next_step
 local attempts = require("holt.workflow.engine.steps.attempts")
+local digest = require("holt.script.digest")
 local layout = require("holt.workflow.store.layout")
 local tables = require("holt.util.tables")
 local txn = require("holt.objects.txn")
@@ -18,6 +20,7 @@ M.MARK = " +"
 local NO_MARK = " -"
 local ANY_MARK = " [+-]"
 local NONE = {}
+local CONSTANT_BYTES_MAX = 126 -- Up to this length, bytecode has one byte before a string: 0x81 plus its length.
 
 ---The name holds while the run has this round, this number of records and this place of a cancel.
 ---@class holt.workflow.NextStep
@@ -38,6 +41,7 @@ local NONE = {}
 
 ---@class holt.workflow.Handle
 ---@field successors table<string, string> By the name of a step: the step that has followed it last time.
+---@field bytecode? string That of its function, or empty for a function in C.
 ---@field lacks_mark? boolean Its workers ask for leases without the mark.
 
 --- Reading ------------------------------------------------------------------------------------------------------------
@@ -91,6 +95,37 @@ end
 
 --- Writing ------------------------------------------------------------------------------------------------------------
 
+-- Whether the workflow's function has this string constant. Its source is unknown if it comes from `holt eval` or runs in plain Lua.
+---@param workflow holt.workflow.Handle
+---@param text string
+---@return boolean
+local function has_constant(workflow, text)
+  if not workflow.bytecode then
+    local is_lua, bytecode = pcall(string.dump, workflow.f, true)
+    workflow.bytecode = is_lua and bytecode or ""
+  end
+  return #text <= CONSTANT_BYTES_MAX and workflow.bytecode:find(string.char(0x81 + #text) .. text, 1, true) ~= nil
+end
+
+---@param workflow holt.workflow.Handle
+---@param text string
+---@return boolean
+local function is_literal(workflow, text)
+  return has_constant(workflow, text) or digest.has_quoted(text)
+end
+
+-- Whether a name is a string literal of the code, perhaps followed by a number that is small enough to count the run's steps.
+---@param run holt.workflow.LeasedRun
+---@param name string
+---@return boolean
+local function may_predict(run, name)
+  if is_literal(run.workflow, name) then
+    return true
+  end
+  local stem, number = name:match("^(.*%D)(%d+)$")
+  return stem ~= nil and tonumber(number) <= run.count + 1 and is_literal(run.workflow, stem)
+end
+
 ---Remember that this call has followed `run.last_step`.
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
@@ -101,7 +136,10 @@ function M.learn(run, call)
     workflow.successors[last] = nil
     run.last_step = nil
   elseif workflow.step_records[last] then -- That table has a bound, although the names of steps have none.
-    workflow.successors[last] = call.name
+    local name = call.name --[[@as string]]
+    if workflow.successors[last] ~= name then
+      workflow.successors[last] = may_predict(run, name) and name or nil
+    end
   end
 end
 
