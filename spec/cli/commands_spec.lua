@@ -40,6 +40,10 @@ describe("the command line", function()
   it("names what was mistyped, and the nearest that there is", function()
     for said, arguments in pairs {
       ["there is no command 'demoo', did you mean: holt demo"] = { "demoo" },
+      ["there is no command 'stop', did you mean: holt down"] = { "stop" },
+      ["there is no command 'start'; start a script with holt run, or a topology file with holt up"] = { "start", "node.lua" },
+      ["there is no command 'logs'; nodes log to standard error, which holt run and holt up show. Under systemd, use journalctl"] =
+        { "logs" },
       ["there is no command 'frobnicate'; see: holt --help"] = { "frobnicate" },
       ["there is no command '--vresion', did you mean: holt --version"] = { "--vresion" },
       ["man: unknown option --hlep, did you mean --help? There are: --help"] = { "man", "--hlep" },

@@ -262,7 +262,7 @@ describe("an HTTP server", function()
       assert.equal(code, select(2, pcall(node.http, node, options)).code)
     end
     assert.matches("HOLT_HTTP_TOKEN", select(2, pcall(node.http, node, { listen = "192.0.2.1:80", tls = "a", monitor = true })).message)
-    assert.matches("http_server_spec.lua:%d+: node:http: unknown option 'port'",
+    assert.matches("http_server_spec.lua:%d+: node:http: unknown option 'port', did you mean 'listen'",
       select(2, pcall(function() node:http({ port = 80 }) end)))
   end)
 

@@ -36,6 +36,13 @@ local GROUPS = {
   { title = "Shell and editor", "completion", "man", "types" },
 }
 
+-- Advice for commands that other tools have. The nearest spelling would mislead: `stop` is no typo of `top`.
+local ADVICE = {
+  stop = ", did you mean: holt down",
+  start = "; start a script with holt run, or a topology file with holt up",
+  logs = "; nodes log to standard error, which holt run and holt up show. Under systemd, use journalctl",
+}
+
 local VERBS = {}
 for _, group in ipairs(GROUPS) do
   table.move(group, 1, #group, #VERBS + 1, VERBS)
@@ -102,6 +109,8 @@ local function dispatch(argv)
     return dispatch({ argv[2], "--help" })
   elseif name:find("%.lua$") then
     term.stop(2, "there is no command '%s'; a script is started with: holt run %s", name, name)
+  elseif ADVICE[name] then
+    term.stop(2, "there is no command '%s'%s", name, ADVICE[name])
   elseif not lists.find(VERBS, name) then
     local near = options.nearest(name, name:sub(1, 1) == "-" and { "--version", "--help" } or VERBS)
     term.stop(2, "there is no command '%s'%s", name, near and (", did you mean: holt " .. near) or "; see: holt --help")

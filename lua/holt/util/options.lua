@@ -34,11 +34,18 @@ function M.distance(a, b)
   return row[#b]
 end
 
----The known word that is nearest to `word`, or nil when none is near enough to be meant.
+-- The names that holt has for what other tools call differently.
+local SYNONYMS = { port = "listen" }
+
+---The known word that is a synonym of `word` or nearest to it, or nil when none is near enough to be meant.
 ---@param word string
 ---@param known string[]
 ---@return string|nil
 function M.nearest(word, known)
+  local synonym = SYNONYMS[word]
+  if synonym and lists.find(known, synonym) then
+    return synonym
+  end
   local best, best_distance
   for _, candidate in ipairs(known) do
     local distance = M.distance(word:lower(), candidate:lower())
