@@ -197,6 +197,19 @@ describe("bad input", function()
       lives_on(node)
     end)
 
+    for name, case in pairs({
+      ["HTTP/1.1"] = { "GET /health HTTP/1.1\r\n\r\n", "speaks HTTP.*%[protocol%]" },
+      ["HTTP/2"] = { "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "speaks HTTP" },
+      ["TLS"] = { "\x16\x03\x01\x02\0\x01\0\x01\xfc\x03\x03\0", "speaks TLS.*%[no_tls%]" },
+      ["PROXY 1"] = { "PROXY UNKNOWN\r\n", "speaks the PROXY protocol.*%[protocol%]" },
+      ["PROXY 2"] = { "\r\n\r\n\0\r\nQUIT\n\x20\0\0\0", "speaks the PROXY protocol" },
+    }) do
+      it("the warning names the protocol " .. name, function()
+        send(case[1], 5)
+        node:wait_output(case[2])
+      end)
+    end
+
     it("a frame over the limit is refused by its header alone", function()
       send(string.pack("<I4", 0x7fffffff) .. ("\0"):rep(12))
       node:wait_output("a frame of %d+ bytes came, at most %d+ are allowed")

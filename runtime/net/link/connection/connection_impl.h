@@ -227,6 +227,8 @@ int holt__pieces_join(struct holt_conn *conn, struct holt_frame *frame, struct h
 /* sniff.c: checks the first bytes of an answer. HOLT_ENOTHOLT, with a message that names the other program,
  * if no holt node begins like that; else 0. */
 int holt__sniff_answer(struct holt_buf begun, struct holt_buf more, struct holt_err *err);
+/* Replace `err` with one that names the protocol, if this invalid first header begins a well-known one. */
+void holt__sniff_request(const uint8_t header[HOLT_WIRE_HEADER], struct holt_err *err);
 
 /* input.c */
 void holt__conn_on_data(void *conn, const uint8_t *data, size_t len);

@@ -139,10 +139,6 @@ static uint32_t body_max(const struct holt_conn *conn, const uint8_t *header) {
   return holt__conn_body_max(conn, holt_frame_lane(header), conn->links->config.frame_max);
 }
 
-static bool is_tls_record(const uint8_t *data) {
-  return data[0] == 0x16 && data[1] == 3;
-}
-
 /* Handle the first frame. Returns its size, or 0 when it is not whole or the connection has ended. */
 static HOLT_INLINE size_t take_frame(struct holt_conn *conn, const uint8_t *data, size_t len) {
   struct holt_frame frame;
@@ -152,10 +148,7 @@ static HOLT_INLINE size_t take_frame(struct holt_conn *conn, const uint8_t *data
   if (conn->state == HOLT_CONN_UP && holt_get_u32(data) > len_max)
     holt__limit_count(conn->links, HOLT_LIMIT_FRAME);
   if (holt_frame_read(data, len_max, &frame, &err) != 0) {
-    bool is_tls = !conn->has_greeting && is_tls_record(data);
-    if (is_tls)
-      holt_err_set(&err, HOLT_ENOTLS,
-                   "the other side speaks TLS, this node does not; start this node with --keys FILE");
+    if (!conn->has_greeting) holt__sniff_request(data, &err);
     holt__conn_fail(conn, &err);
     return 0;
   }

@@ -1,4 +1,4 @@
-/* sniff.c - tells a holt node from other programs that may listen at an address. */
+/* sniff.c - tells a holt node from other programs that may listen at an address, or connect to one. */
 #include "net/link/connection/connection_impl.h"
 
 static const struct {
@@ -31,4 +31,33 @@ int holt__sniff_answer(struct holt_buf begun, struct holt_buf more, struct holt_
     if (memcmp(head, known[i].begins, known[i].len) == 0) what = known[i].what;
   return holt_err_set(err, HOLT_ENOTHOLT, "no node of holt answers there, but %s; is it the right port?",
                       what);
+}
+
+static bool begins_with(const uint8_t *header, const char *text) {
+  return memcmp(header, text, strlen(text)) == 0;
+}
+
+static bool is_http(const uint8_t *header) {
+  static const char *const methods[] = {"GET ",    "HEAD ",    "POST ",    "PUT ",   "PATCH ",
+                                        "DELETE ", "OPTIONS ", "CONNECT ", "TRACE ", "PRI * HTTP/2"};
+  for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++)
+    if (begins_with(header, methods[i])) return true;
+  return false;
+}
+
+static bool is_proxy_protocol(const uint8_t *header) {
+  static const char version_2[] = "\r\n\r\n\0\r\nQUIT\n";
+  return begins_with(header, "PROXY ") || memcmp(header, version_2, sizeof version_2 - 1) == 0;
+}
+
+void holt__sniff_request(const uint8_t header[HOLT_WIRE_HEADER], struct holt_err *err) {
+  if (begins_with(header, "\x16\x03"))
+    holt_err_set(err, HOLT_ENOTLS,
+                 "the other side speaks TLS, this node does not; start this node with --keys FILE");
+  else if (is_http(header))
+    holt_err_set(err, HOLT_EPROTOCOL,
+                 "the other side speaks HTTP, but this port is for links; use the port of --http");
+  else if (is_proxy_protocol(header))
+    holt_err_set(err, HOLT_EPROTOCOL,
+                 "the other side speaks the PROXY protocol; turn that off in the load balancer");
 }
