@@ -35,6 +35,7 @@ describe("a stub", function()
       handle[name](handle, "ada")
       assert_called_with(method, handle, "ada")
       method:revert()
+      assert.same({ false, false }, { {} == handle, handle == {} }, name)
     end
   end)
 

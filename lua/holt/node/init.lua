@@ -63,7 +63,6 @@ local MSGPACK = core.constants.codec.msgpack
 local Node = {}
 Node.__index = Node
 habits.no_list(Node, "node:status() lists its peers")
-equal_by(Node, 1)
 for _, part in ipairs({ cluster, links, pubsub, requests, shutdown, status }) do -- links.methods.ready replaces the cluster's
   tables.assign(Node, part.methods)
 end
@@ -142,6 +141,7 @@ end
 switch_tracing(trace.is_on)
 trace.on_switch(switch_tracing)
 
+equal_by(Node, 1) -- It must not get the check of a method, because either operand may be the node.
 Node.__close = closing.metamethod(Node.close)
 
 function Node:__tostring()
