@@ -198,3 +198,22 @@ describe("beside many queues", function()
     assert.equal(1101, #without_worker - 1 + tonumber(without_worker[#without_worker]:match("^%d+")))
   end)
 end)
+
+describe("the listed size of a queue", function()
+  it("counts its jobs in all states, and no remembered ids, in the dashboard and in a backup", function()
+    local member = test.start { name = "m", script = SCRIPT }
+    member:eval([[
+      assert(node:ready())
+      local mail = node:queue("mail", { visibility = 3600 })
+      assert(mail:put(1, { id = "done" }) and mail:reserve():ack())
+      assert(mail:put(2, { id = "leased", key = "k" }))
+      held = assert(mail:reserve())
+      assert(mail:put(3, { key = "k" }))
+      assert(mail:put(4, { delay = 3600 }))
+      assert(mail:push(5))]])
+    assert.equal(4, member:eval("search('mail').list[1].size"))
+    local path = test.write("sizes", "") .. ".backup"
+    assert.equal(0, (member:holt("backup", path):wait()))
+    test.holt({ "restore", path }):wait_output("queue +4  mail")
+  end)
+end)

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "env/file.h"
+#include "scripting/binding/base/listed_size.h"
 #include "scripting/binding/base/node.h"
 #include "scripting/binding/base/types.h"
 #include "scripting/binding/binding.h"
@@ -137,7 +138,7 @@ static void push_objects(lua_State *L, struct holt_collections *collections) {
     lua_createtable(L, 0, 3);
     holt__set_text(L, "name", object->name);
     holt__set_text(L, "kind", holt_kind_name(object->kind));
-    holt__set_integer(L, "size", holt_object_size(object));
+    holt__set_integer(L, "size", holt__listed_size(object));
     if (object->kind == HOLT_KIND_COUNTER) holt__set_integer(L, "number", object->numbers[0]);
     lua_rawseti(L, -2, (lua_Integer)i + 1);
   }

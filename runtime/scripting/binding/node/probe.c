@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "bus/graph/graph.h"
 #include "objects/collections/catalog.h"
+#include "scripting/binding/base/listed_size.h"
 #include "scripting/binding/base/types.h"
 #include "scripting/binding/binding.h"
 #include "scripting/binding/events/events.h"
@@ -51,7 +52,7 @@ enum { PAGE_OBJECTS_MAX = 1000 };
 
 /* probe_objects(node, most, is_whole, kind?, name?) -> { name, kind, size, … }, how many objects there are.
  * The page begins after `kind` and `name`. The size of a queue is its ready items, or with `is_whole` that of
- * holt_object_size. */
+ * holt__listed_size. */
 static int l_objects(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(holt__node_of(L, 1), NULL);
   struct holt_collections *collections = cluster != NULL ? holt_cluster_collections(cluster) : NULL;
@@ -73,7 +74,7 @@ static int l_objects(lua_State *L) {
     lua_rawseti(L, -2, 3 * i + 1);
     lua_pushstring(L, holt_kind_name(object->kind));
     lua_rawseti(L, -2, 3 * i + 2);
-    lua_pushinteger(L, (lua_Integer)(is_whole ? holt_object_size(object) : object->tree.count));
+    lua_pushinteger(L, (lua_Integer)(is_whole ? holt__listed_size(object) : object->tree.count));
     lua_rawseti(L, -2, 3 * i + 3);
   }
   lua_pushinteger(L, count);
