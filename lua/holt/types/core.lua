@@ -250,6 +250,12 @@ function core.set_error_sink(sink) end
 ---@param hooks holt.FailureHooks
 function core.set_failure_hooks(hooks) end
 
+---As `debug.traceback`, but it searches the loaded modules only once for the name of each function.
+---@param level integer
+---@param head? string It replaces the line "stack traceback:".
+---@return string
+function core.traceback(level, head) end
+
 ---Whether a word is one of holt's error codes.
 ---@param word string
 ---@return boolean

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "scripting/script/script_impl.h"
+#include "scripting/script/traceback.h"
 
 static char err_key; /* place of the error metatable in the registry */
 
@@ -168,7 +169,7 @@ static bool is_cancellation(lua_State *L) {
   return is_cancel;
 }
 
-/* luaL_traceback searches all loaded modules for the name of each function, which takes a millisecond. A
+/* A full traceback searches all loaded modules for the name of each closure that it has not seen yet. A
  * reload may cancel thousands of tasks, so these frames have the names from their call sites. */
 static void push_cancel_traceback(lua_State *L) {
   enum { FRAMES_MAX = 30 };
@@ -195,7 +196,7 @@ int holt__failure(lua_State *L) {
   if (is_cancellation(L))
     push_cancel_traceback(L);
   else
-    luaL_traceback(L, L, NULL, 1);
+    holt_lua_push_traceback(L, NULL, 1);
   if (push_hook(L, "inner_traceback") && lua_isstring(L, -1))
     luaL_gsub(L, lua_tostring(L, 3), "stack traceback:", lua_tostring(L, -1));
   else

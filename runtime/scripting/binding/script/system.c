@@ -11,6 +11,7 @@
 #include "scripting/binding/binding.h"
 #include "scripting/binding/script/determinism.h"
 #include "scripting/binding/script/trace.h"
+#include "scripting/script/traceback.h"
 
 /* --- log and errors ------------------------------------------------------------------------------- */
 
@@ -95,6 +96,14 @@ static int l_set_error_sink(lua_State *L) {
   lua_settop(L, 1);
   holt_script_set_sink(L);
   return 0;
+}
+
+/* traceback(level, head?) -> text */
+static int l_traceback(lua_State *L) {
+  int level = (int)luaL_checkinteger(L, 1);
+  luaL_argcheck(L, level >= 0, 1, "internal error: the level is negative");
+  holt_lua_push_traceback(L, luaL_optstring(L, 2, NULL), level);
+  return 1;
 }
 
 static int l_set_failure_hooks(lua_State *L) {
@@ -385,6 +394,7 @@ void holt_binding_system(lua_State *L) {
                                        {"log_format", l_log_format},
                                        {"mark_err", l_mark_err},
                                        {"set_error_sink", l_set_error_sink},
+                                       {"traceback", l_traceback},
                                        {"set_failure_hooks", l_set_failure_hooks},
                                        {"is_error_code", l_is_error_code},
                                        {"memory", l_memory},
