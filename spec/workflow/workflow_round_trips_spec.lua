@@ -3,7 +3,7 @@ local flows = require("spec.helper.flows")
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
-local ROUND_TRIP = 1 -- second of simulated time, so that the members' work adds little
+local ROUND_TRIP = 0.5 -- In simulated seconds. The members' work adds little to this, and a client fails over only after 1 s of silence.
 
 describe("w:job at a client", function()
   it("takes 6 round trips from one step to the next, with those of the job's worker", function()
