@@ -8,6 +8,7 @@ local HAS_NODES = "it starts nodes of its own"
 
 local LEFT_OUT = {
   ["emitter/absent_subscribers"] = HAS_CLIENTS,
+  ["emitter/cached_subscribers"] = HAS_CLIENTS,
   ["emitter/client_emitters"] = HAS_CLIENTS,
   ["emitter/client_fanout"] = HAS_CLIENTS,
   ["emitter/client_notify"] = HAS_CLIENTS,

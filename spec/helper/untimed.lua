@@ -2,7 +2,8 @@
 return {
   { -- The last argument is a value.
     Queue = "push", SharedEmitter = "publish notify update_meta", Node = "emit", Redis = "call", Postgres = "query execute",
-    PostgresTransaction = "query execute rows", PostgresSession = "query execute", TestNode = "emit", TestGroup = "emit",
+    PostgresTransaction = "query execute rows", PostgresSession = "query execute",
+    TestNode = "emit wait_eval", TestGroup = "emit wait_eval",
     Scenario = "eval each count",
   },
   { -- The transaction has the limit.
