@@ -304,8 +304,8 @@ static void unreachable(struct holt_raft *r, uint64_t id) {
   if (r->role != HOLT_RAFT_LEADER) r->trip_ms = 0;
   if (!p || p->state != PROGRESS_REPLICATE) return;
   holt__raft_probe(r, p);
-  /* The member may have more than it has acknowledged. Only its refusal justifies a snapshot. */
-  if (p->next <= r->log.base_index) p->next = r->log.base_index + 1;
+  /* Before its first acknowledgement, only a member's refusal shows that it needs a snapshot. */
+  if (p->match == 0) p->next = r->log.base_index + 1;
 }
 
 /* Answers to the heartbeats so far say nothing about what was lost. */
