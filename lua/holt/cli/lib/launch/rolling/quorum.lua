@@ -213,7 +213,7 @@ function M.return_problem(node, status, before)
     if peer then
       return ("%s; its link to %s: %s"):format(status.unready, peer.name or peer.address, peer.problem)
     end
-    return status.unready
+    return status.unready --[[@as string]]
   elseif not (before and as_member(status)) then
     return nil
   end
