@@ -28,7 +28,8 @@ void holt_raft_driver_init(struct holt_raft_driver *driver, struct holt_raft *ra
   struct holt_raft_status status;
   holt_raft_status(raft, &status);
   driver->replay_to = status.first - 1;
-  if (driver->replay_to > applied) driver->apply_left = 0; /* The caller first finishes its start. */
+  /* Apply nothing before the next turn: no snapshot may begin while the start reads the data directory. */
+  if (driver->replay_to > applied) driver->apply_left = 0;
 }
 
 static void drop_held(struct holt_raft_driver *d) {
@@ -172,7 +173,7 @@ static int step(struct holt_raft_driver *d, const struct holt_raft_event *event)
 
 enum { HOLT__APPLY_BYTES = 512 };
 
-/* NULL: the driver has stopped. */
+/* Returns NULL, and sets `fatal`, if the entry cannot be read. */
 static const struct holt_raft_entry *next_to_apply(struct holt_raft_driver *d) {
   uint64_t index = d->applied + 1;
   bool is_on_disk = index <= d->replay_to;

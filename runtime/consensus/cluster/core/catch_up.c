@@ -41,8 +41,9 @@ void holt__catch_up_check(struct holt_cluster *c) {
     progress->settling_as = c->self;
     progress->settle_at = c->driver.apply_to;
   }
-  if (is_alone || (progress->settling_as == c->self && c->machine.applied >= progress->settle_at))
-    holt__catch_up_finish(c);
+  bool has_applied_own_log = c->machine.applied >= c->driver.apply_to;
+  bool has_settled = progress->settling_as == c->self && c->machine.applied >= progress->settle_at;
+  if (has_settled || (is_alone && has_applied_own_log)) holt__catch_up_finish(c);
 }
 
 void holt__catch_up_resume(struct holt_cluster *c, const struct holt_raft_restore *restore) {

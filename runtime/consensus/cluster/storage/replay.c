@@ -3,7 +3,8 @@
  *
  * - The start scans the front for what the member must know at once: its peers, and the cluster's version.
  * - The driver then applies it, a slice in each turn of the loop. Meanwhile the member votes and answers.
- * - No snapshot is taken meanwhile, so the front stays on the disk. One from the leader ends the replay.
+ * - No snapshot is taken meanwhile, so the front stays on the disk.
+ * - A snapshot received from the leader ends the replay.
  * - If a later read fails, the member stops taking part. */
 #include <stdlib.h>
 

@@ -4,6 +4,7 @@
 #include "clusters.h"
 #include "consensus/cluster/agreed.h"
 #include "consensus/cluster/storage/storage_impl.h"
+#include "env/env_impl.h"
 #include "env/sim_disk.h"
 
 static struct room *three_members(uint64_t seed, uint32_t block_bytes, uint64_t snapshot_entries) {
@@ -289,6 +290,26 @@ static void a_restarted_follower_is_not_ready_by_what_it_has_replayed(void **sta
   }
 }
 
+static void a_member_without_a_quorum_is_read_only_after_its_replay(void **state) {
+  (void)state;
+  struct room *room = three_members(4, 0, 0);
+  set_some(room, 0, 100);
+  holt_sim_run(room->sim, 5000);
+  for (int i = 0; i < 3; i++) kill_one(room, i);
+  holt_sim_run(room->sim, 100);
+  room->tail_bytes = TAIL_BYTES;
+  start(room, 0, 3);
+  struct holt_cluster *c = cluster_of(room, 0);
+  c->env->is_held = true; /* Nothing is applied meanwhile, as in a replay that takes long. */
+  holt_sim_run(room->sim, 10000);
+  assert_false(holt__catch_up_is_done(c));
+  c->env->is_held = false;
+  holt_sim_run(room->sim, 1000);
+  assert_true(holt__catch_up_is_done(c));
+  assert_string_equal(get(room, 0, "k99"), "v99");
+  room_free(room);
+}
+
 static void a_newcomer_gets_a_state_that_is_frozen_only_for_it(void **state) {
   (void)state;
   struct room *room = restarted_with_long_log();
@@ -330,6 +351,7 @@ int main(void) {
       cmocka_unit_test(replayed_entries_count_toward_the_next_snapshot),
       cmocka_unit_test(a_log_that_vanishes_during_the_replay_stops_the_member),
       cmocka_unit_test(a_restarted_follower_is_not_ready_by_what_it_has_replayed),
+      cmocka_unit_test(a_member_without_a_quorum_is_read_only_after_its_replay),
       cmocka_unit_test(a_newcomer_gets_a_state_that_is_frozen_only_for_it),
       cmocka_unit_test(a_log_that_got_no_memory_is_shortened_once),
   };
