@@ -89,6 +89,17 @@ describe("shared objects that are carried away", function()
     end
   end)
 
+  it("do not include the claims of owners, which would displace those of the other cluster", function()
+    local a = start("a", 1)
+    a:eval([[assert(node:map("rooms"):set("lobby", true) and node:map("holt.owners.rooms"):set(1, "offer"))]])
+    local code, text, said = on(a, "export")
+    assert.equal(0, code, said)
+    assert.matches('"object":"rooms"', text, 1, true)
+    assert.not_matches("holt.owners", text, 1, true)
+    assert.matches("map 'holt.owners.rooms' is left out", said, 1, true)
+    assert.matches('"object":"holt.owners.rooms"', select(2, on(a, "export", "holt.owners.rooms")), 1, true)
+  end)
+
   it("fill steps as large as the log takes, while the node answers others #slow", function()
     local a, count = start("a", 1), 20000
     a:eval("assert(node:ready(600))")

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local export_runs = require("holt.cli.lib.transfer.export_runs")
 local field = require("holt.cli.lib.transfer.entries.field")
 local lists = require("holt.util.lists")
+local register = require("holt.owners.register")
 local store = require("holt.workflow.store")
 local term = require("holt.cli.lib.term")
 local transfer = require("holt.cli.lib.transfer")
@@ -188,7 +189,9 @@ local function run(carrier, names, path)
   end or to_stdout
   local exported, needed = lists.set(lists.pluck(chosen, "name")), {}
   for _, found in ipairs(chosen) do
-    if field.OPTIONS[found.kind] then
+    if not names[1] and found.name:sub(1, #register.PREFIX) == register.PREFIX then
+      term.say("export: map '%s' is left out: the claims of owners are valid only in their own cluster", found.name)
+    elseif field.OPTIONS[found.kind] then
       export_one(carrier, found, write, exported, needed)
     else
       term.say("export: %s '%s' is left out: %s", found.kind, found.name, ELSEWHERE[found.kind] or "its kind is unknown to this release")
