@@ -74,6 +74,24 @@ describe("a client with rules", function()
     panel:wait_for("is_put")
   end)
 
+  it("hands its keys over while new rules forbid it to serve #slow", function()
+    keys("init")
+    local own = [[node:map("rooms"):own(function(_, owner) owner:serve(function() return node.name end) end, { ttl = 3 })]]
+    local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }
+    local panel = start("panel", hub, own, keys("issue", "panel", "use shop", "write >", "serve >"))
+    hub:eval(own)
+    hub:eval("for key = 1, 20 do assert(node:map('rooms'):set(key, true)) end")
+    panel:wait_for("node:status().owners[1].keys > 0")
+    keys("renew", "panel", "use shop", "write >")
+    panel:wait_output("may not serve '_holt.owners.rooms[^\n]*hands its keys over")
+    hub:wait_for("node:status().owners[1].keys == 20")
+    keys("renew", "panel", "use shop", "write >", "serve >")
+    hub:wait_for([[
+      for key = 1, 20 do
+        if node:map("rooms"):call(key) == "panel" then return true end
+      end]])
+  end)
+
   it("subscribes and publishes without a warning, and leaves the subscription of a live namesake alone", function()
     keys("init")
     local m1 = test.start { name = "m1", script = MEMBER, args = { "2" }, flags = { keys("issue", "m1") } }

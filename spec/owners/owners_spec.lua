@@ -76,6 +76,13 @@ describe("the owner of a key", function()
     end
   end)
 
+  scenario("that never serves is not blamed on the cluster", { clients = 1, warns = true }, function(s)
+    s:eval("n1", "rooms:own(function() end)")
+    for _ = 1, 10 do
+      assert.is_nil((s:eval("c1", "assert(select(2, rooms:call(1, nil, { timeout = 1 }))).cause")))
+    end
+  end)
+
   scenario("moves and answers while the quota is exceeded, and leases last", { clients = 2, owners = "c", keys = 20 }, function(s)
     s:eval("c1", "assert(counts:set('seat', 1, { lease = node }))")
     s:eval("n1", [[
@@ -258,7 +265,26 @@ describe("the owners of a map", function()
       end)
   end
 
-  scenario("never run a key twice when a node is cut off and returns", { clients = 2, owners = "c", keys = 20 }, function(s)
+  scenario("let other tasks run while thousands start, and start a called key first", { keys = 2000 }, function(s)
+    local starts_at_answers = s:eval("n1", function()
+      local function call_some()
+        local counts = {}
+        for key = 1, 5 do counts[key] = assert(rooms:call(key)) end
+        return counts
+      end
+      rooms:own(function(_, owner)
+        starts = starts + 1
+        seen = seen or holt.go(call_some)
+        owner:serve(function() return starts end)
+      end)
+      holt.sleep(2)
+      return select(2, assert(seen:join()))
+    end)
+    assert.is_true(starts_at_answers[5] < 500, starts_at_answers[5])
+    assert.equal(2000, s:eval("n1", "starts"))
+  end)
+
+  scenario("never run a key twice when a node is cut off and returns", { clients = 2, owners = "c", keys = 20, warns = true }, function(s)
     s:always("one activation", function()
       local both = s:each("running or {}")
       for key in pairs(both.c1) do
@@ -270,6 +296,8 @@ describe("the owners of a map", function()
     s:wait_until("c2 has all", function() return s:eval("c2", "node:status().owners[1].keys == 20") end)
     s:heal()
     s:wait_until("c1 has some", function() return s:eval("c1", "next(running)") end)
+    assert.matches("has not renewed its share within the ttl of 4 s", s:output("c1"), 1, true)
+    assert.not_matches("warning[^\n]* own", s:output("c2"))
   end)
 
   scenario("hand over when they or their map are closed", { clients = 1, owners = ".", keys = 20 }, function(s)

@@ -73,7 +73,7 @@ end
 ---@return any ...
 local function ask(map, key, encoded_key, request, deadline, is_retry)
   if not is_retry and map.node.backend.reads_locally and not core.object_item(map[1], key) then
-    return nil, register.NOT_TAKEN -- A member may know of a removal before the owner does.
+    return nil, register.NOT_TAKEN -- This replica lacks the key. `conclude` confirms that with a linearizable read.
   end
   local subject, err = find_subject(map, encoded_key, deadline, is_retry)
   if subject then
@@ -109,10 +109,14 @@ local function conclude(map, key, encoded_key, request, deadline, pauses, ...)
   if not entry and not errors.is_transient(read_err) then
     return fail_unsent(read_err or errors.new("not_found", ("map:call: map '%s' has no key '%s'"):format(map.name, key)))
   end
+  local cause = errors.is(err) and err or read_err
+  if pauses and errors.has_code(cause, "timeout") then -- A late attempt has too little time, even in a healthy cluster.
+    cause = nil
+  end
   pauses = pauses or backoff.new(RETRY_MIN, RETRY_MAX)
   if not pauses:sleep(deadline) then
     local text = ("map:call: '%s' in map '%s' has no owner that serves, or earlier calls have kept it busy"):format(key, map.name)
-    return fail_unsent(errors.new("no_responder", text, { cause = errors.is(err) and err or read_err }))
+    return fail_unsent(errors.new("no_responder", text, { cause = cause }))
   end
   return conclude(map, key, encoded_key, request, deadline, pauses, ask(map, key, encoded_key, request, deadline, true))
 end

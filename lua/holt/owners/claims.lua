@@ -36,7 +36,9 @@ end
 function M.renew(host)
   host.changed:wait_until(function() return host.has_keys end) -- A node that cannot read the map must not take a share.
   while true do
+    host:follow_rules()
     local sent_at = core.now()
+    local cluster_id = core.cluster_id(host.node)
     local ttl = prepare_ttl(host)
     host.has_offer = write_offer(host, ttl)
     if not host.has_offer or not host:is_held() then
@@ -44,6 +46,7 @@ function M.renew(host)
     end
     if host.has_offer then
       host.held_until = sent_at + math.min(ttl, host.ttl)
+      host.cluster_id = cluster_id
       host.changed:wake_all()
       host.changed:wait_until(function() return host.ttl ~= ttl or not host:is_held() end, sent_at + ttl / RENEWALS)
     else
@@ -92,7 +95,7 @@ local function plan_moves(host, entries)
   local moves = {}
   for number, partition in ipairs(host.partitions) do
     local claim = entries[number] or {}
-    local is_wanted = assigned[number] == id and host.registration ~= nil
+    local is_wanted = assigned[number] == id and host:wants_keys()
     if partition.revision ~= claim.revision then
       host:lose_partition(partition)
     elseif not is_wanted then
@@ -111,7 +114,7 @@ local function balance_once(host)
   local entries = read_register(host)
   local moves = plan_moves(host, entries)
   local offer = entries[host:offer_id()]
-  local offered_name = host.registration ~= nil and host.node.name
+  local offered_name = host:wants_keys() and host.node.name
   if not offer or (not moves[1] and offer.value == offered_name) then
     return
   end

@@ -89,7 +89,7 @@ local OWNER = scope.kind({
     self.host, self.start_error = hosts.of(self.map)
     if self.host then
       self.host:attach(self)
-    elseif self.entry then -- A reload starts it, so `own` has returned already.
+    elseif self.entry then -- In a reload this runs after `map:own` has returned, so the error goes into the reload's notes.
       table.insert(self.entry.scope.notes, ("map '%s' has no owners here: %s"):format(self.map.name, self.start_error))
     end
   end,
@@ -121,6 +121,11 @@ function Owners:close(opts)
     return errors.fail("timeout", ("map '%s': the hand-over has not ended within %g s; it continues"):format(self.map.name, timeout))
   end
   return was_open
+end
+
+---@return string
+function Owners:__tostring()
+  return ("owners of map '%s'"):format(self.map.name)
 end
 
 Owners.__close = closing.metamethod(Owners.close)

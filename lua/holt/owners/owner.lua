@@ -51,7 +51,7 @@ Owner.__name = "holt.owner"
 ---@param self holt.Activation
 ---@return boolean
 local function is_held(self)
-  return self.state ~= "canceled" and core.now() < self.host.held_until
+  return self.state ~= "canceled" and self.host:is_held()
 end
 
 ---@param self holt.Activation

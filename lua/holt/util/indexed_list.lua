@@ -24,7 +24,7 @@ function M.new(index)
   return setmetatable({ count = 0, index = index, by = index and {}, before = { [ENDS] = ENDS }, after = { [ENDS] = ENDS } }, List)
 end
 
----@param item table
+---@param item any
 function List:add(item)
   local last, index = self.before[ENDS], self.index
   self.after[last], self.after[item], self.before[item], self.before[ENDS] = item, ENDS, last, item
@@ -36,13 +36,13 @@ function List:add(item)
   end
 end
 
----@param item table
+---@param item any
 ---@return boolean
 function List:has(item)
   return self.after[item] ~= nil
 end
 
----@param item table|nil
+---@param item any
 ---@return boolean was_there
 function List:remove(item)
   local before, after = self.before[item], self.after[item]
