@@ -26,6 +26,7 @@ local closing = {} -- luacheck: ignore 241
 ---@field loops table<thread, holt.WatchLoop>
 ---@field began? integer It returns the changes after this revision. It is absent while an outage delays the first listing.
 ---@field era integer That of its revisions: see core.client_era.
+---@field cluster_id? integer The cluster that its revisions come from. A restore from a backup changes the id, but not the era.
 ---@field unfetched integer The wanted changes after `next`, up to the revision `counted_upto`.
 ---@field ends_with_loop? boolean It was opened in the head of a `for` loop.
 ---@field is_replaced? boolean Its task has gone on to a newer watch from the same line.
@@ -354,6 +355,7 @@ function M.new(map, opts)
   local self = setmetatable({
     map = map,
     era = core.client_era(map.node),
+    cluster_id = core.cluster_id(map.node),
     prefix = opts.prefix,
     has_looked = not opts.since,
     timeout = opts.timeout,

@@ -102,7 +102,10 @@ static void change_cluster(struct holt_client *c, uint64_t id) {
       holt_link_name(c->channel.link), c->name);
   holt_cluster_tell_error(c->end.cluster, HOLT_CLUSTER_ERROR, &err);
   holt__history_forget(c);
-  if (!holt_cluster_ids_are_related(id, c->cluster_id)) holt__history_begin_era(c);
+  if (holt_cluster_ids_are_related(id, c->cluster_id))
+    holt__questions_end_passive(c, HOLT_EBUSY); /* A watch must not wait on at a revision from before. */
+  else
+    holt__history_begin_era(c);
   if (!is_back && (!is_foreign || c->home_id != 0)) return;
   c->home_id = is_back ? 0 : c->cluster_id;
   holt__dialer_mark_home(&c->dialer, !is_back);

@@ -70,18 +70,33 @@ function Polls:poll(watch, seconds)
   return poll.list, poll.upto
 end
 
----The cluster has gone back, so the revision of a watch means nothing any more: it lists the entries again, or raises `compacted`.
+---Whether the cluster was restored or replaced since the watch has last read from it.
+---@param watch table
+---@return boolean
+local function has_other_history(watch)
+  local node = watch.map.node
+  local cluster_id = core.cluster_id(node) or watch.cluster_id
+  watch.cluster_id = watch.cluster_id or cluster_id
+  return watch.cluster_id ~= cluster_id or watch.era ~= core.client_era(node)
+end
+
+---The revision of the watch belongs to another history: it lists the entries again, or raises `compacted`.
 ---@param box holt.Box
 ---@param watch table
----@param era integer
-local function begin_era(box, watch, era)
+local function begin_history(box, watch)
+  local era = core.client_era(watch.map.node)
+  local cluster_id = core.cluster_id(watch.map.node)
   local ok, err = pcall(function()
     local _, present = must(core.object_past(box))
-    watch.known = nil
+    if watch.era ~= era then -- Revisions repeat, so they do not show which entries differ.
+      watch.known = nil
+    end
     watches.take(watch, false, present)
   end)
   if ok then
-    watch.era, watch.has_looked = era, true
+    watch.era = era
+    watch.cluster_id = cluster_id
+    watch.has_looked = true
   elseif errors.is_transient(err, "closed") then
     core.sleep(PAUSE)
   else
@@ -93,14 +108,14 @@ end
 ---@param watch table
 ---@param seconds number
 function Polls:advance(watch, seconds)
-  local since, era = watch.next, core.client_era(watch.map.node)
-  if watch.era ~= era then
-    return begin_era(self.box, watch, era)
+  if has_other_history(watch) then
+    return begin_history(self.box, watch)
   end
+  local since = watch.next
   local list, upto = self:poll(watch, watch.is_ahead and math.min(seconds, watches.CATCH_UP) or seconds)
   if upto == nil or watch.is_over or watch.map.closed or watch.next ~= since then -- or another task has read on
     return
-  elseif core.client_era(watch.map.node) ~= era then -- The answer may be about another history.
+  elseif has_other_history(watch) then -- The answer may be about either history.
     return
   end
   local ok, err = pcall(watches.take, watch, list, upto)
