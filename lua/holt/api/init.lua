@@ -31,7 +31,7 @@ local M = {}
 ---@field route? string Method and path.
 ---@field query_route? string A second route, which has the key in the query: a path cannot carry every key.
 ---@field method? string At the control socket, `"op": "object"` with this `method` runs it.
----@field newer_method? string A third name, for a field that came after `new_method`.
+---@field newer_method? string A third name of `method`. A verb sends it with `max_jobs`, so that nodes before 0.8 refuse.
 ---@field new_method? string A second name of `method`. A verb sends it with a field that older nodes would ignore, so they refuse.
 ---@field result? string The field of the answer that the method gives. Default: the whole answer.
 ---@field verb? string The words and arguments of the verb that sends the method.

@@ -257,7 +257,8 @@ end
 ---@return integer? replaces The jobs of a queue that has been in use.
 local function try(carrier, of, sample)
   local ok, answer = send(carrier, "try", of, sample.item)
-  local may_go_without = not (sample.needs and sample.needs.name == "max_jobs") -- An older form would lose the other options too.
+  -- For `max_jobs`, falling back to an older format would also drop the queue's other options.
+  local may_go_without = not (sample.needs and sample.needs.name == "max_jobs")
   while ok and answer.code == "wrong_version" do
     if of.version == 2 or not may_go_without then
       break

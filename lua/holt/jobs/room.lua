@@ -70,7 +70,7 @@ local function pass_turn(turns)
   end
 end
 
----Beyond its deadline a put only waits for earlier puts that are in flight, since the queue may have room for all of them.
+---After its deadline, a put still waits for earlier puts in flight, since the queue may have room for all. It fails once one is refused.
 ---@param turns holt.PutTurns
 ---@param deadline number
 ---@return holt.Error|nil err Nil: the task has the turn.

@@ -89,7 +89,7 @@ function M.export_entries(handle, result)
   elseif about.marks == 0 and not default and not about.leased then
     return
   end
-  if about.leased then -- Only the view leaves them out.
+  if about.leased then -- The result includes leased entries, so it is rebuilt from the view, which omits them.
     result.leased = about.leased
     result.entries = {}
   end

@@ -168,7 +168,8 @@ static bool is_consistent(const struct holt__command_view *view) {
   return true;
 }
 
-/* A bound's refusal has the object's index plus one, its name, and `never_fits` u8. The quota's has 0. */
+/* A refusal by `max_jobs` carries the queue's index plus one, its name, and `never_fits` as u8.
+ * A refusal by the quota has the index 0. */
 static bool check_bounds(struct holt__run *run, struct holt__command_view *view) {
   for (uint32_t i = 0; i < view->object_count; i++) {
     /* `resolve` has set it. NOLINTNEXTLINE(clang-analyzer-core.uninitialized.Assign) */

@@ -12,7 +12,7 @@ struct forecast {
   const struct holt_object *queue; /* NULL once the command has emptied it. */
   uint64_t job_count;
   uint64_t added_count;
-  struct holt_map ended;    /* The numbers of the jobs that have left, plus one. */
+  struct holt_map ended;    /* The jobs that this command removes, keyed by their number plus one. */
   struct holt_map new_ids;  /* The hashes of the ids that were put. */
   struct holt_cursor ready; /* It stands before the job of the next pop. */
   bool is_import;
