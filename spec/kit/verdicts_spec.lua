@@ -64,6 +64,13 @@ describe("a test run", function()
     end
   end)
 
+  it("ignores an option whose value is empty", function()
+    local specs = 'it("good", function() end) it("bad", function() error("wrong") end)'
+    local code, report = holt_test(specs, "-o", "TAP", "--filter-out", "", "--exclude-tags", "", "--filter", "", "--tags", "")
+    assert.equal(1, code)
+    REPORTS.TAP(report)
+  end)
+
   it("finds specs in the directory of -C, and in a list with commas", function()
     test.write("shop/spec/a_spec.lua", 'it("one", function() end)')
     test.write("shop/spec/b_spec.lua", 'it("two", function() end)')

@@ -154,9 +154,7 @@ local function command_of(lua, code, values, paths, rest)
   for _, flag in ipairs(PASSED) do
     local given = values[flag[1]:gsub("-", "_")]
     for _, value in ipairs(type(given) == "table" and given or { given }) do
-      if value == "" then -- busted misreads `--filter=`, and would run no spec.
-        command = lists.joined(command, { "--" .. flag[1], "" })
-      else
+      if value ~= "" then -- An unset variable of a shell gives an empty value, with which busted may skip every spec.
         command[#command + 1] = "--" .. flag[1] .. (flag.value and "=" .. value or "")
       end
     end
