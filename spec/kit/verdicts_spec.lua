@@ -71,6 +71,18 @@ describe("a test run", function()
     REPORTS.TAP(report)
   end)
 
+  it("exits with 2 without a directory of specs, unless an option of busted may name others", function()
+    local function exit_code(...)
+      return (finish(test.holt { directory = test.folder(), "test", "--", ... }))
+    end
+    test.write("a_spec.lua", 'it("one", function() end)')
+    test.write("settings.lua", 'return { default = { ROOT = { "a_spec.lua" } } }')
+    assert.equal(2, exit_code("--verbose"))
+    assert.equal(2, exit_code("--filter", "one"))
+    assert.equal(0, exit_code("a_spec.lua"))
+    assert.equal(0, exit_code("--config-file=settings.lua"))
+  end)
+
   it("finds specs in the directory of -C, and in a list with commas", function()
     test.write("shop/spec/a_spec.lua", 'it("one", function() end)')
     test.write("shop/spec/b_spec.lua", 'it("two", function() end)')

@@ -195,6 +195,16 @@ local function changes_directory(rest)
   return lists.any(rest, function(word) return word:find("^%-%a*C") or word:find("^%-%-directory") end)
 end
 
+-- Whether a word among the options of busted may say where the specs are: it is a path, or chooses a configuration file.
+---@param word string
+---@return boolean
+local function may_locate_specs(word)
+  if word:find("^%-%a*f") or word:find("^%-%-config%-file") then
+    return true
+  end
+  return exists(word:match("^[^,]*"))
+end
+
 ---@param paths string[] busted splits each at its commas.
 ---@param rest string[] These options may name specs or a configuration file.
 local function check_paths(paths, rest)
@@ -208,7 +218,8 @@ local function check_paths(paths, rest)
       end
     end
   end
-  if #paths + #rest == 0 and not exists("spec") and not exists(".busted") then
+  local is_located = #paths > 0 or lists.any(rest, may_locate_specs)
+  if not is_located and not exists("spec") and not exists(".busted") then
     term.stop(2, "there is no directory spec here; give the path of your specs, or start with: holt new NAME")
   end
 end
