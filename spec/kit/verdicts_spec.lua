@@ -83,6 +83,27 @@ describe("a test run", function()
     assert.equal(0, exit_code("--config-file=settings.lua"))
   end)
 
+  it("does not keep the callback of an ended task or timer alive", function()
+    local code, _, output = holt_test(KIT .. [[
+      local callbacks = setmetatable({}, { __mode = "k" })
+      local function new_callback()
+        local data = {}
+        local function callback() return #data end
+        callbacks[callback] = true
+        return callback
+      end
+      it("frees", function()
+        holt.go(new_callback()):join()
+        holt.after(60, new_callback()):cancel()
+        test.wait_until("they are collected", function()
+          collectgarbage()
+          return next(callbacks) == nil
+        end)
+      end)
+    ]])
+    assert.equal(0, code, output)
+  end)
+
   it("finds specs in the directory of -C, and in a list with commas", function()
     test.write("shop/spec/a_spec.lua", 'it("one", function() end)')
     test.write("shop/spec/b_spec.lua", 'it("two", function() end)')

@@ -11,11 +11,13 @@ local LOOK = 0.01 -- seconds between two counts of what is left
 
 local PATIENCE = waiting.scaled(2) -- seconds; closing takes a few turns of the loop
 
+local WEAK_VALUES = { __mode = "v" }
+
 -- --- Tasks and timers -------------------------------------------------------------------------------------------
 
 ---@class holt.test.Origin
 ---@field name string The kind, and the line that began it.
----@field callback any
+---@field callback? any It is held weakly, so that the data of an ended task or timer can be collected.
 ---@field is_from_task boolean A task or a callback began it, and not the body of a spec or hook.
 
 -- Those that specs began and that have not ended.
@@ -41,7 +43,8 @@ local function watch(module, name, what, callback_index)
   module[name] = function(...)
     local made = begin(...)
     local _, is_main = coroutine.running()
-    begun[made] = { name = ("%s of %s"):format(what, caller()), callback = (select(callback_index, ...)), is_from_task = not is_main }
+    local origin = { name = ("%s of %s"):format(what, caller()), callback = (select(callback_index, ...)), is_from_task = not is_main }
+    begun[made] = setmetatable(origin, WEAK_VALUES)
     return made
   end
 end
@@ -79,10 +82,12 @@ end
 ---@param old holt.test.Origin
 ---@return boolean
 local function renews(new, old)
-  return new.is_from_task and (new.name == old.name or new.callback == old.callback)
+  local has_same_callback = old.callback ~= nil and new.callback == old.callback
+  return new.is_from_task and (new.name == old.name or has_same_callback)
 end
 
--- The names of the tasks and timers that are new. Each one that has ended may have one successor.
+-- The names of the tasks and timers that run now and did not run before. One that only renews an earlier task or timer, which has
+-- ended since, is not listed. Each ended one excuses at most one new one.
 ---@param before table<table, holt.test.Origin>
 ---@param now table<table, holt.test.Origin>
 ---@return table<string, boolean>
