@@ -113,6 +113,24 @@ describe("the wait of test.up for the log", function()
     assert.same({}, states)
   end)
 
+  it("gives each request only the time that remains", function()
+    local timeouts = {}
+    local member = {}
+    function member.status(_, opts)
+      table.insert(timeouts, opts.timeout)
+      return nil, "it does not answer"
+    end
+    local function is_starting(time_left)
+      table.insert(timeouts, time_left())
+      return false
+    end
+    require("holt.test.settle").wait_quiet_log(function() return { member, member } end, is_starting, 0.5)
+    assert.is_true(#timeouts >= 3)
+    for i, timeout in ipairs(timeouts) do
+      assert.is_true(timeout > 0 and timeout <= (timeouts[i - 1] or 0.501))
+    end
+  end)
+
   it("ends although the scripts write without a pause #slow", function()
     local script = test.write("writer.lua", [[
       local holt = require "holt"

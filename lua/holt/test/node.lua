@@ -134,9 +134,10 @@ end
 
 ---Whether the node answers, and its script has not yet started.
 ---@param self holt.test.Node
+---@param timeout? number
 ---@return boolean
-function M.is_starting(self)
-  local status = self:request({ op = "status" })
+function M.is_starting(self, timeout)
+  local status = self:request({ op = "status" }, timeout)
   return status ~= nil and status.started == false
 end
 

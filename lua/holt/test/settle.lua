@@ -11,10 +11,11 @@ local M = {}
 
 local QUIET_TIMEOUT = 2 -- seconds that a start waits for a quiet log
 local STARTING_QUIET = 0.1 -- seconds without an entry that make a log quiet while the top level of a script still runs
+local TIMEOUT_MIN = 0.001 -- seconds for a request that is sent after the deadline
 
 ---@class holt.test.Place A node as it is looked at: one of the kit, or one of the process of the spec.
 ---@field name string
----@field status fun(self: table): table|nil, string?
+---@field status fun(self: table, opts?: { timeout: number }): table|nil, string?
 ---@field ask_member fun(self: table) A client asks any question. An idle client hears of new entries only with a reply.
 ---@field handler_records fun(self: table): holt.HandlerFigures[]
 ---@field wants? string[] Names of the nodes that it dials.
@@ -221,13 +222,14 @@ local function look(places, part, seen, goals)
   return problem, ("%d %d"):format(sum(statuses, "emitted"), sum(statuses, "received"))
 end
 
--- How far the logs are, over all members that have a leader.
+-- The number of log entries and of applied entries, each summed over all members that answer in time and have a leader.
 ---@param places holt.test.Place[]
+---@param time_left fun(): number
 ---@return { entry_count: integer, applied_count: integer }
-local function log_totals(places)
+local function log_totals(places, time_left)
   local totals = { entry_count = 0, applied_count = 0 }
   for _, place in ipairs(places) do
-    local status = place:status() or {}
+    local status = place:status({ timeout = time_left() }) or {}
     local cluster = status.cluster or {}
     if (cluster.leader or "") ~= "" and not is_client(status) then
       totals.entry_count = totals.entry_count + cluster.last
@@ -239,21 +241,26 @@ end
 
 ---Give scripts time to store their seed data. This wait never fails, because a script may write for ever.
 ---@param places fun(): holt.test.Place[]
----@param is_starting fun(): boolean Whether the top level of a script still runs.
+---@param is_starting fun(time_left: fun(): number): boolean Whether the top level of a script still runs.
 ---@param timeout? number
 function M.wait_quiet_log(places, is_starting, timeout)
+  timeout = math.min(waiting.scaled(QUIET_TIMEOUT), timeout or math.huge)
+  local deadline = core.now() + timeout
+  local function time_left() -- It is the timeout of each request, since a node that blocks does not answer.
+    return math.max(TIMEOUT_MIN, deadline - core.now())
+  end
   local entry_count, changed_at
   waiting.until_or_deadline(function()
     local asked_at = core.now()
-    local quiet_time = is_starting() and STARTING_QUIET or 0
-    local totals = log_totals(places())
+    local quiet_time = is_starting(time_left) and STARTING_QUIET or 0
+    local totals = log_totals(places(), time_left)
     if totals.entry_count ~= entry_count or totals.applied_count < entry_count then
       entry_count = totals.entry_count
       changed_at = core.now()
       return false
     end
     return asked_at - changed_at >= quiet_time
-  end, math.min(waiting.scaled(QUIET_TIMEOUT), timeout or math.huge))
+  end, timeout)
 end
 
 ---Wait until all is at rest.

@@ -316,7 +316,10 @@ function M.up(what, given)
   end
   local has_log = settle.wait(M.running, given.timeout, "start")
   if has_log then
-    settle.wait_quiet_log(M.running, function() return lists.any(list, node.is_starting) end, given.timeout)
+    local function is_starting(time_left)
+      return lists.any(list, function(one) return node.is_starting(one, time_left()) end)
+    end
+    settle.wait_quiet_log(M.running, is_starting, given.timeout)
   end
   return group.new(list)
 end
