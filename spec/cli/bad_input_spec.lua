@@ -53,6 +53,12 @@ describe("bad input", function()
       assert.matches("option%.lua:1: holt%.node: unknown option 'listn', did you mean 'listen'%? There are: [%l_, ]+$", said)
     end)
 
+    it("a flag of other tools is told with holt's name for it", function()
+      local code, said = run("x.lua", "--port", "1")
+      assert.equal(2, code)
+      assert.matches("unknown option --port, did you mean --listen?", said, 1, true)
+    end)
+
     it("an unknown flag, verb or value is told with exit code 2", function()
       local code, said = run("x.lua", "--lissten", ":1")
       assert.same({ 2, "holt: run: unknown option --lissten, did you mean --listen?" }, { code, said:match("^(.*) There are: ") })

@@ -61,6 +61,16 @@ function M.key(flag)
   return flag.key or (flag[1]:gsub("-", "_"))
 end
 
+local SHORT_NAME = 3 -- letters; two edits turn such a name into almost any other
+
+-- Whether `near` resembles `name` only because that is short. The synonyms of `options.nearest` are longer, so they pass.
+---@param name string
+---@param near string
+---@return boolean
+local function is_near_by_chance(name, near)
+  return #name <= SHORT_NAME and options.distance(name:lower(), near) > #name // 2
+end
+
 local function unknown(verb, shown, name)
   local names = lists.joined(lists.pluck(M.shown_flags(verb), 1), { "help" })
   local near = options.nearest(name, names)
@@ -69,7 +79,7 @@ local function unknown(verb, shown, name)
   if verb.verbs then
     all = ("%s; further options belong to a subcommand: %s (see the --help of each)"):format(all, table.concat(verb.verbs, ", "))
   end
-  if near and options.distance(name:lower(), near) <= #name // 2 then -- Two edits turn a short word into any other.
+  if near and not is_near_by_chance(name, near) then
     return ("unknown option %s, did you mean --%s? There are: %s"):format(shown, near, all)
   end
   return ("unknown option %s (see: holt %s --help); there are: %s"):format(shown, verb.name, all)
