@@ -12,7 +12,7 @@ local targets = require("holt.backend.client.target")
 
 local M = {
   serves_when_opened = false, -- A client that only publishes needs no permission to serve.
-  serves_former_ids = false, -- A client can briefly be subscribed under its former id, too: see `subscribed`.
+  serves_former_ids = false, -- A client can briefly be subscribed under two ids (see `subscribed`). Serving both would duplicate events.
   emitter_sender = function()
     return require("holt.emitter.client.rounds")
   end,

@@ -52,7 +52,7 @@ local function new_pool(node)
     bytes_max = limit, -- It exceeds `limit` while nodes that answer need more room.
     turns = wait_queue.new(), -- The send queues whose first waiter lacks only room in the pool.
     waiting = 0, -- This many senders wait.
-    waited = 0.0, -- The pool's clock had this value at the time `waited_at`.
+    waited = 0.0, -- The pool's clock: the total seconds for which any sender had waited, as of the time `waited_at`.
     waited_at = 0.0,
     next_scan_at = 0.0, -- Until the pool's clock gets here, no sender looks for a node to leave out (room.lua).
     unpaced_bytes = 0, -- The bytes sent since the last pacing check, counted for each receiver.
@@ -77,7 +77,7 @@ function M.of(node, id)
     subject = M.SUBJECT:format(id),
     pool = assert(node._send_pool),
     bytes = 0,
-    bytes_max = BYTES_MAX, -- It is 0 while the node is left out (room.lua). An empty queue has room for any request.
+    bytes_max = BYTES_MAX, -- It is 0 while the node is treated as stalled. It then gets one call at a time: an empty queue has room.
     waiters = wait_queue.new(), -- Each waits for room, and has a `receiver`, a `request` and a `deadline`.
     has_turn = false, -- The queue is in the pool's `turns`.
     replies = 0,
@@ -88,7 +88,7 @@ function M.of(node, id)
     progress = wait_queue.new(), -- It is woken when `events_settled` rises.
     progress_at = 0.0, -- At this time a call was last answered, or one of `notify` last failed.
     last_post = 0, -- This is the number of the latest answered call of `notify`.
-    last_arrival = 0, -- The reply to that call had this `arrival`.
+    last_arrival = 0, -- This is the receiver's sequence number in the reply to that call. It detects reordering.
     batch = false, ---@type holt.Batch|false It has not been sent yet.
     probe = false, ---@type holt.EmitterRequest|false See compat_0_4.lua.
     backlog = false, ---@type holt.WaitQueue|false Its entries are like `waiters`, but they have room and wait for the probe.

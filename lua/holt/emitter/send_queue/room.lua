@@ -4,7 +4,7 @@
 -- - `notify` does not wait for a silent node.
 -- - All send queues together stay full: a *roll call* tells the nodes that are absent from those whose subscribers are slow.
 -- - The absent node that holds most is then *left out*: its calls end with `stalled`, and it gets one call at a time until it answers.
--- - That makes no room: the limit rises for a while, so that nodes which answer lose nothing.
+-- - If the pool is still full after that, its limit rises until it has drained, so that nodes which answer lose no events.
 -- @module holt.emitter.send_queue.room
 local core = require("holt.core")
 local defer = require("holt.util.defer")
@@ -86,7 +86,7 @@ local function call_roll(pool, waiter, deadline)
   end
 end
 
----The waiters of one request. Closing it takes those that are left out of their queues.
+---The waiters of one request, one for each node without room. Closing it removes those that still wait from their queues.
 ---@class holt.RoomWait
 local Wait = {}
 Wait.__index = Wait
