@@ -38,9 +38,8 @@ local function add_to(counts, origin, count)
   counts[origin] = (counts[origin] or 0) + count
 end
 
----@param node holt.Node
 ---@param self holt.EarlyEvents
-local function report(node, self)
+local function report(self)
   if self.is_over then
     return
   end
@@ -54,19 +53,14 @@ local function report(node, self)
     end
   end
   for _, origin in ipairs(lists.keys(self.missed)) do
-    if not node.events:fire("gap", origin, self.missed[origin]) then ---@diagnostic disable-line: invisible
+    if not self.node.events:fire("gap", origin, self.missed[origin]) then ---@diagnostic disable-line: invisible
       local text = "%s: %d events that %s has sent to an emitter are lost, because the starting script did not listen for them in time"
-      core.log("warn", text:format(node.name, self.missed[origin], origin))
+      core.log("warn", text:format(self.node.name, self.missed[origin], origin))
     end
   end
 end
 
-local EARLY = scope.kind({
-  name = "subscriber",
-  close = function(self)
-    report(self.node, self)
-  end,
-})
+local EARLY = scope.kind({ name = "subscriber", close = report })
 
 ---@class holt.Node
 ---@field _has_withdrawn? boolean No subscription of its former process is left.
@@ -79,7 +73,7 @@ function M.finish(node)
   if not self then
     return
   end
-  report(node, self)
+  report(self)
   scope.remove(self)
   coroutine.yield() -- The tasks of claimed backlogs come first.
   of_node[node] = nil

@@ -30,6 +30,9 @@ local inbox_publish, inbox_room = core.inbox_publish, core.inbox_room
 ---@field has_left? boolean
 ---@field last_awaited? integer A stop or a close waits for its calls up to this number.
 ---@field opts? table Those of `subscribe`, while its run of the script is preparing.
+---@field run_number integer The number of the run of the script that owns it, or else of the run during which it was made.
+---@field is_of_handler boolean The process owns it, so it stays through a reload.
+---@field is_draining? boolean Its script or its node is ending.
 
 ---@class holt.Node
 ---@field inboxes? table<string, holt.Inbox> By the name of the emitter; its values are weak.

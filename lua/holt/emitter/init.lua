@@ -9,6 +9,7 @@ local core = require("holt.core")
 local errors = require("holt.errors")
 local inbox = require("holt.emitter.inbox")
 local indexed_list = require("holt.util.indexed_list")
+local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local safe_defaults = require("holt.util.safe_defaults")
@@ -46,6 +47,7 @@ local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 ---@field payloads table<string, table> The codecs of events that have their own.
 ---@field received integer The events of its subscribers that have left.
 ---@field _own_subscribers holt.IndexedList By event and function.
+---@field _pending_subscribers holt.IndexedList By event and function. holt.emitter.subscribing says when a subscriber is pending.
 ---@field sent integer
 ---@field dropped integer
 ---@field untold integer Dropped events that wait for their warning.
@@ -131,10 +133,8 @@ function Emitter:update_meta(event, meta, ...)
   local done, found = codecs.write_if_equal((...), function(present)
     return subscribing.write(self, op, event, self.timeout, meta, present)
   end)
-  if done == nil then
-    return nil, found
-  elseif not done then
-    return false, found
+  if not done then
+    return done, found
   end
   return true
 end
@@ -224,12 +224,8 @@ Emitter.__close = Emitter.close
 
 ---Counters: subscriptions, received, sent (taken by a listener), dropped (of notify: did not get there, or nobody can tell).
 function Emitter:stats()
-  local stats = { subscriptions = 0, received = self.received, sent = self.sent, dropped = self.dropped }
-  for event in pairs(self._own_subscribers.by) do
-    if subscribing.find(self, event) then
-      stats.subscriptions = stats.subscriptions + 1
-    end
-  end
+  local subscribed = lists.filter(lists.keys(self._own_subscribers.by), function(event) return subscribing.find(self, event) end)
+  local stats = { subscriptions = #subscribed, received = self.received, sent = self.sent, dropped = self.dropped }
   for _, subscriber in ipairs(self._own_subscribers:items()) do
     stats.received = stats.received + core.subscriber_counts(subscriber.box)
   end
@@ -346,6 +342,7 @@ function M.new(node, name, given, level)
   self.events.advise = advise
   self.payloads, self.inbox, self.index, self.tasks = payloads, inbox.of(node, name), { receivers = {} }, {}
   self.received, self.sent, self.dropped, self.untold, self._own_subscribers = 0, 0, 0, 0, indexed_list.new(SUBSCRIBER_INDEX)
+  self._pending_subscribers = indexed_list.new(SUBSCRIBER_INDEX)
   self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - send_queue.FRAME_REST
   self.sender = node.backend.emitter_sender()
   limit_absence(self, given.skip_absent)

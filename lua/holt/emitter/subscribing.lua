@@ -28,15 +28,6 @@ local M = {}
 local SUBJECT = "'%s' of emitter '%s'" -- It names an event in the log.
 local OP = object.ops("emitter")
 local NONE, EMPTY = {}, indexed_list.EMPTY
-local PENDING_INDEX = { field = "event", next = { field = "f" } }
-
----@class holt.Subscriber
----@field run_number integer The number of the run of the script that owns it, or else of the run during which it was made.
----@field is_of_handler boolean The process owns it, so it stays through a reload.
----@field is_draining? boolean Its script or its node is ending.
-
----@class holt.SharedEmitter
----@field _pending_subscribers? holt.IndexedList By event and function.
 
 -- The keys of these two tables are the lists of `inbox.subscribers`, so a value lasts as long as its subscription.
 local has_had_script_subscriber = setmetatable({}, { __mode = "k" }) ---@type table<holt.IndexedList, true>
@@ -65,19 +56,13 @@ local function find_added(self, event, f)
   return first
 end
 
----@param self holt.SharedEmitter
----@return holt.IndexedList
-local function pending_of(self)
-  return self._pending_subscribers or EMPTY
-end
-
 ---The first subscriber that this handle has for the event, or the first that is `f`. It may be pending.
 ---@param self holt.SharedEmitter
 ---@param event string
 ---@param f? function
 ---@return holt.Subscriber|nil
 function M.find(self, event, f)
-  return find_added(self, event, f) or pending_of(self):with(event):with(f):next()
+  return find_added(self, event, f) or self._pending_subscribers:with(event):with(f):next()
 end
 
 ---End the retries of those subscribers that are pending. One whose write is in flight stays added until that write fails.
@@ -85,7 +70,7 @@ end
 local function stop_retries(subscribers)
   for _, subscriber in ipairs(subscribers) do
     local self = subscriber.emitter
-    if pending_of(self):remove(subscriber) and not self._own_subscribers:has(subscriber) then
+    if self._pending_subscribers:remove(subscriber) and not self._own_subscribers:has(subscriber) then
       subscriber.has_left = true
     end
   end
@@ -148,7 +133,7 @@ end
 ---@param inbox holt.Inbox
 ---@param event string
 ---@return boolean are_dropped
-function M.forget_if_gone(inbox, event)
+local function forget_if_gone(inbox, event)
   local id, entry = core.cluster_self(inbox.node), inbox.entries[event]
   if not id or not entry or entry.id ~= id or inbox.writes[event] then
     return false
@@ -167,9 +152,7 @@ function M.destroyed(self)
   local inbox, has_warned = self.inbox, false
   local function forget(event)
     local entry = inbox.entries[event]
-    if not M.forget_if_gone(inbox, event) or has_warned then
-      return
-    elseif not entry.is_ending then
+    if forget_if_gone(inbox, event) and not has_warned and not entry.is_ending then
       has_warned = true
       inbox:warn_always("it was destroyed, which ended this node's subscriptions; subscribe again to get further events")
     end
@@ -329,21 +312,17 @@ local function add_first(subscriber, meta, timeout)
   local function write()
     local _ <close> = defer(end_write)
     local done, err = M.write(self, OP.set, event, timeout, meta)
-    if done == nil then
-      remove_one(subscriber)
-    end
-    if done == nil and err.outcome then
-      core.go_quiet(tidy_after_write, self, event, err)
-      return nil, with_failed_outcome(subscriber, err)
-    elseif done == nil and self.closed then
-      core.go_quiet(tidy_after_write, self, event, err)
-    elseif done ~= nil or entry then
+    if done ~= nil then
       tidy(self, event) -- A cancel, a reload or a close may have ended the subscriber meanwhile.
+      return true
     end
-    if done == nil then
-      return nil, err
+    remove_one(subscriber)
+    if err.outcome or self.closed then
+      core.go_quiet(tidy_after_write, self, event, err)
+    elseif entry then
+      tidy(self, event)
     end
-    return true
+    return nil, err.outcome and with_failed_outcome(subscriber, err) or err
   end
   local function leave()
     return remove_one(subscriber) and not inbox.writes[event] and tidy(self, event)
@@ -364,7 +343,7 @@ local function subscribe(subscriber, opts)
     if not ok then
       return nil, err
     end
-    M.forget_if_gone(self.inbox, event) -- A snapshot may have brought the news that the emitter was destroyed.
+    forget_if_gone(self.inbox, event) -- A snapshot may have brought the news that the emitter was destroyed.
   until not self.inbox.writes[event]
   if self.closed then
     return M.fail_closed(self)
@@ -389,7 +368,7 @@ end
 ---@param subscriber holt.Subscriber It is pending.
 ---@param opts { meta?: any, timeout?: number }
 local function subscribe_with_retries(subscriber, opts)
-  local pending = pending_of(subscriber.emitter)
+  local pending = subscriber.emitter._pending_subscribers
   local pauses = backoff.new()
   while pending:has(subscriber) do
     subscriber.has_left = nil -- A failed attempt has removed it.
@@ -444,7 +423,6 @@ local SUBSCRIBER = scope.kind({
       end
       return self.node.backend.subscribed(self, core.cluster_self(self.node), true)
     end
-    self._pending_subscribers = self._pending_subscribers or indexed_list.new(PENDING_INDEX)
     self._pending_subscribers:add(subscriber)
     core.go(subscribe_with_retries, subscriber, opts)
   end,
@@ -489,7 +467,7 @@ end
 ---@param subscriber holt.Subscriber
 ---@return boolean
 local function is_open(subscriber)
-  return not subscriber.has_left or pending_of(subscriber.emitter):has(subscriber)
+  return not subscriber.has_left or subscriber.emitter._pending_subscribers:has(subscriber)
 end
 
 ---Subscribe; in a run of the script that is preparing, once it is active.
@@ -545,7 +523,7 @@ local function withdraw(self, events, on_end, write)
     local is_done = may_be_done(self, err)
     on_end()
     for _, event in ipairs(is_done and events or NONE) do
-      M.forget_if_gone(inbox, event)
+      forget_if_gone(inbox, event)
     end
   end
   local function run()
@@ -592,11 +570,7 @@ function M.unsubscribe(self, event, only, timeout)
     end
     return all and all.count == self._own_subscribers:with(event).count
   end
-  if only then
-    stop_retries({ only })
-  else
-    stop_retries(pending_of(self):with(event):items())
-  end
+  stop_retries(only and { only } or self._pending_subscribers:with(event):items())
   if are_last() then
     local on_cancel <close> = defer(function() return remove(meant()) and tidy(self, event) end)
     local ok, err = await_writes(inbox, event, timeout)
@@ -619,7 +593,7 @@ end
 ---@return holt.Error? err
 function M.clear(self, timeout)
   for _, handle in ipairs(registry.open_objects(self.node, "emitter", self.name)) do
-    stop_retries(pending_of(handle):items())
+    stop_retries(handle._pending_subscribers:items())
   end
   local ops = { 1, OP.withdraw, core.number_key(core.cluster_self(self.node) or 0), false, false }
   return withdraw(self, lists.keys(self.inbox.subscribers), function() end, function()
@@ -630,7 +604,7 @@ end
 ---The handle has closed: remove its subscribers, and in the background the subscriptions that no other handle needs.
 ---@param self holt.SharedEmitter
 function M.close(self)
-  stop_retries(pending_of(self):items())
+  stop_retries(self._pending_subscribers:items())
   local unheard = {}
   for _, subscriber in ipairs(self._own_subscribers:items()) do
     unheard[subscriber.event] = remove_one(subscriber) or nil
@@ -677,10 +651,7 @@ end
 ---@param inbox holt.Inbox
 ---@param id integer The node's new id.
 local function renew_all(inbox, id)
-  local renewals = {}
-  for event in pairs(inbox.subscribers) do
-    table.insert(renewals, core.go_quiet(renew, inbox, event))
-  end
+  local renewals = lists.map(lists.keys(inbox.subscribers), function(event) return core.go_quiet(renew, inbox, event) end)
   if not next(inbox.entries) then
     return
   end

@@ -48,11 +48,6 @@ local function entries(node, list)
   end
 end
 
-local function each(self, only)
-  local node = self.emitter.node
-  return entries(node, must(node.backend.subscriptions(self.emitter, only)))
-end
-
 -- The filter for an event that a script names. A value that is no string names none.
 local function filter_for(event)
   return { event = type(event) == "string" and event or "" }
@@ -131,6 +126,11 @@ end
 ---@field meta any
 ---@field lacks_meta? boolean A client fetches the metadata only when a listener needs it.
 
+-- The key of `self.names` for a node's id, and of `self.namesakes` for its name.
+local function key_of(event, id_or_name)
+  return event .. "\0" .. id_or_name
+end
+
 -- Fetch a short list. The task of `tell_later` retries through an outage: without the list, listeners would get ids instead of names.
 ---@param only holt.SubscriptionFilter
 ---@return any[]|nil
@@ -163,12 +163,12 @@ local function learn_all(self)
   self.namesakes = {}
   local has_meta = self.emitter.node.backend.reads_locally
   for event, id, name, bytes in entries(self.emitter.node, fetch_all(self, { has_meta = has_meta, is_ordered = true }) or {}) do
-    self.names[event .. "\0" .. id] = name
+    self.names[key_of(event, id)] = name
     local namesake = { id = id, lacks_meta = not has_meta }
     if has_meta then
       namesake.meta = object.decode(self.emitter[1], bytes)
     end
-    local key = event .. "\0" .. name
+    local key = key_of(event, name)
     self.namesakes[key] = self.namesakes[key] or {}
     table.insert(self.namesakes[key], namesake)
   end
@@ -208,8 +208,8 @@ local function note_old_meta(self, type, event, old, _, id)
   if type ~= "update" and type ~= "remove" then
     return
   end
-  local name = self.names[event .. "\0" .. id]
-  local namesake = name and lists.find_by(self.namesakes[event .. "\0" .. name] or {}, "id", id)
+  local name = self.names[key_of(event, id)]
+  local namesake = name and lists.find_by(self.namesakes[key_of(event, name)] or {}, "id", id)
   if namesake and namesake.lacks_meta then
     namesake.meta = old
     namesake.lacks_meta = false
@@ -221,7 +221,7 @@ local function tell_newest(self, type, event, name, old, new, id, bytes)
   local function fire(what, ...)
     self.handlers:fire_encoded(bytes, what, copy_all, event, name, ...)
   end
-  local key = event .. "\0" .. name
+  local key = key_of(event, name)
   local before = self.namesakes[key] or {}
   local group = lists.filter(before, function(namesake) return namesake.id ~= id end)
   local shown = before[#before]
@@ -256,10 +256,10 @@ local function tell(self, type, event, old, new, id, bytes)
     learn_all(self)
     return type ~= "begin" and handlers:miss(type == "resync" and id or nil)
   end
-  local key = event .. "\0" .. id
+  local key = key_of(event, id)
   if type ~= "remove" and not self.names[key] and not core.cluster_member(shared.node, id) then
     for its_event, its_id, name in entries(shared.node, fetch_list(self, { event = event, id = id }) or {}) do
-      self.names[its_event .. "\0" .. its_id] = name
+      self.names[key_of(its_event, its_id)] = name
     end
   end
   local name = self.names[key] or name_of(shared.node, id)
@@ -312,6 +312,12 @@ local function limit(self, method, opts)
   return true
 end
 
+-- Iterate over the subscriptions that a method reads, within the time-out of its options.
+local function each(self, method, opts, only)
+  must(limit(self, method, opts))
+  return entries(self.emitter.node, must(self.emitter.node.backend.subscriptions(self.emitter, only)))
+end
+
 ---How many subscriptions there are: one for each event and node.
 function Subscriptions:size(opts)
   local ok, err = limit(self, "size", opts)
@@ -323,9 +329,8 @@ end
 
 ---The events that somebody listens to.
 function Subscriptions:events(opts)
-  must(limit(self, "events", opts))
   local list, last = {}, nil
-  for event in each(self, { one_per = "event" }) do
+  for event in each(self, "events", opts, { one_per = "event" }) do
     if event ~= last then
       list[#list + 1], last = event, event
     end
@@ -335,8 +340,7 @@ end
 
 ---For each event, node and metadata, as they were when the loop began.
 function Subscriptions:pairs(opts)
-  must(limit(self, "pairs", opts))
-  local next_entry = each(self, { has_meta = true })
+  local next_entry = each(self, "pairs", opts, { has_meta = true })
   return function()
     local event, _, name, meta = next_entry()
     if event ~= nil then
@@ -347,10 +351,9 @@ end
 
 ---Who listens to an event: metadata by node; holt.null where it has none.
 function Subscriptions:get(event, opts)
-  must(limit(self, "get", opts))
   local found, only = {}, filter_for(event)
   only.has_meta = true
-  for its_event, _, name, bytes in each(self, only) do
+  for its_event, _, name, bytes in each(self, "get", opts, only) do
     if its_event == event then
       local meta = object.decode(self.emitter[1], bytes)
       if meta == nil then
@@ -365,14 +368,13 @@ end
 ---Whether anybody, or that node, listens to an event.
 function Subscriptions:has(event, node, opts)
   node, opts = arguments.skip_optional(node, opts)
-  must(limit(self, "has", opts))
   local only = filter_for(event)
   if node == nil then
     only.one_per = "event"
   elseif type(node) == "string" and not node:find(UNNAMED) then
     only.node = node
   end
-  for its_event, _, name in each(self, only) do
+  for its_event, _, name in each(self, "has", opts, only) do
     if its_event == event and (node == nil or name == node) then
       return true
     end
@@ -383,9 +385,8 @@ end
 ---The nodes that listen to an event, or to anything at all.
 function Subscriptions:nodes(event, opts)
   event, opts = arguments.skip_optional(event, opts)
-  must(limit(self, "nodes", opts))
   local seen = {}
-  for its_event, _, name in each(self, event == nil and { one_per = "node" } or filter_for(event)) do
+  for its_event, _, name in each(self, "nodes", opts, event == nil and { one_per = "node" } or filter_for(event)) do
     if event == nil or its_event == event then
       seen[name] = true
     end
