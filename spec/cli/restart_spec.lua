@@ -92,6 +92,26 @@ describe("holt restart", function()
     assert.same(before, pids("a", "b"))
   end)
 
+  it("changes nothing for a file that exits, even if it does so only in the launcher", function()
+    local up = launcher.up("", "'a'")
+    local before = pid("a")
+    local in_launcher = ("require('holt.core').pid() == %d and os.exit(1) or nil"):format(up.process:pid())
+    for _, ending in ipairs({ "os.exit(0)", "os.exit(2)", "require('holt').exit(1)", in_launcher }) do
+      edit("'a'", "buffer_max = " .. ending)
+      local code, output = holt("restart", "--all")
+      assert.equal(2, code, output)
+    end
+    assert.equal(before, pid("a"))
+  end)
+
+  it("gives up at its timeout on a file that hangs, and then takes the mended one #slow", function()
+    launcher.up("", "'a'")
+    test.write("topology.lua", "while true do end")
+    assert.equal(2, (holt("restart", "a", "--timeout=0.2")))
+    edit("'a'")
+    restart("a")
+  end)
+
   it("stops at a script that raises, shows its error, and begins with that node the next time", function()
     launcher.up("assert(not io.open('fault'), 'planted')", "'a', 'b'")
     eval("a", "assert(node:ready(30))")

@@ -109,6 +109,28 @@ describe("holt up", function()
     up:wait_output("a | mended")
   end)
 
+  it("with --watch outlives a topology that exits or hangs, and leaves no process behind #slow", function()
+    local up = launcher.up("", "'a'", "", "--watch")
+    local function hang()
+      os.remove(test.folder() .. "/hanging")
+      test.write("topology.lua", "io.open('hanging', 'w'):write(require('holt.core').pid()):close() while true do end")
+      local hanging
+      test.wait_until(function()
+        hanging = tonumber(require("holt.file").read(test.folder() .. "/hanging") or "")
+        return hanging
+      end)
+      return hanging
+    end
+    test.write("topology.lua", "io.stderr:write('set PASSWORD') os.exit(1)")
+    up:wait_output("set PASSWORD; not applied")
+    hang()
+    edit("'a'", "buffer_max = 7")
+    up:wait_output("a | ready again")
+    local hanging = hang()
+    assert.equal(0, (up:stop()))
+    test.wait_until(function() return not require("holt.cli.lib.launch.launched").is_running(hanging) end)
+  end)
+
   for work, step in pairs({ waits = "holt.sleep(0.02)", computes = "" }) do
     it("sends no second signal to its only node, whose hook " .. work, function()
       local hook = "holt.on_stop(function() print 'begun' while not io.open('go') do %s end print 'saved' end)"

@@ -14,11 +14,11 @@ local probe = require("holt.cli.lib.launch.probe")
 local reload = require("holt.script.reload")
 local sources = require("holt.cli.lib.launch.sources")
 local term = require("holt.cli.lib.term")
-local topology = require("holt.topology")
 
 local M = {}
 
 local LOOK = 0.3 -- seconds between two looks
+local LOAD_TIMEOUT = 60 -- An edited topology file has this many seconds to return.
 local NOT_APPLIED = "%s; not applied, the nodes keep running unchanged"
 
 local Follower = {}
@@ -128,10 +128,16 @@ local function look_at_topology(self)
     return
   end
   self.topology = found.mark
-  local plan, err = topology.load(file)
+  local function is_unchanged()
+    return sources.read(file).mark == found.mark
+  end
+  local plan, problem = preflight.load_edited(self.host, LOAD_TIMEOUT, is_unchanged)
   self.pending = plan and { plan = plan, version = edits.version(file) }
   if not plan then
-    term.note(NOT_APPLIED, tostring(err))
+    term.note(NOT_APPLIED, problem)
+    if not is_unchanged() then
+      self.topology = nil -- The check may have been cut short, so this version is tried again if it comes back.
+    end
   end
 end
 

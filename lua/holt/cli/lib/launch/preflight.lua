@@ -2,17 +2,80 @@
 -- @module holt.cli.lib.launch.preflight
 local addresses = require("holt.topology.addresses")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
+local process = require("holt.process")
+local same_plan = require("holt.cli.lib.launch.same_plan")
 local sources = require("holt.cli.lib.launch.sources")
+local topology = require("holt.topology") --[[@as table]]
 
 local M = {}
+
+local POLL = 0.1 -- Seconds. Nothing gives notice that a command has gone or a file has changed.
 
 ---What happens to one node.
 ---@class holt.RestartStep
 ---@field name string
 ---@field keeper? holt.Keeper An added node has none yet.
 ---@field node? holt.PlannedNode The new plan. A removed node has none.
+
+-- Why the launcher must not evaluate this file: it hangs or ends a child process. An ordinary error of `holt config` does not count,
+-- since it may concern the nodes of other machines.
+---@param path string
+---@param timeout number
+---@return string|nil
+local function evaluation_problem(path, timeout)
+  local env = { [same_plan.ASKED] = "1", HOLT_LOG_FORMAT = false }
+  local exit, err = process.run({ core.executable(), "config", "--", path }, { env = env, timeout = timeout })
+  if errors.has_code(err, "timeout") then
+    return ("%s did not return within %g s"):format(path, timeout)
+  elseif not exit then
+    return tostring(err)
+  end
+  local has_plan = exit.ok and exit.stdout:find(same_plan.MARK, 1, true)
+  local has_error = exit.code == 2 and ("\n" .. exit.stderr):find("\nholt: ")
+  if has_plan or has_error then
+    return nil
+  end
+  local last_line = exit.stderr:match("([^\n]+)\n*$")
+  return ("%s ends the process that evaluates it%s"):format(path, last_line and ": " .. last_line or "")
+end
+
+---@param exit function
+local function set_exit(exit)
+  rawset(os, "exit", exit)
+end
+
+local function refuse_exit()
+  error("os.exit was called", 2)
+end
+
+---The plan of the edited topology file. A child process tries the file first, so that it cannot hang or end the launcher.
+---@param host holt.KeeperHost
+---@param timeout number Seconds for the child process.
+---@param is_wanted fun(): boolean The child process is killed once this returns false.
+---@return holt.Plan|nil
+---@return string? problem
+function M.load_edited(host, timeout, is_wanted)
+  local trial = core.go_quiet(evaluation_problem, host.file, timeout)
+  host.go(trial.join, trial) -- The launcher must not end before the child process.
+  while trial:status() ~= "done" do
+    if host.group.is_stopping or not is_wanted() then
+      trial:cancel()
+      return nil, ("the check of %s was interrupted"):format(host.file)
+    end
+    trial:join(POLL)
+  end
+  local _, problem = trial:join()
+  if problem then
+    return nil, tostring(problem)
+  end
+  local _ <close> = defer(set_exit, os.exit)
+  set_exit(refuse_exit)
+  local plan, err = topology.load(host.file)
+  return plan, err and tostring(err)
+end
 
 ---@param nodes holt.PlannedNode[]
 ---@param running holt.Keeper[]

@@ -10,8 +10,8 @@ local paths = require("holt.util.paths")
 local M = {}
 
 M.ASKED = "HOLT_PRINT_PLAN" -- With this variable `holt config` only prints the fingerprint of its plan.
+M.MARK = "holt plan: " -- Each line of a fingerprint begins with it.
 
-local MARK = "holt plan: "
 local TRIES, TRIES_WITH_PAIRS = 2, 10 -- Two keys have the same order in every second process.
 local TIMEOUT = 30
 
@@ -23,7 +23,7 @@ function M.fingerprint(nodes)
   for _, node in ipairs(nodes) do
     local fields = merged(handover.of(node).settings, { script = node.script, args = node.args, env = node.env, restart = node.restart })
     for name, value in pairs(fields) do
-      lines[#lines + 1] = ("%s%s %s %d"):format(MARK, node.name, name, core.checksum(0, literal.of(value)))
+      lines[#lines + 1] = ("%s%s %s %d"):format(M.MARK, node.name, name, core.checksum(0, literal.of(value)))
     end
   end
   table.sort(lines)
@@ -54,7 +54,7 @@ function M.fingerprint_elsewhere(path, only, opts)
   elseif not exit.ok then
     return nil, exit.stderr:match(".*holt: ([^\n]*)") or "it does not load"
   end
-  return lists.matches(exit.stdout, MARK .. "[^\n]*")
+  return lists.matches(exit.stdout, M.MARK .. "[^\n]*")
 end
 
 ---What differs in another process; nil if nothing was seen to.

@@ -22,7 +22,7 @@ local RELINK_WAIT = 3 -- A node without a cluster has this many seconds to regai
 
 ---The command that has asked for a restart.
 ---@class holt.RestartCaller
----@field names? string[]
+---@field names? string[] The default is all nodes.
 ---@field timeout number Seconds for each wait.
 ---@field tell fun(line: string)
 ---@field is_there fun(): boolean
@@ -250,7 +250,7 @@ end
 ---@return integer exit Of the command.
 ---@return string? problem
 function M.run(host, caller)
-  local plan, problem = steps.plan(host, caller.names)
+  local plan, problem = steps.plan(host, caller)
   if not plan then
     return EXIT.usage, "nothing was restarted: " .. problem
   end

@@ -9,12 +9,12 @@ local preflight = require("holt.cli.lib.launch.preflight")
 local probe = require("holt.cli.lib.launch.probe")
 local process = require("holt.process")
 local quorum = require("holt.cli.lib.launch.rolling.quorum")
-local topology = require("holt.topology") --[[@as table]]
 local urls = require("holt.link.urls")
 
 local M = {}
 
 local CONFIG_TIMEOUT = 60 -- seconds
+local LOAD_TIMEOUT_MIN = 10 -- The topology file has this many seconds to return, even with a shorter --timeout.
 
 -- Stopped and unready nodes go before ready ones. The leader follows the other members, so that there is only one election.
 local ORDER = { "added", "down", "unready", "running", "leader", "client", "removed client", "removed" }
@@ -203,20 +203,20 @@ end
 ---@field version integer Of the topology file.
 
 ---@param host holt.KeeperHost
----@param names? string[] The default is all nodes.
+---@param caller holt.RestartCaller
 ---@return holt.RestartPlan|nil
 ---@return string? problem
-function M.plan(host, names)
+function M.plan(host, caller)
   local version = edits.version(host.file)
   if not version then
     return nil, ("%s is not a file that can be read again"):format(host.file)
   end
-  local plan, err = topology.load(host.file)
+  local plan, err = preflight.load_edited(host, math.max(caller.timeout, LOAD_TIMEOUT_MIN), caller.is_there)
   if not plan then
-    return nil, tostring(err)
+    return nil, err
   end
   local steps = {}
-  for i, name in ipairs(names or all_names(host, plan)) do
+  for i, name in ipairs(caller.names or all_names(host, plan)) do
     steps[i] = { name = name, keeper = lists.find_by(host.keepers, "name", name), node = plan.by_name[name] }
     local problem = name_problem(steps[i], plan)
     if problem then
