@@ -236,6 +236,38 @@ describe("holt restart in a cluster", function()
     end)
   end
 
+  for members, rows in ipairs({ "'a'", "'a', 'b'" }) do
+    it(("does not replace a cluster of %d by an empty one when a restart is repeated, and takes it back #slow"):format(members), function()
+      local function use_data(directory)
+        local script = "node = require('holt').node { data = '%s/' .. os.getenv 'OWN', cluster = { members = %d } }"
+        test.write("node.lua", script:format(directory, members))
+      end
+      launcher.write("", (rows:gsub("'%w'", "{ name = %0, env = { OWN = %0 } }")))
+      use_data("data")
+      launcher.spawn("up"):wait_output("nodes are ready")
+      for name in rows:gmatch("%w") do
+        eval(name, "assert(node:ready(30))")
+      end
+      eval("a", "assert(node:map('m'):set('k', 'kept'))")
+      use_data("typo")
+      assert.equal(4, (holt("restart", "--all", "--timeout=2")))
+      local code, output = holt("restart", "--all", "--timeout=2")
+      assert.not_equal(0, code, output)
+      use_data("data")
+      restart("--all")
+      assert.equal("kept", eval("a", READ))
+    end)
+  end
+
+  it("stops no voter of two while the other is down, and names a way forward", function()
+    local up = up_with_value("'a', 'b'", "data = 'data/{name}', cluster = { members = 2 }")
+    kill(up, "b")
+    local code, output = holt("restart", "a", "--timeout=0.2")
+    assert.equal(3, code, output)
+    assert.matches("bring back b, or ", output)
+    restart("--all")
+  end)
+
   it("refuses to lose the state of the only member without data", function()
     up_with_value("'a'", "cluster = { members = 1 }")
     assert.equal(2, (holt("restart", "a")))

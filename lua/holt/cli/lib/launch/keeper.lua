@@ -37,6 +37,7 @@ local SIGNALS = {
 ---@field version? integer Of the topology file that `node` is from.
 ---@field seeds? string[] Addresses that it dials besides those of its plan.
 ---@field cluster? string The name of the cluster, if it has opened as a member or to become one.
+---@field expected_cluster_id? string The cluster that it was in before a rolling restart. It is kept until the node is back there.
 ---@field data? string The data directory of such a node.
 ---@field is_volatile boolean It is such a node, and has no data directory.
 ---@field child table Its present or last process.

@@ -97,7 +97,7 @@ function Restart:await_ready(keeper, before)
     elseif not status then
       return "it does not answer"
     elseif status.cluster then
-      return quorum.return_problem(keeper.node, status, before)
+      return quorum.return_problem(keeper, status, before)
     elseif before and core.now() < relink_until and probe.link_count(status) < probe.link_count(before) then
       return "it has fewer links than before"
     end
@@ -106,6 +106,7 @@ function Restart:await_ready(keeper, before)
   if not child.is_running then
     self.caller.tell(keeper.name .. " has run to its end")
   elseif child.is_ready then
+    keeper.expected_cluster_id = nil
     self.caller.tell(keeper.name .. " is ready")
   else
     self.caller.tell(keeper.name .. " runs, but has no control socket at which it could be checked")
@@ -220,6 +221,9 @@ function Restart:take(number, step)
   self:check_wanted()
   if step.node then
     self:provide_keys(step.node)
+  end
+  if keeper and not keeper.expected_cluster_id then
+    keeper.expected_cluster_id = quorum.cluster_id(before)
   end
   lists.remove(self.unchanged, step.name)
   self.caller.tell(("[%d/%d] %s %s"):format(number, #self.plan.steps, step.node and action or "removing", step.name))

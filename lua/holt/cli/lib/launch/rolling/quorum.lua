@@ -32,6 +32,23 @@ function M.is_voter(status, name)
   return member ~= nil and lists.find_by(voters_of(member), "name", name) ~= nil
 end
 
+---The id of the cluster, if the status is that of a member.
+---@param status? holt.ProbedStatus
+---@return string|nil
+function M.cluster_id(status)
+  local member = as_member(status)
+  return member and member.cluster.id
+end
+
+-- Whether a restart has left this node in another cluster than before.
+---@param keeper holt.Keeper
+---@param status? holt.ProbedStatus
+---@return boolean
+local function is_in_wrong_cluster(keeper, status)
+  local id = M.cluster_id(status)
+  return id ~= nil and id ~= (keeper.expected_cluster_id or id)
+end
+
 ---@param node holt.PlannedNode
 ---@return string|nil
 local function data_of(node)
@@ -92,14 +109,16 @@ end
 -- A link stays up for a while after its peer has frozen, so a voter on this machine is also asked itself.
 ---@param voter table A row of `status.members`.
 ---@param view holt.ProbedStatus
+---@param keepers holt.Keeper[]
 ---@return boolean
-local function is_available(voter, view)
+local function is_available(voter, view, keepers)
   local socket = probe.socket_of(voter.name)
   if not voter.linked or not socket then
     return voter.linked
   end
   local status = probe.status(socket)
-  if not status then
+  local keeper = lists.find_by(keepers, "name", voter.name)
+  if not status or (keeper and is_in_wrong_cluster(keeper, status)) then
     return false
   end
   local is_namesake = not status.cluster or status.cluster.name ~= view.cluster.name
@@ -167,7 +186,7 @@ end
 local function voters_needed(step, voter_count, can_leave)
   local returns_with_state = step.node and not step.node.is_client and not M.starts_empty(step)
   if voter_count < 3 and returns_with_state then
-    return 0 -- So few voters cannot keep a majority during a restart.
+    return voter_count - 1 -- So few voters cannot keep a majority, but the other one may hold the only copy of the state.
   elseif voter_count < 3 and can_leave then
     return 1
   end
@@ -187,7 +206,7 @@ function M.stop_problem(step, keepers)
     return loss
   end ---@cast view -nil
   local voters = voters_of(view)
-  local absent = lists.filter(voters, function(voter) return voter.name ~= step.name and not is_available(voter, view) end)
+  local absent = lists.filter(voters, function(voter) return voter.name ~= step.name and not is_available(voter, view, keepers) end)
   local remaining = #voters - #absent - 1
   if remaining >= voters_needed(step, #voters, own ~= nil and keeper.is_volatile) then
     return nil
@@ -197,16 +216,18 @@ function M.stop_problem(step, keepers)
     advice = ("first run: holt eval 'assert(node:leave())' --node %s"):format(step.name)
   elseif view.cluster.quorum then
     advice = advice .. ", or drop it with holt member remove"
+  elseif #voters < 3 then
+    advice = advice .. ", or " .. COLD_START
   end
   return ("without %s, only %d of %d voters would be left; %s"):format(step.name, remaining, #voters, advice)
 end
 
 ---Why a member or client is not back yet; nil if it is.
----@param node holt.PlannedNode
+---@param keeper holt.Keeper
 ---@param status holt.ProbedStatus
 ---@param before? holt.ProbedStatus Of its previous process.
 ---@return string|nil
-function M.return_problem(node, status, before)
+function M.return_problem(keeper, status, before)
   before = as_member(before)
   if status.unready then
     local peer = lists.first(status.peers, function(peer) return not peer.up and peer.problem end)
@@ -214,13 +235,14 @@ function M.return_problem(node, status, before)
       return ("%s; its link to %s: %s"):format(status.unready, peer.name or peer.address, peer.problem)
     end
     return status.unready --[[@as string]]
-  elseif not (before and as_member(status)) then
+  elseif is_in_wrong_cluster(keeper, status) then
+    return "it belongs to another cluster than before; check its data directory and `connect`, or if you mean it, " .. COLD_START
+  elseif not before or M.cluster_id(before) ~= M.cluster_id(status) then
     return nil
   end
+  local node = keeper.node
   local may_vote = (node.options.cluster or {}).voter ~= false
-  if status.cluster.id ~= before.cluster.id then
-    return "it belongs to another cluster than before; check its data directory and `connect`"
-  elseif status.cluster.applied < before.cluster.commit then
+  if status.cluster.applied < before.cluster.commit then
     return "this member is catching up"
   elseif may_vote and M.is_voter(before, node.name) and not M.is_voter(status, node.name) then
     return "it does not vote yet"

@@ -17,7 +17,7 @@ local CONFIG_TIMEOUT = 60 -- seconds
 local LOAD_TIMEOUT_MIN = 10 -- The topology file has this many seconds to return, even with a shorter --timeout.
 
 -- Stopped and unready nodes go before ready ones. The leader follows the other members, so that there is only one election.
-local ORDER = { "added", "down", "unready", "running", "leader", "client", "removed client", "removed" }
+local ORDER = { "added", "down", "not back", "unready", "running", "leader", "client", "removed client", "removed" }
 
 ---@param step holt.RestartStep
 ---@param status? holt.ProbedStatus
@@ -31,6 +31,8 @@ local function kind_of(step, status)
     return "down"
   elseif step.keeper.node.is_client then
     return "client"
+  elseif step.keeper.expected_cluster_id then -- Its last restart has failed, and the other voters may not stop until it is back.
+    return "not back"
   elseif not status or status.unready then
     return "unready"
   end
