@@ -178,6 +178,13 @@ describe("a node with a wildcard address", function()
     end
   end)
 
+  it("is dialled there also by a node with the wildcard of the other IP version", function()
+    for own, other in pairs({ ["0.0.0.0:7001"] = "[::]:7001", ["[::]:7001"] = "0.0.0.0:7001" }) do
+      assert.same({ "192.0.2.2:7001" }, plan_of(own, other, "192.0.2.2:7001").by_name.a.connect)
+      assert.equal(1, #plan_of(own, other).warnings)
+    end
+  end)
+
   it("is dialled as it listens by a node that may share its machine, and gives a client no URL", function()
     local plan = plan_of("0.0.0.0:7001", "0.0.0.0:7002", "wss://shop.example/holt")
     assert.same({ "0.0.0.0:7002" }, plan.by_name.a.connect)

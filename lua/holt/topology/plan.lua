@@ -235,17 +235,19 @@ local function wildcard_port(address)
   return port ~= "0" and port or nil
 end
 
--- Two nodes with the same wildcard address cannot share a machine, so the dialler would reach itself there.
+-- Two nodes with the same wildcard port cannot share a machine, so the dialler would reach itself there.
 local function dialled_address(plan, node, other)
   local address = other.listen[1]
-  local reaches_itself = other ~= node and wildcard_port(address) and lists.find(addresses.of(node, "listen"), address)
+  local port = wildcard_port(address)
+  local has_same_port = lists.any(addresses.of(node, "listen"), function(own) return wildcard_port(own) == port end)
+  local reaches_itself = other ~= node and port and has_same_port
   if not reaches_itself then
     return address
   end
   local advertised = addresses.of(other, "advertise")[1]
   if not advertised and not node.env.HOLT_CONNECT then
     local warning = "node '%s' " .. M.REACHES_ITSELF .. " %s, the address of '%s'; give '%s' options = { advertise = \"HOST:%s\" }"
-    table.insert(plan.warnings, warning:format(node.name, address, other.name, other.name, wildcard_port(address)))
+    table.insert(plan.warnings, warning:format(node.name, address, other.name, other.name, port))
   end
   return advertised or address
 end
