@@ -288,6 +288,13 @@ describe("holt restart in a cluster", function()
     end)
   end
 
+  it("warns of a member that no longer has a data directory #slow", function()
+    up_with_value(THREE, DURABLE)
+    assert.not_matches("warning", restart("b"))
+    edit(THREE, "cluster = { members = 3 }")
+    assert.matches("warning: b no longer uses [^\n]*data/b[^\n]*only in memory", restart("b"))
+  end)
+
   it("lets an added member join, although the last node of a mesh dials nobody", function()
     local options = "data = 'data/{name}', cluster = { members = 1 }"
     up_with_value("'a'", options)

@@ -143,6 +143,7 @@ function Restart:start(step)
     seeds = self:seeds_of(node, step.keeper and step.keeper.cluster)
   end
   local keeper = step.keeper
+  local old_data = keeper and keeper.data
   if not keeper then
     keeper = self.host.add(node, self.plan.version, seeds)
   elseif not keeper:replace(node, self.plan.version, seeds) then
@@ -161,6 +162,10 @@ function Restart:start(step)
     return "its script has not started"
   end)
   self:has_ended(child)
+  if old_data and keeper.is_volatile then -- The script may name the directory, so only the new process can tell.
+    local warning = "warning: %s no longer uses %s, and keeps the cluster's state only in memory; give it `data` again to keep it on disk"
+    self.caller.tell(warning:format(step.name, old_data))
+  end
   return keeper
 end
 
