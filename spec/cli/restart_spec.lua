@@ -191,6 +191,13 @@ describe("holt restart", function()
     assert.not_matches("ready again", up:output())
   end)
 
+  it("says that it has not started an added node whose name another process uses", function()
+    launcher.up("print 'started'", "'a'")
+    launcher.spawn("run", "node.lua", "--name=b", "--listen=:" .. launcher.port(5)):wait_output("started")
+    edit("'a', 'b'")
+    assert.matches("'b' runs elsewhere", restart("--all"))
+  end)
+
   it("finds each node among several launchers of one file, and asks which of two files is meant", function()
     launcher.up("", "'a'")
     edit("'a', 'b'")

@@ -131,6 +131,13 @@ describe("holt up", function()
     test.wait_until(function() return not require("holt.cli.lib.launch.launched").is_running(hanging) end)
   end)
 
+  it("with --watch says that it has not started an added node whose name another process uses", function()
+    local up = launcher.up("print 'started'", "'a'", "", "--watch")
+    launcher.spawn("run", "node.lua", "--name=b", "--listen=:" .. launcher.port(5)):wait_output("started")
+    edit("'a', 'b'")
+    up:wait_output("'b' runs elsewhere")
+  end)
+
   for work, step in pairs({ waits = "holt.sleep(0.02)", computes = "" }) do
     it("sends no second signal to its only node, whose hook " .. work, function()
       local hook = "holt.on_stop(function() print 'begun' while not io.open('go') do %s end print 'saved' end)"

@@ -10,7 +10,6 @@ local core = require("holt.core")
 local edits = require("holt.cli.lib.launch.edits")
 local lists = require("holt.util.lists")
 local preflight = require("holt.cli.lib.launch.preflight")
-local probe = require("holt.cli.lib.launch.probe")
 local reload = require("holt.script.reload")
 local sources = require("holt.cli.lib.launch.sources")
 local term = require("holt.cli.lib.term")
@@ -98,9 +97,9 @@ local function down_first(keepers)
   return lists.joined(down, running)
 end
 
--- The steps to an edited topology: removed nodes, changed ones, and added ones.
+-- The steps to an edited topology: removed nodes, changed ones, and added ones. Also returns notes on the nodes that are left out.
 local function steps_to(host, plan)
-  local removed, changed, added = {}, {}, {}
+  local removed, changed = {}, {}
   for i = #host.keepers, 1, -1 do
     local keeper = host.keepers[i]
     if not plan.by_name[keeper.name] then
@@ -113,12 +112,9 @@ local function steps_to(host, plan)
       table.insert(changed, { name = keeper.name, keeper = keeper, node = node })
     end
   end
-  for _, node in ipairs(host.takes_new and plan.nodes or {}) do
-    if not lists.find_by(host.keepers, "name", node.name) and not probe.runs_elsewhere(node) then
-      table.insert(added, { name = node.name, node = node })
-    end
-  end
-  return lists.joined(removed, changed, added)
+  local new_nodes, notes = preflight.added_nodes(host, plan)
+  local added = lists.map(new_nodes, function(node) return { name = node.name, node = node } end)
+  return lists.joined(removed, changed, added), notes
 end
 
 local function look_at_topology(self)
@@ -144,7 +140,7 @@ end
 -- An edited topology stays pending until it passes the checks, since the cause may be in a script or in another program.
 local function apply_topology(self, pending)
   local host = self.host
-  local steps = steps_to(host, pending.plan)
+  local steps, notes = steps_to(host, pending.plan)
   local problem = preflight.problem(steps, host.keepers)
   if problem then
     if problem ~= pending.problem then
@@ -154,6 +150,9 @@ local function apply_topology(self, pending)
     return
   end
   self.pending = nil
+  for _, note in ipairs(notes) do
+    term.note("%s", note)
+  end
   for _, step in ipairs(steps) do
     if host.group.is_stopping then
       return

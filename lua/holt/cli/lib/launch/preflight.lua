@@ -5,6 +5,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
+local probe = require("holt.cli.lib.launch.probe")
 local process = require("holt.process")
 local same_plan = require("holt.cli.lib.launch.same_plan")
 local sources = require("holt.cli.lib.launch.sources")
@@ -75,6 +76,24 @@ function M.load_edited(host, timeout, is_wanted)
   set_exit(refuse_exit)
   local plan, err = topology.load(host.file)
   return plan, err and tostring(err)
+end
+
+---The nodes of a plan that this launcher should add. One whose name another process uses is left alone.
+---@param host holt.KeeperHost
+---@param plan holt.Plan
+---@return holt.PlannedNode[] added
+---@return string[] notes One for each node that is left alone.
+function M.added_nodes(host, plan)
+  local added, notes = {}, {}
+  for _, node in ipairs(host.takes_new and plan.nodes or {}) do
+    local is_new = not lists.find_by(host.keepers, "name", node.name)
+    if is_new and probe.runs_elsewhere(node) then
+      table.insert(notes, ("a node '%s' runs elsewhere on this machine, so this holt up has not started it"):format(node.name))
+    elseif is_new then
+      table.insert(added, node)
+    end
+  end
+  return added, notes
 end
 
 ---@param nodes holt.PlannedNode[]

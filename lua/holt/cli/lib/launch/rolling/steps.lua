@@ -42,19 +42,17 @@ local function kind_of(step, status)
   return "running"
 end
 
--- The names of all nodes that this launcher runs or should run. A new node that another process runs already is left alone.
+-- The names of all nodes that this launcher runs or should run. The caller is told of the new nodes that are left out.
 ---@param host holt.KeeperHost
 ---@param plan holt.Plan
+---@param caller holt.RestartCaller
 ---@return string[]
-local function all_names(host, plan)
-  local names = lists.pluck(host.keepers, "name")
-  local is_kept = lists.set(names)
-  for _, node in ipairs(host.takes_new and plan.nodes or {}) do
-    if not is_kept[node.name] and not probe.runs_elsewhere(node) then
-      table.insert(names, node.name)
-    end
+local function all_names(host, plan, caller)
+  local added, notes = preflight.added_nodes(host, plan)
+  for _, note in ipairs(notes) do
+    caller.tell(note)
   end
-  return names
+  return lists.pluck(lists.joined(host.keepers, added), "name")
 end
 
 ---@param step holt.RestartStep
@@ -218,7 +216,7 @@ function M.plan(host, caller)
     return nil, err
   end
   local steps = {}
-  for i, name in ipairs(caller.names or all_names(host, plan)) do
+  for i, name in ipairs(caller.names or all_names(host, plan, caller)) do
     steps[i] = { name = name, keeper = lists.find_by(host.keepers, "name", name), node = plan.by_name[name] }
     local problem = name_problem(steps[i], plan)
     if problem then
