@@ -107,6 +107,17 @@ describe("holt keys issue", function()
     assert.not_equal(certificate("w").issuer, certificate("http/w").issuer)
   end)
 
+  it("writes the http_keys of instances where they read them, and names each path of their keys", function()
+    local file = "nodes = { { name = 'w#', count = 2 } }, options = { keys = '/etc/holt/{name}.pem', http_keys = '%s/http/{name}.keys' }"
+    local names, notes = issue_all(file:format(dir))
+    assert.same({ "w", "http/w" }, names)
+    assert.matches("/etc/holt/w#1.pem, /etc/holt/w#2.pem", notes, 1, true)
+    for _, node in ipairs(require("holt.topology").load(topology(file:format(dir))).nodes) do
+      assert.equal(dir .. "/http/w.keys", node.options.http_keys)
+    end
+    assert.matches("kept %S+/http/w.keys", (select(2, issue_all(file:format(dir)))))
+  end)
+
   it("gives no node of a topology the name of another node or of an operator", function()
     issue_all([[nodes = { "a.example",
       { name = "b", listen = { "a.example:1", "ops.example:1" }, options = { admin = "ops.example" } } }]])

@@ -93,9 +93,14 @@ end
 -- The options of a node, and its row's `cluster` if that was merged. Each node has a folder and a certificate of its own.
 local function options_of(file, node)
   local given = merged(file.options, node.options)
-  for _, name in ipairs({ "data", "keys", "http_keys" }) do
-    if type(given[name]) == "string" then
-      given[name] = given[name]:gsub("{name}", function() return node.name end)
+  local names = {
+    data = node.name,
+    keys = node.name,
+    http_keys = rows.certificate_name(node.name), -- Instances share the file that `holt keys issue --topology` writes.
+  }
+  for option, name in pairs(names) do
+    if type(given[option]) == "string" then
+      given[option] = given[option]:gsub("{name}", function() return name end)
     end
   end
   local shared, own = (file.options or {}).cluster, (node.options or {}).cluster

@@ -42,4 +42,11 @@ function M.copies(row)
   return list
 end
 
+---Instances such as `worker#1` share the certificate of `worker`.
+---@param name string Of a node.
+---@return string
+function M.certificate_name(name)
+  return name:match("^(.+)#") or name
+end
+
 return M

@@ -24,7 +24,7 @@ local IS_WILDCARD = lists.set({ "0.0.0.0", "::" })
 ---@field name string Instances such as `worker#1` share the certificate of `worker`.
 ---@field rules? string Nil if the topology does not decide them.
 ---@field hosts string[]
----@field target? string The path at which the node reads the file.
+---@field targets string[] The paths at which the node or its instances read the file.
 
 ---The hosts at which other machines reach a node, except those that would let it act under one of `names`.
 ---@param node holt.PlannedNode
@@ -64,11 +64,15 @@ end
 local function wanted_by(nodes, option, names)
   local list = {}
   for _, node in ipairs(nodes) do
-    local name = node.name:match("^(.+)#") or node.name
+    local name = rows.certificate_name(node.name)
     local wanted = lists.find_by(list, "name", name)
     if not wanted then
-      wanted = { name = name, hosts = {}, target = node.options[option] }
+      wanted = { name = name, hosts = {}, targets = {} }
       table.insert(list, wanted)
+    end
+    local target = node.options[option]
+    if target and not lists.find(wanted.targets, target) then
+      table.insert(wanted.targets, target)
     end
     wanted.hosts = host_names.union(wanted.hosts, hosts_of(node, names))
     if option == "keys" and node.grant then
@@ -82,7 +86,7 @@ end
 ---@param list holt.WantedKeys[]
 local function create_authority(path, list)
   for _, wanted in ipairs(list) do
-    local file = lists.first({ path .. "/" .. file_of(wanted.name), wanted.target }, paths.exists)
+    local file = lists.first(lists.joined({ path .. "/" .. file_of(wanted.name) }, wanted.targets), paths.exists)
     if file then
       transfer.fail("%s exists, but %s has no certificate authority, and keys of a new one would not match it; "
         .. "name the authority's directory with --dir", file, path)
@@ -126,8 +130,12 @@ local function issue(authority, wanted, before, days)
   local rules = wanted.rules or previous_rules
   local path, entry = authority:issue(wanted.name, rules, days, host_names.union(host_names.of(before), wanted.hosts))
   term.print(path)
+  local destination = "the node's machine, for --keys"
+  if wanted.targets[1] then
+    destination = table.concat(wanted.targets, ", ") .. " on the node's machine"
+  end
   term.note("  valid for %s until %s; copy it to %s", table.concat(lists.joined({ entry.name }, host_names.of(entry)), ", "),
-    index.date(entry.expires):sub(1, 10), wanted.target and wanted.target .. " on the node's machine" or "the node's machine, for --keys")
+    index.date(entry.expires):sub(1, 10), destination)
   local note = rules ~= previous_rules and grant.still_valid(before)
   if note then
     term.note("  %s", note)
@@ -168,7 +176,7 @@ local function http_nodes(plan, path)
     if not target then
       return false
     end
-    return not paths.exists(target) or paths.exists(path .. "/" .. file_of(node.name))
+    return not paths.exists(target) or paths.exists(path .. "/" .. file_of(rows.certificate_name(node.name)))
   end)
 end
 
