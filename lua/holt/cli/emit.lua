@@ -63,7 +63,8 @@ end
 
 function verb.run(values, arguments)
   local list = verb.values_of("emit", values, arguments)
-  local has_time = (values.timeout or asking.TIMEOUT) >= 1 -- A client asks its member for the listeners.
+  -- A client node must ask its member whether anyone listens, so a timeout below a second skips that check.
+  local has_time = (values.timeout or asking.TIMEOUT) >= 1
   local answer, exit = verb.send(values, { op = "emit", subject = arguments[1], args = list, check_listeners = has_time })
   if type(answer) == "table" and answer.is_unheard then -- Nodes up to 0.7 answer `true`.
     term.say("warning: no other known node listens to '%s'; check the subject, and that its subscribers are running", arguments[1])

@@ -149,7 +149,8 @@ function operations.emit(context, request, peer)
   if request.args and require("holt.api.schema").problem(request.args, { type = "array" }) then
     error(errors.new("invalid", "emit may have \"args\", a list"), 0)
   end
-  local is_unheard = request.check_listeners and not may_be_heard(node, request.subject) -- The event may end a listener of `once`.
+  -- Check for listeners before emitting, because the event removes a listener that was added with `once`.
+  local is_unheard = request.check_listeners and not may_be_heard(node, request.subject)
   local before = request.own and node:stats().no_peer
   if request.packed then
     must(node:emit(request.subject, unpacked(request.packed)))

@@ -35,7 +35,8 @@ function M.baseline(version, node)
   local env = {}
   for name, value in pairs(node.env) do
     local inherited = os.getenv(name)
-    if not inherited or tostring(value):find(inherited, 1, true) then -- A value that `env` replaces may be a secret.
+    -- Keep an inherited value only if `env` extends it, as with PATH. Other values may be secrets, and must not reach the child process.
+    if not inherited or tostring(value):find(inherited, 1, true) then
       env[name] = inherited or false
     end
   end

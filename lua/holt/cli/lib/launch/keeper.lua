@@ -36,10 +36,10 @@ local SIGNALS = {
 ---@field node table From the topology.
 ---@field version? integer Of the topology file that `node` is from.
 ---@field seeds? string[] Addresses that it dials besides those of its plan.
----@field cluster? string The name of the cluster, if it has opened as a member or to become one.
+---@field cluster? string The name of the node's cluster, if the node is a member or waits to become one. A client has none.
 ---@field expected_cluster_id? string The cluster that it was in before a rolling restart. It is kept until the node is back there.
----@field data? string The data directory of such a node.
----@field is_volatile boolean It is such a node, and has no data directory.
+---@field data? string The data directory of the node, if `cluster` is set.
+---@field is_volatile boolean `cluster` is set, and the node keeps the cluster's state only in memory.
 ---@field child table Its present or last process.
 ---@field count integer Restarts until now.
 ---@field mark string|false Of the files that its process has read; false if its script is a pipe.
@@ -247,7 +247,8 @@ end
 ---@return holt.ProbedStatus|nil status Nil if it does not answer.
 function Keeper:status()
   local status = self.child.is_running and probe.status(self.child.control) or nil
-  if status and not self.child.is_ready then -- It has opened its node only after READY_AFTER_MAX.
+  -- follow_start gives up after READY_AFTER_MAX, so it has not recorded the membership of a node that opened later.
+  if status and not self.child.is_ready then
     note_membership(self, status)
   end
   return status

@@ -11,9 +11,9 @@ local M = {}
 ---@field mark string Another text when a file has changed. It has a line for the version of each file.
 ---@field problem? string The first syntax error, or why the script cannot be read.
 
----Read a script and its modules.
+---Read a script and its modules. Syntax errors in `working` are ignored: the node runs in spite of them, so it never loads those files.
 ---@param script string
----@param working? table<string, true> Versions of files with which a node runs. Their errors do not count, since it has not loaded them.
+---@param working? table<string, true> The file versions that a running node already has.
 ---@return holt.Sources
 function M.read(script, working)
   local folder = script:match("^(.*/)[^/]*$") or "./"

@@ -81,7 +81,8 @@ function M.starts_empty(step)
   return not step.keeper or step.keeper.is_volatile or leaves_its_data(step)
 end
 
--- The status of a member that knows the voters beside this node. A node that is frozen or cut off cannot tell, so another one is asked.
+-- The status from which to count the voters of this node's cluster. That is the node's own status, unless the node does not answer or is
+-- an unready member. Then a member that lists the node as a voter is asked, preferably a ready one.
 ---@param keeper holt.Keeper
 ---@param own? holt.ProbedStatus
 ---@param keepers holt.Keeper[]
