@@ -295,6 +295,13 @@ describe("holt restart in a cluster", function()
     end)
   end
 
+  it("keeps the state when a cluster without data shrinks to one member #slow", function()
+    up_with_value(THREE, "cluster = { members = 3 }")
+    edit("'a'", "cluster = { members = 1 }")
+    restart("--all")
+    assert.equal("kept", eval("a", READ))
+  end)
+
   it("warns of a member that no longer has a data directory #slow", function()
     up_with_value(THREE, DURABLE)
     assert.not_matches("warning", restart("b"))

@@ -123,9 +123,10 @@ function Restart:seeds_of(node, cluster)
   for _, keeper in ipairs(self.host.keepers) do
     local planned = self.plan.topology.by_name[keeper.name]
     local address = keeper:is_running() and keeper.node.listen[1]
-    if planned and planned ~= node and address then
-      local is_related = lists.find(planned.connect, node.listen[1]) or (cluster and keeper.cluster == cluster)
-      if is_related and not lists.find(node.connect, address) then
+    if keeper.name ~= node.name and address then
+      local will_dial = planned and lists.find(planned.connect, node.listen[1])
+      local is_of_cluster = cluster and keeper.cluster == cluster -- The edited file may have removed it.
+      if (will_dial or is_of_cluster) and not lists.find(node.connect, address) then
         table.insert(seeds, address)
       end
     end
