@@ -46,6 +46,18 @@ describe("a reload after an edit of the topology", function()
     assert.equal(0, (holt("reload", "a", "--timeout=20")))
   end)
 
+  it("names edited rules, which only a restart puts into the certificate #slow", function()
+    local function allow(rule)
+      local row = ("{ name = 'a', listen = false, allow = { %q } }"):format(rule)
+      test.write("topology.lua", ("return { script = 'node.lua', authority = 'keys', nodes = { %s } }"):format(row))
+    end
+    launcher.write("", "")
+    allow("emit one")
+    launcher.spawn("up"):wait_output("ready")
+    allow("emit two")
+    assert.matches("need a restart: allow/deny", (select(2, reload())))
+  end)
+
   it("names the settings that need a restart, also after a crash, until that restart", function()
     local up = launcher.up("", "'a', 'b'", "", "--restart=always")
     edit("'a', { name = 'b', args = { 'fast' }, options = { buffer_max = 7 } }")

@@ -127,7 +127,8 @@ return {
     elseif action == "scrub" then
       return run_scrub(values, arguments[2])
     elseif action and not MEMBER_ACTIONS[action] then
-      term.stop(2, "member: there is no action '%s'; there are: remove NAME, transfer [NAME], quota [SIZE], lift-hold, scrub", action)
+      local actions = "remove NAME, transfer [NAME], quota [SIZE], lift-hold, scrub"
+      term.stop(2, "member: there is no action '%s'; there are: %s. Choose a local node with --node", action, actions)
     elseif action == "remove" and not arguments[2] then
       term.stop(2, "member remove: give the name of the member to remove")
     elseif action == "remove" then

@@ -22,6 +22,7 @@ function M.fingerprint(nodes)
   local lines = {}
   for _, node in ipairs(nodes) do
     local fields = merged(handover.of(node).settings, { script = node.script, args = node.args, env = node.env, restart = node.restart })
+    fields["allow/deny"] = node.grant and node.grant.rules
     for name, value in pairs(fields) do
       lines[#lines + 1] = ("%s%s %s %d"):format(M.MARK, node.name, name, core.checksum(0, literal.of(value)))
     end
