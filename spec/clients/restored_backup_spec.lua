@@ -28,7 +28,7 @@ describe("a client whose cluster is restored from a backup", function()
     office:restart()
   end
 
-  it("gets the differences in a watch with resync, and compacted in another #slow", function()
+  it("gets the differences in a watch with resync, and compacted in another", function()
     back_up()
     shop:eval([[
       changes = {}
@@ -48,7 +48,7 @@ describe("a client whose cluster is restored from a backup", function()
     assert.equal("compacted", shop:eval("failure.code"))
   end)
 
-  it("starts its owners again, for the restored keys #slow", function()
+  it("starts its owners again, for the restored keys", function()
     shop:eval([[
       prices:own(function(key, owner)
         local price = prices:get(key)
