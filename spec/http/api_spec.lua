@@ -219,12 +219,16 @@ describe("the HTTP API", function()
 
     it("forgets an Idempotency-Key after the seconds of Idempotency-TTL #slow", function()
       for path, body in pairs { ["/queues/brief/jobs"] = '{"jobs":[{"body":1}]}', ["/counters/forgotten/add"] = '{"amount":1}' } do
-        local function send_it()
-          return ok("a", "POST", path, body, { ["Idempotency-Key"] = path, ["Idempotency-TTL"] = "1" })
+        local function send_it(send)
+          return send("a", "POST", path, body, { ["Idempotency-Key"] = path, ["Idempotency-TTL"] = "1" })
         end
-        local first = send_it()
+        local first = send_it(ok)
         test.wait_until("the request runs again", function()
-          local again = send_it()
+          local status, again = send_it(ask)
+          if status == 503 and again.code == "again" then -- The key has expired during this request.
+            return false
+          end
+          assert.equal(200, status, again.error)
           return again.value ~= first.value or again.ids and again.ids[1] ~= first.ids[1]
         end)
         refused(400, "at most 3600", "a", "POST", path, body, { ["Idempotency-Key"] = "long", ["Idempotency-TTL"] = "3601" })
