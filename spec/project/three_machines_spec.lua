@@ -129,9 +129,9 @@ describe(PAGE, function()
     return prometheus.start(configuration, laptop.prefix)
   end
 
-  local function assert_healthy(monitor, third_ip)
+  local function assert_healthy(monitor, third_ip, allowed_alert)
     assert.same({ ["192.0.2.1:8080"] = "up", ["192.0.2.2:8080"] = "up", [third_ip .. ":8080"] = "up" }, monitor:targets())
-    assert.same({}, monitor:alerts())
+    assert.same({}, lists.filter(monitor:alerts(), function(alert) return alert ~= allowed_alert end))
   end
 
   local function deploy()
@@ -208,7 +208,7 @@ describe(PAGE, function()
     replace_host(monitor)
     monitor = start_prometheus("192.0.2.4")
     local stored = back_up()
-    assert_healthy(monitor, "192.0.2.4")
+    assert_healthy(monitor, "192.0.2.4", "HoltEventsLost") -- Events in flight to the dead host may be lost, as the page says.
 
     restore(stored)
     assert.same({}, blocks)
