@@ -219,8 +219,8 @@ describe("the HTTP API", function()
 
     it("forgets an Idempotency-Key after the seconds of Idempotency-TTL #slow", function()
       for path, body in pairs { ["/queues/brief/jobs"] = '{"jobs":[{"body":1}]}', ["/counters/forgotten/add"] = '{"amount":1}' } do
-        local function send_it(send)
-          return send("a", "POST", path, body, { ["Idempotency-Key"] = path, ["Idempotency-TTL"] = "1" })
+        local function send_it(request)
+          return request("a", "POST", path, body, { ["Idempotency-Key"] = path, ["Idempotency-TTL"] = "1" })
         end
         local first = send_it(ok)
         test.wait_until("the request runs again", function()
