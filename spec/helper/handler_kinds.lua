@@ -295,7 +295,7 @@ return {
   owner = {
     record = "owner", passes = "nothing", is_local = true, burst = ONE_AT_A_TIME, calls_max = 1,
     listen = function(node, id, f) return closer(node:map(id):own(f)) end,
-    send = function(node, id) assert(node:map(id):set("key", true, { ttl = 0.02 })) end,
+    send = function(node, id) assert(node:map(id):set("key", true)) end,
   },
   on_leader = {
     record = "leader", passes = "nothing", is_local = true, needs_leader = true, burst = ONE_AT_A_TIME, calls_max = 1,
