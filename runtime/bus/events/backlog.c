@@ -16,6 +16,7 @@
 
 #include "base/mem.h"
 #include "bus/events/events_impl.h"
+#include "bus/events/packed_summaries.h"
 #include "net/link/outage.h"
 #include "net/link/role.h"
 
@@ -106,7 +107,7 @@ static void note_evicted(struct holt_events_link *el) {
 struct missed {
   struct holt_list node; /* in events->missed, the one forgotten last at the end */
   char name[HOLT_NAME_MAX + 1];
-  struct holt_summaries summaries;
+  struct holt_packed_summaries summaries;
   size_t range_count;
   uint64_t lost;
   bool is_trimmed; /* It has at most MISSED_RANGES ranges without a loss. */
@@ -116,7 +117,7 @@ static void let_go(struct holt_events *events, struct missed *missed) {
   events->missed_count--;
   events->missed_ranges -= missed->range_count;
   holt_list_remove(&missed->node);
-  holt_summaries_free(&missed->summaries);
+  holt_packed_summaries_free(&missed->summaries);
   free(missed);
 }
 
@@ -132,7 +133,8 @@ static struct missed *find(const struct holt_events *events, const char *name) {
 static bool recall_missed(struct holt_events_link *el) {
   struct missed *missed = find(el->events, holt_link_name(el->link));
   if (missed == NULL) return false;
-  holt_summaries_move(&el->drops, &missed->summaries);
+  struct holt_summaries summaries = holt_summaries_unpack(&missed->summaries);
+  holt_summaries_move(&el->drops, &summaries);
   let_go(el->events, missed);
   return true;
 }
@@ -156,8 +158,9 @@ static void make_room(struct holt_events *events) {
     struct missed *missed = HOLT_CONTAINER(node, struct missed, node);
     if (events->missed_ranges < SHARED_RANGES) return;
     if (missed->is_trimmed) continue;
-    holt_summaries_shrink(&missed->summaries, HOLT_SUMMARIES_MAX, MISSED_RANGES);
-    holt_summaries_compact(&missed->summaries);
+    struct holt_summaries summaries = holt_summaries_unpack(&missed->summaries);
+    holt_summaries_shrink(&summaries, HOLT_SUMMARIES_MAX, MISSED_RANGES);
+    missed->summaries = holt_summaries_pack(&summaries);
     events->missed_ranges -= missed->range_count - missed->summaries.count;
     missed->range_count = missed->summaries.count;
     missed->is_trimmed = true;
@@ -179,10 +182,11 @@ static void keep_missed(struct holt_events_link *el) {
   note_evicted(el);
   struct missed *missed = holt_alloc(sizeof *missed);
   snprintf(missed->name, sizeof missed->name, "%s", name);
-  holt_summaries_move(&missed->summaries, &el->drops);
-  holt_summaries_compact(&missed->summaries);
-  missed->range_count = missed->summaries.count;
-  missed->lost = holt_summaries_lost(&missed->summaries);
+  struct holt_summaries summaries = {0};
+  holt_summaries_move(&summaries, &el->drops);
+  missed->range_count = summaries.count;
+  missed->lost = holt_summaries_lost(&summaries);
+  missed->summaries = holt_summaries_pack(&summaries);
   holt_list_push(&events->missed, &missed->node);
   events->missed_ranges += missed->range_count;
   if (++events->missed_count > MISSED_MAX) evict_missed(events);

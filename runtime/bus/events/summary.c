@@ -15,14 +15,10 @@ _Static_assert(HOLT_SUMMARY_BYTES <= HOLT_GRAPH_FRAME_MIN, "a link with known in
 
 /* --- Lists ---------------------------------------------------------------------------------------- */
 
-static size_t wanted_count(const struct holt_summary *s) {
-  return s->has_drops && s->audience != NULL ? s->audience->ids.count : 0;
-}
-
 static uint64_t lost_of(const struct holt_summary *s) {
   if (s->has_drops && s->audience == NULL) return s->range.to - s->range.from + 1;
   uint64_t most = 0;
-  for (size_t i = 0; i < wanted_count(s); i++)
+  for (size_t i = 0; i < holt_summary_wanted_count(s); i++)
     if (s->wanted[i] > most) most = s->wanted[i];
   return most;
 }
@@ -51,7 +47,7 @@ void holt_summaries_free(struct holt_summaries *list) {
 
 static bool are_alike(const struct holt_summary *a, const struct holt_summary *b) {
   if (a->has_drops != b->has_drops) return false;
-  for (size_t i = 0; i < wanted_count(a); i++) {
+  for (size_t i = 0; i < holt_summary_wanted_count(a); i++) {
     HOLT_ASSERT(a->wanted != NULL);
     HOLT_ASSERT(b->wanted != NULL);
     uint64_t wanted = a->wanted[i] + b->wanted[i];
@@ -71,7 +67,7 @@ static struct holt_summary *find_before(struct holt_summaries *list, const struc
 }
 
 void holt_summaries_append(struct holt_summaries *list, const struct holt_summary *s) {
-  size_t bytes = wanted_count(s) * sizeof *s->wanted;
+  size_t bytes = holt_summary_wanted_count(s) * sizeof *s->wanted;
   list->items = holt_grow(list->items, list->count, &list->cap, sizeof *list->items);
   list->items[list->count++] =
       (struct holt_summary){.range = s->range,
@@ -90,7 +86,7 @@ static void add(struct holt_summaries *list, const struct holt_summary *s, bool 
     holt_summaries_append(list, s);
     return;
   }
-  size_t count = wanted_count(s);
+  size_t count = holt_summary_wanted_count(s);
   into->range.to = s->range.to;
   into->has_drops = into->has_drops || s->has_drops;
   if (HOLT_HAS_BUG(HOLT_BUS_BUG_JOIN_WITHOUT_COUNTS) && into->wanted != NULL) return;
@@ -127,23 +123,6 @@ void holt_summaries_shrink(struct holt_summaries *list, size_t lossy_max, size_t
   *list = kept;
 }
 
-void holt_summaries_compact(struct holt_summaries *list) {
-  if (list->count == 0) return;
-  for (size_t i = 1; i < list->count; i++) {
-    struct holt_audience *previous = list->items[i - 1].audience;
-    struct holt_audience *own = list->items[i].audience;
-    if (!holt_audience_is_equal(own, previous)) continue;
-    list->items[i].audience = holt_audience_retain(previous);
-    holt_audience_release(own);
-  }
-  /* This copies, because mimalloc's realloc keeps a block that stays at least half full. */
-  size_t bytes = list->count * sizeof *list->items;
-  struct holt_summary *items = memcpy(holt_alloc(bytes), list->items, bytes);
-  free(list->items);
-  list->items = items;
-  list->cap = list->count;
-}
-
 static int compare(const void *a, const void *b) {
   const struct holt_summary *left = a, *right = b;
   if (left->range.boot != right->range.boot) return left->range.boot < right->range.boot ? -1 : 1;
@@ -163,14 +142,15 @@ static bool has_new_audience(const struct holt_summaries *list, size_t i) {
 static size_t size_of(const struct holt_summaries *list, size_t i) {
   const struct holt_summary *s = &list->items[i];
   size_t ids = s->audience != NULL && has_new_audience(list, i) ? s->audience->ids.count : 0;
-  return holt_wire_range_size(&s->range) * (s->has_drops ? 2 : 1) + 3 + ids * ID_BYTES + wanted_count(s) * 8;
+  return holt_wire_range_size(&s->range) * (s->has_drops ? 2 : 1) + 3 + ids * ID_BYTES +
+         holt_summary_wanted_count(s) * 8;
 }
 
 static void write_summary(struct holt_writer *out, const struct holt_summary *s, bool is_new) {
   holt_wire_range_write(out, &s->range);
   holt_write_u8(out, (s->has_drops ? HAS_DROPS : 0) | (is_new ? NEW_AUDIENCE : 0));
   if (is_new) holt_set_write(out, s->audience != NULL ? &s->audience->ids : &(struct holt_set){0}, ID_BYTES);
-  for (size_t i = 0; i < wanted_count(s); i++) holt_write_u64(out, s->wanted[i]);
+  for (size_t i = 0; i < holt_summary_wanted_count(s); i++) holt_write_u64(out, s->wanted[i]);
 }
 
 void holt_summaries_write(struct holt_summaries *list, size_t len_max, struct holt_writer *out) {
@@ -222,8 +202,8 @@ void holt_summaries_read(struct holt_buf body, void (*each)(void *arg, const str
       s.audience = ids.count == 0 ? NULL : holt_audience_new(ids);
     }
     s.has_drops = (flags & HAS_DROPS) != 0 || s.audience == NULL;
-    s.wanted = wanted_count(&s) > 0 ? wanted : NULL;
-    for (size_t i = 0; i < wanted_count(&s); i++) wanted[i] = holt_read_u64(&in);
+    s.wanted = holt_summary_wanted_count(&s) > 0 ? wanted : NULL;
+    for (size_t i = 0; i < holt_summary_wanted_count(&s); i++) wanted[i] = holt_read_u64(&in);
     if (in.failed) break;
     each(arg, &s);
   }

@@ -22,6 +22,11 @@ struct holt_summary {
   bool may_follow;  /* … and the origin may yet bring its events, over another link */
 };
 
+/* The length of `wanted`. */
+static inline size_t holt_summary_wanted_count(const struct holt_summary *summary) {
+  return summary->has_drops && summary->audience != NULL ? summary->audience->ids.count : 0;
+}
+
 /* Zero-initialised it is empty. */
 struct holt_summaries {
   struct holt_summary *items;
@@ -40,9 +45,6 @@ void holt_summaries_sort(struct holt_summaries *list); /* by origin and first nu
 void holt_summaries_move(struct holt_summaries *to, struct holt_summaries *from);
 /* Join all that can be joined. Keep so many summaries with lost events, and so many without. */
 void holt_summaries_shrink(struct holt_summaries *list, size_t lossy_max, size_t others_max);
-/* Save memory in a list that is kept for long: free its spare capacity, and let consecutive summaries share
- * an equal audience. Its content stays the same. */
-void holt_summaries_compact(struct holt_summaries *list);
 
 /* Take from the front what fits into a DROPPED message of `len_max` bytes; one at least. `out` is empty. */
 void holt_summaries_write(struct holt_summaries *list, size_t len_max, struct holt_writer *out);

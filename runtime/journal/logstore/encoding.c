@@ -1,6 +1,7 @@
 /* encoding.c - the keys and values of the tables, with their checksums, and the draft of a transaction. */
 #include "base/assert.h"
 #include "base/crc32c.h"
+#include "base/varint.h"
 #include "journal/logstore/logstore_impl.h"
 
 enum { IS_SIGNED = 1, IS_KEPT = 2 };
@@ -56,27 +57,11 @@ int holt__logstore_get(struct holt_kv_txn *txn, uint32_t table, struct holt_buf 
   return rc == 0 ? holt__logstore_check(key, value) : rc;
 }
 
-static void write_varint(struct holt_writer *w, uint64_t v) {
-  for (; v >= 128; v >>= 7) holt_write_u8(w, (uint8_t)(v | 128));
-  holt_write_u8(w, (uint8_t)v);
-}
-
-static uint64_t read_varint(struct holt_reader *r) {
-  uint64_t v = 0;
-  for (unsigned shift = 0; shift < 64; shift += 7) {
-    uint8_t byte = holt_read_u8(r);
-    v |= (uint64_t)(byte & 127) << shift;
-    if (byte < 128) return v;
-  }
-  r->failed = true;
-  return 0;
-}
-
 void holt__logstore_encode(struct holt_writer *w, const struct holt_logstore_entry *entry) {
   w->len = 0;
   holt_write_u8(w, (uint8_t)((entry->signature != NULL ? IS_SIGNED : 0) | (entry->is_kept ? IS_KEPT : 0)));
-  write_varint(w, entry->chain);
-  write_varint(w, entry->number);
+  holt_write_varint(w, entry->chain);
+  holt_write_varint(w, entry->number);
   if (entry->signature != NULL) holt_write_bytes(w, entry->signature, HOLT_LOGSTORE_SIGNATURE);
   holt_write_bytes(w, entry->bytes.data, entry->bytes.len);
 }
@@ -84,9 +69,9 @@ void holt__logstore_encode(struct holt_writer *w, const struct holt_logstore_ent
 int holt__logstore_decode(uint64_t arrival, struct holt_buf value, struct holt_logstore_entry *out) {
   struct holt_reader r = holt_reader(value);
   uint8_t flags = holt_read_u8(&r);
-  uint64_t chain = read_varint(&r);
-  *out =
-      (struct holt_logstore_entry){.arrival = arrival, .chain = (uint32_t)chain, .number = read_varint(&r)};
+  uint64_t chain = holt_read_varint(&r);
+  *out = (struct holt_logstore_entry){
+      .arrival = arrival, .chain = (uint32_t)chain, .number = holt_read_varint(&r)};
   if ((flags & IS_SIGNED) != 0) out->signature = holt_read_bytes(&r, HOLT_LOGSTORE_SIGNATURE).data;
   out->is_kept = (flags & IS_KEPT) != 0;
   out->bytes = holt_read_bytes(&r, holt_reader_left(&r));
