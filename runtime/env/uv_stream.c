@@ -228,6 +228,13 @@ static void keep_loop_alive(struct holt_uv_stream *s) {
   uv_ref((uv_handle_t *)&s->linger);
 }
 
+/* A peer that answers counts as a reader that makes progress. Its system opens a full window only in large
+ * steps, so the unacknowledged bytes can stand still for long while it reads. */
+static void note_reply(struct holt_uv_stream *s) {
+  s->progress_ms = uv_now(&s->uv->loop);
+  keep_loop_alive(s);
+}
+
 static void on_look(uv_timer_t *timer) {
   struct holt_uv_stream *s = timer->data;
   if (is_overdue(s) || !is_delivering(&s->stream))
@@ -294,7 +301,7 @@ static void on_read(uv_stream_t *handle, ssize_t count, const uv_buf_t *buf) {
   if (count == sizeof s->uv->read_buffer) s->full_turn = s->uv->turns;
   if (count >= HOLT_UV_READ_BYTES / 8) s->uv->loaded_ms = s->uv->env.now_ms;
   if (count > 0) {
-    if (s->is_closing) keep_loop_alive(s);
+    if (s->is_closing) note_reply(s);
     if (s->stream.on_data != NULL)
       s->stream.on_data(s->stream.arg, (const uint8_t *)buf->base, (size_t)count);
   } else if (count < 0) {

@@ -471,6 +471,20 @@ print(writer.wait(), count)
     assert.equal("0 1500000\n", result.stdout, result.stderr)
   end)
 
+  it("stays for a reader that answers, although it is too slow to open its window in five seconds #tool", function()
+    local writer = test.write("writer.lua", WRITER)
+    local reader = test.write("reader.py", READER .. [[
+for _ in range(70):
+    count += len(connection.recv(100))
+    connection.send(b"k")
+    time.sleep(0.1)
+count += len(stream.read())
+print(writer.wait(), count)
+]])
+    local result = assert(holt.process.run({ "python3", reader, PROGRAM, "run", writer, "--" }, SLOW_CHILD))
+    assert.equal("0 1500000\n", result.stdout, result.stderr)
+  end)
+
   it("stays for a slow reader that first speaks after over five seconds, while the process runs #tool", function()
     local writer = test.write("writer.lua", WRITER .. ' require("holt").sleep(20)')
     local reader = test.write("reader.py", READER .. [[
