@@ -19,6 +19,11 @@ node.events:on("dropped", function(peer, count, err)
   print(("%d readings for %s were dropped: %s"):format(count, peer and peer.name or "nobody", err.message))
 end)
 
+if not node:ready { peers = 1, timeout = 1 } then -- A reading is kept only for a reader that has been here.
+  print("waits for the first reader; start one: holt run examples/away/reader.lua --name reader --connect :7401")
+  repeat until node:ready { peers = 1, timeout = 60 }
+end
+
 holt.every(interval, function()
   number = number + 1
   assert(node:emit("reading", number, math.random(150, 250) / 10))

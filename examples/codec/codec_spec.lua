@@ -8,7 +8,7 @@ describe("the codec example", function()
     assert.equal(0, (program:wait()))
     local text = program:output("stdout")
     assert.matches("station 7: 21.375 at 1700000000\nnote: this one is msgpack", text)
-    assert.matches("refused: codec 'reading': .*number expected, got string", text)
+    assert.equal("", program:output("stderr"))
     assert.matches("14 bytes instead of %d+", text)
   end)
 

@@ -20,8 +20,6 @@ end)
 assert(b:ready { peers = 1 }) -- close, below, waits for linked nodes only
 b:emit("reading.roof", 7, 21.375, 1700000000)
 b:emit("note", "this one is msgpack")
-local ok, err = b:emit("reading.roof", "seven", 21.375, 1700000000)
-print(ok or ("refused: " .. err.message))
 
 b:close() -- what was emitted has arrived
 a:close()

@@ -15,6 +15,7 @@ function write(fence) -- luacheck: ignore 111
 end
 
 assert(node:ready { timeout = 60 })
+print(node.name .. " asks for the lock; stop the node that has it, and another takes over")
 while node:is_open() do
   local lock = node:lock("ledger", { wait = 10, ttl = TTL })
   if lock then

@@ -7,8 +7,6 @@
 --   echo "door $(date +%s) 1" >/dev/udp/127.0.0.1/7650
 --   holt get totals boiler --node c1     # after the centre has printed the batch, within ten seconds
 --
--- The gateway is a cluster of its own on purpose. Expect warnings at the start that the two clusters stay apart, and that one is new.
---
 -- A reading is acknowledged to the broker once it is on the disk, so a crash loses none. UDP has no such promise. A reading that is
 -- not newer than the last one of its sensor counts as a copy.
 local holt = require("holt")
@@ -18,10 +16,13 @@ local BROKER = os.getenv("GATEWAY_BROKER") or "mqtt://127.0.0.1:1883"
 local UDP = os.getenv("GATEWAY_UDP") or "127.0.0.1:7650"
 local INTERVAL = tonumber(os.getenv("GATEWAY_INTERVAL")) or 10 -- seconds from one batch to the next
 
--- A cluster of one gives it transactions and a queue on its own disk. It is linked to the centre, and no member there.
-local node = holt.node { defaults = "0.6", cluster = { name = "gateway", members = 1 } }
-local open, newest = node:map("open"), node:map("newest") -- by sensor: the summary of this interval; the time of its last reading
-local uplink = node:queue("uplink", { backoff = { min = 1, max = 10 }, visibility = 5 }) -- after a crash, a batch under way waits so long
+-- The first node takes the flags, and is linked to the centre. The second is a cluster of one without links, which gives the gateway
+-- transactions and a queue on its own disk.
+local node = holt.node { defaults = "0.6" }
+local data = assert(node:settings().data, "the gateway needs --data").value
+local store = holt.node { defaults = "0.6", name = node.name .. "-store", data = data .. "-store", cluster = { members = 1 } }
+local open, newest = store:map("open"), store:map("newest") -- by sensor: the summary of this interval; the time of its last reading
+local uplink = store:queue("uplink", { backoff = { min = 1, max = 10 }, visibility = 5 }) -- after a crash, a batch under way waits so long
 local readings = holt.metric("gateway_readings", "counter", { help = "Readings by result: counted, copy or malformed." })
 
 local function is_finite(value)
@@ -33,7 +34,7 @@ local function take(sensor, time, value)
     return readings:add(1, { result = "malformed" })
   end
   while true do -- the time of the reading makes it safe to try again
-    local ok, result = node:txn(function(t)
+    local ok, result = store:txn(function(t)
       if time <= (t:get(newest, sensor) or -math.huge) then
         return "copy"
       end
@@ -50,7 +51,7 @@ local function take(sensor, time, value)
   end
 end
 
-assert(node:ready { timeout = 60 })
+assert(store:ready { timeout = 60 })
 
 local mqtt = holt.mqtt(BROKER, { client_id = node.name, persistent = true })
 assert(mqtt:subscribe("sensors/+", function(payload, message)
@@ -67,7 +68,7 @@ end))
 
 -- One step empties the sums and queues them, so each reading is in exactly one batch.
 holt.every(INTERVAL, function()
-  local ok, err = node:txn(function(t)
+  local ok, err = store:txn(function(t)
     local sums = {}
     for sensor, sum in t:pairs(open) do
       sums[sensor] = sum

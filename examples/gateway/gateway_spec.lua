@@ -63,6 +63,7 @@ describe("the example of a sensor gateway", function()
     end
     assert.same({ count = 2, sum = 115, min = 20, max = 95 }, total(nodes.c3, "oven", 2))
     assert.same({ 'alarms/oven {"max":95}' }, alarms(1))
+    assert.not_matches("stay apart", nodes.plant:output())
     test.wait_until(function()
       return (nodes.c1:output() .. nodes.c2:output() .. nodes.c3:output()):find("try: holt get totals oven %-%-node c%d")
     end)

@@ -6,3 +6,4 @@ client.queue("words").work(async (job) => {
   if (typeof job.body !== "string") return job.fail("the body is not a text");
   await client.request("PUT", `/maps/counts/entries/${encodeURIComponent(job.id)}`, { value: job.body.match(/\S+/g)?.length ?? 0 });
 }, { workers: 4 });
+console.log("waits for jobs of the queue words");

@@ -8,4 +8,6 @@ def count(job):
     client.request("PUT", "/maps/counts/entries/" + urllib.parse.quote(job.id, safe=""), {"value": len(job.body.split())})
 
 client = holt.connect(sys.argv[1:], token=os.getenv("TOKEN"))
-client.queue("words").work(count, workers=4).wait()
+worker = client.queue("words").work(count, workers=4)
+print("waits for jobs of the queue words", flush=True)
+worker.wait()

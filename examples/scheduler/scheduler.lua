@@ -28,6 +28,7 @@ local function plan(name, every)
 end
 
 assert(node:ready { timeout = 60 })
+print(node.name .. " plans and takes runs; each is printed by the node that does it")
 for name, every in pairs(PLAN) do
   holt.go(plan, name, every)
 end

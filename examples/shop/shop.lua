@@ -50,3 +50,5 @@ end)
 orders:work({ workers = 2 }, function(order)
   shipping:publish("shipped", node.name, order.sku, order.customer)
 end)
+
+print(([[try: holt eval 'order("ada", "pear")' --node %s]]):format(node.name))

@@ -21,6 +21,7 @@ local function check(url)
   end
 end
 
+print(node.name .. " checks the URLs while it leads")
 node:on_leader(function()
   local checks = {}
   for i, url in ipairs(arg) do
