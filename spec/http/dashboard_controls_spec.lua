@@ -14,6 +14,7 @@ local SCRIPT = [[
   assert(node:map("prices"):set("tea", 3) and node:counter("visits"):add(1))
   lock = assert(node:lock("printer"))
   assert(node:record("shop"):set("is_open", true))
+  assert(node:emitter("alerts"):subscribe("fire", print))
   local child = node:workflow("parcel", function(w) w:step("pack", function() end) end)
   order = node:workflow("order", { attempts = 1 }, function(w, way)
     if way == "stuck" then w:step("charge", function() return nil, "card declined" end) end

@@ -12,6 +12,7 @@ local lists = require("holt.util.lists")
 local object_pages = require("holt.monitor.object_pages")
 local outbox_states = require("holt.outbox.state")
 local privacy = require("holt.monitor.privacy")
+local registry = require("holt.objects.registry")
 local run_pages = require("holt.monitor.pages.runs")
 local schema = require("holt.api.schema")
 local search = require("holt.monitor.pages.search")
@@ -275,6 +276,24 @@ local function rows_of(handle, word)
   return { rows = rows }
 end
 
+-- A row for each subscription of an emitter: its event, its node and its metadata.
+---@param emitter holt.SharedEmitter
+---@param word string It is searched in the names of events and nodes.
+---@return table
+local function subscription_rows(emitter, word)
+  local rows, searched = json.array(), 0
+  for event, node, meta in emitter.subscriptions:pairs() do
+    searched = searched + 1
+    if #rows == ROWS_MAX or searched > SEARCHED_MAX then
+      return { rows = rows, note = ("Of the first %d subscriptions; holt emitter subscribers shows all."):format(searched - 1) }
+    elseif event:find(word, 1, true) or node:find(word, 1, true) then
+      local has_meta = meta ~= nil and meta ~= json.null
+      rows[#rows + 1] = { texts.cut(event, texts.CELL), texts.cut(node, texts.CELL), has_meta and text_of(meta) or json.null }
+    end
+  end
+  return { rows = rows }
+end
+
 -- Only the dashboard offers this operation. It reads what the member has, so it works without a quorum.
 local LOOK = api.define("dashboard_object", {
   rights = { name = "read" },
@@ -285,6 +304,10 @@ local LOOK = api.define("dashboard_object", {
   run = function(call, request)
     if not call:is_at_member() then
       return { rows = json.array(), note = "A client holds no objects; the dashboard of a member shows them." }
+    end
+    local about = registry.describe(call.node, request.name)
+    if about and about.kind == "emitter" then
+      return subscription_rows(call:find(request, { kinds = { "emitter" }, any_codec = true }), request.find or "")
     end
     local handle = call:find(request, { kinds = { "map", "queue", "record", "counter" } })
     local found = rows_of(handle, request.find or "")
@@ -367,6 +390,7 @@ return function(node, has_actions)
     ["/dashboard/fleet"] = looking(fleet_page),
     ["/dashboard/search"] = looking(search),
     ["/dashboard/jobs"] = looking(job_pages.list),
+    ["/dashboard/dead"] = looking(job_pages.dead),
     ["/dashboard/job"] = looking(job_pages.one),
     ["/dashboard/runs"] = looking(run_pages.list),
     ["/dashboard/run"] = looking(run_pages.one),

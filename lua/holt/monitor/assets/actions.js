@@ -1,9 +1,9 @@
 // The buttons of actions, and their confirmation. An action is a request to the API with a bearer token.
 // The API takes no cookie and no password that the browser adds by itself, so a page of another origin cannot send one.
 // The token is only in a variable of this script: the script's own pages share the origin, and could read the browser's storage.
-/* global $, field, make, marked, show, targetOf */
+/* global $, counted, field, get, make, marked, show, targetOf */
 /* exported showActions */
-const ACTION_MS = 30000, OUTCOME_MS = 10000;
+const ACTION_MS = 30000, OUTCOME_MS = 10000, PROGRESS_MS = 250;
 const MAY_BE_DONE = "It may have been done all the same: go back, and check the state before you try again.";
 
 /**
@@ -20,6 +20,7 @@ const MAY_BE_DONE = "It may have been done all the same: go back, and check the 
  * @property {string} [signal]
  * @property {string[]} [steps]
  * @property {string} [next]
+ * @property {{ queue: string, count: number }} [letters] The dead letters that it retries together.
  */
 
 /** @typedef {{ status: number, answer: Record<string, any> }} Reply The status is 0 if the node has not answered. */
@@ -107,6 +108,7 @@ function askToConfirm(confirmation) {
   field("skip").value = String(action.body.skip ?? "");
   show("question", `${confirmation.title}?`);
   show("effect", ...confirmation.effect);
+  show("progress");
   show("refusal");
   show("confirmed", confirmation.label);
   $("confirmed").classList.toggle("risky", Boolean(action.is_risky));
@@ -169,6 +171,29 @@ function unchangedText(answer) {
   return answer.is_new === false ? "is open already" : undefined;
 }
 
+/** @type {(letters: NonNullable<Action["letters"]>, count: number) => void} */
+function showRetried(letters, count) {
+  const text = `Retried ${counted(count, "dead letter")} of queue '${letters.queue}'.`;
+  if (count >= letters.count) return showOutcome("good", text);
+  showOutcome("warning", `${text} The others have expired or were removed, or belong to workflow runs that are open.`);
+}
+
+/**
+ * While dead letters are being retried, show how many are left. A job that dies again counts again.
+ * @param {NonNullable<typeof pending>} confirmation
+ */
+async function followProgress(confirmation) {
+  const letters = confirmation.actions[0].letters;
+  if (!letters) return;
+  for (let left = letters.count; confirmation.isSending && pending === confirmation;) {
+    show("progress", make("progress", { max: letters.count, value: Math.max(0, letters.count - left) }),
+      `Retrying. Dead letters left: ${left} of ${letters.count}.`);
+    await new Promise(resolve => setTimeout(resolve, PROGRESS_MS));
+    const page = await get("dead", { name: letters.queue }).catch(() => ({}));
+    left = page.count ?? left;
+  }
+}
+
 /** @type {(action: Action) => Confirmation} */
 const confirmationOf = action => ({
   title: `${action.verb} ${action.object}`,
@@ -178,6 +203,7 @@ const confirmationOf = action => ({
   conclude(replies) {
     const unchanged = unchangedText(replies.get(action)?.answer ?? {});
     if (unchanged) return showOutcome("warning", `${capitalized(action.object)} ${unchanged}. Nothing was changed.`);
+    if (action.letters) return showRetried(action.letters, replies.get(action)?.answer.count);
     showOutcome("good", `${capitalized(action.object)} ${action.done}.`);
     dispatchEvent(new CustomEvent("succeeded", { detail: action }));
   },
@@ -215,6 +241,7 @@ async function confirmAction() {
   $("confirmed").ariaDisabled = "true";
   show("refusal");
   dispatchEvent(new Event("acting"));
+  followProgress(own);
   const replies = await postAll(own, bodies, secret);
   const [reply] = replies.values();
   const isShown = dialog.open && pending === own;
@@ -222,6 +249,7 @@ async function confirmAction() {
   const lacksPermission = refusals.length === replies.size;
   const needsReport = own.actions.length > 1 && !lacksPermission;
   own.isSending = false;
+  if (pending === own) show("progress");
   keepToken(refusals.length > 0 ? "" : secret);
   if (reply.status === 200 || needsReport) {
     if (isShown) dialog.close();

@@ -3,6 +3,7 @@
 /* global selectable, stateOf */
 /* exported showQueues */
 const FLOW_S = 10;
+const OWN_FRAME = /^(lua\/holt\/|\[C\]|\(\.\.\.tail calls\.\.\.\))/;
 
 /**
  * @typedef {object} Job
@@ -20,6 +21,7 @@ const FLOW_S = 10;
  * @property {number} [priority]
  * @property {number} [attempts]
  * @property {number} [age]
+ * @property {number} [died] When a dead letter was made, in seconds since 1970.
  * @property {number} [delay]
  * @property {number} [at]
  * @property {number} [lease]
@@ -44,17 +46,18 @@ function flowOf(queue, now) {
 
 /** @param {State} state */
 function showQueues({ queues: { list, count }, now, boot }) {
-  /** @type {(queue: Figures, state: string) => Content} */
-  const alarming = (queue, state) => queue[state] === 0 ? 0
-    : make("button", { "data-queue": queue.name, "data-state": state, class: "warning" }, queue[state]);
+  const levels = { ready: "", leased: "", delayed: "", waiting: "", failing: "warning", dead: "warning" };
+  /** @type {(queue: Figures, state: string, level: string) => Content} */
+  const counter = (queue, state, level) => queue[state] === 0 ? 0
+    : make("button", { "data-queue": queue.name, "data-state": state, class: level }, queue[state]);
   flows = [...flows.filter(flow => flow.boot === boot && now - flow.now <= FLOW_S),
     { boot, now, queues: new Map(list.map(queue => [queue.name, queue])) }];
   $("jobs").hidden = count === 0;
-  const head = ["queue", "ready", "leased", "delayed", "waiting", "failing", "dead", "oldest", "jobs/s", "waited", "ran", "workers"];
+  const head = ["queue", ...Object.keys(levels), "oldest", "jobs/s", "waited", "ran", "workers"];
   table("queues", [...head, "last error"], list.map(queue => [
     make("span", {}, make("button", { "data-queue": queue.name }, queue.name), queue.is_paused ? " (paused)" : "",
-      queue.max_jobs ? ` (max ${queue.max_jobs})` : ""), queue.ready,
-    queue.leased, queue.delayed, queue.waiting, alarming(queue, "failing"), alarming(queue, "dead"),
+      queue.max_jobs ? ` (max ${queue.max_jobs})` : ""),
+    ...Object.entries(levels).map(([state, level]) => counter(queue, state, level)),
     queue.oldest > 0 ? span(queue.oldest) : null, ...flowOf(queue, now),
     queue.lacks_worker ? marked("warning", "none") : `${queue.leased} busy, ${queue.idle_workers} idle`,
     queue.last_error ? marked(queue.failing + queue.dead > 0 ? "warning" : "dim", queue.last_error) : null]));
@@ -64,13 +67,25 @@ function showQueues({ queues: { list, count }, now, boot }) {
 
 const jobList = new ListView("jobs", "job", "queue", page => {
   const hasTenants = page.rows.some(job => job.tenant), hasErrors = page.rows.some(job => job.error);
+  const hasDead = page.rows.some(job => job.died);
   const stored = Object.entries(page.options ?? {}).map(([option, value]) => `${option} ${JSON.stringify(value)}`).sort();
   show("queue-options", stored.length ? `Stored options: ${stored.join(", ")}` : "");
-  const head = ["id", "state", ...hasTenants ? ["tenant"] : [], "attempts", "body", ...hasErrors ? ["error"] : []];
+  const head = ["id", "state", ...hasDead ? ["died"] : [], ...hasTenants ? ["tenant"] : [], "attempts", "body",
+    ...hasErrors ? ["error"] : []];
   table("job-list", head, page.rows.map(job => [
-    selectable(job, make("button", { "data-link": job.link }, job.id)), stateMark(job.state), ...hasTenants ? [job.tenant] : [],
+    selectable(job, make("button", { "data-link": job.link }, job.id)), stateMark(job.state),
+    ...hasDead ? [job.died && make("span", { class: "died" }, timeText(job.died))] : [], ...hasTenants ? [job.tenant] : [],
     make("span", { class: "attempts" }, job.attempts ?? 0), code(job.body), ...hasErrors ? [brief(job.error)] : []]));
 });
+
+/** @param {string} traceback The frames of holt and of C go below those of the script. One from another language stays as it is. */
+function tracebackCell(traceback) {
+  const [title, ...frames] = traceback.split("\n\t");
+  const ofHolt = frames.filter(frame => OWN_FRAME.test(frame));
+  const ofScript = frames.filter(frame => !OWN_FRAME.test(frame));
+  if (title !== "stack traceback:" || ofScript.length === 0 || ofHolt.length === 0) return code(traceback);
+  return make("code", {}, [title, ...ofScript].join("\n\t"), marked("dim", ["\nframes of holt:", ...ofHolt].join("\n\t")));
+}
 
 /** @param {Job} job */
 function jobFacts(job) {
@@ -78,10 +93,11 @@ function jobFacts(job) {
   const after = (words, seconds) => seconds ? `${words} ${span(seconds)}` : null;
   return {
     state: stateMark(stateOf({ job }) ?? ""), holder: job.holder, lease: after("ends in", job.lease),
-    error: job.error && marked("error", job.error), ready: job.at ? timeText(job.at) : after("in", job.delay),
+    error: job.error && marked("error", job.error), died: job.died && timeText(job.died),
+    ready: job.at ? timeText(job.at) : after("in", job.delay),
     tenant: job.tenant, key: job.key, priority: job.priority || null, attempts: job.attempts, age: job.age && span(job.age),
     from: job.from, trace: code(job.trace_id), body: code(job.body), result: code(job.result),
-    traceback: code(job.traceback),
+    traceback: job.traceback && tracebackCell(job.traceback),
   };
 }
 

@@ -17,6 +17,7 @@ const LIST_FIELDS = ["state", "tenant", "prefix"];
  * @property {number} [ended]
  * @property {number} [attempts] Of a job.
  * @property {number} [age] Seconds since a job was put, or since a run has started or ended.
+ * @property {number} [died] When a dead letter was made, in seconds since 1970.
  * @property {string} [body]
  * @property {"run" | "job"} [kind] Of a result of the search.
  * @property {string} [name] Of its workflow or queue.

@@ -1,6 +1,6 @@
 // The shared objects, and the contents of one.
 /* global $, OBJECTS_MS, Reader, by, field, make, offerView, repeat, show, table, targetOf */
-const KINDS_WITH_CONTENTS = new Set(["map", "queue", "record", "counter"]);
+const KINDS_WITH_CONTENTS = new Set(["map", "queue", "record", "counter", "emitter"]);
 const objectReaders = { "objects": new Reader("objects"), "own-objects": new Reader("objects") };
 const contentsReader = new Reader("object");
 
@@ -26,7 +26,8 @@ const showContents = object => contentsReader.read({ ...object, find: field("fin
   const counts = jobs ? ["ready", "leased", "delayed", "waiting"].map(state => `${jobs[state]} ${state}`).join(", ") + ". " : "";
   show("object", `${object.kind} ${object.name}`);
   show("rows-note", counts + (jobs?.is_paused ? "Paused. " : "") + (note ?? ""));
-  table("rows", jobs ? ["place", "item"] : ["key", "value"], rows);
+  const head = object.kind === "emitter" ? ["event", "node", "metadata"] : ["key", "value"];
+  table("rows", jobs ? ["place", "item"] : head, rows);
 });
 
 function refreshObjects() {
@@ -40,7 +41,8 @@ $("of-objects").addEventListener("click", async event => {
   const { name, kind } = targetOf(event).dataset;
   if (!name || !kind) return;
   chosen = { name, kind };
-  Object.assign($("find-row"), { hidden: false, value: "" });
+  const prompt = kind === "emitter" ? "Find an event or node" : "Find a key or item";
+  Object.assign($("find-row"), { hidden: false, value: "", placeholder: prompt, ariaLabel: prompt });
   await showContents(chosen);
   $("object").scrollIntoView({ block: "nearest" });
 });

@@ -29,6 +29,7 @@ local M = {}
 ---@field signal? string The one that the run waits for.
 ---@field steps? string[] Those that can be skipped. The body has the one that the error blames.
 ---@field next? string The link of the job after the action, if that differs.
+---@field letters? { queue: string, count: integer } The dead letters that it retries together.
 
 ---@type table<string, holt.ActionWords>
 local WORDS = {
@@ -60,6 +61,8 @@ local WORDS = {
   begin = { label = "Run now", verb = "Run", done = "is due now", effect = "The job is ready at once, without the rest of its delay." },
   retry_job = { label = "Retry", verb = "Retry", done = "is back in its queue",
     effect = "The dead letter goes back into its original queue, and gets new attempts." },
+  retry_all = { label = "Retry all", verb = "Retry", done = "are back in their queue",
+    effect = "Every dead letter goes back into its original queue, and gets new attempts. Going back does not stop that." },
   cancel_job = { label = "Cancel job", verb = "Cancel", done = "is canceled", is_risky = true,
     effect = "The job is removed with its body, and cannot be restored." },
   pause = { label = "Pause", verb = "Pause", done = "is paused", form = "pause", is_risky = true,
@@ -139,6 +142,17 @@ function M.of_list(visit, kind, stored)
     end
   end
   return list
+end
+
+---The action that retries all dead letters of a queue.
+---@param name string
+---@param count integer How many it has now.
+---@return holt.Action
+function M.retry_all(name, count)
+  local object = ("%d dead letter%s of queue '%s'"):format(count, count == 1 and "" or "s", name)
+  local all = action("retry_all", "job_retry_all", { object = object, name = name, fields = {} })
+  all.letters = { queue = show.utf8(name), count = count }
+  return all
 end
 
 ---@param run table From an answer of the API.

@@ -2,6 +2,7 @@
 -- @module holt.monitor.pages.jobs
 local actions = require("holt.monitor.pages.actions")
 local api = require("holt.api")
+local core = require("holt.core")
 local errors = require("holt.errors")
 local json = require("holt.json")
 local jsonable = require("holt.util.jsonable")
@@ -14,6 +15,12 @@ local NUMBERS = { "priority", "attempts", "age", "delay", "at", "lease" }
 local TEXTS = { "state", "holder", "tenant", "key", "from", "error", "traceback", "trace_id" }
 local NOT_KEPT = "%s. A queue shows how its jobs have ended only if it has the option `keep`."
 
+---@param job table From an answer of the API.
+---@return number|nil time When it became a dead letter, in seconds since 1970.
+local function died_at(job)
+  return job.from and job.age and core.wall() - job.age
+end
+
 ---@param name string The queue that was asked.
 ---@param job table From an answer of the API.
 ---@return table
@@ -24,7 +31,28 @@ function M.row(name, job)
     link = texts.job_link(job.queue, id, job.number)
   end
   return { id = texts.cut(id, texts.CELL), link = link, state = job.state, tenant = texts.text(job.tenant, texts.BRIEF),
-    attempts = job.attempts, age = job.age, error = texts.text(job.error) }
+    attempts = job.attempts, age = job.age, died = died_at(job), error = texts.text(job.error) }
+end
+
+---The number of dead letters of the queue that the query names.
+---@param visit holt.Visit
+---@return { count: integer }
+function M.dead(visit)
+  return { count = visit.ask(api.by_name.object_queues, { name = visit.query.name, stale = true })[1].dead }
+end
+
+---A retry of all dead letters is offered only above a list of all of them.
+---@param visit holt.Visit
+---@param stored table The answer of the API about the queue's options.
+---@return holt.Action[]
+local function list_actions(visit, stored)
+  local query, list = visit.query, actions.of_list(visit, "queue", stored)
+  local is_filtered = query.tenant or query.prefix
+  if query.state == "dead" and not is_filtered then
+    local count = M.dead(visit).count
+    list[#list + 1] = count > 0 and actions.retry_all(query.name, count) or nil
+  end
+  return list
 end
 
 ---@param visit holt.Visit
@@ -39,7 +67,7 @@ function M.list(visit)
   end
   local stored = visit.ask(api.by_name.queue_options, { name = query.name, stale = true })
   return { rows = rows, cursor = found.has_more and found.cursor or nil, options = stored.options, paused = pauses(stored),
-    actions = visit.has_actions and actions.of_list(visit, "queue", stored) or nil }
+    actions = visit.has_actions and list_actions(visit, stored) or nil }
 end
 
 ---A job, or else the result that it has left. Raises `not_found` if there is neither.
@@ -75,6 +103,7 @@ function M.one(visit)
   for _, field in ipairs(TEXTS) do
     shown[field] = texts.text(job[field], texts.LONG)
   end
+  shown.died = died_at(job)
   for i, attempt in ipairs(job.history or {}) do
     shown.history[i] = { node = texts.text(attempt.node), worker = texts.text(attempt.worker), started = attempt.started,
       duration = attempt.duration, error = texts.text(attempt.error) }
