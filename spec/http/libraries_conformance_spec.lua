@@ -225,6 +225,19 @@ for _, library in ipairs { ASYNCIO, NODE } do
       assert.is_true(report.opened <= 2, report.opened)
     end)
 
+    it("publishes on an emitter, waits for a slow subscriber, and lists the subscribers", function()
+      member:eval([[local alerts = node:emitter("alerts", { api = true, request_timeout = 600 }) -- The script has opened it so.
+        assert(alerts:subscribe("fire", function(...) fired = table.pack(...) end, { meta = { floor = 1 } }))
+        assert(alerts:subscribe("thaw", function() require("holt").sleep(2.5) end)) -- A member may be silent for two seconds.
+        assert(node:emitter("private"):subscribe("fire", print))]])
+      local handled = { handled = { member.name }, silent = {}, failed = {} }
+      local fire, thaw = { event = "fire", node = member.name, meta = { floor = 1 } }, { event = "thaw", node = member.name }
+      assert.same({ published = handled, slow = handled, all = { fire, thaw }, one = { thaw }, private = "not_found" },
+        report_of(start_row(library, "emitter", 0)))
+      assert.is_true(member:eval([[fired.n == 3 and fired[1] == "attic" and fired[2] == nil and fired[3] == "\255"]]))
+      assert.equal(2, member:eval("polls['/v1/emitters/alerts/publish']"))
+    end)
+
     it("asks a name service that is down once after a failure, and not before each request", function()
       assert.equal(2, report_of(start_row(library, "outage", 0)))
     end)

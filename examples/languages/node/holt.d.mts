@@ -24,6 +24,20 @@ export class HoltError extends Error {
     /** @type {string | undefined} With the code "full": the queue whose option max_jobs has refused the write. */
     fullQueue: string | undefined;
 }
+/** An emitter that the members' script has opened with `api = true`. For any other, a call throws "not_found". */
+export class Emitter {
+    /** @param {Client} client @param {string} name */
+    constructor(client: Client, name: string);
+    client: Client;
+    name: string;
+    /**
+     * Publish an event at most once, and wait for its subscribers. Those that fail or do not respond are in the result.
+     * @param {string} event @param {...unknown} values @returns {Promise<Published>}
+     */
+    publish(event: string, ...values: unknown[]): Promise<Published>;
+    /** The subscriptions to one event, or to all. @param {string} [event] @returns {Promise<Subscriber[]>} */
+    subscribers(event?: string): Promise<Subscriber[]>;
+}
 /**
  * What a handler gets.
  * @template [Body=any]
@@ -197,6 +211,8 @@ export class Client {
     queue(name: string, options?: never): Queue;
     /** @param {string} name @param {never} [options] */
     workflow(name: string, options?: never): Workflow;
+    /** @param {string} name @param {never} [options] */
+    emitter(name: string, options?: never): Emitter;
     /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
     workflows(): Promise<RunCounts[]>;
     /**
@@ -251,6 +267,22 @@ export type NodeOptions = {
      * How long the node may take to become ready. Default: 30.
      */
     timeout?: number | undefined;
+};
+export type NodeFailure = {
+    node: string;
+    code: string;
+    error: string;
+    may_have_run: boolean;
+};
+export type Published = {
+    handled: string[];
+    silent: NodeFailure[];
+    failed: NodeFailure[];
+};
+export type Subscriber = {
+    event: string;
+    node: string;
+    meta?: any;
 };
 export type Reserved = {
     lease: string;

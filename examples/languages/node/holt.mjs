@@ -1,15 +1,15 @@
 // The library of holt for Node. Do not edit: scripts/node-library.mjs generates this file from the folder src.
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { inspect } from "node:util";
-import { types } from "node:util";
-import http from "node:http";
-import { urlToHttpOptions } from "node:url";
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import http from "node:http";
+import { urlToHttpOptions } from "node:url";
 import dns from "node:dns";
 import { readFileSync } from "node:fs";
 import https from "node:https";
 import { isIP } from "node:net";
+import { types } from "node:util";
 import { hostname } from "node:os";
 import threads from "node:worker_threads";
 import { spawn } from "node:child_process";
@@ -306,173 +306,6 @@ function decodeAnswer(text, answer, textKeys = false) {
   restoreIntegers(answer, text);
   if (text.includes('_exact"')) applyTwins(answer, textKeys);
   return answer;
-}
-
-// --- src/encode.mjs
-// Values on their way to holt. What JSON would change goes into the twin of its field, NAME_exact, or is refused.
-// What is not data, such as a function or an Error, travels as JSON.stringify writes it, with a warning.
-
-const DEPTH_MAX = 200; // The member has a lower limit of its own.
-const FIELDS_WITH_TWINS = new Set(["body", "input", "payload", "results", "value", "values"]);
-
-/** @param {unknown} value @param {string} advice */
-const unfit = (value, advice) => new HoltError("invalid", `holt cannot carry ${inspect(value, { depth: 0 }).slice(0, 200)}; ${advice}`);
-
-/** @param {number} number */
-const isPlainNumber = (number) => Math.abs(number) <= Number.MAX_SAFE_INTEGER && !Object.is(number, -0);
-
-/** The fast path: whether JSON.stringify is sure to say a value exactly. @param {any} value @returns {boolean} */
-function isPlain(value, depth = 0) {
-  if (typeof value === "string" || typeof value === "boolean") return true;
-  if (typeof value === "number") return isPlainNumber(value);
-  if (value == null) return true;
-  if (typeof value !== "object") return false;
-  if (depth > DEPTH_MAX || value.toJSON) return false;
-  if (Array.isArray(value)) return value.every((item) => isPlain(item, depth + 1));
-  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
-  for (const name in value) if (!isPlain(value[name], depth + 1)) return false;
-  return true;
-}
-
-/** @param {bigint} integer */
-function digitsOf(integer) {
-  if (BigInt.asIntN(64, integer) !== integer) throw unfit(integer, "an integer has 64 bits with its sign, so send it as a text");
-  return String(integer);
-}
-
-/** @param {number} number */
-function floatText(number) {
-  if (Number.isNaN(number)) return "nan";
-  if (!Number.isFinite(number)) return number > 0 ? "inf" : "-inf";
-  return number === 0 ? "-0.0" : number.toExponential();
-}
-
-/** What is equal for two keys that are one key in Lua. @param {unknown} key */
-function identityOf(key) {
-  if (typeof key === "string" || types.isUint8Array(key)) return Buffer.from(key).toString("latin1");
-  return typeof key === "number" && Number.isInteger(key) ? BigInt(key) : key;
-}
-
-/** @param {Map<unknown, unknown>} map */
-function checkKeys(map) {
-  const keys = new Set(Array.from(map.keys(), identityOf));
-  if (keys.size < map.size) throw unfit(map, "two of its keys are the same number or the same bytes");
-  if ([null, undefined, NaN].some((key) => keys.has(key))) throw unfit(map, "a key cannot be null, undefined or NaN");
-}
-
-/** @typedef {{ parents: object[], onLoss: (value: unknown) => void }} Walk `parents` are the objects around the current value. */
-
-/** @type {Set<string>} */
-const warnedKinds = new Set();
-
-/** @param {unknown} value */
-const kindOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
-
-/** @param {unknown} value */
-function warnOfLoss(value) {
-  const kind = kindOf(value);
-  if (warnedKinds.has(kind)) return;
-  warnedKinds.add(kind);
-  console.error(`holt: a value of type ${kind} is sent as JSON.stringify writes it, which loses content; convert it to plain data`);
-}
-
-/** Whether an object is more than its fields say. @param {object} object */
-function hidesContent(object) {
-  if (kindOf(object) === "Object") return false;
-  if (ArrayBuffer.isView(object) || types.isNativeError(object)) return true;
-  return Object.keys(object).length === 0;
-}
-
-/** @param {any} value @param {string | number} key @param {Walk} walk */
-function applyToJSON(value, key, walk) {
-  if (typeof value?.toJSON !== "function" || types.isUint8Array(value)) return value;
-  if (types.isDate(value) && Number.isNaN(value.getTime())) walk.onLoss(value);
-  return value.toJSON(String(key));
-}
-
-/** @param {object} object @param {Walk} walk */
-function containerForm(object, walk) {
-  if (Array.isArray(object)) return Array.from(object, (item, i) => exactForm(item, i, walk));
-  if (types.isSet(object)) throw unfit(object, "convert it to an array");
-  if (types.isMap(object)) {
-    const entries = entriesToSend(object);
-    checkKeys(entries);
-    return entries.size > 0 ? { $pairs: markIfKept(object, exactForm([...entries], "", walk)) } : {};
-  }
-  if (hidesContent(object)) walk.onLoss(object);
-  const forms = Object.entries(object).map(([name, item]) => /** @type {const} */ ([name, exactForm(item, name, walk)]));
-  const pairs = forms.filter(([, form]) => form !== undefined);
-  return pairs.some(([name]) => name.startsWith("$")) ? { $pairs: pairs } : Object.fromEntries(pairs);
-}
-
-/** @param {unknown} given @param {string | number} key @param {Walk} walk @returns {unknown} Undefined for what JSON leaves out. */
-function exactForm(given, key, walk) {
-  let value = applyToJSON(given, key, walk);
-  if (types.isBoxedPrimitive(value)) value = value.valueOf();
-  if (value == null) return value;
-  if (typeof value === "string" || typeof value === "boolean") return value;
-  if (typeof value === "number") return isPlainNumber(value) ? value : { $float: floatText(value) };
-  if (typeof value === "bigint") return { $integer: digitsOf(value) };
-  if (typeof value !== "object") return void walk.onLoss(value);
-  if (types.isUint8Array(value)) return { $bytes: Buffer.from(value).toString("base64") };
-  if (walk.parents.includes(value)) throw unfit(value, "it contains itself");
-  if (walk.parents.length > DEPTH_MAX) throw unfit(value, "it is nested too deeply");
-  walk.parents.push(value);
-  const form = containerForm(value, walk);
-  walk.parents.pop();
-  return form;
-}
-
-/** JSON.stringify escapes a surrogate only if it stands alone, which UTF-8 cannot say. @param {unknown} form */
-function stringify(form) {
-  const text = JSON.stringify(form);
-  if (text.includes("\\ud") && text.replaceAll("\\\\", "").includes("\\ud")) throw unfit(form, "a text has half of a surrogate pair");
-  return text;
-}
-
-/** JSON text, and whether it belongs into the twin. @param {unknown} value */
-function encodeValue(value, onLoss = warnOfLoss) {
-  if (isPlain(value)) return { text: stringify(value), needsTwin: false };
-  const text = stringify(exactForm(value, "", { parents: [], onLoss }) ?? null);
-  return { text, needsTwin: text.includes('{"$') };
-}
-
-/** @param {string} name @param {unknown} value @returns {string} */
-function encodeField(name, value) {
-  const label = JSON.stringify(name);
-  const wholes = name === "values" && Array.isArray(value) ? value : [value];
-  if (wholes.some((whole) => typeof whole === "function")) throw unfit(value, "call the function, and send what it returns");
-  if (wholes.some(types.isPromise)) throw unfit(value, "await the promise");
-  if (typeof value === "bigint" && !("toJSON" in BigInt.prototype)) return `${label}:${digitsOf(value)}`;
-  if (name === "jobs" && Array.isArray(value)) return `${label}:[${value.map(encodeFields)}]`;
-  const hasTwin = FIELDS_WITH_TWINS.has(name) || types.isUint8Array(value);
-  if (!hasTwin && Number.isFinite(value)) return `${label}:${value}`;
-  const { text, needsTwin } = encodeValue(value);
-  if (!needsTwin) return `${label}:${text}`;
-  if (!hasTwin) throw unfit(value, `\`${name}\` takes only what JSON can say`);
-  return `${JSON.stringify(`${name}_exact`)}:${text}`;
-}
-
-/** The body of a request. A twin that the caller gives wins over its field. @param {Record<string, unknown>} fields */
-function encodeFields(fields) {
-  if (isPlain(fields)) return stringify(fields);
-  if (typeof fields.toJSON === "function") fields = fields.toJSON("");
-  if (hidesContent(fields)) throw unfit(fields, "give the fields of a request as a plain object");
-  const given = Object.entries(fields).filter(([name, value]) => value !== undefined && fields[`${name}_exact`] == null);
-  return `{${given.map(([name, value]) => encodeField(name, value))}}`;
-}
-
-/** @param {unknown} value */
-function percentEncode(value) {
-  if (types.isUint8Array(value)) return Buffer.from(value).toString("hex").replace(/../g, "%$&");
-  if (/\p{Surrogate}/u.test(String(value))) throw unfit(value, "it has half of a surrogate pair");
-  return encodeURIComponent(String(value));
-}
-
-/** The query of a request. @param {Record<string, unknown>} fields */
-function encodeQuery(fields) {
-  const given = Object.entries(fields).filter(([, value]) => value != null);
-  return given.map((pair) => pair.map(percentEncode).join("=")).join("&");
 }
 
 // --- src/exchange.mjs
@@ -948,12 +781,15 @@ const PLAIN_SECONDS = 60; // After a member of release 0.4 has refused the field
 /** @typedef {(error: HoltError, haveAllFailed: boolean) => boolean} GoesOn */
 /** @typedef {{ urls: string[], token?: string, ca?: string, timeout: number }} Access */
 
-/** A number, or an object with a text of its own, also serves as a name. @param {"queue" | "workflow"} kind @param {string} name */
+/**
+ * A number, or an object with a text of its own, also serves as a name.
+ * @param {"queue" | "workflow" | "emitter"} kind @param {string} name
+ */
 function pathOf(kind, name) {
   const hasNoText = typeof name === "object" && /^\[object \w+\]$/.test(String(name));
   const isMissing = name == null || Number.isNaN(name);
   if (isMissing || hasNoText || typeof name === "function") {
-    throw new HoltError("invalid", `the name of a ${kind} is a text, not ${inspect(name, { depth: -1 })}`);
+    throw new HoltError("invalid", `the name of ${kind === "emitter" ? "an" : "a"} ${kind} is a text, not ${inspect(name, { depth: -1 })}`);
   }
   return `/${kind}s/${encodeURIComponent(name)}`;
 }
@@ -1046,6 +882,204 @@ class Members {
       tried.clear();
     }
   }
+}
+
+// --- src/emitter.mjs
+// Publishes on a shared emitter, and lists its subscribers.
+
+/**
+ * @typedef {{ node: string, code: string, error: string, may_have_run: boolean }} NodeFailure
+ * @typedef {{ handled: string[], silent: NodeFailure[], failed: NodeFailure[] }} Published
+ * @typedef {{ event: string, node: string, meta?: any }} Subscriber
+ */
+
+/** An emitter that the members' script has opened with `api = true`. For any other, a call throws "not_found". */
+export class Emitter {
+  /** @param {Client} client @param {string} name */
+  constructor(client, name) {
+    this.client = client;
+    this.name = name;
+  }
+
+  /**
+   * Publish an event at most once, and wait for its subscribers. Those that fail or do not respond are in the result.
+   * @param {string} event @param {...unknown} values @returns {Promise<Published>}
+   */
+  async publish(event, ...values) {
+    return this.client.request("POST", `${pathOf("emitter", this.name)}/publish`, { event, values });
+  }
+
+  /** The subscriptions to one event, or to all. @param {string} [event] @returns {Promise<Subscriber[]>} */
+  async subscribers(event) {
+    return (await this.client.request("GET", `${pathOf("emitter", this.name)}/subscribers`, { event })).subscribers;
+  }
+}
+
+// --- src/encode.mjs
+// Values on their way to holt. What JSON would change goes into the twin of its field, NAME_exact, or is refused.
+// What is not data, such as a function or an Error, travels as JSON.stringify writes it, with a warning.
+
+const DEPTH_MAX = 200; // The member has a lower limit of its own.
+const FIELDS_WITH_TWINS = new Set(["body", "input", "payload", "results", "value", "values"]);
+
+/** @param {unknown} value @param {string} advice */
+const unfit = (value, advice) => new HoltError("invalid", `holt cannot carry ${inspect(value, { depth: 0 }).slice(0, 200)}; ${advice}`);
+
+/** @param {number} number */
+const isPlainNumber = (number) => Math.abs(number) <= Number.MAX_SAFE_INTEGER && !Object.is(number, -0);
+
+/** The fast path: whether JSON.stringify is sure to say a value exactly. @param {any} value @returns {boolean} */
+function isPlain(value, depth = 0) {
+  if (typeof value === "string" || typeof value === "boolean") return true;
+  if (typeof value === "number") return isPlainNumber(value);
+  if (value == null) return true;
+  if (typeof value !== "object") return false;
+  if (depth > DEPTH_MAX || value.toJSON) return false;
+  if (Array.isArray(value)) return value.every((item) => isPlain(item, depth + 1));
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  for (const name in value) if (!isPlain(value[name], depth + 1)) return false;
+  return true;
+}
+
+/** @param {bigint} integer */
+function digitsOf(integer) {
+  if (BigInt.asIntN(64, integer) !== integer) throw unfit(integer, "an integer has 64 bits with its sign, so send it as a text");
+  return String(integer);
+}
+
+/** @param {number} number */
+function floatText(number) {
+  if (Number.isNaN(number)) return "nan";
+  if (!Number.isFinite(number)) return number > 0 ? "inf" : "-inf";
+  return number === 0 ? "-0.0" : number.toExponential();
+}
+
+/** What is equal for two keys that are one key in Lua. @param {unknown} key */
+function identityOf(key) {
+  if (typeof key === "string" || types.isUint8Array(key)) return Buffer.from(key).toString("latin1");
+  return typeof key === "number" && Number.isInteger(key) ? BigInt(key) : key;
+}
+
+/** @param {Map<unknown, unknown>} map */
+function checkKeys(map) {
+  const keys = new Set(Array.from(map.keys(), identityOf));
+  if (keys.size < map.size) throw unfit(map, "two of its keys are the same number or the same bytes");
+  if ([null, undefined, NaN].some((key) => keys.has(key))) throw unfit(map, "a key cannot be null, undefined or NaN");
+}
+
+/** @typedef {{ parents: object[], onLoss: (value: unknown) => void }} Walk `parents` are the objects around the current value. */
+
+/** @type {Set<string>} */
+const warnedKinds = new Set();
+
+/** @param {unknown} value */
+const kindOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
+
+/** @param {unknown} value */
+function warnOfLoss(value) {
+  const kind = kindOf(value);
+  if (warnedKinds.has(kind)) return;
+  warnedKinds.add(kind);
+  console.error(`holt: a value of type ${kind} is sent as JSON.stringify writes it, which loses content; convert it to plain data`);
+}
+
+/** Whether an object is more than its fields say. @param {object} object */
+function hidesContent(object) {
+  if (kindOf(object) === "Object") return false;
+  if (ArrayBuffer.isView(object) || types.isNativeError(object)) return true;
+  return Object.keys(object).length === 0;
+}
+
+/** @param {any} value @param {string | number} key @param {Walk} walk */
+function applyToJSON(value, key, walk) {
+  if (typeof value?.toJSON !== "function" || types.isUint8Array(value)) return value;
+  if (types.isDate(value) && Number.isNaN(value.getTime())) walk.onLoss(value);
+  return value.toJSON(String(key));
+}
+
+/** @param {object} object @param {Walk} walk */
+function containerForm(object, walk) {
+  if (Array.isArray(object)) return Array.from(object, (item, i) => exactForm(item, i, walk));
+  if (types.isSet(object)) throw unfit(object, "convert it to an array");
+  if (types.isMap(object)) {
+    const entries = entriesToSend(object);
+    checkKeys(entries);
+    return entries.size > 0 ? { $pairs: markIfKept(object, exactForm([...entries], "", walk)) } : {};
+  }
+  if (hidesContent(object)) walk.onLoss(object);
+  const forms = Object.entries(object).map(([name, item]) => /** @type {const} */ ([name, exactForm(item, name, walk)]));
+  const pairs = forms.filter(([, form]) => form !== undefined);
+  return pairs.some(([name]) => name.startsWith("$")) ? { $pairs: pairs } : Object.fromEntries(pairs);
+}
+
+/** @param {unknown} given @param {string | number} key @param {Walk} walk @returns {unknown} Undefined for what JSON leaves out. */
+function exactForm(given, key, walk) {
+  let value = applyToJSON(given, key, walk);
+  if (types.isBoxedPrimitive(value)) value = value.valueOf();
+  if (value == null) return value;
+  if (typeof value === "string" || typeof value === "boolean") return value;
+  if (typeof value === "number") return isPlainNumber(value) ? value : { $float: floatText(value) };
+  if (typeof value === "bigint") return { $integer: digitsOf(value) };
+  if (typeof value !== "object") return void walk.onLoss(value);
+  if (types.isUint8Array(value)) return { $bytes: Buffer.from(value).toString("base64") };
+  if (walk.parents.includes(value)) throw unfit(value, "it contains itself");
+  if (walk.parents.length > DEPTH_MAX) throw unfit(value, "it is nested too deeply");
+  walk.parents.push(value);
+  const form = containerForm(value, walk);
+  walk.parents.pop();
+  return form;
+}
+
+/** JSON.stringify escapes a surrogate only if it stands alone, which UTF-8 cannot say. @param {unknown} form */
+function stringify(form) {
+  const text = JSON.stringify(form);
+  if (text.includes("\\ud") && text.replaceAll("\\\\", "").includes("\\ud")) throw unfit(form, "a text has half of a surrogate pair");
+  return text;
+}
+
+/** JSON text, and whether it belongs into the twin. @param {unknown} value */
+function encodeValue(value, onLoss = warnOfLoss) {
+  if (isPlain(value)) return { text: stringify(value), needsTwin: false };
+  const text = stringify(exactForm(value, "", { parents: [], onLoss }) ?? null);
+  return { text, needsTwin: text.includes('{"$') };
+}
+
+/** @param {string} name @param {unknown} value @returns {string} */
+function encodeField(name, value) {
+  const label = JSON.stringify(name);
+  const wholes = name === "values" && Array.isArray(value) ? value : [value];
+  if (wholes.some((whole) => typeof whole === "function")) throw unfit(value, "call the function, and send what it returns");
+  if (wholes.some(types.isPromise)) throw unfit(value, "await the promise");
+  if (typeof value === "bigint" && !("toJSON" in BigInt.prototype)) return `${label}:${digitsOf(value)}`;
+  if (name === "jobs" && Array.isArray(value)) return `${label}:[${value.map(encodeFields)}]`;
+  const hasTwin = FIELDS_WITH_TWINS.has(name) || types.isUint8Array(value);
+  if (!hasTwin && Number.isFinite(value)) return `${label}:${value}`;
+  const { text, needsTwin } = encodeValue(value);
+  if (!needsTwin) return `${label}:${text}`;
+  if (!hasTwin) throw unfit(value, `\`${name}\` takes only what JSON can say`);
+  return `${JSON.stringify(`${name}_exact`)}:${text}`;
+}
+
+/** The body of a request. A twin that the caller gives wins over its field. @param {Record<string, unknown>} fields */
+function encodeFields(fields) {
+  if (isPlain(fields)) return stringify(fields);
+  if (typeof fields.toJSON === "function") fields = fields.toJSON("");
+  if (hidesContent(fields)) throw unfit(fields, "give the fields of a request as a plain object");
+  const given = Object.entries(fields).filter(([name, value]) => value !== undefined && fields[`${name}_exact`] == null);
+  return `{${given.map(([name, value]) => encodeField(name, value))}}`;
+}
+
+/** @param {unknown} value */
+function percentEncode(value) {
+  if (types.isUint8Array(value)) return Buffer.from(value).toString("hex").replace(/../g, "%$&");
+  if (/\p{Surrogate}/u.test(String(value))) throw unfit(value, "it has half of a surrogate pair");
+  return encodeURIComponent(String(value));
+}
+
+/** The query of a request. @param {Record<string, unknown>} fields */
+function encodeQuery(fields) {
+  const given = Object.entries(fields).filter(([, value]) => value != null);
+  return given.map((pair) => pair.map(percentEncode).join("=")).join("&");
 }
 
 // --- src/traceback.mjs
@@ -1596,7 +1630,7 @@ function pathOf(kind, name) {
   const hasNoText = typeof name === "object" && /^\\[object \\w+\\]$/.test(String(name));
   const isMissing = name == null || Number.isNaN(name);
   if (isMissing || hasNoText || typeof name === "function") {
-    throw new HoltError("invalid", \`the name of a \${kind} is a text, not \${inspect(name, { depth: -1 })}\`);
+    throw new HoltError("invalid", \`the name of \${kind === "emitter" ? "an" : "a"} \${kind} is a text, not \${inspect(name, { depth: -1 })}\`);
   }
   return \`/\${kind}s/\${encodeURIComponent(name)}\`;
 }
@@ -2486,7 +2520,8 @@ export class Workflow {
 /** How long a sound member may work on a request in silence. @param {string} path @param {Record<string, any>} fields */
 function durationOf(path, fields) {
   if (path.includes("?")) fields = { ...Object.fromEntries(new URLSearchParams(path.split("?")[1])), ...fields };
-  const waitsForOthers = path.startsWith("/calls/") || fields.holders > 0 || fields.majority; // Only the member knows how long.
+  const runsHandlers = /^\/calls\/|^\/emitters\/.*\/publish$/.test(path);
+  const waitsForOthers = runsHandlers || fields.holders > 0 || fields.majority; // Only the member knows how long.
   const seconds = Number(fields.wait ?? 0) + Number(fields.timeout ?? (waitsForOthers ? WAIT_MAX : 0));
   return seconds > 0 ? seconds : 0;
 }
@@ -2532,6 +2567,12 @@ export class Client {
   workflow(name, options) {
     if (options !== undefined) throw new HoltError("invalid", "workflow() takes only a name; its options and function are written in Lua");
     return new Workflow(this, name);
+  }
+
+  /** @param {string} name @param {never} [options] */
+  emitter(name, options) {
+    if (options !== undefined) throw new HoltError("invalid", "emitter() takes only a name; its options are written in Lua");
+    return new Emitter(this, name);
   }
 
   /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
@@ -2714,5 +2755,5 @@ export async function startNode(context, options = {}) {
 }
 
 // --- src/index.mjs
-// Jobs and workflows of a holt cluster, over its HTTP API. The manual is docs/use/languages.md. Times are seconds.
+// Jobs, workflows and emitters of a holt cluster, over its HTTP API. The manual is docs/use/languages.md. Times are seconds.
 // After a change in this folder, run scripts/node-library.mjs, which writes holt.mjs and holt.d.mts.

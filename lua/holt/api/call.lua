@@ -6,6 +6,7 @@ local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local handles = require("holt.api.handles")
 local health = require("holt.cluster.health")
+local json = require("holt.json")
 local must = require("holt.util.must")
 local registry = require("holt.objects.registry")
 local trace = require("holt.trace")
@@ -64,6 +65,20 @@ function M.name_of(request)
     fail("invalid", "the name of an object has 1 to 255 bytes and no zero byte")
   end
   return request.name
+end
+
+---The arguments of an event. A null in the list stands for nil.
+---@param values? any[] Changed.
+---@return any ...
+function M.unpack(values)
+  values = values or {}
+  local count = #values
+  for i = 1, count do
+    if values[i] == json.null then
+      values[i] = nil
+    end
+  end
+  return table.unpack(values, 1, count)
 end
 
 ---A producer reaches the objects of a workflow only by the operations of workflows: a job put into them could stand for a step's result.

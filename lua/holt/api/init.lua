@@ -102,7 +102,8 @@ M.by_name = tables.merged(require("holt.api.operations.bus"), require("holt.api.
   require("holt.api.operations.counters"), require("holt.api.operations.locks"), require("holt.api.operations.results"),
   require("holt.api.operations.schedules"), require("holt.api.operations.workflows"), require("holt.api.operations.leases"),
   require("holt.api.operations.journals"), require("holt.api.operations.objects"), require("holt.api.operations.node"),
-  require("holt.api.operations.outboxes"), require("holt.api.operations.fleet"), (require("holt.api.operations.cluster")))
+  require("holt.api.operations.outboxes"), require("holt.api.operations.fleet"), require("holt.api.operations.emitters"),
+  (require("holt.api.operations.cluster")))
 
 ---In the order of their names.
 ---@type holt.api.Operation[]
@@ -176,8 +177,8 @@ local function check_and_run(call, request, problem, entry)
 end
 
 -- The fields of requests that an audit line shows, with their names there. No other field reaches it.
-local AUDITED_FIELDS = { name = "object", client = "object", outbox = "object", run = "item", job = "item", tenant = "tenant",
-  state = "state", signal = "signal", force = "force", is_forced = "force" }
+local AUDITED_FIELDS = { name = "object", client = "object", outbox = "object", run = "item", job = "item", event = "item",
+  tenant = "tenant", state = "state", signal = "signal", force = "force", is_forced = "force" }
 
 ---@param jobs any
 ---@return any id Nil unless this is a list of one job.

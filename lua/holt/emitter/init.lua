@@ -25,10 +25,12 @@ local OP = object.ops("emitter")
 local MSGPACK = codec.msgpack
 local closed, note_send = subscribing.fail_closed, core.note_send
 
-local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 }, skip_absent = { "boolean" } }
+local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 }, skip_absent = { "boolean" },
+  api = { "boolean" } }
 local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" }, concurrency = { "integer", min = 1, max = 1 } }
 local HAS_RULES = { own = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local EVENTS = { "dropped", "resync", "close" }
+local LIMIT_MARGIN = 0.25 -- seconds, so that the timeouts of other nodes come first: they tell whether the event was sent
 local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 
 ---@class holt.SharedEmitter: holt.Object
@@ -39,6 +41,7 @@ local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 ---@field sender holt.EmitterSender
 ---@field _skips_absent boolean
 ---@field _absence_max number `publish` gives up on a node that has been absent for so many seconds.
+---@field _time_limit number|false `publish` returns after so many seconds, even while a subscriber of this node runs.
 ---@field _detector holt.AbsenceDetector
 ---@field index { revision?: integer, receivers: table<string, holt.Receivers>, latest?: holt.Receivers } See `subscriptions.receivers`.
 ---@field bytes_max integer An event's name and values fit into a frame up to this size.
@@ -317,6 +320,7 @@ local function limit_absence(self, skips_absent)
   end
   self._skips_absent = skips_absent
   self._absence_max = skips_absent and self.timeout / 2 or math.huge
+  self._time_limit = false
   self._detector = absence.of(self.node)
   self._detector:add_limit(self._absence_max)
 end
@@ -351,6 +355,16 @@ function M.new(node, name, given, level)
   if node.backend.serves_when_opened then
     subscribing.serve(node)
   end
+  return self
+end
+
+---A further handle of an emitter, whose `publish` waits this long for every subscriber, also for those of this node. The caller closes it.
+---@param shared holt.SharedEmitter
+---@param seconds number
+---@return holt.SharedEmitter
+function M.with_time_limit(shared, seconds)
+  local self = M.new(shared.node, shared.name, { codecs = shared.spec.options.codecs, request_timeout = seconds, skip_absent = false }, 1)
+  self._time_limit = seconds + LIMIT_MARGIN
   return self
 end
 

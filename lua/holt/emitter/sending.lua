@@ -215,7 +215,7 @@ end
 ---@return any ... As `emitter:publish`.
 function M.publish(self, event, bytes)
   local skips_absent = self._skips_absent
-  local time_left = skips_absent and caller_time_left()
+  local time_left = skips_absent and caller_time_left() or self._time_limit
   local deadline
   if time_left then
     deadline = core.now() + time_left

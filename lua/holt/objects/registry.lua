@@ -151,11 +151,12 @@ end
 ---@param node holt.Node
 ---@param kind string
 ---@param name string
+---@param is_wanted? fun(object: any): boolean Only such handles count.
 ---@return holt.Object|nil
-function M.first_of_script(node, kind, name)
+function M.first_of_script(node, kind, name, is_wanted)
   local first, least = nil, math.huge
   for object, entry in pairs(node.objects_open[kind .. "\0" .. name] or NONE) do
-    local number = asked_at(entry)
+    local number = (not is_wanted or is_wanted(object)) and asked_at(entry)
     if number and number < least then
       first, least = object, number
     end

@@ -237,9 +237,9 @@ function Node:queue(name, options) end
 ---@return holt.Record
 function Node:record(name, options) end
 
----Open a shared emitter. With `skip_absent`, which the defaults of 0.8 turn on, `publish` does not wait for an absent node.
+---Open a shared emitter.
 ---@param name string
----@param options? { codecs?: table<string, string|table>, request_timeout?: number, events_max?: integer, skip_absent?: boolean }
+---@param options? holt.EmitterOptions
 ---@return holt.SharedEmitter
 function Node:emitter(name, options) end
 
@@ -666,6 +666,13 @@ function Owner:txn(body, options) end
 function Owner:is_held() end
 
 -- Records ------------------------------------------------------------------------------------------------------------
+
+---@class holt.EmitterOptions
+---@field codecs? table<string, string|table> By event. Other events take MessagePack.
+---@field request_timeout? number How long `publish` waits for a node. Default: the node's.
+---@field events_max? integer Changes of the subscriptions that may wait for slow listeners; more cause `resync`. Default 100000.
+---@field skip_absent? boolean `publish` does not wait for an absent node. The defaults of 0.8 turn it on.
+---@field api? boolean Programs may publish on it and list its subscribers through this node's HTTP API.
 
 ---@class holt.RecordOptions
 ---@field codec? string|table For fields that are not in `codecs`.

@@ -1,6 +1,7 @@
 // What `connect` returns.
 import { Batches } from "./batches.mjs";
 import { decodeAnswer } from "./decode.mjs";
+import { Emitter } from "./emitter.mjs";
 import { encodeFields, encodeQuery } from "./encode.mjs";
 import { checkOptions, HoltError } from "./errors.mjs";
 import { tryParse } from "./exchange.mjs";
@@ -17,7 +18,8 @@ import { Workflow } from "./workflow.mjs";
 /** How long a sound member may work on a request in silence. @param {string} path @param {Record<string, any>} fields */
 function durationOf(path, fields) {
   if (path.includes("?")) fields = { ...Object.fromEntries(new URLSearchParams(path.split("?")[1])), ...fields };
-  const waitsForOthers = path.startsWith("/calls/") || fields.holders > 0 || fields.majority; // Only the member knows how long.
+  const runsHandlers = /^\/calls\/|^\/emitters\/.*\/publish$/.test(path);
+  const waitsForOthers = runsHandlers || fields.holders > 0 || fields.majority; // Only the member knows how long.
   const seconds = Number(fields.wait ?? 0) + Number(fields.timeout ?? (waitsForOthers ? WAIT_MAX : 0));
   return seconds > 0 ? seconds : 0;
 }
@@ -63,6 +65,12 @@ export class Client {
   workflow(name, options) {
     if (options !== undefined) throw new HoltError("invalid", "workflow() takes only a name; its options and function are written in Lua");
     return new Workflow(this, name);
+  }
+
+  /** @param {string} name @param {never} [options] */
+  emitter(name, options) {
+    if (options !== undefined) throw new HoltError("invalid", "emitter() takes only a name; its options are written in Lua");
+    return new Emitter(this, name);
   }
 
   /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */

@@ -1,6 +1,7 @@
-// Jobs and workflows of a holt cluster, over its HTTP API. The manual is docs/use/languages.md. Times are seconds.
+// Jobs, workflows and emitters of a holt cluster, over its HTTP API. The manual is docs/use/languages.md. Times are seconds.
 // After a change in this folder, run scripts/node-library.mjs, which writes holt.mjs and holt.d.mts.
 export { Client, connect } from "./client.mjs";
+export { Emitter } from "./emitter.mjs";
 export { HoltError } from "./errors.mjs";
 export { Job } from "./job.mjs";
 export { Queue } from "./queue.mjs";

@@ -17,12 +17,15 @@ const PLAIN_SECONDS = 60; // After a member of release 0.4 has refused the field
 /** @typedef {(error: HoltError, haveAllFailed: boolean) => boolean} GoesOn */
 /** @typedef {{ urls: string[], token?: string, ca?: string, timeout: number }} Access */
 
-/** A number, or an object with a text of its own, also serves as a name. @param {"queue" | "workflow"} kind @param {string} name */
+/**
+ * A number, or an object with a text of its own, also serves as a name.
+ * @param {"queue" | "workflow" | "emitter"} kind @param {string} name
+ */
 export function pathOf(kind, name) {
   const hasNoText = typeof name === "object" && /^\[object \w+\]$/.test(String(name));
   const isMissing = name == null || Number.isNaN(name);
   if (isMissing || hasNoText || typeof name === "function") {
-    throw new HoltError("invalid", `the name of a ${kind} is a text, not ${inspect(name, { depth: -1 })}`);
+    throw new HoltError("invalid", `the name of ${kind === "emitter" ? "an" : "a"} ${kind} is a text, not ${inspect(name, { depth: -1 })}`);
   }
   return `/${kind}s/${encodeURIComponent(name)}`;
 }

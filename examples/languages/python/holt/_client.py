@@ -2,6 +2,7 @@
 
 from typing import Self
 
+from ._emitter import AsyncEmitter, Emitter
 from ._io import ASYNCIO, BLOCKING, blocking
 from ._members import Members
 from ._queue import AsyncQueue, Queue
@@ -20,6 +21,9 @@ class AsyncClient(Members):
 
     def workflow(self, name: str) -> AsyncWorkflow:
         return AsyncWorkflow(self, name)
+
+    def emitter(self, name: str) -> AsyncEmitter:
+        return AsyncEmitter(self, name)
 
     async def workflows(self) -> list[RunCounts]:
         """The open runs of each workflow that the token may read."""
@@ -45,3 +49,6 @@ class Client(Members):
 
     def workflow(self, name: str) -> Workflow:
         return Workflow(self, name)
+
+    def emitter(self, name: str) -> Emitter:
+        return Emitter(self, name)

@@ -45,10 +45,15 @@ class _Request(NamedTuple):
 
 
 def path_of(kind: str, name: str) -> str:
-    """The path of a "queue" or a "workflow"."""
+    """The path of a "queue", a "workflow" or an "emitter"."""
     if not isinstance(name, str | bytes):
-        raise RefusedValue("invalid", f"the name of a {kind} is a text, not {name!r}")
+        raise RefusedValue("invalid", f"the name of {'an' if kind == 'emitter' else 'a'} {kind} is a text, not {name!r}")
     return f"/{kind}s/{quote(name, safe='')}"
+
+
+def _runs_handlers(path: str) -> bool:
+    """Whether the operation waits for handlers at other nodes."""
+    return path.startswith("/calls/") or (path.startswith("/emitters/") and path.endswith("/publish"))
 
 
 def _duration(path: str, fields: Fields) -> float:
@@ -60,7 +65,7 @@ def _duration(path: str, fields: Fields) -> float:
     for name in ("wait", "timeout"):
         with suppress(KeyError, TypeError, ValueError):  # The member reports a wrong field.
             return min(_WAIT_MAX, max(0, float(given[name])))
-    return _WAIT_MAX if path.startswith("/calls/") or given.get("holders") or given.get("majority") else 0
+    return _WAIT_MAX if _runs_handlers(path) or given.get("holders") or given.get("majority") else 0
 
 
 class Members:

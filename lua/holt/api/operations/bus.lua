@@ -72,16 +72,9 @@ return {
     request = schema.object({ subject = SUBJECT, values = schema.list("The arguments of the event.", {}, 0, VALUES_MAX) }, "subject"),
     answer = schema.object({}),
     run = function(call, request)
-      local values = request.values or {}
-      local count = #values
-      for i = 1, count do
-        if values[i] == json.null then
-          values[i] = nil
-        end
-      end
       local import = trace.is_on and require("holt.trace.bus").import or core.node_import
       local method = call.caller.is_shell and call.node.emit or import -- the shell emits as the node's script does
-      local ok, err = send(call, method, request.subject, table.unpack(values, 1, count))
+      local ok, err = send(call, method, request.subject, calls.unpack(request.values))
       if not ok and (call.caller.is_shell or err.code ~= "stalled") then -- a stalled peer is told by a gap
         error(err, 0)
       end

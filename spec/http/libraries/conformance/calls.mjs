@@ -186,6 +186,13 @@ const ROWS = {
   nameless,
   results,
   outage,
+  emitter: async () => ({
+    published: await attempt(client.emitter("alerts").publish("fire", "attic", null, Buffer.from([255]))),
+    slow: await attempt(client.emitter("alerts").publish("thaw")),
+    all: await attempt(client.emitter("alerts").subscribers()),
+    one: await attempt(client.emitter("alerts").subscribers("thaw")),
+    private: await attempt(client.emitter("private").publish("fire")),
+  }),
   append: (fields) => attempt(client.request("POST", "/journals/sales/entries", fields)),
   values,
   callables,

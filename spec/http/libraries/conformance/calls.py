@@ -263,9 +263,20 @@ async def nameless(_):
     return {name: await attempt(call) for name, call in calls.items()}
 
 
+async def emitter(_):
+    alerts = client.emitter("alerts")
+    return {
+        "published": await attempt(alerts.publish, "fire", "attic", None, b"\xff"),
+        "slow": await attempt(alerts.publish, "thaw"),
+        "all": await attempt(alerts.subscribers),
+        "one": await attempt(alerts.subscribers, "thaw"),
+        "private": await attempt(client.emitter("private").publish, "fire"),
+    }
+
+
 ROWS = {
     "serve": serve, "handles": handles, "polls": polls, "addresses": addresses, "nameless": nameless,
-    "results": results, "outage": outage,
+    "results": results, "outage": outage, "emitter": emitter,
     "append": lambda fields: attempt(client.request, "POST", "/journals/sales/entries", fields),
     "values": values, "callables": callables,
     "download": lambda name: work(name, lambda job: len(job.body)),

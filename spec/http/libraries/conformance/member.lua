@@ -45,6 +45,8 @@ function note_requests()
   end)
 end
 
+node:emitter("alerts", { api = true, request_timeout = 600 })
+
 node:workflow("awaited", function(w) return (w:wait("go")) end)
 
 node:serve("polled", function(count)

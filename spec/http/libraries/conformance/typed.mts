@@ -9,6 +9,8 @@ const isNew: boolean = await client.workflow("order").start(id);
 const worker = queue.work(async (job: Job) => job.signal.aborted || job.attempts + 1, { workers: 2, signals: isNew });
 await queue.result(id, { wait: 1 }).catch((error) => error instanceof HoltError && error.code.length);
 await worker.close();
+const { handled, silent } = await client.emitter("alerts").publish("fire", "attic", 2);
+await client.emitter("alerts").subscribers(handled[0] ?? silent[0].node);
 test("a node", async (t) => {
   const node = await startNode(t, { script: new URL("member.lua", import.meta.url) });
   await node.client.queue("mail").put(node.url + node.output());

@@ -12,7 +12,8 @@ local term = require("holt.cli.lib.term")
 
 local M = {}
 
-local FIELDS = { OBJECT = "name", QUEUE = "name", WORKFLOW = "name", ID = "job" } -- any other argument is the field of its name
+-- Any other argument is the field of its name.
+local FIELDS = { OBJECT = "name", QUEUE = "name", WORKFLOW = "name", EMITTER = "name", ID = "job" }
 local LOCAL = { "local", help = "read this node's local state, which may be stale, without contacting other nodes" }
 
 ---@class holt.VerbText What a verb adds to its row.
