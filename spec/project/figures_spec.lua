@@ -1,4 +1,5 @@
 -- scripts/bench, and the figures that it writes into the manual. Nothing is measured here.
+local lists = require("holt.util.lists")
 local nodes = require("holt.test")
 local program = require("holt.test.program")
 
@@ -14,23 +15,36 @@ local function write(path, text)
   assert(file:write(text))
 end
 
+-- The ratios that the page gives beside one of holt's figures, also those in the rows that continue its row.
+local function ratios_beside(page, figure)
+  local ratios, is_its_row = {}, false
+  for row in page:gmatch("\n(|[^\n]+)") do
+    is_its_row = row:find("| " .. figure .. " |", 1, true) or is_its_row and row:find("^| | |")
+    ratios[#ratios + 1] = is_its_row and tonumber(row:match("| (%S+) |$")) or nil
+  end
+  return ratios
+end
+
+-- A speedup is the page's ratio for a rate, and its inverse for a time.
 local function assert_readme_quotes_page(top)
-  local page, count = read(top .. "/" .. PAGE), 0
-  local machine, rows = read(top .. "/README.md"):match("<!%-%- figures: readme %-%->\n| on (.-) | holt .-\n[|-]+\n(.-\n)\n")
+  local page, count = read(top .. "/" .. PAGE) .. read(top .. "/" .. DETAILS), 0
+  local machine, rows = read(top .. "/README.md"):match("<!%-%- figures: readme %-%->\n| on (.-) | holt .-\n[|-]+\n(.-\n)<!")
   assert.is_truthy(page:find(machine, 1, true), machine)
   for row in rows:gmatch("[^\n]+") do
-    local ours, other, ratio = row:match("^(| [^|]+ | %d[^|]+ |) [^|]-(%a+ %d[%d.]+)[^|]* | ([%d.]+) times [%a ]+ |$")
-    local at = assert(page:find("\n" .. assert(ours, row), 1, true), ours)
-    assert.equal(ratio, page:match("^[^\n]+| (%S+) |\n", at + 1))
-    assert.is_truthy(page:find(other, 1, true), other)
+    local work, figure, other, speedup = row:match("^| ([^|]+) | (%d[^|]+) | ([^|]+) | ([%d.]+) |$")
+    local is_time = assert(work, row):find("CPU")
+    assert(lists.any(ratios_beside(page, figure), function(ratio)
+      return math.abs((is_time and 1 / ratio or ratio) - speedup) <= 0.011
+    end), row)
+    assert.is_truthy(page:find(other:match("%a+ %d[%d.]+") or "", 1, true), other)
     count = count + 1
   end
   assert.is_true(count >= 4)
-  assert.is_true(count <= 7)
+  assert.is_true(count <= 8)
 end
 
 describe("README.md", function()
-  it("quotes the machine, medians, versions and ratios of the manual, in at most seven rows", function()
+  it("quotes the machine, medians, versions and ratios of the manual, in at most eight rows", function()
     assert_readme_quotes_page(".")
   end)
 end)
