@@ -225,8 +225,9 @@ void holt_stream_ref(struct holt_stream *stream, bool is_referenced) {
   if (stream->ops->ref != NULL) stream->ops->ref(stream, is_referenced);
 }
 
-size_t holt_env_unsent_bytes(struct holt_env *env) {
-  return env->ops->unsent_bytes != NULL ? env->ops->unsent_bytes(env) : 0;
+size_t holt_env_unsent_bytes(struct holt_env *env, uint64_t *reply_count) {
+  *reply_count = 0;
+  return env->ops->unsent_bytes != NULL ? env->ops->unsent_bytes(env, reply_count) : 0;
 }
 
 void holt_stream_tune(struct holt_stream *stream, int keepalive_s) {

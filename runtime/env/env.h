@@ -242,8 +242,9 @@ void holt_stream_ref(struct holt_stream *stream, bool is_referenced);
  * - When a write fails, what the system has received is delivered before the end, also while it is held. */
 void holt_stream_tune(struct holt_stream *stream, int keepalive_s);
 /* Roughly the bytes of patient or tuned streams, open or closing, that an exit would put at risk. Bytes that
- * only lack their acknowledgement do not count, and neither does the input of a child. */
-size_t holt_env_unsent_bytes(struct holt_env *env);
+ * only lack their acknowledgement do not count, and neither does the input of a child.
+ * `reply_count` gets how often the peers of those that are closing have sent data since the close. */
+size_t holt_env_unsent_bytes(struct holt_env *env, uint64_t *reply_count);
 /* The process at the other end of a Unix socket, as the system tells it; else both ids are -1. */
 struct holt_peer_process holt_stream_peer_process(const struct holt_stream *stream);
 

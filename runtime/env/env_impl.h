@@ -14,9 +14,9 @@ struct holt_env_ops {
   double (*wall_s)(struct holt_env *env);
   uint64_t (*random)(struct holt_env *env);
   void (*plan_reclaim)(struct holt_env *env, uint64_t delay_ms, holt_timer_cb cb, void *arg); /* or NULL */
-  uint64_t (*memory_bytes)(void);               /* NULL: that of a simulated host */
-  uint64_t (*rest_ms)(struct holt_env *env);    /* NULL: it never rests */
-  size_t (*unsent_bytes)(struct holt_env *env); /* NULL: it has none */
+  uint64_t (*memory_bytes)(void);                                      /* NULL: that of a simulated host */
+  uint64_t (*rest_ms)(struct holt_env *env);                           /* NULL: it never rests */
+  size_t (*unsent_bytes)(struct holt_env *env, uint64_t *reply_count); /* NULL: it has none */
   /* The earliest timer may have changed. */
   void (*timers_changed)(struct holt_env *env);
   int (*listen)(struct holt_env *env, const char *address, bool is_shared, holt_accept_cb cb, void *arg,

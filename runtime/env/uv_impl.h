@@ -79,7 +79,8 @@ struct holt_uv_stream {
   uv_shutdown_t shutdown;
   uv_timer_t linger;        /* bounds a close that still sends */
   uint64_t closed_ms;       /* when the close began */
-  uint64_t progress_ms;     /* when the close began, or `unsent` last changed */
+  uint64_t progress_ms;     /* when the close began, `unsent` last changed, or the peer sent data */
+  uint64_t reply_count;     /* how often the peer has sent data since the close */
   uint64_t needed_until_ms; /* Until then, the close of a tuned stream keeps the loop alive. */
   size_t unsent;
   struct holt_uv_stream **child_input; /* the field of the running child that reads this stream, or NULL */
@@ -123,7 +124,7 @@ void holt__uv_stream_cut(struct holt_uv_stream *s);
 size_t holt__uv_stream_unsent_in_system(const struct holt_uv_stream *s);
 /* Log `unreported_bytes`, if there are any. */
 void holt__uv_warn_of_unreported(struct holt_uv *uv);
-size_t holt__uv_unsent_bytes(struct holt_env *env);
+size_t holt__uv_unsent_bytes(struct holt_env *env, uint64_t *reply_count);
 
 int holt__uv_listen(struct holt_env *env, const char *address, bool is_shared, holt_accept_cb cb, void *arg,
                     struct holt_listener **out, char actual[128], struct holt_err *err);

@@ -136,7 +136,7 @@ size_t holt__uv_stream_unsent_in_system(const struct holt_uv_stream *s) {
   return s->is_shut ? bytes - 1 : bytes; /* The system counts the FIN as a byte. */
 }
 
-size_t holt__uv_unsent_bytes(struct holt_env *env) {
+size_t holt__uv_unsent_bytes(struct holt_env *env, uint64_t *reply_count) {
   size_t bytes = 0;
   HOLT_LIST_EACH(&((struct holt_uv *)env)->streams, node, next) {
     const struct holt_uv_stream *s = HOLT_CONTAINER(node, struct holt_uv_stream, node);
@@ -144,6 +144,7 @@ size_t holt__uv_unsent_bytes(struct holt_env *env) {
     /* A write counts until its callback has run, because the stream's owner may then have more. */
     if (s->pending != NULL) bytes += 1 + uv_stream_get_write_queue_size(&s->h.stream);
     bytes += holt__uv_stream_unsent_in_system(s);
+    *reply_count += s->reply_count;
   }
   return bytes;
 }
@@ -228,9 +229,10 @@ static void keep_loop_alive(struct holt_uv_stream *s) {
   uv_ref((uv_handle_t *)&s->linger);
 }
 
-/* A peer that answers counts as a reader that makes progress. Its system opens a full window only in large
- * steps, so the unacknowledged bytes can stand still for long while it reads. */
+/* Data from the peer counts as progress. TCP reopens a full receive window only in large steps, so a slow
+ * reader may acknowledge nothing for seconds. */
 static void note_reply(struct holt_uv_stream *s) {
+  s->reply_count++;
   s->progress_ms = uv_now(&s->uv->loop);
   keep_loop_alive(s);
 }

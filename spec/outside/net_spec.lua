@@ -440,7 +440,7 @@ describe("a socket that is closed with unsent bytes #slow", function()
 import socket, subprocess, sys, time
 listener = socket.create_server(("127.0.0.1", 0))
 listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
-writer = subprocess.Popen(sys.argv[1:] + ["127.0.0.1:%d" % listener.getsockname()[1] ])
+writer = subprocess.Popen(sys.argv[1:] + ["127.0.0.1:%d" % listener.getsockname()[1] ], stdout=subprocess.PIPE)
 connection = listener.accept()[0]
 stream, count = connection.makefile("rb"), 0
 ]]
@@ -475,6 +475,25 @@ print(writer.wait(), count)
     local writer = test.write("writer.lua", WRITER)
     local reader = test.write("reader.py", READER .. [[
 for _ in range(70):
+    count += len(connection.recv(100))
+    connection.send(b"k")
+    time.sleep(0.1)
+count += len(stream.read())
+print(writer.wait(), count)
+]])
+    local result = assert(holt.process.run({ "python3", reader, PROGRAM, "run", writer, "--" }, SLOW_CHILD))
+    assert.equal("0 1500000\n", result.stdout, result.stderr)
+  end)
+
+  it("stays for that reader in a shutdown too #tool", function()
+    local writer = test.write("writer.lua", 'require("holt").node { drain_timeout = 60 } ' .. WRITER .. [[
+      print("closed")
+      io.stdout:flush()
+      require("holt").sleep(3600)]])
+    local reader = test.write("reader.py", READER .. [[
+writer.stdout.readline()
+writer.terminate()
+for _ in range(80):
     count += len(connection.recv(100))
     connection.send(b"k")
     time.sleep(0.1)

@@ -22,7 +22,8 @@ function core.fs(op, subject, bytes, offset, size) end
 function core.poller(descriptor) end
 
 ---The bytes of the script's sockets, open or closing, that have not left this machine's queues.
----@return integer
+---@return integer bytes
+---@return integer reply_count How often the peers of closing sockets have sent data since the close.
 function core.unsent_bytes() end
 
 ---@class holt.CoreUdp

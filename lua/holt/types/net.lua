@@ -168,6 +168,6 @@ function Connection:peer() end
 ---@return boolean
 function Connection:is_draining() end
 
----Close the connection, without waiting. Until delivery stalls for five seconds, holt discards input, so no reset destroys written bytes.
+---Close the connection, without waiting. holt discards input while it delivers the written bytes, so no reset destroys them.
 ---@param abort? boolean Reset it: what has not arrived yet is lost.
 function Connection:close(abort) end

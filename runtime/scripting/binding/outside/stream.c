@@ -471,8 +471,10 @@ static int l_address_is_local(lua_State *L) {
 }
 
 static int l_unsent_bytes(lua_State *L) {
-  lua_pushinteger(L, (lua_Integer)holt_env_unsent_bytes(holt_script_env(holt_script_of(L))));
-  return 1;
+  uint64_t reply_count;
+  lua_pushinteger(L, (lua_Integer)holt_env_unsent_bytes(holt_script_env(holt_script_of(L)), &reply_count));
+  lua_pushinteger(L, (lua_Integer)reply_count);
+  return 2;
 }
 
 static int l_stdio(lua_State *L) {
