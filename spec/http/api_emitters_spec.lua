@@ -66,12 +66,13 @@ for _, place in ipairs { "member", "client" } do
       node:emitter("hasty", { api = true, request_timeout = 0.2 })
       local release = holt.channel(1)
       assert(other:emitter("hasty"):subscribe("flood", function() release:receive() end))
-      test.wait_until(function() -- The same short timeout holds for a client's request for the subscribers.
+      assert(node:emitter("hasty", { request_timeout = PATIENCE }):subscribe("flood", function() release:receive() end))
+      test.wait_until(function() -- On a busy machine the time may be over before the event is sent.
         _, answer = send("POST", "hasty/publish", '{"event": "flood"}')
-        return answer.silent
+        return answer.silent and not lists.find_by(answer.silent, "may_have_run", false)
       end)
       release:close()
-      assert.same({ {}, "other", true }, { answer.handled, answer.silent[1].node, answer.silent[1].may_have_run })
+      assert.same({ {}, { node.name, "other" } }, { answer.handled, lists.pluck(answer.silent, "node") })
     end)
 
     it("publishes once for a repeated request", function()

@@ -295,6 +295,7 @@ describe("what the editor shows is what there is:", function()
     ["holt.MapOptions"] = function() node:map("o", { ["?"] = 1 }) end,
     ["holt.QueueOptions"] = function() node:queue("o", { ["?"] = 1 }) end,
     ["holt.RecordOptions"] = function() node:record("o", { ["?"] = 1 }) end,
+    ["holt.EmitterOptions"] = function() node:emitter("o", { ["?"] = 1 }) end,
     ["holt.RemoteMapOptions"] = function() node:remote_map("o", { ["?"] = 1 }) end,
     ["holt.OwnOptions"] = function() node:map("owned"):own(print, { ["?"] = 1 }) end,
     ["holt.LockOptions"] = function() node:lock("o", { ["?"] = 1 }) end,

@@ -67,7 +67,7 @@ local function recall(call)
     error(errors.new(err.code, err.message, { may_have_run = err.may_have_run, http_status = err.http_status }), 0)
   elseif not outcome.answer then
     local text = "the first request with this Idempotency-Key is under way, or its member has died; it does not run again"
-    error(errors.new("unknown", text, { http_status = 409 }), 0)
+    error(errors.new("unknown", text, { http_status = 409, may_have_run = true }), 0)
   end
   outcome.answer.revision = outcome.answer.revision and entry.revision
   return outcome.answer

@@ -22,6 +22,9 @@ local function judge(answer, request)
     local outcome = failure.may_have_run and "may have got the event" or "has not got the event"
     term.say("%s %s: %s [%s]", jobs.text(failure.node), outcome, failure.error, failure.code)
   end
+  if lists.find_by(answer.silent, "code", "denied") then
+    term.say("the certificate of a node that publishes needs: --allow 'call _holt.emitter.*'")
+  end
   if lists.find_by(answer.silent, "may_have_run", true) then
     return asking.EXIT.unknown
   elseif answer.silent[1] or answer.failed[1] then
@@ -69,7 +72,7 @@ texts.publish = {
   prepare = function(request, values, arguments)
     request.values = emit.values_of("emitter publish", values, table.move(arguments, 2, #arguments, 1, {}))
     request.value = nil
-    request.timeout = asking.TIMEOUT -- The script's own handle may wait longer than this command does.
+    request.timeout = asking.TIMEOUT -- Otherwise the node uses the emitter's `request_timeout`, which may outlast this command.
   end,
   show = function(answer, values, request)
     if values.json then

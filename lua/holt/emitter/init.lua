@@ -30,7 +30,7 @@ local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_ma
 local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" }, concurrency = { "integer", min = 1, max = 1 } }
 local HAS_RULES = { own = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local EVENTS = { "dropped", "resync", "close" }
-local LIMIT_MARGIN = 0.25 -- seconds, so that the timeouts of other nodes come first: they tell whether the event was sent
+local LIMIT_MARGIN = 0.25 -- Seconds added to a time limit, so that remote requests time out first: their errors say what was sent.
 local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 
 ---@class holt.SharedEmitter: holt.Object
@@ -358,13 +358,14 @@ function M.new(node, name, given, level)
   return self
 end
 
----A further handle of an emitter, whose `publish` waits this long for every subscriber, also for those of this node. The caller closes it.
+---Open a second handle, whose timeout holds for the subscribers of this node too. The caller closes it.
 ---@param shared holt.SharedEmitter
----@param seconds number
+---@param seconds? number It replaces the timeout of `shared`, and no absent node is skipped then.
 ---@return holt.SharedEmitter
 function M.with_time_limit(shared, seconds)
-  local self = M.new(shared.node, shared.name, { codecs = shared.spec.options.codecs, request_timeout = seconds, skip_absent = false }, 1)
-  self._time_limit = seconds + LIMIT_MARGIN
+  local self = M.new(shared.node, shared.name, { codecs = shared.spec.options.codecs, request_timeout = seconds or shared.timeout,
+    skip_absent = shared._skips_absent and not seconds }, 1)
+  self._time_limit = self.timeout + LIMIT_MARGIN
   return self
 end
 

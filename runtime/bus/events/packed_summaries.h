@@ -1,4 +1,4 @@
-/* packed_summaries.h - a list of summaries that is kept for long, in about a quarter of its memory. Pure. */
+/* packed_summaries.h - a compact encoding of a list of summaries, for long-term storage. Pure. */
 #ifndef HOLT_EVENTS_PACKED_SUMMARIES_H
 #define HOLT_EVENTS_PACKED_SUMMARIES_H
 

@@ -21,7 +21,10 @@ export class Emitter {
    * @param {string} event @param {...unknown} values @returns {Promise<Published>}
    */
   async publish(event, ...values) {
-    return this.client.request("POST", `${pathOf("emitter", this.name)}/publish`, { event, values });
+    return this.client.request("POST", `${pathOf("emitter", this.name)}/publish`, { event, values }).catch((error) => {
+      if (error.code === "unknown") error.mayHaveRun = true;
+      throw error;
+    });
   }
 
   /** The subscriptions to one event, or to all. @param {string} [event] @returns {Promise<Subscriber[]>} */

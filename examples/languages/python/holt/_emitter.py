@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING, Any, Generic, NotRequired, TypedDict, TypeVar, cast
 
+from ._errors import HoltError
 from ._io import blocking
 from ._members import Members, path_of
 
@@ -42,7 +43,12 @@ class AsyncEmitter(_Emitter["AsyncClient"]):
 
     async def publish(self, event: str, *values: Any) -> Published:
         """Publish an event at most once, and wait for its subscribers. Those that fail or do not respond are in the result."""
-        return cast(Published, await self.client._request("POST", self._path + "/publish", {"event": event, "values": list(values)}))
+        try:
+            return cast(Published, await self.client._request("POST", self._path + "/publish", {"event": event, "values": list(values)}))
+        except HoltError as error:
+            if error.code == "unknown":
+                error.may_have_run = True
+            raise
 
     async def subscribers(self, event: str | None = None) -> list[Subscriber]:
         """The subscriptions to one event, or to all."""

@@ -1,4 +1,4 @@
---- The operations on shared emitters. A command reaches any emitter, and a program only one that the script has opened with `api = true`.
+--- The operations on shared emitters. A `holt` command can use any emitter, and an HTTP client only those opened with `api = true`.
 -- @module holt.api.operations.emitters
 local calls = require("holt.api.call")
 local core = require("holt.core")
@@ -36,7 +36,8 @@ end
 local function find(call, request, any_codec)
   local node, name = call:cluster(), calls.name_of(request)
   if call.caller.is_shell then
-    local is_opened = registry.first_of_script(node, "emitter", name) -- The object exists only from its first subscription on.
+    -- The cluster creates an emitter at its first subscription, so one that the script has only opened counts too.
+    local is_opened = registry.first_of_script(node, "emitter", name)
     return call:find(request, { kinds = { "emitter" }, any_codec = any_codec, default = is_opened and "emitter" or nil })
   end
   local emitter = registry.first_of_script(node, "emitter", name, is_open_to_api)
@@ -49,12 +50,12 @@ end
 ---@param event string
 local function check_event(event)
   if event == "" or event:find("\0", 1, true) then
-    fail("invalid", "the name of an event is not empty, and has no zero byte")
+    fail("invalid", "the name of an event must not be empty, or contain a zero byte")
   end
 end
 
 ---@param by_node? table<string, any> Errors.
----@param have_run? boolean They are the errors of subscribers, not of the way to their nodes.
+---@param have_run? boolean True if subscribers have raised these errors, false if they are delivery errors.
 ---@return table[]
 local function failures_of(by_node, have_run)
   local list = {}
@@ -72,9 +73,7 @@ end
 ---@return table answer
 local function publish(call, request)
   check_event(request.event)
-  local found = find(call, request)
-  local timed <close> = call.timeout and require("holt.emitter").with_time_limit(found, call.timeout) or nil
-  local emitter = timed or found
+  local emitter <close> = require("holt.emitter").with_time_limit(find(call, request), call.timeout)
   local handled, silent, causes, subscriber_errors = emitter:publish(request.event, calls.unpack(request.values))
   must(handled, silent)
   return { handled = handled, silent = failures_of(causes), failed = failures_of(subscriber_errors, true) }
@@ -93,7 +92,7 @@ local function add_subscribers(list, event, metas)
   end
 end
 
----The subscriptions of one event come together, and those of a name end with its newest.
+---The iterator groups the subscriptions by event. If a node's name occurs twice, the newest comes last and wins.
 ---@param emitter holt.SharedEmitter
 ---@param timeout? number
 ---@return table[]

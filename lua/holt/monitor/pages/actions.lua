@@ -62,7 +62,7 @@ local WORDS = {
   retry_job = { label = "Retry", verb = "Retry", done = "is back in its queue",
     effect = "The dead letter goes back into its original queue, and gets new attempts." },
   retry_all = { label = "Retry all", verb = "Retry", done = "are back in their queue",
-    effect = "Every dead letter goes back into its original queue, and gets new attempts. Going back does not stop that." },
+    effect = "Every dead letter goes back into its original queue, and gets new attempts. Closing this dialog does not stop the retry." },
   cancel_job = { label = "Cancel job", verb = "Cancel", done = "is canceled", is_risky = true,
     effect = "The job is removed with its body, and cannot be restored." },
   pause = { label = "Pause", verb = "Pause", done = "is paused", form = "pause", is_risky = true,

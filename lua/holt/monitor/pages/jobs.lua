@@ -38,7 +38,7 @@ end
 ---@param visit holt.Visit
 ---@return { count: integer }
 function M.dead(visit)
-  return { count = visit.ask(api.by_name.object_queues, { name = visit.query.name, stale = true })[1].dead }
+  return { count = visit.ask(api.by_name.object_queues, { name = visit.query.name or "", stale = true })[1].dead }
 end
 
 ---A retry of all dead letters is offered only above a list of all of them.
@@ -50,7 +50,9 @@ local function list_actions(visit, stored)
   local is_filtered = query.tenant or query.prefix
   if query.state == "dead" and not is_filtered then
     local count = M.dead(visit).count
-    list[#list + 1] = count > 0 and actions.retry_all(query.name, count) or nil
+    if count > 0 then
+      table.insert(list, actions.retry_all(query.name, count))
+    end
   end
   return list
 end
