@@ -101,8 +101,10 @@ report() { # KIND PART LABEL STATUS TIMES
   [ "$bad" -eq 0 ] || excerpt "$log" | sed 's/^/        /'
 }
 
-# The first 100 lines of a log, and the last. If they lack busted's report of a failure, its first 60 lines come too.
+# The beginning of each of busted's reports of a failure. Then the first 100 lines of the log, and the last; if those lack the first
+# report, its first 60 lines come too.
 excerpt() {
+  grep -a -m 5 -A 2 -E '^(Failure|Error) -> ' "$1"
   grep -avE '^\[ +(RUN|OK) +\]' "$1" | awk '
     !report && /^(Failure|Error) -> / { report = NR; if (NR > 101) print "..." }
     NR <= 100 || NR < report + 60 { print; shown = NR }
