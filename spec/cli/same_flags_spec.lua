@@ -26,7 +26,8 @@ describe("the flags of verbs", function()
 
   it("have --limit wherever a list is printed", function()
     assert.same(lists.set { "ps", "top", "tasks", "profile", "watch", "why", "journal tail", "journal log", "journal export", "queue list",
-      "queue peek", "queue jobs", "workflow list", "workflow runs", "schedules", "keys", "fleet" }, verbs_with("limit"))
+      "queue peek", "queue jobs", "workflow list", "workflow runs", "schedules", "keys", "fleet", "emitter subscribers" },
+      verbs_with("limit"))
   end)
 
   it("have --data wherever a data folder is opened", function()

@@ -25,6 +25,8 @@ return {
   { spec = "the last error of a job only once the hold of an upgrade is lifted", failure = "[attempts] = 2", reason = VERSION_8 },
   { spec = "remove what a killed holt up has left", failure = "limited_verbs_spec.lua:111",
     reason = "an addition: it counts the launcher's private files, which now include the socket for holt restart" },
+  { spec = "the flags of verbs have --limit wherever a list is printed", failure = "[emitter subscribers] = true",
+    reason = "an addition: holt emitter subscribers" },
   { spec = "measures the room at each node once for a burst", failure = "bad argument #1 to 'next'",
     reason = "a private name: the node's field for the emitter's send queues" },
   { spec = "takes 6 round trips from one step to the next, with those of the job's worker", failure = "no member serves this client",
