@@ -369,6 +369,7 @@ describe("docs/run/shell.md #slow", function()
     local reader = pages.reader(nodes.folder())
     start_node(reader)
     reader:paste('node:map("stock"):set("apples", 10) node:serve("price", function() return 1 end)\n')
+    reader:paste('assert(node:emitter("alerts"):subscribe("fire", function() end))\n')
     local commands, lines = 0, 0
     for line in io.lines("docs/run/shell.md") do
       local verb = line:match("^    (holt .-)%s%s")

@@ -45,7 +45,7 @@ function note_requests()
   end)
 end
 
-node:emitter("alerts", { api = true, request_timeout = 600 })
+pcall(node.emitter, node, "alerts", { api = true, request_timeout = 600 }) -- Releases before 0.8 lack the option.
 
 node:workflow("awaited", function(w) return (w:wait("go")) end)
 
