@@ -23,14 +23,14 @@ local FAILURE = schema.object({
 local SUBSCRIBER = schema.object({ event = schema.bytes(""), node = schema.text(""), meta = { description = "Its metadata." } },
   "event", "node")
 
----@param emitter holt.SharedEmitter
+---@param emitter { given: table } A handle of the script.
 ---@return boolean
 local function is_open_to_api(emitter)
   return emitter.given.api == true
 end
 
 ---@param call holt.api.Call
----@param request { name: string, stale?: boolean }
+---@param request table With `name`, and perhaps `stale`.
 ---@param any_codec? boolean The operation needs no codecs of events.
 ---@return holt.SharedEmitter
 local function find(call, request, any_codec)
