@@ -386,11 +386,14 @@ describe("a journal", function()
     a:wait_for("names { filter = 'A' } == 'A'")
     a:eval("log:emit('B', 'from a')")
     b:wait_for("names { filter = { 'A', 'B' } } == 'B'")
+    local arrived = "B"
     for _ = 1, 3 do -- what is refused is not sent again with each connection
       c:eval("for i = 1, 20 do log:emit('A', i) end")
       b:eval("require('holt.core').node_peer_reset(node, node:peers()[1].number)")
       b:wait_links(1)
       a:eval("log:emit('B', 'again')")
+      arrived = arrived .. " B"
+      b:wait_for(("names { filter = 'B' } == %q"):format(arrived)) -- An entry in flight at a reset may come twice.
     end
     b:wait_for("names { filter = { 'A', 'B' } } == 'B B B B'")
     assert.same({ 1, 0 }, b:eval("local s = log:stats() return { s.refused, s.duplicates }")) -- c's opening

@@ -466,7 +466,7 @@ describe("a NATS client's login", function()
     nameless:close()
     assert(try("127.0.0.1", { authority = trusted, keys = own, name = "localhost" }))
     assert(try("127.0.0.1", { keys = own, verify = false }))
-    assert.equal("no_tls", (code_of(connect(nats.start().url, { tls = true }):flush())))
+    assert.equal("no_tls", (code_of(connect(nats.start().url, { tls = true, timeout = PATIENCE }):flush())))
 
     local client = connect("tls://localhost:" .. server.port, { tls = { authority = trusted, keys = own }, timeout = PATIENCE })
     client:subscribe("echo", function(payload, message) message:respond(payload) end)
