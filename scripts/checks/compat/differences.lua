@@ -27,6 +27,8 @@ return {
     reason = "an addition: it counts the launcher's private files, which now include the socket for holt restart" },
   { spec = "the flags of verbs have --limit wherever a list is printed", failure = "[emitter subscribers] = true",
     reason = "an addition: holt emitter subscribers" },
+  { spec = "the table of operations has a model for each row, or a reason", failure = "[emitter_publish]",
+    reason = "an addition: the two operations on emitters" },
   { spec = "measures the room at each node once for a burst", failure = "bad argument #1 to 'next'",
     reason = "a private name: the node's field for the emitter's send queues" },
   { spec = "takes 6 round trips from one step to the next, with those of the job's worker", failure = "no member serves this client",
