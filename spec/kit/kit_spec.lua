@@ -110,6 +110,17 @@ describe("nodes of a spec", function()
     assert.equal(0, nodes.ada:holt("status"):wait())
   end)
 
+  it("run a command that has a subcommand", function()
+    local ada = test.run(test.write("member.lua", "node = require('holt').node { cluster = { members = 1 } }"))
+    ada:eval("assert(node:map('stock'):set('apple', 3))")
+    local put = ada:holt("queue", "put", "mail", "hello")
+    assert.equal(0, put:wait(), put:output())
+    assert.equal("hello", ada:eval("node:queue('mail'):pop()"))
+    local get = ada:holt("get", "stock", "apple")
+    assert.equal(0, get:wait(), get:output())
+    assert.matches("^3%s*$", get:output())
+  end)
+
   it("agree when a cluster of theirs has settled, whichever of them dies", function()
     local member = test.write("member.lua", ([[
       node = require("holt").node { cluster = { name = "c", members = 3, election_timeout = %g, heartbeat = 0.02 } }

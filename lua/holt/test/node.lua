@@ -395,7 +395,10 @@ end
 ---@param ... string
 ---@return holt.test.Program
 function Node:holt(verb, ...)
-  return program.start({ program.holt, verb, "--control=" .. self.control, ... })
+  local command = { program.holt, verb, ... }
+  local may_be_subcommand = type(command[3]) == "string" and command[3]:find("^%l+$")
+  table.insert(command, may_be_subcommand and 4 or 3, "--control=" .. self.control) -- Options must follow a subcommand.
+  return program.start(command)
 end
 
 options.take_none(Node, "node:", "address")
