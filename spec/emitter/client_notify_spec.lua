@@ -203,6 +203,21 @@ describe("notify at a client", function()
     end)
   end)
 
+  it("holds up a publish of the API only within its time limit", function()
+    simulate(function(s)
+      s:pause("n1")
+      local code, may_have_run, seconds = s:eval("c1", [[
+        assert(news:notify("sport", 2))
+        local hasty <close> = require("holt.emitter").with_time_limit(news, 0.5)
+        local began = holt.now()
+        local _, err = hasty:publish("sport", 3)
+        return err.code, err.may_have_run, holt.now() - began
+      ]])
+      assert.same({ "timeout", false }, { code, may_have_run })
+      assert.is_true(seconds >= 0.5 and seconds < 1, seconds)
+    end)
+  end)
+
   it("reports an event for which it cannot ask its member", function()
     simulate(function(s)
       s:cut("c1", "n1")

@@ -303,7 +303,7 @@ end
 
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...
 function M.publish(self, event, bytes)
-  local timeout = self._skips_absent and core.caller_time_left() or nil
+  local timeout = self._skips_absent and core.caller_time_left() or self._time_limit or nil
   if not snapshots.of(self.node) and not M.await_rounds(self.node, timeout) then
     local text = "emitter:publish: '%s' was not sent before the deadline of the request, because earlier events of notify still wait"
     return nil, errors.new("timeout", text:format(event), { may_have_run = false })
