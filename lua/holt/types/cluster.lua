@@ -523,7 +523,7 @@ function Map:update_if(key, value, expected, options) end
 ---@param f fun(value: any): any, any
 ---@param options? holt.MapUpdateOptions
 ---@return boolean|nil done
----@return any value The new value. Or the error: contended, fenced, wrong_version, no_quorum, unknown, timeout, closed.
+---@return any value The new value, or the error: contended, fenced, wrong_version, no_quorum, unknown, timeout, closed.
 function Map:update(key, f, options) end
 
 ---Remove a key. Returns true and the old value, or false if it was absent.
