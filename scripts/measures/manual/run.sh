@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # scripts/bench sets runs and repeated
-# What `scripts/bench manual` measures for tables.md, and `scripts/bench details` for details.md. With 3 runs of 1 second, each takes
-# ten to twenty minutes on two cores.
+# What `scripts/bench manual` measures for tables.md, and `scripts/bench details` for details.md. With 3 runs of 1 second, the first
+# takes twenty minutes on two cores, and the second five.
 
 # In the lines of a run, `measure: NAME` precedes what that measure has printed. The conditions come last.
 step() { # NAME [ARGUMENT...]
