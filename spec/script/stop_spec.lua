@@ -57,6 +57,62 @@ describe("a stop", function()
     assert.matches("the stop raised an error: .*broken", a:output("stderr"))
   end)
 
+  it("exits with 1 even if the report of its failure is interrupted", function()
+    local a = start([[
+      local invoke = require("holt.script.invoke")
+      local report = invoke.report
+      require("holt.script.drain").stop = function() error("broken") end -- The node stays open.
+      invoke.report = function()
+        invoke.report = report
+        error("interrupted")
+      end
+    ]])
+    a.process:kill("TERM")
+    assert.equal(1, (a:wait()))
+  end)
+
+  it("is not interrupted when its own steps compute for more than a second, as with many resources #slow", function()
+    local a = start([[
+      local scope = require("holt.script.scope")
+      local function compute()
+        local till = holt.now() + 1.5
+        while holt.now() < till do end
+      end
+      scope.add(scope.kind({ name = "route", is_kept = true, drain = compute }), {})
+      holt.on_stop(function() print "hook" end)
+    ]], "--drain-timeout=0.1")
+    a.process:kill("TERM")
+    assert.equal(0, (a:wait()), a:output("stderr"))
+    assert.equal("hook", printed(a))
+  end)
+
+  it("does not search all resources at each tick of the watchdog while work computes #slow", function()
+    local a = start([[
+      local scope, core = require("holt.script.scope"), require("holt.core")
+      local searches, busy = 0, nil
+      local function work(_, visit)
+        searches = searches + 1
+        return busy and visit(busy, "the work")
+      end
+      scope.add(scope.kind({ name = "route", is_kept = true, work = work }), {})
+      core.go(function()
+        hold("compute")
+        busy = core.current()
+        print "begun"
+        while searches == 0 do holt.now() end
+        local till = holt.now() + 0.8
+        while holt.now() < till do end
+        print("searches " .. searches)
+        busy = nil
+      end)
+    ]], "--drain-timeout=60")
+    a:eval("local holt = require('holt'); holt.after(0.2, function() rawset(holt.stash, 'compute', true) end)")
+    a:wait_output("begun")
+    a.process:kill("TERM")
+    assert.equal(0, (a:wait()), a:output("stderr"))
+    assert.is_true(tonumber(printed(a):match("searches (%d+)")) <= 4, printed(a)) -- A search at each tick would give about 80.
+  end)
+
   it("lets work end, then runs the hooks newest first, then gives locks back", function()
     local a = start([[
       lock = assert(node:lock("only"))

@@ -3,6 +3,7 @@ local args = require("holt.cli.lib.args")
 local config = require("holt.node.config")
 local control = require("holt.control")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local digest = require("holt.script.digest")
 local drain = require("holt.script.drain")
 local errors = require("holt.errors")
@@ -233,6 +234,13 @@ local function watch_hangup(context)
   end)
 end
 
+-- The watchdog may interrupt even the report of a failed stop. The process must end all the same.
+local function ensure_exit()
+  if not core.exit_code() then
+    core.exit(1)
+  end
+end
+
 local function new_context(drain_timeout)
   local context = { nodes = {} }
   local tell_launcher = signals.stop_marker()
@@ -251,6 +259,7 @@ local function new_context(drain_timeout)
     tell_launcher()
     notify.stopping()
     core.go(function()
+      local _ <close> = defer(ensure_exit)
       local nodes = { table.unpack(context.nodes) } -- each leaves the list as it closes
       local ok, problem = xpcall(drain.stop, invoke.catch, nodes, drain_timeout)
       if not ok then
