@@ -36,7 +36,7 @@ local function range(from, to)
 end
 
 -- The meter and the display are at the east hub, and event 1 has arrived, when `f` begins.
-local function scenario(name, f, options)
+local function scenario(name, f, options, seed_count)
   local nodes = {
     { name = "east", connect = {} },
     { name = "west", connect = { "east" } },
@@ -44,7 +44,8 @@ local function scenario(name, f, options)
     { name = "display", connect = {}, args = { AT_EAST } },
   }
   it(name, function()
-    test.sim(name, { script = test.write("node.lua", SCRIPT), nodes = nodes, options = options, seeds = seeds.count(3) }, function(s)
+    local count = seed_count or seeds.count(3)
+    test.sim(name, { script = test.write("node.lua", SCRIPT), nodes = nodes, options = options, seeds = count }, function(s)
       s:run(3)
       s:eval("meter", "send(1)")
       s:run(3)
@@ -103,7 +104,7 @@ describe("a listener that restarts at another hub", function()
     start(s, "meter", "dial 'east' sent = 11 node:ready() holt.every(0.05, function() send(1) end)")
     start(s, "display", AT_WEST)
     assert.same({ range(2, 200), 0 }, { s:eval("display", "return { table.unpack(heard, 1, 199) }, missed") })
-  end)
+  end, nil, 20) -- With one seed in ten, the new start's event arrives before the former start's last number.
 
   scenario("gets those of twenty publishers that have come and gone", function(s)
     s:stop("display")

@@ -152,6 +152,16 @@ static void begin(struct holt_events *events, struct holt_origin *origin) {
   holt_timer_start(&events->repairs->timer, 0);
 }
 
+/* With `namesake`, only for the other origins of that name. */
+static void begin_all(struct holt_events *events, const struct holt_origin *namesake) {
+  HOLT_LIST_EACH(&events->origins.holed, node, next) {
+    struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, holed);
+    if (namesake != NULL && !are_namesakes(namesake, origin)) continue;
+    holt__claims_prepare(events, origin);
+    if (origin->repair == NULL && lacks_events(events, origin)) begin(events, origin);
+  }
+}
+
 static void end(struct holt_repair *repair) {
   while (!holt_list_is_empty(&repair->held)) drop_first(repair);
   repair->origin->repair = NULL;
@@ -162,6 +172,8 @@ static void end(struct holt_repair *repair) {
 /* It may free the repair. */
 static void review(struct holt_repair *repair, bool is_urgent) {
   struct holt_events *events = repair->events;
+  bool holds_first_event = repair->origin->delivered == 0 && !holt_list_is_empty(&repair->held);
+  if (holds_first_event) begin_all(events, repair->origin); /* A former start may have shown a hole since. */
   release(repair, is_urgent); /* These events precede the gaps that the next line may report. */
   holt__origin_give_up(&events->origins, repair->origin, holt__requests_exhausted_to(repair));
   release(repair, is_urgent);
@@ -181,16 +193,6 @@ static void review_all(void *arg) {
   HOLT_LIST_EACH(&repairs->all, node, next)
     review(HOLT_CONTAINER(node, struct holt_repair, node), may_stall || repairs->held_bytes > HOLD_BYTES);
   if (!holt_list_is_empty(&repairs->all)) holt_timer_start(&repairs->timer, REVIEW_MS);
-}
-
-/* With `namesake`, only for the other origins of that name. */
-static void begin_all(struct holt_events *events, const struct holt_origin *namesake) {
-  HOLT_LIST_EACH(&events->origins.holed, node, next) {
-    struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, holed);
-    if (namesake != NULL && !are_namesakes(namesake, origin)) continue;
-    holt__claims_prepare(events, origin);
-    if (origin->repair == NULL && lacks_events(events, origin)) begin(events, origin);
-  }
 }
 
 HOLT_NOINLINE bool holt__repair_hold(struct holt_events *events, struct holt_origin *origin,
