@@ -69,6 +69,7 @@ describe("a stop", function()
     ]])
     a.process:kill("TERM")
     assert.equal(1, (a:wait()))
+    assert.matches("the stop was interrupted", a:output("stderr"))
   end)
 
   it("is not interrupted when its own steps compute for more than a second, as with many resources #slow", function()

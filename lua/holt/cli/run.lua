@@ -186,7 +186,7 @@ local function script_lines(traceback, message)
 end
 
 -- SIGTERM and SIGINT: close the nodes and end; a second signal ends the process at once. Code that holds the loop for a second more,
--- or work for `drain_timeout`, is ended by an error, and the process with 1.
+-- or work for `drain_timeout`, is ended by an error, and the process with 1. See drain.grace.
 local function watch_signals(context)
   signals.on_end(function(name)
     core.log("info", name .. ": closing")
@@ -237,6 +237,7 @@ end
 -- The watchdog may interrupt even the report of a failed stop. The process must end all the same.
 local function ensure_exit()
   if not core.exit_code() then
+    core.log("error", "the stop was interrupted before its end, so the process exits with code 1")
     core.exit(1)
   end
 end
