@@ -33,12 +33,12 @@ describe("the garbage collector", function()
       local freed_max = 0
       repeat -- It never waits, so that no slice of the periodic cleanup adds to a step.
         local before = collectgarbage("count")
-        local _ = ("y"):rep(2000)
+        local _ = ("y"):rep(200) -- A step frees a number of objects, so larger garbage would outweigh the rows.
         freed_max = math.max(freed_max, before - collectgarbage("count"))
       until before < 3000
       print(freed_max, mode())
     ]]):match("(%S+)%s+(%S+)")
-    assert(tonumber(freed_kb) < 18000, freed_kb .. " kB were freed in one step")
+    assert(tonumber(freed_kb) < 8000, freed_kb .. " kB were freed in one step")
     assert.equal("generational", mode)
   end)
 
