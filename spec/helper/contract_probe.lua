@@ -28,7 +28,7 @@ local BEHAVIOURS = {
   raises = function(probe) error("raised in " .. probe.id, 0) end,
   fails = function(probe) return nil, "returned in " .. probe.id end,
   ["fails with its own error"] = function() return holt.errors.fail("not_found", "no such order") end,
-  ["ends with a failed call"] = function(probe) return probe.node:call("nobody.serves.this", 1, { timeout = 0.01 }) end,
+  ["ends with a failed call"] = function(probe) return probe.node:call("nobody.serves.this", 1) end,
   ["changes its value"] = function(probe, value)
     table.insert(probe.seen, holt.json.encode({ value.count, value.items }))
     probe.is_same = rawequal(value, probe.sent)
