@@ -116,6 +116,16 @@ describe("a listener that restarts at another hub", function()
     assert.same({ range(2, 21), 0 }, results(s))
   end)
 
+  scenario("gets those of a publisher's hundred starts in order #slow", function(s)
+    s:stop("display")
+    for number = 2, 101 do
+      s:restart("meter", { args = { ("dial 'east' sent = %d send(1)"):format(number - 1) } })
+      s:run(0.4)
+    end
+    start(s, "display", AT_WEST)
+    assert.same({ range(2, 101), 0 }, results(s))
+  end)
+
   scenario("gets the newest 4,096 events, and a gap for the others", function(s)
     send_during_stop(s, "send(4096 + 100)")
     start(s, "display", AT_WEST)

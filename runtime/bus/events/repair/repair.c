@@ -30,6 +30,10 @@ static uint64_t number_at(const struct holt_list *node) {
   return held_at(node)->delivery->event.sequence;
 }
 
+static struct holt_repair *repair_at(const struct holt_list *node) {
+  return HOLT_CONTAINER(node, struct holt_repair, node);
+}
+
 /* --- Held events ------------------------------------------------------------------------------------- */
 
 /* The first held event with a higher number, or the head of the list. */
@@ -40,6 +44,27 @@ static struct holt_list *place_of(struct holt_repair *repair, uint64_t number) {
   if (at == NULL || number_at(at) > number) at = head->next;
   while (number_at(at) <= number) at = at->next;
   return at;
+}
+
+/* Whether the repair holds an event of an origin from which none has been delivered yet. */
+static bool holds_first_event(const struct holt_repair *repair) {
+  return repair->origin->delivered == 0 && !holt_list_is_empty(&repair->held);
+}
+
+/* When the first held event was emitted. */
+static uint64_t born_ms_of(const struct holt_repair *repair) {
+  return held_at(repair->held.next)->delivery->msg->born_ms;
+}
+
+/* Repairs that hold a first event are reviewed oldest first. A publisher's starts wait for each other in that
+ * order, so one review releases them all. */
+static void sort_by_age(struct holt_repair *repair) {
+  struct holt_list *head = &repair->events->repairs->all;
+  holt_list_remove(&repair->node);
+  struct holt_list *at = head->next;
+  for (; at != head; at = at->next)
+    if (holds_first_event(repair_at(at)) && born_ms_of(repair_at(at)) > born_ms_of(repair)) break;
+  holt_list_push(at, &repair->node);
 }
 
 static void hold(struct holt_repair *repair, struct holt_delivery *e) {
@@ -53,6 +78,7 @@ static void hold(struct holt_repair *repair, struct holt_delivery *e) {
   holt_list_push(next, &held->node);
   repair->last_placed = &held->node;
   events->repairs->held_bytes += held->window_bytes;
+  if (holds_first_event(repair) && repair->held.next == &held->node) sort_by_age(repair);
 }
 
 static void drop_first(struct holt_repair *repair) {
@@ -97,16 +123,16 @@ static bool are_namesakes(const struct holt_origin *a, const struct holt_origin 
   return a != b && strcmp(a->name, b->name) == 0;
 }
 
-/* Each start of a publisher is a new origin. Its first event waits for the repairs of its former starts. */
+/* Each start of a publisher is a new origin. Its first event waits while another origin of that name lacks
+ * events, or holds an older one. */
 static bool awaits_namesake(const struct holt_events *events, const struct holt_origin *origin,
                             const struct holt_delivery *e) {
   if (origin->delivered > 0) return false;
   HOLT_LIST_EACH(&events->repairs->all, node, next) {
-    const struct holt_repair *other = HOLT_CONTAINER(node, struct holt_repair, node);
+    const struct holt_repair *other = repair_at(node);
     if (!are_namesakes(origin, other->origin)) continue;
     if (lacks_events(events, other->origin)) return true;
-    if (holt_list_is_empty(&other->held)) continue;
-    if (held_at(other->held.next)->delivery->msg->born_ms < e->msg->born_ms) return true;
+    if (!holt_list_is_empty(&other->held) && born_ms_of(other) < e->msg->born_ms) return true;
   }
   return false;
 }
@@ -152,7 +178,7 @@ static void begin(struct holt_events *events, struct holt_origin *origin) {
   holt_timer_start(&events->repairs->timer, 0);
 }
 
-/* With `namesake`, only for the other origins of that name. */
+/* Begin a repair for each origin that lacks events. With `namesake`, only for the others of that name. */
 static void begin_all(struct holt_events *events, const struct holt_origin *namesake) {
   HOLT_LIST_EACH(&events->origins.holed, node, next) {
     struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, holed);
@@ -172,8 +198,8 @@ static void end(struct holt_repair *repair) {
 /* It may free the repair. */
 static void review(struct holt_repair *repair, bool is_urgent) {
   struct holt_events *events = repair->events;
-  bool holds_first_event = repair->origin->delivered == 0 && !holt_list_is_empty(&repair->held);
-  if (holds_first_event) begin_all(events, repair->origin); /* A former start may have shown a hole since. */
+  /* A former start may have shown a hole since that event was held. */
+  if (holds_first_event(repair) && holt__can_repair(events)) begin_all(events, repair->origin);
   release(repair, is_urgent); /* These events precede the gaps that the next line may report. */
   holt__origin_give_up(&events->origins, repair->origin, holt__requests_exhausted_to(repair));
   release(repair, is_urgent);
@@ -191,7 +217,7 @@ static void review_all(void *arg) {
   if (events->life.has_parted) return;
   bool may_stall = repairs->held_bytes > 0 && holt_links_hold_up_sender(events->overlay->links);
   HOLT_LIST_EACH(&repairs->all, node, next)
-    review(HOLT_CONTAINER(node, struct holt_repair, node), may_stall || repairs->held_bytes > HOLD_BYTES);
+    review(repair_at(node), may_stall || repairs->held_bytes > HOLD_BYTES);
   if (!holt_list_is_empty(&repairs->all)) holt_timer_start(&repairs->timer, REVIEW_MS);
 }
 
