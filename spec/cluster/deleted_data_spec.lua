@@ -47,8 +47,7 @@ end
 local function save_and_restore(node, data)
   local file = test.folder() .. "/saved.backup"
   node:wait_output("holt backup FILE %-%-local %-%-journals")
-  -- A member may miss its identity before a write misses the log.
-  assert.matches("'" .. data:gsub("%p", "%%%0") .. "[^']*' %l+ deleted", node:output())
+  assert.matches(("'%s' were deleted"):format(data), node:output(), 1, true)
   shell("backup", file, "--local", "--journals", "--control", node.control)
   node:stop()
   shell("restore", file, "--data", data, "--replace")
@@ -81,6 +80,17 @@ describe("a node whose files are deleted", function()
     end
     node:kill()
     node:restart()
+    assert.equal(1, node:eval("assert(node:barrier(20)) return node:map('m'):size()"))
+  end)
+
+  it("advises no scrub while idle, if the files of its log are gone too #slow", function()
+    local node, data = start("m", MEMBER)
+    node:eval("set() holt.sleep(0.3)") -- The commit index is written a moment later.
+    run("find", data, "-name", "*.wal", "-delete")
+    run("rm", data .. "/identity")
+    node:wait_output("deleted")
+    assert.not_matches("scrub", node:output())
+    save_and_restore(node, data)
     assert.equal(1, node:eval("assert(node:barrier(20)) return node:map('m'):size()"))
   end)
 

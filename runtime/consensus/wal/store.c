@@ -200,6 +200,11 @@ struct holt_wal_segments holt_store_segments(const struct holt_store *store, uin
   return holt_wal_segments(store->wal, drop_index);
 }
 
+bool holt_store_lacks_newest(const struct holt_store *store) {
+  char name[HOLT_FILE_NAME_MAX + 1];
+  return holt_wal_newest_name(store->wal, name) && holt_dir_lacks(store->dir, name);
+}
+
 static int files_list(void *arg, char ***names, size_t *count, struct holt_err *err) {
   return holt_dir_list(arg, names, count, err);
 }

@@ -76,5 +76,7 @@ int holt_store_drop(struct holt_store *store, uint64_t index);
 /* See holt_wal_rotate and holt_wal_segments. */
 void holt_store_rotate(struct holt_store *store);
 struct holt_wal_segments holt_store_segments(const struct holt_store *store, uint64_t drop_index);
+/* Whether the file that is being filled was deleted. It holds the loop up. */
+bool holt_store_lacks_newest(const struct holt_store *store);
 
 #endif /* HOLT_STORE_STORE_H */

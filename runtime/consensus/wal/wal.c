@@ -255,6 +255,11 @@ struct holt_wal_segments holt_wal_segments(const struct holt_wal *wal, uint64_t 
   return (struct holt_wal_segments){.oldest = wal->oldest, .newest = wal->number, .needed = needed};
 }
 
+bool holt_wal_newest_name(const struct holt_wal *wal, char out[HOLT_FILE_NAME_MAX + 1]) {
+  holt__wal_name(out, wal->number, false);
+  return wal->number != 0;
+}
+
 int holt_wal_drop(struct holt_wal *wal, uint64_t index) {
   if (!wal->is_open) return HOLT_ECLOSED;
   if (index > wal->state.snapshot.index) return HOLT_EINVAL;

@@ -105,6 +105,8 @@ struct holt_wal_segments {
   uint64_t needed; /* The oldest one that holt_wal_drop would keep. */
 };
 struct holt_wal_segments holt_wal_segments(const struct holt_wal *wal, uint64_t drop_index);
+/* The name of the file that is being filled. False: there is none yet. */
+bool holt_wal_newest_name(const struct holt_wal *wal, char out[HOLT_FILE_NAME_MAX + 1]);
 
 /* The operations that must be run next, in order; their count, 0 when there is nothing to do. Everything they
  * point to is borrowed until holt_wal_done, which must be called before the next flush. Adding meanwhile is

@@ -4,6 +4,7 @@
  *   The jobs of a directory run in order, so the member's own removal of that snapshot comes later.
  * - The identity or the snapshot is missing: that is reported, and so is its return, as after a scrub.
  * - The log's directory is missing: nothing repairs that, so the deletion watch of env/file.h is told.
+ *   It is also told if the log's newest file has gone together with the identity or the snapshot.
  * - The member is freed during a job: the job's callback frees the check. */
 #include <stdlib.h>
 
@@ -28,11 +29,10 @@ static void report(struct holt_cluster *c, enum file missing) {
   struct holt__file_check *check = c->file_check;
   if (missing == check->missing) return;
   check->missing = missing;
-  if (missing == LOG)
-    holt_dir_report_deletion(c->dir);
-  else
-    holt_cluster_tell(c, HOLT_CLUSTER_MISSING_FILE, missing == NO_FILE ? "" : check->ops[missing].name, "",
-                      0);
+  const struct holt_store *store = holt__disk_store(c);
+  if (missing == LOG || (store && holt_store_lacks_newest(store))) holt_dir_report_deletion(c->dir);
+  if (missing == LOG) return;
+  holt_cluster_tell(c, HOLT_CLUSTER_MISSING_FILE, missing == NO_FILE ? "" : check->ops[missing].name, "", 0);
 }
 
 static void on_checked(struct holt_file_job *job, int status) {
