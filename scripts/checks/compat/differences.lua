@@ -1,5 +1,6 @@
 --- The specs of the last release that fail today, and why that breaks no program. expect.lua describes the fields.
 local REPAIRED = "a corrected result: the events that were lost now arrive"
+local OWNERS = "an addition: the owners of a map's keys"
 local VERSION_8 = "an addition: the newest version of the shared objects is 8, so a hold bootstraps a cluster at 7"
 
 return {
@@ -29,7 +30,9 @@ return {
     reason = "an addition: holt emitter subscribers" },
   { spec = "the table of operations has a model for each row, or a reason", failure = "[emitter_publish]",
     reason = "an addition: the two operations on emitters" },
-  { spec = "every kind of resource has a row", failure = "[owner]", reason = "an addition: the owners of a map's keys" },
+  { spec = "every kind of resource has a row", failure = "[owner]", reason = OWNERS },
+  { spec = "the kinds of handlers are all tried here", failure = "owner needs a record", reason = OWNERS },
+  { spec = "the contract of handlers is tried for every kind", failure = "'owner'", reason = OWNERS },
   { spec = "measures the room at each node once for a burst", failure = "bad argument #1 to 'next'",
     reason = "a private name: the node's field for the emitter's send queues" },
   { spec = "takes 6 round trips from one step to the next, with those of the job's worker", failure = "no member serves this client",
