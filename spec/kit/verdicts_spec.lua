@@ -148,6 +148,16 @@ describe("a test run", function()
     REPORTS.TAP(report)
   end)
 
+  it("blames no spec for a task of a setup that falls asleep meanwhile", function()
+    local _, report = holt_test(PRELUDE .. [[
+      local gate = require("holt.core").gate()
+      setup(function() holt.go(function() gate:wait() holt.sleep(100) end) end)
+      it("good", function() holt.sleep(0.01) gate:open() holt.sleep(0.01) end)
+      it("bad", function() holt.after(100, print) end)
+    ]], "-o", "TAP")
+    REPORTS.TAP(report)
+  end)
+
   for _, specs in ipairs {
     'it("exits", function() pcall(os.exit, true, true) end)',
     'it("exits", function() os.exit(256) end)',

@@ -205,12 +205,22 @@ local function excuse_restarts(before, now)
   end
 end
 
+-- An earlier task or timer that was awake or due had no timer in the loop. It may have one now, which is not left behind.
+---@param before holt.test.Snapshot
+---@param now holt.test.Snapshot
+local function excuse_sleepers(before, now)
+  for _ in pairs(before.tasks) do
+    now.counts.timers = now.counts.timers - 1
+  end
+end
+
 ---What there is now and was not there before, as lines for people.
 ---@param before holt.test.Snapshot
 ---@return string[]
 local function compare(before)
   local now, lines, is_named = M.snapshot(), {}, {}
   excuse_restarts(before, now)
+  excuse_sleepers(before, now)
   for pid, name in pairs(now.processes) do
     if not before.processes[pid] then
       lines[#lines + 1], is_named.processes = name, true
