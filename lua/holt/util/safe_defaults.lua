@@ -5,7 +5,7 @@
 local M = {}
 
 ---The values of the option, the oldest first. A release includes the rows of those before it.
-M.RELEASES = { "0.6", "0.7", "0.8" }
+M.RELEASES = { "0.6", "0.7", "0.8", "0.9" }
 
 ---@class holt.SafeDefault
 ---@field name string
@@ -58,6 +58,10 @@ M.ROWS = {
   { name = "skips_replaced", since = "0.8", when = "another node answers at a peer's address, and `overflow` is `wait` or `error`",
     without = "the former peer's full buffer blocks `emit`, unless that peer was unnamed and has stopped cleanly",
     with = "that buffer drops its oldest events" },
+  { name = "removal_fences_owner", since = "0.9", when = "a key is removed while its owner handles a call",
+    without = "that call may still write with `owner:txn`", with = "`owner:txn` fails with `fenced`" },
+  { name = "unsent_puts_time_out", since = "0.9", when = "a put with `wait` is still behind earlier puts after `wait` and half its `timeout`",
+    without = "it waits for its turn", with = "it fails with `timeout`" },
 }
 
 ---The rule of the option.
