@@ -76,6 +76,20 @@ local function print_waits(group)
   end
 end
 
+---@param group table
+local function print_keys(group)
+  local keys = {}
+  for _, task in ipairs(group.tasks) do
+    if task.key then
+      table.insert(keys, ("'%s'"):format(task.key))
+    end
+  end
+  if keys[1] then
+    local rest = group.count > #keys and (", and %d more"):format(group.count - #keys) or ""
+    put("  for %s %s%s", group.count == 1 and "key" or "keys", table.concat(keys, ", "), rest)
+  end
+end
+
 ---@param word string
 ---@param frames table[]
 local function print_frames(word, frames)
@@ -92,6 +106,7 @@ local function print_group(group, with_own)
     ages = youngest .. " to " .. ages
   end
   put("%s, %s, %s old: %s", tasks_text(group.count), group.state, ages, handler_text(group))
+  print_keys(group)
   print_waits(group)
   print_frames("at", group.stack)
   if with_own or group.is_own then

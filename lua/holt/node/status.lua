@@ -95,11 +95,11 @@ local function journals_of(node)
 end
 
 ---@param node holt.Node
----@return { map: string, keys: integer }[]|nil
+---@return holt.OwnersStatus[]|nil
 local function owners_of(node)
   local list = {}
-  for name, host in pairs(node.owner_hosts or {}) do
-    table.insert(list, { map = name, keys = host.owner_count })
+  for _, host in pairs(node.owner_hosts or {}) do
+    table.insert(list, host:status())
   end
   return list[1] and tables.sort_by(list, "map")
 end

@@ -1,4 +1,4 @@
---- The module that has `map:own` and `map:call`. Its layer registers it here, and it is loaded on first use.
+--- The module that has `map:own`, `map:call` and `map:owner`. Its layer registers it here, and it is loaded on first use.
 -- @module holt.objects.map_owners
 local M = {}
 
@@ -9,7 +9,7 @@ function M.register(module)
   name = module
 end
 
----@return { own: function, call: function }
+---@return { own: function, call: function, owner: function }
 function M.load()
   loaded = loaded or require(name)
   return loaded

@@ -32,6 +32,7 @@ local closing = {} -- luacheck: ignore 241
 ---@field is_replaced? boolean Its task has gone on to a newer watch from the same line.
 ---@field is_accounted_for? boolean At a reload its loop has caught up, or has warned of the rest.
 ---@field interrupted? integer The rounds that a reload has canceled without a wait.
+---@field is_raw? boolean It gives keys as bytes, and no values.
 ---@field waiter? table While a task waits for a change.
 local Watch = {}
 Watch.__index = Watch
@@ -41,6 +42,8 @@ habits.no_table(Watch, "write: for change in watch do")
 local function value_of(self, bytes, is_key)
   if not bytes then
     return nil
+  elseif self.is_raw then
+    return is_key and bytes or nil
   end
   return object.decoded(self.map[1], bytes, is_key)
 end
@@ -386,6 +389,16 @@ function M.new(map, opts)
   end
   self.revision = opts.since or (opts.resync and 0) or self.next
   return self, nil, loop.FIRST -- leaving the loop closes the watch
+end
+
+---A watch for holt's own use that decodes nothing: its changes have their keys as bytes, and no values.
+---@param map holt.Map
+---@param since integer
+---@return holt.Watch
+function M.raw(map, since)
+  local self = M.new(map, { since = since })
+  self.is_raw = true
+  return self
 end
 
 object.finish(Watch, "watch", "gate")

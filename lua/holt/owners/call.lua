@@ -4,12 +4,17 @@ local backoff = require("holt.util.backoff")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local invoke = require("holt.script.invoke")
+local keys = require("holt.owners.keys")
+local records = require("holt.script.records")
 local register = require("holt.owners.register")
 
 local now = core.now
 
 local ROUTE_AGE = 0.5 -- Seconds for which a claim is cached. A node that has gone silent cannot say that the claim has changed.
 local RETRY_MIN, RETRY_MAX = 0.005, 0.25 -- Seconds between two attempts.
+local REFUSAL_TRIPS = 4 -- An attempt needs time for this many round trips, or its refusal might come too late.
+local REFUSAL_MIN = 0.02 -- The seconds that it needs besides.
+local REFUSAL_SHARE = 1 / 4 -- The most that these take of a call's timeout.
 
 ---By handle and partition.
 ---@type table<holt.Map, table<integer, { subject: string, expires_at: number }>>
@@ -63,74 +68,108 @@ local function is_repeatable(err)
   return err.may_have_run == false and errors.is_transient(err, "no_responder", "unreachable", "buffer_full")
 end
 
+---One `map:call`.
+---@class holt.KeyCall
+---@field map holt.Map
+---@field key any
+---@field encoded_key string
+---@field request any
+---@field is_nested boolean An owner's handler makes it.
+---@field timeout number
+---@field deadline number
+---@field pauses? holt.Backoff From the first refusal on.
+---@field trip? number The seconds of its fastest read from the cluster.
+
 ---One attempt.
----@param map holt.Map
----@param key any
----@param encoded_key string
----@param request any
----@param deadline number
----@param is_retry boolean
+---@param self holt.KeyCall
 ---@return any ...
-local function ask(map, key, encoded_key, request, deadline, is_retry)
-  if not is_retry and map.node.backend.reads_locally and not core.object_item(map[1], key) then
-    return nil, register.NOT_TAKEN -- This replica lacks the key. `conclude` confirms that with a linearizable read.
+local function ask(self)
+  local map = self.map
+  local is_retry = self.pauses ~= nil
+  if not is_retry and map.node.backend.reads_locally and not core.object_item(map[1], self.key) then
+    return nil, register.NOT_TAKEN -- This replica lacks the key, or cannot decode its value. `conclude` asks the cluster.
   end
-  local subject, err = find_subject(map, encoded_key, deadline, is_retry)
+  local subject, err = find_subject(map, self.encoded_key, self.deadline, is_retry)
   if subject then
-    return core.node_call(map.node, subject, time_left(deadline), encoded_key, request)
+    return core.node_call(map.node, subject, time_left(self.deadline), self.encoded_key, self.request, self.is_nested)
   elseif err then
     return fail_unsent(err)
   end
   return nil, register.NOT_TAKEN
 end
 
+---@param self holt.KeyCall
+---@return string
+local function describe(self)
+  return ("map:call: '%s' in map '%s'"):format(records.key_text(self.key), self.map.name)
+end
+
+---Wait before the next attempt. An attempt that times out may have run, so the call makes none that is too late to be refused.
+---@param self holt.KeyCall
+---@return boolean may_ask If not, the timeout is over.
+local function pause(self)
+  local reserve = math.min(REFUSAL_TRIPS * self.trip + REFUSAL_MIN, REFUSAL_SHARE * self.timeout)
+  self.pauses = self.pauses or backoff.new(RETRY_MIN, RETRY_MAX)
+  if self.pauses:sleep(self.deadline - reserve) then
+    return true
+  end
+  core.sleep(time_left(self.deadline))
+  return false
+end
+
 ---Return the results of an attempt, or make the next one.
----@param map holt.Map
----@param key any
----@param encoded_key string
----@param request any
----@param deadline number
----@param pauses? holt.Backoff Nil after the first attempt.
+---@param self holt.KeyCall
 ---@param ... any
 ---@return any ...
-local function conclude(map, key, encoded_key, request, deadline, pauses, ...)
+local function conclude(self, ...)
   local result, err = ...
   if result ~= nil then
     return ...
   elseif not is_repeatable(err) then
-    if errors.is(err) and not errors.is_marked(err) then
+    if errors.is_marked(err) then
+      err.message = describe(self) .. ": " .. err.message
+    elseif errors.is(err) then
       invoke.restore_returned(err)
-    elseif errors.has_code(err, "timeout") then
-      err.message = ("map:call: '%s' in map '%s': %s"):format(key, map.name, err.message)
     end
     return ...
   end
-  local entry, read_err = map:entry(key, { linearizable = true, timeout = time_left(deadline) })
-  if not entry and not errors.is_transient(read_err) then
-    return fail_unsent(read_err or errors.new("not_found", ("map:call: map '%s' has no key '%s'"):format(map.name, key)))
+  local read_at = now()
+  local revision, read_err = keys.read_revision(self.map, self.encoded_key, time_left(self.deadline))
+  self.trip = math.min(self.trip or math.huge, now() - read_at)
+  if not revision and not errors.is_transient(read_err) then
+    local text = ("map:call: map '%s' has no key '%s'"):format(self.map.name, records.key_text(self.key))
+    return fail_unsent(read_err or errors.new("not_found", text))
   end
   local cause = errors.is(err) and err or read_err
-  if pauses and errors.has_code(cause, "timeout") then -- A late attempt has too little time, even in a healthy cluster.
+  if self.pauses and errors.has_code(cause, "timeout") then -- A late read has too little time, even in a healthy cluster.
     cause = nil
   end
-  pauses = pauses or backoff.new(RETRY_MIN, RETRY_MAX)
-  if not pauses:sleep(deadline) then
-    local text = ("map:call: '%s' in map '%s' has no owner that serves, or earlier calls have kept it busy"):format(key, map.name)
+  if not pause(self) then
+    local text = describe(self) .. " has no owner that serves, or earlier calls have kept it busy"
     return fail_unsent(errors.new("no_responder", text, { cause = cause }))
   end
-  return conclude(map, key, encoded_key, request, deadline, pauses, ask(map, key, encoded_key, request, deadline, true))
+  return conclude(self, ask(self))
 end
 
 ---@param map holt.Map
 ---@param key any
 ---@param request any
 ---@param timeout number
+---@param is_nested boolean
 ---@return any ...
-return function(map, key, request, timeout)
+return function(map, key, request, timeout, is_nested)
   local encoded_key, err = core.object_encode(map[1], key, true)
   if not encoded_key then
     return fail_unsent(err)
   end
-  local deadline = now() + timeout
-  return conclude(map, key, encoded_key, request, deadline, nil, ask(map, key, encoded_key, request, deadline, false))
+  local self = {
+    map = map,
+    key = key,
+    encoded_key = encoded_key,
+    request = request,
+    is_nested = is_nested,
+    timeout = timeout,
+    deadline = now() + timeout,
+  }
+  return conclude(self, ask(self))
 end

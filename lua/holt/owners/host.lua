@@ -2,15 +2,26 @@
 --
 -- A key has an owner here while it exists, its partition is open, and the host has a registration. A reload replaces only the
 -- registration, so no key moves. Without a registration the host hands its partitions over, and ends.
+--
+-- The states of a partition:
+--
+--   closed ──a new claim──> open ──close──> closing ──its calls end, or drain_timeout──> closed
+--                            └──────────────────┴──────lose──────────────────────────────────┘
+--
+-- The owners of a closing partition keep running, because a call in flight may need one of them. Those of a closed partition end.
 -- @module holt.owners.host
+local answer = require("holt.owners.answer")
 local backoff = require("holt.util.backoff")
 local claims = require("holt.owners.claims")
 local core = require("holt.core")
 local errors = require("holt.errors")
+local failures = require("holt.owners.failures")
 local indexed_list = require("holt.util.indexed_list")
 local keys = require("holt.owners.keys")
 local log_limit = require("holt.script.log_limit")
+local offers = require("holt.owners.offer")
 local owner = require("holt.owners.owner")
+local pacing = require("holt.owners.pacing")
 local quota = require("holt.cluster.quota")
 local register = require("holt.owners.register")
 local wait_queue = require("holt.util.wait_queue")
@@ -18,17 +29,19 @@ local wait_queue = require("holt.util.wait_queue")
 local M = {}
 
 local RETRY_MIN, RETRY_MAX = 0.05, 0.5 -- Seconds until a loop that has failed runs again.
-local STARTS_PER_TURN = 8 -- Thousands of functions in one turn of the loop would keep the offer from being renewed.
 
 ---@class holt.Node
 ---@field owner_hosts? table<string, holt.OwnerHost> By the name of the map.
 
 ---@class holt.OwnerPartition
 ---@field number integer
----@field keys table<string, true> Encoded.
+---@field state "open"|"closing"|"closed"
+---@field keys table<string, integer> Revisions, by encoded key.
 ---@field owners table<string, holt.Activation> By encoded key.
+---@field calls table<holt.Activation, holt.OwnerCall> Those in flight.
 ---@field revision? integer Of this host's latest claim.
----@field is_open? boolean Owners may start. Only a new claim opens a closed partition.
+---@field timer? holt.Task It ends the state "closing".
+---@field has_unknown_write? boolean That write may still arrive, so no owner may load its state before the next claim.
 
 ---@class holt.OwnerHost
 ---@field id string
@@ -41,31 +54,23 @@ local STARTS_PER_TURN = 8 -- Thousands of functions in one turn of the loop woul
 ---@field owner_count integer
 ---@field start_queue holt.IndexedList The encoded keys whose owners are yet to start.
 ---@field start_requested holt.WaitQueue
+---@field end_queue holt.IndexedList The partitions that have obsolete owners.
+---@field end_requested holt.WaitQueue
+---@field is_ending_owners? boolean Owners of a partition that has left `end_queue` are yet to retire.
 ---@field waiting_calls integer
----@field offer_number integer
----@field held_until number The `core.now()` before which the offer cannot expire.
----@field cluster_id? integer The cluster that has the offer. One that was restored from a backup has another id, and older data.
+---@field offer holt.OwnerOffer
+---@field failures holt.OwnerFailures
 ---@field may_serve boolean The rules of the node's certificate allow its service.
----@field has_offer? boolean
 ---@field has_keys? boolean The map has been listed once.
 ---@field needs_balance? boolean
 ---@field has_ended? boolean
 ---@field changed holt.WaitQueue
 ---@field key_task? holt.Task
+---@field key_watch? holt.Watch The latest, unless it has missed changes.
 local Host = {}
 Host.__index = Host
 
 local host_count = 0
-
----@return string
-function Host:offer_id()
-  return self.id .. "/" .. self.offer_number
-end
-
----@return boolean
-function Host:is_held()
-  return core.now() < self.held_until and core.cluster_id(self.node) == self.cluster_id
-end
 
 function Host:request_balance()
   self.needs_balance = true
@@ -101,28 +106,37 @@ function Host:follow_rules()
   self:request_balance()
 end
 
---- Keys ----------------------------------------------------------------------------------------------------------------
+--- Owners --------------------------------------------------------------------------------------------------------------
+
+---@param encoded_key string
+---@return holt.OwnerPartition
+function Host:partition_of(encoded_key)
+  return self.partitions[register.partition_of(encoded_key)]
+end
 
 ---@param partition holt.OwnerPartition
 ---@param encoded_key string
 ---@return boolean
 function Host:lacks_owner(partition, encoded_key)
-  if not self.registration or not partition.is_open then
+  if not self.registration or partition.state ~= "open" then
     return false
   end
   return partition.keys[encoded_key] ~= nil and self.owners[encoded_key] == nil
 end
 
+---Start the owner of a key that has none, unless the key is absent.
 ---@param partition holt.OwnerPartition
 ---@param encoded_key string
+---@param registration holt.OwnerRegistration
 ---@param pauses? holt.Backoff
-function Host:start_if_due(partition, encoded_key, pauses)
-  if self:lacks_owner(partition, encoded_key) then
-    local started = owner.start(self, partition, encoded_key, pauses)
+function Host:start_owner(partition, encoded_key, registration, pauses)
+  assert(not self.owners[encoded_key], "internal error: the key has an owner")
+  if partition.keys[encoded_key] then
+    local started = owner.start(registration, partition, encoded_key, pauses)
     partition.owners[encoded_key] = started
     self.owners[encoded_key] = started
     self.owner_count = self.owner_count + 1
-    started.registration.owner_count = started.registration.owner_count + 1
+    registration.owner_count = registration.owner_count + 1
   end
 end
 
@@ -135,60 +149,165 @@ function Host:request_start(partition, encoded_key)
   end
 end
 
+---Start a key now, if it waits in `start_queue`.
 ---@param encoded_key string
-function Host:start_if_queued(encoded_key)
+function Host:start_queued(encoded_key)
   if self.start_queue:remove(encoded_key) then
-    self:start_if_due(self.partitions[register.partition_of(encoded_key)], encoded_key)
+    local partition = self:partition_of(encoded_key)
+    if self:lacks_owner(partition, encoded_key) then
+      self:start_owner(partition, encoded_key, assert(self.registration))
+    end
   end
 end
 
----@param self holt.OwnerHost
-local function start_queued(self)
-  while true do
-    self.start_requested:wait_until(function() return self.start_queue.count > 0 end)
-    for _ = 1, math.min(STARTS_PER_TURN, self.start_queue.count) do
-      self:start_if_queued(self.start_queue:next())
-    end
-    if self.start_queue.count == 0 then
-      self.start_queue = indexed_list.new() -- An emptied table keeps its memory.
-    end
-    core.sleep(0)
+---Have the obsolete owners of a partition retired soon.
+---@param partition holt.OwnerPartition
+function Host:request_ends(partition)
+  if next(partition.owners) and not self.end_queue:has(partition) then
+    self.end_queue:add(partition)
+    self.end_requested:wake_all()
   end
 end
 
 ---@param ended holt.Activation
 function Host:remove_owner(ended)
   local partition = ended.partition
-  partition.owners[ended.encoded_key] = nil
-  self.owners[ended.encoded_key] = nil
+  local registration = ended.registration
+  local encoded_key = ended.encoded_key
+  partition.owners[encoded_key] = nil
+  self.owners[encoded_key] = nil
   self.owner_count = self.owner_count - 1
-  ended.registration.owner_count = ended.registration.owner_count - 1
-  if ended.pauses then -- The backoff spreads these starts.
-    self:start_if_due(partition, ended.encoded_key, ended.pauses)
+  registration.owner_count = registration.owner_count - 1
+  registration.ending[ended] = nil
+  self:end_call(ended) -- A call that ignores its cancel must not hold up the partition.
+  if ended.pauses and not ended.has_lost_key and self:lacks_owner(partition, encoded_key) then
+    self:start_owner(partition, encoded_key, assert(self.registration), ended.pauses) -- The backoff spreads these starts.
   else
-    self:request_start(partition, ended.encoded_key)
+    self.failures:remove(encoded_key)
+    self:request_start(partition, encoded_key)
   end
-  if not partition.is_open and next(partition.owners) == nil then
+  if partition.state == "closed" and next(partition.owners) == nil then
     self:request_balance()
-  elseif ended.registration.owner_count == 0 then
+  elseif registration.owner_count == 0 then
     self.changed:wake_all()
   end
 end
 
 ---@param encoded_key string
-function Host:add_key(encoded_key)
-  local partition = self.partitions[register.partition_of(encoded_key)]
-  partition.keys[encoded_key] = true
+---@return "starting"|"running"|"serving"|"failing"|"ending"|nil state Nil unless this node has the key.
+---@return string? error Of a failing key.
+function Host:state_of(encoded_key)
+  local found = self.owners[encoded_key]
+  local err = self.failures:error_of(encoded_key)
+  if err then
+    return "failing", err
+  elseif not found then
+    return self:lacks_owner(self:partition_of(encoded_key), encoded_key) and "starting" or nil
+  elseif found.state ~= "active" or found.partition.state ~= "open" then
+    return "ending"
+  end
+  return found.handler and "serving" or "running"
+end
+
+---@class holt.OwnersStatus
+---@field map string
+---@field keys integer
+---@field failing? integer
+---@field failing_keys? { key: string, error: string }[]
+
+---@return holt.OwnersStatus
+function Host:status()
+  local status = { map = self.map.name, keys = self.owner_count }
+  local count, first = self.failures:summary()
+  if count > 0 then
+    status.failing = count
+    status.failing_keys = first
+  end
+  return status
+end
+
+--- Keys ----------------------------------------------------------------------------------------------------------------
+
+---@param self holt.OwnerHost
+---@param partition holt.OwnerPartition
+---@param encoded_key string
+---@param reason "removed"|"changed"
+local function forget_key(self, partition, encoded_key, reason)
+  partition.keys[encoded_key] = nil
+  self.start_queue:remove(encoded_key)
+  if self.owners[encoded_key] then
+    owner.lose_key(self.owners[encoded_key], reason)
+  end
+end
+
+---A listing has this key.
+---@param encoded_key string
+---@param revision integer
+function Host:list_key(encoded_key, revision)
+  local partition = self:partition_of(encoded_key)
+  local found = self.owners[encoded_key]
+  if found and partition.keys[encoded_key] ~= revision then
+    forget_key(self, partition, encoded_key, "changed")
+    owner.retire(found)
+  end
+  partition.keys[encoded_key] = revision
   self:request_start(partition, encoded_key)
 end
 
+---The key was inserted or updated. A listing, or a write of its owner, may have told the host of a later revision already.
 ---@param encoded_key string
-function Host:remove_key(encoded_key)
-  self.partitions[register.partition_of(encoded_key)].keys[encoded_key] = nil
-  self.start_queue:remove(encoded_key)
+---@param revision integer
+function Host:write_key(encoded_key, revision)
+  local partition = self:partition_of(encoded_key)
+  partition.keys[encoded_key] = math.max(revision, partition.keys[encoded_key] or 0)
+  self:request_start(partition, encoded_key)
   if self.owners[encoded_key] then
-    owner.retire(self.owners[encoded_key])
+    owner.notify(self.owners[encoded_key])
   end
+end
+
+---@param encoded_key string
+---@param revision integer Of the removal.
+function Host:remove_key(encoded_key, revision)
+  local partition = self:partition_of(encoded_key)
+  local found = self.owners[encoded_key]
+  if revision < (partition.keys[encoded_key] or 0) then
+    return
+  end
+  forget_key(self, partition, encoded_key, "removed")
+  if found then
+    owner.retire(found)
+  end
+end
+
+---@param is_gone fun(encoded_key: string, revision: integer): boolean
+function Host:remove_keys(is_gone)
+  for _, partition in ipairs(self.partitions) do
+    for encoded_key, revision in pairs(partition.keys) do
+      if is_gone(encoded_key, revision) then
+        forget_key(self, partition, encoded_key, "removed")
+        self:request_ends(partition)
+      end
+    end
+  end
+end
+
+---An owner has written its own key. Its next commit need not wait until the watch has brought that change.
+---@param writer holt.Activation
+---@param revision integer
+function Host:note_own_write(writer, revision)
+  if not writer.has_lost_key then
+    self:write_key(writer.encoded_key, revision)
+  end
+end
+
+---Only a new claim makes sure that a write with an unknown outcome cannot arrive later.
+---@param writer holt.Activation
+function Host:note_unknown_write(writer)
+  writer.has_unknown_write = true
+  writer.partition.has_unknown_write = true
+  self:close_partition(writer.partition)
+  owner.retire(writer)
 end
 
 --- Partitions ----------------------------------------------------------------------------------------------------------
@@ -197,33 +316,68 @@ end
 ---@param revision integer
 function Host:open_partition(partition, revision)
   partition.revision = revision
-  partition.is_open = self.registration ~= nil
+  partition.has_unknown_write = nil
+  if self.registration then
+    partition.state = "open"
+  end
   for encoded_key in pairs(partition.keys) do
     self:request_start(partition, encoded_key)
   end
 end
 
----Its owners end after their calls in flight.
+---@param self holt.OwnerHost
+---@param partition holt.OwnerPartition
+local function finish_closing(self, partition)
+  if partition.timer then
+    partition.timer:cancel()
+    partition.timer = nil
+  end
+  partition.state = "closed"
+  self:request_ends(partition)
+end
+
+---Its owners end together, after the calls in flight.
 ---@param partition holt.OwnerPartition
 function Host:close_partition(partition)
-  partition.is_open = false
-  for _, each in pairs(partition.owners) do
-    owner.retire(each)
+  if partition.state ~= "open" then
+    return
+  end
+  local busy = next(partition.calls)
+  if not busy then
+    return finish_closing(self, partition)
+  end
+  partition.state = "closing"
+  partition.timer = core.go(function()
+    core.sleep(busy.registration.drain_timeout)
+    partition.timer = nil
+    if partition.state == "closing" then
+      finish_closing(self, partition)
+    end
+  end)
+end
+
+---The owner has no call in flight any more.
+---@param each holt.Activation
+function Host:end_call(each)
+  local partition = each.partition
+  partition.calls[each] = nil
+  if partition.state == "closing" and next(partition.calls) == nil then
+    finish_closing(self, partition)
   end
 end
 
 ---Its owners end at once, because another node may have it.
 ---@param partition holt.OwnerPartition
 function Host:lose_partition(partition)
-  partition.is_open = false
+  finish_closing(self, partition)
   for _, each in pairs(partition.owners) do
+    owner.fence(each, "lost")
     owner.abort(each)
   end
 end
 
 function Host:lose_all()
-  local has_lapsed = self.held_until > 0 and core.now() >= self.held_until
-  self.held_until = 0
+  local has_lapsed = self.offer:give_up()
   if has_lapsed and self.owner_count > 0 and log_limit.is_due(self, "lapse") then
     local text = "%s: map '%s': this node has not renewed its share within the ttl of %g s, so its owners are canceled"
     core.log("warn", text:format(self.node.name, self.map.name, self.ttl))
@@ -262,7 +416,7 @@ end
 ---@param service integer
 local function live(self, service)
   local tasks = {}
-  for i, loop in ipairs({ claims.renew, claims.expire, claims.follow, claims.balance, start_queued }) do
+  for i, loop in ipairs({ offers.keep, claims.follow, claims.balance, pacing.start_keys, pacing.end_owners }) do
     tasks[i] = core.go(keep_running, self, loop)
   end
   self.changed:wait_until(function() return not self.registration and self.owner_count == 0 end)
@@ -271,8 +425,8 @@ local function live(self, service)
   for _, task in ipairs(tasks) do
     task:cancel()
   end
-  if self.has_keys and self.node:is_open() then
-    register.of(self.map):remove(self:offer_id()) -- If this fails, the offer expires.
+  if self.offer.id and self.node:is_open() then
+    register.of(self.map):remove(self.offer.id) -- If this fails, the offer expires.
   end
   core.node_unserve(self.node, service)
   self.has_ended = true
@@ -289,6 +443,7 @@ function Host:attach(registration)
   self.registration = registration
   self.map = registration.map
   self.ttl = registration.ttl
+  self.offer:follow_ttl()
   self.key_task = self.key_task or core.go(keep_running, self, keys.follow)
   self:request_balance()
 end
@@ -303,10 +458,8 @@ function Host:detach(registration)
     end
     self:request_balance()
   end
-  for _, each in pairs(self.owners) do
-    if each.registration == registration then
-      owner.retire(each)
-    end
+  for _, partition in ipairs(self.partitions) do
+    self:request_ends(partition)
   end
 end
 
@@ -329,25 +482,24 @@ function M.of(map)
     owner_count = 0,
     start_queue = indexed_list.new(),
     start_requested = wait_queue.new(),
+    end_queue = indexed_list.new(),
+    end_requested = wait_queue.new(),
     waiting_calls = 0,
-    offer_number = 1,
-    held_until = 0,
+    failures = failures.new(map),
     may_serve = true,
     changed = wait_queue.new(),
   }, Host)
+  self.offer = offers.new(self)
   for number = 1, register.PARTITIONS do
-    self.partitions[number] = { number = number, keys = {}, owners = {} }
+    self.partitions[number] = { number = number, state = "closed", keys = {}, owners = {}, calls = {} }
   end
   local denial = serve_denial(node, map.name, self.id)
   if denial then
     core.log("warn", node.name .. ": " .. denial)
     return errors.fail("denied", denial)
   end
-  local service, err = core.node_serve(node, register.subject_of(map.name, self.id), function(encoded_key, request)
-    if not self.owners[encoded_key] then -- A key that is called starts ahead of the others.
-      self:start_if_queued(encoded_key)
-    end
-    return owner.answer(self.owners[encoded_key], request)
+  local service, err = core.node_serve(node, register.subject_of(map.name, self.id), function(encoded_key, request, is_nested)
+    return answer.answer(self, encoded_key, request, is_nested)
   end)
   if not service then
     return nil, err

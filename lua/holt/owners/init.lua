@@ -1,10 +1,13 @@
---- One owner for each key of a map: `map:own` and `map:call`. There is no coordinator, and all state is in an ordinary map.
+--- One owner for each key of a map: `map:own`, `map:call` and `map:owner`. There is no coordinator, and all state is in an ordinary map.
 --
 -- Keys hash to partitions, of which each owning node claims an equal share (register.lua). At such a node, a host (host.lua) follows the
--- keys (keys.lua), keeps its claims (claims.lua), and runs an owner for each of its keys (owner.lua). call.lua finds that owner.
+-- keys (keys.lua), keeps its offer and claims (offer.lua, claims.lua), and runs an owner for each of its keys (owner.lua, pacing.lua).
+-- call.lua finds that owner, answer.lua gives it the call, and txn.lua fences its writes.
 -- This file checks arguments, and makes each `map:own` a resource of its scope: a *registration*.
 -- @module holt.owners
+local answer = require("holt.owners.answer")
 local arguments = require("holt.util.arguments")
+local branches = require("holt.script.branches")
 local call = require("holt.owners.call")
 local closing = require("holt.util.closing")
 local core = require("holt.core")
@@ -19,6 +22,7 @@ local records = require("holt.script.records")
 local register = require("holt.owners.register")
 local scope = require("holt.script.scope")
 local trace = require("holt.trace")
+local txn = require("holt.owners.txn")
 
 local M = {}
 
@@ -26,6 +30,10 @@ local OWN_RULES = { ttl = { "seconds", min = 0.1, max = 86400 } }
 local CALL_RULES = { timeout = { "seconds" } }
 local NAME_BYTES = 255 - #register.PREFIX
 local LEAVING = 1 -- Seconds for which a node that closes waits for the removal of its offer.
+
+owner.class.serve = answer.serve
+owner.class.txn = txn.run
+object.finish(owner.class, "owner", "encoded_key")
 
 ---@class holt.OwnerRegistration
 ---@field map holt.Map
@@ -35,6 +43,7 @@ local LEAVING = 1 -- Seconds for which a node that closes waits for the removal 
 ---@field record holt.HandlerRecord
 ---@field entry holt.ScopeEntry
 ---@field owner_count integer
+---@field ending table<holt.Activation, true> Its retired owners that have not ended.
 ---@field stop fun() Begin to close. It does not wait.
 ---@field host? holt.OwnerHost Once its scope is active.
 ---@field start_error? holt.Error
@@ -62,21 +71,52 @@ local function await_handover(self, deadline)
   end, deadline)
 end
 
----Call `visit` with each owner of a detached registration and its busy task, until it returns true.
+---@param each holt.Activation
+---@param visit holt.WorkVisitor
+---@return boolean?
+local function visit_owner(each, visit)
+  local task = each.call and each.call.current or each.current
+  return visit(task, "the owner of '%s' in map '%s'", records.key_text(each.key), each.host.map.name)
+end
+
+---The work of a detached registration: its calls, its owners that end, and those that wait for their turn to end.
+---The last kind is visited once for all, since a drain asks many times.
 ---@param self holt.OwnerRegistration
----@param visit fun(each: holt.Activation, task: lightuserdata|nil): boolean?
----@return boolean
-local function visit_ending(self, visit)
-  if not self.is_detached or self.owner_count == 0 then
+---@param visit holt.WorkVisitor
+---@return boolean? is_stopped `visit` has returned true.
+local function visit_work(self, visit)
+  local host = self.host
+  if not host or not self.is_detached or self.owner_count == 0 then
     return false
   end
-  for _, each in pairs(assert(self.host).owners) do
-    local task = each.call and each.call.current or each.current
-    if each.registration == self and visit(each, task) then
+  for each in pairs(self.ending) do
+    if visit_owner(each, visit) then
       return true
     end
   end
-  return false
+  for _, partition in ipairs(host.partitions) do
+    for each in pairs(partition.calls) do
+      local is_unvisited = each.registration == self and not self.ending[each]
+      if is_unvisited and visit_owner(each, visit) then
+        return true
+      end
+    end
+  end
+  local has_queued_ends = host.is_ending_owners or host.end_queue.count > 0
+  return has_queued_ends and visit(nil, "the owners of map '%s'", self.map.name)
+end
+
+---@param self holt.OwnerRegistration
+---@param spared table<lightuserdata, true>
+local function abort_all(self, spared)
+  if not self.host or not self.is_detached then
+    return
+  end
+  for _, each in pairs(self.host.owners) do
+    if each.registration == self then
+      owner.abort(each, spared)
+    end
+  end
 end
 
 local OWNER = scope.kind({
@@ -94,12 +134,10 @@ local OWNER = scope.kind({
     end
   end,
   drain = detach,
-  work = function(self, visit)
-    return visit_ending(self, function(_, task) return visit(task, "an owner of map '%s'", self.map.name) end)
-  end,
+  work = visit_work,
   cancel = function(self, spared, reason)
     if reason ~= "reload" then
-      visit_ending(self, function(each) owner.abort(each, spared) end)
+      abort_all(self, spared)
     end
   end,
   close = function(self)
@@ -115,8 +153,8 @@ function Owners:close(opts)
   local timeout = options.check("owners:close", opts, CALL_RULES).timeout
   local was_open = not self.is_detached
   self.stop()
-  local current = core.current()
-  local is_called_by_owner = current and visit_ending(self, function(_, task) return task == current end)
+  local caller = records.keyed_tasks[branches.root_task()]
+  local is_called_by_owner = caller ~= nil and caller.registration == self
   if not is_called_by_owner and not await_handover(self, timeout and core.now() + timeout) then
     return errors.fail("timeout", ("map '%s': the hand-over has not ended within %g s; it continues"):format(self.map.name, timeout))
   end
@@ -171,7 +209,14 @@ function M.own(map, f, opts)
   elseif is_registered(map) then
     return errors.fail("exists", ("map:own: this node owns keys of map '%s' already; close the earlier handle first"):format(map.name))
   end
-  local self = setmetatable({ map = map, f = f, ttl = ttl, drain_timeout = drain.timeout_of(map.node), owner_count = 0 }, Owners)
+  local self = setmetatable({
+    map = map,
+    f = f,
+    ttl = ttl,
+    drain_timeout = drain.timeout_of(map.node),
+    owner_count = 0,
+    ending = {},
+  }, Owners)
   function self.stop()
     if not self.is_detached then
       detach(self)
@@ -190,21 +235,52 @@ function M.own(map, f, opts)
   return self
 end
 
+---@type holt.SpanDescriber
+local function describe_span(map, key)
+  return map.name, "client", { ["rpc.system"] = "holt", ["rpc.method"] = map.name, ["holt.key"] = records.key_text(key) }
+end
+
 ---@param map holt.Map
 ---@param key any
 ---@param request any
 ---@param opts? { timeout?: number }
 ---@return any ...
 function M.call(map, key, request, opts)
-  local timeout = opts ~= nil and options.check("map:call", opts, CALL_RULES).timeout or map.timeout
+  local timeout = opts ~= nil and options.check("map:call", opts, CALL_RULES).timeout or core.cap_timeout(map.timeout)
   local err = check_map("map:call", map)
   if err then
     return nil, err
-  elseif not trace.is_on then
-    return call(map, key, request, timeout)
   end
-  local span <close> = trace.enter(trace.current(), require("holt.trace.bus").describe_call, map.name)
-  return span:pass(call(map, key, request, timeout))
+  local nested <close> = answer.begin_nested()
+  if not trace.is_on then
+    return call(map, key, request, timeout, nested ~= nil)
+  end
+  local span <close> = trace.enter(trace.current(), describe_span, map, key)
+  return span:pass(call(map, key, request, timeout, nested ~= nil))
+end
+
+---@param map holt.Map
+---@param key any
+---@param opts? { linearizable?: boolean, timeout?: number }
+---@return string|nil name
+---@return holt.Error? err
+function M.owner(map, key, opts)
+  opts = options.check("map:owner", opts, object.READ_RULES)
+  local err = check_map("map:owner", map)
+  if err then
+    return nil, err
+  end
+  local encoded_key, codec_err = core.object_encode(map[1], key, true)
+  if not encoded_key then
+    return nil, codec_err
+  end
+  local claims = register.of(map)
+  local id, claim_err = claims:get(register.partition_of(encoded_key), opts)
+  if not id then
+    return nil, claim_err
+  end
+  local name, offer_err = claims:get(id, { timeout = opts.timeout })
+  return name or nil, offer_err
 end
 
 return M

@@ -10,9 +10,13 @@ local core = require("holt.core")
 local M = {}
 
 local WORD_BYTES = 150 -- The most that a map's name takes of a subject.
+local MEMBER_OFFER = "^(%x+)%-%d+/%d+/(%x+)$" -- It captures the boot and the member.
 
 M.PREFIX = "holt.owners."
 M.PARTITIONS = 256
+
+---No entry has this key.
+M.ABSENT_KEY = ""
 
 ---A node answers `nil, NOT_TAKEN` to a call that it has not given to a handler. No handler's error has this value.
 M.NOT_TAKEN = "_holt.owners: no owner at this node has taken the call"
@@ -31,17 +35,45 @@ function M.partition_of(encoded_key)
   return core.digest("sha256", encoded_key):byte() + 1
 end
 
+---"BOOT-HOST/NUMBER", and at a member "BOOT-HOST/NUMBER/MEMBER". Nodes of 0.8 read only what precedes the first slash.
+---@param host_id string
+---@param number integer
+---@param member? integer
+---@return string
+function M.offer_id(host_id, number, member)
+  if member then
+    return ("%s/%d/%x"):format(host_id, number, member)
+  end
+  return ("%s/%d"):format(host_id, number)
+end
+
+---The offers that earlier starts of the same member have left. They are dead, since a process locks its member's data directory.
+---@param entries table<any, holt.RegisterEntry>
+---@param id string Of an offer.
+---@return string[] ids
+function M.offers_of_earlier_starts(entries, id)
+  local own_boot, own_member = id:match(MEMBER_OFFER)
+  local ids = {}
+  for key in pairs(entries) do
+    local boot, member = tostring(key):match(MEMBER_OFFER)
+    if member and member == own_member and boot ~= own_boot then
+      table.insert(ids, key)
+    end
+  end
+  return ids
+end
+
 ---The subject at which a host takes calls.
 ---@param name string Of the map.
----@param id string Of the host, or of one of its offers: "HOST/NUMBER".
+---@param id string Of the host, or of one of its offers.
 ---@return string
 function M.subject_of(name, id)
   local word = name:gsub("[^%w_-]", function(byte) return ("%%%02x"):format(byte:byte()) end)
   return ("_holt.owners.%s.%s"):format(word:sub(1, WORD_BYTES), id:match("^[^/]*"))
 end
 
----The ids of the offers that get a share, oldest first. A node that has crashed and restarted waits until its earlier offer has
----expired, so that the keys of other nodes do not move.
+---The ids of the offers that get a share, oldest first. A node that has crashed and restarted waits until its earlier offer is
+---gone, so that the keys of other nodes do not move.
 ---@param entries table<any, holt.RegisterEntry>
 ---@return string[]
 local function eligible_offers(entries)

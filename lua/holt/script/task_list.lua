@@ -1,5 +1,6 @@
 --- The answer to `holt tasks`: the tasks of this process, in groups of equal stacks. Its size is bounded.
 -- @module holt.script.task_list
+local branches = require("holt.script.branches")
 local core = require("holt.core")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
@@ -69,6 +70,10 @@ local function add(listing, key, found)
   group.oldest, group.youngest = math.max(group.oldest, found.oldest), math.min(group.youngest, found.youngest)
   for i = 1, math.min(#found, SAMPLES_MAX - #group.tasks) do
     local task = { id = found[i].id, age = found[i].age }
+    local keyed = records.keyed_tasks[branches.callers[found[i].task] or found[i].task]
+    if keyed then
+      task.key = records.key_text(keyed.key)
+    end
     if group.state == "waiting" then
       task.waits_for = stacks.wait(stacks.frames(found[i].coroutines), listing.sources)
     end

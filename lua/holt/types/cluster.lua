@@ -602,10 +602,17 @@ function Map:own(f, options) end
 ---error, `err.may_have_run` says whether the handler has run or still can.
 ---@param key any
 ---@param request? any One value; put several into a table.
----@param options? { timeout?: number } Default: the handle's timeout.
+---@param options? { timeout?: number } Default: the handle's timeout, within the deadline of the request being handled.
 ---@return any ... What the handler returned.
 ---@return holt.Error? err not_found, no_responder, timeout, unreachable, remote_error, denied, too_large, limit, codec, closed
 function Map:call(key, request, options) end
+
+---The name of the node that owns a key. It is nil while no node has the key's partition, or that node is leaving. The key need not exist.
+---@param key any
+---@param options? holt.ReadOptions
+---@return string|nil name
+---@return holt.Error? err denied, codec, closed
+function Map:owner(key, options) end
 
 ---Iterate over a snapshot of keys and values. A failed read raises its error.
 ---@param options? holt.RangeOptions
@@ -654,14 +661,15 @@ local Owner = {}
 ---@param f fun(request: any): ...
 function Owner:serve(f) end
 
----Like `node:txn`, but it fails with `fenced` once the ownership has ended. After `unknown`, the owner's function starts again.
+---Like `node:txn`, but it fails with `fenced` once the ownership has ended. It still works in the function's `<close>` cleanup, unless the
+---key may have moved. After `unknown`, the cleanup is fenced, and the owner's function starts again.
 ---@param body fun(t: holt.Txn): ...
 ---@param options? { timeout?: number, fence?: integer, optimistic?: boolean }
 ---@return true|nil ok
 ---@return any ... What the body returned, or the error.
 function Owner:txn(body, options) end
 
----Whether the ownership lasts, by this node's clock. It does not wait.
+---Whether the ownership lasts, by this node's clock. It is false from the owner's cancel on. It does not wait.
 ---@return boolean
 function Owner:is_held() end
 

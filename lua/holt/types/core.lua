@@ -113,6 +113,9 @@ function core.canceler() end
 ---Raise a pending cancel of the running task now, and not at its next wait.
 function core.raise_if_canceled() end
 
+---@return boolean is_pending The running task's next wait raises a cancel.
+function core.is_cancel_pending() end
+
 ---Raise `canceled` in a task's wait, even if that has been answered. A task that is in no wait runs up to its next wait or take.
 ---@param task holt.Task
 ---@return boolean is_canceled False if the task has ended.
@@ -153,6 +156,7 @@ function core.task_count() end
 
 ---@class holt.TaskSample
 ---@field id integer
+---@field task? lightuserdata Its `core.current()`.
 ---@field age number
 ---@field state "running"|"ready"|"waiting"
 ---@field record? integer The id of its handler's record, or 0.

@@ -583,10 +583,16 @@ function Renewal:stop() end
 ---@return boolean is_replaced A new cluster has replaced the one that gave the lease.
 function Renewal:is_replaced() end
 
+---Renew the TTL of a map's entry, but not while Lua holds the loop.
+---@param holder { ends: number }
+---@param milliseconds integer
+---@param encoded_key string
+function Renewal:start_entry(holder, milliseconds, encoded_key) end
+
 ---@param time number No renewal is sent after it.
 function Renewal:set_deadline(time) end
 
----@param box holt.Box Of a queue or a semaphore.
+---@param box holt.Box Of a queue, a semaphore or a map.
 ---@param gate holt.Gate It opens when a lease is lost.
 ---@param is_of_waiter? boolean It renews the lease of a semaphore's waiter.
 ---@return holt.Renewal

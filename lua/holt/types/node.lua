@@ -255,7 +255,8 @@ function Node:stats() end
 ---`cluster.health_reason` says why. `advertise` lists the addresses that it advertises.
 ---`data_deleted` is true while the node knows that files of its data directory are missing.
 ---`script.digest` identifies the running script with its modules and schemas.
----With `map:own`, `owners` lists each `map` and the number of `keys` that this node owns.
+---With `map:own`, `owners` lists each `map` and the number of `keys` that this node owns. While some of them fail, `failing` counts
+---those, and `failing_keys` has the first ten, each with `key` and `error`.
 ---`handlers` has up to 200 records as in `holt top --json`, the troubled and the busiest first; `handler_count` counts all.
 ---A peer that has returned from another IP address than the dialled one has `place`, the remote end of its connection.
 ---While spans are exported, `tracing` has `endpoint`, `exported`, `queued`, `dropped`, `dropped_by` (by reason) and the latest `problem`.

@@ -1,4 +1,5 @@
 /* lease.h - what the loop does for the lease of a job or a lock, also while Lua computes.
+ * It renews the TTL of a map's entry in the same way, but not while Lua computes.
  *
  * Call from the loop's thread only. Times are seconds of holt_env_clock_ns. */
 #ifndef HOLT_LEASE_LEASE_H
@@ -7,7 +8,7 @@
 #include "node/node.h"
 #include "scripting/script/script.h"
 
-/* The queue or semaphore that gives leases. Name and options are borrowed. */
+/* The queue, semaphore or map that gives leases. Name and options are borrowed. */
 struct holt_lease_source {
   uint8_t kind;
   const char *name;
@@ -36,7 +37,9 @@ struct holt_renewal_config {
   struct holt_script *script;
   struct holt_node *const *node; /* The caller sets this variable to NULL when it frees the node. */
   struct holt_lease_source source;
-  uint8_t op; /* HOLT_OP_EXTEND for a job, HOLT_OP_RENEW for a lock, HOLT_OP_KEEP_WAITING for its waiter */
+  /* HOLT_OP_EXTEND for a job, HOLT_OP_RENEW for a lock, HOLT_OP_KEEP_WAITING for its waiter, and
+   * HOLT_OP_TOUCH for an entry. */
+  uint8_t op;
   const struct holt_holder_ops *ops;
   void *holder;
 };
@@ -46,6 +49,8 @@ void holt_renewal_free(struct holt_renewal *renewal);
 /* Renew this lease in place of the former one. `number` is that of the job, or the ticket of a lock, which
  * has no `fence`. */
 void holt_renewal_start(struct holt_renewal *renewal, uint64_t length_ms, uint64_t number, uint64_t fence);
+/* As holt_renewal_start, for the entry of a map. `key` is borrowed until the next start, or the stop. */
+void holt_renewal_start_entry(struct holt_renewal *renewal, uint64_t length_ms, struct holt_buf key);
 /* May be called at any time, also twice. */
 void holt_renewal_stop(struct holt_renewal *renewal);
 /* No renewal is sent after this time; 0 means no limit. */

@@ -8,6 +8,8 @@
  * - It is refused, or the lease has ended: the renewal stops, and tells the holder.
  * - A new cluster has replaced the one that gave a lock's ticket: the same.
  * - The deadline has passed: nothing is submitted, unless the deadline is moved before the lease ends.
+ * - The TTL of an entry tells other nodes that the script runs: nothing is submitted while Lua holds the
+ * loop.
  * - The holder does not need the lease any more: the renewal stops.
  * - A simulation is about to skip time: one renewal covers the skip, and the next one shortens the lease. */
 #include <stdlib.h>
@@ -175,6 +177,18 @@ static void look_again(struct holt_renewal *renewal, double left) {
   start_timer(renewal, pause);
 }
 
+static bool may_submit(const struct holt_renewal *renewal, double now) {
+  if (renewal->state == SUBMITTED) return false;
+  if (renewal->deadline > 0 && now > renewal->deadline) return false;
+  return renewal->config.op != HOLT_OP_TOUCH || !holt_env_is_held(renewal->timer.env);
+}
+
+/* The place of the lease's length among the numbers of its operation. */
+static size_t length_place(uint8_t op) {
+  if (op == HOLT_OP_TOUCH) return 0;
+  return op == HOLT_OP_EXTEND ? 2 : 1;
+}
+
 /* Submit the renewal, unless one is in flight or none may be sent. `cluster` may be NULL. */
 static void renew(struct holt_renewal *renewal, struct holt_cluster *cluster, double now, double ends) {
   const struct holt_renewal_config *config = &renewal->config;
@@ -182,8 +196,7 @@ static void renew(struct holt_renewal *renewal, struct holt_cluster *cluster, do
   renewal->next_stretch_ms = 0;
   ends = least(ends, now + renewal->length); /* A shorter time may count though its answer is lost. */
   set_ends(renewal, ends);
-  bool is_overdue = renewal->deadline > 0 && now > renewal->deadline;
-  if (cluster == NULL || renewal->state == SUBMITTED || is_overdue) {
+  if (cluster == NULL || !may_submit(renewal, now)) {
     look_again(renewal, ends - now);
     return;
   }
@@ -192,7 +205,7 @@ static void renew(struct holt_renewal *renewal, struct holt_cluster *cluster, do
   holt_urgent_begin(config->script, &renewal->urgent, ms_of(ends) * 1000000);
   renewal->asked = now;
   renewal->stretch_ms = stretch_ms;
-  renewal->args.numbers[config->op == HOLT_OP_EXTEND ? 2 : 1] = renewal->length_ms + stretch_ms;
+  renewal->args.numbers[length_place(config->op)] = renewal->length_ms + stretch_ms;
   holt_lease_submit(cluster, &config->source, &renewal->request, config->op, &renewal->args,
                     ms_of(ends - now));
 }
@@ -266,6 +279,12 @@ void holt_renewal_start(struct holt_renewal *renewal, uint64_t length_ms, uint64
   renewal->args.numbers[1] = fence;
   renewal->length_ms = length_ms;
   schedule(renewal, get_ends(renewal));
+}
+
+void holt_renewal_start_entry(struct holt_renewal *renewal, uint64_t length_ms, struct holt_buf key) {
+  HOLT_ASSERT(renewal->config.op == HOLT_OP_TOUCH);
+  renewal->args.key = key;
+  holt_renewal_start(renewal, length_ms, 0, 0);
 }
 
 void holt_renewal_set_deadline(struct holt_renewal *renewal, double deadline) {

@@ -8,7 +8,7 @@
 #define RENEWAL_TYPE "holt.renewal"
 
 enum { ENDS = 1, IS_OVER, HOLDER }; /* the stack of `slots`: two keys, and their table */
-enum { GATE = 1, SLOTS, USER_VALUES = SLOTS };
+enum { GATE = 1, SLOTS, ENTRY_KEY, USER_VALUES = ENTRY_KEY };
 
 struct lua_renewal {
   struct holt_renewal *renewal; /* owned */
@@ -79,6 +79,24 @@ static int l_start(lua_State *L) {
   return 0;
 }
 
+/* renewal:start_entry(holder, milliseconds, encoded_key): of the TTL of a map's entry */
+static int l_start_entry(lua_State *L) {
+  struct lua_renewal *box = check_renewal(L);
+  luaL_checktype(L, 2, LUA_TTABLE);
+  lua_Integer length_ms = luaL_checkinteger(L, 3);
+  size_t len;
+  const char *key = luaL_checklstring(L, 4, &len);
+  luaL_argcheck(L, box->object->kind == HOLT_KIND_MAP, 1, "internal error: expected the renewal of a map");
+  luaL_argcheck(L, length_ms > 0, 3, "not above 0");
+  lua_settop(L, 4);
+  lua_setiuservalue(L, 1, ENTRY_KEY);
+  lua_settop(L, 2);
+  lua_settop(box->slots, HOLDER - 1);
+  lua_xmove(L, box->slots, 1);
+  holt_renewal_start_entry(box->renewal, (uint64_t)length_ms, holt_buf(key, len));
+  return 0;
+}
+
 /* renewal:stop() -> whether the cluster has refused it before the end of the lease */
 static int l_stop(lua_State *L) {
   struct lua_renewal *box = check_renewal(L);
@@ -112,6 +130,7 @@ static int l_gc(lua_State *L) {
 
 static void push_metatable(lua_State *L) {
   static const luaL_Reg methods[] = {{"start", l_start},
+                                     {"start_entry", l_start_entry},
                                      {"stop", l_stop},
                                      {"is_replaced", l_is_replaced},
                                      {"set_deadline", l_set_deadline},
@@ -124,15 +143,19 @@ static void push_metatable(lua_State *L) {
   lua_setfield(L, -2, "__index");
 }
 
-/* renewal(box, gate, is_of_waiter) -> it renews one lease of that queue or semaphore at a time, while Lua
- * refers to it */
+static uint8_t check_op(lua_State *L, const struct lua_object *object, bool is_of_waiter) {
+  if (object->kind == HOLT_KIND_QUEUE) return HOLT_OP_EXTEND;
+  if (object->kind == HOLT_KIND_MAP) return HOLT_OP_TOUCH;
+  luaL_argcheck(L, object->kind == HOLT_KIND_SEMAPHORE, 1, "internal error: this kind has no leases");
+  return is_of_waiter ? HOLT_OP_KEEP_WAITING : HOLT_OP_RENEW;
+}
+
+/* renewal(box, gate, is_of_waiter) -> it renews one lease of that queue, semaphore or map at a time, while
+ * Lua refers to it */
 static int l_renewal(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   struct lua_gate *gate = holt__check_gate(L, 2);
-  bool is_queue = object->kind == HOLT_KIND_QUEUE;
-  luaL_argcheck(L, is_queue || object->kind == HOLT_KIND_SEMAPHORE, 1,
-                "internal error: expected a queue or a semaphore");
-  uint8_t lock_op = lua_toboolean(L, 3) ? HOLT_OP_KEEP_WAITING : HOLT_OP_RENEW;
+  uint8_t op = check_op(L, object, lua_toboolean(L, 3));
   struct lua_renewal *box = lua_newuserdatauv(L, sizeof *box, USER_VALUES);
   *box = (struct lua_renewal){.gate = gate};
   lua_pushvalue(L, 2);
@@ -147,7 +170,7 @@ static int l_renewal(lua_State *L) {
   struct holt_renewal_config config = {.script = object->node->script,
                                        .node = &object->node->node,
                                        .source = holt__lease_source(object),
-                                       .op = is_queue ? HOLT_OP_EXTEND : lock_op,
+                                       .op = op,
                                        .ops = &holder_ops,
                                        .holder = box};
   box->renewal = holt_renewal_new(&config);

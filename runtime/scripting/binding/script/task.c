@@ -479,6 +479,12 @@ static int l_raise_if_canceled(lua_State *L) {
   return 0;
 }
 
+/* is_cancel_pending() -> whether the running task's next wait raises a cancel */
+static int l_is_cancel_pending(lua_State *L) {
+  lua_pushboolean(L, holt_wait_is_canceled(L));
+  return 1;
+}
+
 /* cancel_at_next_wait(observer): see holt_wait_cancel_next */
 static int l_cancel_at_next_wait(lua_State *L) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
@@ -769,6 +775,7 @@ void holt_binding_tasks(lua_State *L) {
                                        {"can_wait", l_can_wait},
                                        {"canceler", l_canceler},
                                        {"raise_if_canceled", l_raise_if_canceled},
+                                       {"is_cancel_pending", l_is_cancel_pending},
                                        {"force_cancel", l_force_cancel},
                                        {"before_take", l_before_take},
                                        {"task_thread", l_task_thread},

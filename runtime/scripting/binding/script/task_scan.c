@@ -33,7 +33,9 @@ static lua_Integer key_of(const struct holt_task *task) {
 }
 
 static void push_sample(lua_State *L, const struct holt_task *task) {
-  lua_createtable(L, 0, 6);
+  lua_createtable(L, 0, 7);
+  lua_pushlightuserdata(L, (void *)task);
+  lua_setfield(L, -2, "task");
   holt__set_integer(L, "id", holt_task_serial(task));
   holt__set_number(L, "age", (lua_Number)holt_task_age_ms(task) / 1000);
   holt__set_text(L, "state", holt_task_activity(task));
