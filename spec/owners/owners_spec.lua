@@ -170,7 +170,7 @@ describe("the owner of a key", function()
   scenario("has its call canceled after drain_timeout", { clients = 1, owners = "c1", warns = true }, function(s)
     s:go("n1", "seen = select(2, rooms:call(1, 100, { timeout = 200 }))")
     s:run(0.1)
-    assert(s:reload("c1"))
+    s:eval("c1", "owners:close() rooms:own(function(_, owner) owner:serve(function() return node.name end) end)")
     assert.same({ "c1", "unreachable", true }, { s:eval("n1", "rooms:call(1), seen.code, seen.may_have_run") })
   end)
 

@@ -186,7 +186,7 @@ local function find_owner(host, encoded_key, is_nested)
   end
   local partition = host:partition_of(encoded_key)
   if partition.state == "open" then
-    host:start_queued(encoded_key)
+    host:start_if_due(encoded_key)
   elseif takes_call(partition, is_nested) and not partition.has_unknown_write then
     host:start_owner(partition, encoded_key, host.registration or assert(find_waiting_call(partition)).owner.registration)
   end

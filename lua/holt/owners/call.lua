@@ -12,9 +12,8 @@ local now = core.now
 
 local ROUTE_AGE = 0.5 -- Seconds for which a claim is cached. A node that has gone silent cannot say that the claim has changed.
 local RETRY_MIN, RETRY_MAX = 0.005, 0.25 -- Seconds between two attempts.
-local REFUSAL_TRIPS = 4 -- An attempt needs time for this many round trips, or its refusal might come too late.
+local REFUSAL_TRIPS = 5 -- An attempt needs the time of so many reads from the cluster, or its refusal might come too late.
 local REFUSAL_MIN = 0.02 -- The seconds that it needs besides.
-local REFUSAL_SHARE = 1 / 4 -- The most that these take of a call's timeout.
 
 ---By handle and partition.
 ---@type table<holt.Map, table<integer, { subject: string, expires_at: number }>>
@@ -80,6 +79,14 @@ end
 ---@field pauses? holt.Backoff From the first refusal on.
 ---@field trip? number The seconds of its fastest read from the cluster.
 
+---An attempt that times out may have run, so the call repeats none that is too late to be refused.
+---@param self holt.KeyCall
+---@return boolean
+local function has_time_to_repeat(self)
+  local needed = math.min(REFUSAL_TRIPS * self.trip + REFUSAL_MIN, self.timeout / 2)
+  return time_left(self.deadline) >= needed
+end
+
 ---One attempt.
 ---@param self holt.KeyCall
 ---@return any ...
@@ -90,31 +97,18 @@ local function ask(self)
     return nil, register.NOT_TAKEN -- This replica lacks the key, or cannot decode its value. `conclude` asks the cluster.
   end
   local subject, err = find_subject(map, self.encoded_key, self.deadline, is_retry)
-  if subject then
-    return core.node_call(map.node, subject, time_left(self.deadline), self.encoded_key, self.request, self.is_nested)
-  elseif err then
+  if err then
     return fail_unsent(err)
+  elseif not subject or (is_retry and not has_time_to_repeat(self)) then
+    return nil, register.NOT_TAKEN
   end
-  return nil, register.NOT_TAKEN
+  return core.node_call(map.node, subject, time_left(self.deadline), self.encoded_key, self.request, self.is_nested)
 end
 
 ---@param self holt.KeyCall
 ---@return string
 local function describe(self)
   return ("map:call: '%s' in map '%s'"):format(records.key_text(self.key), self.map.name)
-end
-
----Wait before the next attempt. An attempt that times out may have run, so the call makes none that is too late to be refused.
----@param self holt.KeyCall
----@return boolean may_ask If not, the timeout is over.
-local function pause(self)
-  local reserve = math.min(REFUSAL_TRIPS * self.trip + REFUSAL_MIN, REFUSAL_SHARE * self.timeout)
-  self.pauses = self.pauses or backoff.new(RETRY_MIN, RETRY_MAX)
-  if self.pauses:sleep(self.deadline - reserve) then
-    return true
-  end
-  core.sleep(time_left(self.deadline))
-  return false
 end
 
 ---Return the results of an attempt, or make the next one.
@@ -141,10 +135,11 @@ local function conclude(self, ...)
     return fail_unsent(read_err or errors.new("not_found", text))
   end
   local cause = errors.is(err) and err or read_err
-  if self.pauses and errors.has_code(cause, "timeout") then -- A late read has too little time, even in a healthy cluster.
+  if self.pauses and errors.has_code(cause, "timeout") then -- A late attempt has too little time, even in a healthy cluster.
     cause = nil
   end
-  if not pause(self) then
+  self.pauses = self.pauses or backoff.new(RETRY_MIN, RETRY_MAX)
+  if not self.pauses:sleep(self.deadline) then
     local text = describe(self) .. " has no owner that serves, or earlier calls have kept it busy"
     return fail_unsent(errors.new("no_responder", text, { cause = cause }))
   end

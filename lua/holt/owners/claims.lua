@@ -1,28 +1,61 @@
 --- What a host writes to the register: it claims its share of the partitions, and releases the rest.
+--
+-- The host plans from a copy of the register, which a watch keeps: to read it at each change would take seconds on a slow link. The copy
+-- may lag, so each write expects the revisions that it was planned from.
+--
 -- Each function is a loop that raises the errors of its calls. The host then runs it again.
 -- @module holt.owners.claims
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local must = require("holt.util.must")
 local register = require("holt.owners.register")
+local tables = require("holt.util.tables")
 
 local M = {}
 
----@param host holt.OwnerHost
-function M.follow(host)
-  local changes <close> = register.of(host.map):watch({ resync = true })
-  for _ in changes do
-    host:request_balance()
+---@class holt.RegisterCopy
+---@field entries table<any, holt.RegisterEntry> By key.
+---@field watch holt.Watch
+---@field latest integer The revision of the last change. Further changes of the same transaction may follow.
+
+---@param copy holt.RegisterCopy
+---@param change holt.Change
+local function apply(copy, change)
+  copy.latest = change.revision
+  if change.type == "clear" then
+    copy.entries = {}
+  elseif change.type == "insert" or change.type == "update" then
+    copy.entries[change.key] = { key = change.key, value = change.value, revision = change.revision }
+  else
+    copy.entries[change.key] = nil
   end
 end
 
 ---@param host holt.OwnerHost
----@return table<any, holt.RegisterEntry>
-local function read_register(host)
-  local entries = {}
-  for _, entry in ipairs(must(register.of(host.map):page({ linearizable = true })).entries) do
-    entries[entry.key] = entry
+function M.follow(host)
+  local claims = register.of(host.map)
+  host.written_revision = 0 -- The read shows all earlier writes, and a restored cluster has lower revisions.
+  local page = must(claims:page({ linearizable = true }))
+  local changes <close> = claims:watch({ since = page.revision })
+  local copy = { entries = {}, watch = changes, latest = page.revision }
+  for _, entry in ipairs(page.entries) do
+    copy.entries[entry.key] = entry
   end
-  return entries
+  host.register_copy = copy
+  local _ <close> = defer(function() host.register_copy = nil end)
+  host:request_balance()
+  for change in changes do
+    apply(copy, change)
+    host:request_balance()
+  end
+end
+
+---Whether the copy has only whole transactions, and among them the host's own.
+---@param host holt.OwnerHost
+---@return boolean
+local function is_copy_usable(host)
+  local copy = host.register_copy
+  return copy ~= nil and copy.watch.revision >= math.max(copy.latest, host.written_revision)
 end
 
 ---Close the partitions that the host should not have, and list those whose claim it can write or release now.
@@ -53,24 +86,21 @@ end
 ---Only the first offer does so. Otherwise two copies of one member would discard each other's offers for ever.
 ---@param host holt.OwnerHost
 ---@param entries table<any, holt.RegisterEntry>
----@return string[] ids
+---@return holt.RegisterEntry[]
 local function take_dead_offers(host, entries)
   if host.offer.number > 1 then
     return {}
   end
-  local ids = register.offers_of_earlier_starts(entries, assert(host.offer.id))
-  for _, id in ipairs(ids) do
-    entries[id] = nil
+  local offers = register.offers_of_earlier_starts(entries, assert(host.offer.id))
+  for _, offer in ipairs(offers) do
+    entries[offer.key] = nil
   end
-  return ids
+  return offers
 end
 
 ---@param host holt.OwnerHost
 local function balance_once(host)
-  local entries = read_register(host)
-  if not host.offer:is_held() then -- The host balances again when it has an offer.
-    return
-  end
+  local entries = tables.merged(host.register_copy.entries)
   local dead_offers = take_dead_offers(host, entries)
   local moves = plan_moves(host, entries)
   local offer = entries[host.offer.id]
@@ -85,8 +115,9 @@ local function balance_once(host)
     if offer.value ~= offered_name then
       t:set(claims, offer.key, offered_name, { ttl = host.offer:prepare_ttl() })
     end
-    for _, id in ipairs(dead_offers) do
-      t:discard(claims, id)
+    for _, dead in ipairs(dead_offers) do
+      t:expect(claims, dead.key, dead.revision)
+      t:discard(claims, dead.key)
     end
     for _, move in ipairs(moves) do
       t:expect(claims, move.number, move.expected)
@@ -99,11 +130,15 @@ local function balance_once(host)
     return t
   end, { optimistic = true })
   if not ok and errors.has_code(result, "contended") then
-    return host:request_balance()
+    return -- The watch brings the change that the copy has lacked.
   end
   must(ok, result)
+  if not host.offer:is_held() or offer.key ~= host.offer.id then
+    return
+  end
+  host.written_revision = result.revision
   for _, move in ipairs(moves) do
-    if move.is_wanted and host.offer:is_held() and offer.key == host.offer.id then
+    if move.is_wanted then
       host:open_partition(host.partitions[move.number], result.revision)
     end
   end
@@ -113,7 +148,9 @@ end
 function M.balance(host)
   host.needs_balance = true
   while true do
-    host.changed:wait_until(function() return host.needs_balance and host.offer:is_held() end)
+    host.changed:wait_until(function()
+      return host.needs_balance and host.offer:is_held() and is_copy_usable(host)
+    end)
     host.needs_balance = false
     balance_once(host)
   end

@@ -53,12 +53,15 @@ local RETRY_MIN, RETRY_MAX = 0.05, 0.5 -- Seconds until a loop that has failed r
 ---@field owners table<string, holt.Activation> Those of all partitions.
 ---@field owner_count integer
 ---@field start_queue holt.IndexedList The encoded keys whose owners are yet to start.
+---@field opened_queue holt.IndexedList The partitions whose keys are yet to join `start_queue`. All at once would hold the loop.
 ---@field start_requested holt.WaitQueue
 ---@field end_queue holt.IndexedList The partitions that have obsolete owners.
 ---@field end_requested holt.WaitQueue
 ---@field is_ending_owners? boolean Owners of a partition that has left `end_queue` are yet to retire.
 ---@field waiting_calls integer
 ---@field offer holt.OwnerOffer
+---@field register_copy? holt.RegisterCopy
+---@field written_revision integer Of its last write of claims.
 ---@field failures holt.OwnerFailures
 ---@field may_serve boolean The rules of the node's certificate allow its service.
 ---@field has_keys? boolean The map has been listed once.
@@ -149,15 +152,26 @@ function Host:request_start(partition, encoded_key)
   end
 end
 
----Start a key now, if it waits in `start_queue`.
+---Start a key now, if it should have an owner here and has none.
 ---@param encoded_key string
-function Host:start_queued(encoded_key)
-  if self.start_queue:remove(encoded_key) then
-    local partition = self:partition_of(encoded_key)
-    if self:lacks_owner(partition, encoded_key) then
-      self:start_owner(partition, encoded_key, assert(self.registration))
+function Host:start_if_due(encoded_key)
+  local partition = self:partition_of(encoded_key)
+  self.start_queue:remove(encoded_key)
+  if self:lacks_owner(partition, encoded_key) then
+    self:start_owner(partition, encoded_key, assert(self.registration))
+  end
+end
+
+---@return string|nil encoded_key The next key to start.
+function Host:next_start()
+  while self.start_queue.count == 0 and self.opened_queue.count > 0 do
+    local partition = self.opened_queue:next()
+    self.opened_queue:remove(partition)
+    for encoded_key in pairs(partition.keys) do
+      self:request_start(partition, encoded_key)
     end
   end
+  return self.start_queue:next()
 end
 
 ---Have the obsolete owners of a partition retired soon.
@@ -320,8 +334,9 @@ function Host:open_partition(partition, revision)
   if self.registration then
     partition.state = "open"
   end
-  for encoded_key in pairs(partition.keys) do
-    self:request_start(partition, encoded_key)
+  if not self.opened_queue:has(partition) then
+    self.opened_queue:add(partition)
+    self.start_requested:wake_all()
   end
 end
 
@@ -481,10 +496,12 @@ function M.of(map)
     owners = {},
     owner_count = 0,
     start_queue = indexed_list.new(),
+    opened_queue = indexed_list.new(),
     start_requested = wait_queue.new(),
     end_queue = indexed_list.new(),
     end_requested = wait_queue.new(),
     waiting_calls = 0,
+    written_revision = 0,
     failures = failures.new(map),
     may_serve = true,
     changed = wait_queue.new(),

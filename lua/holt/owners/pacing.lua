@@ -21,11 +21,14 @@ local DELAY_MIN, DELAY_MAX = 0.05, 0.5 -- The bounds of that delay, in seconds.
 ---@param size integer
 local function start_wave(host, size)
   for _ = 1, size // STARTS_PER_TURN do
-    for _ = 1, math.min(STARTS_PER_TURN, host.start_queue.count) do
-      host:start_queued(host.start_queue:next())
+    for _ = 1, STARTS_PER_TURN do
+      local encoded_key = host:next_start()
+      if encoded_key then
+        host:start_if_due(encoded_key)
+      end
     end
     core.sleep(0)
-    if host.start_queue.count == 0 then
+    if not host:next_start() then
       host.start_queue = indexed_list.new() -- An emptied table keeps its memory.
       return
     end
@@ -41,15 +44,15 @@ local function time_write(host)
   return core.now() - began
 end
 
----Start the keys of the host's `start_queue` in waves. A wave doubles while the cluster keeps up, and is halved otherwise.
+---Start the host's keys in waves. A wave doubles while the cluster keeps up, and is halved otherwise.
 ---@param host holt.OwnerHost
 function M.start_keys(host)
   local size = WAVE_MIN
   local fastest = math.huge -- Mere distance must not count as a delay.
   while true do
-    host.start_requested:wait_until(function() return host.start_queue.count > 0 end)
+    host.start_requested:wait_until(function() return host:next_start() end)
     start_wave(host, size)
-    if host.start_queue.count > 0 then
+    if host:next_start() then
       local seconds = time_write(host)
       local allowed_delay = math.min(math.max(host.ttl * DELAY_SHARE, DELAY_MIN), DELAY_MAX)
       fastest = math.min(fastest, seconds)

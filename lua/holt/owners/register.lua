@@ -50,17 +50,17 @@ end
 ---The offers that earlier starts of the same member have left. They are dead, since a process locks its member's data directory.
 ---@param entries table<any, holt.RegisterEntry>
 ---@param id string Of an offer.
----@return string[] ids
+---@return holt.RegisterEntry[]
 function M.offers_of_earlier_starts(entries, id)
   local own_boot, own_member = id:match(MEMBER_OFFER)
-  local ids = {}
-  for key in pairs(entries) do
+  local offers = {}
+  for key, entry in pairs(entries) do
     local boot, member = tostring(key):match(MEMBER_OFFER)
     if member and member == own_member and boot ~= own_boot then
-      table.insert(ids, key)
+      table.insert(offers, entry)
     end
   end
-  return ids
+  return offers
 end
 
 ---The subject at which a host takes calls.

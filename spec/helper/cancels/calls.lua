@@ -70,6 +70,7 @@ function M.shared.owners(node)
   owner:serve(function() return holt.sleep(0.01) end)
   return {
     ["Map:call"] = { continues = true, run = plain(map, "call", "a") },
+    ["Map:owner"] = plain(map, "owner", "a", { linearizable = true }),
     ["Owner:txn"] = { continues = true, run = plain(owner, "txn", function(t) t:set(map, "a", 1) end) },
     ["Owners:close"] = { continues = true, run = function(try)
       local _, owners = owner_of(node:map("handed over"))

@@ -51,6 +51,7 @@ M.map = {
   { "map:touch(key, DAY)",                        "1" },
   { "map:own(f):close()",                         "1" },
   { "not map:call('absent', value)",              "1" },
+  { "not map:owner(key)",                         "1" },
   { "map:size()",                                 "1" },
   { "map:is_empty() == false",                    "1" },
   { "map:set(key, other)",                        "listeners * payload" },

@@ -195,6 +195,9 @@ local function watch_renewals()
         job = names[holder.queue or false] and holder
         own:start(holder, ...)
       end,
+      start_entry = function(_, ...)
+        own:start_entry(...)
+      end,
       set_deadline = function(_, time)
         own:set_deadline(time)
       end,
