@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2034 # for the callers
 # The earlier commits that upgrades start from and linters compare with. The file `released` has the releases from 0.2 on, the newest first.
 {
-  read -r released && read -r released_0_6 && read -r released_0_5 && read -r released_0_4 &&
-    read -r released_old && read -r released_older
+  read -r released && read -r released_0_7 && read -r released_0_6 && read -r released_0_5 &&
+    read -r released_0_4 && read -r released_old && read -r released_older
 } <scripts/checks/released
 untyped=e1a928dd97da301c63092f44efd172aa484027aa # its Lua files are older than the type checker; no release moves this
 oldest=$untyped                                  # release 0.1, which has no quota and serves no clients
@@ -31,8 +31,8 @@ provide_release() {
 }
 
 provide_releases() {
-  provide_release HOLT_PREVIOUS "$released" && provide_release HOLT_0_6 "$released_0_6" &&
-    provide_release HOLT_0_5 "$released_0_5" && provide_release HOLT_0_4 "$released_0_4" &&
-    provide_release HOLT_OLD "$released_old" && provide_release HOLT_OLDER "$released_older" &&
-    provide_release HOLT_OLDEST "$oldest"
+  provide_release HOLT_PREVIOUS "$released" && provide_release HOLT_0_7 "$released_0_7" &&
+    provide_release HOLT_0_6 "$released_0_6" && provide_release HOLT_0_5 "$released_0_5" &&
+    provide_release HOLT_0_4 "$released_0_4" && provide_release HOLT_OLD "$released_old" &&
+    provide_release HOLT_OLDER "$released_older" && provide_release HOLT_OLDEST "$oldest"
 }

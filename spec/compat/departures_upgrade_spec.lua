@@ -16,7 +16,7 @@ local function await_skip(publisher, name)
 end
 
 describe("a frozen client", function()
-  releases.one("HOLT_PREVIOUS", "of 0.7 is avoided by its member, and stays offered to a member of 0.7", function(OLD, NEW)
+  releases.one("HOLT_0_7", "of 0.7 is avoided by its member, and stays offered to a member of 0.7", function(OLD, NEW)
     local new = start(NEW, "new", { args = { "2" } })
     local old = start(OLD, "old", { args = { "2" }, connect = new })
     local frozen = start(OLD, "frozen", { client = true, connect = new:address() })
@@ -31,7 +31,7 @@ describe("a frozen client", function()
     new:wait_for("publish().handled[1] == 'frozen'")
   end)
 
-  releases.one("HOLT_PREVIOUS", "is skipped by another client of a member of 0.7", function(OLD, NEW)
+  releases.one("HOLT_0_7", "is skipped by another client of a member of 0.7", function(OLD, NEW)
     local old = start(OLD, "old", { args = { "1" } })
     local frozen = start(OLD, "frozen", { client = true, connect = old })
     local publisher = start(NEW, "publisher", { client = true, connect = old })

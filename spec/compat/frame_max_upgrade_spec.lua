@@ -20,7 +20,7 @@ local function start(leader_program, learner_program)
 end
 
 describe("a value beyond frame_max", function()
-  releases.one("HOLT_PREVIOUS", "causes one warning, and reaches an older member after its upgrade", function(OLD, NEW)
+  releases.one("HOLT_0_7", "causes one warning, and reaches an older member after its upgrade", function(OLD, NEW)
     local leader, learner = start(NEW, OLD)
     leader:eval("assert(scans:set('deed', ('x'):rep(100000)))")
     leader:wait_output("to 'b', because frame_max")
@@ -31,7 +31,7 @@ describe("a value beyond frame_max", function()
     assert.equal(1, select(2, leader:output():gsub("because frame_max", "")))
   end)
 
-  releases.one("HOLT_PREVIOUS", "causes a warning if it cannot be forwarded to an older leader", function(OLD, NEW)
+  releases.one("HOLT_0_7", "causes a warning if it cannot be forwarded to an older leader", function(OLD, NEW)
     local leader, learner = start(OLD, NEW)
     learner:eval("require('holt').go(function() scans:set('deed', ('x'):rep(100000)) end)")
     learner:wait_output("to 'a', because frame_max")

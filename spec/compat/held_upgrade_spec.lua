@@ -232,7 +232,7 @@ describe("a held upgrade", function()
     end
   end
 
-  releases.one("HOLT_PREVIOUS", "goes back and up again under load, and loses nothing", go_back_and_up)
+  releases.one("HOLT_0_7", "goes back and up again under load, and loses nothing", go_back_and_up)
   releases.held("goes back and up again under load, and loses nothing", go_back_and_up)
 
   describe("with a member that has gone back before the rise reached it", function()
@@ -257,7 +257,7 @@ describe("a held upgrade", function()
       member:restart()
     end
 
-    releases.one("HOLT_PREVIOUS", "keeps it out, says so, and takes it back after its upgrade", function(OLD, NEW)
+    releases.one("HOLT_0_7", "keeps it out, says so, and takes it back after its upgrade", function(OLD, NEW)
       local m1, m2, m3 = start_three()
       m3:pause()
       assert.is_true(m1:eval("node:lift_hold()"))
@@ -275,7 +275,7 @@ describe("a held upgrade", function()
       assert.is_nil((m1:eval("node:status().cluster.problem")))
     end)
 
-    releases.one("HOLT_PREVIOUS", "follows a majority of such members, which drops the rise", function(OLD, _, HELD)
+    releases.one("HOLT_0_7", "follows a majority of such members, which drops the rise", function(OLD, _, HELD)
       local m1, m2, m3 = start_three()
       m2:pause()
       m3:pause()

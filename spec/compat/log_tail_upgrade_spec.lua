@@ -10,7 +10,7 @@ local SCRIPT = [[
 ]]
 
 describe("a member of an older release", function()
-  releases.one("HOLT_PREVIOUS", "catches up from behind the tail under steady writes, and restarts with that state", function(OLD)
+  releases.one("HOLT_0_7", "catches up from behind the tail under steady writes, and restarts with that state", function(OLD)
     local leader = test.start { name = "a", script = SCRIPT:format(true), flags = { "--hold-version", "--data", test.folder() .. "/a" } }
     leader:wait_for("node:ready(1)")
     leader:eval("for key = 1, 24 do assert(scans:set(key, ('x'):rep(1 << 20))) end")

@@ -1,12 +1,14 @@
 --- Specs with the programs of earlier releases, which `scripts/test --slow` builds.
--- HOLT_PREVIOUS is the last release, 0.7. HOLT_0_6 is 0.6, HOLT_0_5 0.5, HOLT_0_4 0.4, HOLT_OLD 0.3, HOLT_OLDER 0.2, and HOLT_OLDEST 0.1.
+-- HOLT_PREVIOUS is the last release, 0.8. HOLT_0_7 is 0.7, HOLT_0_6 0.6, HOLT_0_5 0.5, HOLT_0_4 0.4, HOLT_OLD 0.3, HOLT_OLDER 0.2,
+-- and HOLT_OLDEST 0.1.
 local busted = require("busted")
 local test = require("holt.test")
 
 local M = {}
 
 -- The newest version of the shared objects that each release supports.
-local VERSIONS = { HOLT_PREVIOUS = 7, HOLT_0_6 = 7, HOLT_0_5 = 6, HOLT_0_4 = 5, HOLT_OLD = 4, HOLT_OLDER = 3, HOLT_OLDEST = 2 }
+local VERSIONS = { HOLT_PREVIOUS = 8, HOLT_0_7 = 7, HOLT_0_6 = 7, HOLT_0_5 = 6, HOLT_0_4 = 5,
+  HOLT_OLD = 4, HOLT_OLDER = 3, HOLT_OLDEST = 2 }
 M.NEWEST = 8 -- that of today's program
 M.HOLD_AT_6 = 'require("holt.cluster.settings").barred_version = 7 ' -- Before a script, it makes a hold bootstrap at version 6.
 
@@ -34,7 +36,7 @@ function M.recent(name, f)
   M.one("HOLT_0_5", name, f)
 end
 
----The same for those and release 0.2, the first that serves clients. To save time, 0.6, 0.4 and 0.3 have only the specs that name them.
+---The same for those and release 0.2, the first that serves clients. To save time, the other releases have only the specs that name them.
 function M.each(name, f)
   M.recent(name, f)
   M.one("HOLT_OLDER", name, f)

@@ -17,7 +17,7 @@ local DRIVERS = "spec/http/libraries/conformance"
 local LINTERS = "build/tools/linters/node_modules"
 local OTEL_NODE, OTEL_PYTHON = "build/tools/opentelemetry/node_modules", "build/tools/opentelemetry-python/bin/python"
 local OTEL_MISSING = "OpenTelemetry is not installed: scripts/setup --otel"
-local RELEASE_0_6, RELEASE_0_5, RELEASE_0_4, RELEASE_0_3 = files.read("scripts/checks/released"):match(("\n(%x+)"):rep(4))
+local RELEASE_0_7, RELEASE_0_6, RELEASE_0_5, RELEASE_0_4, RELEASE_0_3 = files.read("scripts/checks/released"):match(("\n(%x+)"):rep(5))
 local PYTHON = { name = "Python", program = "python3", ending = "py", class = "Client" }
 local ASYNCIO = tables.merged(PYTHON, { name = "Python with asyncio", class = "AsyncClient" })
 local NODE = { name = "Node", program = "node", ending = "mjs" }
@@ -795,6 +795,7 @@ local function old_programs(commit, few)
 end
 
 -- `scripts/check released` covers the last release.
+describe("the programs of release 0.7, #slow", function() old_programs(RELEASE_0_7, { { PRESENT, PYTHON } }) end)
 describe("the programs of release 0.6, #slow", function() old_programs(RELEASE_0_6, { { PRESENT, PYTHON } }) end)
 describe("the programs of release 0.5, #slow", function() old_programs(RELEASE_0_5, { { PRESENT, NODE } }) end)
 describe("the programs of release 0.4, #slow", function() old_programs(RELEASE_0_4, { { OWN, PYTHON } }) end)

@@ -243,7 +243,7 @@ describe("the option max_jobs at running nodes", function()
     member:eval("assert(node:txn(function(t) t:put(queue, 2) end))")
   end)
 
-  releases.one("HOLT_PREVIOUS", "is refused by the last release and during a hold", function(OLD, NEW)
+  releases.one("HOLT_0_7", "is refused by release 0.7 and during a hold", function(OLD, NEW)
     local given = { name = "m", script = SCRIPT:gsub("max_jobs", "concurrency"), env = { HOLT_HOLD_VERSION = "1" },
       flags = { "--data=" .. test.folder() .. "/held" } }
     for _, program in ipairs({ OLD, NEW, OLD }) do
@@ -258,7 +258,7 @@ describe("the option max_jobs at running nodes", function()
     end
   end)
 
-  releases.one("HOLT_PREVIOUS", "bounds a client of the last release", function(OLD)
+  releases.one("HOLT_0_7", "bounds a client of release 0.7", function(OLD)
     local member = test.start({ name = "m", script = SCRIPT })
     member:wait_for("queue and queue:push(1, 2)")
     test.executable = OLD

@@ -9,8 +9,6 @@ files_left_out=(
   'clients/again_all' 'outside/columns'
   # They need the programs of still earlier releases, with which today's specs run.
   'compat/([a-z_]*upgrade|mixed|verbs|workflow_[a-z]+)'
-  # Nearly each spec compares the number of the newest version. Today's file differs only in that number.
-  'cluster/hold'
   # They call the private functions of holt.core, or plant faults in private modules.
   'script/wrong_values' 'workflow/workflow_planted'
 )
@@ -22,8 +20,8 @@ SPECS_LEFT_OUT=(
   '%(HOLT_OLD' '%(HOLT_0_' '%(HOLT_PREVIOUS' '^the programs of release '
 )
 
-# The folders of the specs of shared objects. Releases up to 0.7 have only the first.
-SHARED='(collections|emitter|map|queue|lock|txn|schedule|objects)'
+# The folders of the specs of shared objects.
+SHARED='(emitter|map|queue|lock|txn|schedule|objects)'
 
 # The continuous build has three minutes on two cores for these.
 files_of_ci=(
