@@ -12,8 +12,8 @@ Times are seconds.]],
 
   safe_defaults = [[
 A new release of holt does not change what an existing program does. Where a release has a safer behaviour, you turn it on with the option
-`defaults`, which selects all safe defaults up to that release. Set it in every new program: `holt.node { defaults = "0.8" }`.
-What the manual says of `defaults = "0.6"` therefore holds for `"0.7"` and `"0.8"` too.]],
+`defaults`, which selects all safe defaults up to that release. Set it in every new program: `holt.node { defaults = "0.9" }`.
+What the manual says of `defaults = "0.6"` therefore holds for each later value too.]],
 
   safe_defaults_rules = [[
 ## Where the option applies
@@ -28,7 +28,7 @@ What the manual says of `defaults = "0.6"` therefore holds for `"0.7"` and `"0.8
 - A surplus argument never raises an error, because functions such as `gsub` and `assert` return extra values. A table of options for a
   call that takes none counts as a surplus argument, and gets a warning.
 - `holt workflow check` reads the script and the variable. If only a flag or a topology file sets the option, give the check `--strict`.
-- A release rejects the values of later releases, also in the variable. Set `"0.8"` [at the end of an upgrade](../run/upgrade.md#to-08).
+- A release rejects the values of later releases, also in the variable. Set `"0.9"` [at the end of an upgrade](../run/upgrade.md#to-09).
 - holt 0.5 rejects the option and the flag, but ignores the variable. Use the variable while you may still
   [roll back](../run/upgrade.md#the-hold).]],
 

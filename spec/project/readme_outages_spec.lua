@@ -3,7 +3,7 @@ local files = require("spec.helper.files")
 local test = require("holt.test")
 
 local SHOP = files.read("README.md"):match("```lua\n(%-%- shop%.lua.-)```")
-local TILL = 'node = require("holt").node { defaults = "0.8" }'
+local TILL = 'node = require("holt").node { defaults = "0.9" }'
 local HOSTS = { "n1", "n2", "n3" }
 
 local PERIOD = 0.2 -- Seconds between two orders.

@@ -15,7 +15,7 @@ local FIRST_ORDER = 1000
 -- The customer sends each order once. Only `resend` repeats orders.
 local CUSTOMER = [[
   local holt = require "holt"
-  local node = holt.node { defaults = "0.8" }
+  local node = holt.node { defaults = "0.9" }
   local orders = node:map("orders")
   local first = tonumber(arg[1])
   last = first - 1

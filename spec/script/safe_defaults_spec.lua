@@ -68,6 +68,8 @@ describe("the option defaults", function()
   it("includes the rows of earlier releases, and none of later ones", function()
     assert.is_true(safe_defaults.is_on("all_fails", new_node("0.7")))
     assert.is_false(safe_defaults.is_on("absent_stays_absent", new_node("0.6")))
+    assert.is_true(safe_defaults.is_on("skip_absent", new_node("0.9")))
+    assert.is_false(safe_defaults.is_on("removal_fences_owner", new_node("0.8")))
   end)
 
   it("does not pass from one spec to the next", function()
@@ -75,14 +77,14 @@ describe("the option defaults", function()
   end)
 
   it("says what to write for a wrong value", function()
-    assert.matches('write for example defaults = "0.8"', misuse(holt.node, { defaults = 0.6 }), 1, true)
+    assert.matches('write for example defaults = "0.9"', misuse(holt.node, { defaults = 0.6 }), 1, true)
     for _, wrong in ipairs({ "0.6.0", "9.9" }) do
-      assert.matches("cannot be .*it may be: 0%.6, 0%.7, 0%.8$", misuse(holt.node, { defaults = wrong }))
+      assert.matches("cannot be .*it may be: 0%.6, 0%.7, 0%.8, 0%.9$", misuse(holt.node, { defaults = wrong }))
     end
     local script = test.write("plain.lua", "print('started')")
     assert.matches("0%.6", output_of(2, { "run", script, "--defaults", "9.9" }))
     assert.matches('HOLT_DEFAULTS cannot be "9.9"; it may be: 0.6', output_of(2, { "run", script, env = { HOLT_DEFAULTS = "9.9" } }))
-    assert.matches('defaults = "0.8"', output_of(2, { "config", topology("0.6") }), 1, true)
+    assert.matches('defaults = "0.9"', output_of(2, { "config", topology("0.6") }), 1, true)
   end)
 
   it("reaches the nodes of the kit and of a simulation", function()

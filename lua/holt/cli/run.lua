@@ -43,7 +43,7 @@ local verb = {
     { "listen", "l", value = "ADDRESS", help = "listen on host:port or :port; may be repeated", is_repeatable = true },
     { "connect", "c", value = "ADDRESS", is_repeatable = true,
       help = "connect to host:port, :port or wss://host/holt, or to several with commas between them; may be repeated" },
-    { "defaults", value = "RELEASE", values = safe_defaults.RELEASES, help = "use the safe defaults of the given release, such as 0.8" },
+    { "defaults", value = "RELEASE", values = safe_defaults.RELEASES, help = "use the safe defaults of the given release, such as 0.9" },
     { "proxy", value = "URL", help = "HTTP proxy for wss:// addresses (default: from https_proxy and no_proxy)" },
     { "https-authority", value = "FILE", help = "CA certificates to trust for wss:// servers (default: the system's)" },
     { "client", help = "run as a client of the members given by --connect, regardless of the script's settings" },
