@@ -258,6 +258,18 @@ local function link_line(peer, is_client)
   return not peer.up and peer.problem and line .. ": " .. peer.problem or line
 end
 
+---@param owned holt.OwnersStatus
+local function print_owned(owned)
+  local line = ("owner    %s: %d key%s"):format(jobs.text(owned.map), owned.keys, owned.keys == 1 and "" or "s")
+  if owned.failing then
+    line = ("%s, %d FAILING"):format(line, owned.failing)
+  end
+  term.print(line)
+  for _, failure in ipairs(owned.failing_keys or {}) do
+    term.print(("           %s: %s"):format(jobs.text(failure.key), jobs.text(failure.error)))
+  end
+end
+
 local function print_status(status)
   term.print(("node     %s  pid %s, %d tasks"):format(status.name or "?", status.pid, status.tasks or 0))
   if status.script then
@@ -278,7 +290,7 @@ local function print_status(status)
     term.print(("slow     %s is %.1f s behind, and delays events"):format(slow.name, slow.lag))
   end
   for _, owned in ipairs(status.owners or {}) do
-    term.print(("owner    %s: %d key%s"):format(jobs.text(owned.map), owned.keys, owned.keys == 1 and "" or "s"))
+    print_owned(owned)
   end
   print_handlers(status.handlers or {})
   for _, line in ipairs(limits.lines(status.limits or {})) do
