@@ -32,7 +32,7 @@ function M.handler_name(rules, record)
   return record.name
 end
 
----`node:status()` without the errors that the rules hide.
+---`node:status()` without the errors and keys that the rules hide.
 ---@param node holt.Node
 ---@param rules holt.Rules
 ---@return table
@@ -45,6 +45,14 @@ function M.status(node, rules)
   end
   for _, queue in ipairs(status.queues or {}) do
     queue.last_error = M.error_text(rules, queue.last_error, queue.name)
+  end
+  for _, owned in ipairs(status.owners or {}) do
+    if not rules:allow("read", owned.map) then
+      owned.failing_keys = nil
+    end
+    for _, failure in ipairs(owned.failing_keys or {}) do
+      failure.error = M.error_text(rules, failure.error)
+    end
   end
   for _, record in ipairs(status.handlers) do
     if record.last_error then
