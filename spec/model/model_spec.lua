@@ -30,6 +30,7 @@ local NO_MODEL = {
   job_watch = "it only waits for the end of a lease, which `extend` shows too",
   fleet_list = "it is about the clients, not about an object",
   fleet_forget = "it is about the clients, not about an object",
+  owner_list = "it is about the nodes that own a map, not about its entries",
   schedule_list = "it is about times of day",
   outbox_list = OF_OUTBOXES,
   outbox_release = OF_OUTBOXES,

@@ -103,7 +103,7 @@ M.by_name = tables.merged(require("holt.api.operations.bus"), require("holt.api.
   require("holt.api.operations.schedules"), require("holt.api.operations.workflows"), require("holt.api.operations.leases"),
   require("holt.api.operations.journals"), require("holt.api.operations.objects"), require("holt.api.operations.node"),
   require("holt.api.operations.outboxes"), require("holt.api.operations.fleet"), require("holt.api.operations.emitters"),
-  (require("holt.api.operations.cluster")))
+  require("holt.api.operations.owners"), (require("holt.api.operations.cluster")))
 
 ---In the order of their names.
 ---@type holt.api.Operation[]

@@ -2,4 +2,6 @@
 return {
   { spec = "the option defaults says what to write for a wrong value", failure = "Expected strings to match",
     reason = "the words of an error about misuse: they name the defaults of 0.9" },
+  { spec = "the table of operations has a model for each row, or a reason", failure = "[owner_list]",
+    reason = "an addition: holt owners" },
 }

@@ -11,6 +11,7 @@ local wide = require("holt.util.wide")
 local M = {}
 
 local KEY_JSON = { "json-key", help = "parse the key as JSON instead of a string, so that 7 is a number" }
+M.KEY_JSON = KEY_JSON
 
 -- An argument of the command line: decoded if it is JSON, else the text itself; nil and a message for a number that would be rounded.
 -- With `what`, the argument's name, a text that looks like JSON gets a warning.
@@ -38,6 +39,7 @@ local function read_key(request, field, values, prefix)
   end
   return err and ("%s--json-key: %s"):format(prefix, tostring(err))
 end
+M.read_key = read_key
 
 local function show(value, is_json)
   if type(value) == "string" and not is_json then

@@ -13,7 +13,7 @@ local term = require("holt.cli.lib.term")
 local M = {}
 
 -- Any other argument is the field of its name.
-local FIELDS = { OBJECT = "name", QUEUE = "name", WORKFLOW = "name", EMITTER = "name", ID = "job" }
+local FIELDS = { OBJECT = "name", MAP = "name", QUEUE = "name", WORKFLOW = "name", EMITTER = "name", ID = "job" }
 local LOCAL = { "local", help = "read this node's local state, which may be stale, without contacting other nodes" }
 
 ---@class holt.VerbText What a verb adds to its row.
