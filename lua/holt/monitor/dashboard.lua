@@ -11,6 +11,7 @@ local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
 local object_pages = require("holt.monitor.object_pages")
 local outbox_states = require("holt.outbox.state")
+local owner_page = require("holt.monitor.pages.owners")
 local privacy = require("holt.monitor.privacy")
 local registry = require("holt.objects.registry")
 local run_pages = require("holt.monitor.pages.runs")
@@ -387,6 +388,7 @@ return function(node, has_actions)
       return 200, objects(node, request.query.find or "", request.query.owner, rules), NO_STORE
     end,
     ["/dashboard/object"] = looking(object_page),
+    ["/dashboard/owners"] = looking(owner_page),
     ["/dashboard/fleet"] = looking(fleet_page),
     ["/dashboard/search"] = looking(search),
     ["/dashboard/jobs"] = looking(job_pages.list),

@@ -14,8 +14,8 @@ local function assets(names)
 end
 
 local STYLE = assets({ "style.css" })
-local SCRIPT = assets({ "view.js", "address.js", "alerts.js", "handlers.js", "main.js", "objects.js", "actions.js", "details.js",
-  "selection.js", "lists.js", "jobs.js", "timeline.js", "runs.js", "search.js", "fleet.js" })
+local SCRIPT = assets({ "view.js", "address.js", "alerts.js", "handlers.js", "main.js", "owners.js", "objects.js", "actions.js",
+  "details.js", "selection.js", "lists.js", "jobs.js", "timeline.js", "runs.js", "search.js", "fleet.js" })
 local PAGE = assets({ "page.html" }):gsub("/%* (%a+) %*/", { style = STYLE, script = SCRIPT })
 
 local POLICY = "default-src 'none'; connect-src 'self'; img-src data:; frame-ancestors 'none'; form-action 'none'; base-uri 'none'; "

@@ -1,5 +1,5 @@
 // The shared objects, and the contents of one.
-/* global $, OBJECTS_MS, Reader, by, field, make, offerView, repeat, show, table, targetOf */
+/* global $, OBJECTS_MS, Reader, by, field, hideOwners, make, offerView, refreshOwners, repeat, show, table, targetOf */
 const KINDS_WITH_CONTENTS = new Set(["map", "queue", "record", "counter", "emitter"]);
 const objectReaders = { "objects": new Reader("objects"), "own-objects": new Reader("objects") };
 const contentsReader = new Reader("object");
@@ -34,6 +34,7 @@ function refreshObjects() {
   const reads = [showObjects("objects", "user")];
   if ($("own").hasAttribute("open") && !$("view-objects").hidden) reads.push(showObjects("own-objects", "holt"));
   if (chosen) reads.push(showContents(chosen));
+  if (chosen?.kind === "map" && !$("view-objects").hidden) reads.push(refreshOwners(chosen.name));
   return Promise.all(reads);
 }
 
@@ -43,6 +44,8 @@ $("of-objects").addEventListener("click", async event => {
   chosen = { name, kind };
   const prompt = kind === "emitter" ? "Find an event or node" : "Find a key or item";
   Object.assign($("find-row"), { hidden: false, value: "", placeholder: prompt, ariaLabel: prompt });
+  hideOwners();
+  if (kind === "map") refreshOwners(name);
   await showContents(chosen);
   $("object").scrollIntoView({ block: "nearest" });
 });
