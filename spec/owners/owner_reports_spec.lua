@@ -55,7 +55,8 @@ describe("the error of an owner", function()
     s:run(2)
     assert.equal(10, count(s:output("n1"), "the database is down"))
     local status = s:eval("n1", "node:status().owners[1]")
-    assert.same({ 200, 10, "1001", "1010" }, { status.failing, #status.failing_keys, status.failing_keys[1].key, status.failing_keys[10].key })
+    local listed = status.failing_keys
+    assert.same({ 200, 10, "1001", "1010" }, { status.failing, #listed, listed[1].key, listed[10].key })
     s:stop("n1")
     assert.matches("map 'rooms': %d+ more errors of owners were left out", s:output("n1"))
   end)
@@ -136,7 +137,11 @@ describe("the key of a call", function()
 end)
 
 describe("map:owner", function()
-  local NAMES = "if node.name ~= 'n1' then rooms:own(function(_, owner) owner:serve(function(t) holt.sleep(t) return node.name end) end) end"
+  local NAMES = [[
+    if node.name ~= "n1" then
+      rooms:own(function(_, owner) owner:serve(function(seconds) holt.sleep(seconds) return node.name end) end)
+    end
+  ]]
 
   scenario("names the node that answers, at a member and at a client", { script = NAMES, clients = 2 }, function(s)
     for _, name in ipairs { "n1", "c1" } do

@@ -189,7 +189,8 @@ end)
 
 describe("a codec that refuses", function()
   local CODEC = [[
-    local codec = { id = 20, canonical = true, encode = tostring, decode = function(bytes) return assert(bytes:match "^v1.*", "unknown format") end }
+    local function decode(bytes) return assert(bytes:match "^v1.*", "unknown format") end
+    local codec = { id = 20, canonical = true, encode = tostring, decode = decode }
     others = node:map("others", { %s = codec })
     others:own(function(key, owner)
       owner:serve(function() return owner:txn(function(t) t:set(states, key, true) end) end)

@@ -148,8 +148,12 @@ end
 ---@type holt.SpanDescriber
 local function describe_span(self)
   local name = self.host.map.name
-  local origin = assert(core.event()).origin
-  return name, "server", { ["rpc.system"] = "holt", ["rpc.method"] = name, ["holt.origin"] = origin, ["holt.key"] = records.key_text(self.key) }
+  return name, "server", {
+    ["rpc.system"] = "holt",
+    ["rpc.method"] = name,
+    ["holt.origin"] = assert(core.event()).origin,
+    ["holt.key"] = records.key_text(self.key),
+  }
 end
 
 ---@param self holt.Activation
@@ -165,7 +169,8 @@ local function reply(self, outcome, ...)
   elseif owner.is_held(self) or not errors.is_transient(problem.value, "canceled", "fenced") then
     owner.raise(self, problem, ("handler of requests for %s from %s"):format(owner.describe(self), assert(core.event()).origin))
   end
-  local text = ("map:call: the ownership of '%s' in map '%s' has ended during the call"):format(records.key_text(self.key), self.host.map.name)
+  local key = records.key_text(self.key)
+  local text = ("map:call: the ownership of '%s' in map '%s' has ended during the call"):format(key, self.host.map.name)
   return errors.fail("unreachable", text, { may_have_run = true, node = self.host.node.name })
 end
 

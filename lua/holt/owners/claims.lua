@@ -42,6 +42,7 @@ function M.follow(host)
     copy.entries[entry.key] = entry
   end
   host.register_copy = copy
+  host.offer:recheck() -- A restore of the cluster may have ended the last watch.
   local _ <close> = defer(function() host.register_copy = nil end)
   host:request_balance()
   for change in changes do

@@ -24,6 +24,7 @@ local owner = require("holt.owners.owner")
 local pacing = require("holt.owners.pacing")
 local quota = require("holt.cluster.quota")
 local register = require("holt.owners.register")
+local report = require("holt.owners.report")
 local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
@@ -458,7 +459,7 @@ function Host:attach(registration)
   self.registration = registration
   self.map = registration.map
   self.ttl = registration.ttl
-  self.offer:follow_ttl()
+  self.offer:recheck()
   self.key_task = self.key_task or core.go(keep_running, self, keys.follow)
   self:request_balance()
 end
@@ -516,6 +517,9 @@ function M.of(map)
     return errors.fail("denied", denial)
   end
   local service, err = core.node_serve(node, register.subject_of(map.name, self.id), function(encoded_key, request, is_nested)
+    if encoded_key == report.REQUEST then
+      return report.answer(self, request)
+    end
     return answer.answer(self, encoded_key, request, is_nested)
   end)
   if not service then

@@ -20,7 +20,7 @@ local RULE_CHECKS = 3 -- How often within one TTL the host looks at the rules of
 ---@field package host holt.OwnerHost
 ---@field package exists boolean As far as the host knows.
 ---@field package cluster_id? integer The cluster that has it. One that was restored from a backup has another id, and older data.
----@field package changed holt.Gate It opens when the renewal has stopped, or the host has another TTL.
+---@field package changed holt.Gate It opens when the renewal has stopped, and at `recheck`.
 local Offer = {}
 Offer.__index = Offer
 
@@ -44,8 +44,8 @@ function Offer:give_up()
   return has_lapsed
 end
 
----Renew it with the host's present TTL.
-function Offer:follow_ttl()
+---The host's TTL or its cluster may have changed.
+function Offer:recheck()
   self.changed:open()
 end
 
@@ -64,7 +64,10 @@ local function write(self)
   local sent_at = core.now()
   local cluster_id = core.cluster_id(host.node)
   local ttl = self:prepare_ttl()
-  self.id = self.id or register.offer_id(host.id, self.number, core.cluster_self(host.node))
+  if not self.id then
+    local is_member = host.node.backend.reads_locally
+    self.id = register.offer_id(host.id, self.number, is_member and core.cluster_self(host.node) or nil)
+  end
   if not self.exists then
     must(claims:set(self.id, host.node.name, { ttl = ttl }))
   elseif not must(claims:touch(self.id, ttl, { timeout = ttl })) then

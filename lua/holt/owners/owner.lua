@@ -56,7 +56,7 @@ Owner.__index = Owner
 Owner.__name = "holt.owner"
 
 ---init.lua adds the methods of the other files.
-M.class = Owner
+M.class = Owner --[[@as table]]
 
 ---@param self holt.Activation
 ---@return boolean
@@ -269,7 +269,7 @@ end
 
 ---Report the error of the function, and let the host start it again after a pause.
 ---@param self holt.Activation
----@param outcome "failed"|"raised"
+---@param outcome holt.Outcome "failed" or "raised".
 ---@param problem any
 ---@param pauses? holt.Backoff
 local function fail(self, outcome, problem, pauses)

@@ -83,7 +83,9 @@ local function expect_key(write, t, ...)
       return t:abort(fenced(self))
     end
     write.key_revision = self.partition.keys[self.encoded_key]
-    write.key_writer = t.draft:has_write(map.name, self.encoded_key) and t or nil
+    if t.draft:has_write(map.name, self.encoded_key) then
+      write.key_writer = t --[[@as holt.TxnRun]]
+    end
     t:expect(map, self.key, write.key_revision)
   end
   return ...

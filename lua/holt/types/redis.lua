@@ -90,7 +90,7 @@ function Redis:close(options) end
 function Node:remote_map(name, options) end
 
 ---A map whose entries live in a store outside of the cluster. It lacks `entry`, `page`, `touch`, `ttl_of`, `watch`, `export`,
----`copy`, `own`, `call` and `import`, and has no event `expire`.
+---`copy`, `own`, `call`, `owner` and `import`, and has no event `expire`.
 ---@class holt.RemoteMap: holt.Map
 local RemoteMap = {}
 
