@@ -10,6 +10,8 @@
  * - A leader that hands over or closes records the time first, so an orderly change costs only its election.
  * - The leader can commit nothing, as when most disks hang: the time stops, as it does without a leader.
  *   Otherwise leases would run out while no holder can get or renew them.
+ * - The leader does not run, as in a paused virtual machine: the time stops for the same reason. Any event
+ *   may be the first one after the pause, so each tick tells Raft in advance how far the time may go.
  *
  * The time of day:
  * - A job waits for a time of day, and the cluster's time (time/agreement.c) or the job's limit has come:
@@ -29,8 +31,7 @@ struct holt__clock {
   uint64_t applied_ms;               /* when the last entry was applied here; 0: never */
   uint64_t elected_ms;               /* when this leader had the first tick of its term */
   uint64_t term, commit;             /* of this leader at its last tick */
-  uint64_t
-      stops_ms; /* the time from here on does not count, unless an entry is committed; 0: no entry waits */
+  uint64_t stops_ms;                 /* when the time stops unless an entry is committed; 0: no entry waits */
 };
 
 void holt__clock_init(struct holt_cluster *c) {
@@ -57,9 +58,9 @@ static void stop_while_stuck(struct holt_cluster *c) {
   } else if (has_moved || clock->stops_ms == 0) {
     clock->stops_ms = now + STUCK_MS;
   } else if (now > clock->stops_ms) {
-    holt_raft_hold_stamps(c->raft, now - clock->stops_ms);
     clock->stops_ms = now;
   }
+  holt_raft_limit_stamps(c->raft, now, clock->stops_ms != 0 ? clock->stops_ms : now + STUCK_MS);
 }
 
 static uint64_t record_period_ms(const struct holt_cluster *c, uint64_t now_ms) {
@@ -143,6 +144,7 @@ static void ring_alarm(struct holt_cluster *c) {
 void holt__clock_tick(struct holt_cluster *c) {
   if (c->state != STATE_MEMBER || !holt_cluster_is_leader(c)) {
     c->clock->stamp_index = c->clock->alarm_index = c->clock->stops_ms = 0;
+    if (c->raft) holt_raft_limit_stamps(c->raft, holt__cluster_now(c), 0);
     return;
   }
   stop_while_stuck(c);

@@ -5,14 +5,20 @@
  * without an answer: it asks again under the same (client, seq), which is applied once. */
 #include "consensus/raft/raft_impl.h"
 
+static uint64_t time_past_limit_ms(const struct holt_raft *r, uint64_t now_ms) {
+  return r->stamp_limit_ms != 0 && now_ms > r->stamp_limit_ms ? now_ms - r->stamp_limit_ms : 0;
+}
+
 uint64_t holt_raft_stamp_ms(const struct holt_raft *r, uint64_t now_ms) {
-  uint64_t stamp = r->stamp_base_ms + (now_ms - r->elected_ms);
+  uint64_t stamp = r->stamp_base_ms + (now_ms - r->elected_ms) - time_past_limit_ms(r, now_ms);
   return stamp > r->stamp_seen_ms ? stamp : r->stamp_seen_ms;
 }
 
-void holt_raft_hold_stamps(struct holt_raft *r, uint64_t duration_ms) {
-  HOLT_ASSERT(r->role == HOLT_RAFT_LEADER);
-  r->stamp_base_ms -= duration_ms; /* It may wrap around; its sum with the time in office does not. */
+void holt_raft_limit_stamps(struct holt_raft *r, uint64_t now_ms, uint64_t limit_ms) {
+  HOLT_ASSERT(limit_ms == 0 || limit_ms >= now_ms);
+  /* The base may wrap around; its sum with the time in office does not. */
+  r->stamp_base_ms -= time_past_limit_ms(r, now_ms);
+  r->stamp_limit_ms = limit_ms;
 }
 
 uint64_t holt__raft_stamp(const struct holt_raft *r) {

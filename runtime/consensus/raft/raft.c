@@ -151,5 +151,6 @@ void holt_raft_postpone(struct holt_raft *r, uint64_t skipped_ms) {
   r->now_ms += skipped_ms;
   r->heard_ms += skipped_ms;
   r->election_at_ms += skipped_ms;
+  if (r->stamp_limit_ms != 0) r->stamp_limit_ms += skipped_ms;
   for (size_t i = 0; i < r->progress_count; i++) r->progress[i].heard_ms += skipped_ms;
 }

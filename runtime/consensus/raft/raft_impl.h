@@ -121,6 +121,7 @@ struct holt_raft {
   size_t progress_count;
   uint64_t term_start;                /* index of the no-op */
   uint64_t stamp_base_ms, elected_ms; /* time inside the machine when it was elected; when that was */
+  uint64_t stamp_limit_ms;            /* See holt_raft_limit_stamps. */
   uint64_t check_quorum_at_ms;
   uint64_t uncommitted_bytes;
   uint64_t transfer_to, transfer_until_ms;

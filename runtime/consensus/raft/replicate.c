@@ -100,6 +100,7 @@ void holt__raft_become_leader(struct holt_raft *r) {
   r->lease_until_ms = 0;
   r->elected_ms = r->now_ms;
   r->stamp_base_ms = r->stamp_seen_ms;
+  r->stamp_limit_ms = 0;
   r->check_quorum_at_ms = r->now_ms + r->options.election_ms;
   r->progress_count = 0;
   holt__raft_progress_refresh(r);
