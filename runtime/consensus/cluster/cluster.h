@@ -190,6 +190,8 @@ void holt_cluster_ready(struct holt_cluster *cluster, struct holt_cluster_reques
  * member was taken out or its session was lost). */
 void holt_cluster_outcome(struct holt_cluster *cluster, struct holt_cluster_request *request, uint64_t number,
                           uint64_t timeout_ms);
+/* Whether holt_cluster_outcome may still find the answer of this operation. */
+bool holt_cluster_tracks(const struct holt_cluster *cluster, uint64_t number);
 /* The entry of an operation that is committed, and that this member has yet to apply, as while a script holds
  * the loop; borrowed until the next call. NULL: there is none, or this is a client. */
 const struct holt_raft_entry *holt_cluster_committed(struct holt_cluster *cluster,

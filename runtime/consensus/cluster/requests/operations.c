@@ -277,6 +277,10 @@ void holt_cluster_outcome(struct holt_cluster *c, struct holt_cluster_request *r
   holt_cluster_stir(c);
 }
 
+bool holt_cluster_tracks(const struct holt_cluster *c, uint64_t number) {
+  return holt_map_get(&c->requests->op_by_seq, number) != NULL;
+}
+
 void holt__outcomes_answer(struct holt_cluster *c) {
   struct holt__requests *r = c->requests;
   struct holt_list *at = r->outcomes.next;

@@ -263,6 +263,10 @@ static int call_finish(lua_State *L, struct holt_wait *wait) {
     int count = push_answer(L, node, &blame, shape, answer);
     return is_recalled && count == 1 ? push_recalled(L) : count;
   }
+  if (code == HOLT_EUNKNOWN) {
+    const struct holt_cluster *cluster = holt__open_cluster(node, NULL);
+    blame.is_answer_lost = cluster == NULL || !holt_cluster_tracks(cluster, number);
+  }
   if (code == HOLT_EUNKNOWN && number != 0)
     return fail_with_outcome(L, node, &blame, shape == SHAPE_PUT ? SHAPE_BYTES : shape, number, code);
   if (code == HOLT_ECLOSED && is_take(shape) && number != 0) /* Lua gives back what it gets. */

@@ -50,6 +50,7 @@ struct blame {
   const char *what;
   const struct lua_object *object; /* NULL: no object, or several */
   struct holt_buf words;           /* of a client's member; empty: none */
+  bool is_answer_lost;             /* With HOLT_EUNKNOWN: err:outcome cannot find it. */
 };
 
 /* call.c. A call whose `request` the caller gives to the cluster. Returned: holt__call_park takes it. */

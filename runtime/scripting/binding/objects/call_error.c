@@ -104,6 +104,8 @@ int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *bla
   const char *then = "";
   if (code == HOLT_EUNKNOWN)
     then = ": it may have been done, or may yet be; err:outcome(timeout) waits for the answer";
+  if (blame->is_answer_lost)
+    then = ": it may have been done, but its answer is lost; check before you try again";
   if (code == HOLT_EBUSY)
     then = ": the leader took nothing more until the time-out (it may be handing over); nothing was done, "
            "try again";
