@@ -161,7 +161,8 @@ void holt_cluster_submit(struct holt_cluster *cluster, struct holt_cluster_reque
 void holt_cluster_claim(struct holt_cluster *cluster, struct holt_cluster_request *request,
                         struct holt_buf command, uint64_t timeout_ms);
 /* As holt_cluster_submit, for a command that keeps or returns a lease. It passes holt_cluster_hold_from,
- * because the loop sends it also while Lua computes. */
+ * because the loop sends it also while Lua computes. It also overtakes the operations that are not sent yet,
+ * so it must not depend on them. */
 void holt_cluster_submit_upkeep(struct holt_cluster *cluster, struct holt_cluster_request *request,
                                 struct holt_buf command, uint64_t timeout_ms);
 /* Let the operation that was just submitted share no entry of the log, so that its revision is its own. */

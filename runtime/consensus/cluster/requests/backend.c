@@ -67,6 +67,7 @@ static struct holt__op *first_sendable(struct holt_cluster *c) {
 }
 
 bool holt_cluster_take_op(struct holt_cluster *c, struct holt_cluster_op *out) {
+  holt__outbox_advance_upkeep(c);
   struct holt__op *op = first_sendable(c);
   if (op == NULL) return false;
   uint64_t low = out->low != 0 ? out->low : holt__outbox_lowest(c), now = holt__cluster_now(c);

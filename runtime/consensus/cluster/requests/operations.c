@@ -116,6 +116,7 @@ void holt_cluster_submit_upkeep(struct holt_cluster *c, struct holt_cluster_requ
   uint64_t seq = c->requests->next_seq;
   holt_cluster_submit(c, request, command, timeout_ms);
   ((struct holt__op *)holt_map_get(&c->requests->op_by_seq, seq))->is_upkeep = true;
+  c->requests->has_new_upkeep = true;
 }
 
 void holt_cluster_unshare(struct holt_cluster *c, const struct holt_cluster_request *request) {

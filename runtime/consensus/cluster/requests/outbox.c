@@ -9,6 +9,8 @@
  * - A window of bytes bounds what is sent and not yet applied: as much as the cluster has applied of ours in
  *   the last two to four election time-outs. The rest waits here, in order. So an overload leaves little
  *   behind, however slow the path: an operation whose deadline comes while it waits has been nowhere.
+ * - Upkeep, such as the renewal of a lease, goes ahead of what waits here, and needs no room in the window.
+ *   It depends on no earlier write, and a session applies its numbers in any order. A release is no upkeep.
  * - A small operation can have a large answer, such as a job, which every member keeps until this node has
  *   it. So the answers that are expected have a window, too.
  * - Refused: nothing is proposed for a pause, which doubles while the refusals go on.
@@ -71,6 +73,25 @@ void holt_cluster_line_up(struct holt_cluster *c) {
     holt_list_remove(&op->queue);
     if (op->place == OP_HERE) holt_list_push(&r->unsent, &op->queue);
   }
+  r->has_new_upkeep = true;
+}
+
+/* Upkeep keeps its own order, since the later of two renewals decides when the lease ends. An operation
+ * beyond WINDOW_OPS stays behind: at the front it would block the very operations that it waits for. */
+void holt__outbox_advance_upkeep(struct holt_cluster *c) {
+  struct holt__requests *r = c->requests;
+  if (!r->has_new_upkeep) return;
+  r->has_new_upkeep = false;
+  uint64_t end_seq = holt__outbox_lowest(c) + WINDOW_OPS;
+  struct holt_list *last_upkeep = &r->unsent;
+  HOLT_LIST_EACH(&r->unsent, at, next) {
+    const struct holt__op *op = HOLT_CONTAINER(at, struct holt__op, queue);
+    if (op->seq >= end_seq) return;
+    if (!op->is_upkeep) continue;
+    holt_list_remove(at);
+    holt_list_push(last_upkeep->next, at);
+    last_upkeep = at;
+  }
 }
 
 void holt__outbox_restart(struct holt_cluster *c) {
@@ -97,14 +118,19 @@ static bool has_room_for_answers(const struct holt__requests *r) {
   return r->outbox.answer_bytes + r->outbox.unread_bytes <= r->answer_bytes_max;
 }
 
-static bool may_send(const struct holt_cluster *c) {
+static bool has_room_in_window(const struct holt_cluster *c, const struct holt__op *op) {
   const struct holt__outbox *outbox = &c->requests->outbox;
-  if (holt_list_is_empty(&c->requests->unsent) || outbox->paused_ms != 0) return false;
-  if (!has_room_for_answers(c->requests)) return false;
-  if (outbox->bytes < WINDOW_LEAST) return true;
-  if (outbox->bytes >= c->requests->window_bytes_max) return false;
-  if (outbox->bytes >= holt__lane_window_max(c)) return false;
+  if (outbox->bytes < WINDOW_LEAST || op->is_upkeep) return true;
+  if (c->raft && outbox->bytes >= c->requests->window_bytes_max) return false;
+  if (c->raft && outbox->bytes >= holt__lane_window_max(c)) return false;
   return outbox->bytes < WINDOW_BYTES && outbox->bytes < outbox->ended_bytes[0] + outbox->ended_bytes[1];
+}
+
+static bool may_send(const struct holt_cluster *c) {
+  const struct holt__requests *r = c->requests;
+  if (holt_list_is_empty(&r->unsent) || r->outbox.paused_ms != 0) return false;
+  return has_room_for_answers(r) &&
+         has_room_in_window(c, HOLT_CONTAINER(r->unsent.next, struct holt__op, queue));
 }
 
 /* The answers of a few operations fit whatever their size, and are not counted. */
@@ -165,8 +191,10 @@ static bool may_overtake(struct holt_cluster *c, const struct holt__op *op) {
 
 bool holt__outbox_admit(struct holt_cluster *c, struct holt__op *op, uint64_t lowest) {
   const struct holt__outbox *outbox = &c->requests->outbox;
-  if (outbox->term != c->term || outbox->bytes >= WINDOW_BYTES || outbox->paused_ms != 0) return false;
-  if (!has_room_for_answers(c->requests)) return false;
+  if (outbox->term != c->term || outbox->paused_ms != 0) return false;
+  /* Of a member only claims come here. They are small, and may use the largest window. */
+  bool has_room = c->raft ? outbox->bytes < WINDOW_BYTES : has_room_in_window(c, op);
+  if (!has_room || !has_room_for_answers(c->requests)) return false;
   if (op->seq >= lowest + WINDOW_OPS || !may_overtake(c, op) || !set_time(c, op)) return false;
   note_sent(c, op, holt__cluster_now(c));
   return true;
@@ -222,6 +250,7 @@ static bool propose_run(struct holt_cluster *c) {
 
 void holt__outbox_send(struct holt_cluster *c) {
   if (c->requests->outbox.term != c->term) holt__outbox_restart(c);
+  holt__outbox_advance_upkeep(c);
   while (may_send(c) && propose_run(c)) continue;
 }
 
@@ -306,6 +335,14 @@ static bool bring_back_overdue(struct holt_cluster *c, uint64_t now) {
   return has_any;
 }
 
+void holt__outbox_age_window(struct holt_cluster *c, uint64_t now) {
+  struct holt__outbox *outbox = &c->requests->outbox;
+  if (now < outbox->period_ms) return;
+  outbox->period_ms = now + 2 * c->config.election_ms;
+  outbox->ended_bytes[1] = outbox->ended_bytes[0];
+  outbox->ended_bytes[0] = 0;
+}
+
 void holt__outbox_tick(struct holt_cluster *c) {
   struct holt__outbox *outbox = &c->requests->outbox;
   uint64_t now = holt__cluster_now(c);
@@ -313,11 +350,6 @@ void holt__outbox_tick(struct holt_cluster *c) {
   if (outbox->paused_ms != 0 && now >= outbox->paused_ms) {
     outbox->paused_ms = 0;
     holt_cluster_line_up(c);
-  }
-  if (now >= outbox->period_ms) {
-    outbox->period_ms = now + 2 * c->config.election_ms;
-    outbox->ended_bytes[1] = outbox->ended_bytes[0];
-    outbox->ended_bytes[0] = 0;
   }
   if (outbox->bytes == 0) return;
   const struct holt__neighbour *leader = holt__neighbour_by_id(c, c->leader);

@@ -121,6 +121,7 @@ void holt__requests_tick(struct holt_cluster *c) {
   uint64_t now = holt__cluster_now(c);
   c->requests->window_bytes_max = holt__quota_window_bytes(c);
   c->requests->answer_bytes_max = holt__quota_answer_bytes(c);
+  holt__outbox_age_window(c, now);
   expire(c, now);
   holt__ops_expire(c, now);
   holt__reads_repeat(c, now);

@@ -25,7 +25,7 @@ struct holt__op {
   bool is_claimed;         /* one of the open tries is a CLAIM; at a client: its first try may be */
   bool is_relayed;         /* for a client: see holt__op_relay */
   bool is_forgotten;       /* no caller waits for its outcome */
-  bool is_upkeep;          /* It passes holt_cluster_hold_from. */
+  bool is_upkeep;          /* See holt_cluster_submit_upkeep. */
   bool is_unshared;        /* See holt_cluster_unshare. */
   bool is_oldest;          /* It began while no operation was open, so it releases all earlier answers. */
   bool is_answered;        /* kept for holt_cluster_outcome only */
@@ -88,6 +88,7 @@ struct holt__requests {
   uint64_t kept_bytes;       /* The size of the received answers that this node's session may still keep. */
   uint64_t answered_ms;      /* When the last of them came. */
   bool has_too_large;        /* among `unsent` */
+  bool has_new_upkeep;       /* There may be upkeep in `unsent` that is not at its front yet. */
   uint64_t looked_to;        /* holt_cluster_committed has read the log up to this index */
   struct holt_list outcomes; /* the requests of holt_cluster_outcome */
 
@@ -111,6 +112,10 @@ bool holt__requests_may_send(const struct holt_cluster *c);
 
 /* Propose what waits in `unsent`, as far as the window allows. */
 void holt__outbox_send(struct holt_cluster *c);
+/* Move the upkeep in `unsent` to its front. */
+void holt__outbox_advance_upkeep(struct holt_cluster *c);
+/* At each tick: the window follows what has been applied lately. */
+void holt__outbox_age_window(struct holt_cluster *c, uint64_t now);
 /* The operation waits for no leader any more, and takes no part of the window. */
 void holt__outbox_remove(struct holt_cluster *c, struct holt__op *op);
 /* The leader's answer to a proposal. `on_denied` runs for each of its operations that is certainly denied. */
