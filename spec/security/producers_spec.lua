@@ -81,6 +81,18 @@ describe("the right produce", function()
     client:wait_for("is_put")
   end)
 
+  it("lets a client send the puts that wait together", function()
+    local hub = start_hub()
+    local client = start_client(hub)
+    assert.is_true(client:eval([[
+      local puts = {}
+      for i = 1, 20 do
+        puts[i] = function() assert(mail:put("hello", { wait = 60, id = "letter " .. i, key = "k", tenant = "t" })) end
+      end
+      return holt.all(puts) ~= nil]]))
+    assert.not_matches("may not", hub:output() .. client:output())
+  end)
+
   it("follows from write, and falls with read or write", function()
     for _, row in ipairs({
       { true, "produce", "allow write mail" },

@@ -54,6 +54,23 @@ describe("the context of a job", function()
     assert.same({ { "a", TRACE_ID }, { "b", TRACE_ID } }, member:eval("return { take(), take() }"))
   end)
 
+  it("is that of its own put, also among puts that wait together", function()
+    local client = start_client(nil, "c", start_member())
+    client:wait_for("mail and node:ready(1)")
+    assert.same({ "rojo=1", "rojo=2", "rojo=3", "rojo=4" }, client:eval(([[
+      local trace, puts, states = require("holt.trace"), {}, {}
+      trace.add_sink(function() end)
+      for i = 1, 4 do
+        puts[i] = function()
+          local _ <close> = trace.within(require("holt.trace.context").parse(%q, "rojo=" .. i))
+          assert(mail:put(i, { id = "job " .. i, wait = 30 }))
+        end
+      end
+      assert(require("holt").all(puts))
+      for i = 1, 4 do states[i] = mail:get("job " .. i).tracestate end
+      return states]]):format(spans_of.TRACEPARENT)))
+  end)
+
   it("lasts through a backup and its restore, whatever the job's state, and so does that of a run #slow", function()
     local member, backup, restored = start_member(), test.folder() .. "/backup", test.folder() .. "/restored"
     local run_trace = member:eval([[

@@ -203,7 +203,8 @@ local function numbered(self, done, bytes)
 end
 
 ---@param self any
----@param item any
+---@param item any Nil if there is `encoded`.
+---@param encoded string|nil
 ---@param context string|nil
 ---@param replies table|nil
 ---@param timeout number|nil
@@ -212,14 +213,16 @@ end
 ---@param op integer
 ---@return boolean|nil done
 ---@return any number_or_err
-local function send(self, item, context, replies, timeout, fence, version, op, ...)
+local function send(self, item, encoded, context, replies, timeout, fence, version, op, ...)
   local is_supported = version == FIRST_VERSION and has_put[self]
   local is_alone = not replies and not fence
   if is_supported and is_alone and not self.closed then
     timeout = timeout or core.cap_timeout(self.timeout)
-    return object.applied(numbered, self, core.object_apply(self[1], op, timeout, item, context, ...))
+    local apply = encoded and core.object_apply_encoded or core.object_apply
+    return object.applied(numbered, self, apply(self[1], op, timeout, encoded or item, context, ...))
   end
-  local args = { value = item, context = context, numbers = { ... }, reply = replies, also = replies and { OP.reply_to, { replies.name } } }
+  local also = replies and { OP.reply_to, { replies.name } }
+  local args = { value = item, encoded = encoded, context = context, numbers = { ... }, reply = replies, also = also }
   return object.change(self, "put", op, { timeout = timeout, fence = fence }, args, function(done, bytes)
     return numbered(self, done, bytes)
   end)
@@ -231,22 +234,17 @@ local function waits_by_default(err)
   return err.full_queue ~= nil and require("holt.jobs.room").is_in_schedule()
 end
 
+---Try once to put a job whose options are checked.
 ---@param self any
----@param item any
----@param opts any
+---@param item any Nil if there is `encoded`.
+---@param encoded string|nil
+---@param opts table
 ---@param context string|nil
----@param has_turn? boolean This is one attempt of a put that waits.
+---@param replies table|nil
+---@param timeout number|nil
 ---@return boolean|nil done
 ---@return any number_or_err
-local function put_by_options(self, item, opts, context, has_turn)
-  if opts == nil then
-    opts = {}
-  end
-  local replies, timeout = M.check(self, "queue:put", opts, WAITING_RULES), opts.timeout
-  if opts.wait and not has_turn then
-    local copy = tables.merged(opts)
-    return require("holt.jobs.room").put(self, copy, function() return put_by_options(self, item, copy, context, true) end)
-  end
+local function attempt(self, item, encoded, opts, context, replies, timeout)
   if (opts.at or opts.expires) and clock.state(self.node) == "unknown" then
     timeout = clock.await(self.node, timeout or core.cap_timeout(self.timeout))
     if opts.expires and clock.state(self.node) == "unknown" then
@@ -260,10 +258,64 @@ local function put_by_options(self, item, opts, context, has_turn)
   if self.settings.bound_refusal then
     return errors.fail("wrong_version", self.settings.bound_refusal)
   end
-  local done, found = send(self, item, context, replies, timeout, opts.fence, M.operation(self, opts))
+  local done, found = send(self, item, encoded, context, replies, timeout, opts.fence, M.operation(self, opts))
   if done == nil and found.code == "wrong_version" and opts.at then
-    return send(self, item, context, replies, timeout, opts.fence, M.operation(self, opts, true))
-  elseif done == nil and not has_turn and waits_by_default(found) then
+    return send(self, item, encoded, context, replies, timeout, opts.fence, M.operation(self, opts, true))
+  end
+  return done, found
+end
+
+---@type holt.PutSender
+local SENDER = {
+  operation = M.operation,
+  send = function(queue, put, timeout)
+    return attempt(queue, nil, put.encoded, put.opts, put.context, put.opts.reply, timeout)
+  end,
+  can_share = function(queue, opts)
+    if opts.reply or opts.fence then
+      return false
+    elseif queue.closed or queue.settings.bound_refusal then
+      return false
+    end
+    local needs_time = opts.at or opts.expires
+    return not needs_time or clock.state(queue.node) ~= "unknown"
+  end,
+}
+
+---The item and the options are copied now, because the script may change them while the put waits.
+---@param self any
+---@param item any
+---@param opts table
+---@param context string|nil
+---@param replies table|nil
+---@return boolean|nil done
+---@return any number_or_err
+local function put_when_room(self, item, opts, context, replies)
+  local encoded, err = core.object_encode(self[1], item)
+  if not encoded then
+    return nil, err
+  end
+  local copy = tables.assign({}, opts)
+  copy.reply = replies
+  return require("holt.jobs.room").put(self, copy, encoded, context, SENDER)
+end
+
+---@param self any
+---@param item any
+---@param opts any
+---@param context string|nil
+---@return boolean|nil done
+---@return any number_or_err
+local function put_by_options(self, item, opts, context)
+  if opts == nil then
+    opts = {}
+  end
+  local replies = M.check(self, "queue:put", opts, WAITING_RULES)
+  if opts.wait and not self.closed then
+    return put_when_room(self, item, opts, context, replies)
+  end
+  local done, found = attempt(self, item, nil, opts, context, replies, opts.timeout)
+  if done == nil and waits_by_default(found) then
     return put_by_options(self, item, tables.merged(opts, UNTIL_ROOM), context)
   end
   return done, found

@@ -516,6 +516,17 @@ function core.command(node, timeout, is_silent, boxes, conditions, operations, o
 ---@return string|false|holt.Error bytes
 function core.object_apply(box, op, timeout, value, context, ...) end
 
+---As `object_apply`, for a value that `object_encode` has encoded.
+---@param box holt.Box
+---@param op integer
+---@param timeout number
+---@param encoded string
+---@param context? string
+---@param ... integer|string
+---@return boolean|nil done
+---@return string|false|holt.Error bytes
+function core.object_apply_encoded(box, op, timeout, encoded, context, ...) end
+
 ---A put as by `object_apply`. If it is done at once, the job's number stands in place of the bytes.
 ---@type fun(box: holt.Box, op: integer, timeout: number, value: any, context?: string): boolean|nil, any
 function core.queue_put(box, op, timeout, value, context) end

@@ -36,9 +36,9 @@ local function later(err, f)
 end
 M.later = later
 
--- The key and the value of an operation as bytes, false for one that it lacks; or nil and why not.
+-- The key and the value of an operation as bytes, false for one that it lacks; or nil and why not. `encoded` may stand for `value`.
 local function encode(self, item)
-  local key, value, err = false, false, nil
+  local key, value, err = false, item.encoded or false, nil
   if item.key ~= nil then
     key, err = core.object_encode(self[1], item.key, true)
   end

@@ -93,7 +93,9 @@ void holt__check_op_args(lua_State *L, const struct holt_op_shape *shape, int at
   }
 }
 
-static int apply(lua_State *L, enum shape result, bool is_claim) {
+enum apply_flags { IS_CLAIM = 1, IS_ENCODED = 2 };
+
+static int apply(lua_State *L, enum shape result, unsigned flags) {
   struct lua_object *object = holt__check_object(L, 1);
   const struct holt_op_shape *shape = holt__check_op(L, object, 2);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
@@ -104,8 +106,10 @@ static int apply(lua_State *L, enum shape result, bool is_claim) {
   holt_wait_check(L);
   struct lua_node *node = object->node;
   struct holt_err err;
-  if (shape->fields & HOLT_HAS_VALUE &&
-      holt__value_bytes(L, object, 4, &node->scratch.parts[1], &args.value, &err) != 0)
+  if (flags & IS_ENCODED)
+    args.value.data = (const uint8_t *)luaL_checklstring(L, 4, &args.value.len);
+  else if (shape->fields & HOLT_HAS_VALUE &&
+           holt__value_bytes(L, object, 4, &node->scratch.parts[1], &args.value, &err) != 0)
     return holt_lua_fail(L, &err);
   if (holt__object_room(node, object, &err) != 0) return holt__call_refuse(L, node, &err);
   struct holt_command command;
@@ -115,19 +119,24 @@ static int apply(lua_State *L, enum shape result, bool is_claim) {
   holt_command_op_args(&command, number, shape->op, &args);
   holt_command_end(&command);
   if (context.len > 0) holt_command_add_context(&node->scratch.command, 0, context);
-  return holt__call_submit(L, node, object, timeout_ms, result, is_claim);
+  return holt__call_submit(L, node, object, timeout_ms, result, flags & IS_CLAIM);
 }
 
 /* object_apply(box, op, timeout, value, context, number, …, text, …) -> done, bytes or false | nil, err: one
  * operation without key and conditions, for which Lua makes no table. Without numbers and texts, all are 0
  * and empty. The caller knows that all members support it. */
 static int l_object_apply(lua_State *L) {
-  return apply(L, SHAPE_BYTES, false);
+  return apply(L, SHAPE_BYTES, 0);
+}
+
+/* object_apply_encoded(box, op, timeout, bytes, context, …): the same for the result of object_encode */
+static int l_object_apply_encoded(lua_State *L) {
+  return apply(L, SHAPE_BYTES, IS_ENCODED);
 }
 
 /* queue_put(box, op, timeout, value, context) -> true, number | as object_apply */
 static int l_queue_put(lua_State *L) {
-  return apply(L, SHAPE_PUT, false);
+  return apply(L, SHAPE_PUT, 0);
 }
 
 int holt__may_claim(struct lua_object *object, bool *out, struct holt_err *err) {
@@ -143,12 +152,13 @@ static int l_object_claim(lua_State *L) {
   struct holt_err err;
   bool is_claim;
   if (holt__may_claim(object, &is_claim, &err) != 0) return holt__call_refuse(L, object->node, &err);
-  return apply(L, SHAPE_POP, is_claim);
+  return apply(L, SHAPE_POP, is_claim ? IS_CLAIM : 0);
 }
 
 void holt__binding_writes(lua_State *L) {
   static const luaL_Reg functions[] = {{"object_write", l_object_write},
                                        {"object_apply", l_object_apply},
+                                       {"object_apply_encoded", l_object_apply_encoded},
                                        {"object_claim", l_object_claim},
                                        {"queue_put", l_queue_put},
                                        {NULL, NULL}};
