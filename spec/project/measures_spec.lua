@@ -27,6 +27,10 @@ describe("the measure", function()
     assert.equal(0, figures["purchases_1 failed"].median)
   end)
 
+  it("waiting-puts compares a burst with and without the option", function()
+    assert.is_table(measure("scripts/measures/waiting-puts", "3")["waiting_puts_3 ratio"])
+  end)
+
   it("client-maps fills its table", function()
     assert_fills_table("maps", measure("scripts/measures/client-maps"))
   end)
