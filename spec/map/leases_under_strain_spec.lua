@@ -65,7 +65,7 @@ describe("a renewal", function()
     s:go("c1", "upload(40000, 1) is_done = true")
     s:run(LEASE_TTL / 2)
     s:heal()
-    s:run(60)
+    s:run(LEASE_TTL / 3) -- The renewal would hold them up until it times out with the lease.
     assert.is_true(s:eval("c1", "is_done"))
     assert.equal(40000, s:eval(leader, "#files"))
   end)
