@@ -4,4 +4,6 @@ return {
     reason = "the words of an error about misuse: they name the defaults of 0.9" },
   { spec = "the table of operations has a model for each row, or a reason", failure = "[owner_list]",
     reason = "an addition: holt owners" },
+  { spec = "the owner of a key has its call canceled after drain_timeout", failure = "(global 'seen')",
+    reason = "a corrected result: a reload lets a call in flight finish, as the manual says of all work" },
 }
