@@ -176,7 +176,9 @@ local function take_turn(turns, put)
   end
   local waiter <close> = turns.waiters:push(put)
   waiter:wait(put.deadline)
-  if waiter.queue and turns.refusal then
+  if not waiter.queue then
+    return waiter.err
+  elseif turns.refusal then
     return turns.refusal
   end
   waiter:wait(put.gives_up)

@@ -198,6 +198,17 @@ local function find_owner(host, encoded_key, is_nested)
   return host.owners[encoded_key]
 end
 
+---@param self holt.Activation
+---@param is_nested any
+---@return boolean
+local function may_begin_call(self, is_nested)
+  if self.state ~= "active" or self.has_lost_key then
+    return false
+  end
+  local latest = self.host.registration
+  return (latest == self.registration or latest == nil) and takes_call(self.partition, is_nested)
+end
+
 ---Give a request to the handler of its key, in the task of that request.
 ---@param host holt.OwnerHost
 ---@param encoded_key string
@@ -206,28 +217,28 @@ end
 ---@return any ...
 function M.answer(host, encoded_key, request, is_nested)
   local self = find_owner(host, encoded_key, is_nested)
-  if not self or self.state ~= "active" or not takes_call(self.partition, is_nested) then
+  if not self or not may_begin_call(self, is_nested) then
     return nil, register.NOT_TAKEN
   end
   local must_wait = self.turn or self.call or not self.handler
   if must_wait and not await_turn(self) then
     return nil, register.NOT_TAKEN
   end
-  local is_replaced = host.registration ~= nil and host.registration ~= self.registration
-  local is_current = self.state == "active" and not is_replaced and not self.has_lost_key
-  if not (is_current and takes_call(self.partition, is_nested) and host.offer:is_held()) then
-    if self.turn then
+  local has_become_obsolete = must_wait and not may_begin_call(self, is_nested)
+  if has_become_obsolete or not host.offer:is_held() then
+    if must_wait then
       M.pass_turn(self)
     end
     return nil, register.NOT_TAKEN
   end
-  local current = assert(core.current())
+  local current = core.current() --[[@as lightuserdata]]
   local deadline = now() + (core.caller_time_left() or 0) + REPLY_TIME
   local call <close> = setmetatable({ owner = self, current = current, cancel = core.canceler(), deadline = deadline }, Call)
   self.call = call
   self.partition.calls[self] = call
   keyed_tasks[current] = self
-  local record, handler = assert(self.record), assert(self.handler)
+  local record = self.record --[[@as holt.HandlerRecord]]
+  local handler = self.handler --[[@as function]]
   if not trace.is_on then
     return reply(self, invoke.try(record, handler, request))
   end

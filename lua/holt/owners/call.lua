@@ -11,6 +11,8 @@ local register = require("holt.owners.register")
 local now = core.now
 
 local ROUTE_AGE = 0.5 -- Seconds for which a claim is cached. A node that has gone silent cannot say that the claim has changed.
+local CACHED_KEYS_MAX = 1024 -- Hashing a key takes a tenth of a local call, so the partitions of recent keys are kept.
+local CACHED_KEY_BYTES = 200
 local RETRY_MIN, RETRY_MAX = 0.005, 0.25 -- Seconds between two attempts.
 local REFUSAL_TRIPS = 5 -- An attempt needs the time of so many reads from the cluster, or its refusal might come too late.
 local REFUSAL_MIN = 0.02 -- The seconds that it needs besides.
@@ -18,6 +20,22 @@ local REFUSAL_MIN = 0.02 -- The seconds that it needs besides.
 ---By handle and partition.
 ---@type table<holt.Map, table<integer, { subject: string, expires_at: number }>>
 local routes_of = setmetatable({}, { __mode = "k" })
+
+local cached = { partitions = {}, count = 0 }
+
+---@param encoded_key string
+---@return integer
+local function hash_and_cache(encoded_key)
+  local number = register.partition_of(encoded_key)
+  if cached.count == CACHED_KEYS_MAX then
+    cached = { partitions = {}, count = 0 }
+  end
+  if #encoded_key <= CACHED_KEY_BYTES then
+    cached.partitions[encoded_key] = number
+    cached.count = cached.count + 1
+  end
+  return number
+end
 
 ---@param deadline number
 ---@return number
@@ -36,18 +54,18 @@ end
 ---@param map holt.Map
 ---@param encoded_key string
 ---@param deadline number
----@param is_retry boolean
+---@param valid_at number A cached claim serves if it has not expired by then.
 ---@return string|nil subject
 ---@return holt.Error? err
-local function find_subject(map, encoded_key, deadline, is_retry)
+local function find_subject(map, encoded_key, deadline, valid_at)
   local routes = routes_of[map]
   if not routes then
     routes = {}
     routes_of[map] = routes
   end
-  local number = register.partition_of(encoded_key)
+  local number = cached.partitions[encoded_key] or hash_and_cache(encoded_key)
   local route = routes[number]
-  if route and not is_retry and now() < route.expires_at then
+  if route and valid_at < route.expires_at then
     return route.subject
   end
   local id, err = register.of(map):get(number, { timeout = time_left(deadline) })
@@ -67,7 +85,7 @@ local function is_repeatable(err)
   return err.may_have_run == false and errors.is_transient(err, "no_responder", "unreachable", "buffer_full")
 end
 
----One `map:call`.
+---A `map:call` whose first attempt has failed.
 ---@class holt.KeyCall
 ---@field map holt.Map
 ---@field key any
@@ -87,22 +105,16 @@ local function has_time_to_repeat(self)
   return time_left(self.deadline) >= needed
 end
 
----One attempt.
 ---@param self holt.KeyCall
 ---@return any ...
-local function ask(self)
-  local map = self.map
-  local is_retry = self.pauses ~= nil
-  if not is_retry and map.node.backend.reads_locally and not core.object_item(map[1], self.key) then
-    return nil, register.NOT_TAKEN -- This replica lacks the key, or cannot decode its value. `conclude` asks the cluster.
-  end
-  local subject, err = find_subject(map, self.encoded_key, self.deadline, is_retry)
+local function ask_again(self)
+  local subject, err = find_subject(self.map, self.encoded_key, self.deadline, math.huge)
   if err then
     return fail_unsent(err)
-  elseif not subject or (is_retry and not has_time_to_repeat(self)) then
+  elseif not subject or not has_time_to_repeat(self) then
     return nil, register.NOT_TAKEN
   end
-  return core.node_call(map.node, subject, time_left(self.deadline), self.encoded_key, self.request, self.is_nested)
+  return core.node_call(self.map.node, subject, time_left(self.deadline), self.encoded_key, self.request, self.is_nested)
 end
 
 ---@param self holt.KeyCall
@@ -143,7 +155,55 @@ local function conclude(self, ...)
     local text = describe(self) .. " has no owner that serves, or earlier calls have kept it busy"
     return fail_unsent(errors.new("no_responder", text, { cause = cause }))
   end
-  return conclude(self, ask(self))
+  return conclude(self, ask_again(self))
+end
+
+---The first attempt.
+---@param map holt.Map
+---@param key any
+---@param encoded_key string
+---@param request any
+---@param is_nested boolean
+---@param began number
+---@param deadline number
+---@return any ...
+local function ask(map, key, encoded_key, request, is_nested, began, deadline)
+  if map.node.backend.reads_locally and not core.object_item(map[1], key) then
+    return nil, register.NOT_TAKEN -- This replica lacks the key, or cannot decode its value. `conclude` asks the cluster.
+  end
+  local subject, err = find_subject(map, encoded_key, deadline, began)
+  if err then
+    return fail_unsent(err)
+  elseif not subject then
+    return nil, register.NOT_TAKEN
+  end
+  return core.node_call(map.node, subject, time_left(deadline), encoded_key, request, is_nested)
+end
+
+---Most calls end with their first attempt, and so need no table.
+---@param map holt.Map
+---@param key any
+---@param encoded_key string
+---@param request any
+---@param is_nested boolean
+---@param timeout number
+---@param deadline number
+---@param ... any
+---@return any ...
+local function conclude_first(map, key, encoded_key, request, is_nested, timeout, deadline, ...)
+  if ... ~= nil then
+    return ...
+  end
+  local self = {
+    map = map,
+    key = key,
+    encoded_key = encoded_key,
+    request = request,
+    is_nested = is_nested,
+    timeout = timeout,
+    deadline = deadline,
+  }
+  return conclude(self, ...)
 end
 
 ---@param map holt.Map
@@ -157,14 +217,8 @@ return function(map, key, request, timeout, is_nested)
   if not encoded_key then
     return fail_unsent(err)
   end
-  local self = {
-    map = map,
-    key = key,
-    encoded_key = encoded_key,
-    request = request,
-    is_nested = is_nested,
-    timeout = timeout,
-    deadline = now() + timeout,
-  }
-  return conclude(self, ask(self))
+  local began = now()
+  local deadline = began + timeout
+  return conclude_first(map, key, encoded_key, request, is_nested, timeout, deadline,
+    ask(map, key, encoded_key, request, is_nested, began, deadline))
 end
