@@ -79,6 +79,26 @@ describe("an owning client", function()
   end)
 end)
 
+describe("a node whose tasks compute one after the other", function()
+  it("renews its offer between them #slow", function()
+    local a = test.start { name = "a", script = [[
+      holt = require "holt"
+      node = holt.node { cluster = { members = 1 }, handler_warning = 0 }
+      rooms, starts = node:map("rooms"), 0
+      assert(rooms:set(1, true))
+      rooms:own(function() starts = starts + 1 end, { ttl = 2 })
+    ]] }
+    a:wait_for("starts == 1")
+    a:eval([[
+      for _ = 1, 30 do
+        local ends = holt.now() + 0.2
+        while holt.now() < ends do os.time() end
+        coroutine.yield()
+      end]], 60)
+    assert.equal(1, a:eval("starts"))
+  end)
+end)
+
 describe("the keys of a crashed node", function()
   local function seconds_until_all_answer(s, caller)
     local began = s:now()

@@ -61,6 +61,24 @@ describe("an owner", function()
     assert.is_nil((s:eval("n1", "states:get(1)")))
   end)
 
+  scenario("has the whole drain_timeout for its cleanup, although a call of its partition hangs", { clients = 1 }, function(s)
+    s:eval("c1", function()
+      rooms:own(function(key, owner)
+        local _ <close> = on_close(function()
+          holt.sleep(4)
+          owner:txn(function(t) t:set(states, key, "saved") end)
+        end)
+        owner:serve(holt.sleep)
+        holt.sleep(math.huge)
+      end)
+      assert(rooms:set_all { ["account-1"] = true, ["account-657"] = true }) -- They hash to one partition.
+    end)
+    s:go("n1", "rooms:call('account-1', 600)")
+    s:run(1)
+    s:stop("c1")
+    assert.equal("saved", s:eval("n1", "states:get('account-657')"))
+  end)
+
   -- Each write adds one to the stored total, and the cleanup overwrites that with what the function knows.
   local loops = {
     { "for ever", "true" },
@@ -136,13 +154,16 @@ describe("the owner of a removed key", function()
     assert.same({ "done", "private" }, remove_in_call(s, 0.2))
   end)
 
-  scenario("saves nothing in its cleanup, and that is no warning", { script = METERS, clients = 1 }, function(s)
-    add_to_all(s, 3)
-    s:eval("n1", "assert(rooms:remove(1) and rooms:clear())")
-    s:run(1)
-    assert.same({ 0, 0 }, { s:eval("c1", "#states, node:status().owners[1].keys") })
-    assert.not_matches("warning", s:output("c1"))
-  end)
+  for _, defaults in ipairs { "0.8", "0.9" } do
+    local shape = { script = METERS, clients = 1, defaults = defaults }
+    scenario("saves nothing in its cleanup, without a warning, with the defaults of " .. defaults, shape, function(s)
+      add_to_all(s, 3)
+      s:eval("n1", "assert(rooms:remove(1) and rooms:clear())")
+      s:run(1)
+      assert.same({ 0, 0 }, { s:eval("c1", "#states, node:status().owners[1].keys") })
+      assert.not_matches("warning", s:output("c1"))
+    end)
+  end
 end)
 
 describe("the owner of an updated key", function()

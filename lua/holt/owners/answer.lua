@@ -2,7 +2,7 @@
 --
 -- A call that an owner's handler makes is *nested*. A closing partition takes only nested calls, and only while one of its own handlers
 -- waits in `map:call`, since that handler may be waiting for this very call. Any other call could be cut off by the end of the node, and
--- would delay the hand-over.
+-- would delay the hand-over. If the owner of the called key has ended already, it starts again for that call.
 -- @module holt.owners.answer
 local arguments = require("holt.util.arguments")
 local branches = require("holt.script.branches")
@@ -104,7 +104,7 @@ local function await_turn(self)
   host.waiting_calls = host.waiting_calls + 1
   local _ <close> = defer(end_waiting, host)
   local seconds = core.caller_time_left() or 0
-  if self.is_in_backoff then -- The refusal must reach even a distant caller in time. That caller asks again.
+  if self.is_in_backoff then -- Wait only half the time, so that the refusal reaches a distant caller before its timeout.
     seconds = seconds / 2
   end
   self.turn = self.turn or semaphore.new(0)
@@ -181,9 +181,8 @@ end
 ---@return holt.Activation|nil
 local function find_owner(host, encoded_key, is_nested)
   local found = host.owners[encoded_key]
-  if found and found.registration == host.registration then
-    return found
-  elseif found then
+  local is_replaced = found and host.registration and found.registration ~= host.registration
+  if is_replaced then
     owner.retire_if_obsolete(found)
   end
   if host.owners[encoded_key] or type(encoded_key) ~= "string" then
@@ -202,7 +201,7 @@ end
 ---@param is_nested any
 ---@return boolean
 local function may_begin_call(self, is_nested)
-  if self.state ~= "active" or self.has_lost_key then
+  if self.state ~= "active" or self.key_loss then
     return false
   end
   local latest = self.host.registration

@@ -14,7 +14,7 @@ local ROUTE_AGE = 0.5 -- Seconds for which a claim is cached. A node that has go
 local CACHED_KEYS_MAX = 1024 -- Hashing a key takes a tenth of a local call, so the partitions of recent keys are kept.
 local CACHED_KEY_BYTES = 200
 local RETRY_MIN, RETRY_MAX = 0.005, 0.25 -- Seconds between two attempts.
-local REFUSAL_TRIPS = 5 -- An attempt needs the time of so many reads from the cluster, or its refusal might come too late.
+local REFUSAL_TRIPS = 5 -- A call is repeated only with time left for so many round trips to the cluster.
 local REFUSAL_MIN = 0.02 -- The seconds that it needs besides.
 
 ---By handle and partition.
@@ -97,7 +97,7 @@ end
 ---@field pauses? holt.Backoff From the first refusal on.
 ---@field trip? number The seconds of its fastest read from the cluster.
 
----An attempt that times out may have run, so the call repeats none that is too late to be refused.
+---A later attempt would end in `timeout`, which says that it may have run, and not in `no_responder`.
 ---@param self holt.KeyCall
 ---@return boolean
 local function has_time_to_repeat(self)

@@ -8,7 +8,7 @@
 --   closed ──a new claim──> open ──close──> closing ──its calls end, or drain_timeout──> closed
 --                            └──────────────────┴──────lose──────────────────────────────────┘
 --
--- The owners of a closing partition keep running, because a call in flight may need one of them. Those of a closed partition end.
+-- In a closing partition only owners with calls keep running, and a call in flight may start another: see answer.lua.
 -- @module holt.owners.host
 local answer = require("holt.owners.answer")
 local backoff = require("holt.util.backoff")
@@ -54,7 +54,7 @@ local RETRY_MIN, RETRY_MAX = 0.05, 0.5 -- Seconds until a loop that has failed r
 ---@field owners table<string, holt.Activation> Those of all partitions.
 ---@field owner_count integer
 ---@field start_queue holt.IndexedList The encoded keys whose owners are yet to start.
----@field opened_queue holt.IndexedList The partitions whose keys are yet to join `start_queue`. All at once would hold the loop.
+---@field opened_queue holt.IndexedList Opened partitions. Their keys join `start_queue` one partition at a time, to spare the loop.
 ---@field start_requested holt.WaitQueue
 ---@field end_queue holt.IndexedList The partitions that have obsolete owners.
 ---@field end_requested holt.WaitQueue
@@ -194,8 +194,10 @@ function Host:remove_owner(ended)
   self.owner_count = self.owner_count - 1
   registration.owner_count = registration.owner_count - 1
   registration.ending[ended] = nil
-  self:end_call(ended) -- A call that ignores its cancel must not hold up the partition.
-  if ended.pauses and not ended.has_lost_key and self:lacks_owner(partition, encoded_key) then
+  if ended.call then -- A call that ignores its cancel must not hold up the partition.
+    self:end_call(ended)
+  end
+  if ended.pauses and not ended.key_loss and self:lacks_owner(partition, encoded_key) then
     self:start_owner(partition, encoded_key, assert(self.registration), ended.pauses) -- The backoff spreads these starts.
   else
     self.failures:remove(encoded_key)
@@ -255,7 +257,7 @@ local function forget_key(self, partition, encoded_key, reason)
   end
 end
 
----A listing has this key.
+---Record a key from a full listing. Its owner restarts if the revision differs.
 ---@param encoded_key string
 ---@param revision integer
 function Host:list_key(encoded_key, revision)
@@ -311,7 +313,7 @@ end
 ---@param writer holt.Activation
 ---@param revision integer
 function Host:note_own_write(writer, revision)
-  if not writer.has_lost_key then
+  if not writer.key_loss then
     self:write_key(writer.encoded_key, revision)
   end
 end
@@ -352,7 +354,7 @@ local function finish_closing(self, partition)
   self:request_ends(partition)
 end
 
----Its owners end together, after the calls in flight.
+---Its idle owners end now, and the others after their calls.
 ---@param partition holt.OwnerPartition
 function Host:close_partition(partition)
   if partition.state ~= "open" then
@@ -363,6 +365,7 @@ function Host:close_partition(partition)
     return finish_closing(self, partition)
   end
   partition.state = "closing"
+  self:request_ends(partition)
   partition.timer = core.go(function()
     core.sleep(busy.registration.drain_timeout)
     partition.timer = nil
@@ -377,8 +380,12 @@ end
 function Host:end_call(each)
   local partition = each.partition
   partition.calls[each] = nil
-  if partition.state == "closing" and next(partition.calls) == nil then
+  if partition.state ~= "closing" then
+    return
+  elseif next(partition.calls) == nil then
     finish_closing(self, partition)
+  else
+    self:request_ends(partition)
   end
 end
 

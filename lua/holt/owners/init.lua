@@ -20,6 +20,7 @@ local options = require("holt.util.options")
 local owner = require("holt.owners.owner")
 local records = require("holt.script.records")
 local register = require("holt.owners.register")
+local safe_defaults = require("holt.util.safe_defaults")
 local scope = require("holt.script.scope")
 local trace = require("holt.trace")
 local txn = require("holt.owners.txn")
@@ -28,7 +29,6 @@ local M = {}
 
 local OWN_RULES = { ttl = { "seconds", min = 0.1, max = 86400 } }
 local CALL_RULES = { timeout = { "seconds" } }
-local NAME_BYTES = 255 - #register.PREFIX
 local LEAVING = 1 -- Seconds for which a node that closes waits for the removal of its offer.
 
 owner.class.serve = answer.serve
@@ -80,7 +80,7 @@ local function visit_owner(each, visit)
 end
 
 ---The work of a detached registration: its calls, its owners that end, and those that wait for their turn to end.
----The last kind is visited once for all, since a drain asks many times.
+---Those that wait count as one item, because a drain calls this often.
 ---@param self holt.OwnerRegistration
 ---@param visit holt.WorkVisitor
 ---@return boolean? is_stopped `visit` has returned true.
@@ -114,6 +114,9 @@ local function abort_all(self, spared)
   end
   for _, each in pairs(self.host.owners) do
     if each.registration == self then
+      if each.call and each.state ~= "canceled" and not spared[each.call.current] then
+        owner.warn(each, "has not answered a call before its node has ended, so that call is canceled")
+      end
       owner.abort(each, spared)
     end
   end
@@ -186,8 +189,8 @@ end
 ---@param map holt.Map
 ---@return holt.Error|nil
 local function check_map(what, map)
-  if #map.name > NAME_BYTES then
-    arguments.refuse(what, "the name of a map with owners has at most %d bytes", NAME_BYTES)
+  if #map.name > register.MAX_NAME_BYTES then
+    arguments.refuse(what, "the name of a map with owners has at most %d bytes", register.MAX_NAME_BYTES)
   elseif map.closed or not core.node_is_open(map.node) then
     return errors.new("closed", ("%s: map '%s' is closed"):format(what, map.name), { may_have_run = false })
   end
@@ -235,6 +238,16 @@ function M.own(map, f, opts)
   return self
 end
 
+---@param map holt.Map
+---@param is_nested boolean
+---@return number
+local function default_timeout(map, is_nested)
+  if is_nested and not safe_defaults.is_on("owner_calls_obey_deadline", map.node) then
+    return map.timeout
+  end
+  return core.cap_timeout(map.timeout)
+end
+
 ---@type holt.SpanDescriber
 local function describe_span(map, key)
   return map.name, "client", { ["rpc.system"] = "holt", ["rpc.method"] = map.name, ["holt.key"] = records.key_text(key) }
@@ -246,12 +259,13 @@ end
 ---@param opts? { timeout?: number }
 ---@return any ...
 function M.call(map, key, request, opts)
-  local timeout = opts ~= nil and options.check("map:call", opts, CALL_RULES).timeout or core.cap_timeout(map.timeout)
+  local timeout = opts ~= nil and options.check("map:call", opts, CALL_RULES).timeout or nil
   local err = check_map("map:call", map)
   if err then
     return nil, err
   end
   local nested <close> = answer.begin_nested()
+  timeout = timeout or default_timeout(map, nested ~= nil)
   if not trace.is_on then
     return call(map, key, request, timeout, nested ~= nil)
   end

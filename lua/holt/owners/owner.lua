@@ -20,7 +20,7 @@ local wait_queue = require("holt.util.wait_queue")
 local M = {}
 
 local RESTART_MIN = 0.1 -- Seconds until a function that has failed starts again.
-local RESTART_MAX = failures.RECOVERY -- That pause doubles up to this. It is reset when the function has run for as long.
+local RESTART_MAX = failures.RECOVERY -- The longest such pause. The backoff is reset once the function has run this long.
 local CLEANUP_MIN = 1 -- Seconds that canceled code has at least to unwind.
 
 ---Why an owner may not write any more.
@@ -40,7 +40,7 @@ local CLEANUP_MIN = 1 -- Seconds that canceled code has at least to unwind.
 ---@field state "active"|"draining"|"canceled"
 ---@field write_count integer Transactions in flight.
 ---@field fenced_by? holt.FenceReason
----@field has_lost_key? boolean Its key was removed, or may have been.
+---@field key_loss? "removed"|"changed" Set if its key was removed, or may have been.
 ---@field has_unknown_write? boolean The script has not learned the outcome of a write, so its memory may be wrong.
 ---@field is_in_backoff? boolean Its function waits to start again.
 ---@field turn? holt.LocalSemaphore Only while calls wait for the first handler, or for an earlier call.
@@ -148,6 +148,9 @@ local function cancel(self, spared)
     return
   end
   self.state = "canceled"
+  if self.key_loss == "removed" then -- A last save would bring the key or its state back.
+    self.fenced_by = self.fenced_by or "removed"
+  end
   if self.write_count > 0 then
     self.has_unknown_write = true
   end
@@ -212,16 +215,17 @@ function M.abort(self, spared)
   cancel(self, spared)
 end
 
----Retire an owner whose partition is closed, whose key is gone, or whose code a reload has replaced.
+---Retire an owner whose partition does not need it, whose key is gone, or whose code a reload has replaced.
 ---@param self holt.Activation
 function M.retire_if_obsolete(self)
   local latest = self.host.registration
+  local has_calls = self.call ~= nil or self.turn ~= nil
   if self.partition.state == "closed" then
     M.retire(self)
     if self.call then -- The partition has waited for it already.
       cut_short(self)
     end
-  elseif self.has_lost_key then
+  elseif self.key_loss or (self.partition.state == "closing" and not has_calls) then
     M.retire(self)
   elseif latest and latest ~= self.registration then
     M.retire(self, self.call and self.call.deadline)
@@ -239,8 +243,8 @@ end
 ---@param self holt.Activation
 ---@param reason "removed"|"changed"
 function M.lose_key(self, reason)
-  self.has_lost_key = true
-  if safe_defaults.is_on("removal_fences_owner", self.host.node) then
+  self.key_loss = reason
+  if self.state == "canceled" or safe_defaults.is_on("removal_fences_owner", self.host.node) then
     M.fence(self, reason)
   end
 end
@@ -284,7 +288,9 @@ local function fail(self, outcome, problem, pauses)
   elseif is_ending and errors.is_transient(err, "canceled", "fenced", "closed") then
     return
   end
-  self.host.failures:add(self.encoded_key, self.key, err)
+  if self.state == "active" then -- Otherwise the key may have its next owner already.
+    self.host.failures:add(self.encoded_key, self.key, err)
+  end
   self.pauses = pauses or backoff.new(RESTART_MIN, RESTART_MAX)
   M.retire(self)
   if outcome == "raised" then
@@ -308,8 +314,8 @@ local function run(self, pauses, key_error)
     self.is_in_backoff = nil
     self.host.failures:note_restart(self.encoded_key)
   end
-  if not M.is_held(self) then -- The host is about to end this owner.
-    return
+  if not M.is_held(self) then -- The key starts again if a late renewal saves the offer.
+    return M.retire(self)
   end
   local began = core.now()
   local outcome, problem = "failed", key_error ---@type holt.Outcome, any
@@ -318,12 +324,10 @@ local function run(self, pauses, key_error)
   end
   guard:dismiss()
   leave_function(self)
-  if outcome == "returned" then
+  if outcome ~= "returned" then
+    fail(self, outcome, problem, core.now() - began < RESTART_MAX and pauses or nil)
+  elseif self.state == "active" then
     self.host.failures:remove(self.encoded_key)
-  elseif core.now() - began < RESTART_MAX then
-    fail(self, outcome, problem, pauses)
-  else
-    fail(self, outcome, problem)
   end
 end
 
@@ -356,8 +360,8 @@ function M.start(registration, partition, encoded_key, pauses)
   return self
 end
 
----For the function, the ownership lasts until its cancel has been raised. Otherwise a loop over `is_held` could end first, and the cancel
----would strike its cleanup.
+---For the owner's function this stays true until the pending cancel is raised. Otherwise `while owner:is_held()` would end first, and the
+---cancel would interrupt the cleanup.
 ---@return boolean
 function Owner:is_held()
   if self.state == "canceled" and core.current() == self.current and core.is_cancel_pending() then

@@ -14,6 +14,7 @@ local MEMBER_OFFER = "^(%x+)%-%d+/%d+/(%x+)$" -- It captures the boot and the me
 
 M.PREFIX = "holt.owners."
 M.PARTITIONS = 256
+M.MAX_NAME_BYTES = 255 - #M.PREFIX -- Of a map with owners.
 
 ---No entry has this key.
 M.ABSENT_KEY = ""

@@ -70,7 +70,7 @@ local function may_expect_key(self)
   return not node.own_rules or node.own_rules:allow("write", self.host.map.name)
 end
 
----The body has returned `...`. If it writes, let the commit expect the key.
+---It is called with the body's results. If the body has written, it adds a condition on the key's revision.
 ---@param write holt.OwnerWrite
 ---@param t holt.TxnRun|holt.Txn
 ---@param ... any
@@ -79,7 +79,7 @@ local function expect_key(write, t, ...)
   local self = write.owner
   local map = self.host.map
   if write.expects_key and t.draft:op_count() > 0 and not map.closed then
-    if self.has_lost_key then
+    if self.key_loss then
       return t:abort(fenced(self))
     end
     write.key_revision = self.partition.keys[self.encoded_key]
@@ -184,7 +184,7 @@ function M.run(self, body, opts)
   body = arguments.callable("owner:txn", body)
   opts = options.check("owner:txn", opts, RULES)
   if self.state == "draining" and not self.call then
-    -- The cancel waits only for the writes in flight. It must not strike this one, whose outcome the cleanup would not know.
+    -- The owner is canceled once its present writes end. Wait for that, so that the cancel cannot interrupt a new write.
     owner.await(self, function() return self.state == "canceled" end)
   end
   core.raise_if_canceled()

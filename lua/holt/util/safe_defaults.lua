@@ -60,6 +60,8 @@ M.ROWS = {
     with = "that buffer drops its oldest events" },
   { name = "removal_fences_owner", since = "0.9", when = "a key is removed while its owner handles a call",
     without = "that call may still write with `owner:txn`", with = "`owner:txn` fails with `fenced`" },
+  { name = "owner_calls_obey_deadline", since = "0.9", when = "an owner's handler makes a `map:call` without `timeout`",
+    without = "it has the handle's timeout", with = "it ends before the deadline of the handler's caller, as in a service" },
   { name = "unsent_puts_time_out", since = "0.9",
     when = "a put with `wait` is still behind earlier puts after `wait` and half its `timeout`",
     without = "it waits for its turn", with = "it fails with `timeout`" },

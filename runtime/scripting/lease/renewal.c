@@ -8,8 +8,7 @@
  * - It is refused, or the lease has ended: the renewal stops, and tells the holder.
  * - A new cluster has replaced the one that gave a lock's ticket: the same.
  * - The deadline has passed: nothing is submitted, unless the deadline is moved before the lease ends.
- * - The TTL of an entry tells other nodes that the script runs: nothing is submitted while Lua holds the
- * loop.
+ * - The TTL of an entry says that the script runs, so it is renewed only in a turn that Lua does not hold.
  * - The holder does not need the lease any more: the renewal stops.
  * - A simulation is about to skip time: one renewal covers the skip, and the next one shortens the lease. */
 #include <stdlib.h>
@@ -19,7 +18,8 @@
 #include "scripting/lease/lease.h"
 #include "scripting/script/urgent.h"
 
-#define HELD_LOOK 0.002 /* seconds between two looks for the commit, while Lua holds the loop */
+#define HELD_LOOK 0.002 /* seconds between two looks for a commit or a free turn, while Lua holds the loop   \
+                         */
 
 enum { RENEWALS = 3, LOOKS = 10 }; /* within one lease; between two renewals */
 
@@ -173,7 +173,8 @@ static void on_answer(void *arg, int code, struct holt_buf bytes, uint64_t numbe
 
 static void look_again(struct holt_renewal *renewal, double left) {
   double pause = least(renewal->length / RENEWALS / LOOKS, left);
-  if (renewal->state == SUBMITTED && holt_env_is_held(renewal->timer.env)) pause = least(pause, HELD_LOOK);
+  bool awaits_free_turn = renewal->state == SUBMITTED || renewal->config.op == HOLT_OP_TOUCH;
+  if (awaits_free_turn && holt_env_is_held(renewal->timer.env)) pause = least(pause, HELD_LOOK);
   start_timer(renewal, pause);
 }
 

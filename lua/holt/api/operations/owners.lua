@@ -10,7 +10,6 @@ local schema = require("holt.api.schema")
 local tables = require("holt.util.tables")
 
 local REPORT_TIMEOUT = 2 -- Seconds for which a silent node delays the answer, unless the caller has a timeout.
-local NAME_BYTES = 255 - #register.PREFIX
 
 local PROBLEM = schema.object({ code = schema.text(""), message = schema.bytes("") }, "code", "message")
 local NODE = schema.object({
@@ -50,7 +49,7 @@ end
 ---@param request table
 ---@return holt.RegisterEntry[]
 local function read_register(call, request)
-  local map = #request.name <= NAME_BYTES and find_map(call, register.PREFIX .. request.name, request)
+  local map = #request.name <= register.MAX_NAME_BYTES and find_map(call, register.PREFIX .. request.name, request)
   if not map then
     return {}
   end
