@@ -4,6 +4,19 @@ local departures = require("spec.helper.departures")
 
 local at, sim = departures.at, departures.sim
 
+describe("a call that crosses the stop of the client's member", function()
+  sim("goes to the next member", { members = 3, clients = { c1 = "n1 n2" } }, function(s)
+    s:eval("n3", "work()")
+    s:run(1)
+    s:delay(0.05, "c1")
+    local member = s:eval("c1", "node:status().cluster.via")
+    s:go("c1", "holt.sleep(0.02) answer = { node:call('name') }")
+    s:stop(member)
+    s:run(3)
+    assert.same({ "n3" }, s:eval("c1", "answer"))
+  end)
+end)
+
 describe("a client that has failed over", function()
   local SHAPE = { members = 3, clients = { c1 = "n1" } }
 

@@ -52,6 +52,23 @@ describe("an owner", function()
     end)
   end
 
+  local ALL_METERS = METERS:gsub('node.name ~= "n1"', "true")
+
+  scenario("saves in its cleanup when its member leaves the cluster", { script = ALL_METERS, members = 3 }, function(s)
+    add_to_all(s, 20)
+    s:remove("n3")
+    assert.same({ 14, 14 }, { add_to_all(s, 20) })
+  end)
+
+  scenario("saves at a reload with hundreds of others, on links of 64 kbit/s #slow", { script = ALL_METERS, members = 3 }, function(s)
+    add_to_all(s, 900)
+    s:throttle(8000)
+    assert(s:reload("n2"))
+    s:run(40)
+    s:throttle(0)
+    assert.same({ 14, 14 }, { add_to_all(s, 900) })
+  end)
+
   scenario("that has lost its claim is fenced in its cleanup, and the log names the key", { script = METERS, clients = 1 }, function(s)
     add_to_all(s, 1)
     s:cut("c1")

@@ -25,12 +25,14 @@ M.methods.time = clock.time
 ---@field joined fun(node: holt.Node) It has joined; its listeners hear that afterwards.
 ---@field led fun(node: holt.Node) It has found a leader.
 ---@field replaced fun(node: holt.Node) The cluster of this client has gone back, or an unrelated one has replaced it.
+---@field leaving fun(node: holt.Node, deadline: number): holt.Guard It is about to leave. The result is closed when that has ended.
 ---@field closed fun(node: holt.Node) It is closed for good.
 
 ---Extend the members of every cluster. Call it before holt.node takes the methods.
 ---@param extension holt.ClusterExtension
 function M.register(extension)
   table.insert(events.observers, extension)
+  membership.before_leave = extension.leaving
   tables.assign(M.methods, extension.methods)
 end
 

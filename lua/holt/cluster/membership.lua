@@ -14,6 +14,10 @@ local TRANSFER_RULES = { timeout = { "seconds" } }
 local FLAGS_HINT = "; --cluster and --join-only do not replace that option. If a topology file has it, add this node to the file, "
   .. "and start it with --topology FILE --name NAME"
 
+---Set by the extension of the cluster.
+---@type fun(node: holt.Node, deadline: number): holt.Guard
+M.before_leave = nil
+
 local Node = {}
 M.methods = Node
 
@@ -54,14 +58,16 @@ local function unled(self, method, name)
   return errors.new("invalid", text:format(method, name, table.concat(others, ", ")))
 end
 
----Leave the cluster: a leader hands over first. True once the others have agreed.
+---Leave the cluster: a leader hands over first, and so do the owners of keys. True once the others have agreed.
 function Node:leave(timeout)
   timeout = seconds(self, "leave", timeout)
   local err = unled(self, "leave", self.name)
   if err then
     return nil, err
   end
-  return core.cluster_wait(self, "leave", timeout)
+  local began = core.now()
+  local _ <close> = self.owner_hosts and M.before_leave(self, began + timeout / 2)
+  return core.cluster_wait(self, "leave", math.max(0, began + timeout - core.now()))
 end
 
 ---Dial members and be one of theirs again.

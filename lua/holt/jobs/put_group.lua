@@ -18,7 +18,7 @@ local OP = object.ops("queue")
 local MAX_BYTES = 256 << 10
 local MAX_SECONDS = 1 -- A group that occupies a slow link for longer would delay the renewals of leases.
 local TIMEOUT_SHARE = 1 / 4
-local LATE = 0.1 -- Seconds. As in core.cap_timeout, a caller with less time left hears nothing, so the put has its whole timeout.
+local LATE = 0.1 -- Seconds. With less time left a reply is too late anyway, so the put ignores its caller's deadline.
 
 ---The timeout of an attempt that begins now, in a group or alone.
 ---@param put holt.WaitingPut
@@ -119,7 +119,7 @@ local function answer(turns, group, time, ...)
   return next_end
 end
 
----The results of the command, after `unknown`. They are that error unless the answer comes while a put has time left.
+---After `unknown`, wait for the outcome of the command while any put has time left.
 ---@param turns holt.PutTurns
 ---@param group holt.WaitingPut[]
 ---@param unknown holt.Error

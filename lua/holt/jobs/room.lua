@@ -68,7 +68,7 @@ local function is_full(figures)
 end
 
 ---All producers see new room at once, and the nearest would always get it. After a random pause one of them writes, and the others see
----that before they do. The pause is short beside the time between two chances, and shrinks with each chance that a producer has missed.
+---that before they do. The pause is at most half the mean time between two chances, divided by the number that this producer has missed.
 ---@param waited number Seconds.
 ---@param chances integer How often room has appeared meanwhile.
 ---@return number seconds

@@ -4,6 +4,7 @@
 local classes = require("holt.objects.classes")
 local cluster = require("holt.cluster")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local jobs_backend = require("holt.jobs.backend")
 local map_owners = require("holt.objects.map_owners")
 local objects = require("holt.objects")
@@ -150,6 +151,26 @@ function M.led(node)
   elseif require("holt.monitor.outboxes").has_map(node) then
     require("holt.outbox.witness").start(node)
   end
+end
+
+---Outside the cluster, owners could neither save their state nor release their keys.
+---@param node holt.Node
+---@param deadline number
+---@return holt.Guard
+function M.leaving(node, deadline)
+  local hosts = tables.merged(node.owner_hosts)
+  local function withdraw_all(is_withdrawn)
+    for _, host in pairs(hosts) do
+      host:withdraw(is_withdrawn)
+    end
+  end
+  withdraw_all(true)
+  local if_canceled <close> = defer(withdraw_all, false)
+  for _, host in pairs(hosts) do
+    host:await_release(deadline)
+  end
+  if_canceled:dismiss()
+  return defer(withdraw_all, false)
 end
 
 ---The cluster of this client has another history, in which its leases may belong to other holders.

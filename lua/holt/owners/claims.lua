@@ -51,6 +51,19 @@ function M.follow(host)
   end
 end
 
+---Whether the copy shows a claim of the host.
+---@param host holt.OwnerHost
+---@return boolean
+function M.has_any(host)
+  local entries = host.register_copy and host.register_copy.entries or {}
+  for _, entry in pairs(entries) do
+    if entry.value == host.offer.id then
+      return true
+    end
+  end
+  return false
+end
+
 ---Whether the copy has only whole transactions, and among them the host's own.
 ---@param host holt.OwnerHost
 ---@return boolean

@@ -14,6 +14,7 @@ local answer = require("holt.owners.answer")
 local backoff = require("holt.util.backoff")
 local claims = require("holt.owners.claims")
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local failures = require("holt.owners.failures")
 local indexed_list = require("holt.util.indexed_list")
@@ -59,6 +60,9 @@ local RETRY_MIN, RETRY_MAX = 0.05, 0.5 -- Seconds until a loop that has failed r
 ---@field end_queue holt.IndexedList The partitions that have obsolete owners.
 ---@field end_requested holt.WaitQueue
 ---@field is_ending_owners? boolean Owners of a partition that has left `end_queue` are yet to retire.
+---@field save_count integer The writes in flight of canceled owners.
+---@field saves_ended holt.WaitQueue
+---@field is_withdrawn? boolean Its node is leaving the cluster.
 ---@field waiting_calls integer
 ---@field offer holt.OwnerOffer
 ---@field register_copy? holt.RegisterCopy
@@ -83,7 +87,20 @@ end
 
 ---@return boolean
 function Host:wants_keys()
-  return self.registration ~= nil and self.may_serve
+  return self.registration ~= nil and self.may_serve and not self.is_withdrawn
+end
+
+---Hand all keys over, or with false take a share again.
+---@param is_withdrawn boolean
+function Host:withdraw(is_withdrawn)
+  self.is_withdrawn = is_withdrawn
+  self:request_balance()
+end
+
+---Wait until the host has released all its claims.
+---@param deadline number
+function Host:await_release(deadline)
+  self.changed:wait_until(function() return not claims.has_any(self) end, deadline)
 end
 
 ---@param node holt.Node
@@ -182,6 +199,21 @@ function Host:request_ends(partition)
     self.end_queue:add(partition)
     self.end_requested:wake_all()
   end
+end
+
+---@param self holt.OwnerHost
+local function end_save(self)
+  self.save_count = self.save_count - 1
+  if self.save_count == 0 then
+    self.saves_ended:wake_all()
+  end
+end
+
+---Count a write of a canceled owner, until the result is closed. The next wave of ends waits for it.
+---@return holt.Guard
+function Host:count_save()
+  self.save_count = self.save_count + 1
+  return defer(end_save, self)
 end
 
 ---@param ended holt.Activation
@@ -508,6 +540,8 @@ function M.of(map)
     start_requested = wait_queue.new(),
     end_queue = indexed_list.new(),
     end_requested = wait_queue.new(),
+    save_count = 0,
+    saves_ended = wait_queue.new(),
     waiting_calls = 0,
     written_revision = 0,
     failures = failures.new(map),

@@ -217,7 +217,9 @@ end
 
 ---Retire an owner whose partition does not need it, whose key is gone, or whose code a reload has replaced.
 ---@param self holt.Activation
+---@return boolean has_retired It was active until now.
 function M.retire_if_obsolete(self)
+  local was_active = self.state == "active"
   local latest = self.host.registration
   local has_calls = self.call ~= nil or self.turn ~= nil
   if self.partition.state == "closed" then
@@ -230,6 +232,7 @@ function M.retire_if_obsolete(self)
   elseif latest and latest ~= self.registration then
     M.retire(self, self.call and self.call.deadline)
   end
+  return was_active and self.state ~= "active"
 end
 
 ---@param self holt.Activation

@@ -194,6 +194,7 @@ function M.run(self, body, opts)
   local write = { owner = self, body = body, is_awaited = true, expects_key = may_expect_key(self) }
   local _ <close> = defer(stop_awaiting, write)
   self.write_count = self.write_count + 1
+  local _ <close> = self.state == "canceled" and self.host:count_save()
   local _, results = assert(core.go_quiet(trace.is_on and trace.bind(commit) or commit, write, opts):join())
   if results[1] == "raised" then
     invoke.raise_again(results[2])

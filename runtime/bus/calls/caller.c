@@ -155,12 +155,14 @@ static struct holt_wire_reply closing_reply(const struct holt_overlay *overlay) 
 
 void holt_calls_tell_closing(struct holt_edge *edge) {
   struct holt_wire_reply reply = closing_reply(edge->overlay); /* to no call */
-  struct holt_writer body = {0};
   reply.origin = edge->boot;
-  holt_wire_reply_write(holt_writer_grow(&body, holt_wire_reply_size(&reply)), &reply);
-  if (holt_link_is_up(edge->link))
-    holt_edge_send(edge, HOLT_LANE_CALL, HOLT_WIRE_REPLY, holt_buf(body.data, body.len));
-  holt_writer_free(&body);
+  if (!holt_link_is_up(edge->link)) return;
+  struct holt_msg *msg = holt_msg_new(HOLT_WIRE_REPLY, holt_wire_reply_size(&reply));
+  if (msg == NULL) return;
+  holt_wire_reply_write(msg->data, &reply);
+  msg->born_ms = holt_env_now_ms(edge->overlay->env);
+  holt_link_send(edge->link, HOLT_LANE_CALL, msg);
+  holt_msg_release(msg);
 }
 
 static void lose(struct holt_call *call) {

@@ -168,7 +168,8 @@ void holt_call_begin(struct holt_call *call);
 void holt_call_fail(struct holt_call *call, int code, bool may_have_run, const char *why);
 /* This node closes. A call that was sent ends as "may have run"; else its caller looks for another relay. */
 void holt_call_abandon(struct holt_call *call);
-/* Tell the remote that this relay closes, behind the last request to it. */
+/* Tell the remote that this relay closes, behind the last request to it. A closing node waits for the
+ * acknowledgement, so that it can still refuse the requests that have crossed this notice. */
 void holt_calls_tell_closing(struct holt_edge *edge);
 
 bool holt_calls_serves(const struct holt_calls *calls, struct holt_buf subject);

@@ -366,8 +366,8 @@ struct holt_raft_status {
 void holt_raft_status(const struct holt_raft *raft, struct holt_raft_status *out);
 /* The time stamp that an entry proposed here would get at `now_ms`, if this member leads. */
 uint64_t holt_raft_stamp_ms(const struct holt_raft *raft, uint64_t now_ms);
-/* The time stamps of this leader omit the time from `limit_ms` until the next call. A limit of 0 is none, and
- * so a new leader begins. Time stamps never go back. */
+/* The time stamps of this leader omit the time from `limit_ms` until the next call. 0 means no limit, as for
+ * a new leader. Time stamps never go back. */
 void holt_raft_limit_stamps(struct holt_raft *raft, uint64_t now_ms, uint64_t limit_ms);
 /* A simulation has skipped so much time, in which no member was silent. Time stamps count it. */
 void holt_raft_postpone(struct holt_raft *raft, uint64_t skipped_ms);

@@ -10,7 +10,8 @@
  *   the last two to four election time-outs. The rest waits here, in order. So an overload leaves little
  *   behind, however slow the path: an operation whose deadline comes while it waits has been nowhere.
  * - Upkeep, such as the renewal of a lease, goes ahead of what waits here, and needs no room in the window.
- *   It depends on no earlier write, and a session applies its numbers in any order. A release is no upkeep.
+ *   It depends on no earlier write, and a session applies its numbers in any order. A lock's release is no
+ * upkeep.
  * - A small operation can have a large answer, such as a job, which every member keeps until this node has
  *   it. So the answers that are expected have a window, too.
  * - Refused: nothing is proposed for a pause, which doubles while the refusals go on.
