@@ -200,9 +200,17 @@ describe("the owners of a map", function()
       local shares = {}
       for i = 1, owner_count do
         shares[i] = s:eval("c" .. i, "node:status().owners[1].keys")
+        local partitions = s:eval("c" .. i, function()
+          local claims, count = node:map("holt.owners.rooms"), 0
+          for number = 1, 256 do
+            count = count + (claims:get(claims:get(number)) == node.name and 1 or 0)
+          end
+          return count
+        end)
+        assert.near(256 / owner_count, partitions, 1)
       end
       table.sort(shares)
-      assert(shares[owner_count] <= 1.1 * shares[1], table.concat(shares, " "))
+      assert(shares[owner_count] <= 1.2 * shares[1], table.concat(shares, " ")) -- The hash spreads a share by 2 %.
       return s:each("running")
     end
     s:stop("c4")
