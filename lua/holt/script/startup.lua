@@ -1,8 +1,8 @@
 --- Whether the script has started: its top level has returned, has called `holt.started()`, or has run for a node's `start_timeout`.
 --
--- Until then, the events that other nodes have kept for a node wait for their handlers (runtime/bus/events/start.c). Under plain Lua,
--- `holt.run` stands for the end of the top level. A node that is made later has a start of its own, which `holt.started()`, a reload or its
--- `start_timeout` ends.
+-- Until then, the events that other nodes have kept for a node wait for their handlers (runtime/bus/events/startup/pending_events.c). Under
+-- plain Lua, `holt.run` stands for the end of the top level. A node that is made later has a start of its own, which `holt.started()`, a
+-- reload or its `start_timeout` ends.
 -- @module holt.script.startup
 local core = require("holt.core")
 local scope = require("holt.script.scope")

@@ -1,10 +1,10 @@
 /* emit.c - own events.
  *
  * - When each link that wants the event has room, it gets the next number of this boot, and goes into their
- * buffers. In a graph with loops a tree carries it (tree.h).
+ * buffers. In a graph with loops a tree carries it (tree/tree.h).
  * - A link has no room: the emitter waits at its gate, and is called in turn.
  * - A link is stalled: the event is dropped for it, and all others get it.
- * - Subscriptions of this node that hear own events count as one more link (echo.c). */
+ * - Subscriptions of this node that hear own events count as one more link (delivery/loopback.c). */
 #include <stdio.h>
 
 #include "base/cold.h"

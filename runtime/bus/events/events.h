@@ -78,8 +78,8 @@ bool holt_events_has_echoes(const struct holt_events *events);
 bool holt_events_has_listened(const struct holt_events *events);
 
 /* The owner is about to make its first subscriptions. Until holt_events_end_start, or for `timeout_ms`, the
- * events that other nodes have kept for this one wait for them, within `bytes_max` (start.c). Call it
- * before the first link. */
+ * events that other nodes have kept for this one wait for them, within `bytes_max`
+ * (startup/pending_events.c). Call it before the first link. */
 void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, size_t bytes_max);
 /* The owner cannot say when its first subscriptions are made. So an event that all former patterns have had
  * is dropped: a later subscription would take it for a new one. */
@@ -119,7 +119,8 @@ struct holt_events_flush {
   struct holt_list node;
   void (*cb)(void *arg, int status);
   void *arg;
-  bool asks_to_keep; /* nodes that are starting keep all later events for their subscriptions (start.c) */
+  bool asks_to_keep; /* nodes that are starting keep all later events for their subscriptions
+                        (startup/pending_events.c) */
 };
 /* Wait until this node and all that it is connected with, over any number of links, know each other's
  * subscriptions. HOLT_ECLOSED: `cb` will not run. */
@@ -270,7 +271,7 @@ void holt_events_room(struct holt_events *events);
 
 /* A gateway carries events over edges that the graph does not serve. Each function may be NULL. */
 struct holt_origin;
-struct holt_summary; /* see summary.h */
+struct holt_summary; /* see core/summary.h */
 struct holt_events_gateway {
   /* For the listeners of holt_events_tap. `match` finds the edges for an event, and returns their number;
    * `taker` and `send` are about the last match. `event` is NULL for an own event. */
@@ -331,7 +332,7 @@ void holt_events_unhandled(struct holt_events *events,
  * to report the later ones if it cannot pass them on. */
 void holt_events_take_over(struct holt_edge *client, uint64_t acknowledged);
 /* The node closes, and has accepted the events of this client up to the number `accepted`. Returns the number
- * above which the client has to keep its events, because this node may not pass them on (parting.c). */
+ * above which the client has to keep its events, because this node may not pass them on (shutdown.c). */
 uint64_t holt_events_give_back(struct holt_edge *client, uint64_t accepted, bool is_only_member);
 /* Whether a restart of this node or of a neighbour may forget which events of clients it has handled. */
 bool holt_events_may_forget(const struct holt_events *events);
@@ -380,10 +381,11 @@ enum holt_origin_state { HOLT_ORIGIN_UNHEARD, HOLT_ORIGIN_EXPECTED, HOLT_ORIGIN_
 /* What has been seen of one origin. Fields are read-only. */
 struct holt_origin {
   uint64_t boot;
-  char name[HOLT_NAME_MAX + 1];            /* "" while unknown */
-  uint64_t highest;                        /* that flooding has brought */
-  uint64_t arrived_before, handled_before; /* how far an earlier start of this node has come (checkpoint.c) */
-  uint64_t last_ms;                        /* when it was last used */
+  char name[HOLT_NAME_MAX + 1]; /* "" while unknown */
+  uint64_t highest;             /* that flooding has brought */
+  uint64_t arrived_before,
+      handled_before; /* how far an earlier start of this node has come (startup/checkpoint.c) */
+  uint64_t last_ms;   /* when it was last used */
   /* Private. */
   struct holt_list node;    /* by last use, in origins->used */
   struct holt_list changed; /* in origins->changed */
@@ -393,8 +395,9 @@ struct holt_origin {
   void *data; /* see holt_origin_data */
   uint64_t first_ms;
   uint64_t taken_over_from; /* the first event that this client has brought from another member; 0: none */
-  uint64_t given_back_from; /* the first event that this client has to keep (parting.c); 0: none */
-  uint64_t skipped_from; /* the first number that an idle neighbour has no summary of (unsent.c); 0: none */
+  uint64_t given_back_from; /* the first event that this client has to keep (shutdown.c); 0: none */
+  uint64_t skipped_from;    /* the first number that an idle neighbour has no summary of
+                               (send/pending_summaries.c); 0: none */
   bool may_repeat;       /* an event that this client sends again may be handled twice (server/takeover.c) */
   bool is_saved;         /* the checkpoint in the data directory has named it */
   bool knows_us;         /* a summary of its events had this node in its audience */

@@ -1,40 +1,40 @@
 /* events_impl.h - what the files of events/ share. Each file uses only those below it:
  *
- *   events.c      what happens to the edges; life
- *   emit.c        own events
- *   receive.c     events, summaries and last numbers that arrive
- *   last.c        the tick: holes close, and neighbours are told the last numbers
- *   restart.c     a restarted node waits for its peers; with replay.c, see restart.h
- *   tree.c        this node's tree; with graft.c, see tree.h
- *   repair/       missing events are fetched from other nodes: see repair.h
- *   flush.c       a round trip through the graph
- *   parting.c     events of other nodes that a closing node cannot pass on
- *   registry.c    the newest checkpoint of each name, at every node
- *   checkpoint.c  what a node that closes leaves for its next start
- *   backlog.c     what a link carries after an outage, or after its node was forgotten
- *   start.c       events that wait for the first subscriptions
- *   census.c      how many subscriptions a start has made for each pattern
- *   former.c      whether a member knows what its former start listened to
- *   send.c        an event goes into the buffers of links
- *   subs.c        subscriptions and their groups
- *   unsent.c      summaries of the events that a link does not carry
- *   restart_log.c what a restarted node keeps for the peers that are not back
- *   event.c       one event between its link, its handlers and the links onward
- *   echo.c        the backlog of own events for own subscriptions
- *   gate.c        emitters that wait for room
- *   report.c      gaps, slow receivers and the steps of events
- *   origins.c     what has been seen of each origin: duplicates, holes, gaps
- *   summary.c     lists of summaries, and their bytes */
+ *   events.c                       what happens to the edges; life
+ *   emit.c                         own events
+ *   receive.c                      events, summaries and last numbers that arrive
+ *   send/high_water_marks.c        the tick: holes close, and neighbours are told the last numbers
+ *   send/peer_wait.c               a restarted node waits for its peers
+ *   tree/root.c                    this node's tree
+ *   repair/                        missing events are fetched from other nodes
+ *   flush.c                        a round trip through the graph
+ *   shutdown.c                     events of other nodes that a closing node cannot pass on
+ *   startup/checkpoint_store.c     the newest checkpoint of each name, at every node
+ *   startup/checkpoint.c           what a node that closes leaves for its next start
+ *   send/reconnect.c               what a link carries after an outage, or after its node was forgotten
+ *   startup/pending_events.c       events that wait for the first subscriptions
+ *   startup/subscription_counts.c  how many subscriptions a start has made for each pattern
+ *   startup/previous_boot.c        whether a member knows what its former start listened to
+ *   send/send.c                    an event goes into the buffers of links
+ *   delivery/subscriptions.c       subscriptions and their groups
+ *   send/pending_summaries.c       summaries of the events that a link does not carry
+ *   send/replay_log.c              what a restarted node keeps for the peers that are not back
+ *   delivery/delivery.c            one event between its link, its handlers and the links onward
+ *   delivery/loopback.c            the backlog of own events for own subscriptions
+ *   core/wait_queue.c              emitters that wait for room
+ *   core/gaps.c                    gaps, slow receivers and the steps of events
+ *   origins/origins.c              what has been seen of each origin: duplicates, holes, gaps
+ *   core/summary.c                 lists of summaries, and their bytes */
 #ifndef HOLT_EVENTS_EVENTS_IMPL_H
 #define HOLT_EVENTS_EVENTS_IMPL_H
 
 #include "base/log_limit.h"
 #include "base/state.h"
+#include "bus/events/core/summary.h"
+#include "bus/events/core/wait_queue.h"
 #include "bus/events/events.h"
-#include "bus/events/gate.h"
-#include "bus/events/restart.h"
-#include "bus/events/summary.h"
-#include "bus/events/tree.h"
+#include "bus/events/send/replay_log.h"
+#include "bus/events/tree/tree.h"
 #include "bus/graph/bug.h"
 
 /* The bit of all links that found no bit of their own: what they carry is never known to be dropped
@@ -111,7 +111,7 @@ struct holt_origins {
   struct holt_list holed;     /* those with holes */
   struct holt_origin *latest; /* the one asked for last */
   uint64_t forget_ms, kept_until_ms;
-  uint64_t open_until_ms; /* Until then, holes from before this start stay open (restart.c). */
+  uint64_t open_until_ms; /* Until then, holes from before this start stay open (send/peer_wait.c). */
   uint64_t looked_ms;     /* when it last looked for origins to forget */
   bool is_sparse;         /* see struct holt_events_gateway */
   bool is_forgotten;      /* this member has restarted, and no neighbour knows of its former start */
@@ -124,10 +124,11 @@ struct holt_origins {
 /* The last outage of one link. */
 struct holt_backlog {
   bool was_down;
-  bool has_drops;                    /* some from before the link came up are not told yet */
-  uint64_t down_ms, down_change;     /* when it began, and the changes of interest then */
-  struct holt_set widened;           /* ids of the nodes that subscribed during it */
-  struct holt_audience *skipped_for; /* of the summaries that were not kept (unsent.c); NULL: all were */
+  bool has_drops;                /* some from before the link came up are not told yet */
+  uint64_t down_ms, down_change; /* when it began, and the changes of interest then */
+  struct holt_set widened;       /* ids of the nodes that subscribed during it */
+  struct holt_audience
+      *skipped_for; /* of the summaries that were not kept (send/pending_summaries.c); NULL: all were */
 };
 
 /* Consecutive events of one origin that went through this node. */
@@ -160,7 +161,7 @@ struct holt_log_entry {
   bool is_contested;   /* see holt_events_contest */
 };
 
-/* See restart_log.c. */
+/* See send/replay_log.c. */
 struct holt_restart_log {
   struct holt_log_entry *entries; /* It grows up to its bound, and is a ring from then on. */
   size_t cap;
@@ -173,7 +174,7 @@ struct holt_restart_log {
 /*  NONE ──a peer returns──> RUNNING ──all are back, the time is up, or the node closes──> OVER */
 enum holt_wait_state { HOLT_WAIT_NONE, HOLT_WAIT_RUNNING, HOLT_WAIT_OVER };
 
-/* See restart.c. */
+/* See send/peer_wait.c. */
 struct holt_restart_wait {
   enum holt_wait_state state;
   struct holt_restart_log log;
@@ -189,7 +190,7 @@ struct holt_replay {
   uint64_t offered_from; /* It has had its part of the entries from this position on. */
 };
 
-/* See registry.c. */
+/* See startup/checkpoint_store.c. */
 struct holt_registry {
   struct holt_map by_id;
   struct holt_list records; /* oldest first */
@@ -241,8 +242,9 @@ struct holt_events_link {
   struct holt_edge *edge;
   struct holt_link *link;
   uint64_t made_ms;
-  uint64_t kept_before_ms;        /* a starting node keeps the events from before this time (start.c) */
-  uint64_t slot;                  /* its bit in holt_origin.carriers */
+  uint64_t
+      kept_before_ms; /* a starting node keeps the events from before this time (startup/pending_events.c) */
+  uint64_t slot;      /* its bit in holt_origin.carriers */
   uint64_t told_changes;          /* last numbers were told up to this change … */
   uint64_t told_sequence;         /* … and of our own events up to this one */
   struct holt_list blocked;       /* events that wait for its credit to be acknowledged */
@@ -262,14 +264,14 @@ struct holt_events_link {
   bool was_absent_at_close; /* it was down when this node began to close */
 };
 
-/* What the warning of parting.c says. */
+/* What the warning of shutdown.c says. */
 struct holt_stranded {
   uint64_t count;
   char whom[HOLT_NAME_MAX + 1]; /* the first neighbour that lacks one of these events */
   bool has_others;
 };
 
-/* Lost events of which their neighbour cannot be told (report.c). */
+/* Lost events of which their neighbour cannot be told (core/gaps.c). */
 struct holt_unreported {
   uint64_t count;               /* since the last warning */
   char whom[HOLT_NAME_MAX + 1]; /* the last of these neighbours */
@@ -277,14 +279,14 @@ struct holt_unreported {
   struct holt_timer timer;
 };
 
-/* See census.c. */
+/* See startup/subscription_counts.c. */
 struct holt_census {
   struct holt_map counts; /* hash of a pattern -> its number of subscriptions, a uint64_t */
   bool is_taken;          /* the counts are those of this start, and not of the former */
   bool has_heard;         /* a neighbour has a checkpoint with counts, which the next one has to replace */
 };
 
-/* See former.c. */
+/* See startup/previous_boot.c. */
 struct holt_former {
   bool exists;        /* this member has found its state in its data directory */
   bool is_told;       /* a neighbour has told the patterns of the former start */
@@ -292,7 +294,7 @@ struct holt_former {
   bool has_left_mark; /* this start has told a neighbour that it is blind */
 };
 
-/* See echo.c. */
+/* See delivery/loopback.c. */
 struct holt_echoes {
   size_t sub_count; /* subscriptions that hear own events */
   size_t bytes;
@@ -344,7 +346,7 @@ struct holt_events {
   struct holt_subs subs;
   bool was_heard; /* there has been a subscription or a tap, or an event for one of the former start */
   struct holt_start *start; /* NULL: the node has started */
-  /* Tells start.c of each subscription that begins or ends; NULL without `start`. */
+  /* Tells startup/pending_events.c of each subscription that begins or ends; NULL without `start`. */
   void (*on_sub)(struct holt_events *events, const struct holt_sub *sub, bool has_ended);
   struct holt_echoes echoes;
   struct holt_origins origins;
@@ -365,7 +367,7 @@ struct holt_events {
     uint64_t departures;
     bool has_left; /* a subscription with a group has ended */
   } groups;
-  struct holt_list missed; /* see backlog.c */
+  struct holt_list missed; /* see send/reconnect.c */
   size_t missed_count, missed_ranges;
   struct holt_unreported unreported;
   struct holt_log_limit unheard_warning; /* see holt_events_warn_of_unheard */
@@ -375,7 +377,7 @@ struct holt_events {
   struct holt_post no_peer;   /* reports events without a peer … */
   uint64_t no_peer_untold;    /* … and how many there are */
   size_t own_backlog;         /* see holt_events_own_backlog */
-  struct holt_slow *slow;     /* see report.c; NULL: no receiver ever was */
+  struct holt_slow *slow;     /* see core/gaps.c; NULL: no receiver ever was */
   struct holt_trace *trace;   /* NULL: steps are not kept */
   struct holt_events_stats stats;
   void (*on_checkpoint_used)(void *arg);
@@ -622,7 +624,8 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
 void holt__start_link_up(struct holt_events_link *el);
 /* If the node is starting, it attracts and keeps all events until its start ends. */
 void holt__start_keep_all(struct holt_events *events);
-/* Whether the node is starting, and keeps all events since it does not know its former start (former.c). */
+/* Whether the node is starting, and keeps all events since it does not know its former start
+ * (startup/previous_boot.c). */
 bool holt__start_is_blind(const struct holt_events *events);
 /* A neighbour may have told the node about its former start. */
 void holt__start_review(struct holt_events *events);

@@ -16,7 +16,7 @@ enum holt_gossip_kind {
   HOLT_GOSSIP_SERVICES,                           /* no first byte: the plain ROUTE of a client */
   HOLT_GOSSIP_FLUSH = HOLT_GRAPH_GOSSIP_LAST + 1, /* events/flush.c */
   HOLT_GOSSIP_FLUSHED,
-  HOLT_GOSSIP_CONFIRM, /* events/tree.h */
+  HOLT_GOSSIP_CONFIRM, /* events/tree/tree.h */
   HOLT_GOSSIP_CUT,
   HOLT_GOSSIP_RESET, /* server/broker_impl.h */
   HOLT_GOSSIP_WANT,
@@ -27,10 +27,10 @@ enum holt_gossip_kind {
   HOLT_GOSSIP_MOVED,
   HOLT_GOSSIP_DOUBT,
   HOLT_GOSSIP_RELEASED,
-  HOLT_GOSSIP_KEEP, /* events/checkpoint.c */
+  HOLT_GOSSIP_KEEP, /* events/startup/checkpoint.c */
   HOLT_GOSSIP_CHECKPOINT,
   HOLT_GOSSIP_ARRIVED, /* server/arrivals.c */
-  HOLT_GOSSIP_RECORD,  /* events/registry.c */
+  HOLT_GOSSIP_RECORD,  /* events/startup/checkpoint_store.c */
   HOLT_GOSSIP_DIGEST,
   HOLT_GOSSIP_STORED,
   HOLT_GOSSIP_REQUEST, /* events/repair/repair.h */

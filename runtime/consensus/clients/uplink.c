@@ -18,7 +18,7 @@
 
 #include "base/mem.h"
 #include "base/rand.h"
-#include "bus/events/summary.h"
+#include "bus/events/core/summary.h"
 #include "bus/graph/bug.h"
 #include "consensus/clients/clients.h"
 #include "net/link/failover.h"

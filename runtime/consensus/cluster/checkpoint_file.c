@@ -1,4 +1,5 @@
-/* checkpoint_file.c - a member keeps the checkpoint of its events (events/checkpoint.c) for its next start.
+/* checkpoint_file.c - a member keeps the checkpoint of its events (events/startup/checkpoint.c) for its next
+ * start.
  *
  * Without the file some events may be handled twice, and none is lost. So a damaged one is ignored, and a
  * slow disk gets none, since it would hold up the stop. */

@@ -21,8 +21,8 @@
 #define HOLT_SERVER_BROKER_IMPL_H
 
 #include "base/log_limit.h"
-#include "bus/events/restart.h"
-#include "bus/events/summary.h"
+#include "bus/events/core/summary.h"
+#include "bus/events/send/replay_log.h"
 #include "bus/graph/bug.h"
 #include "consensus/server/server.h"
 #include "net/link/role.h"

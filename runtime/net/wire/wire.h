@@ -75,7 +75,7 @@ enum holt_wire_type {
   HOLT_WIRE_JOURNAL = 80
 };
 
-/* Whether it belongs to the tree of some node's events (events/tree.h). */
+/* Whether it belongs to the tree of some node's events (events/tree/tree.h). */
 static inline bool holt_wire_is_of_tree(uint8_t type) {
   return type >= HOLT_WIRE_TREE_EVENT && type <= HOLT_WIRE_PRUNE;
 }

@@ -1,4 +1,5 @@
-/* start.c - the time in which events wait for the handlers of a script that starts: see events/start.c. */
+/* start.c - the time in which events wait for the handlers of a script that starts: see
+ * events/startup/pending_events.c. */
 #include "base/size.h"
 #include "scripting/binding/events/events.h"
 

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "base/rand.h"
-#include "bus/events/packed_summaries.h"
+#include "bus/events/core/packed_summaries.h"
 #include "unit.h"
 
 enum { AUDIENCES = 4 };

@@ -1,7 +1,7 @@
-/* former.c - whether a member that restarts knows what its former start listened to.
+/* previous_boot.c - whether a member that restarts knows what its former start listened to.
  *
  * Only its neighbours can tell it, and they have forgotten if they have restarted too. Until it is told, the
- * member is *blind*: any event may be one that a later subscription of its start wants (start.c).
+ * member is *blind*: any event may be one that a later subscription of its start wants (pending_events.c).
  *
  * - The first start of a member is not blind, and neither is a start without a data directory.
  * - A blind start that ends early has not made all its subscriptions, so what its neighbours remember is

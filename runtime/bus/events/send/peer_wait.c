@@ -1,10 +1,10 @@
-/* restart.c - a node that has restarted waits for its peers.
+/* peer_wait.c - a node that has restarted waits for its peers.
  *
  * The peers return one by one, and the first may bring events for the last, of which this start knows
  * nothing. A peer *returns* if its first handshake here names an earlier session, or if it is a new boot of a
  * missing node. Newcomers get nothing.
  *
- * - From the first return on, the node logs all that it accepts or emits (restart_log.c). It lists its former
+ * - From the first return on, the node logs all that it accepts or emits (replay_log.c). It lists its former
  *   boots as links, so that origins go on sending (graph/formers.c). The numbers below the first one that it
  *   has seen of an origin stay open, because a peer may yet bring them.
  * - The bus lane of a returning neighbour is paused until the neighbour has told its subscriptions and

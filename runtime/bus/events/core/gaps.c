@@ -1,4 +1,4 @@
-/* report.c - what this node notes and reports about events: their origins, gaps, slow receivers, and steps.
+/* gaps.c - what this node notes and reports about events: their origins, gaps, slow receivers, and steps.
  *
  * - The gaps of one origin are joined within a message or a tick.
  * - A warning counts the losses that exceed the bounds of summaries, at most once a minute.

@@ -1,7 +1,7 @@
-/* gate.h - emitters that wait for room. Each waits at the link or the listener that had none, so it holds up
- * only those who need the same one. At one gate they take turns in the order they came. */
-#ifndef HOLT_EVENTS_GATE_H
-#define HOLT_EVENTS_GATE_H
+/* wait_queue.h - emitters that wait for room. Each waits at the link or the listener that had none, so it
+ * holds up only those who need the same one. At one gate they take turns in the order they came. */
+#ifndef HOLT_EVENTS_CORE_WAIT_QUEUE_H
+#define HOLT_EVENTS_CORE_WAIT_QUEUE_H
 
 #include "bus/events/events.h"
 
@@ -42,4 +42,4 @@ bool holt__gate_holds(struct holt_events *events, struct holt_gate *gate, struct
 /* There is no room behind it. Returns HOLT_EAGAIN. */
 int holt__gate_refuse(struct holt_events *events, struct holt_gate *gate, struct holt_buf subject);
 
-#endif /* HOLT_EVENTS_GATE_H */
+#endif /* HOLT_EVENTS_CORE_WAIT_QUEUE_H */

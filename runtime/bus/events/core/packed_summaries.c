@@ -2,7 +2,7 @@
  *
  * Each summary is: flags u8, boot u64, the origin's name as text8, then as varints its first number, the
  * distance to its last, and what each node of the audience has wanted. */
-#include "bus/events/packed_summaries.h"
+#include "bus/events/core/packed_summaries.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* tree.c - the tree of this node's own events. tree.h says why it is safe.
+/* root.c - the tree of this node's own events. tree.h says why it is safe.
  *
  * - The first event for a listener is preceded by a GRAFT along the shortest way to it.
  * - A node reports no gap before the first number that it hears of. So the first event of a boot is announced
@@ -185,7 +185,7 @@ static void let_flooding_follow(struct holt_events *events, struct holt_own_tree
 
 /* A node that has not heard of this origin cannot wait for a slow listener. Nor can one that may have
  * returned with a new subscription: it takes only the summaries of the next seconds for its outage
- * (backlog.c). */
+ * (send/reconnect.c). */
 static bool is_flooding_overdue(const struct holt_events *events, const struct holt_own_tree *tree) {
   return tree->flooded < tree->due && holt_env_now_ms(events->env) >= tree->due_ms + HOLT_STALLED_MS &&
          (is_unheard_of(events, tree) || may_have_returned(events, tree));

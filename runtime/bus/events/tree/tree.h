@@ -1,7 +1,7 @@
 /* tree.h - in a graph with loops, an event crosses only the links of one way to each listener.
  *
- *   tree.c   the origin: sends along its tree, and keeps each event until its listeners have confirmed it
- *   graft.c  a relay or a listener in the tree of another node
+ *   root.c   the origin: sends along its tree, and keeps each event until its listeners have confirmed it
+ *   relay.c  a relay or a listener in the tree of another node
  *
  * A tree runs ahead of flooding, which stays as it is and only lags. When the tree ends, for whatever reason,
  * the origin floods all its numbers in order: an event that some listener has not confirmed as that event,
@@ -15,11 +15,11 @@
  *
  * A tree lives within one state of the graph (on_reshape ends it), and its messages within one
  * connection. It is named by its origin and its first number. */
-#ifndef HOLT_EVENTS_TREE_H
-#define HOLT_EVENTS_TREE_H
+#ifndef HOLT_EVENTS_TREE_TREE_H
+#define HOLT_EVENTS_TREE_TREE_H
 
+#include "bus/events/core/wait_queue.h"
 #include "bus/events/events.h"
-#include "bus/events/gate.h"
 
 #define HOLT_TREE_LISTENERS_MAX 64 /* one bit each, in the last bytes of a TREE_EVENT */
 #define HOLT_TREE_NO_BIT        64 /* index in a GRAFT that only announces the first event of a boot */
@@ -150,4 +150,4 @@ void holt__grafts_link_down(struct holt_events_link *el);
 /* Send the confirmations that are due. */
 void holt__grafts_confirm(void *events);
 
-#endif /* HOLT_EVENTS_TREE_H */
+#endif /* HOLT_EVENTS_TREE_TREE_H */

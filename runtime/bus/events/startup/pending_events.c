@@ -1,25 +1,27 @@
-/* start.c - events wait for the subscriptions that the owner of a node makes while it starts.
+/* pending_events.c - events wait for the subscriptions that the owner of a node makes while it starts.
  *
  * - An event is kept if it was emitted before its link came up, if a client sends it that was served before,
  *   or if it is *expected*: the former start of this node listened to its subject, or it was chosen for this
  *   node in a group. It is passed on at once.
  * - A flush may ask the node to keep all events. It then announces interest in every subject until its start
  *   ends. That makes no event expected, so one that no subscription takes is no gap.
- * - A blind member (former.c) does so unasked. If it drops an event from another member before its start
- *   ends, and no subscription has had it, that is a gap. If it closes during its start, all of them are.
+ * - A blind member (previous_boot.c) does so unasked. If it drops an event from another member before its
+ *   start ends, and no subscription has had it, that is a gap. If it closes during its start, all of them
+ *   are.
  * - Each new subscription gets the kept events in order, ahead of later ones. One that replaces an ended
  *   subscription of its pattern does not get them again, and neither does a second one of a group.
  * - An expected event is *held*: it is not acknowledged, so its sender still has it for the next start. If
  *   the start ends and no pattern covers it, the event is a gap.
  * - The former start of a member also listened for clients. An event that clients still want is no gap, so
  *   a member that would report one first waits until the other members have told it their topics.
- *   Without them it waits for the clients themselves (restart.c), and acknowledges the events meanwhile.
+ *   Without them it waits for the clients themselves (send/peer_wait.c), and acknowledges the events
+ *   meanwhile.
  * - Acknowledgements are cumulative, so one event holds up its link. It is acknowledged once a subscription
  *   gets it or a later event, which the next start would otherwise handle again, or once HOLD_BYTES have
  *   arrived behind it. If the node closes after that, the expected ones are a gap, unless all the
- *   subscriptions of the former start have had them (census.c).
+ *   subscriptions of the former start have had them (subscription_counts.c).
  * - A member without neighbours cannot know what its former start listened to. If it closes during its
- *   start, its clients get back the events that no subscription has had (parting.c). The others are a gap.
+ *   start, its clients get back the events that no subscription has had (shutdown.c). The others are a gap.
  * - The kept events exceed their bound: those that a subscription has had are dropped, then the oldest. */
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* gate.c - see gate.h. One waiter at a time has its turn; open gates take turns, too. */
+/* wait_queue.c - see wait_queue.h. One waiter at a time has its turn; open gates take turns, too. */
 #include "base/rand.h"
 #include "bus/events/events_impl.h"
 

@@ -1,4 +1,4 @@
-/* orphans.c - events of a group that wait for a node which may never return.
+/* group_losses.c - events of a group that wait for a node which may never return.
  *
  * An *orphan* lies in the buffer of a link that is down, and its choice names a node that was at or behind
  * that link and is out of reach. That node may never report a gap, so this node does:

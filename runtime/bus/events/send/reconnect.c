@@ -1,4 +1,4 @@
-/* backlog.c - a link returns after an outage, perhaps with new subscriptions at or behind its far end.
+/* reconnect.c - a link returns after an outage, perhaps with new subscriptions at or behind its far end.
  *
  * - The sender puts the link's extras (link/outage.h) among its events. It cuts the summaries around them, so
  *   that each number of an origin still arrives in its place.
@@ -15,8 +15,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "bus/events/core/packed_summaries.h"
 #include "bus/events/events_impl.h"
-#include "bus/events/packed_summaries.h"
 #include "net/link/outage.h"
 #include "net/link/role.h"
 
@@ -79,8 +79,8 @@ static void put_while_room(struct holt_events_link *el, const struct holt_summar
   if (el->drops.count < HOLT_SUMMARIES_MAX) holt_summaries_append(&el->drops, summary);
 }
 
-/* Make the summaries that were not kept for an idle neighbour (unsent.c). They go behind its backlog, so the
- * numbers that it has had by then do not count. */
+/* Make the summaries that were not kept for an idle neighbour (pending_summaries.c). They go behind its
+ * backlog, so the numbers that it has had by then do not count. */
 static void make_skipped(struct holt_events_link *el,
                          void (*each)(struct holt_events_link *el, const struct holt_summary *summary)) {
   if (el->backlog.skipped_for == NULL) return;

@@ -1,5 +1,5 @@
-/* echo.c - the backlog of *echoes*: own events on their way to the subscriptions of this node that ask for
- * them. It behaves like the window of a link.
+/* loopback.c - the backlog of *echoes*: own events on their way to the subscriptions of this node that ask
+ * for them. It behaves like the window of a link.
  *
  * - An echo counts with all its memory until its handlers have returned or parked.
  * - The backlog is full: emitters wait at its gate, in turn.

@@ -1,4 +1,4 @@
-/* event.c - one event between its link, its handlers and the links onward.
+/* delivery.c - one event between its link, its handlers and the links onward.
  *
  * It is acknowledged to its link when nobody owes it anything: each handler has returned or parked, and each
  * link that was choked when the event was passed on has credit again. */

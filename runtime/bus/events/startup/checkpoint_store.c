@@ -1,4 +1,5 @@
-/* registry.c - each node keeps the newest checkpoint of each name, so a node finds its own at any hub.
+/* checkpoint_store.c - each node keeps the newest checkpoint of each name, so a node finds its own at any
+ * hub.
  *
  * - A closing node floods a *record* with its checkpoint (checkpoint.c). It waits briefly until a neighbour
  *   confirms that, since a proxy may discard the last bytes of a closed connection.

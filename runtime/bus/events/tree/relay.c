@@ -1,4 +1,4 @@
-/* graft.c - this node as a relay or a listener in the tree of another node.
+/* relay.c - this node as a relay or a listener in the tree of another node.
  *
  * - GRAFT names the way to one listener. A relay notes the next link for that bit, and passes the rest on.
  *   Without a bit it only says that the origin begins to emit: whatever is missing from now on is a gap.

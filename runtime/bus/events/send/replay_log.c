@@ -1,4 +1,4 @@
-/* restart_log.c - the events and summaries that a restarted node keeps for the peers that are not back.
+/* replay_log.c - the events and summaries that a restarted node keeps for the peers that are not back.
  *
  * - The log is no peer: nothing waits for it, and it causes no `dropped`.
  * - It has at most COUNT_MAX entries and BYTES_MAX bytes, and then the oldest entry is evicted.

@@ -1,6 +1,6 @@
 /* send.c - an event goes into the buffers of links.
  *
- * - A link that does not want the event, or drops it, gets a summary (unsent.c).
+ * - A link that does not want the event, or drops it, gets a summary (pending_summaries.c).
  * - A neighbour whose rules forbid the subject gets only the number.
  * - A neighbour with rules that does not listen gets only the events that it may pass on (graph/limited.c).
  * - A link without credit for a second gets nothing passed on, so it cannot hold up a graph with loops. */

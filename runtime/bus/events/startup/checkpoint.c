@@ -4,12 +4,13 @@
  * is acknowledged. So the next start of the node gets copies of events that this start has handled.
  *
  * - The neighbours give the checkpoint to the next start, ahead of the events that they have kept.
- * - The registry (registry.c) takes it to any other node too, with the subscriptions. The start that gets it
- *   from there *continues* it: it announces these subscriptions, and fetches the events from its absence.
+ * - The registry (checkpoint_store.c) takes it to any other node too, with the subscriptions. The start that
+ *   gets it from there *continues* it: it announces these subscriptions, and fetches the events from its
+ *   absence.
  * - That start passes the events up to the checkpoint on, and does not handle them again.
- * - The checkpoint also has the census of the subscriptions (census.c), and says whether the start was
- *   still blind (former.c).
- * - If all members stop, no neighbour is left, and clients send events again (parting.c). So a member also
+ * - The checkpoint also has the census of the subscriptions (subscription_counts.c), and says whether the
+ *   start was still blind (previous_boot.c).
+ * - If all members stop, no neighbour is left, and clients send events again (shutdown.c). So a member also
  *   saves the numbers of clients in its data directory.
  * - A node that dies leaves no checkpoint, and an older neighbour keeps none: events may be handled twice. */
 #include <stdlib.h>

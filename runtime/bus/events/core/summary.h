@@ -1,6 +1,6 @@
 /* summary.h - what a link carries in place of events, and lists of these that wait to be sent. Pure. */
-#ifndef HOLT_EVENTS_SUMMARY_H
-#define HOLT_EVENTS_SUMMARY_H
+#ifndef HOLT_EVENTS_CORE_SUMMARY_H
+#define HOLT_EVENTS_CORE_SUMMARY_H
 
 #include "bus/graph/graph.h"
 
@@ -54,4 +54,4 @@ void holt_summaries_read(struct holt_buf body, void (*each)(void *arg, const str
 /* Say in a DROPPED message that it was made before its link came up. Older nodes do not read that. */
 void holt_summaries_flag_backlog(uint8_t *body, size_t len);
 
-#endif /* HOLT_EVENTS_SUMMARY_H */
+#endif /* HOLT_EVENTS_CORE_SUMMARY_H */

@@ -1,4 +1,5 @@
-/* last.c - the tick: holes close, silent origins are forgotten, and neighbours are told the last numbers. */
+/* high_water_marks.c - the tick: holes close, silent origins are forgotten, and neighbours are told the last
+ * numbers. */
 #include <limits.h>
 
 #include "bus/events/events_impl.h"

@@ -1,7 +1,7 @@
-/* census.c - how many subscriptions a start has made for each pattern.
+/* subscription_counts.c - how many subscriptions a start has made for each pattern.
  *
  * Adverts name each pattern once. So they cannot tell a node that closes during its start whether a second
- * subscription of a pattern was yet to come, and misses the events that the first has had (start.c).
+ * subscription of a pattern was yet to come, and misses the events that the first has had (pending_events.c).
  *
  * - When a start ends, the census counts the patterns that have several subscriptions.
  * - The checkpoint takes the census to the next start (checkpoint.c).

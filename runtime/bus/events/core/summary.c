@@ -1,6 +1,6 @@
 /* summary.c - see summary.h. A message has the ranges with drops first, then a zero boot, at which older
  * nodes stop reading, then the summaries. */
-#include "bus/events/summary.h"
+#include "bus/events/core/summary.h"
 
 #include <stdlib.h>
 

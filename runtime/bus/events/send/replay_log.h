@@ -1,12 +1,12 @@
-/* restart.h - a node that has restarted waits for its peers, and keeps events for those that are not back.
+/* replay_log.h - a node that has restarted waits for its peers, and keeps events for those that are not back.
  *
- *   restart.c      the wait, and the neighbours that return
- *   replay.c       what one such neighbour gets
- *   restart_log.c  the log that all of them share
+ *   peer_wait.c   the wait, and the neighbours that return
+ *   replay.c      what one such neighbour gets
+ *   replay_log.c  the log that all of them share
  *
  * The gateway of a member reads the same log for its clients, with the functions of this header. */
-#ifndef HOLT_EVENTS_RESTART_H
-#define HOLT_EVENTS_RESTART_H
+#ifndef HOLT_EVENTS_SEND_REPLAY_LOG_H
+#define HOLT_EVENTS_SEND_REPLAY_LOG_H
 
 #include "bus/events/events.h"
 
@@ -33,4 +33,4 @@ void holt_events_owe(struct holt_events *events, uint64_t position);
 /* A lost member may have made other choices for the event. So it is a gap if it gets one for a neighbour. */
 void holt_events_contest(struct holt_events *events, uint64_t position);
 
-#endif /* HOLT_EVENTS_RESTART_H */
+#endif /* HOLT_EVENTS_SEND_REPLAY_LOG_H */

@@ -1,4 +1,4 @@
-/* parting.c - events of other nodes that a closing node has taken, and cannot pass on.
+/* shutdown.c - events of other nodes that a closing node has taken, and cannot pass on.
  *
  * - A client gets its events back, from the first one that a handler or a connected neighbour has not had. It
  *   keeps them for its next member (server/takeover.c). Clients leave early, so they learn of the events for

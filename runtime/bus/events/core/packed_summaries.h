@@ -1,8 +1,8 @@
 /* packed_summaries.h - a compact encoding of a list of summaries, for long-term storage. Pure. */
-#ifndef HOLT_EVENTS_PACKED_SUMMARIES_H
-#define HOLT_EVENTS_PACKED_SUMMARIES_H
+#ifndef HOLT_EVENTS_CORE_PACKED_SUMMARIES_H
+#define HOLT_EVENTS_CORE_PACKED_SUMMARIES_H
 
-#include "bus/events/summary.h"
+#include "bus/events/core/summary.h"
 
 /* Zero-initialised it is empty. */
 struct holt_packed_summaries {
@@ -20,4 +20,4 @@ struct holt_packed_summaries holt_summaries_pack(struct holt_summaries *list);
 struct holt_summaries holt_summaries_unpack(struct holt_packed_summaries *packed);
 void holt_packed_summaries_free(struct holt_packed_summaries *packed);
 
-#endif /* HOLT_EVENTS_PACKED_SUMMARIES_H */
+#endif /* HOLT_EVENTS_CORE_PACKED_SUMMARIES_H */

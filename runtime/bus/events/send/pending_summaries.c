@@ -1,4 +1,4 @@
-/* unsent.c - every number of an origin reaches a neighbour: as its event, or in a summary.
+/* pending_summaries.c - every number of an origin reaches a neighbour: as its event, or in a summary.
  *
  * - Passing an event over costs nothing for a link. The numbers since the last event that it got become one
  *   summary, which goes before its next event, or within a second.
@@ -35,7 +35,7 @@ void holt__unsent_tell(struct holt_events_link *el) {
 }
 
 /* Many idle absent neighbours would each keep a summary of every origin that is new to them. Beyond a few,
- * the origin notes the numbers for all of them, and backlog.c makes the summaries when a neighbour returns.
+ * the origin notes the numbers for all of them, and reconnect.c makes the summaries when a neighbour returns.
  */
 static bool skip_for_idle(struct holt_events_link *el, const struct holt_wire_range *range) {
   const struct holt_neighbour *neighbour = &el->edge->neighbour;

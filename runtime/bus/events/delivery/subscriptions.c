@@ -1,4 +1,4 @@
-/* subs.c - subscriptions, and which of them get an event.
+/* subscriptions.c - subscriptions, and which of them get an event.
  *
  * Each event goes to one member of a group of subscriptions, as in a queue group of NATS:
  * - A member announces its group and pattern (graph/graph.h), and hears every event of the pattern.
