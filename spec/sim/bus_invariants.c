@@ -2,6 +2,7 @@
 #include "sim/bus_invariants.h"
 
 #include "bus/events/events_impl.h"
+#include "bus/events/origins/origins_impl.h"
 #include "net/link/handshake/handshake.h"
 #include "net/link/remote/remote_impl.h"
 #include "net/link/resend/resend_impl.h"
@@ -158,7 +159,7 @@ const char *holt_bus_sim_check(struct holt_node *node, unsigned step) {
   const struct holt_events *events = holt_node_events(node);
   bool walks = step % WALK_EVERY == 0;
   CHECK(check_links(holt_node_links(node), walks));
-  CHECK(check_origins(&events->origins, walks));
+  CHECK(check_origins(events->origins, walks));
   CHECK(check_tree(events, walks));
   if (!walks) return NULL;
   HOLT_LIST_EACH(&events->trees.all, at, next) CHECK(walk_graft(HOLT_CONTAINER(at, struct holt_graft, node)));

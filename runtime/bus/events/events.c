@@ -28,7 +28,7 @@ static void remove_link(struct holt_events_link *el) {
   HOLT_ASSERT(holt_list_is_empty(&el->blocked));
   holt__gate_close(events, &el->gate);
   holt__backlog_link_gone(el);
-  holt__origins_forget_slot(&events->origins, el->slot, el->made_ms);
+  holt__origins_forget_slot(events->origins, el->slot, el->made_ms);
   events->slots &= ~el->slot;
   holt_list_remove(&el->node);
   holt_summaries_free(&el->drops);
@@ -73,7 +73,7 @@ static void on_down(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   if (el->edge->is_neighbour) {
     holt__tree_link_down(el);
-    if (!events->origins.is_sparse) holt__backlog_link_down(el);
+    if (!events->gateway.is_sparse) holt__backlog_link_down(el);
   } else {
     holt_events_credit(el->edge, UINT64_MAX);
     /* The remote sends its events again through another node. An older node learns so which were here. */
@@ -103,7 +103,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     holt__restart_link_up(el);
     break;
   case HOLT_EDGE_SYNCED:
-    events->origins.has_had_neighbour = true;
+    holt__origins_note_neighbour(events->origins);
     holt__start_review(events);
     if (edge->is_neighbour && holt__start_is_blind(events)) holt__former_mark_blind(el);
     holt__flush_link_ready(el);
@@ -237,8 +237,7 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
                                  .arg = arg,
                                  .groups.oldest_ms = UINT64_MAX};
   holt__subs_init(&events->subs);
-  holt__origins_init(&events->origins, 2 * events->buffer_timeout_ms, holt__on_gap, events);
-  events->origins.on_unheard = holt__on_unheard;
+  events->origins = holt__origins_new(2 * events->buffer_timeout_ms, holt__on_gap, holt__on_unheard, events);
   holt_list_init(&events->links);
   holt_list_init(&events->deliveries);
   holt_list_init(&events->spares);
@@ -262,7 +261,7 @@ void holt_events_set_gateway(struct holt_events *events, const struct holt_event
                              void *arg) {
   events->gateway = *gateway;
   events->gateway_arg = arg;
-  events->origins.is_sparse = gateway->is_sparse;
+  holt__origins_set_sparse(events->origins, gateway->is_sparse);
 }
 
 void holt_events_stats(const struct holt_events *events, struct holt_events_stats *out) {
@@ -309,7 +308,7 @@ void holt_events_free(struct holt_events *events) {
   holt__deliveries_free(events);
   holt__backlog_free(events);
   holt__subs_free(&events->subs);
-  holt__origins_free(&events->origins);
+  holt__origins_free(events->origins);
   holt_timer_stop(&events->tick);
   holt_timer_stop(&events->unreported.timer);
   holt_timer_stop(&events->echoes.stall);

@@ -7,6 +7,7 @@
 #ifndef HOLT_EVENTS_EVENTS_H
 #define HOLT_EVENTS_EVENTS_H
 
+#include "bus/events/origins/origin.h"
 #include "bus/overlay/overlay.h"
 
 struct holt_events;
@@ -270,7 +271,6 @@ void holt_events_room(struct holt_events *events);
 /* --- Gateways ---------------------------------------------------------------------------------------- */
 
 /* A gateway carries events over edges that the graph does not serve. Each function may be NULL. */
-struct holt_origin;
 struct holt_summary; /* see core/summary.h */
 struct holt_events_gateway {
   /* For the listeners of holt_events_tap. `match` finds the edges for an event, and returns their number;
@@ -342,14 +342,8 @@ void holt_events_report_skipped(struct holt_edge *client, uint64_t number);
 void holt_events_cancel_give_back(struct holt_edge *client);
 uint64_t holt_events_sequence(const struct holt_events *events); /* of the last own event */
 
-/* The steps by which holt_events_hear takes an EVENT: screen, see, accept, then holt_events_tell_gap. */
-enum holt_seen {
-  HOLT_SEEN_NEW,
-  HOLT_SEEN_LATE,
-  HOLT_SEEN_DUPLICATE,
-  HOLT_SEEN_REPAIRED /* It is new only to the other links. holt_events_see calls it a duplicate. */
-};
-/* NULL: the event is malformed, forbidden, expired or this node's own. */
+/* The steps by which holt_events_hear takes an EVENT: screen, see, accept, then holt_events_tell_gap.
+ * NULL: the event is malformed, forbidden, expired or this node's own. */
 struct holt_origin *holt_events_screen(struct holt_events *events, struct holt_edge *from,
                                        const struct holt_link_message *message, struct holt_wire_event *wire);
 enum holt_seen holt_events_see(struct holt_events *events, struct holt_origin *origin, uint64_t number);
@@ -374,45 +368,6 @@ void holt_events_tell_gap(struct holt_events *events);
  */
 void holt_events_warn_of_unheard(struct holt_events *events, const char *origin, uint64_t count);
 
-/*  UNHEARD ──it announces its first event──> EXPECTED ──a number, flooded or by a tree──> HEARD
- *     └──a number; those below it are a silent hole─────────────────────────────────────────^ */
-enum holt_origin_state { HOLT_ORIGIN_UNHEARD, HOLT_ORIGIN_EXPECTED, HOLT_ORIGIN_HEARD };
-
-/* What has been seen of one origin. Fields are read-only. */
-struct holt_origin {
-  uint64_t boot;
-  char name[HOLT_NAME_MAX + 1]; /* "" while unknown */
-  uint64_t highest;             /* that flooding has brought */
-  uint64_t arrived_before,
-      handled_before; /* how far an earlier start of this node has come (startup/checkpoint.c) */
-  uint64_t last_ms;   /* when it was last used */
-  /* Private. */
-  struct holt_list node;    /* by last use, in origins->used */
-  struct holt_list changed; /* in origins->changed */
-  struct holt_list holed;   /* in origins->holed, or alone */
-  uint64_t change;          /* number of its last change */
-  enum holt_origin_state state;
-  void *data; /* see holt_origin_data */
-  uint64_t first_ms;
-  uint64_t taken_over_from; /* the first event that this client has brought from another member; 0: none */
-  uint64_t given_back_from; /* the first event that this client has to keep (shutdown.c); 0: none */
-  uint64_t skipped_from;    /* the first number that an idle neighbour has no summary of
-                               (send/pending_summaries.c); 0: none */
-  bool may_repeat;       /* an event that this client sends again may be handled twice (server/takeover.c) */
-  bool is_saved;         /* the checkpoint in the data directory has named it */
-  bool knows_us;         /* a summary of its events had this node in its audience */
-  bool is_continued;     /* This start continues a checkpoint that lists the origin. */
-  uint64_t delivered;    /* The highest number that handlers or clients have got. */
-  uint64_t known_ms;     /* Since when this node has known its name (repair/claims.c). */
-  uint64_t unwanted_end; /* The position behind its latest remembered summary (repair/answers.c). */
-  struct holt_repair *repair; /* NULL while none runs. */
-  uint64_t carriers;          /* links (by slot) over which something of this origin came */
-  struct holt_hole *holes;    /* ascending */
-  size_t hole_count, hole_cap;
-  struct holt_taken *taken; /* ascending: numbers of which a tree has brought all events for this node */
-  size_t taken_count;
-};
-
 /* Returned: valid until the next origin is added, or the loop turns. */
 struct holt_origin *holt_events_find_origin(const struct holt_events *events, uint64_t boot); /* or NULL */
 struct holt_origin *holt_events_origin(struct holt_events *events, uint64_t boot, struct holt_buf name);
@@ -423,8 +378,5 @@ struct holt_origin *holt_events_next_origin(const struct holt_events *events,
 void holt_events_keep_origins(struct holt_events *events, uint64_t until_ms);
 /* `number` was the last one: what is missing up to it may still come, for some seconds. */
 void holt_events_hear_last(struct holt_events *events, struct holt_origin *origin, uint64_t number);
-uint64_t holt_origin_latest(const struct holt_origin *origin); /* that flooding or a tree has brought */
-/* Memory of the gateway, zeroed at first and freed with the origin. `size` is the same in each call. */
-void *holt_origin_data(struct holt_origin *origin, size_t size);
 
 #endif /* HOLT_EVENTS_EVENTS_H */

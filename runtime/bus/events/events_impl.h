@@ -33,20 +33,12 @@
 #include "bus/events/core/summary.h"
 #include "bus/events/core/wait_queue.h"
 #include "bus/events/events.h"
+#include "bus/events/origins/origins.h"
 #include "bus/events/send/replay_log.h"
 #include "bus/events/tree/tree.h"
 #include "bus/graph/bug.h"
 
-/* The bit of all links that found no bit of their own: what they carry is never known to be dropped
- * everywhere. */
-#define HOLT_SLOT_SHARED    ((uint64_t)1 << 63)
-#define HOLT_HOLES_MAX      1024  /* ranges kept per origin, then the oldest closes early */
-#define HOLT_ORIGINS_MAX    65536 /* then the one silent for longest is forgotten */
-#define HOLT_ORIGINS_KEPT   256   /* so many stay, however long they are silent */
-#define HOLT_TAKEN_MAX      8     /* trees of one origin that flooding has not caught up with */
-#define HOLT_HOLE_MS        5000  /* how long a hole may still be filled */
-#define HOLT_SPARSE_HOLE_MS 30000 /* the same at a sparse node: its neighbour may resend for so long */
-#define HOLT_TICK_MS        250
+#define HOLT_TICK_MS 250
 
 /* --- State ------------------------------------------------------------------------------------------- */
 
@@ -64,61 +56,6 @@ struct holt_subs {
   struct holt_trie index;
   uint64_t made;
   struct holt_match latest;
-};
-
-enum holt_hole_repair { HOLT_REPAIR_OPEN, HOLT_REPAIR_DONE, HOLT_REPAIR_GIVEN_UP };
-
-struct holt_hole {
-  uint64_t from, to;
-  uint64_t since_ms;
-  uint64_t lost_max;  /* so many of its events at most were for this node */
-  uint64_t reporters; /* links (by slot) that said that they do not bring it */
-  uint8_t told;       /* kinds of reports that have been passed on */
-  bool is_silent;     /* lies before the first event seen: closes without gap */
-  bool is_overlooked; /* Its events were passed over by a node that did not know this one. */
-  enum holt_hole_repair repair;
-};
-
-enum holt_report_kind { HOLT_REPORT_DROPPED = 1, HOLT_REPORT_WITHHELD = 2, HOLT_REPORT_PASSED = 4 };
-
-/* The link of `slot` (a bit of carriers) does not bring the numbers from..to. */
-struct holt_report {
-  enum holt_report_kind kind;
-  uint64_t from, to, slot, lost_max;
-  bool is_overlooked; /* see struct holt_hole */
-  bool may_repair;    /* A repair may yet bring these events. */
-};
-
-struct holt_span {
-  uint64_t from, to;
-};
-
-/* A tree has brought all events for this node among the numbers from..to. */
-struct holt_taken {
-  uint64_t tree_from; /* The first number of the tree. The origin had none for this node before `from`. */
-  uint64_t from, to;
-};
-
-/* `count` events of the span are lost. */
-typedef void (*holt_gap_cb)(void *arg, const struct holt_origin *origin, struct holt_span span,
-                            uint64_t count);
-
-struct holt_origins {
-  struct holt_map by_boot;
-  struct holt_list used;
-  struct holt_list changed;   /* by the last change of their highest number, newest last */
-  uint64_t changes;           /* so far, of all */
-  struct holt_list holed;     /* those with holes */
-  struct holt_origin *latest; /* the one asked for last */
-  uint64_t forget_ms, kept_until_ms;
-  uint64_t open_until_ms; /* Until then, holes from before this start stay open (send/peer_wait.c). */
-  uint64_t looked_ms;     /* when it last looked for origins to forget */
-  bool is_sparse;         /* see struct holt_events_gateway */
-  bool is_forgotten;      /* this member has restarted, and no neighbour knows of its former start */
-  bool has_had_neighbour; /* Adverts have been exchanged over some link. */
-  holt_gap_cb on_gap;
-  holt_gap_cb on_unheard; /* For the numbers before the first one seen, which are no gap. May be NULL. */
-  void *arg;
 };
 
 /* The last outage of one link. */
@@ -349,7 +286,7 @@ struct holt_events {
   /* Tells startup/pending_events.c of each subscription that begins or ends; NULL without `start`. */
   void (*on_sub)(struct holt_events *events, const struct holt_sub *sub, bool has_ended);
   struct holt_echoes echoes;
-  struct holt_origins origins;
+  struct holt_origins *origins;
   struct holt_list links; /* of the neighbours */
   uint64_t slots;         /* bits given to links */
   struct holt_list deliveries, spares;
@@ -409,7 +346,7 @@ static inline bool holt__is_awaiting(const struct holt_events *events) {
 }
 
 static inline bool holt__can_repair(const struct holt_events *events) {
-  return !events->origins.is_sparse && events->overlay->era == HOLT_ERA_REPAIR;
+  return !events->gateway.is_sparse && events->overlay->era == HOLT_ERA_REPAIR;
 }
 
 static inline void holt__start_ticking(struct holt_events *events) {
@@ -422,57 +359,6 @@ static inline void holt__start_ticking(struct holt_events *events) {
 void holt__orphans_give_up(struct holt_events_link *el, const struct holt_msg *msg);
 /* Report the events for the pools of dead neighbours. Returns whether a later tick has to look again. */
 bool holt__orphans_watch(struct holt_events *events);
-
-/* --- origins.c --------------------------------------------------------------------------------------- */
-
-void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms, holt_gap_cb on_gap, void *arg);
-void holt__origins_free(struct holt_origins *origins);
-struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boot, struct holt_buf name,
-                                      uint64_t now_ms);
-/* Forget those that have been silent for `forget_ms`. True: more than HOLT_ORIGINS_KEPT are left. */
-bool holt__origins_prune(struct holt_origins *origins, uint64_t now_ms);
-/* The origin emits its first event: no hole of it is silent. Its name comes with its first number. */
-void holt__origins_expect(struct holt_origins *origins, uint64_t boot, uint64_t now_ms);
-/* Enter one event. */
-enum holt_seen holt__origin_see(struct holt_origins *origins, struct holt_origin *origin, uint64_t number,
-                                uint64_t now_ms);
-/* A tree has brought the event `span.to`; `span.from` was its first, and `flooded` the last number before the
- * tree. False: the event is to be ignored, and so are all later ones of this tree. */
-bool holt__origin_take(struct holt_origins *origins, struct holt_origin *origin, uint64_t flooded,
-                       struct holt_span span, uint64_t now_ms);
-/* What a flooded event that was `seen` so is to the handlers, if `taken_count` is not 0. */
-enum holt_seen holt__origin_beside_tree(const struct holt_origin *origin, uint64_t number,
-                                        enum holt_seen seen);
-/* The last number below which this node lacks nothing. */
-uint64_t holt__origin_settled(const struct holt_origin *origin);
-/* Numbers that are missing here, and of which this is the first report of its kind, are handed to `each` in
- * ranges. Those that every link that carries the origin has reported are given up at once. */
-void holt__origin_report(struct holt_origins *origins, struct holt_origin *origin,
-                         const struct holt_report *report, uint64_t now_ms,
-                         void (*each)(void *arg, uint64_t from, uint64_t to), void *arg);
-/* The numbers below `from` that have not come may come for five more seconds; those from there up to `to` are
- * not missed. Nothing happens unless `to` is above the highest; then `from` is, too. */
-void holt__origin_advance(struct holt_origins *origins, struct holt_origin *origin, uint64_t from,
-                          uint64_t to, uint64_t now_ms);
-/* The link of `slot`, made at `since_ms`, is gone: it carries nothing any more. */
-void holt__origins_forget_slot(struct holt_origins *origins, uint64_t slot, uint64_t since_ms);
-/* The index of the first hole that ends at `number` or later. */
-size_t holt__hole_at(const struct holt_origin *origin, uint64_t number);
-/* Whether the handlers may lack events of the hole, and can still get them in order. */
-bool holt__hole_is_repairable(const struct holt_origin *origin, const struct holt_hole *hole);
-/* Whether its events may be from before this node's time. */
-bool holt__hole_is_unsure(const struct holt_origin *origin, const struct holt_hole *hole);
-/* Whether a tree has brought this number. */
-bool holt__origin_has_taken(const struct holt_origin *origin, uint64_t number);
-/* This node misses none of these numbers any more. They stay open for the nodes behind it. */
-void holt__origin_mark_repaired(struct holt_origins *origins, struct holt_origin *origin,
-                                struct holt_span span);
-/* The holes from this number on are not from before this node's time, so what stays missing is a gap. */
-void holt__origin_owe_from(struct holt_origin *origin, uint64_t number);
-/* No repair fills the holes up to this number. A hole closes now if all links have reported it. */
-void holt__origin_give_up(struct holt_origins *origins, struct holt_origin *origin, uint64_t to);
-/* Give up the holes that are old enough. */
-void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms);
 
 /* --- report.c ---------------------------------------------------------------------------------------- */
 
@@ -651,7 +537,7 @@ enum { HOLT_CENSUS_BOOT = 0 };   /* No node has this boot, so such an entry is h
 enum { HOLT_BLIND_PATTERN = 0 }; /* This entry of the census marks the checkpoint of a blind start. */
 
 static inline bool holt__leaves_checkpoints(const struct holt_events *events) {
-  return !events->origins.is_sparse && events->overlay->era != HOLT_ERA_ROUTES;
+  return !events->gateway.is_sparse && events->overlay->era != HOLT_ERA_ROUTES;
 }
 
 /* The links are about to close. */

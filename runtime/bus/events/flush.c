@@ -80,7 +80,7 @@ static void begin_wave(struct holt_events *events, uint64_t id, struct holt_even
   if (parent == NULL) events->flushes.own = wave;
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
-    bool is_absent = !holt_link_is_up(el->link) && !events->origins.is_sparse;
+    bool is_absent = !holt_link_is_up(el->link) && !events->gateway.is_sparse;
     if (el == parent || is_absent || (HOLT_HAS_BUG(HOLT_BUS_BUG_FLUSH_ONE_HOP) && parent != NULL)) continue;
     holt_map_set(&wave->awaited, (uintptr_t)el, el);
     ask(wave, el);

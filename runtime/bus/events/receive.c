@@ -11,7 +11,7 @@
 /* --- Ranges ------------------------------------------------------------------------------------------ */
 
 void holt_events_hear_last(struct holt_events *events, struct holt_origin *origin, uint64_t number) {
-  holt__origin_advance(&events->origins, origin, number + 1, number, holt_env_now_ms(events->env));
+  holt__origin_advance(events->origins, origin, number + 1, number, holt_env_now_ms(events->env));
   holt__start_ticking(events);
 }
 
@@ -78,7 +78,7 @@ inline struct holt_origin *holt_events_screen(struct holt_events *events, struct
 }
 
 enum holt_seen holt_events_see(struct holt_events *events, struct holt_origin *origin, uint64_t number) {
-  enum holt_seen seen = holt__origin_see(&events->origins, origin, number, holt_env_now_ms(events->env));
+  enum holt_seen seen = holt__origin_see(events->origins, origin, number, holt_env_now_ms(events->env));
   return seen == HOLT_SEEN_REPAIRED ? HOLT_SEEN_DUPLICATE : seen;
 }
 
@@ -141,7 +141,7 @@ bool holt_events_accept_here(struct holt_events *events, struct holt_edge *from,
   if (e == NULL) return false;
   e->event.late = wire->sequence < origin->delivered;
   e->skips_groups = true;
-  if (wire->sequence > origin->delivered) origin->delivered = wire->sequence;
+  holt__origin_note_delivered(origin, wire->sequence);
   holt__trace(events, HOLT_STEP_RECEIVED, wire);
   holt__hand_out(events, e, match);
   if (is_starting) holt__start_keep(events, e, match);
@@ -157,7 +157,7 @@ static bool on_event(struct holt_events *events, struct holt_edge *from,
   if (events->gateway.on_arrival != NULL)
     events->gateway.on_arrival(events->gateway_arg, origin, wire.sequence, message->age_ms);
   enum holt_seen seen =
-      holt__origin_see(&events->origins, origin, wire.sequence, holt_env_now_ms(events->env));
+      holt__origin_see(events->origins, origin, wire.sequence, holt_env_now_ms(events->env));
   return holt_events_accept(events, from, message, &wire, origin, seen);
 }
 

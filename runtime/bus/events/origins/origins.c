@@ -8,21 +8,29 @@
  *
  * All this is about flooding. What a tree has brought ahead of it is kept beside, and is never a gap. */
 #include <stdlib.h>
+#include <string.h>
 
+#include "base/assert.h"
 #include "base/bounds.h"
 #include "base/cold.h"
 #include "base/mem.h"
-#include "bus/events/events_impl.h"
+#include "base/state.h"
+#include "bus/events/origins/origins_impl.h"
+#include "bus/graph/bug.h"
 
 static const unsigned MOVES[HOLT_ORIGIN_HEARD + 1] = {[HOLT_ORIGIN_UNHEARD] = HOLT_TO(HOLT_ORIGIN_EXPECTED) |
                                                                               HOLT_TO(HOLT_ORIGIN_HEARD),
                                                       [HOLT_ORIGIN_EXPECTED] = HOLT_TO(HOLT_ORIGIN_HEARD)};
 
-void holt__origins_init(struct holt_origins *origins, uint64_t forget_ms, holt_gap_cb on_gap, void *arg) {
-  *origins = (struct holt_origins){.forget_ms = forget_ms, .on_gap = on_gap, .arg = arg};
+struct holt_origins *holt__origins_new(uint64_t forget_ms, holt_gap_cb on_gap, holt_gap_cb on_unheard,
+                                       void *arg) {
+  struct holt_origins *origins = holt_alloc(sizeof *origins);
+  *origins =
+      (struct holt_origins){.forget_ms = forget_ms, .on_gap = on_gap, .on_unheard = on_unheard, .arg = arg};
   holt_list_init(&origins->used);
   holt_list_init(&origins->changed);
   holt_list_init(&origins->holed);
+  return origins;
 }
 
 static void free_origin(struct holt_origins *origins, struct holt_origin *origin) {
@@ -41,6 +49,7 @@ void holt__origins_free(struct holt_origins *origins) {
   HOLT_LIST_EACH(&origins->used, node, next)
     free_origin(origins, HOLT_CONTAINER(node, struct holt_origin, node));
   holt_map_free(&origins->by_boot);
+  free(origins);
 }
 
 /* A client that was paused has yet to notice that its member is gone. It needs its origins to resume. */
@@ -100,6 +109,103 @@ struct holt_origin *holt__origins_get(struct holt_origins *origins, uint64_t boo
 void *holt_origin_data(struct holt_origin *origin, size_t size) {
   if (origin->data == NULL) origin->data = holt_alloc(size);
   return origin->data;
+}
+
+struct holt_origin *holt__origins_find(const struct holt_origins *origins, uint64_t boot) {
+  return holt_map_get(&origins->by_boot, boot);
+}
+
+size_t holt__origins_count(const struct holt_origins *origins) {
+  return origins->by_boot.count;
+}
+
+uint64_t holt__origins_changes(const struct holt_origins *origins) {
+  return origins->changes;
+}
+
+uint64_t holt__origins_forget_ms(const struct holt_origins *origins) {
+  return origins->forget_ms;
+}
+
+struct holt_origin *holt__origins_used_before(const struct holt_origins *origins,
+                                              const struct holt_origin *origin) {
+  const struct holt_list *node = origin != NULL ? origin->node.prev : origins->used.prev;
+  return node == &origins->used ? NULL : HOLT_CONTAINER(node, struct holt_origin, node);
+}
+
+struct holt_origin *holt__origins_used_after(const struct holt_origins *origins,
+                                             const struct holt_origin *origin) {
+  const struct holt_list *node = origin != NULL ? origin->node.next : origins->used.next;
+  return node == &origins->used ? NULL : HOLT_CONTAINER(node, struct holt_origin, node);
+}
+
+struct holt_origin *holt__origins_changed_before(const struct holt_origins *origins,
+                                                 const struct holt_origin *origin) {
+  const struct holt_list *node = origin != NULL ? origin->changed.prev : origins->changed.prev;
+  return node == &origins->changed ? NULL : HOLT_CONTAINER(node, struct holt_origin, changed);
+}
+
+struct holt_origin *holt__origins_next_with_holes(const struct holt_origins *origins,
+                                                  const struct holt_origin *origin) {
+  const struct holt_list *node = origin != NULL ? origin->holed.next : origins->holed.next;
+  return node == &origins->holed ? NULL : HOLT_CONTAINER(node, struct holt_origin, holed);
+}
+
+void holt__origins_keep_until(struct holt_origins *origins, uint64_t until_ms) {
+  origins->kept_until_ms = until_ms;
+}
+
+void holt__origins_open_until(struct holt_origins *origins, uint64_t until_ms) {
+  origins->open_until_ms = until_ms;
+}
+
+void holt__origins_set_sparse(struct holt_origins *origins, bool is_sparse) {
+  origins->is_sparse = is_sparse;
+}
+
+void holt__origins_set_forgotten(struct holt_origins *origins, bool is_forgotten) {
+  origins->is_forgotten = is_forgotten;
+}
+
+void holt__origins_note_neighbour(struct holt_origins *origins) {
+  origins->has_had_neighbour = true;
+}
+
+bool holt__origins_have_had_neighbour(const struct holt_origins *origins) {
+  return origins->has_had_neighbour;
+}
+
+/* --- Links, handlers and checkpoints -------------------------------------------------------------------- */
+
+void holt__origin_add_carrier(struct holt_origin *origin, uint64_t slot) {
+  origin->carriers |= slot;
+}
+
+void holt__origin_note_audience(struct holt_origin *origin) {
+  origin->knows_us = true;
+}
+
+void holt__origin_note_delivered(struct holt_origin *origin, uint64_t number) {
+  origin->delivered = holt_max(origin->delivered, number);
+}
+
+void holt__origin_note_unhandled(struct holt_origin *origin, uint64_t number) {
+  origin->delivered = holt_min(origin->delivered, number - 1);
+}
+
+void holt__origin_inherit(struct holt_origin *origin, uint64_t arrived, uint64_t handled) {
+  origin->arrived_before = holt_max(origin->arrived_before, arrived);
+  origin->handled_before = holt_max(origin->handled_before, handled);
+}
+
+void holt__origin_restore(struct holt_origin *origin, uint64_t handled) {
+  origin->arrived_before = handled;
+  origin->handled_before = handled;
+  origin->is_saved = true;
+}
+
+void holt__origin_continue(struct holt_origin *origin) {
+  if (origin->arrived_before > 0) origin->is_continued = true;
 }
 
 /* --- What trees have brought ---------------------------------------------------------------------- */

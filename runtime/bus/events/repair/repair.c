@@ -104,7 +104,7 @@ static void deliver(struct holt_repair *repair, const struct held *held) {
   struct holt_delivery *e = held->delivery;
   struct holt_wire_event wire = holt__event_read(e->msg);
   e->event.late = false;
-  repair->origin->delivered = holt_max(repair->origin->delivered, wire.sequence);
+  holt__origin_note_delivered(repair->origin, wire.sequence);
   if (e->skips_groups) holt_events_note_gap(events, wire.boot, wire.origin, 1);
   holt_events_tell_gap(events);
   if (events->start != NULL) (void)holt__start_arrival(events, &wire);
@@ -148,7 +148,7 @@ static void release(struct holt_repair *repair, bool is_urgent) {
     bool may_wait = !is_urgent && holt_env_now_ms(events->env) < first->due_ms;
     if (may_wait && (missing < number || awaits_namesake(events, repair->origin, first->delivery))) return;
     if (missing < number) {
-      holt__origin_give_up(&events->origins, repair->origin, number);
+      holt__origin_give_up(events->origins, repair->origin, number);
       missing = holt__first_claimed(events, repair->origin, number);
     }
     deliver(repair, first);
@@ -162,7 +162,7 @@ static void release(struct holt_repair *repair, bool is_urgent) {
 static void begin(struct holt_events *events, struct holt_origin *origin) {
   HOLT_ASSERT(origin->repair == NULL);
   if (!holt__may_find_holder(events)) {
-    holt__origin_give_up(&events->origins, origin, origin->highest);
+    holt__origin_give_up(events->origins, origin, origin->highest);
     holt_events_tell_gap(events);
     return;
   }
@@ -180,8 +180,11 @@ static void begin(struct holt_events *events, struct holt_origin *origin) {
 
 /* Begin a repair for each origin that lacks events. With `namesake`, only for the others of that name. */
 static void begin_all(struct holt_events *events, const struct holt_origin *namesake) {
-  HOLT_LIST_EACH(&events->origins.holed, node, next) {
-    struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, holed);
+  struct holt_origin *next = holt__origins_next_with_holes(events->origins, NULL);
+  while (next != NULL) {
+    struct holt_origin *origin = next;
+    next =
+        holt__origins_next_with_holes(events->origins, origin); /* `begin` may close the holes of `origin`. */
     if (namesake != NULL && !are_namesakes(namesake, origin)) continue;
     holt__claims_prepare(events, origin);
     if (origin->repair == NULL && lacks_events(events, origin)) begin(events, origin);
@@ -201,7 +204,7 @@ static void review(struct holt_repair *repair, bool is_urgent) {
   /* A former start may have shown a hole since that event was held. */
   if (holds_first_event(repair) && holt__can_repair(events)) begin_all(events, repair->origin);
   release(repair, is_urgent); /* These events precede the gaps that the next line may report. */
-  holt__origin_give_up(&events->origins, repair->origin, holt__requests_exhausted_to(repair));
+  holt__origin_give_up(events->origins, repair->origin, holt__requests_exhausted_to(repair));
   release(repair, is_urgent);
   holt_events_tell_gap(events);
   if (lacks_events(events, repair->origin))
@@ -294,7 +297,7 @@ static void accept_answer(struct holt_events_link *from, const struct holt_repai
     bool is_event = item.event.len > 0;
     if (is_event && !accept_event(origin->repair, from->edge, &item)) continue;
     if (is_event) owed_from = holt_min(owed_from, answer->is_truncated ? 1 : item.span.from);
-    holt__origin_mark_repaired(&events->origins, origin, item.span);
+    holt__origin_mark_repaired(events->origins, origin, item.span);
   }
   holt__origin_owe_from(origin, owed_from);
   holt__requests_note_answer(origin->repair, answer);

@@ -54,7 +54,7 @@ static inline bool holt__awaits_repair(struct holt_events *events, struct holt_o
   if (e->event.sequence <= origin->delivered) return false;
   bool may_lack_events = origin->hole_count > 0 || origin->repair != NULL || origin->delivered == 0;
   if (may_lack_events && holt__repair_hold(events, origin, e)) return true;
-  origin->delivered = e->event.sequence;
+  holt__origin_note_delivered(origin, e->event.sequence);
   e->event.late = false; /* It may fill a hole, but no handler has had a later event. */
   return false;
 }

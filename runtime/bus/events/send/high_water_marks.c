@@ -31,7 +31,7 @@ static void add_reachable(struct holt_events_link *el, struct holt_summaries *li
 static bool lacks_last(const struct holt_events_link *el) {
   struct holt_events *events = el->events;
   return (el->passed.count > 0 ||
-          (el->told_changes < events->origins.changes && !events->origins.is_sparse) ||
+          (el->told_changes < holt__origins_changes(events->origins) && !events->gateway.is_sparse) ||
           el->told_sequence < holt__tree_flooded(events)) &&
          holt_link_is_up(el->link);
 }
@@ -46,17 +46,16 @@ static void tell_last(struct holt_events_link *el) {
   if (el->told_sequence < flooded) add_last(el, &list, events->boot, events->overlay->name, flooded);
   bool is_newcomer = !el->backlog.was_down && !el->replay.has_returned && !el->was_elsewhere;
   unsigned left = el->told_changes == 0 && is_newcomer ? NEWCOMER_ORIGINS : UINT_MAX;
-  for (struct holt_list *node = events->origins.changed.prev; node != &events->origins.changed;
-       node = node->prev) {
-    struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, changed);
-    if (origin->change <= el->told_changes || events->origins.is_sparse) break;
+  for (const struct holt_origin *origin = NULL;
+       (origin = holt__origins_changed_before(events->origins, origin)) != NULL;) {
+    if (origin->change <= el->told_changes || events->gateway.is_sparse) break;
     if (left-- == 0) {
       add_reachable(el, &list, origin->change);
       break;
     }
     add_last(el, &list, origin->boot, origin->name, origin->highest);
   }
-  el->told_changes = events->origins.changes;
+  el->told_changes = holt__origins_changes(events->origins);
   el->told_sequence = flooded;
   holt__unsent_write(el, &list, HOLT_WIRE_LAST);
   holt_summaries_free(&list);
@@ -87,7 +86,7 @@ static bool has_news(struct holt_events *events) {
 void holt__tick(void *arg) {
   struct holt_events *events = arg;
   uint64_t now = holt_env_now_ms(events->env);
-  holt__origins_close_holes(&events->origins, now);
+  holt__origins_close_holes(events->origins, now);
   holt__repairs_tick(events);
   holt__registry_flush(events);
   holt__backlog_review(events);
@@ -96,9 +95,9 @@ void holt__tick(void *arg) {
   /* A timer would keep a program alive that has no links, and waits for none. */
   bool has_company = events->overlay->neighbour_count > 0 || events->gateway.match != NULL;
   bool is_crowded =
-      has_company && !holt_overlay_is_closed(events->overlay) && holt__origins_prune(&events->origins, now);
+      has_company && !holt_overlay_is_closed(events->overlay) && holt__origins_prune(events->origins, now);
   bool is_news = !holt_list_is_empty(&events->runs.all) || has_news(events);
   if (is_news && now - events->told_ms >= LAST_MS) tell_last_to_all(events);
-  if (!holt_list_is_empty(&events->origins.holed) || is_news || is_crowded)
-    holt_timer_start(&events->tick, HOLT_TICK_MS);
+  bool has_holes = holt__origins_next_with_holes(events->origins, NULL) != NULL;
+  if (has_holes || is_news || is_crowded) holt_timer_start(&events->tick, HOLT_TICK_MS);
 }

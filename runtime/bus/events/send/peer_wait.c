@@ -95,7 +95,7 @@ static uint64_t resume_ready(struct holt_events *events) {
 
 static void begin_wait(struct holt_events *events) {
   HOLT_MOVE(MOVES, events->restart.state, HOLT_WAIT_RUNNING);
-  events->origins.open_until_ms = UINT64_MAX;
+  holt__origins_open_until(events->origins, UINT64_MAX);
   holt_graph_await(events->graph, true, holt_env_now_ms(events->env));
   HOLT_LIST_EACH(&events->links, node, next) {
     const struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
@@ -114,7 +114,8 @@ static void end_wait(struct holt_events *events) {
   if (are_neighbours_back(events)) holt__log_free(&events->restart.log);
   holt_set_free(&events->restart.returned_ids);
   HOLT_MOVE(MOVES, events->restart.state, HOLT_WAIT_OVER);
-  events->origins.open_until_ms = now_ms + HOLT_HOLE_MS; /* The last peer has yet to send its backlog. */
+  holt__origins_open_until(events->origins,
+                           now_ms + HOLT_HOLE_MS); /* The last peer has yet to send its backlog. */
   /* After a close, origins keep the events of the missing nodes for the next start. */
   if (!holt_overlay_is_closed(events->overlay)) holt_graph_await(events->graph, false, now_ms);
   holt_events_tell_gap(events);
@@ -147,7 +148,7 @@ void holt__restart_review(struct holt_events *events) {
 }
 
 static bool may_begin(const struct holt_events *events) {
-  if (events->restart.state != HOLT_WAIT_NONE || events->origins.is_sparse) return false;
+  if (events->restart.state != HOLT_WAIT_NONE || events->gateway.is_sparse) return false;
   if (events->overlay->era > HOLT_ERA_TREES || holt_overlay_is_closed(events->overlay)) return false;
   return holt_env_now_ms(events->env) < after_start(events, WAIT_MS);
 }
@@ -155,7 +156,8 @@ static bool may_begin(const struct holt_events *events) {
 /* A peer that has forgotten an origin would count its evicted events as lost, even if it has had them. */
 static void expire_evicted(struct holt_events *events) {
   uint64_t age_ms = holt_env_now_ms(events->env) - events->overlay->started_ms;
-  if (!holt__is_awaiting(events) && age_ms > events->origins.forget_ms) holt__log_free(&events->restart.log);
+  if (!holt__is_awaiting(events) && age_ms > holt__origins_forget_ms(events->origins))
+    holt__log_free(&events->restart.log);
 }
 
 static bool succeeds_missing_node(const struct holt_events_link *el) {

@@ -40,7 +40,7 @@ void holt__unsent_tell(struct holt_events_link *el) {
 static bool skip_for_idle(struct holt_events_link *el, const struct holt_wire_range *range) {
   const struct holt_neighbour *neighbour = &el->edge->neighbour;
   if (el->passed.count < IDLE_MAX || !holt_graph_is_idle(el->events->graph, neighbour)) return false;
-  struct holt_origin *origin = holt_map_get(&el->events->origins.by_boot, range->boot);
+  struct holt_origin *origin = holt__origins_find(el->events->origins, range->boot);
   if (origin == NULL || origin->first_ms <= el->backlog.down_ms) return false;
   if (neighbour->audience == NULL) return false;
   if (origin->skipped_from == 0 || range->from < origin->skipped_from) origin->skipped_from = range->from;
@@ -241,7 +241,7 @@ void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary 
   ptrdiff_t at = summary->audience == NULL
                      ? -1
                      : holt_set_find(&summary->audience->ids, holt_graph_self(events->graph)->id);
-  if (at >= 0) origin->knows_us = true;
+  if (at >= 0) holt__origin_note_audience(origin);
   if (summary->is_withheld) {
     report.kind = HOLT_REPORT_WITHHELD;
     report.lost_max = 0;
@@ -254,7 +254,7 @@ void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary 
     report.is_overlooked = true;
   } else if (at >= 0 && range->from > origin->highest &&
              holt_graph_is_within(events->graph, &from->edge->neighbour, summary->audience)) {
-    holt__origin_advance(&events->origins, origin, range->from, range->to, holt_env_now_ms(events->env));
+    holt__origin_advance(events->origins, origin, range->from, range->to, holt_env_now_ms(events->env));
     struct holt_run *run =
         holt__unsent_begin(events, range->boot, holt_buf_text(range->origin), range->from, range->to);
     holt__unsent_except(run, from, range->from);
@@ -264,6 +264,6 @@ void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary 
     report.lost_max = 0;
     report.is_overlooked = at < 0 && holt__has_listened(events);
   }
-  holt__origin_report(&events->origins, origin, &report, holt_env_now_ms(events->env), pass_on,
+  holt__origin_report(events->origins, origin, &report, holt_env_now_ms(events->env), pass_on,
                       &(struct passing){from, summary});
 }

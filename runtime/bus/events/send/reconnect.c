@@ -84,8 +84,9 @@ static void put_while_room(struct holt_events_link *el, const struct holt_summar
 static void make_skipped(struct holt_events_link *el,
                          void (*each)(struct holt_events_link *el, const struct holt_summary *summary)) {
   if (el->backlog.skipped_for == NULL) return;
-  HOLT_LIST_EACH(&el->events->origins.used, node, next) {
-    const struct holt_origin *origin = HOLT_CONTAINER(node, struct holt_origin, node);
+  const struct holt_origins *origins = el->events->origins;
+  for (const struct holt_origin *origin = NULL;
+       (origin = holt__origins_used_after(origins, origin)) != NULL;) {
     if (origin->skipped_from == 0 || origin->first_ms <= el->backlog.down_ms) continue;
     struct holt_summary summary = {.audience = el->backlog.skipped_for};
     summary.range = holt_range_of(origin->boot, holt_buf_text(origin->name), origin->skipped_from);

@@ -65,12 +65,12 @@ static bool leaves_blind(const struct holt_events *events) {
  * that the handlers are done with. */
 static void write_entries(struct holt_events *events, struct holt_writer *body) {
   struct holt_map entries = {0};
-  size_t count = holt_min(events->origins.by_boot.count, ENTRIES_MAX);
+  size_t count = holt_min(holt__origins_count(events->origins), ENTRIES_MAX);
   write_census(body, &events->census);
   if (leaves_blind(events)) write_count(body, HOLT_BLIND_PATTERN, 0);
   uint8_t *entry = holt_writer_grow(body, count * ENTRY_BYTES);
-  for (struct holt_list *at = events->origins.used.prev; count-- > 0; at = at->prev, entry += ENTRY_BYTES) {
-    const struct holt_origin *origin = HOLT_CONTAINER(at, struct holt_origin, node);
+  for (const struct holt_origin *origin = NULL; count-- > 0; entry += ENTRY_BYTES) {
+    origin = holt_events_next_origin(events, origin);
     uint64_t arrived = holt__origin_settled(origin);
     holt_put_u64(entry, origin->boot);
     holt_put_u64(entry + 8, arrived > origin->arrived_before ? arrived : origin->arrived_before);
@@ -84,7 +84,7 @@ static void write_entries(struct holt_events *events, struct holt_writer *body) 
 void holt__checkpoint_leave(struct holt_events *events) {
   struct holt_writer body = {0};
   bool has_census = events->census.counts.count > 0 || events->census.has_heard;
-  bool has_news = events->was_heard && (events->origins.by_boot.count > 0 || has_census);
+  bool has_news = events->was_heard && (holt__origins_count(events->origins) > 0 || has_census);
   bool has_mark = events->former.was_blind || events->former.has_left_mark;
   if (!holt__leaves_checkpoints(events)) return;
   if (!has_news && !leaves_blind(events) && !has_mark) return; /* A mark has to be replaced. */
@@ -113,8 +113,7 @@ void holt_events_save_checkpoint(struct holt_events *events, struct holt_writer 
   uint64_t boot;
   void *value;
   if (!events->saves_checkpoint || !events->was_heard) return;
-  for (struct holt_list *at = events->origins.used.prev; at != &events->origins.used; at = at->prev) {
-    const struct holt_origin *origin = HOLT_CONTAINER(at, struct holt_origin, node);
+  for (const struct holt_origin *origin = NULL; (origin = holt_events_next_origin(events, origin)) != NULL;) {
     if (handled.count == ENTRIES_MAX) break;
     if (holt_graph_find(events->graph, origin->boot) != NULL) continue; /* Clients are not in the graph. */
     uint64_t *number = holt_alloc(sizeof *number), arrived = holt__origin_settled(origin);
@@ -137,8 +136,7 @@ void holt_events_load_checkpoint(struct holt_events *events, struct holt_buf che
   if (checkpoint.len > 0) events->on_checkpoint_used = used_cb;
   for (struct holt_reader in = holt_reader(checkpoint); holt_reader_left(&in) >= SAVED_ENTRY_BYTES;) {
     struct holt_origin *origin = holt_events_origin(events, holt_read_u64(&in), holt_buf_text(""));
-    origin->arrived_before = origin->handled_before = holt_read_u64(&in);
-    origin->is_saved = true;
+    holt__origin_restore(origin, holt_read_u64(&in));
   }
 }
 
@@ -173,9 +171,7 @@ void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind 
     }
     uint64_t arrived = holt_read_u64(in), handled = holt_read_u64(in);
     if (boot == from->events->boot || !holt_edge_may_speak_of(from->edge, boot)) continue;
-    struct holt_origin *origin = holt_events_origin(from->events, boot, holt_buf_text(""));
-    if (arrived > origin->arrived_before) origin->arrived_before = arrived;
-    if (handled > origin->handled_before) origin->handled_before = handled;
+    holt__origin_inherit(holt_events_origin(from->events, boot, holt_buf_text("")), arrived, handled);
   }
 }
 
@@ -195,7 +191,7 @@ static uint64_t unheard_for_ms(const struct holt_events *events) {
 static void lower_delivered(void *events, const struct holt_edge *from, const struct holt_msg *msg) {
   struct holt_origin *origin = holt_events_find_origin(events, msg->tag[0]);
   (void)from;
-  if (origin != NULL) origin->delivered = holt_min(origin->delivered, msg->tag[1] - 1);
+  if (origin != NULL) holt__origin_note_unhandled(origin, msg->tag[1]);
 }
 
 /* An entry ends at the first hole, but handlers may have had later events. A *floor* is the number up to
@@ -234,7 +230,7 @@ static void write_ungrouped_keys(const struct holt_events *events, struct holt_w
 void holt__checkpoint_write(struct holt_events *events, struct holt_writer *out) {
   write_ungrouped_keys(events, out);
   holt_set_write(out, &holt_graph_self(events->graph)->keys, 8);
-  holt_write_u64(out, events->origins.by_boot.count > ENTRIES_MAX ? 0 : unheard_for_ms(events));
+  holt_write_u64(out, holt__origins_count(events->origins) > ENTRIES_MAX ? 0 : unheard_for_ms(events));
   write_floors(events, out);
   write_entries(events, out);
 }
@@ -244,11 +240,12 @@ static void continue_origins(struct holt_events_link *from, struct holt_buf entr
   holt__checkpoint_hear(from, HOLT_GOSSIP_CHECKPOINT, &in);
   for (size_t at = 0; at + ENTRY_BYTES <= entries.len; at += ENTRY_BYTES) {
     struct holt_origin *origin = holt_events_find_origin(from->events, holt_get_u64(entries.data + at));
-    if (origin != NULL && origin->arrived_before > 0) origin->is_continued = true;
+    if (origin != NULL) holt__origin_continue(origin);
   }
-  for (size_t at = 0; at + FLOOR_BYTES <= floors.len; at += FLOOR_BYTES) {
-    struct holt_origin *origin = holt_events_find_origin(from->events, holt_get_u64(floors.data + at));
-    if (origin != NULL) origin->delivered = holt_max(origin->delivered, holt_get_u64(floors.data + at + 8));
+  for (struct holt_reader floor = holt_reader(floors); holt_reader_left(&floor) >= FLOOR_BYTES;) {
+    struct holt_origin *origin = holt_events_find_origin(from->events, holt_read_u64(&floor));
+    uint64_t delivered = holt_read_u64(&floor);
+    if (origin != NULL) holt__origin_note_delivered(origin, delivered);
   }
 }
 
@@ -261,7 +258,7 @@ void holt__checkpoint_continue(struct holt_events_link *from, struct holt_buf ch
   struct holt_buf floors = holt_read_sized(&in);
   if (!in.failed) {
     events->life.is_continued = true;
-    events->life.was_continued_late = events->origins.has_had_neighbour;
+    events->life.was_continued_late = holt__origins_have_had_neighbour(events->origins);
     events->life.continued_ms = holt_env_now_ms(events->env);
     events->life.absence_ms = age_ms + unheard_ms;
     continue_origins(from, holt_read_bytes(&in, holt_reader_left(&in)), floors);

@@ -309,7 +309,7 @@ static void on_timer(void *arg) {
 
 void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, size_t bytes_max) {
   if (events->start != NULL) return;
-  if (events->origins.is_sparse) return; /* nothing is kept for the next start of a client */
+  if (events->gateway.is_sparse) return; /* nothing is kept for the next start of a client */
   struct holt_start *start = events->start = holt_alloc(sizeof *start);
   start->bytes_max = bytes_max;
   start->has_top_level = true;

@@ -11,7 +11,7 @@
 
 void holt_events_note_restart(struct holt_events *events) {
   events->former.exists = true;
-  events->origins.is_forgotten = true;
+  holt__origins_set_forgotten(events->origins, true);
 }
 
 bool holt__former_is_unknown(const struct holt_events *events) {
@@ -23,7 +23,7 @@ void holt__former_review(struct holt_events *events) {
   if (!events->former.exists || events->former.is_told) return;
   enum holt_restart restart = holt_graph_compare_boots(events->graph, holt_graph_self(events->graph));
   events->former.is_told = restart != HOLT_RESTART_UNKNOWN;
-  events->origins.is_forgotten = !events->former.is_told;
+  holt__origins_set_forgotten(events->origins, !events->former.is_told);
 }
 
 /* The neighbour replaces its checkpoint by one that has nothing but the mark, or nothing at all. */

@@ -184,7 +184,7 @@ static bool grow(struct holt_events *events, struct holt_graft *graft, struct ho
   if ((graft->bits & bit) != 0) return false;
   graft->bits |= bit;
   if (order.rest.len == 0 && bit == 0) {
-    holt__origins_expect(&events->origins, graft->tree.boot, holt_env_now_ms(events->env));
+    holt__origins_expect(events->origins, graft->tree.boot, holt_env_now_ms(events->env));
     return true;
   }
   if (order.rest.len == 0) {
@@ -272,7 +272,7 @@ static HOLT_NOINLINE void miss_earlier(struct holt_events *events, const struct 
   uint64_t flooded = graft->tree.first - 1;
   if (!graft->parent->can_repair || vertex == NULL || !holt_graph_can_repair(vertex)) return;
   if (holt_origin_latest(origin) < flooded)
-    holt__origin_advance(&events->origins, origin, flooded + 1, flooded, holt_env_now_ms(events->env));
+    holt__origin_advance(events->origins, origin, flooded + 1, flooded, holt_env_now_ms(events->env));
 }
 
 /* Returns the origin. NULL: flooding has come this far, so the tree has ended. */
@@ -284,7 +284,7 @@ static struct holt_origin *take(struct holt_events *events, struct holt_graft *g
     miss_earlier(events, graft, origin);
   }
   struct holt_span span = {graft->from, wire->sequence};
-  if (!holt__origin_take(&events->origins, origin, graft->tree.first - 1, span, holt_env_now_ms(events->env)))
+  if (!holt__origin_take(events->origins, origin, graft->tree.first - 1, span, holt_env_now_ms(events->env)))
     return NULL;
   graft->received = wire->sequence;
   confirm_soon(events, graft);

@@ -125,64 +125,64 @@ static void add_lost(void *arg, const struct holt_origin *origin, struct holt_sp
 }
 
 struct seen_test {
-  struct holt_origins origins;
+  struct holt_origins *origins;
   struct holt_origin *one;
 };
 
 static int setup_origins(void **state) {
   static struct seen_test t;
   lost = 0;
-  holt__origins_init(&t.origins, 1000000, add_lost, NULL);
-  t.one = holt__origins_get(&t.origins, 42, holt_buf_text("n1"), 0);
+  t.origins = holt__origins_new(1000000, add_lost, NULL, NULL);
+  t.one = holt__origins_get(t.origins, 42, holt_buf_text("n1"), 0);
   t.one->carriers = 1;
   *state = &t;
   return 0;
 }
 
 static int teardown_origins(void **state) {
-  holt__origins_free(&((struct seen_test *)*state)->origins);
+  holt__origins_free(((struct seen_test *)*state)->origins);
   return 0;
 }
 
 static void an_event_is_new_once(void **state) {
   struct seen_test *t = *state;
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 1, 0), HOLT_SEEN_NEW);
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 1, 0), HOLT_SEEN_DUPLICATE);
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 4, 0), HOLT_SEEN_NEW);
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 3, 0), HOLT_SEEN_LATE);
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 3, 0), HOLT_SEEN_DUPLICATE);
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 2, 0), HOLT_SEEN_LATE);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 1, 0), HOLT_SEEN_NEW);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 1, 0), HOLT_SEEN_DUPLICATE);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 4, 0), HOLT_SEEN_NEW);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 3, 0), HOLT_SEEN_LATE);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 3, 0), HOLT_SEEN_DUPLICATE);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 2, 0), HOLT_SEEN_LATE);
   assert_int_equal(t->one->hole_count, 0);
 }
 
 static void a_hole_closes_after_five_seconds_and_is_told(void **state) {
   struct seen_test *t = *state;
-  holt__origin_see(&t->origins, t->one, 1, 0);
-  holt__origin_see(&t->origins, t->one, 5, 1000);
-  holt__origins_close_holes(&t->origins, 5999);
+  holt__origin_see(t->origins, t->one, 1, 0);
+  holt__origin_see(t->origins, t->one, 5, 1000);
+  holt__origins_close_holes(t->origins, 5999);
   assert_int_equal(lost, 0);
-  holt__origins_close_holes(&t->origins, 6000);
+  holt__origins_close_holes(t->origins, 6000);
   assert_int_equal(lost, 3);
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 3, 6001),
+  assert_int_equal(holt__origin_see(t->origins, t->one, 3, 6001),
                    HOLT_SEEN_DUPLICATE); /* never handled later */
 }
 
 static void numbers_before_the_first_one_seen_close_in_silence(void **state) {
   struct seen_test *t = *state;
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 100, 0), HOLT_SEEN_NEW);
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 50, 10), HOLT_SEEN_LATE);
-  holt__origins_close_holes(&t->origins, 10000);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 100, 0), HOLT_SEEN_NEW);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 50, 10), HOLT_SEEN_LATE);
+  holt__origins_close_holes(t->origins, 10000);
   assert_int_equal(lost, 0);
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 51, 10001), HOLT_SEEN_DUPLICATE);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 51, 10001), HOLT_SEEN_DUPLICATE);
 }
 
 static void too_many_holes_close_the_oldest_early(void **state) {
   struct seen_test *t = *state;
-  holt__origin_see(&t->origins, t->one, 1, 0);
-  for (uint64_t i = 1; i <= HOLT_HOLES_MAX + 10; i++) holt__origin_see(&t->origins, t->one, 1 + 2 * i, i);
+  holt__origin_see(t->origins, t->one, 1, 0);
+  for (uint64_t i = 1; i <= HOLT_HOLES_MAX + 10; i++) holt__origin_see(t->origins, t->one, 1 + 2 * i, i);
   assert_int_equal(t->one->hole_count, HOLT_HOLES_MAX);
   assert_int_equal(lost, 10);
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 2, 9999), HOLT_SEEN_DUPLICATE);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 2, 9999), HOLT_SEEN_DUPLICATE);
 }
 
 static uint64_t told_from, told_to, told;
@@ -202,25 +202,25 @@ static void report_dropped(struct holt_origins *origins, struct holt_origin *ori
 static void what_was_dropped_is_given_up_only_where_it_is_missing(void **state) {
   struct seen_test *t = *state;
   told = 0;
-  for (uint64_t i = 1; i <= 5; i++) holt__origin_see(&t->origins, t->one, i, 0);
-  report_dropped(&t->origins, t->one, 4, 8, 0, 1);
+  for (uint64_t i = 1; i <= 5; i++) holt__origin_see(t->origins, t->one, i, 0);
+  report_dropped(t->origins, t->one, 4, 8, 0, 1);
   assert_int_equal(told, 1);
   assert_int_equal(told_from, 6);
   assert_int_equal(told_to, 8);
   assert_int_equal(lost, 3);
-  report_dropped(&t->origins, t->one, 4, 8, 0, 1); /* heard a second time */
+  report_dropped(t->origins, t->one, 4, 8, 0, 1); /* heard a second time */
   assert_int_equal(lost, 3);
   assert_int_equal(told, 1);
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 9, 0), HOLT_SEEN_NEW);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 9, 0), HOLT_SEEN_NEW);
 }
 
 static void with_several_ways_a_dropped_event_may_still_come(void **state) {
   struct seen_test *t = *state;
-  holt__origin_see(&t->origins, t->one, 1, 0);
+  holt__origin_see(t->origins, t->one, 1, 0);
   t->one->carriers = 3;
-  report_dropped(&t->origins, t->one, 2, 9, 0, 1);
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 4, 100), HOLT_SEEN_LATE);
-  holt__origins_close_holes(&t->origins, 5000);
+  report_dropped(t->origins, t->one, 2, 9, 0, 1);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 4, 100), HOLT_SEEN_LATE);
+  holt__origins_close_holes(t->origins, 5000);
   assert_int_equal(lost, 7);
 }
 
@@ -228,32 +228,32 @@ static void a_hole_closes_once_every_link_that_carries_the_origin_has_said_so(vo
   struct seen_test *t = *state;
   t->one->carriers = 3;
   told = 0;
-  holt__origin_see(&t->origins, t->one, 1, 0);
-  report_dropped(&t->origins, t->one, 2, 9, 0, 1);
+  holt__origin_see(t->origins, t->one, 1, 0);
+  report_dropped(t->origins, t->one, 2, 9, 0, 1);
   assert_int_equal(lost, 0);
-  report_dropped(&t->origins, t->one, 4, 6, 0, 2);
+  report_dropped(t->origins, t->one, 4, 6, 0, 2);
   assert_int_equal(lost, 3);
   assert_int_equal(told, 1); /* the second word need not be passed on */
-  holt__origins_forget_slot(&t->origins, 2, 0);
-  report_dropped(&t->origins, t->one, 2, 9, 0, 1);
+  holt__origins_forget_slot(t->origins, 2, 0);
+  report_dropped(t->origins, t->one, 2, 9, 0, 1);
   assert_int_equal(lost, 8);
 }
 
 static void a_last_number_shows_that_the_end_is_missing(void **state) {
   struct seen_test *t = *state;
-  holt__origin_see(&t->origins, t->one, 1, 0);
-  holt__origin_advance(&t->origins, t->one, 5, 4, 0);
-  holt__origin_advance(&t->origins, t->one, 3, 2, 0); /* an old word changes nothing */
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 4, 100), HOLT_SEEN_LATE);
-  holt__origins_close_holes(&t->origins, 5000);
+  holt__origin_see(t->origins, t->one, 1, 0);
+  holt__origin_advance(t->origins, t->one, 5, 4, 0);
+  holt__origin_advance(t->origins, t->one, 3, 2, 0); /* an old word changes nothing */
+  assert_int_equal(holt__origin_see(t->origins, t->one, 4, 100), HOLT_SEEN_LATE);
+  holt__origins_close_holes(t->origins, 5000);
   assert_int_equal(lost, 2);
 }
 
 static void the_last_number_of_an_unknown_origin_is_no_loss(void **state) {
   struct seen_test *t = *state;
-  holt__origin_advance(&t->origins, t->one, 5, 4, 0);
-  assert_int_equal(holt__origin_see(&t->origins, t->one, 5, 0), HOLT_SEEN_NEW);
-  holt__origins_close_holes(&t->origins, 5000);
+  holt__origin_advance(t->origins, t->one, 5, 4, 0);
+  assert_int_equal(holt__origin_see(t->origins, t->one, 5, 0), HOLT_SEEN_NEW);
+  holt__origins_close_holes(t->origins, 5000);
   assert_int_equal(lost, 0);
 }
 
@@ -264,25 +264,25 @@ static void handled_and_lost_are_all_whatever_the_order(void **state) {
   uint64_t handled = 0, now = 0;
   uint64_t last = 1;
   t->one->carriers = 3;
-  holt__origin_see(&t->origins, t->one, 1, 0);
+  holt__origin_see(t->origins, t->one, 1, 0);
   handled++;
   for (int i = 0; i < 20000; i++) {
     uint64_t number = 1 + holt_rand_below(&rand, last + 20);
     now += holt_rand_below(&rand, 20);
     if (holt_rand_below(&rand, 10) == 0) {
       uint64_t to = number + holt_rand_below(&rand, 30);
-      report_dropped(&t->origins, t->one, number, to, now, 1 + holt_rand_below(&rand, 3));
+      report_dropped(t->origins, t->one, number, to, now, 1 + holt_rand_below(&rand, 3));
       if (to > last) last = to;
-    } else if (holt__origin_see(&t->origins, t->one, number, now) != HOLT_SEEN_DUPLICATE) {
+    } else if (holt__origin_see(t->origins, t->one, number, now) != HOLT_SEEN_DUPLICATE) {
       handled++;
     }
     if (number > last) last = number;
-    if (i % 50 == 0) holt__origins_close_holes(&t->origins, now);
+    if (i % 50 == 0) holt__origins_close_holes(t->origins, now);
   }
-  holt__origins_close_holes(&t->origins, now + HOLT_HOLE_MS);
+  holt__origins_close_holes(t->origins, now + HOLT_HOLE_MS);
   assert_int_equal(t->one->highest, last);
   assert_int_equal(handled + lost, last);
-  assert_true(holt_list_is_empty(&t->origins.holed));
+  assert_null(holt__origins_next_with_holes(t->origins, NULL));
 }
 
 /* --- Lanes ---------------------------------------------------------------------------------------- */

@@ -86,7 +86,7 @@ static void short_lived_clients_cause_no_gossip_and_leave_nothing(void **state) 
   assert_int_equal(holt_graph_changes(buses[1]->graph, HOLT_LSA_INTEREST), changes);
   holt_sim_run(room, 60000);
   for (size_t i = 0; i < 2; i++) {
-    assert_int_equal(buses[i]->origins.by_boot.count, HOLT_ORIGINS_KEPT);
+    assert_int_equal(holt__origins_count(buses[i]->origins), HOLT_ORIGINS_KEPT);
     assert_int_equal(buses[i]->tap_count, 0);
     assert_true(holt_list_is_empty(&holt_node_broker(i == 0 ? near : far)->clients));
   }
