@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "bus/events/events_impl.h"
 #include "bus/events/repair/repair.h"
+#include "bus/events/send/send.h"
 #include "net/link/role.h"
 
 /* --- Edges ------------------------------------------------------------------------------------------- */
@@ -13,45 +14,22 @@ static void add_link(struct holt_events *events, struct holt_events_link *el, st
   el->edge = edge;
   el->link = edge->link;
   el->made_ms = holt_env_now_ms(events->env);
-  el->replay.offered_from = holt_events_logged(events).end;
   el->slot = ~events->slots & (events->slots + 1); /* the lowest bit that is free */
   if (el->slot == 0 || !edge->is_neighbour) el->slot = HOLT_SLOT_SHARED;
   events->slots |= el->slot & ~HOLT_SLOT_SHARED;
   holt_list_init(&el->node);
-  holt_list_init(&el->blocked);
-  holt__gate_init(&el->gate);
+  el->send = (struct holt_send_link *)(el + 1);
+  holt__send_link_init(el);
   if (edge->is_neighbour) holt_list_push(&events->links, &el->node);
 }
 
 static void remove_link(struct holt_events_link *el) {
   struct holt_events *events = el->events;
-  HOLT_ASSERT(holt_list_is_empty(&el->blocked));
-  holt__gate_close(events, &el->gate);
-  holt__backlog_link_gone(el);
+  holt__send_link_close(el);
   holt__origins_forget_slot(events->origins, el->slot, el->made_ms);
   events->slots &= ~el->slot;
   holt_list_remove(&el->node);
-  holt_summaries_free(&el->drops);
-  holt_summaries_free(&el->passed);
-  holt_summaries_free(&el->withheld);
   holt_writer_free(&el->checkpoint);
-}
-
-static bool is_withheld(void *arg, const struct holt_msg *msg) {
-  struct holt_events_link *el = arg;
-  struct holt_wire_event event;
-  if (msg->type != HOLT_WIRE_EVENT ||
-      holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0 ||
-      holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)event.subject.data, event.subject.len))
-    return false;
-  holt__unsent_withhold(el, holt_range_of(event.boot, event.origin, event.sequence));
-  return true;
-}
-
-/* The events in the buffer have waited for an address, before it was known who is there. */
-void holt_events_merged(struct holt_edge *edge) {
-  if (!holt_link_may_all(edge->link, HOLT_MAY_HEAR))
-    holt_link_withhold(edge->link, is_withheld, holt__link_at(edge));
 }
 
 static void on_neighbour_up(struct holt_events_link *el) {
@@ -65,7 +43,7 @@ static void on_neighbour_up(struct holt_events_link *el) {
   el->joins_members = holt_link_joins_members(el->link);
   holt__backlog_link_up(el);
   holt_events_merged(el->edge);
-  holt__last_link_up(el);
+  holt__last_link_up(el, holt__tree_flooded(el->events));
   holt__start_ticking(el->events);
 }
 
@@ -93,7 +71,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     holt__restart_greet(el);
     if (!edge->is_neighbour) break;
     holt__tree_end(events);
-    if (!holt_link_is_resumed(el->link)) el->told_changes = el->told_sequence = 0;
+    if (!holt_link_is_resumed(el->link)) holt__last_reset(el);
     holt__checkpoint_greet(el);
     holt__registry_greet(el);
     break;
@@ -170,61 +148,21 @@ static void on_dropped(void *arg, struct holt_edge *edge, struct holt_msg *msg, 
   if (edge->is_neighbour) holt__unsent_dropped(el, msg);
   if (edge->is_neighbour) holt__orphans_give_up(el, msg);
   if (msg->type == HOLT_WIRE_LAST) { /* tell it all again */
-    el->told_changes = el->told_sequence = 0;
+    holt__last_reset(el);
     holt__start_ticking(events);
   }
 }
 
-struct holt_summaries *holt_events_drops(struct holt_edge *edge) {
-  return &holt__link_at(edge)->drops;
-}
-
-bool holt_events_notice(struct holt_edge *edge, size_t len_max, struct holt_writer *out) {
-  struct holt_events_link *el = holt__link_at(edge);
-  holt_summaries_write(&el->drops, len_max, out);
-  if (el->backlog.has_drops) holt_summaries_flag_backlog(out->data, out->len);
-  if (el->drops.count == 0) el->backlog.has_drops = false;
-  return el->drops.count > 0;
-}
-
-/* A choked link has taken something: as much of what waits for it may be acknowledged. */
-void holt_events_credit(struct holt_edge *edge, uint64_t bytes) {
-  struct holt_events_link *el = holt__link_at(edge);
-  while (bytes > 0 && !holt_list_is_empty(&el->blocked)) {
-    struct holt_delivery *e = HOLT_CONTAINER(holt_list_shift(&el->blocked), struct holt_delivery, blocked);
-    bytes -= e->msg->len < bytes ? e->msg->len : bytes;
-    holt_event_done(&e->event);
-  }
-}
-
-/* The links whose events wait for this one must not take this node for stalled. */
 void holt_events_progress(struct holt_edge *edge, unsigned hops) {
   struct holt_events_link *el = holt__link_at(edge);
   if (hops == 0) holt__tree_progress(el);
-  HOLT_LIST_EACH(&el->blocked, node, next) {
-    const struct holt_edge *from = HOLT_CONTAINER(node, struct holt_delivery, blocked)->from;
-    if (from != NULL && from->link != NULL) holt_link_relay_progress(from->link, hops);
-  }
-}
-
-void holt_events_room(struct holt_events *events) {
-  HOLT_LIST_EACH(&events->overlay->edges, node, next) {
-    struct holt_events_link *el = holt__link_at(HOLT_CONTAINER(node, struct holt_edge, node));
-    if (!holt_link_is_choked(el->link, HOLT_LANE_BUS) || holt_link_is_stalled(el->link, HOLT_LANE_BUS))
-      holt_events_credit(el->edge, UINT64_MAX);
-  }
-  holt__gates_open_all(events);
+  holt__send_progress(el, hops);
 }
 
 /* --- Life -------------------------------------------------------------------------------------------- */
 
 struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct holt_events_ops *ops,
                                     void *arg) {
-  static const struct holt_layer_ops layer = {.edge_bytes = sizeof(struct holt_events_link),
-                                              .on_edge = on_edge,
-                                              .on_change = on_change,
-                                              .on_gossip = on_gossip,
-                                              .on_dropped = on_dropped};
   struct holt_events *events = holt_alloc(sizeof *events);
   *events = (struct holt_events){.overlay = overlay,
                                  .env = overlay->env,
@@ -241,19 +179,23 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
   holt_list_init(&events->links);
   holt_list_init(&events->deliveries);
   holt_list_init(&events->spares);
-  holt_list_init(&events->missed);
-  holt_list_init(&events->runs.all);
   holt_list_init(&events->registry.records);
   holt_post_init(&events->no_peer, holt__tell_no_peer, events);
   holt__gates_init(events);
   holt__echoes_init(events);
   holt__flush_init(events);
   holt__tree_init(events);
-  holt__restart_init(events);
+  holt__send_init(events);
   holt__repairs_init(events);
   holt_timer_init(&events->tick, events->env, holt__tick, events);
   holt_timer_init(&events->unreported.timer, events->env, holt__unreported_warn, events);
-  holt_overlay_attach(overlay, HOLT_LAYER_EVENTS, &layer, events);
+  events->layer =
+      (struct holt_layer_ops){.edge_bytes = sizeof(struct holt_events_link) + holt__send_link_bytes(),
+                              .on_edge = on_edge,
+                              .on_change = on_change,
+                              .on_gossip = on_gossip,
+                              .on_dropped = on_dropped};
+  holt_overlay_attach(overlay, HOLT_LAYER_EVENTS, &events->layer, events);
   return events;
 }
 
@@ -300,13 +242,12 @@ void holt_events_free(struct holt_events *events) {
   holt__flush_close(events);
   holt_events_roll_ended(events, UINT64_MAX); /* This frees the waves that wait for a roll call. */
   holt__start_free(events);
-  holt__restart_free(events);
+  holt__send_free(events);
   holt__repairs_free(events);
   holt__registry_free(&events->registry);
   holt_set_free(&events->life.former_keys);
   holt__census_free(events);
   holt__deliveries_free(events);
-  holt__backlog_free(events);
   holt__subs_free(&events->subs);
   holt__origins_free(events->origins);
   holt_timer_stop(&events->tick);
@@ -316,7 +257,6 @@ void holt_events_free(struct holt_events *events) {
   holt_post_cancel(&events->gates.wake);
   holt_post_cancel(&events->no_peer);
   holt_map_free(&events->trees.grafts);
-  holt_writer_free(&events->scratch);
   free(events->slow);
   free(events);
 }

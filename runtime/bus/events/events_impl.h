@@ -34,7 +34,6 @@
 #include "bus/events/core/wait_queue.h"
 #include "bus/events/events.h"
 #include "bus/events/origins/origins.h"
-#include "bus/events/send/replay_log.h"
 #include "bus/events/tree/tree.h"
 #include "bus/graph/bug.h"
 
@@ -58,73 +57,12 @@ struct holt_subs {
   struct holt_match latest;
 };
 
-/* The last outage of one link. */
-struct holt_backlog {
-  bool was_down;
-  bool has_drops;                /* some from before the link came up are not told yet */
-  uint64_t down_ms, down_change; /* when it began, and the changes of interest then */
-  struct holt_set widened;       /* ids of the nodes that subscribed during it */
-  struct holt_audience
-      *skipped_for; /* of the summaries that were not kept (send/pending_summaries.c); NULL: all were */
-};
-
-/* Consecutive events of one origin that went through this node. */
-struct holt_run {
-  struct holt_list node;
-  struct holt_wire_range range;
-  uint64_t accounted[]; /* by the index of a link: the last number sent to it, or in a summary for it */
-};
-
-struct holt_runs {
-  struct holt_map by_boot;
-  struct holt_list all;
-  struct holt_run *latest;
-};
-
 struct holt_flushes {
   struct holt_list waves;
   size_t wave_count;
   struct holt_wave *own;
   struct holt_list waiting, riding; /* callers: for the next own wave, and of the present one */
   struct holt_timer begin;
-};
-
-struct holt_log_entry {
-  struct holt_msg *msg;   /* an EVENT, or a DROPPED with one summary */
-  struct holt_msg *plain; /* see holt_events_logged_plain; NULL: it has not been needed */
-  uint64_t logged_ms;
-  bool was_heard_here; /* The subscriptions of this node got the event, or it waited for them. */
-  bool is_owed;        /* see holt_events_owe */
-  bool is_contested;   /* see holt_events_contest */
-};
-
-/* See send/replay_log.c. */
-struct holt_restart_log {
-  struct holt_log_entry *entries; /* It grows up to its bound, and is a ring from then on. */
-  size_t cap;
-  struct holt_log_span span;
-  uint64_t current; /* The position of the event that is being handed out. */
-  uint64_t bytes;
-  struct holt_map evicted; /* boot of an origin -> struct holt_wire_range */
-};
-
-/*  NONE ──a peer returns──> RUNNING ──all are back, the time is up, or the node closes──> OVER */
-enum holt_wait_state { HOLT_WAIT_NONE, HOLT_WAIT_RUNNING, HOLT_WAIT_OVER };
-
-/* See send/peer_wait.c. */
-struct holt_restart_wait {
-  enum holt_wait_state state;
-  struct holt_restart_log log;
-  struct holt_set returned_ids; /* of the neighbours that need the log no more */
-  struct holt_timer timer;      /* It runs during the wait, and while a link is paused. */
-};
-
-/* What one link has had of the restart log. */
-struct holt_replay {
-  bool has_returned;
-  bool has_restarted;    /* It has returned as a new boot. */
-  bool is_due;           /* The link is paused whenever it is up, until it gets the log. */
-  uint64_t offered_from; /* It has had its part of the entries from this position on. */
 };
 
 /* See startup/checkpoint_store.c. */
@@ -182,20 +120,11 @@ struct holt_events_link {
   uint64_t
       kept_before_ms; /* a starting node keeps the events from before this time (startup/pending_events.c) */
   uint64_t slot;      /* its bit in holt_origin.carriers */
-  uint64_t told_changes;          /* last numbers were told up to this change … */
-  uint64_t told_sequence;         /* … and of our own events up to this one */
-  struct holt_list blocked;       /* events that wait for its credit to be acknowledged */
-  struct holt_gate gate;          /* emitters that wait for it */
-  struct holt_summaries drops;    /* of what left its buffer: sent in that place */
-  struct holt_summaries passed;   /* of what never entered it: sent behind it */
-  struct holt_summaries withheld; /* of what the rules of the remote's certificate keep from it */
-  struct holt_backlog backlog;
-  struct holt_replay replay;
+  struct holt_send_link *send;
   struct holt_writer checkpoint; /* of the remote's last close */
   struct holt_registry_cursor records;
   struct holt_quota repair_requests;
   bool can_repair;          /* The remote knows records and repairs. */
-  bool is_redundant;        /* It is down, and this node has moved to a hub that is linked with its remote. */
   bool was_elsewhere;       /* The remote or its former start was in the graph before this session. */
   bool joins_members;       /* both ends of its last connection were members */
   bool was_absent_at_close; /* it was down when this node began to close */
@@ -293,8 +222,6 @@ struct holt_events {
   unsigned spare_count;
   struct holt_gates gates;
   struct holt_timer tick;
-  uint64_t told_ms; /* when last numbers were told */
-  struct holt_runs runs;
   struct holt_flushes flushes;
   struct holt_trees trees;
   struct {
@@ -304,18 +231,15 @@ struct holt_events {
     uint64_t departures;
     bool has_left; /* a subscription with a group has ended */
   } groups;
-  struct holt_list missed; /* see send/reconnect.c */
-  size_t missed_count, missed_ranges;
   struct holt_unreported unreported;
   struct holt_log_limit unheard_warning; /* see holt_events_warn_of_unheard */
-  struct holt_writer scratch;
-  struct holt_wire_range gap; /* the origin of lost events that are not reported yet … */
-  uint64_t gap_count;         /* … and how many */
-  struct holt_post no_peer;   /* reports events without a peer … */
-  uint64_t no_peer_untold;    /* … and how many there are */
-  size_t own_backlog;         /* see holt_events_own_backlog */
-  struct holt_slow *slow;     /* see core/gaps.c; NULL: no receiver ever was */
-  struct holt_trace *trace;   /* NULL: steps are not kept */
+  struct holt_wire_range gap;            /* the origin of lost events that are not reported yet … */
+  uint64_t gap_count;                    /* … and how many */
+  struct holt_post no_peer;              /* reports events without a peer … */
+  uint64_t no_peer_untold;               /* … and how many there are */
+  size_t own_backlog;                    /* see holt_events_own_backlog */
+  struct holt_slow *slow;                /* see core/gaps.c; NULL: no receiver ever was */
+  struct holt_trace *trace;              /* NULL: steps are not kept */
   struct holt_events_stats stats;
   void (*on_checkpoint_used)(void *arg);
   void *checkpoint_arg;
@@ -323,7 +247,8 @@ struct holt_events {
   struct holt_census census;
   struct holt_former former;
   struct holt_stranded stranded;
-  struct holt_restart_wait restart;
+  struct holt_send_state *send;
+  struct holt_layer_ops layer;
   struct holt_lifeline life;
   struct holt_registry registry;
   struct holt_repairs *repairs;
@@ -339,10 +264,6 @@ static inline struct holt_events_link *holt__link_of(const struct holt_neighbour
 
 static inline bool holt__has_listened(const struct holt_events *events) {
   return events->was_heard || (events->start != NULL && holt_graph_has_former_interest(events->graph));
-}
-
-static inline bool holt__is_awaiting(const struct holt_events *events) {
-  return events->restart.state == HOLT_WAIT_RUNNING;
 }
 
 static inline bool holt__can_repair(const struct holt_events *events) {
@@ -374,46 +295,6 @@ void holt__slow_note(struct holt_events *events, const char *name, uint64_t lag_
 void holt__trace(struct holt_events *events, enum holt_step_kind kind, const struct holt_wire_event *event);
 void holt__trace_link(struct holt_events *events, enum holt_step_kind kind, uint64_t boot, uint64_t sequence,
                       const struct holt_link *link);
-
-/* --- restart_log.c ----------------------------------------------------------------------------------- */
-
-/* These two need holt__is_awaiting. `msg` is retained, and `summary` is copied. */
-void holt__log_append(struct holt_events *events, struct holt_msg *msg, bool was_heard_here);
-void holt__log_append_summary(struct holt_events *events, const struct holt_summary *summary);
-/* The position must be in the log. Returned: valid until the next entry is appended. */
-struct holt_log_entry *holt__log_entry(const struct holt_restart_log *log, uint64_t position);
-/* The event at a position is handed out only now. Returns it as holt_events_logged_at does. */
-struct holt_msg *holt__log_revisit(struct holt_events *events, uint64_t position);
-/* The event at a position, with choices for the groups behind the link. Borrowed until the log changes. */
-struct holt_msg *holt__log_hand_on(struct holt_events_link *to, uint64_t position);
-/* Only the ranges of evicted events remain. Nothing may be appended afterwards. */
-void holt__log_evict_all(struct holt_events *events);
-/* It reports nothing, and may be called again. */
-void holt__log_free(struct holt_restart_log *log);
-
-/* --- unsent.c ---------------------------------------------------------------------------------------- */
-
-/* These numbers count as passed over on each link for which holt__unsent_except is not called. */
-struct holt_run *holt__unsent_begin(struct holt_events *events, uint64_t boot, struct holt_buf origin,
-                                    uint64_t from, uint64_t to);
-void holt__unsent_except(struct holt_run *run, struct holt_events_link *el, uint64_t from);
-/* The link gets the last number of the run in a summary that speaks for its neighbour alone. */
-void holt__unsent_skip(struct holt_run *run, struct holt_events_link *el);
-/* End all runs: what they have passed over becomes summaries. */
-void holt__unsent_settle(struct holt_events *events);
-/* Empty a list into the buffer of the link, as messages of this type. */
-void holt__unsent_write(struct holt_events_link *el, struct holt_summaries *list, enum holt_wire_type type);
-/* That for what was passed over; and for what was withheld, if the link is up. */
-void holt__unsent_tell(struct holt_events_link *el);
-void holt__unsent_tell_withheld(struct holt_events_link *el);
-/* Settle, and tell all links what was passed over. */
-void holt__unsent_tell_all(struct holt_events *events);
-/* The remote may not hear these events: it is told soon that it does not miss them. */
-void holt__unsent_withhold(struct holt_events_link *el, struct holt_wire_range range);
-/* The link gets this summary (copied) before its next event. The branches must be up to date. */
-void holt__unsent_pass_over(struct holt_events_link *el, const struct holt_summary *whole);
-void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *msg);
-void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary *summary);
 
 /* --- echo.c ------------------------------------------------------------------------------------------ */
 
@@ -459,25 +340,9 @@ void holt__report_unclaimed(struct holt_events *events, const struct holt_wire_e
 void holt__report_barred(struct holt_events *events, const struct holt_edge *from,
                          const struct holt_wire_event *wire);
 
-/* --- send.c ------------------------------------------------------------------------------------------ */
-
-/* Behind the summaries of what came before it. */
-void holt__send(struct holt_events_link *el, struct holt_msg *msg);
-/* Send `msg` for the event, which is not acknowledged before the link has credit for it. */
-void holt__pass(struct holt_events_link *el, struct holt_delivery *e, struct holt_msg *msg);
-/* Send an event over the links that want it. `e` is NULL for an own event; with `may_drop`, a stalled link
- * without room does not get that one. */
-void holt__spread(struct holt_events *events, const struct holt_targets *targets,
-                  const struct holt_wire_event *wire, struct holt_msg *msg, struct holt_delivery *e,
-                  bool may_drop);
-/* As holt_graph_need. It also considers the newest subscriptions of other nodes in this process. */
-enum holt_need holt__need(const struct holt_events_link *el, struct holt_buf subject);
-/* Whether an event that has come may concern the gateway; and sending it there. */
 bool holt__is_tapped(const struct holt_events *events, const struct holt_wire_event *wire);
 void holt__send_to_taps(struct holt_events *events, struct holt_delivery *e,
                         const struct holt_wire_event *wire);
-/* As holt_link_room, for an own event. Without `has_turn` it has no room behind emits that wait. */
-int holt__find_room(struct holt_events_link *el, struct holt_buf subject, size_t size, bool has_turn);
 
 /* --- census.c ---------------------------------------------------------------------------------------- */
 
@@ -520,16 +385,6 @@ void holt__start_part(struct holt_events *events);
 void holt__start_each_unclaimed(struct holt_events *events,
                                 void (*each)(void *arg, const struct holt_msg *msg), void *arg);
 void holt__start_free(struct holt_events *events);
-
-/* --- backlog.c --------------------------------------------------------------------------------------- */
-
-void holt__backlog_link_down(struct holt_events_link *el);
-void holt__backlog_link_up(struct holt_events_link *el);
-/* Mark the links that the routes through another hub have made redundant. */
-void holt__backlog_review(struct holt_events *events);
-void holt__backlog_link_gone(struct holt_events_link *el);
-void holt__backlog_hear(struct holt_events_link *from, const struct holt_summary *summary);
-void holt__backlog_free(struct holt_events *events);
 
 /* --- checkpoint.c --------------------------------------------------------------------------------- */
 
@@ -596,26 +451,11 @@ void holt__flush_link_ready(struct holt_events_link *el);
 /* No answer can be expected over this link. */
 void holt__flush_link_lost(struct holt_events_link *el);
 
-/* --- replay.c, restart.c ----------------------------------------------------------------------------- */
-
-/* Send a neighbour its part of the restart log. Its link is up, and has written no event so far. */
-void holt__replay(struct holt_events_link *el);
-
-void holt__restart_init(struct holt_events *events);
-/* The link is up: these two come before and after the graph learns that. */
-void holt__restart_greet(struct holt_events_link *el);
-void holt__restart_link_up(struct holt_events_link *el);
-/* The graph has changed, so a pause or the wait may end. */
-void holt__restart_review(struct holt_events *events);
-void holt__restart_closing(struct holt_events *events);
-/* The links are about to close. */
-void holt__restart_part(struct holt_events *events);
-void holt__restart_free(struct holt_events *events);
-
 /* --- last.c, emit.c ---------------------------------------------------------------------------------- */
 
-/* A node that comes from another hub learns what it lacks, ahead of any new event. */
-void holt__last_link_up(struct holt_events_link *el);
+void holt__receive_summaries(struct holt_events_link *from, const struct holt_link_message *message);
+void holt__receive_expired(struct holt_events *events, struct holt_edge *from,
+                           const struct holt_wire_event *wire);
 void holt__tick(void *events);
 void holt__tell_no_peer(void *events);
 

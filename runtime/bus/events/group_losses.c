@@ -9,6 +9,7 @@
  *
  * A neighbour that has said goodbye has handled its share of the events from before. */
 #include "bus/events/events_impl.h"
+#include "bus/events/send/send.h"
 
 enum { MOVE_MS = 5000 }; /* a member that only hangs for so long still hands its events over */
 
@@ -25,7 +26,7 @@ static void consider(void *arg, void *listener) {
   const struct holt_way *way = &vertex->way[HOLT_VIEW_BRANCHES];
   if (way->first != &q->el->edge->neighbour || holt_graph_route(q->el->events->graph, vertex->boot) != NULL)
     return;
-  if (way->hops == 1 && holt_link_has_parted(q->el->link) && q->msg->born_ms <= q->el->backlog.down_ms)
+  if (way->hops == 1 && holt_link_has_parted(q->el->link) && q->msg->born_ms <= holt__backlog_down_ms(q->el))
     return;
   if (!q->el->joins_members && holt__registry_rules_out(q->el->events, vertex, &q->event)) return;
   for (size_t at = 0; at < q->event.choices.len; at += HOLT_WIRE_CHOICE_BYTES) {
@@ -51,7 +52,7 @@ static bool report(void *arg, const struct holt_msg *msg) {
 
 void holt__orphans_give_up(struct holt_events_link *el, const struct holt_msg *msg) {
   struct inquiry q = {.el = el};
-  if (holt_link_is_up(el->link) || el->is_redundant) return;
+  if (holt_link_is_up(el->link) || holt__is_redundant(el)) return;
   if (msg != NULL)
     report(&q, msg);
   else
@@ -69,7 +70,7 @@ bool holt__orphans_watch(struct holt_events *events) {
   if (!holt_graph_has_groups(events->graph) || holt_overlay_is_closed(events->overlay)) return false;
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
-    if (holt_link_is_up(el->link) || holt_link_has_parted(el->link) || el->is_redundant) continue;
+    if (holt_link_is_up(el->link) || holt_link_has_parted(el->link) || holt__is_redundant(el)) continue;
     const struct holt_vertex *vertex = holt_graph_find(events->graph, el->edge->neighbour.last.boot);
     if (vertex == NULL || !has_pool(vertex)) continue;
     has_any = true;

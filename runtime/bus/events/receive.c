@@ -1,4 +1,4 @@
-/* receive.c - events, summaries and last numbers that arrive.
+/* receive.c - events that arrive.
  *
  * - A new event is put into the buffer of every other link that wants it, and handed to its subscriptions.
  * - An event that was seen before, or is this node's own, is acknowledged and forgotten.
@@ -7,53 +7,7 @@
  * tells. */
 #include "bus/events/events_impl.h"
 #include "bus/events/repair/repair.h"
-
-/* --- Ranges ------------------------------------------------------------------------------------------ */
-
-void holt_events_hear_last(struct holt_events *events, struct holt_origin *origin, uint64_t number) {
-  holt__origin_advance(events->origins, origin, number + 1, number, holt_env_now_ms(events->env));
-  holt__start_ticking(events);
-}
-
-struct hearing {
-  struct holt_events_link *from;
-  enum holt_wire_type type;
-};
-
-/* LAST and WITHHELD are bare ranges, as is DROPPED for an older holt. A LAST may only repeat what the
- * neighbour had from this node, so it does not make the link a carrier of the origin. */
-static void on_range(void *arg, const struct holt_summary *summary) {
-  const struct hearing *h = arg;
-  struct holt_events *events = h->from->events;
-  const struct holt_wire_range *range = &summary->range;
-  if (range->boot == events->boot || !holt_edge_may_speak_of(h->from->edge, range->boot)) return;
-  holt__repairs_note_summary(events, summary);
-  if (events->gateway.on_summary != NULL)
-    events->gateway.on_summary(events->gateway_arg, h->type, summary);
-  else if (h->type == HOLT_WIRE_LAST)
-    holt_events_hear_last(events, holt_events_origin(events, range->boot, holt_buf_text(range->origin)),
-                          range->to);
-  else if (h->type == HOLT_WIRE_WITHHELD)
-    holt__unsent_hear(h->from, &(struct holt_summary){.range = *range, .is_withheld = true});
-  else if (events->overlay->era != HOLT_ERA_ROUTES && h->from->edge->is_neighbour)
-    holt__backlog_hear(h->from, summary);
-  else if (summary->has_drops)
-    holt__unsent_hear(h->from, &(struct holt_summary){.range = *range, .has_drops = true});
-}
-
-/* --- Events ------------------------------------------------------------------------------------------ */
-
-static void on_expired(struct holt_events *events, struct holt_edge *from,
-                       const struct holt_wire_event *wire) {
-  struct holt_summary lost = {.range = holt_range_of(wire->boot, wire->origin, wire->sequence),
-                              .has_drops = true,
-                              .is_backlog = true};
-  events->stats.expired++;
-  if (events->gateway.on_summary != NULL)
-    events->gateway.on_summary(events->gateway_arg, HOLT_WIRE_DROPPED, &lost);
-  else
-    holt__unsent_hear(holt__link_at(from), &lost);
-}
+#include "bus/events/send/send.h"
 
 inline struct holt_origin *holt_events_screen(struct holt_events *events, struct holt_edge *from,
                                               const struct holt_link_message *message,
@@ -71,7 +25,7 @@ inline struct holt_origin *holt_events_screen(struct holt_events *events, struct
     return NULL;
   }
   if (message->age_ms > events->buffer_timeout_ms || wire->hops == UINT8_MAX) {
-    on_expired(events, from, wire);
+    holt__receive_expired(events, from, wire);
     return NULL;
   }
   return holt__origin_over(holt__link_at(from), wire->boot, wire->origin);
@@ -172,10 +126,7 @@ void holt_events_hear(struct holt_events *events, struct holt_edge *from,
   } else if (message->type == HOLT_WIRE_DENIED) {
     holt_link_on_denied(from->link, events->overlay->name, message->body);
   } else {
-    holt_summaries_read(message->body, on_range, &(struct hearing){holt__link_at(from), message->type});
-    if (message->type == HOLT_WIRE_WITHHELD)
-      HOLT_LIST_EACH(&events->links, node, next)
-        holt__unsent_tell_withheld(HOLT_CONTAINER(node, struct holt_events_link, node));
+    holt__receive_summaries(holt__link_at(from), message);
   }
   if (!is_taken) holt_link_consume(from->link, HOLT_LANE_BUS, message->number);
   holt_events_tell_gap(events);

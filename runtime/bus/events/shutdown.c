@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "bus/events/events_impl.h"
+#include "bus/events/send/send.h"
 
 enum { HOPS_MAX = 64 }; /* that a report travels; routes may form a loop for a moment */
 
@@ -42,7 +43,7 @@ static void consider_listener(void *arg, void *listener) {
 static bool has_listener_behind(const struct holt_events_link *el, const struct holt_wire_event *wire) {
   struct listener_search search = {.el = el, .wire = wire};
   if (el->edge->neighbour.last.boot == 0) return false; /* No node has ever answered at this address. */
-  if (el->is_redundant) return false;
+  if (holt__is_redundant(el)) return false;
   if (el->edge->neighbour.state != HOLT_SYNC_SYNCED) return true;
   holt_graph_branches(el->events->graph);
   holt_graph_listeners(el->events->graph, wire->subject, consider_listener, &search);

@@ -136,21 +136,6 @@ void holt_events_subs(struct holt_events *events, uint64_t number,
   for (; at != all; at = at->next) each(arg, HOLT_CONTAINER(at, struct holt_sub, node));
 }
 
-void holt_events_tap(struct holt_events *events, struct holt_subscription *subscription,
-                     const struct holt_trie_item *pattern) {
-  HOLT_ASSERT(events->gateway.match != NULL);
-  events->was_heard = true;
-  events->life.tapped_ms = holt_env_now_ms(events->env);
-  events->tap_count++;
-  holt_graph_subscribe(events->graph, subscription, pattern);
-}
-
-void holt_events_untap(struct holt_events *events, struct holt_subscription *subscription) {
-  HOLT_ASSERT(events->tap_count > 0);
-  events->tap_count--;
-  holt_graph_unsubscribe(events->graph, subscription, holt_env_now_ms(events->env));
-}
-
 /* --- Groups ------------------------------------------------------------------------------------------ */
 
 void holt_events_enrol(struct holt_events *events, struct holt_sub *sub, const char *group) {

@@ -4,6 +4,7 @@
 #include "base/cold.h"
 #include "base/mem.h"
 #include "bus/events/repair/repair_impl.h"
+#include "bus/events/send/send.h"
 #include "net/link/outage.h"
 
 enum {

@@ -19,7 +19,7 @@
 #include "net/link/restart.h"
 
 #include "base/bounds.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/send/send_impl.h"
 #include "net/link/role.h"
 
 enum {
@@ -38,27 +38,25 @@ static uint64_t after_start(const struct holt_events *events, uint64_t wait_ms) 
 /* --- Neighbours -------------------------------------------------------------------------------------- */
 
 static void note_returned(const struct holt_events_link *el) {
-  struct holt_set *ids = &el->events->restart.returned_ids;
+  struct holt_set *ids = &el->events->send->restart.returned_ids;
   uint64_t id = (uint32_t)holt_graph_id(holt_link_name(el->link));
   if (!holt__is_awaiting(el->events) || holt_set_find(ids, id) >= 0) return;
   holt_set_toggle(ids, &(struct holt_set){&id, 1, 1});
 }
 
 static void pause_link(struct holt_events_link *el) {
-  struct holt_trees *trees = &el->events->trees;
-  uint64_t until_ms = holt_env_now_ms(el->events->env) + PAUSE_MS;
-  if (trees->rest_until_ms < until_ms) trees->rest_until_ms = until_ms; /* A tree would overtake the log. */
+  el->events->send->restart.paused_until_ms = holt_env_now_ms(el->events->env) + PAUSE_MS;
   holt_link_pause_bus(el->link, true);
 }
 
 static bool is_paused(const struct holt_events_link *el) {
-  return el->replay.is_due && holt_link_is_up(el->link);
+  return el->send->replay.is_due && holt_link_is_up(el->link);
 }
 
 static void resume_link(struct holt_events_link *el) {
   holt__replay(el);
-  el->replay.is_due = false;
-  el->replay.offered_from = 0;
+  el->send->replay.is_due = false;
+  el->send->replay.offered_from = 0;
   holt_link_pause_bus(el->link, false);
   note_returned(el);
 }
@@ -94,7 +92,7 @@ static uint64_t resume_ready(struct holt_events *events) {
 /* --- The wait ---------------------------------------------------------------------------------------- */
 
 static void begin_wait(struct holt_events *events) {
-  HOLT_MOVE(MOVES, events->restart.state, HOLT_WAIT_RUNNING);
+  HOLT_MOVE(MOVES, events->send->restart.state, HOLT_WAIT_RUNNING);
   holt__origins_open_until(events->origins, UINT64_MAX);
   holt_graph_await(events->graph, true, holt_env_now_ms(events->env));
   HOLT_LIST_EACH(&events->links, node, next) {
@@ -104,16 +102,16 @@ static void begin_wait(struct holt_events *events) {
 }
 
 static bool are_neighbours_back(const struct holt_events *events) {
-  return holt_graph_are_neighbours_back(events->graph, &events->restart.returned_ids);
+  return holt_graph_are_neighbours_back(events->graph, &events->send->restart.returned_ids);
 }
 
 static void end_wait(struct holt_events *events) {
   uint64_t now_ms = holt_env_now_ms(events->env);
   resume_all(events);
   holt__log_evict_all(events);
-  if (are_neighbours_back(events)) holt__log_free(&events->restart.log);
-  holt_set_free(&events->restart.returned_ids);
-  HOLT_MOVE(MOVES, events->restart.state, HOLT_WAIT_OVER);
+  if (are_neighbours_back(events)) holt__log_free(&events->send->restart.log);
+  holt_set_free(&events->send->restart.returned_ids);
+  HOLT_MOVE(MOVES, events->send->restart.state, HOLT_WAIT_OVER);
   holt__origins_open_until(events->origins,
                            now_ms + HOLT_HOLE_MS); /* The last peer has yet to send its backlog. */
   /* After a close, origins keep the events of the missing nodes for the next start. */
@@ -140,15 +138,15 @@ static void review(void *arg) {
     else
       next_ms = holt_min(next_ms, end_ms);
   }
-  if (next_ms != UINT64_MAX) holt_timer_start(&events->restart.timer, next_ms - now_ms);
+  if (next_ms != UINT64_MAX) holt_timer_start(&events->send->restart.timer, next_ms - now_ms);
 }
 
 void holt__restart_review(struct holt_events *events) {
-  if (holt_timer_is_active(&events->restart.timer)) holt_timer_start(&events->restart.timer, 0);
+  if (holt_timer_is_active(&events->send->restart.timer)) holt_timer_start(&events->send->restart.timer, 0);
 }
 
 static bool may_begin(const struct holt_events *events) {
-  if (events->restart.state != HOLT_WAIT_NONE || events->gateway.is_sparse) return false;
+  if (events->send->restart.state != HOLT_WAIT_NONE || events->gateway.is_sparse) return false;
   if (events->overlay->era > HOLT_ERA_TREES || holt_overlay_is_closed(events->overlay)) return false;
   return holt_env_now_ms(events->env) < after_start(events, WAIT_MS);
 }
@@ -157,34 +155,35 @@ static bool may_begin(const struct holt_events *events) {
 static void expire_evicted(struct holt_events *events) {
   uint64_t age_ms = holt_env_now_ms(events->env) - events->overlay->started_ms;
   if (!holt__is_awaiting(events) && age_ms > holt__origins_forget_ms(events->origins))
-    holt__log_free(&events->restart.log);
+    holt__log_free(&events->send->restart.log);
 }
 
 static bool succeeds_missing_node(const struct holt_events_link *el) {
   struct holt_events *events = el->events;
   if (!holt__is_awaiting(events) || !el->edge->is_neighbour || el->edge->boot != 0) return false;
   uint32_t id = (uint32_t)holt_graph_id(holt_link_name(el->link));
-  return holt_set_find(&events->restart.returned_ids, id) < 0 && holt_graph_is_missing(events->graph, id);
+  return holt_set_find(&events->send->restart.returned_ids, id) < 0 &&
+         holt_graph_is_missing(events->graph, id);
 }
 
 void holt__restart_greet(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   if (!holt_link_is_returning(el->link)) {
     if (!succeeds_missing_node(el)) return;
-    el->replay.has_restarted = true;
+    el->send->replay.has_restarted = true;
   }
   if (may_begin(events)) begin_wait(events);
   expire_evicted(events);
-  bool has_news = holt__is_awaiting(events) || events->restart.log.evicted.count > 0;
-  el->replay.has_returned = true;
-  el->replay.is_due = has_news && el->edge->is_neighbour;
+  bool has_news = holt__is_awaiting(events) || events->send->restart.log.evicted.count > 0;
+  el->send->replay.has_returned = true;
+  el->send->replay.is_due = has_news && el->edge->is_neighbour;
 }
 
 void holt__restart_link_up(struct holt_events_link *el) {
   struct holt_events *events = el->events;
-  if (el->replay.is_due || holt__is_awaiting(events)) holt_timer_start(&events->restart.timer, 0);
+  if (el->send->replay.is_due || holt__is_awaiting(events)) holt_timer_start(&events->send->restart.timer, 0);
   if (!el->edge->is_neighbour) return;
-  if (!el->replay.is_due)
+  if (!el->send->replay.is_due)
     note_returned(el);
   else if (holt_overlay_is_closed(events->overlay))
     resume_link(el);
@@ -192,11 +191,19 @@ void holt__restart_link_up(struct holt_events_link *el) {
     pause_link(el);
 }
 
+bool holt__has_awaited(const struct holt_events *events) {
+  return events->send->restart.state != HOLT_WAIT_NONE;
+}
+
+uint64_t holt__paused_until_ms(const struct holt_events *events) {
+  return events->send->restart.paused_until_ms;
+}
+
 /* --- Life -------------------------------------------------------------------------------------------- */
 
 void holt__restart_init(struct holt_events *events) {
-  events->restart.log.span = (struct holt_log_span){.begin = 1, .end = 1};
-  holt_timer_init(&events->restart.timer, events->env, review, events);
+  events->send->restart.log.span = (struct holt_log_span){.begin = 1, .end = 1};
+  holt_timer_init(&events->send->restart.timer, events->env, review, events);
 }
 
 void holt__restart_closing(struct holt_events *events) {
@@ -205,11 +212,11 @@ void holt__restart_closing(struct holt_events *events) {
 
 void holt__restart_part(struct holt_events *events) {
   if (holt__is_awaiting(events)) end_wait(events);
-  holt_timer_stop(&events->restart.timer);
+  holt_timer_stop(&events->send->restart.timer);
 }
 
 void holt__restart_free(struct holt_events *events) {
-  holt_timer_stop(&events->restart.timer);
-  holt__log_free(&events->restart.log);
-  holt_set_free(&events->restart.returned_ids);
+  holt_timer_stop(&events->send->restart.timer);
+  holt__log_free(&events->send->restart.log);
+  holt_set_free(&events->send->restart.returned_ids);
 }

@@ -4,9 +4,6 @@
  *   summary, which goes before its next event, or within a second.
  * - A dropped event is counted for each node behind the link that wanted it. Only those report a gap.
  * - A dropped summary joins those of the dropped events, and is sent again.
- * - A summary comes without drops, and speaks for all nodes behind this one: its numbers are passed over
- * here.
- * - Any other summary is passed on. Its numbers stay open for a while, as the events may come another way.
  * - Events that a neighbour may not hear, by the rules of its certificate, are withheld. It gets their
  * numbers within a second, and reports no gap. */
 #include <stdlib.h>
@@ -14,7 +11,7 @@
 #include "base/assert.h"
 #include "base/cold.h"
 #include "base/mem.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/send/send_impl.h"
 
 enum { MESSAGE_MAX = 16 * 1024, BATCH = 32, IDLE_MAX = 16 };
 
@@ -23,15 +20,16 @@ void holt__unsent_write(struct holt_events_link *el, struct holt_summaries *list
   size_t len_max =
       el->edge->frame_max != 0 && el->edge->frame_max < MESSAGE_MAX ? el->edge->frame_max : MESSAGE_MAX;
   while (list->count > 0) {
-    events->scratch.len = 0;
-    holt_summaries_write(list, len_max, &events->scratch);
-    if (events->scratch.len > 0)
-      holt_edge_send(el->edge, HOLT_LANE_BUS, type, holt_buf(events->scratch.data, events->scratch.len));
+    events->send->scratch.len = 0;
+    holt_summaries_write(list, len_max, &events->send->scratch);
+    if (events->send->scratch.len > 0)
+      holt_edge_send(el->edge, HOLT_LANE_BUS, type,
+                     holt_buf(events->send->scratch.data, events->send->scratch.len));
   }
 }
 
 void holt__unsent_tell(struct holt_events_link *el) {
-  holt__unsent_write(el, &el->passed, HOLT_WIRE_DROPPED);
+  holt__unsent_write(el, &el->send->passed, HOLT_WIRE_DROPPED);
 }
 
 /* Many idle absent neighbours would each keep a summary of every origin that is new to them. Beyond a few,
@@ -39,30 +37,31 @@ void holt__unsent_tell(struct holt_events_link *el) {
  */
 static bool skip_for_idle(struct holt_events_link *el, const struct holt_wire_range *range) {
   const struct holt_neighbour *neighbour = &el->edge->neighbour;
-  if (el->passed.count < IDLE_MAX || !holt_graph_is_idle(el->events->graph, neighbour)) return false;
+  if (el->send->passed.count < IDLE_MAX || !holt_graph_is_idle(el->events->graph, neighbour)) return false;
   struct holt_origin *origin = holt__origins_find(el->events->origins, range->boot);
-  if (origin == NULL || origin->first_ms <= el->backlog.down_ms) return false;
+  if (origin == NULL || origin->first_ms <= el->send->backlog.down_ms) return false;
   if (neighbour->audience == NULL) return false;
   if (origin->skipped_from == 0 || range->from < origin->skipped_from) origin->skipped_from = range->from;
-  if (el->backlog.skipped_for == NULL) el->backlog.skipped_for = holt_audience_retain(neighbour->audience);
+  if (el->send->backlog.skipped_for == NULL)
+    el->send->backlog.skipped_for = holt_audience_retain(neighbour->audience);
   return true;
 }
 
 static void enqueue(struct holt_events_link *el, const struct holt_summary *summary) {
   if (summary->range.boot == holt_link_boot(el->link) || skip_for_idle(el, &summary->range)) return;
-  holt_summaries_add(&el->passed, summary);
-  if ((summary->has_drops || el->passed.count >= BATCH) && holt_link_is_up(el->link) &&
+  holt_summaries_add(&el->send->passed, summary);
+  if ((summary->has_drops || el->send->passed.count >= BATCH) && holt_link_is_up(el->link) &&
       !holt_link_is_choked(el->link, HOLT_LANE_BUS))
     holt__unsent_tell(el);
 }
 
 void holt__unsent_tell_withheld(struct holt_events_link *el) {
-  if (holt_link_is_up(el->link)) holt__unsent_write(el, &el->withheld, HOLT_WIRE_WITHHELD);
+  if (holt_link_is_up(el->link)) holt__unsent_write(el, &el->send->withheld, HOLT_WIRE_WITHHELD);
 }
 
 void holt__unsent_withhold(struct holt_events_link *el, struct holt_wire_range range) {
-  if (el->withheld.count == HOLT_SUMMARIES_MAX) holt__unsent_tell_withheld(el);
-  holt_summaries_add(&el->withheld, &(struct holt_summary){.range = range, .has_drops = true});
+  if (el->send->withheld.count == HOLT_SUMMARIES_MAX) holt__unsent_tell_withheld(el);
+  holt_summaries_add(&el->send->withheld, &(struct holt_summary){.range = range, .has_drops = true});
 }
 
 /* --- Runs ----------------------------------------------------------------------------------------- */
@@ -93,15 +92,16 @@ static HOLT_COLD void end_run(struct holt_events *events, struct holt_run *run) 
   if (run == NULL) return;
   HOLT_LIST_EACH(&events->links, node, next)
     holt__unsent_except(run, HOLT_CONTAINER(node, struct holt_events_link, node), run->range.to + 1);
-  holt_map_remove(&events->runs.by_boot, run->range.boot);
+  holt_map_remove(&events->send->runs.by_boot, run->range.boot);
   holt_list_remove(&run->node);
-  events->runs.latest = NULL;
+  events->send->runs.latest = NULL;
   free(run);
 }
 
 void holt__unsent_settle(struct holt_events *events) {
-  HOLT_LIST_EACH(&events->runs.all, node, next) end_run(events, HOLT_CONTAINER(node, struct holt_run, node));
-  holt_map_free(&events->runs.by_boot);
+  HOLT_LIST_EACH(&events->send->runs.all, node, next)
+    end_run(events, HOLT_CONTAINER(node, struct holt_run, node));
+  holt_map_free(&events->send->runs.by_boot);
 }
 
 void holt__unsent_tell_all(struct holt_events *events) {
@@ -113,25 +113,25 @@ void holt__unsent_tell_all(struct holt_events *events) {
 static HOLT_COLD struct holt_run *run_new(struct holt_events *events, uint64_t boot, struct holt_buf origin,
                                           uint64_t from) {
   size_t links = holt_graph_branches(events->graph)->every.count;
-  if (events->runs.by_boot.count == HOLT_SUMMARIES_MAX) holt__unsent_settle(events);
+  if (events->send->runs.by_boot.count == HOLT_SUMMARIES_MAX) holt__unsent_settle(events);
   struct holt_run *run = holt_alloc(sizeof *run + links * sizeof run->accounted[0]);
   run->range = holt_range_of(boot, origin, from);
   for (size_t i = 0; i < links; i++) run->accounted[i] = from - 1;
-  holt_list_push(&events->runs.all, &run->node);
-  holt_map_set(&events->runs.by_boot, boot, run);
+  holt_list_push(&events->send->runs.all, &run->node);
+  holt_map_set(&events->send->runs.by_boot, boot, run);
   return run;
 }
 
 struct holt_run *holt__unsent_begin(struct holt_events *events, uint64_t boot, struct holt_buf origin,
                                     uint64_t from, uint64_t to) {
-  struct holt_run *run = events->runs.latest;
-  if (run == NULL || run->range.boot != boot) run = holt_map_get(&events->runs.by_boot, boot);
+  struct holt_run *run = events->send->runs.latest;
+  if (run == NULL || run->range.boot != boot) run = holt_map_get(&events->send->runs.by_boot, boot);
   if (run == NULL || run->range.to + 1 != from) {
     end_run(events, run);
     run = run_new(events, boot, origin, from);
   }
   run->range.to = to;
-  return events->runs.latest = run;
+  return events->send->runs.latest = run;
 }
 
 /* --- Drops ---------------------------------------------------------------------------------------- */
@@ -151,7 +151,7 @@ void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *ms
   struct holt_wire_event event;
   uint64_t wanted[HOLT_AUDIENCE_MAX];
   if (msg->type == HOLT_WIRE_DROPPED) {
-    holt_summaries_read(holt_buf(msg->data, msg->len), keep, &el->drops);
+    holt_summaries_read(holt_buf(msg->data, msg->len), keep, &el->send->drops);
     holt_link_notice(el->link);
   }
   if (msg->type != HOLT_WIRE_EVENT || holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0)
@@ -165,15 +165,10 @@ void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *ms
     summary.wanted = memset(wanted, 0, el->edge->neighbour.audience->ids.count * sizeof wanted[0]);
     holt_graph_listeners(events->graph, event.subject, count_wanted, &summary);
   }
-  holt_summaries_add(&el->drops, &summary);
+  holt_summaries_add(&el->send->drops, &summary);
 }
 
-/* --- Hearing -------------------------------------------------------------------------------------- */
-
-struct passing {
-  const struct holt_events_link *from;
-  const struct holt_summary *summary;
-};
+/* --- Passing on ----------------------------------------------------------------------------------- */
 
 /* With the link's own audience where the summary covers it: that is shorter, and joins with others. */
 void holt__unsent_pass_over(struct holt_events_link *el, const struct holt_summary *whole) {
@@ -193,77 +188,26 @@ void holt__unsent_pass_over(struct holt_events_link *el, const struct holt_summa
 }
 
 /* What was withheld concerns neighbours from which rules keep events, too; to others it is lost. */
-static void pass_on(void *arg, uint64_t from, uint64_t to) {
-  const struct passing *p = arg;
-  struct holt_events *events = p->from->events;
-  struct holt_summary part = *p->summary;
-  part.range.from = from;
-  part.range.to = to;
+void holt__unsent_pass_on(const struct holt_events_link *from, const struct holt_summary *summary) {
+  struct holt_events *events = from->events;
   const struct holt_targets *every = &holt_graph_branches(events->graph)->every;
-  if (!part.is_withheld && holt__is_awaiting(events)) holt__log_append_summary(events, &part);
-  if (!part.is_withheld) end_run(events, holt_map_get(&events->runs.by_boot, part.range.boot));
+  if (!summary->is_withheld && holt__is_awaiting(events)) holt__log_append_summary(events, summary);
+  if (!summary->is_withheld) end_run(events, holt_map_get(&events->send->runs.by_boot, summary->range.boot));
   for (size_t i = 0; i < every->count; i++) {
     struct holt_events_link *el = holt__link_of(every->links[i]);
-    if (el == p->from || holt_link_boot(el->link) == part.range.boot) continue;
-    if (!part.is_withheld)
-      holt__unsent_pass_over(el, &part);
+    if (el == from || holt_link_boot(el->link) == summary->range.boot) continue;
+    if (!summary->is_withheld)
+      holt__unsent_pass_over(el, summary);
     else if (!holt_link_may_all(el->link, HOLT_MAY_HEAR))
-      holt__unsent_withhold(el, part.range);
+      holt__unsent_withhold(el, summary->range);
   }
 }
 
-/* A node that has just come within reach of an origin does not miss what was passed over before. */
-static bool is_newcomer(const struct holt_events *events, const struct holt_origin *origin) {
-  const struct holt_vertex *vertex = holt_graph_find(events->graph, origin->boot);
-  const struct holt_lsa *interest = vertex != NULL ? &vertex->lsa[HOLT_LSA_INTEREST] : NULL;
-  bool is_earlier = interest != NULL && interest->version != 0 && interest->first_ms < origin->first_ms;
-  uint64_t since_ms = is_earlier ? interest->first_ms : origin->first_ms;
-  if (origin->knows_us || origin->is_continued) return false;
-  return holt_env_now_ms(events->env) - since_ms < HOLT_HOLE_MS;
-}
-
-/* A summary may rest on what this start had announced before its checkpoint arrived. */
-static bool may_lack_former_interest(const struct holt_events *events) {
-  if (!events->life.was_continued_late) return false;
-  return holt_env_now_ms(events->env) < events->life.continued_ms + HOLT_HOLE_MS;
-}
-
-void holt__unsent_hear(struct holt_events_link *from, const struct holt_summary *summary) {
+void holt__unsent_absorb(struct holt_events_link *from, const struct holt_summary *summary) {
   struct holt_events *events = from->events;
   const struct holt_wire_range *range = &summary->range;
-  struct holt_origin *origin = holt__origin_over(from, range->boot, holt_buf_text(range->origin));
-  struct holt_report report = {.kind = summary->has_drops ? HOLT_REPORT_DROPPED : HOLT_REPORT_PASSED,
-                               .from = range->from,
-                               .to = range->to,
-                               .slot = from->slot,
-                               .lost_max = UINT64_MAX,
-                               .may_repair = from->can_repair};
-  ptrdiff_t at = summary->audience == NULL
-                     ? -1
-                     : holt_set_find(&summary->audience->ids, holt_graph_self(events->graph)->id);
-  if (at >= 0) holt__origin_note_audience(origin);
-  if (summary->is_withheld) {
-    report.kind = HOLT_REPORT_WITHHELD;
-    report.lost_max = 0;
-  } else if (summary->is_outdated) {
-    if (summary->may_follow) report.slot = 0; /* its numbers stay open */
-  } else if (summary->has_drops) {
-    if (at >= 0) report.lost_max = summary->wanted[at];
-  } else if (may_lack_former_interest(events)) {
-    report.lost_max = 0;
-    report.is_overlooked = true;
-  } else if (at >= 0 && range->from > origin->highest &&
-             holt_graph_is_within(events->graph, &from->edge->neighbour, summary->audience)) {
-    holt__origin_advance(events->origins, origin, range->from, range->to, holt_env_now_ms(events->env));
-    struct holt_run *run =
-        holt__unsent_begin(events, range->boot, holt_buf_text(range->origin), range->from, range->to);
-    holt__unsent_except(run, from, range->from);
-    if (holt__is_awaiting(events)) holt__log_append_summary(events, summary);
-    return;
-  } else if (at >= 0 || !holt__has_listened(events) || is_newcomer(events, origin)) {
-    report.lost_max = 0;
-    report.is_overlooked = at < 0 && holt__has_listened(events);
-  }
-  holt__origin_report(events->origins, origin, &report, holt_env_now_ms(events->env), pass_on,
-                      &(struct passing){from, summary});
+  struct holt_run *run =
+      holt__unsent_begin(events, range->boot, holt_buf_text(range->origin), range->from, range->to);
+  holt__unsent_except(run, from, range->from);
+  if (holt__is_awaiting(events)) holt__log_append_summary(events, summary);
 }

@@ -3,9 +3,6 @@
  * - The sender puts the link's extras (link/outage.h) among its events. It cuts the summaries around them, so
  *   that each number of an origin still arrives in its place.
  * - The summaries of the backlog are flagged: they rest on the subscriptions from before the outage.
- * - The receiver knows which nodes have subscribed meanwhile: itself, and those behind it. They count the
- *   events of such a summary as lost. For all other nodes the summary holds.
- * - A summary of a far origin is slow, and may be flagged by no link: for a while those count as old, too.
  * - This node has been at another hub, which is linked with the neighbour. So the neighbour has had the other
  *   nodes' events in the backlog. They are discarded, or nodes that have just started would handle them.
  * - A neighbour that was forgotten meanwhile is told by its name which events were dropped for it. Bounded:
@@ -16,7 +13,7 @@
 
 #include "base/mem.h"
 #include "bus/events/core/packed_summaries.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/send/send_impl.h"
 #include "net/link/outage.h"
 #include "net/link/role.h"
 
@@ -29,8 +26,8 @@ static void lift(void *list, const struct holt_summary *summary) {
 }
 
 static void put(struct holt_events_link *el, const struct holt_summary *summary) {
-  if (summary->range.from <= summary->range.to) holt_summaries_add(&el->passed, summary);
-  if (el->passed.count >= BATCH) holt__unsent_tell(el);
+  if (summary->range.from <= summary->range.to) holt_summaries_add(&el->send->passed, summary);
+  if (el->send->passed.count >= BATCH) holt__unsent_tell(el);
 }
 
 /* What the summaries from `item` on say of the numbers below this event. One with drops cannot be cut: it has
@@ -49,9 +46,9 @@ static struct holt_summary *put_before(struct holt_events_link *el, struct holt_
 }
 
 static void resend(struct holt_events_link *el, struct holt_msg **msgs, size_t count) {
-  struct holt_summaries all = el->drops;
+  struct holt_summaries all = el->send->drops;
   struct holt_map next = {0}; /* boot -> its first summary that is not sent whole */
-  el->drops = (struct holt_summaries){0};
+  el->send->drops = (struct holt_summaries){0};
   for (size_t i = 0; i < count; i++)
     if (msgs[i]->type == HOLT_WIRE_DROPPED)
       holt_summaries_read(holt_buf(msgs[i]->data, msgs[i]->len), lift, &all);
@@ -64,7 +61,8 @@ static void resend(struct holt_events_link *el, struct holt_msg **msgs, size_t c
       holt_map_set(&next, msgs[i]->tag[0], put_before(el, item, all.items + all.count, msgs[i]));
     holt__unsent_tell(el);
     if (msgs[i]->type == HOLT_WIRE_LAST)
-      el->told_changes = el->told_sequence = 0; /* it would pass the summaries: the next one tells all */
+      el->send->told_changes = el->send->told_sequence =
+          0; /* it would pass the summaries: the next one tells all */
     else if (msgs[i]->type != HOLT_WIRE_DROPPED)
       holt_link_send(el->link, HOLT_LANE_BUS, msgs[i]);
     holt_msg_release(msgs[i]);
@@ -76,37 +74,38 @@ static void resend(struct holt_events_link *el, struct holt_msg **msgs, size_t c
 }
 
 static void put_while_room(struct holt_events_link *el, const struct holt_summary *summary) {
-  if (el->drops.count < HOLT_SUMMARIES_MAX) holt_summaries_append(&el->drops, summary);
+  if (el->send->drops.count < HOLT_SUMMARIES_MAX) holt_summaries_append(&el->send->drops, summary);
 }
 
 /* Make the summaries that were not kept for an idle neighbour (pending_summaries.c). They go behind its
  * backlog, so the numbers that it has had by then do not count. */
 static void make_skipped(struct holt_events_link *el,
                          void (*each)(struct holt_events_link *el, const struct holt_summary *summary)) {
-  if (el->backlog.skipped_for == NULL) return;
+  if (el->send->backlog.skipped_for == NULL) return;
   const struct holt_origins *origins = el->events->origins;
   for (const struct holt_origin *origin = NULL;
        (origin = holt__origins_used_after(origins, origin)) != NULL;) {
-    if (origin->skipped_from == 0 || origin->first_ms <= el->backlog.down_ms) continue;
-    struct holt_summary summary = {.audience = el->backlog.skipped_for};
+    if (origin->skipped_from == 0 || origin->first_ms <= el->send->backlog.down_ms) continue;
+    struct holt_summary summary = {.audience = el->send->backlog.skipped_for};
     summary.range = holt_range_of(origin->boot, holt_buf_text(origin->name), origin->skipped_from);
     summary.range.to = origin->highest;
     if (origin->boot != holt_link_boot(el->link) && summary.range.from <= summary.range.to)
       each(el, &summary);
   }
-  holt_audience_release(el->backlog.skipped_for);
-  el->backlog.skipped_for = NULL;
+  holt_audience_release(el->send->backlog.skipped_for);
+  el->send->backlog.skipped_for = NULL;
 }
 
 static void note_evicted(struct holt_events_link *el) {
-  holt__unreported_note(el->events, holt_link_name(el->link), el->drops.evicted + el->passed.evicted);
-  el->drops.evicted = el->passed.evicted = 0;
+  holt__unreported_note(el->events, holt_link_name(el->link),
+                        el->send->drops.evicted + el->send->passed.evicted);
+  el->send->drops.evicted = el->send->passed.evicted = 0;
 }
 
 /* --- Forgotten neighbours ---------------------------------------------------------------------------- */
 
 struct missed {
-  struct holt_list node; /* in events->missed, the one forgotten last at the end */
+  struct holt_list node; /* in events->send->missed, the one forgotten last at the end */
   char name[HOLT_NAME_MAX + 1];
   struct holt_packed_summaries summaries;
   size_t range_count;
@@ -115,15 +114,15 @@ struct missed {
 };
 
 static void let_go(struct holt_events *events, struct missed *missed) {
-  events->missed_count--;
-  events->missed_ranges -= missed->range_count;
+  events->send->missed_count--;
+  events->send->missed_ranges -= missed->range_count;
   holt_list_remove(&missed->node);
   holt_packed_summaries_free(&missed->summaries);
   free(missed);
 }
 
 static struct missed *find(const struct holt_events *events, const char *name) {
-  HOLT_LIST_EACH(&events->missed, node, next) {
+  HOLT_LIST_EACH(&events->send->missed, node, next) {
     struct missed *missed = HOLT_CONTAINER(node, struct missed, node);
     if (strcmp(missed->name, name) == 0) return missed;
   }
@@ -135,34 +134,34 @@ static bool recall_missed(struct holt_events_link *el) {
   struct missed *missed = find(el->events, holt_link_name(el->link));
   if (missed == NULL) return false;
   struct holt_summaries summaries = holt_summaries_unpack(&missed->summaries);
-  holt_summaries_move(&el->drops, &summaries);
+  holt_summaries_move(&el->send->drops, &summaries);
   let_go(el->events, missed);
   return true;
 }
 
 /* The oldest neighbour that has lost no event goes, or else the oldest. */
 static void evict_missed(struct holt_events *events) {
-  HOLT_LIST_EACH(&events->missed, node, next) {
+  HOLT_LIST_EACH(&events->send->missed, node, next) {
     struct missed *missed = HOLT_CONTAINER(node, struct missed, node);
     if (missed->lost > 0) continue;
     let_go(events, missed);
     return;
   }
-  struct missed *oldest = HOLT_CONTAINER(events->missed.next, struct missed, node);
+  struct missed *oldest = HOLT_CONTAINER(events->send->missed.next, struct missed, node);
   holt__unreported_note(events, oldest->name, oldest->lost);
   let_go(events, oldest);
 }
 
 /* Ranges without a loss matter only to a neighbour that returns with a new subscription. The oldest go. */
 static void make_room(struct holt_events *events) {
-  HOLT_LIST_EACH(&events->missed, node, next) {
+  HOLT_LIST_EACH(&events->send->missed, node, next) {
     struct missed *missed = HOLT_CONTAINER(node, struct missed, node);
-    if (events->missed_ranges < SHARED_RANGES) return;
+    if (events->send->missed_ranges < SHARED_RANGES) return;
     if (missed->is_trimmed) continue;
     struct holt_summaries summaries = holt_summaries_unpack(&missed->summaries);
     holt_summaries_shrink(&summaries, HOLT_SUMMARIES_MAX, MISSED_RANGES);
     missed->summaries = holt_summaries_pack(&summaries);
-    events->missed_ranges -= missed->range_count - missed->summaries.count;
+    events->send->missed_ranges -= missed->range_count - missed->summaries.count;
     missed->range_count = missed->summaries.count;
     missed->is_trimmed = true;
   }
@@ -171,30 +170,30 @@ static void make_room(struct holt_events *events) {
 static void keep_missed(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   const char *name = holt_link_name(el->link);
-  holt_summaries_move(&el->drops, &el->passed);
-  if (el->drops.count == 0 || *name == '\0' || holt_overlay_is_closed(events->overlay) ||
+  holt_summaries_move(&el->send->drops, &el->send->passed);
+  if (el->send->drops.count == 0 || *name == '\0' || holt_overlay_is_closed(events->overlay) ||
       holt_link_is_left(el->link))
     return;
   recall_missed(el);
   make_skipped(el, put_while_room);
   make_room(events);
-  size_t ranges_max = events->missed_ranges < SHARED_RANGES ? HOLT_SUMMARIES_MAX : MISSED_RANGES;
-  holt_summaries_shrink(&el->drops, ranges_max, ranges_max);
+  size_t ranges_max = events->send->missed_ranges < SHARED_RANGES ? HOLT_SUMMARIES_MAX : MISSED_RANGES;
+  holt_summaries_shrink(&el->send->drops, ranges_max, ranges_max);
   note_evicted(el);
   struct missed *missed = holt_alloc(sizeof *missed);
   snprintf(missed->name, sizeof missed->name, "%s", name);
   struct holt_summaries summaries = {0};
-  holt_summaries_move(&summaries, &el->drops);
+  holt_summaries_move(&summaries, &el->send->drops);
   missed->range_count = summaries.count;
   missed->lost = holt_summaries_lost(&summaries);
   missed->summaries = holt_summaries_pack(&summaries);
-  holt_list_push(&events->missed, &missed->node);
-  events->missed_ranges += missed->range_count;
-  if (++events->missed_count > MISSED_MAX) evict_missed(events);
+  holt_list_push(&events->send->missed, &missed->node);
+  events->send->missed_ranges += missed->range_count;
+  if (++events->send->missed_count > MISSED_MAX) evict_missed(events);
 }
 
 void holt__backlog_free(struct holt_events *events) {
-  HOLT_LIST_EACH(&events->missed, node, next) let_go(events, HOLT_CONTAINER(node, struct missed, node));
+  HOLT_LIST_EACH(&events->send->missed, node, next) let_go(events, HOLT_CONTAINER(node, struct missed, node));
 }
 
 /* --- Links ---------------------------------------------------------------------------------------- */
@@ -202,11 +201,11 @@ void holt__backlog_free(struct holt_events *events) {
 void holt__backlog_link_down(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   holt_overlay_hurry_interest(events->overlay);
-  el->backlog.was_down = true;
-  el->backlog.down_ms = holt_env_now_ms(events->env);
-  el->backlog.down_change = holt_graph_changes(events->graph, HOLT_LSA_INTEREST);
+  el->send->backlog.was_down = true;
+  el->send->backlog.down_ms = holt_env_now_ms(events->env);
+  el->send->backlog.down_change = holt_graph_changes(events->graph, HOLT_LSA_INTEREST);
   holt_link_begin_outage(el->link);
-  if (!events->life.has_lost_link) events->life.first_loss_change = el->backlog.down_change;
+  if (!events->life.has_lost_link) events->life.first_loss_change = el->send->backlog.down_change;
   events->life.has_lost_link = true;
   if (holt_graph_has_groups(events->graph)) holt__start_ticking(events); /* for orphans */
 }
@@ -236,8 +235,8 @@ static bool is_reached_elsewhere(const struct holt_events_link *el) {
 void holt__backlog_review(struct holt_events *events) {
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
-    if (el->is_redundant || !holt_link_is_replaced(el->link)) continue;
-    el->is_redundant = el->can_repair && is_reached_elsewhere(el);
+    if (el->send->is_redundant || !holt_link_is_replaced(el->link)) continue;
+    el->send->is_redundant = el->can_repair && is_reached_elsewhere(el);
   }
 }
 
@@ -245,14 +244,14 @@ void holt__backlog_link_up(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   size_t count;
   if (recall_missed(el)) holt_link_notice(el->link);
-  if (el->is_redundant && el->can_repair) discard_copies(el);
-  el->is_redundant = false;
+  if (el->send->is_redundant && el->can_repair) discard_copies(el);
+  el->send->is_redundant = false;
   note_evicted(el);
-  holt_set_free(&el->backlog.widened);
+  holt_set_free(&el->send->backlog.widened);
   holt_overlay_hurry_interest(events->overlay);
-  if (el->backlog.was_down)
-    el->backlog.widened = holt_graph_widened_since(events->graph, el->backlog.down_change);
-  if (el->backlog.was_down) holt__unsent_settle(events);
+  if (el->send->backlog.was_down)
+    el->send->backlog.widened = holt_graph_widened_since(events->graph, el->send->backlog.down_change);
+  if (el->send->backlog.was_down) holt__unsent_settle(events);
   holt__unsent_tell(el);
   struct holt_msg **msgs = holt_link_take_backlog(el->link, &count);
   if (msgs != NULL) resend(el, msgs, count);
@@ -260,60 +259,31 @@ void holt__backlog_link_up(struct holt_events_link *el) {
   make_skipped(el, put);
   holt__unsent_tell(el);
   holt_link_each_notice(el->link, holt_summaries_flag_backlog);
-  el->backlog.has_drops = el->drops.count > 0;
-  holt_summaries_sort(&el->drops); /* a stalled link drops its newest events, an absent one its oldest */
+  el->send->backlog.has_drops = el->send->drops.count > 0;
+  holt_summaries_sort(
+      &el->send->drops); /* a stalled link drops its newest events, an absent one its oldest */
   holt_link_end_outage(el->link);
 }
 
 void holt__backlog_link_gone(struct holt_events_link *el) {
   keep_missed(el);
-  holt_audience_release(el->backlog.skipped_for);
+  holt_audience_release(el->send->backlog.skipped_for);
   holt_link_end_outage(el->link);
-  holt_set_free(&el->backlog.widened);
+  holt_set_free(&el->send->backlog.widened);
 }
 
-/* --- Hearing -------------------------------------------------------------------------------------- */
-
-/* A sender that names this node in a backlog, and has no advert of an earlier start, has forgotten it. */
-static bool misses_all(const struct holt_events_link *from, const struct holt_summary *summary) {
-  struct holt_events *events = from->events;
-  const struct holt_vertex *own = holt_graph_self(events->graph);
-  if (from->backlog.was_down) return holt_set_find(&from->backlog.widened, own->id) >= 0;
-  holt_overlay_hurry_interest(events->overlay);
-  if (!holt_graph_has_interest(own)) return false;
-  if (!holt__has_listened(events) && !holt__start_is_blind(events)) return false;
-  bool has_only_moved = events->life.has_lost_link && own->widened <= events->life.first_loss_change;
-  enum holt_restart start = holt_graph_compare_boots(events->graph, own);
-  if (start == HOLT_RESTART_UNKNOWN && has_only_moved && from->can_repair) return false;
-  return start == HOLT_RESTART_WIDER || (start == HOLT_RESTART_UNKNOWN && summary->is_backlog &&
-                                         holt_set_find(&summary->audience->ids, own->id) >= 0);
+bool holt__backlog_was_down(const struct holt_events_link *el) {
+  return el->send->backlog.was_down;
 }
 
-void holt__backlog_hear(struct holt_events_link *from, const struct holt_summary *summary) {
-  struct holt_events *events = from->events;
-  bool is_far = summary->range.boot != holt_link_boot(from->link);
-  bool is_slow = is_far && !holt_link_joins_members(from->link); /* members have links of their own */
-  bool is_old = summary->is_backlog ||
-                (is_slow && holt_env_now_ms(events->env) < from->edge->neighbour.up_ms + HOLT_HOLE_MS);
-  if (!is_old || summary->audience == NULL) {
-    holt__unsent_hear(from, summary);
-    return;
-  }
-  const struct holt_set *ids = &summary->audience->ids;
-  struct holt_summary revised = *summary;
-  uint64_t wanted[HOLT_AUDIENCE_MAX];
-  holt__start_review(events); /* The patterns of a blind start would count as new subscriptions. */
-  revised.is_outdated = misses_all(from, summary);
-  revised.may_follow = is_far && !summary->has_drops && events->overlay->neighbour_count > 1;
-  for (size_t i = 0; i < ids->count; i++) {
-    wanted[i] = summary->has_drops ? summary->wanted[i] : 0;
-    if (ids->items[i] == holt_graph_self(events->graph)->id
-            ? !revised.is_outdated
-            : holt_set_find(&from->backlog.widened, ids->items[i]) < 0)
-      continue;
-    wanted[i] = summary->range.to - summary->range.from + 1;
-    revised.wanted = wanted;
-    revised.has_drops = true;
-  }
-  holt__unsent_hear(from, &revised);
+uint64_t holt__backlog_down_ms(const struct holt_events_link *el) {
+  return el->send->backlog.down_ms;
+}
+
+bool holt__backlog_has_widened(const struct holt_events_link *el, uint64_t id) {
+  return holt_set_find(&el->send->backlog.widened, id) >= 0;
+}
+
+bool holt__is_redundant(const struct holt_events_link *el) {
+  return el->send->is_redundant;
 }

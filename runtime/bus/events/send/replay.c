@@ -6,7 +6,7 @@
  *   the place of these copies, so that the order holds.
  * - An event that was evicted, is too old or is too large goes as a summary with drops. */
 #include "base/rand.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/send/send_impl.h"
 #include "net/link/outage.h"
 
 /* --- The copies in the buffer ------------------------------------------------------------------------ */
@@ -29,7 +29,7 @@ static bool is_copy(void *arg, const struct holt_msg *msg) {
 
 static void remove_copies(struct holt_events_link *el) {
   struct holt_events *events = el->events;
-  const struct holt_restart_log *log = &events->restart.log;
+  const struct holt_restart_log *log = &events->send->restart.log;
   if (log->span.begin == log->span.end) return;
   struct copies copies = {.since_ms = holt__log_entry(log, log->span.begin)->logged_ms};
   bool has_events = holt_link_has_events(el->link);
@@ -41,15 +41,15 @@ static void remove_copies(struct holt_events_link *el) {
   holt__unsent_tell(el);
   holt_link_withhold(el->link, is_copy, &copies);
   holt_map_free(&copies.events);
-  el->told_changes = 0;
-  el->told_sequence = 0;
+  el->send->told_changes = 0;
+  el->send->told_sequence = 0;
 }
 
 /* --- The log ----------------------------------------------------------------------------------------- */
 
 static void send_summary(void *arg, const struct holt_summary *summary) {
   struct holt_events_link *el = arg;
-  if (el->passed.count == HOLT_SUMMARIES_MAX) holt__unsent_tell(el);
+  if (el->send->passed.count == HOLT_SUMMARIES_MAX) holt__unsent_tell(el);
   holt__unsent_pass_over(el, summary);
 }
 
@@ -65,7 +65,7 @@ static void send_evicted(struct holt_events_link *el, const struct holt_interest
   bool has_listeners = interest->is_unknown || interest->keys.count > 0;
   uint64_t boot;
   void *value;
-  for (size_t cursor = 0; holt_map_next(&el->events->restart.log.evicted, &cursor, &boot, &value);) {
+  for (size_t cursor = 0; holt_map_next(&el->events->send->restart.log.evicted, &cursor, &boot, &value);) {
     const struct holt_wire_range *range = value;
     if (has_listeners)
       send_as_lost(el, *range);
@@ -91,7 +91,7 @@ static void send_event(struct holt_events_link *el, const struct holt_interest *
   struct holt_wire_event wire = holt__event_read(msg);
   struct holt_wire_range range = holt_range_of(wire.boot, wire.origin, wire.sequence);
   if (wire.boot == holt_link_boot(el->link)) return;
-  if (el->replay.has_restarted && was_passed_on_before(el->events, &wire)) return;
+  if (el->send->replay.has_restarted && was_passed_on_before(el->events, &wire)) return;
   if (!holt_graph_covers(el->events->graph, interest, wire.subject))
     send_as_unwanted(el, range);
   else if (!holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)wire.subject.data, wire.subject.len))
@@ -104,11 +104,12 @@ static void send_event(struct holt_events_link *el, const struct holt_interest *
 
 void holt__replay(struct holt_events_link *el) {
   struct holt_events *events = el->events;
-  const struct holt_restart_log *log = &events->restart.log;
+  const struct holt_restart_log *log = &events->send->restart.log;
   HOLT_ASSERT(holt_link_is_up(el->link));
   remove_copies(el);
   struct holt_interest interest = holt_graph_interest_behind(events->graph, &el->edge->neighbour);
-  if (el->replay.has_restarted) interest.is_unknown = true; /* Its script may not have subscribed yet. */
+  if (el->send->replay.has_restarted)
+    interest.is_unknown = true; /* Its script may not have subscribed yet. */
   send_evicted(el, &interest);
   for (uint64_t position = log->span.begin; position < log->span.end; position++) {
     const struct holt_msg *msg = holt__log_entry(log, position)->msg;

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/send/send_impl.h"
 #include "net/link/restart.h"
 
 enum {
@@ -23,6 +23,10 @@ struct holt_log_entry *holt__log_entry(const struct holt_restart_log *log, uint6
   HOLT_ASSERT(position >= log->span.begin);
   HOLT_ASSERT(position < log->span.end);
   return &log->entries[(position - 1) % COUNT_MAX];
+}
+
+bool holt__is_awaiting(const struct holt_events *events) {
+  return events->send->restart.state == HOLT_WAIT_RUNNING;
 }
 
 static uint64_t own_pool_id(const struct holt_events *events) {
@@ -43,7 +47,7 @@ static void find_member(void *arg, void *listener) {
   const struct holt_vertex *vertex = listener;
   if (search->id != vertex->id && search->id != vertex->id + 1) return;
   bool is_self = vertex->id == holt_graph_self(events->graph)->id;
-  bool has_returned = holt_set_find(&events->restart.returned_ids, vertex->id) >= 0;
+  bool has_returned = holt_set_find(&events->send->restart.returned_ids, vertex->id) >= 0;
   if (is_self || has_returned || vertex->way[HOLT_VIEW_BRANCHES].hops > 0) search->is_present = true;
   if (vertex->is_remembered) search->is_missing = true;
 }
@@ -85,7 +89,7 @@ static void release_oldest(struct holt_restart_log *log) {
 }
 
 static void evict_oldest(struct holt_events *events) {
-  struct holt_restart_log *log = &events->restart.log;
+  struct holt_restart_log *log = &events->send->restart.log;
   const struct holt_log_entry *entry = holt__log_entry(log, log->span.begin);
   if (entry->msg->type == HOLT_WIRE_EVENT) {
     struct holt_wire_event wire = holt__event_read(entry->msg);
@@ -96,7 +100,7 @@ static void evict_oldest(struct holt_events *events) {
 }
 
 void holt__log_evict_all(struct holt_events *events) {
-  struct holt_restart_log *log = &events->restart.log;
+  struct holt_restart_log *log = &events->send->restart.log;
   while (log->span.begin < log->span.end) evict_oldest(events);
   free(log->entries);
   log->entries = NULL;
@@ -115,7 +119,7 @@ void holt__log_free(struct holt_restart_log *log) {
 /* --- Appending --------------------------------------------------------------------------------------- */
 
 void holt__log_append(struct holt_events *events, struct holt_msg *msg, bool was_heard_here) {
-  struct holt_restart_log *log = &events->restart.log;
+  struct holt_restart_log *log = &events->send->restart.log;
   uint64_t share = holt_links_memory_max(events->overlay->links) / MEMORY_SHARE;
   HOLT_ASSERT(holt__is_awaiting(events));
   if (log->span.end - log->span.begin == COUNT_MAX) evict_oldest(events);
@@ -171,7 +175,7 @@ static bool has_had_event(void *arg, const struct holt_offer *member) {
     return !member->is_pool && holt__log_entry(handing->log, handing->position)->was_heard_here;
   if (first == NULL) first = member->vertex->way[HOLT_VIEW_BRANCHES].first;
   if (first == NULL) return false;
-  const struct holt_replay *replay = &holt__link_of(first)->replay;
+  const struct holt_replay *replay = &holt__link_of(first)->send->replay;
   return !replay->is_due && replay->offered_from <= handing->position;
 }
 
@@ -191,7 +195,7 @@ static struct holt_wire_event with_past_choices(struct holt_events *events, stru
 
 struct holt_msg *holt__log_hand_on(struct holt_events_link *to, uint64_t position) {
   struct holt_events *events = to->events;
-  struct holt_restart_log *log = &events->restart.log;
+  struct holt_restart_log *log = &events->send->restart.log;
   const struct holt_log_entry *entry = holt__log_entry(log, position);
   struct handing handing = {.log = log, .position = position, .to = to};
   uint8_t room[CHOICES_BYTES];
@@ -206,7 +210,7 @@ struct holt_msg *holt__log_hand_on(struct holt_events_link *to, uint64_t positio
 }
 
 bool holt_events_assign(struct holt_events *events, uint64_t position, uint64_t group, uint64_t client_id) {
-  struct handing handing = {.log = &events->restart.log, .position = position};
+  struct handing handing = {.log = &events->send->restart.log, .position = position};
   uint8_t room[CHOICES_BYTES];
   struct holt_wire_event wire = with_past_choices(events, &handing, room);
   size_t at = 0;
@@ -219,32 +223,32 @@ bool holt_events_assign(struct holt_events *events, uint64_t position, uint64_t 
   }
   holt_put_u64(room + at, group);
   holt_put_u64(room + at + 8, client_id);
-  return rewrite(&events->restart.log, position, &wire);
+  return rewrite(&events->send->restart.log, position, &wire);
 }
 
 void holt_events_owe(struct holt_events *events, uint64_t position) {
-  holt__log_entry(&events->restart.log, position)->is_owed = true;
+  holt__log_entry(&events->send->restart.log, position)->is_owed = true;
 }
 
 void holt_events_contest(struct holt_events *events, uint64_t position) {
-  holt__log_entry(&events->restart.log, position)->is_contested = true;
+  holt__log_entry(&events->send->restart.log, position)->is_contested = true;
 }
 
 /* --- Reading ----------------------------------------------------------------------------------------- */
 
 struct holt_log_span holt_events_logged(const struct holt_events *events) {
-  return events->restart.log.span;
+  return events->send->restart.log.span;
 }
 
 struct holt_msg *holt_events_logged_at(const struct holt_events *events, uint64_t position) {
-  const struct holt_restart_log *log = &events->restart.log;
+  const struct holt_restart_log *log = &events->send->restart.log;
   if (position < log->span.begin || position >= log->span.end) return NULL;
   struct holt_msg *msg = holt__log_entry(log, position)->msg;
   return msg->type == HOLT_WIRE_EVENT ? msg : NULL;
 }
 
 struct holt_msg *holt_events_logged_plain(struct holt_events *events, uint64_t position) {
-  struct holt_log_entry *entry = holt__log_entry(&events->restart.log, position);
+  struct holt_log_entry *entry = holt__log_entry(&events->send->restart.log, position);
   if (entry->plain != NULL) return entry->plain;
   struct holt_wire_event wire = holt__event_read(entry->msg);
   if (wire.choices.len == 0) return entry->msg;
@@ -254,18 +258,18 @@ struct holt_msg *holt_events_logged_plain(struct holt_events *events, uint64_t p
 }
 
 bool holt_events_logged_all_of(const struct holt_events *events, const struct holt_origin *origin) {
-  const struct holt_restart_log *log = &events->restart.log;
+  const struct holt_restart_log *log = &events->send->restart.log;
   if (log->span.begin != 1 || log->span.end == 1) return false;
   return origin->hole_count == 0 && origin->first_ms >= holt__log_entry(log, 1)->logged_ms;
 }
 
 uint64_t holt_events_just_logged(const struct holt_events *events, uint64_t boot, uint64_t sequence) {
-  uint64_t current = events->restart.log.current;
+  uint64_t current = events->send->restart.log.current;
   const struct holt_msg *msg = holt_events_logged_at(events, current);
   return msg != NULL && msg->tag[0] == boot && msg->tag[1] == sequence ? current : 0;
 }
 
 struct holt_msg *holt__log_revisit(struct holt_events *events, uint64_t position) {
-  events->restart.log.current = position;
+  events->send->restart.log.current = position;
   return holt_events_logged_at(events, position);
 }

@@ -1,10 +1,6 @@
 /* replay_log.h - a node that has restarted waits for its peers, and keeps events for those that are not back.
  *
- *   peer_wait.c   the wait, and the neighbours that return
- *   replay.c      what one such neighbour gets
- *   replay_log.c  the log that all of them share
- *
- * The gateway of a member reads the same log for its clients, with the functions of this header. */
+ * The gateway of a member reads the log for its clients, with the functions of this header. */
 #ifndef HOLT_EVENTS_SEND_REPLAY_LOG_H
 #define HOLT_EVENTS_SEND_REPLAY_LOG_H
 

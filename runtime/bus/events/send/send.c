@@ -4,7 +4,7 @@
  * - A neighbour whose rules forbid the subject gets only the number.
  * - A neighbour with rules that does not listen gets only the events that it may pass on (graph/limited.c).
  * - A link without credit for a second gets nothing passed on, so it cannot hold up a graph with loops. */
-#include "bus/events/events_impl.h"
+#include "bus/events/send/send_impl.h"
 #include "net/link/history.h"
 #include "net/link/metrics.h"
 
@@ -18,13 +18,13 @@ static void trace_unwanted(struct holt_events *events, const struct holt_run *ru
 }
 
 void holt__send(struct holt_events_link *el, struct holt_msg *msg) {
-  if (el->passed.count > 0) holt__unsent_tell(el);
+  if (el->send->passed.count > 0) holt__unsent_tell(el);
   holt__trace_link(el->events, HOLT_STEP_FORWARDED, msg->tag[0], msg->tag[1], el->link);
   holt_link_send(el->link, HOLT_LANE_BUS, msg);
 }
 
 static void drop_event(struct holt_events_link *el, struct holt_msg *msg) {
-  holt_summaries_move(&el->drops, &el->passed);
+  holt_summaries_move(&el->send->drops, &el->send->passed);
   holt_link_drop(el->link, HOLT_LANE_BUS, msg);
 }
 
@@ -45,7 +45,7 @@ void holt__pass(struct holt_events_link *el, struct holt_delivery *e, struct hol
   el->events->stats.forwarded++;
   if (!is_choked || !holt_list_is_empty(&e->blocked)) return; /* one choked link holds it well enough */
   e->owed++;
-  holt_list_push(&el->blocked, &e->blocked);
+  holt_list_push(&el->send->blocked, &e->blocked);
 }
 
 static void send_own(struct holt_events_link *el, struct holt_msg *msg, bool may_drop) {
@@ -105,21 +105,10 @@ inline void holt__spread(struct holt_events *events, const struct holt_targets *
   trace_unwanted(events, run);
 }
 
-/* A choice may name listeners of the gateway that are gone: the gateway has to report that. */
-bool holt__is_tapped(const struct holt_events *events, const struct holt_wire_event *wire) {
-  return events->tap_count > 0 || (wire->choices.len > 0 && events->gateway.match != NULL);
-}
-
-void holt__send_to_taps(struct holt_events *events, struct holt_delivery *e,
-                        const struct holt_wire_event *wire) {
-  events->gateway.match(events->gateway_arg, wire);
-  events->gateway.send(events->gateway_arg, wire, &e->event);
-}
-
 inline int holt__find_room(struct holt_events_link *el, struct holt_buf subject, size_t size, bool has_turn) {
-  if (!has_turn && holt__gate_holds(el->events, &el->gate, subject)) return HOLT_EAGAIN;
+  if (!has_turn && holt__gate_holds(el->events, &el->send->gate, subject)) return HOLT_EAGAIN;
   int rc = holt_link_room(el->link, HOLT_LANE_BUS, size);
   if (rc == 0) return 0;
   note_slow(el);
-  return rc == HOLT_EAGAIN ? holt__gate_refuse(el->events, &el->gate, subject) : rc;
+  return rc == HOLT_EAGAIN ? holt__gate_refuse(el->events, &el->send->gate, subject) : rc;
 }

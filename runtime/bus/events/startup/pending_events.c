@@ -27,6 +27,7 @@
 
 #include "base/mem.h"
 #include "bus/events/events_impl.h"
+#include "bus/events/send/send.h"
 
 enum {
   HOLD_BYTES = 1024 * 1024, /* a quarter of a link's window */

@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "bus/events/events_impl.h"
 #include "bus/events/repair/repair.h"
+#include "bus/events/send/send.h"
 
 enum { GRAFTS_MAX = 4096, CONFIRM_MS = 50, NAME_BYTES = 16 };
 

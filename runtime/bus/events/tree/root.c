@@ -19,6 +19,7 @@
 
 #include "base/mem.h"
 #include "bus/events/events_impl.h"
+#include "bus/events/send/send.h"
 #include "net/link/history.h"
 #include "net/link/metrics.h"
 
@@ -380,6 +381,8 @@ int holt__tree_emit(struct holt_events *events, const struct holt_wire_event *wi
     return HOLT_ENOTFOUND;
   }
   if (tree == NULL && now < events->trees.rest_until_ms) return HOLT_ENOTFOUND;
+  if (tree == NULL && now < holt__paused_until_ms(events))
+    return HOLT_ENOTFOUND; /* It would overtake a replay. */
   if (tree == NULL) tree = begin(events);
   if (!match(events, tree, wire->subject)) return give_up(events, REST_MS);
   int rc = find_room(events, tree, wire->subject, size, has_turn);

@@ -1,0 +1,114 @@
+/* send.h - what each link carries: every number of an origin reaches a neighbour, as its event or in a
+ * summary.
+ *
+ * The link itself buffers messages, and resends them after an outage (net/link/). This module decides which
+ * messages these are, and adds the events that subscriptions from the time of the outage need.
+ *
+ * Owns: for each link its pending summaries, its last outage and the events that wait for its credit; the
+ *   losses of forgotten neighbours; the wait and the log of a restarted node.
+ * Uses: origins/, core/ and delivery/.
+ *
+ *   links.c               life; credit, room and notices of a link
+ *   high_water_marks.c    the last number of each origin
+ *   reconnect.c           what a link carries after an outage, or after its node was forgotten
+ *   peer_wait.c           a restarted node waits for its peers
+ *   replay.c              what such a peer gets when it returns
+ *   send.c                an event goes into the buffers of links
+ *   pending_summaries.c   summaries of the events that a link does not carry
+ *   replay_log.c          what a restarted node keeps for its peers; gateways read it too (replay_log.h) */
+#ifndef HOLT_EVENTS_SEND_SEND_H
+#define HOLT_EVENTS_SEND_SEND_H
+
+#include "bus/events/events_impl.h"
+#include "bus/events/send/replay_log.h"
+
+void holt__send_init(struct holt_events *events);
+void holt__send_free(struct holt_events *events);
+
+/* --- Events ------------------------------------------------------------------------------------------ */
+
+/* Behind the summaries of what came before it. */
+void holt__send(struct holt_events_link *el, struct holt_msg *msg);
+/* Send `msg` for the event, which is not acknowledged before the link has credit for it. */
+void holt__pass(struct holt_events_link *el, struct holt_delivery *e, struct holt_msg *msg);
+/* Send an event over the links that want it. `e` is NULL for an own event; with `may_drop`, a stalled link
+ * without room does not get that one. */
+void holt__spread(struct holt_events *events, const struct holt_targets *targets,
+                  const struct holt_wire_event *wire, struct holt_msg *msg, struct holt_delivery *e,
+                  bool may_drop);
+/* As holt_graph_need. It also considers the newest subscriptions of other nodes in this process. */
+enum holt_need holt__need(const struct holt_events_link *el, struct holt_buf subject);
+/* As holt_link_room, for an own event. Without `has_turn` it has no room behind emits that wait. */
+int holt__find_room(struct holt_events_link *el, struct holt_buf subject, size_t size, bool has_turn);
+
+/* --- Summaries --------------------------------------------------------------------------------------- */
+
+struct holt_run;
+
+/* These numbers count as passed over on each link that does not get their events. */
+struct holt_run *holt__unsent_begin(struct holt_events *events, uint64_t boot, struct holt_buf origin,
+                                    uint64_t from, uint64_t to);
+/* End all runs: what they have passed over becomes summaries. */
+void holt__unsent_settle(struct holt_events *events);
+/* Settle, and tell all links what was passed over. */
+void holt__unsent_tell_all(struct holt_events *events);
+/* Tell the link what was withheld from it, if it is up. */
+void holt__unsent_tell_withheld(struct holt_events_link *el);
+/* The link has dropped this message (borrowed). */
+void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *msg);
+/* A summary (borrowed) has come that speaks for all nodes behind this one: its numbers are passed over
+ * here. */
+void holt__unsent_absorb(struct holt_events_link *from, const struct holt_summary *summary);
+/* Any other summary (borrowed) goes to the other links. */
+void holt__unsent_pass_on(const struct holt_events_link *from, const struct holt_summary *summary);
+
+/* Neighbours get the last numbers, if that is due. `flooded` is the last own number that flooding has
+ * reached. Returns whether a later tick has to look again. */
+bool holt__last_tick(struct holt_events *events, uint64_t flooded);
+/* A node that comes from another hub learns what it lacks, ahead of any new event. */
+void holt__last_link_up(struct holt_events_link *el, uint64_t flooded);
+/* The link is told all last numbers again. */
+void holt__last_reset(struct holt_events_link *el);
+
+/* --- Links and their outages ------------------------------------------------------------------------- */
+
+/* The size of `el->send`. The caller provides that memory, zeroed. */
+size_t holt__send_link_bytes(void);
+void holt__send_link_init(struct holt_events_link *el);
+void holt__send_link_close(struct holt_events_link *el);
+/* As holt_events_progress. */
+void holt__send_progress(struct holt_events_link *el, unsigned hops);
+
+void holt__backlog_link_down(struct holt_events_link *el);
+void holt__backlog_link_up(struct holt_events_link *el);
+/* Mark the links that the routes through another hub have made redundant. */
+void holt__backlog_review(struct holt_events *events);
+/* Whether the link is down, and this node has moved to a hub that is linked with its remote. */
+bool holt__is_redundant(const struct holt_events_link *el);
+bool holt__backlog_was_down(const struct holt_events_link *el);
+/* When its last outage began. */
+uint64_t holt__backlog_down_ms(const struct holt_events_link *el);
+/* Whether the node of this id has subscribed during that outage. */
+bool holt__backlog_has_widened(const struct holt_events_link *el, uint64_t id);
+
+/* --- After a restart of this node -------------------------------------------------------------------- */
+
+/* Whether this node waits for its peers now; and whether it has ever begun to. */
+bool holt__is_awaiting(const struct holt_events *events);
+bool holt__has_awaited(const struct holt_events *events);
+/* Until then a link may be paused for its replay. */
+uint64_t holt__paused_until_ms(const struct holt_events *events);
+/* It needs holt__is_awaiting. `msg` is retained. */
+void holt__log_append(struct holt_events *events, struct holt_msg *msg, bool was_heard_here);
+/* The event at a position is handed out only now. Returns it as holt_events_logged_at does. */
+struct holt_msg *holt__log_revisit(struct holt_events *events, uint64_t position);
+/* The link is up: these two come before and after the graph learns that. */
+void holt__restart_greet(struct holt_events_link *el);
+void holt__restart_link_up(struct holt_events_link *el);
+/* The graph has changed, so a pause or the wait may end. */
+void holt__restart_review(struct holt_events *events);
+void holt__restart_closing(struct holt_events *events);
+/* The links are about to close. */
+void holt__restart_part(struct holt_events *events);
+
+#endif /* HOLT_EVENTS_SEND_SEND_H */
