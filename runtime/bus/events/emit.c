@@ -77,30 +77,6 @@ static int emit_to_graph(struct holt_events *events, const struct holt_wire_even
   return 0;
 }
 
-/* An own event for own subscriptions. NULL when memory is out. */
-static struct holt_delivery *local_delivery(struct holt_events *events, struct holt_wire_event *wire,
-                                            enum holt_local_kind kind) {
-  struct holt_msg *msg = holt_event_msg(wire, holt_env_now_ms(events->env));
-  if (msg == NULL) return NULL;
-  struct holt_link_message message = {.body = holt_buf(msg->data, msg->len)};
-  wire->payload.data = msg->data + msg->len - wire->payload.len; /* the last field */
-  struct holt_delivery *e = holt__delivery_new(events, NULL, &message, wire);
-  holt_msg_release(msg);
-  if (e == NULL) return NULL;
-  e->event.hops = 0;
-  e->kind = kind;
-  return e;
-}
-
-static int hand_out(struct holt_events *events, struct holt_wire_event *wire, struct holt_err *err) {
-  struct holt_delivery *e = local_delivery(events, wire, HOLT_LOCAL_IMPORT);
-  if (e == NULL) return holt_err_code(err, HOLT_ENOMEM);
-  events->own_backlog += e->msg->len;
-  holt__hand_out(events, e, holt__subs_match(&events->subs, e->event.subject, e->event.subject_len));
-  holt_event_done(&e->event);
-  return 0;
-}
-
 static HOLT_COLD void log_own(struct holt_events *events, const struct holt_wire_event *wire) {
   struct holt_msg *msg = holt_event_msg(wire, holt_env_now_ms(events->env));
   if (msg != NULL) holt__log_append(events, msg, false);
@@ -108,39 +84,7 @@ static HOLT_COLD void log_own(struct holt_events *events, const struct holt_wire
 }
 
 static bool has_subscribers(struct holt_events *events, struct holt_buf subject) {
-  return holt__subs_match(&events->subs, (const char *)subject.data, subject.len)->count > 0;
-}
-
-static HOLT_NOINLINE bool needs_echo(struct holt_events *events, struct holt_buf subject) {
-  const struct holt_match *match = holt__subs_match(&events->subs, (const char *)subject.data, subject.len);
-  for (size_t i = 0; i < match->count; i++)
-    if (match->subs[i]->hears_own) return true;
-  return false;
-}
-
-static HOLT_NOINLINE int echo(struct holt_events *events, struct holt_wire_event *wire,
-                              struct holt_err *err) {
-  if (holt__echo_room(events, wire->subject, true) == HOLT_ESTALLED) {
-    holt_events_note_gap(events, events->boot, events->name, 1);
-    holt_err_set(
-        err, HOLT_ESTALLED,
-        "this node's own handlers have taken nothing for a second, so the event was dropped for them; "
-        "all other nodes get it");
-    if (err != NULL) snprintf(err->node, sizeof err->node, "%s", events->overlay->name);
-    return HOLT_ESTALLED;
-  }
-  struct holt_delivery *e = local_delivery(events, wire, HOLT_LOCAL_ECHO);
-  if (e == NULL) return holt_err_code(err, HOLT_ENOMEM);
-  events->echoes.bytes += holt__delivery_cost(e);
-  const struct holt_match *match = holt__subs_match(&events->subs, e->event.subject, e->event.subject_len);
-  for (size_t i = 0; i < match->count; i++) {
-    const struct holt_sub *sub = match->subs[i];
-    if (sub->is_dead || !sub->hears_own) continue;
-    e->owed++;
-    sub->cb(sub->arg, &e->event);
-  }
-  holt_event_done(&e->event);
-  return 0;
+  return holt__match(events, subject)->count > 0;
 }
 
 static int emit(struct holt_events *events, struct holt_wire_event *wire, bool is_heard_here,
@@ -164,9 +108,9 @@ static int emit(struct holt_events *events, struct holt_wire_event *wire, bool i
     size = holt_wire_event_size(wire);
   }
   bool has_turn = !holt__gates_are_busy(&events->gates) || holt__gates_take_turn(events, wire->subject);
-  bool has_echo = events->echoes.sub_count > 0 && !is_heard_here && needs_echo(events, wire->subject);
+  bool has_echo = !is_heard_here && holt__needs_echo(events, wire->subject);
   if (has_echo && holt__echo_room(events, wire->subject, has_turn) == HOLT_EAGAIN) return HOLT_EAGAIN;
-  bool is_tapped = events->tap_count > 0;
+  bool is_tapped = holt__has_taps(events);
   struct holt_link *stalled = NULL;
   int rc = 0;
   size_t takers = is_tapped ? events->gateway.match(events->gateway_arg, wire) : 0;
@@ -178,9 +122,9 @@ static int emit(struct holt_events *events, struct holt_wire_event *wire, bool i
   if (holt__is_awaiting(events)) log_own(events, wire);
   if (is_tapped) events->gateway.send(events->gateway_arg, wire, NULL);
   if (is_heard_here)
-    rc = hand_out(events, wire, err);
+    rc = holt__import(events, wire, err);
   else if (has_echo)
-    rc = echo(events, wire, err);
+    rc = holt__echo(events, wire, err);
   else
     note_no_peer(events);
   if (rc != 0 || stalled == NULL) return rc;
@@ -210,15 +154,11 @@ int holt_events_emit(struct holt_events *events, const char *subject, size_t sub
 
 bool holt_events_may_be_heard(struct holt_events *events, struct holt_buf subject, bool is_of_client) {
   if (is_of_client && (has_subscribers(events, subject) || holt__start_is_blind(events))) return true;
-  if (holt__is_awaiting(events) || needs_echo(events, subject)) return true;
+  if (holt__is_awaiting(events) || holt__needs_echo(events, subject)) return true;
   if (events->gateway.listens != NULL && events->gateway.listens(events->gateway_arg, subject)) return true;
   return holt_overlay_match(events->overlay, subject)->count > 0;
 }
 
 uint64_t holt_events_sequence(const struct holt_events *events) {
   return events->sequence;
-}
-
-size_t holt_events_own_backlog(const struct holt_events *events) {
-  return events->own_backlog;
 }

@@ -172,17 +172,13 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
                                  .buffer_timeout_ms = overlay->buffer_timeout_ms,
                                  .frame_max = overlay->frame_max,
                                  .ops = ops,
-                                 .arg = arg,
-                                 .groups.oldest_ms = UINT64_MAX};
-  holt__subs_init(&events->subs);
+                                 .arg = arg};
+  holt__deliveries_init(events);
   events->origins = holt__origins_new(2 * events->buffer_timeout_ms, holt__on_gap, holt__on_unheard, events);
   holt_list_init(&events->links);
-  holt_list_init(&events->deliveries);
-  holt_list_init(&events->spares);
   holt_list_init(&events->registry.records);
   holt_post_init(&events->no_peer, holt__tell_no_peer, events);
   holt__gates_init(events);
-  holt__echoes_init(events);
   holt__flush_init(events);
   holt__tree_init(events);
   holt__send_init(events);
@@ -235,7 +231,6 @@ void holt_events_part(struct holt_events *events, bool may_return) {
 
 void holt_events_free(struct holt_events *events) {
   HOLT_ASSERT(holt_list_is_empty(&events->overlay->edges));
-  HOLT_ASSERT(events->tap_count == 0);
   holt__tree_end(events);
   holt__unsent_settle(events);
   holt_overlay_attach(events->overlay, HOLT_LAYER_EVENTS, NULL, NULL);
@@ -248,11 +243,9 @@ void holt_events_free(struct holt_events *events) {
   holt_set_free(&events->life.former_keys);
   holt__census_free(events);
   holt__deliveries_free(events);
-  holt__subs_free(&events->subs);
   holt__origins_free(events->origins);
   holt_timer_stop(&events->tick);
   holt_timer_stop(&events->unreported.timer);
-  holt_timer_stop(&events->echoes.stall);
   holt_timer_stop(&events->trees.confirm);
   holt_post_cancel(&events->gates.wake);
   holt_post_cancel(&events->no_peer);

@@ -41,22 +41,6 @@
 
 /* --- State ------------------------------------------------------------------------------------------- */
 
-/* The subscriptions of one subject, in the order they were made. */
-struct holt_match {
-  struct holt_sub **subs;
-  size_t count, cap;
-  size_t len; /* 0: subscriptions have changed since, or an event of another subject was parsed */
-  char subject[HOLT_SUBJECT_MAX];
-};
-
-struct holt_subs {
-  struct holt_list all;
-  struct holt_list dead;
-  struct holt_trie index;
-  uint64_t made;
-  struct holt_match latest;
-};
-
 struct holt_flushes {
   struct holt_list waves;
   size_t wave_count;
@@ -110,6 +94,9 @@ struct holt_lifeline {
   uint64_t absence_ms;     /* For how long before that it may have missed the events of unknown origins. */
 };
 
+struct holt_delivery;
+struct holt_match;
+
 /* What events/ keeps of an edge. */
 struct holt_events_link {
   struct holt_list node; /* in events->links; alone if the edge is no neighbour */
@@ -160,42 +147,6 @@ struct holt_former {
   bool has_left_mark; /* this start has told a neighbour that it is blind */
 };
 
-/* See delivery/loopback.c. */
-struct holt_echoes {
-  size_t sub_count; /* subscriptions that hear own events */
-  size_t bytes;
-  bool is_stalled;
-  struct holt_gate gate;
-  struct holt_timer stall;
-};
-
-/* What a delivery is for which no link waits. */
-enum holt_local_kind {
-  HOLT_LOCAL_IMPORT, /* see struct holt_emission */
-  HOLT_LOCAL_ECHO,
-  HOLT_LOCAL_KEPT /* it was acknowledged during the start, and is handed out again */
-};
-
-/* An event that is handed out, or waits for the credit of a link. */
-struct holt_delivery {
-  struct holt_event event;                  /* first */
-  struct holt_events *events;               /* NULL after holt_events_free */
-  struct holt_list node;                    /* in events->deliveries */
-  struct holt_list blocked;                 /* in `blocked` of a link, one link at a time */
-  struct holt_graft *graft;                 /* NULL, or the one that confirms it, … */
-  struct holt_list open;                    /* … its node there, … */
-  void (*confirm)(struct holt_delivery *e); /* … and what tells it that the event is done */
-  uint32_t refs, owed;
-  bool is_repeated;          /* its listeners have had it, its groups perhaps not */
-  bool is_repaired;          /* It came in an answer, so its link awaits no acknowledgement. */
-  bool skips_groups;         /* see holt_events_accept_here */
-  enum holt_local_kind kind; /* unused with `from` */
-  struct holt_edge *from;    /* retained; NULL: no link waits for it */
-  uint64_t number;           /* at its link */
-  struct holt_msg *msg;      /* of a spare it may be NULL */
-  size_t msg_bytes;          /* room in it */
-};
-
 struct holt_events {
   struct holt_overlay *overlay;
   struct holt_env *env; /* from here to `frame_max`: as in the overlay, for the path of an event */
@@ -207,37 +158,23 @@ struct holt_events {
   void *arg;
   struct holt_events_gateway gateway;
   void *gateway_arg;
-  size_t tap_count;
   uint64_t sequence;
-  struct holt_subs subs;
+  struct holt_delivery_state *delivery;
   bool was_heard; /* there has been a subscription or a tap, or an event for one of the former start */
   struct holt_start *start; /* NULL: the node has started */
-  /* Tells startup/pending_events.c of each subscription that begins or ends; NULL without `start`. */
-  void (*on_sub)(struct holt_events *events, const struct holt_sub *sub, bool has_ended);
-  struct holt_echoes echoes;
   struct holt_origins *origins;
   struct holt_list links; /* of the neighbours */
   uint64_t slots;         /* bits given to links */
-  struct holt_list deliveries, spares;
-  unsigned spare_count;
   struct holt_gates gates;
   struct holt_timer tick;
   struct holt_flushes flushes;
   struct holt_trees trees;
-  struct {
-    size_t count;       /* of subscriptions in groups */
-    uint64_t oldest_ms; /* see holt_events_take_oldest_ms: its birth; UINT64_MAX: none */
-    uint8_t choices[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
-    uint64_t departures;
-    bool has_left; /* a subscription with a group has ended */
-  } groups;
   struct holt_unreported unreported;
   struct holt_log_limit unheard_warning; /* see holt_events_warn_of_unheard */
   struct holt_wire_range gap;            /* the origin of lost events that are not reported yet … */
   uint64_t gap_count;                    /* … and how many */
   struct holt_post no_peer;              /* reports events without a peer … */
   uint64_t no_peer_untold;               /* … and how many there are */
-  size_t own_backlog;                    /* see holt_events_own_backlog */
   struct holt_slow *slow;                /* see core/gaps.c; NULL: no receiver ever was */
   struct holt_trace *trace;              /* NULL: steps are not kept */
   struct holt_events_stats stats;
@@ -296,53 +233,11 @@ void holt__trace(struct holt_events *events, enum holt_step_kind kind, const str
 void holt__trace_link(struct holt_events *events, enum holt_step_kind kind, uint64_t boot, uint64_t sequence,
                       const struct holt_link *link);
 
-/* --- echo.c ------------------------------------------------------------------------------------------ */
-
-void holt__echoes_init(struct holt_events *events);
-/* Whether one more echo may be made: 0, HOLT_EAGAIN or HOLT_ESTALLED. */
-int holt__echo_room(struct holt_events *events, struct holt_buf subject, bool has_turn);
-void holt__echo_done(struct holt_events *events, size_t cost);
-
-/* --- event.c ----------------------------------------------------------------------------------------- */
+/* --- message.c --------------------------------------------------------------------------------------- */
 
 /* The bytes of a valid EVENT, or of a TREE_EVENT without its mask; and their fields. Both are borrowed. */
 struct holt_buf holt__event_body(const struct holt_msg *event);
 struct holt_wire_event holt__event_read(const struct holt_msg *event);
-/* The event of a message that came in, with a copy of its bytes. NULL when memory is out. */
-struct holt_delivery *holt__delivery_new(struct holt_events *events, struct holt_edge *from,
-                                         const struct holt_link_message *message,
-                                         const struct holt_wire_event *wire);
-/* The memory that it takes. */
-size_t holt__delivery_cost(const struct holt_delivery *e);
-/* The caller, who has retained it, owes it a holt_event_done; also if it was acknowledged already. */
-void holt__delivery_reopen(struct holt_delivery *e);
-/* The node closes. Report as a gap the unhandled events that no other node has any more. */
-void holt__deliveries_part(struct holt_events *events);
-void holt__deliveries_free(struct holt_events *events);
-
-/* --- subs.c ------------------------------------------------------------------------------------------ */
-
-void holt__subs_init(struct holt_subs *subs);
-void holt__subs_free(struct holt_subs *subs);
-struct holt_sub *holt__subs_add(struct holt_subs *subs, const char *pattern, size_t len, holt_event_cb cb,
-                                void *arg);
-void holt__subs_remove(struct holt_subs *subs, struct holt_sub *sub);
-/* Valid until the next call; skip those that are dead. */
-const struct holt_match *holt__subs_match(struct holt_subs *subs, const char *subject, size_t len);
-/* The same for the event of the last holt_events_parse, which has compared the subject. */
-const struct holt_match *holt__subs_of_parsed(struct holt_subs *subs, const struct holt_wire_event *wire);
-void holt__hand_out(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match);
-/* Report a gap if the event was chosen for this node in a group that it has left, and that has other members.
- */
-void holt__report_unclaimed(struct holt_events *events, const struct holt_wire_event *wire,
-                            const struct holt_match *match);
-/* Report a gap if the rules of a neighbour keep the event from the member of a group that was chosen. */
-void holt__report_barred(struct holt_events *events, const struct holt_edge *from,
-                         const struct holt_wire_event *wire);
-
-bool holt__is_tapped(const struct holt_events *events, const struct holt_wire_event *wire);
-void holt__send_to_taps(struct holt_events *events, struct holt_delivery *e,
-                        const struct holt_wire_event *wire);
 
 /* --- census.c ---------------------------------------------------------------------------------------- */
 

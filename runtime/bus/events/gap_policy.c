@@ -21,7 +21,7 @@ void holt__on_gap(void *arg, const struct holt_origin *origin, struct holt_span 
   range.to = span.to;
   if (events->gateway.on_gap != NULL) events->gateway.on_gap(events->gateway_arg, &range, count);
   if (concerns_former_start(events, origin)) return;
-  if (events->gateway.on_gap == NULL || !holt_list_is_empty(&events->subs.all))
+  if (events->gateway.on_gap == NULL || holt__next_sub(events, NULL) != NULL)
     holt_events_note_gap(events, origin->boot, holt_buf_text(origin->name), count);
 }
 

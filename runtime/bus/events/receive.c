@@ -48,7 +48,7 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   }
   bool is_starting = events->start != NULL;
   const struct holt_match *match =
-      is_starting ? holt__start_arrival(events, wire) : holt__subs_of_parsed(&events->subs, wire);
+      is_starting ? holt__start_arrival(events, wire) : holt__match_parsed(events, wire);
   holt__trace(events, HOLT_STEP_RECEIVED, wire);
   if (match->count == 0) holt__trace(events, HOLT_STEP_UNHEARD, wire);
   static const struct holt_match none = {0};
@@ -59,7 +59,7 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
     events->stats.duplicates += seen == HOLT_SEEN_DUPLICATE;
     if (seen == HOLT_SEEN_DUPLICATE) match = &none; /* it is still new to the other links */
   }
-  bool may_be_unclaimed = events->groups.has_left && match != &none;
+  bool may_be_unclaimed = holt__has_left_group(events) && match != &none;
   bool is_passed_on = events->overlay->neighbour_count > (size_t)from->is_neighbour;
   /* An old buffer may bring an event that the former start has given to the clients. */
   bool is_outdated = match == &none && origin->is_continued && wire->sequence < origin->delivered;
@@ -90,7 +90,7 @@ bool holt_events_accept_here(struct holt_events *events, struct holt_edge *from,
   if (seen == HOLT_SEEN_DUPLICATE || wire->sequence <= origin->handled_before) return false;
   bool is_starting = events->start != NULL;
   const struct holt_match *match =
-      is_starting ? holt__start_arrival(events, wire) : holt__subs_of_parsed(&events->subs, wire);
+      is_starting ? holt__start_arrival(events, wire) : holt__match_parsed(events, wire);
   struct holt_delivery *e = holt__delivery_new(events, from, message, wire);
   if (e == NULL) return false;
   e->event.late = wire->sequence < origin->delivered;

@@ -250,28 +250,14 @@ void holt_events_cancel_give_back(struct holt_edge *client) {
 
 /* --- Closing ----------------------------------------------------------------------------------------- */
 
-static struct holt_delivery *find_unhandled(struct holt_events *events, const struct holt_wire_event *wire) {
-  for (struct holt_list *node = events->deliveries.prev; node != &events->deliveries; node = node->prev) {
-    struct holt_delivery *e = HOLT_CONTAINER(node, struct holt_delivery, node);
-    if (e->event.boot != wire->boot) continue;
-    if (e->event.sequence < wire->sequence) break;
-    if (e->event.sequence == wire->sequence && e->owed > 0) return e;
-  }
-  return NULL;
-}
-
 /* The relay reports no loss of this event, because it trusts the origin to keep it: see is_kept_upstream. */
 HOLT_COLD bool holt__parting_leave_to_origin(struct holt_events *events, struct holt_edge *from,
                                              uint64_t number, const struct holt_wire_event *wire) {
   if (!from->is_neighbour || from->boot != wire->boot) return false;
-  struct holt_delivery *e = find_unhandled(events, wire);
+  struct holt_delivery *e = holt__delivery_find_unhandled(events, wire);
   if (e == NULL || e->from == NULL || e->from == from || e->is_repaired) return false;
   if (e->msg->type != HOLT_WIRE_EVENT || !holt_list_is_empty(&e->blocked)) return false;
-  if (e->from->link != NULL) holt_link_consume(e->from->link, HOLT_LANE_BUS, e->number);
-  holt_edge_release(e->from);
-  holt_edge_retain(from);
-  e->from = from;
-  e->number = number;
+  holt__delivery_transfer(e, from, number);
   return true;
 }
 

@@ -13,12 +13,6 @@
 
 /* --- Origins and gaps -------------------------------------------------------------------------------- */
 
-struct holt_wire_range holt_range_of(uint64_t boot, struct holt_buf origin, uint64_t number) {
-  struct holt_wire_range range = {.boot = boot, .from = number, .to = number};
-  memcpy(range.origin, origin.data, origin.len < HOLT_NAME_MAX ? origin.len : HOLT_NAME_MAX);
-  return range;
-}
-
 struct holt_origin *holt_events_find_origin(const struct holt_events *events, uint64_t boot) {
   return holt__origins_find(events->origins, boot);
 }

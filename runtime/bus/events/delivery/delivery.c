@@ -7,19 +7,9 @@
 #include "base/assert.h"
 #include "base/cold.h"
 #include "base/mem.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/delivery/delivery_impl.h"
 
 enum { SPARES_MAX = 4096, SPARE_BYTES_MAX = 256 };
-
-struct holt_msg *holt_event_msg(const struct holt_wire_event *wire, uint64_t born_ms) {
-  struct holt_msg *msg = holt_msg_new(HOLT_WIRE_EVENT, holt_wire_event_size(wire));
-  if (msg == NULL) return NULL;
-  holt_wire_event_write(msg->data, wire);
-  msg->tag[0] = wire->boot;
-  msg->tag[1] = wire->sequence;
-  msg->born_ms = born_ms;
-  return msg;
-}
 
 /* The names, NUL-terminated, lie behind the body of the event's own copy: one allocation holds everything. */
 static char *put_name(uint8_t **at, struct holt_buf name) {
@@ -38,9 +28,9 @@ static void delivery_free(struct holt_delivery *e) {
 /* An event with a message of `len` bytes and `tail` behind them; NULL when memory is out. A spare keeps a
  * small message: once a slow peer holds a window of them, what the allocator gives is scattered and cold. */
 static struct holt_delivery *take_spare(struct holt_events *events, size_t len, size_t tail) {
-  struct holt_list *node = holt_list_shift(&events->spares);
+  struct holt_list *node = holt_list_shift(&events->delivery->spares);
   struct holt_delivery *e = node ? HOLT_CONTAINER(node, struct holt_delivery, node) : holt_alloc(sizeof *e);
-  if (node != NULL) events->spare_count--;
+  if (node != NULL) events->delivery->spare_count--;
   if (e->msg != NULL && e->msg_bytes >= len + tail && e->msg_bytes <= 2 * (len + tail)) {
     *e->msg = (struct holt_msg){.refs = 1, .type = HOLT_WIRE_EVENT, .len = (uint32_t)len};
     return e;
@@ -75,7 +65,7 @@ struct holt_delivery *holt__delivery_new(struct holt_events *events, struct holt
   e->skips_groups = false;
   e->number = message->number;
   if (from != NULL) holt_edge_retain(from);
-  holt_list_push(&events->deliveries, &e->node);
+  holt_list_push(&events->delivery->deliveries, &e->node);
   holt_list_init(&e->blocked);
   e->event = (struct holt_event){
       .origin = put_name(&names, wire->origin),
@@ -100,7 +90,7 @@ void holt_event_release(struct holt_event *event) {
   holt_list_remove(&e->node);
   holt_list_remove(&e->blocked);
   if (e->from != NULL) holt_edge_release(e->from);
-  if (e->events == NULL || e->events->spare_count == SPARES_MAX) {
+  if (e->events == NULL || e->events->delivery->spare_count == SPARES_MAX) {
     delivery_free(e);
     return;
   }
@@ -108,20 +98,8 @@ void holt_event_release(struct holt_event *event) {
     holt_msg_release(e->msg);
     e->msg = NULL;
   }
-  e->events->spare_count++;
-  holt_list_push(e->events->spares.next, &e->node); /* in front: it is still warm */
-}
-
-struct holt_buf holt__event_body(const struct holt_msg *event) {
-  size_t mask_len = event->type == HOLT_WIRE_TREE_EVENT ? HOLT_TREE_MASK_BYTES : 0;
-  return holt_buf(event->data, event->len - mask_len);
-}
-
-struct holt_wire_event holt__event_read(const struct holt_msg *event) {
-  struct holt_wire_event wire;
-  int rc = holt_wire_event_read(holt__event_body(event), &wire, NULL);
-  HOLT_ASSERT(rc == 0);
-  return wire;
+  e->events->delivery->spare_count++;
+  holt_list_push(e->events->delivery->spares.next, &e->node); /* in front: it is still warm */
 }
 
 size_t holt__delivery_cost(const struct holt_delivery *e) {
@@ -142,7 +120,7 @@ bool holt_event_is_echo(const struct holt_event *event) {
 }
 
 static HOLT_NOINLINE void settle_local(const struct holt_delivery *e) {
-  if (e->kind == HOLT_LOCAL_IMPORT) e->events->own_backlog -= e->msg->len;
+  if (e->kind == HOLT_LOCAL_IMPORT) e->events->delivery->own_backlog -= e->msg->len;
   if (e->kind == HOLT_LOCAL_ECHO) holt__echo_done(e->events, holt__delivery_cost(e));
 }
 
@@ -183,24 +161,61 @@ uint64_t holt_event_age_ms(const struct holt_event *event) {
 void holt_events_unhandled(struct holt_events *events,
                            void (*each)(void *arg, const struct holt_edge *from, const struct holt_msg *msg),
                            void *arg) {
-  HOLT_LIST_EACH(&events->deliveries, node, next) {
+  HOLT_LIST_EACH(&events->delivery->deliveries, node, next) {
     const struct holt_delivery *e = HOLT_CONTAINER(node, struct holt_delivery, node);
     if (e->from != NULL && e->owed > (holt_list_is_empty(&e->blocked) ? 0u : 1u)) each(arg, e->from, e->msg);
   }
 }
 
+struct holt_delivery *holt__delivery_find_unhandled(struct holt_events *events,
+                                                    const struct holt_wire_event *wire) {
+  for (struct holt_list *node = events->delivery->deliveries.prev; node != &events->delivery->deliveries;
+       node = node->prev) {
+    struct holt_delivery *e = HOLT_CONTAINER(node, struct holt_delivery, node);
+    if (e->event.boot != wire->boot) continue;
+    if (e->event.sequence < wire->sequence) break;
+    if (e->event.sequence == wire->sequence && e->owed > 0) return e;
+  }
+  return NULL;
+}
+
+void holt__delivery_transfer(struct holt_delivery *e, struct holt_edge *from, uint64_t number) {
+  if (e->from->link != NULL) holt_link_consume(e->from->link, HOLT_LANE_BUS, e->number);
+  holt_edge_release(e->from);
+  holt_edge_retain(from);
+  e->from = from;
+  e->number = number;
+}
+
+bool holt__has_deliveries(const struct holt_events *events) {
+  return !holt_list_is_empty(&events->delivery->deliveries);
+}
+
 void holt__deliveries_part(struct holt_events *events) {
-  HOLT_LIST_EACH(&events->deliveries, node, next) {
+  HOLT_LIST_EACH(&events->delivery->deliveries, node, next) {
     const struct holt_delivery *e = HOLT_CONTAINER(node, struct holt_delivery, node);
     if (e->from == NULL && e->owed > 0 && e->kind != HOLT_LOCAL_IMPORT)
       holt_events_note_gap(events, e->event.boot, holt_buf_text(e->event.origin), 1);
   }
 }
 
+void holt__deliveries_init(struct holt_events *events) {
+  events->delivery = holt_alloc(sizeof *events->delivery);
+  events->delivery->groups.oldest_ms = UINT64_MAX;
+  holt_list_init(&events->delivery->deliveries);
+  holt_list_init(&events->delivery->spares);
+  holt__subs_init(&events->delivery->subs);
+  holt__echoes_init(events);
+}
+
 /* Handlers that hold an event release it later. */
 void holt__deliveries_free(struct holt_events *events) {
-  for (struct holt_list *node; (node = holt_list_shift(&events->deliveries)) != NULL;)
+  HOLT_ASSERT(events->delivery->tap_count == 0);
+  for (struct holt_list *node; (node = holt_list_shift(&events->delivery->deliveries)) != NULL;)
     HOLT_CONTAINER(node, struct holt_delivery, node)->events = NULL;
-  for (struct holt_list *node; (node = holt_list_shift(&events->spares)) != NULL;)
+  for (struct holt_list *node; (node = holt_list_shift(&events->delivery->spares)) != NULL;)
     delivery_free(HOLT_CONTAINER(node, struct holt_delivery, node));
+  holt__subs_free(&events->delivery->subs);
+  holt_timer_stop(&events->delivery->echoes.stall);
+  free(events->delivery);
 }

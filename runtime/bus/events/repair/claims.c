@@ -73,9 +73,9 @@ static bool is_newer(const struct holt_events *events, uint64_t made_ms,
 
 bool holt__predates_listener(struct holt_events *events, const struct holt_repair_item *item) {
   struct holt_buf subject = item->wire.subject;
-  const struct holt_match *match = holt__subs_match(&events->subs, (const char *)subject.data, subject.len);
+  const struct holt_match *match = holt__match(events, subject);
   if (events->start != NULL && is_newer(events, events->overlay->started_ms, item)) return true;
   if (match->count > 0 && is_newer(events, match->subs[match->count - 1]->made_ms, item)) return true;
-  if (events->tap_count == 0 || !events->gateway.listens(events->gateway_arg, subject)) return false;
+  if (!holt__has_taps(events) || !events->gateway.listens(events->gateway_arg, subject)) return false;
   return is_newer(events, events->life.tapped_ms, item);
 }

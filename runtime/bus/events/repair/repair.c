@@ -109,8 +109,8 @@ static void deliver(struct holt_repair *repair, const struct held *held) {
   if (e->skips_groups) holt_events_note_gap(events, wire.boot, wire.origin, 1);
   holt_events_tell_gap(events);
   if (events->start != NULL) (void)holt__start_arrival(events, &wire);
-  const struct holt_match *match = holt__subs_match(&events->subs, e->event.subject, e->event.subject_len);
-  if (events->groups.has_left) holt__report_unclaimed(events, &wire, match);
+  const struct holt_match *match = holt__match(events, holt_buf(e->event.subject, e->event.subject_len));
+  if (holt__has_left_group(events)) holt__report_unclaimed(events, &wire, match);
   if (holt__is_tapped(events, &wire)) send_to_clients(events, held);
   holt__hand_out(events, e, match);
   if (events->start != NULL) holt__start_keep(events, e, match);

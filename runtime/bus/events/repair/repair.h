@@ -28,7 +28,7 @@
 #ifndef HOLT_EVENTS_REPAIR_REPAIR_H
 #define HOLT_EVENTS_REPAIR_REPAIR_H
 
-#include "bus/events/events_impl.h"
+#include "bus/events/delivery/delivery.h"
 
 void holt__repairs_init(struct holt_events *events);
 /* Drops the held events. */

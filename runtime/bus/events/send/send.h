@@ -19,7 +19,7 @@
 #ifndef HOLT_EVENTS_SEND_SEND_H
 #define HOLT_EVENTS_SEND_SEND_H
 
-#include "bus/events/events_impl.h"
+#include "bus/events/delivery/delivery.h"
 #include "bus/events/send/replay_log.h"
 
 void holt__send_init(struct holt_events *events);

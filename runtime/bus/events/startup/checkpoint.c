@@ -17,6 +17,7 @@
 
 #include "base/bounds.h"
 #include "base/mem.h"
+#include "bus/events/delivery/delivery.h"
 #include "bus/events/events_impl.h"
 
 enum { ENTRY_BYTES = 24, SAVED_ENTRY_BYTES = 16, ENTRIES_MAX = 4096 };
@@ -216,8 +217,7 @@ static void write_ungrouped_keys(const struct holt_events *events, struct holt_w
     holt_set_write(out, &holt_graph_self(events->graph)->keys, 8);
     return;
   }
-  HOLT_LIST_EACH(&events->subs.all, node, next) {
-    const struct holt_sub *sub = HOLT_CONTAINER(node, struct holt_sub, node);
+  for (const struct holt_sub *sub = NULL; (sub = holt__next_sub(events, sub)) != NULL;) {
     if (sub->membership == NULL) holt_set_append(&keys, holt_graph_key(events->graph, &sub->subscription));
   }
   holt_set_sort(&keys);

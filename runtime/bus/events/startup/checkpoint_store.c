@@ -20,6 +20,7 @@
 #include "base/bounds.h"
 #include "base/mem.h"
 #include "base/rand.h"
+#include "bus/events/delivery/delivery.h"
 #include "bus/events/events_impl.h"
 
 enum {
@@ -213,8 +214,7 @@ void holt__registry_leave(struct holt_events *events) {
       !events->registry.has_sent_own || events->registry.own_event_count != event_count(events);
   if (!holt__can_repair(events) || !holt__has_listened(events) || !is_outdated) return;
   events->registry.has_sent_own = true;
-  events->registry.own_event_count =
-      holt_list_is_empty(&events->deliveries) ? event_count(events) : UINT64_MAX;
+  events->registry.own_event_count = holt__has_deliveries(events) ? UINT64_MAX : event_count(events);
   double wall_s = holt_env_wall_s(events->env);
   struct record record = own_record(events, wall_s > 0 ? (uint64_t)(wall_s * 1000) : 0);
   const struct record *former = find(events, record.id);

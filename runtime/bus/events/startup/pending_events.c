@@ -239,7 +239,7 @@ static bool is_new_to(const struct holt_start *start, const struct kept *kept, c
 /* `takers` is scratch. */
 static void offer(struct holt_events *events, struct kept *kept, struct holt_match *takers) {
   struct holt_delivery *e = kept->delivery;
-  const struct holt_match *match = holt__subs_match(&events->subs, e->event.subject, e->event.subject_len);
+  const struct holt_match *match = holt__match(events, holt_buf(e->event.subject, e->event.subject_len));
   takers->count = 0;
   for (size_t i = 0; i < match->count; i++) {
     if (!is_new_to(events->start, kept, match->subs[i])) continue;
@@ -258,14 +258,14 @@ static void catch_up(void *arg) {
   struct holt_events *events = arg;
   struct holt_start *start = events->start;
   struct holt_match takers = {0};
-  if (start->offered == events->subs.made) return;
+  if (start->offered == holt__subs_made(events)) return;
   /* drop() unlinks what it frees. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
   HOLT_LIST_EACH(&start->kept, node, next) {
     struct kept *kept = kept_at(node);
     offer(events, kept, &takers);
     if (start->drops_served && is_served(events, kept)) drop(start, kept);
   }
-  start->offered = events->subs.made;
+  start->offered = holt__subs_made(events);
   free(takers.subs);
 }
 
@@ -278,7 +278,7 @@ static void count_unacknowledged(struct holt_start *start, size_t len) {
 const struct holt_match *holt__start_arrival(struct holt_events *events, const struct holt_wire_event *wire) {
   catch_up(events);
   count_unacknowledged(events->start, holt_wire_event_size(wire));
-  return holt__subs_match(&events->subs, (const char *)wire->subject.data, wire->subject.len);
+  return holt__match(events, wire->subject);
 }
 
 static void on_sub(struct holt_events *events, const struct holt_sub *sub, bool has_ended) {
@@ -314,13 +314,13 @@ void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, si
   struct holt_start *start = events->start = holt_alloc(sizeof *start);
   start->bytes_max = bytes_max;
   start->has_top_level = true;
-  start->offered = events->subs.made;
+  start->offered = holt__subs_made(events);
   start->deadline_ms = holt_env_now_ms(events->env) + timeout_ms;
   holt_list_init(&start->kept);
   holt_list_init(&start->held);
   holt_timer_init(&start->timer, events->env, on_timer, events);
   holt_post_init(&start->catch_up, catch_up, events);
-  events->on_sub = on_sub;
+  holt__watch_subs(events, on_sub);
 }
 
 void holt_events_keep_unserved_only(struct holt_events *events) {
@@ -454,5 +454,5 @@ void holt__start_free(struct holt_events *events) {
   free(start);
   events->life.started_ms = holt_env_now_ms(events->env);
   events->start = NULL;
-  events->on_sub = NULL;
+  holt__watch_subs(events, NULL);
 }

@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "base/rand.h"
+#include "bus/events/delivery/delivery.h"
 #include "bus/events/events_impl.h"
 
 enum { PATTERNS_MAX = 4096 };
@@ -37,8 +38,7 @@ static void free_counts(struct holt_map *counts) {
 /* Patterns with one subscription are left out. */
 static struct holt_map count_present(struct holt_events *events) {
   struct holt_map counts = {0};
-  HOLT_LIST_EACH(&events->subs.all, node, next) {
-    const struct holt_sub *sub = HOLT_CONTAINER(node, struct holt_sub, node);
+  for (const struct holt_sub *sub = NULL; (sub = holt__next_sub(events, sub)) != NULL;) {
     if (holt_trie_next(&sub->item) == NULL) continue; /* A count begins at 2, for this last one. */
     uint64_t pattern = holt__pattern_hash(sub);
     const uint64_t *count = holt_map_get(&counts, pattern);

@@ -336,8 +336,8 @@ static bool on_event(struct holt_events_link *from, const struct holt_link_messa
       if (holt__awaits_repair(events, origin, e)) return true;
       bool is_starting = events->start != NULL;
       const struct holt_match *match =
-          is_starting ? holt__start_arrival(events, &wire) : holt__subs_of_parsed(&events->subs, &wire);
-      if (events->groups.has_left) holt__report_unclaimed(events, &wire, match);
+          is_starting ? holt__start_arrival(events, &wire) : holt__match_parsed(events, &wire);
+      if (holt__has_left_group(events)) holt__report_unclaimed(events, &wire, match);
       if (holt__is_tapped(events, &wire)) holt__send_to_taps(events, e, &wire);
       holt__hand_out(events, e, match);
       if (is_starting) holt__start_keep(events, e, match);

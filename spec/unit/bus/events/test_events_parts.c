@@ -1,7 +1,8 @@
 /* The pure parts of the bus and of a link: subjects, what has been seen of an origin, lanes and their
  * numbers. */
 #include "base/rand.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/delivery/delivery_impl.h"
+#include "bus/events/origins/origins.h"
 #include "net/link/resend/msg.h"
 #include "unit.h"
 
