@@ -10,6 +10,7 @@
 #include "base/cold.h"
 #include "bus/events/events_impl.h"
 #include "bus/events/send/send.h"
+#include "bus/events/startup/startup.h"
 #include "net/link/history.h"
 
 static int fail_about(struct holt_err *err, int code, const struct holt_link *link, const char *what) {

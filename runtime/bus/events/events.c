@@ -5,9 +5,25 @@
 #include "bus/events/events_impl.h"
 #include "bus/events/repair/repair.h"
 #include "bus/events/send/send.h"
+#include "bus/events/startup/startup.h"
 #include "net/link/role.h"
 
 /* --- Edges ------------------------------------------------------------------------------------------- */
+
+/* The memory of an edge has the state of each module behind the common part. All sizes are multiples of 8. */
+static size_t link_bytes(void) {
+  return sizeof(struct holt_events_link) + holt__send_link_bytes() + holt__startup_link_bytes() +
+         holt__repairs_link_bytes();
+}
+
+static void place_module_states(struct holt_events_link *el) {
+  char *at = (char *)(el + 1);
+  el->send = (void *)at;
+  at += holt__send_link_bytes();
+  el->startup = (void *)at;
+  at += holt__startup_link_bytes();
+  el->repair = (void *)at;
+}
 
 static void add_link(struct holt_events *events, struct holt_events_link *el, struct holt_edge *edge) {
   el->events = events;
@@ -18,7 +34,7 @@ static void add_link(struct holt_events *events, struct holt_events_link *el, st
   if (el->slot == 0 || !edge->is_neighbour) el->slot = HOLT_SLOT_SHARED;
   events->slots |= el->slot & ~HOLT_SLOT_SHARED;
   holt_list_init(&el->node);
-  el->send = (struct holt_send_link *)(el + 1);
+  place_module_states(el);
   holt__send_link_init(el);
   if (edge->is_neighbour) holt_list_push(&events->links, &el->node);
 }
@@ -29,7 +45,7 @@ static void remove_link(struct holt_events_link *el) {
   holt__origins_forget_slot(events->origins, el->slot, el->made_ms);
   events->slots &= ~el->slot;
   holt_list_remove(&el->node);
-  holt_writer_free(&el->checkpoint);
+  holt__startup_link_close(el);
 }
 
 static void on_neighbour_up(struct holt_events_link *el) {
@@ -176,7 +192,7 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
   holt__deliveries_init(events);
   events->origins = holt__origins_new(2 * events->buffer_timeout_ms, holt__on_gap, holt__on_unheard, events);
   holt_list_init(&events->links);
-  holt_list_init(&events->registry.records);
+  holt__startup_init(events);
   holt_post_init(&events->no_peer, holt__tell_no_peer, events);
   holt__gates_init(events);
   holt__flush_init(events);
@@ -185,12 +201,11 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
   holt__repairs_init(events);
   holt_timer_init(&events->tick, events->env, holt__tick, events);
   holt_timer_init(&events->unreported.timer, events->env, holt__unreported_warn, events);
-  events->layer =
-      (struct holt_layer_ops){.edge_bytes = sizeof(struct holt_events_link) + holt__send_link_bytes(),
-                              .on_edge = on_edge,
-                              .on_change = on_change,
-                              .on_gossip = on_gossip,
-                              .on_dropped = on_dropped};
+  events->layer = (struct holt_layer_ops){.edge_bytes = link_bytes(),
+                                          .on_edge = on_edge,
+                                          .on_change = on_change,
+                                          .on_gossip = on_gossip,
+                                          .on_dropped = on_dropped};
   holt_overlay_attach(overlay, HOLT_LAYER_EVENTS, &events->layer, events);
   return events;
 }
@@ -236,12 +251,10 @@ void holt_events_free(struct holt_events *events) {
   holt_overlay_attach(events->overlay, HOLT_LAYER_EVENTS, NULL, NULL);
   holt__flush_close(events);
   holt_events_roll_ended(events, UINT64_MAX); /* This frees the waves that wait for a roll call. */
-  holt__start_free(events);
+  holt__startup_free(events);
   holt__send_free(events);
   holt__repairs_free(events);
-  holt__registry_free(&events->registry);
   holt_set_free(&events->life.former_keys);
-  holt__census_free(events);
   holt__deliveries_free(events);
   holt__origins_free(events->origins);
   holt_timer_stop(&events->tick);

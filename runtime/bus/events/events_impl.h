@@ -49,37 +49,12 @@ struct holt_flushes {
   struct holt_timer begin;
 };
 
-/* See startup/checkpoint_store.c. */
-struct holt_registry {
-  struct holt_map by_id;
-  struct holt_list records; /* oldest first */
-  uint64_t serial;          /* of the newest record */
-  size_t bytes;
-  /* These describe the record that this node sends when it closes. */
-  bool has_sent_own;
-  uint64_t own_generation;
-  uint64_t own_event_count; /* The events that had arrived; UINT64_MAX if some were not handled yet. */
-  uint64_t confirm_by_ms;   /* The end of the wait for its confirmation. */
-};
-
-/* What one link has had of the registry. */
-struct holt_registry_cursor {
-  uint64_t sent;         /* The records up to this serial are sent or skipped. */
-  uint64_t session_from; /* The newest serial when its session began. */
-  bool gets_all;         /* It is also sent the checkpoints from before its session. */
-};
-
-/* A count that begins anew at `reset_ms`. */
-struct holt_quota {
-  uint64_t reset_ms;
-  unsigned count;
-};
-
 /* The moments of this start that decide which missed events it may fetch (repair/claims.c). */
 struct holt_lifeline {
   bool has_had_link;
   bool has_lost_link;
   uint64_t first_loss_change; /* The changes of interest when it first lost a link. */
+  bool is_starting;           /* Events wait for the first subscriptions. */
   bool has_parted;
   bool has_had_namesake;       /* Another node of this name has closed while this one ran. */
   uint64_t former_boot;        /* The start before this one, as far as the registry tells. */
@@ -94,9 +69,6 @@ struct holt_lifeline {
   uint64_t absence_ms;     /* For how long before that it may have missed the events of unknown origins. */
 };
 
-struct holt_delivery;
-struct holt_match;
-
 /* What events/ keeps of an edge. */
 struct holt_events_link {
   struct holt_list node; /* in events->links; alone if the edge is no neighbour */
@@ -108,9 +80,8 @@ struct holt_events_link {
       kept_before_ms; /* a starting node keeps the events from before this time (startup/pending_events.c) */
   uint64_t slot;      /* its bit in holt_origin.carriers */
   struct holt_send_link *send;
-  struct holt_writer checkpoint; /* of the remote's last close */
-  struct holt_registry_cursor records;
-  struct holt_quota repair_requests;
+  struct holt_startup_link *startup;
+  struct holt_repair_link *repair;
   bool can_repair;          /* The remote knows records and repairs. */
   bool was_elsewhere;       /* The remote or its former start was in the graph before this session. */
   bool joins_members;       /* both ends of its last connection were members */
@@ -132,21 +103,6 @@ struct holt_unreported {
   struct holt_timer timer;
 };
 
-/* See startup/subscription_counts.c. */
-struct holt_census {
-  struct holt_map counts; /* hash of a pattern -> its number of subscriptions, a uint64_t */
-  bool is_taken;          /* the counts are those of this start, and not of the former */
-  bool has_heard;         /* a neighbour has a checkpoint with counts, which the next one has to replace */
-};
-
-/* See startup/previous_boot.c. */
-struct holt_former {
-  bool exists;        /* this member has found its state in its data directory */
-  bool is_told;       /* a neighbour has told the patterns of the former start */
-  bool was_blind;     /* a checkpoint says that these patterns are incomplete */
-  bool has_left_mark; /* this start has told a neighbour that it is blind */
-};
-
 struct holt_events {
   struct holt_overlay *overlay;
   struct holt_env *env; /* from here to `frame_max`: as in the overlay, for the path of an event */
@@ -161,7 +117,6 @@ struct holt_events {
   uint64_t sequence;
   struct holt_delivery_state *delivery;
   bool was_heard; /* there has been a subscription or a tap, or an event for one of the former start */
-  struct holt_start *start; /* NULL: the node has started */
   struct holt_origins *origins;
   struct holt_list links; /* of the neighbours */
   uint64_t slots;         /* bits given to links */
@@ -178,16 +133,11 @@ struct holt_events {
   struct holt_slow *slow;                /* see core/gaps.c; NULL: no receiver ever was */
   struct holt_trace *trace;              /* NULL: steps are not kept */
   struct holt_events_stats stats;
-  void (*on_checkpoint_used)(void *arg);
-  void *checkpoint_arg;
-  bool saves_checkpoint; /* in a data directory */
-  struct holt_census census;
-  struct holt_former former;
+  struct holt_startup_state *startup;
   struct holt_stranded stranded;
   struct holt_send_state *send;
   struct holt_layer_ops layer;
   struct holt_lifeline life;
-  struct holt_registry registry;
   struct holt_repairs *repairs;
 };
 
@@ -199,8 +149,12 @@ static inline struct holt_events_link *holt__link_of(const struct holt_neighbour
   return holt__link_at(holt_edge_of(neighbour));
 }
 
+static inline bool holt__is_starting(const struct holt_events *events) {
+  return events->life.is_starting;
+}
+
 static inline bool holt__has_listened(const struct holt_events *events) {
-  return events->was_heard || (events->start != NULL && holt_graph_has_former_interest(events->graph));
+  return events->was_heard || (holt__is_starting(events) && holt_graph_has_former_interest(events->graph));
 }
 
 static inline bool holt__can_repair(const struct holt_events *events) {
@@ -238,89 +192,6 @@ void holt__trace_link(struct holt_events *events, enum holt_step_kind kind, uint
 /* The bytes of a valid EVENT, or of a TREE_EVENT without its mask; and their fields. Both are borrowed. */
 struct holt_buf holt__event_body(const struct holt_msg *event);
 struct holt_wire_event holt__event_read(const struct holt_msg *event);
-
-/* --- census.c ---------------------------------------------------------------------------------------- */
-
-uint64_t holt__pattern_hash(const struct holt_sub *sub);
-/* A checkpoint says that the former start had `count` subscriptions of this pattern. */
-void holt__census_hear(struct holt_events *events, uint64_t pattern, uint64_t count);
-/* The start is over: its subscriptions replace those of the former start. */
-void holt__census_take(struct holt_events *events);
-/* The patterns that have fewer subscriptions than at the former start. Returned: the caller frees the set. */
-struct holt_set holt__census_lacking(struct holt_events *events);
-void holt__census_free(struct holt_events *events);
-
-/* --- former.c ---------------------------------------------------------------------------------------- */
-
-bool holt__former_is_unknown(const struct holt_events *events);
-/* Adverts have arrived, perhaps that of the former start. */
-void holt__former_review(struct holt_events *events);
-/* A blind start has exchanged its adverts with this neighbour. */
-void holt__former_mark_blind(struct holt_events_link *el);
-/* The start ends, so the next one needs nothing that the former has left. */
-void holt__former_forget(struct holt_events *events);
-
-/* --- start.c ----------------------------------------------------------------------------------------- */
-
-/* These two need `events->start`. An event has arrived: returns what holt__subs_match does, once these
- * subscriptions have had the earlier events. */
-const struct holt_match *holt__start_arrival(struct holt_events *events, const struct holt_wire_event *wire);
-/* The event has been handed to the subscriptions of `match`, and the caller still owes it. */
-void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match);
-void holt__start_link_up(struct holt_events_link *el);
-/* If the node is starting, it attracts and keeps all events until its start ends. */
-void holt__start_keep_all(struct holt_events *events);
-/* Whether the node is starting, and keeps all events since it does not know its former start
- * (startup/previous_boot.c). */
-bool holt__start_is_blind(const struct holt_events *events);
-/* A neighbour may have told the node about its former start. */
-void holt__start_review(struct holt_events *events);
-void holt__start_part(struct holt_events *events);
-/* The kept events (borrowed) that no subscription has had, if the node does not know which it expects. */
-void holt__start_each_unclaimed(struct holt_events *events,
-                                void (*each)(void *arg, const struct holt_msg *msg), void *arg);
-void holt__start_free(struct holt_events *events);
-
-/* --- checkpoint.c --------------------------------------------------------------------------------- */
-
-enum { HOLT_CENSUS_BOOT = 0 };   /* No node has this boot, so such an entry is harmless to an older one. */
-enum { HOLT_BLIND_PATTERN = 0 }; /* This entry of the census marks the checkpoint of a blind start. */
-
-static inline bool holt__leaves_checkpoints(const struct holt_events *events) {
-  return !events->gateway.is_sparse && events->overlay->era != HOLT_ERA_ROUTES;
-}
-
-/* The links are about to close. */
-void holt__checkpoint_leave(struct holt_events *events);
-/* The link is up, and has sent nothing yet. */
-void holt__checkpoint_greet(struct holt_events_link *el);
-/* KEEP or CHECKPOINT. */
-void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader *in);
-
-/* Append the checkpoint for the registry. */
-void holt__checkpoint_write(struct holt_events *events, struct holt_writer *out);
-/* This start continues where that checkpoint (borrowed) ends. A malformed one is ignored. */
-void holt__checkpoint_continue(struct holt_events_link *from, struct holt_buf checkpoint, uint64_t age_ms);
-/* Whether the node of this id listens to the event only in groups, for which other nodes were chosen. */
-bool holt__checkpoint_rules_out(const struct holt_events *events, struct holt_buf checkpoint, uint64_t id,
-                                const struct holt_wire_event *wire);
-
-/* --- registry.c -------------------------------------------------------------------------------------- */
-
-/* The links are about to close. */
-void holt__registry_leave(struct holt_events *events);
-/* The link is up, and has sent nothing yet. */
-void holt__registry_greet(struct holt_events_link *el);
-void holt__registry_link_synced(struct holt_events_link *el);
-/* A RECORD, DIGEST or STORED has arrived from a neighbour. */
-void holt__registry_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader in);
-/* Send each link the next records that it lacks. */
-void holt__registry_flush(struct holt_events *events);
-/* Whether an absent listener does not miss the event: a later start has continued its checkpoint, or other
- * nodes of its groups were chosen. */
-bool holt__registry_rules_out(const struct holt_events *events, const struct holt_vertex *listener,
-                              const struct holt_wire_event *wire);
-void holt__registry_free(struct holt_registry *registry);
 
 /* --- parting.c --------------------------------------------------------------------------------------- */
 

@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "bus/events/events_impl.h"
+#include "bus/events/startup/startup.h"
 
 enum { WAVES_MAX = 4096, RETRY_MS = 20 };
 

@@ -8,7 +8,7 @@
 static bool concerns_former_start(const struct holt_events *events, const struct holt_origin *origin) {
   if (holt__has_listened(events)) return false;
   if (strcmp(origin->name, events->overlay->name) == 0) return true;
-  if (events->start != NULL) return false; /* Its script may be about to subscribe. */
+  if (holt__is_starting(events)) return false; /* Its script may be about to subscribe. */
   bool is_leaf = events->overlay->neighbour_count == 1;
   bool was_in_first_backlog = is_leaf && origin->first_ms < events->life.first_link_ms + HOLT_TICK_MS;
   if (!holt__has_awaited(events) && !was_in_first_backlog) return false;

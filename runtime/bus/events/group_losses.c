@@ -10,6 +10,7 @@
  * A neighbour that has said goodbye has handled its share of the events from before. */
 #include "bus/events/events_impl.h"
 #include "bus/events/send/send.h"
+#include "bus/events/startup/startup.h"
 
 enum { MOVE_MS = 5000 }; /* a member that only hangs for so long still hands its events over */
 

@@ -5,6 +5,7 @@
  * - An event that is too old counts as dropped on its way.
  * - An event that the neighbour may not emit is ignored. It may come another way; if not, its missing number
  * tells. */
+#include "bus/events/deliver.h"
 #include "bus/events/events_impl.h"
 #include "bus/events/repair/repair.h"
 #include "bus/events/send/send.h"
@@ -46,9 +47,8 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
     bool is_stopping = events->overlay->phase >= HOLT_PHASE_WITHDRAWN;
     return is_stopping && holt__parting_leave_to_origin(events, from, message->number, wire);
   }
-  bool is_starting = events->start != NULL;
-  const struct holt_match *match =
-      is_starting ? holt__start_arrival(events, wire) : holt__match_parsed(events, wire);
+  bool is_starting = holt__is_starting(events);
+  const struct holt_match *match = holt__match_arrival(events, wire);
   holt__trace(events, HOLT_STEP_RECEIVED, wire);
   if (match->count == 0) holt__trace(events, HOLT_STEP_UNHEARD, wire);
   static const struct holt_match none = {0};
@@ -75,10 +75,10 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
     holt__spread(events, holt_overlay_match(events->overlay, wire->subject), wire, e->msg, e, false);
   if (holt__is_awaiting(events)) holt__log_append(events, e->msg, match->count > 0 || is_starting);
   if (is_for_us && match != &none && holt__awaits_repair(events, origin, e)) return true;
-  if (may_be_unclaimed) holt__report_unclaimed(events, wire, match);
-  if (is_tapped) holt__send_to_taps(events, e, wire);
-  holt__hand_out(events, e, match);
-  if (is_starting && match != &none) holt__start_keep(events, e, match);
+  if (match != &none)
+    holt__deliver(events, e, wire, match, is_tapped ? wire : NULL);
+  else if (is_tapped)
+    holt__send_to_taps(events, e, wire);
   holt_event_done(&e->event);
   return true;
 }
@@ -88,17 +88,14 @@ bool holt_events_accept_here(struct holt_events *events, struct holt_edge *from,
                              struct holt_origin *origin) {
   enum holt_seen seen = holt_events_see(events, origin, wire->sequence);
   if (seen == HOLT_SEEN_DUPLICATE || wire->sequence <= origin->handled_before) return false;
-  bool is_starting = events->start != NULL;
-  const struct holt_match *match =
-      is_starting ? holt__start_arrival(events, wire) : holt__match_parsed(events, wire);
+  const struct holt_match *match = holt__match_arrival(events, wire);
   struct holt_delivery *e = holt__delivery_new(events, from, message, wire);
   if (e == NULL) return false;
   e->event.late = wire->sequence < origin->delivered;
   e->skips_groups = true;
   holt__origin_note_delivered(origin, wire->sequence);
   holt__trace(events, HOLT_STEP_RECEIVED, wire);
-  holt__hand_out(events, e, match);
-  if (is_starting) holt__start_keep(events, e, match);
+  holt__deliver_here(events, e, match);
   holt_event_done(&e->event);
   return true;
 }

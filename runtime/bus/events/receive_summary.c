@@ -10,6 +10,7 @@
 #include "bus/events/events_impl.h"
 #include "bus/events/repair/repair.h"
 #include "bus/events/send/send.h"
+#include "bus/events/startup/startup.h"
 #include "net/link/role.h"
 
 struct passing {

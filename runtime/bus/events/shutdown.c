@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "bus/events/events_impl.h"
 #include "bus/events/send/send.h"
+#include "bus/events/startup/startup.h"
 
 enum { HOPS_MAX = 64 }; /* that a report travels; routes may form a loop for a moment */
 
@@ -225,7 +226,7 @@ uint64_t holt_events_give_back(struct holt_edge *client, uint64_t accepted, bool
   HOLT_ASSERT(holt_overlay_is_closed(events->overlay));
   if (!back.is_first) back.settled = origin->given_back_from - 1;
   /* The next start of such a member handles all that is given back, and passes none of it on. */
-  bool is_for_handlers = is_only_member && origin->may_repeat && !events->saves_checkpoint;
+  bool is_for_handlers = is_only_member && origin->may_repeat && !holt__saves_checkpoint(events);
   if (accepted > back.settled) {
     holt_events_unhandled(events, lower_to_unhandled, &back);
     holt__start_each_unclaimed(events, lower_to_event, &back);

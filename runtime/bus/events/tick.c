@@ -3,6 +3,7 @@
 #include "bus/events/events_impl.h"
 #include "bus/events/repair/repair.h"
 #include "bus/events/send/send.h"
+#include "bus/events/startup/startup.h"
 
 void holt__tick(void *arg) {
   struct holt_events *events = arg;

@@ -66,7 +66,7 @@ uint64_t holt__claim_age_ms(const struct holt_events *events, const struct holt_
 static bool is_newer(const struct holt_events *events, uint64_t made_ms,
                      const struct holt_repair_item *item) {
   const struct holt_lifeline *life = &events->life;
-  bool is_of_start = events->start != NULL || made_ms <= holt_max(life->started_ms, life->first_link_ms);
+  bool is_of_start = holt__is_starting(events) || made_ms <= holt_max(life->started_ms, life->first_link_ms);
   if (is_of_start && holt_keys_cover(&life->former_keys, item->wire.subject)) return false;
   return holt_env_now_ms(events->env) - made_ms <= item->age_ms;
 }
@@ -74,7 +74,7 @@ static bool is_newer(const struct holt_events *events, uint64_t made_ms,
 bool holt__predates_listener(struct holt_events *events, const struct holt_repair_item *item) {
   struct holt_buf subject = item->wire.subject;
   const struct holt_match *match = holt__match(events, subject);
-  if (events->start != NULL && is_newer(events, events->overlay->started_ms, item)) return true;
+  if (holt__is_starting(events) && is_newer(events, events->overlay->started_ms, item)) return true;
   if (match->count > 0 && is_newer(events, match->subs[match->count - 1]->made_ms, item)) return true;
   if (!holt__has_taps(events) || !events->gateway.listens(events->gateway_arg, subject)) return false;
   return is_newer(events, events->life.tapped_ms, item);

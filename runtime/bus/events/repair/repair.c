@@ -3,6 +3,7 @@
 
 #include "base/cold.h"
 #include "base/mem.h"
+#include "bus/events/deliver.h"
 #include "bus/events/repair/repair_impl.h"
 #include "bus/events/send/send.h"
 #include "net/link/outage.h"
@@ -91,12 +92,13 @@ static void drop_first(struct holt_repair *repair) {
 }
 
 /* A client that has returned meanwhile may have been assigned the event, which the restart log records. */
-static void send_to_clients(struct holt_events *events, const struct held *held) {
+static void deliver_with_clients(struct holt_events *events, const struct held *held,
+                                 const struct holt_wire_event *wire, const struct holt_match *match) {
   struct holt_msg *logged = holt__log_revisit(events, held->logged_at);
   struct holt_msg *msg = holt_msg_retain(logged != NULL ? logged : held->delivery->msg);
-  struct holt_wire_event wire = holt__event_read(msg);
-  wire.hops--; /* The gateway expects the event as it has arrived. */
-  holt__send_to_taps(events, held->delivery, &wire);
+  struct holt_wire_event for_gateway = holt__event_read(msg);
+  for_gateway.hops--; /* The gateway expects the event as it has arrived. */
+  holt__deliver(events, held->delivery, wire, match, &for_gateway);
   holt_msg_release(msg);
 }
 
@@ -108,12 +110,11 @@ static void deliver(struct holt_repair *repair, const struct held *held) {
   holt__origin_note_delivered(repair->origin, wire.sequence);
   if (e->skips_groups) holt_events_note_gap(events, wire.boot, wire.origin, 1);
   holt_events_tell_gap(events);
-  if (events->start != NULL) (void)holt__start_arrival(events, &wire);
-  const struct holt_match *match = holt__match(events, holt_buf(e->event.subject, e->event.subject_len));
-  if (holt__has_left_group(events)) holt__report_unclaimed(events, &wire, match);
-  if (holt__is_tapped(events, &wire)) send_to_clients(events, held);
-  holt__hand_out(events, e, match);
-  if (events->start != NULL) holt__start_keep(events, e, match);
+  const struct holt_match *match = holt__match_held(events, &wire);
+  if (holt__is_tapped(events, &wire))
+    deliver_with_clients(events, held, &wire, match);
+  else
+    holt__deliver(events, e, &wire, match, NULL);
 }
 
 static bool lacks_events(const struct holt_events *events, const struct holt_origin *origin) {
@@ -319,7 +320,7 @@ static void on_request(struct holt_events_link *from, struct holt_reader in) {
   struct holt_repair_request request;
   uint8_t path[HOLT_PATH_BYTES_MAX];
   unsigned count_max = from->edge->neighbour.last.emits_all ? RELAYED_PER_TICK : HOLT_REQUESTS_PER_TICK;
-  if (!holt__quota_take(&from->repair_requests, count_max, holt_env_now_ms(events->env))) return;
+  if (!holt__quota_take(&from->repair->requests, count_max, holt_env_now_ms(events->env))) return;
   if (!holt__request_read(from, in, path, &request)) return;
   if (request.head.holder == events->boot)
     holt__request_serve(events, &request);
@@ -340,6 +341,10 @@ void holt__repairs_init(struct holt_events *events) {
   events->repairs = holt_alloc(sizeof *events->repairs);
   holt_list_init(&events->repairs->all);
   holt_timer_init(&events->repairs->timer, events->env, review_all, events);
+}
+
+size_t holt__repairs_link_bytes(void) {
+  return sizeof(struct holt_repair_link);
 }
 
 void holt__repairs_hurry(struct holt_events *events) {

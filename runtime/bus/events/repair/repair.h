@@ -20,6 +20,9 @@
  * - No holder has an event, or newer events have been held for too long: its number becomes a gap as it would
  *   without this module. A later answer is ignored, since a handler must not get an older value last.
  *
+ * Owns: the running repairs and their held events; the latest summaries, from which a relay answers.
+ * Uses: origins/, core/, delivery/, send/ and deliver.c.
+ *
  *   repair.c     the repair of one origin, and the events that it holds back
  *   requests.c   which holders are asked, and when
  *   claims.c     which missing events this node is entitled to
@@ -33,6 +36,8 @@
 void holt__repairs_init(struct holt_events *events);
 /* Drops the held events. */
 void holt__repairs_free(struct holt_events *events);
+/* The size of `el->repair`. The caller provides that memory, zeroed. */
+size_t holt__repairs_link_bytes(void);
 /* The node begins to stop: hand out the events whose repair has not been answered promptly. */
 void holt__repairs_hurry(struct holt_events *events);
 /* The node closes for good, so the held events are a gap. */

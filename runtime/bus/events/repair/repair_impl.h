@@ -12,6 +12,16 @@ enum {
   HOLT_REQUESTS_PER_TICK = 256,       /* One node sends at most so many in HOLT_TICK_MS. */
 };
 
+/* A count that begins anew at `reset_ms`. */
+struct holt_quota {
+  uint64_t reset_ms;
+  unsigned count;
+};
+
+struct holt_repair_link {
+  struct holt_quota requests; /* that its remote has sent */
+};
+
 struct holt_holder {
   uint64_t boot;
   uint64_t answered_to; /* It has nothing more up to this number. */
@@ -53,7 +63,7 @@ static inline bool holt__quota_take(struct holt_quota *quota, unsigned count_max
   return quota->count++ < count_max;
 }
 
-/* --- messages.c. All bytes are borrowed. -------------------------------------------------------------- */
+/* --- messages.c. All bytes are borrowed. ------------------------------------------------------------- */
 
 struct holt_repair_head {
   uint64_t token;

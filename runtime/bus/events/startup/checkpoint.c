@@ -17,8 +17,7 @@
 
 #include "base/bounds.h"
 #include "base/mem.h"
-#include "bus/events/delivery/delivery.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/startup/startup_impl.h"
 
 enum { ENTRY_BYTES = 24, SAVED_ENTRY_BYTES = 16, ENTRIES_MAX = 4096 };
 
@@ -43,7 +42,7 @@ static void write_census(struct holt_writer *body, const struct holt_census *cen
 
 static void hear_count(struct holt_events *events, uint64_t pattern, uint64_t count) {
   if (pattern == HOLT_BLIND_PATTERN) {
-    events->former.was_blind = true;
+    events->startup->former.was_blind = true;
     holt__start_review(events);
   } else {
     holt__census_hear(events, pattern, count);
@@ -59,7 +58,7 @@ static bool has_synced_neighbour(const struct holt_events *events) {
 }
 
 static bool leaves_blind(const struct holt_events *events) {
-  return holt__start_is_blind(events) && (events->former.was_blind || has_synced_neighbour(events));
+  return holt__start_is_blind(events) && (events->startup->former.was_blind || has_synced_neighbour(events));
 }
 
 /* An entry: the boot of an origin, its last number that has come with all before it, and the last of these
@@ -67,7 +66,7 @@ static bool leaves_blind(const struct holt_events *events) {
 static void write_entries(struct holt_events *events, struct holt_writer *body) {
   struct holt_map entries = {0};
   size_t count = holt_min(holt__origins_count(events->origins), ENTRIES_MAX);
-  write_census(body, &events->census);
+  write_census(body, &events->startup->census);
   if (leaves_blind(events)) write_count(body, HOLT_BLIND_PATTERN, 0);
   uint8_t *entry = holt_writer_grow(body, count * ENTRY_BYTES);
   for (const struct holt_origin *origin = NULL; count-- > 0; entry += ENTRY_BYTES) {
@@ -84,9 +83,9 @@ static void write_entries(struct holt_events *events, struct holt_writer *body) 
 
 void holt__checkpoint_leave(struct holt_events *events) {
   struct holt_writer body = {0};
-  bool has_census = events->census.counts.count > 0 || events->census.has_heard;
+  bool has_census = events->startup->census.counts.count > 0 || events->startup->census.has_heard;
   bool has_news = events->was_heard && (holt__origins_count(events->origins) > 0 || has_census);
-  bool has_mark = events->former.was_blind || events->former.has_left_mark;
+  bool has_mark = events->startup->former.was_blind || events->startup->former.has_left_mark;
   if (!holt__leaves_checkpoints(events)) return;
   if (!has_news && !leaves_blind(events) && !has_mark) return; /* A mark has to be replaced. */
   holt_write_u8(&body, HOLT_GOSSIP_KEEP);
@@ -113,7 +112,7 @@ void holt_events_save_checkpoint(struct holt_events *events, struct holt_writer 
   struct holt_map handled = {0}; /* by the boot of the client */
   uint64_t boot;
   void *value;
-  if (!events->saves_checkpoint || !events->was_heard) return;
+  if (!events->startup->saves_checkpoint || !events->was_heard) return;
   for (const struct holt_origin *origin = NULL; (origin = holt_events_next_origin(events, origin)) != NULL;) {
     if (handled.count == ENTRIES_MAX) break;
     if (holt_graph_find(events->graph, origin->boot) != NULL) continue; /* Clients are not in the graph. */
@@ -132,36 +131,41 @@ void holt_events_save_checkpoint(struct holt_events *events, struct holt_writer 
 
 void holt_events_load_checkpoint(struct holt_events *events, struct holt_buf checkpoint, void *arg,
                                  void (*used_cb)(void *arg)) {
-  events->saves_checkpoint = true;
-  events->checkpoint_arg = arg;
-  if (checkpoint.len > 0) events->on_checkpoint_used = used_cb;
+  events->startup->saves_checkpoint = true;
+  events->startup->checkpoint_arg = arg;
+  if (checkpoint.len > 0) events->startup->on_checkpoint_used = used_cb;
   for (struct holt_reader in = holt_reader(checkpoint); holt_reader_left(&in) >= SAVED_ENTRY_BYTES;) {
     struct holt_origin *origin = holt_events_origin(events, holt_read_u64(&in), holt_buf_text(""));
     holt__origin_restore(origin, holt_read_u64(&in));
   }
 }
 
+bool holt__saves_checkpoint(const struct holt_events *events) {
+  return events->startup->saves_checkpoint;
+}
+
 bool holt_events_may_forget(const struct holt_events *events) {
   HOLT_LIST_EACH(&events->links, node, next) {
     const struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
     if (el->edge->neighbour.last.boot == 0) continue; /* No node has ever answered at this address. */
-    if (!events->saves_checkpoint || !el->joins_members) return true;
+    if (!events->startup->saves_checkpoint || !el->joins_members) return true;
   }
   return false;
 }
 
 void holt__checkpoint_greet(struct holt_events_link *el) {
-  if (el->checkpoint.len > 0 && !holt_link_is_resumed(el->link) && !HOLT_HAS_BUG(HOLT_BUS_BUG_NO_CHECKPOINT))
-    holt_edge_gossip(el->edge, holt_buf(el->checkpoint.data, el->checkpoint.len));
+  if (el->startup->checkpoint.len > 0 && !holt_link_is_resumed(el->link) &&
+      !HOLT_HAS_BUG(HOLT_BUS_BUG_NO_CHECKPOINT))
+    holt_edge_gossip(el->edge, holt_buf(el->startup->checkpoint.data, el->startup->checkpoint.len));
 }
 
 void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind kind,
                            struct holt_reader *in) {
   if (kind == HOLT_GOSSIP_KEEP) {
     struct holt_buf entries = holt_read_bytes(in, holt_reader_left(in));
-    from->checkpoint.len = 0;
-    holt_write_u8(&from->checkpoint, HOLT_GOSSIP_CHECKPOINT);
-    holt_write_bytes(&from->checkpoint, entries.data, entries.len);
+    from->startup->checkpoint.len = 0;
+    holt_write_u8(&from->startup->checkpoint, HOLT_GOSSIP_CHECKPOINT);
+    holt_write_bytes(&from->startup->checkpoint, entries.data, entries.len);
   }
   while (holt_reader_left(in) >= ENTRY_BYTES) {
     uint64_t boot = holt_read_u64(in);
@@ -213,7 +217,7 @@ static void write_floors(struct holt_events *events, struct holt_writer *out) {
  * its clients or its script may listen outside groups. */
 static void write_ungrouped_keys(const struct holt_events *events, struct holt_writer *out) {
   struct holt_set keys = {0};
-  if (events->start != NULL || events->gateway.match != NULL) {
+  if (events->startup->start != NULL || events->gateway.match != NULL) {
     holt_set_write(out, &holt_graph_self(events->graph)->keys, 8);
     return;
   }
@@ -264,7 +268,7 @@ void holt__checkpoint_continue(struct holt_events_link *from, struct holt_buf ch
     continue_origins(from, holt_read_bytes(&in, holt_reader_left(&in)), floors);
     holt_set_free(&events->life.former_keys);
     holt_set_toggle(&events->life.former_keys, &keys);
-    if (events->start != NULL) holt_graph_inherit_keys(events->graph, &keys);
+    if (events->startup->start != NULL) holt_graph_inherit_keys(events->graph, &keys);
   }
   holt_set_free(&ungrouped);
   holt_set_free(&keys);

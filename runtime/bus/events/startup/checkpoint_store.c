@@ -20,8 +20,7 @@
 #include "base/bounds.h"
 #include "base/mem.h"
 #include "base/rand.h"
-#include "bus/events/delivery/delivery.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/startup/startup_impl.h"
 
 enum {
   RECORDS_MAX = 4096,
@@ -68,7 +67,7 @@ static bool is_expired(const struct holt_events *events, const struct record *re
 
 /* The graph knows a name only by the lower half of its hash. */
 static const struct record *find(const struct holt_events *events, uint64_t id) {
-  const struct record *record = holt_map_get(&events->registry.by_id, (uint32_t)id);
+  const struct record *record = holt_map_get(&events->startup->registry.by_id, (uint32_t)id);
   return record == NULL || is_expired(events, record) ? NULL : record;
 }
 
@@ -80,7 +79,7 @@ static void forget(struct holt_registry *registry, struct record *record) {
 }
 
 static void trim(struct holt_events *events) {
-  struct holt_registry *registry = &events->registry;
+  struct holt_registry *registry = &events->startup->registry;
   HOLT_LIST_EACH(&registry->records, node, next) {
     bool is_overfull = registry->by_id.count > RECORDS_MAX || registry->bytes > BYTES_MAX;
     if (!is_overfull && !is_expired(events, record_at(node))) return;
@@ -89,7 +88,7 @@ static void trim(struct holt_events *events) {
 }
 
 static void store(struct holt_events *events, const struct record *given) {
-  struct holt_registry *registry = &events->registry;
+  struct holt_registry *registry = &events->startup->registry;
   struct record *former = holt_map_get(&registry->by_id, (uint32_t)given->id);
   struct record *record = holt_alloc(sizeof *record + given->checkpoint.len);
   *record = *given;
@@ -104,7 +103,7 @@ static void store(struct holt_events *events, const struct record *given) {
 
 static uint64_t digest_of(const struct holt_events *events) {
   uint64_t digest = 0;
-  HOLT_LIST_EACH(&events->registry.records, node, next) {
+  HOLT_LIST_EACH(&events->startup->registry.records, node, next) {
     const struct record *record = record_at(node);
     if (record->checkpoint.len > 0 && !is_expired(events, record)) digest ^= holt_hash_u64(record->boot);
   }
@@ -129,14 +128,14 @@ static void send_record(struct holt_events_link *to, const struct record *record
 
 static bool is_news_to(const struct holt_events_link *el, const struct record *record) {
   if (record->source == holt_link_boot(el->link) || is_expired(el->events, record)) return false;
-  return record->checkpoint.len > 0 || record->serial > el->records.session_from;
+  return record->checkpoint.len > 0 || record->serial > el->startup->records.session_from;
 }
 
 static void send_batch(struct holt_events_link *to) {
-  struct holt_list *records = &to->events->registry.records;
+  struct holt_list *records = &to->events->startup->registry.records;
   struct holt_list *at = records;
   size_t bytes = 0;
-  while (at->prev != records && record_at(at->prev)->serial > to->records.sent) at = at->prev;
+  while (at->prev != records && record_at(at->prev)->serial > to->startup->records.sent) at = at->prev;
   for (; at != records && bytes < BATCH_BYTES; at = at->next) {
     const struct record *record = record_at(at);
     if (is_news_to(to, record)) {
@@ -144,7 +143,7 @@ static void send_batch(struct holt_events_link *to) {
       send_record(to, record);
       bytes += sizeof *record + record->checkpoint.len;
     }
-    to->records.sent = record->serial;
+    to->startup->records.sent = record->serial;
   }
   if (at != records) holt__start_ticking(to->events);
 }
@@ -158,9 +157,9 @@ void holt__registry_flush(struct holt_events *events) {
 }
 
 static void send_all(struct holt_events_link *to) {
-  if (to->records.gets_all) return;
-  to->records.gets_all = true;
-  to->records.sent = 0;
+  if (to->startup->records.gets_all) return;
+  to->startup->records.gets_all = true;
+  to->startup->records.sent = 0;
   send_batch(to);
 }
 
@@ -175,8 +174,8 @@ void holt__registry_greet(struct holt_events_link *el) {
   const struct holt_vertex *vertex = holt_graph_find(events->graph, holt_link_boot(el->link));
   el->can_repair = vertex != NULL && holt_graph_can_repair(vertex);
   el->was_elsewhere = el->can_repair || (own != NULL && own->checkpoint.len > 0);
-  el->records = (struct holt_registry_cursor){.sent = events->registry.serial};
-  el->records.session_from = el->records.sent;
+  el->startup->records = (struct holt_registry_cursor){.sent = events->startup->registry.serial};
+  el->startup->records.session_from = el->startup->records.sent;
   holt_edge_say(el->edge, HOLT_GOSSIP_DIGEST, digest_of(events));
   if (own != NULL && own->boot != holt_link_boot(el->link)) send_record(el, own);
   if (vertex == NULL) send_all(el);
@@ -210,17 +209,17 @@ static uint64_t event_count(const struct holt_events *events) {
 /* This node may not know the last generation of its name. So the new one is at least the time of day. */
 void holt__registry_leave(struct holt_events *events) {
   struct holt_writer checkpoint = {0};
-  bool is_outdated =
-      !events->registry.has_sent_own || events->registry.own_event_count != event_count(events);
+  bool is_outdated = !events->startup->registry.has_sent_own ||
+                     events->startup->registry.own_event_count != event_count(events);
   if (!holt__can_repair(events) || !holt__has_listened(events) || !is_outdated) return;
-  events->registry.has_sent_own = true;
-  events->registry.own_event_count = holt__has_deliveries(events) ? UINT64_MAX : event_count(events);
+  events->startup->registry.has_sent_own = true;
+  events->startup->registry.own_event_count = holt__has_deliveries(events) ? UINT64_MAX : event_count(events);
   double wall_s = holt_env_wall_s(events->env);
   struct record record = own_record(events, wall_s > 0 ? (uint64_t)(wall_s * 1000) : 0);
   const struct record *former = find(events, record.id);
   if (former != NULL) record.generation = holt_max(record.generation, former->generation + 1);
-  record.generation = holt_max(record.generation, events->registry.own_generation + 1);
-  events->registry.own_generation = record.generation;
+  record.generation = holt_max(record.generation, events->startup->registry.own_generation + 1);
+  events->startup->registry.own_generation = record.generation;
   if (has_namesake(events))
     record.is_continued = false;
   else
@@ -240,7 +239,7 @@ static bool has_keeper(const struct holt_events *events) {
 }
 
 bool holt_events_hand_over(struct holt_events *events) {
-  struct holt_registry *registry = &events->registry;
+  struct holt_registry *registry = &events->startup->registry;
   uint64_t now_ms = holt_env_now_ms(events->env);
   if (!holt__has_listened(events) || !has_keeper(events)) return false;
   if (!registry->has_sent_own) {
@@ -317,7 +316,7 @@ static void on_record(struct holt_events_link *from, struct holt_reader in) {
 
 static void on_digest(struct holt_events_link *from, struct holt_reader in) {
   from->can_repair = true;
-  if (!from->records.gets_all && holt_read_u64(&in) != digest_of(from->events))
+  if (!from->startup->records.gets_all && holt_read_u64(&in) != digest_of(from->events))
     send_all(from);
   else
     send_batch(from);
@@ -339,8 +338,8 @@ void holt__registry_hear(struct holt_events_link *from, enum holt_gossip_kind ki
     on_record(from, in);
   else if (kind == HOLT_GOSSIP_DIGEST)
     on_digest(from, in);
-  else if (holt_read_u64(&in) == from->events->registry.own_generation)
-    from->events->registry.confirm_by_ms = 0;
+  else if (holt_read_u64(&in) == from->events->startup->registry.own_generation)
+    from->events->startup->registry.confirm_by_ms = 0;
 }
 
 bool holt__registry_rules_out(const struct holt_events *events, const struct holt_vertex *listener,

@@ -26,8 +26,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "bus/events/events_impl.h"
 #include "bus/events/send/send.h"
+#include "bus/events/startup/startup_impl.h"
 
 enum {
   HOLD_BYTES = 1024 * 1024, /* a quarter of a link's window */
@@ -103,7 +103,7 @@ static bool is_missed(struct holt_events *events, const struct kept *kept) {
 }
 
 bool holt__start_is_blind(const struct holt_events *events) {
-  const struct holt_start *start = events->start;
+  const struct holt_start *start = events->startup->start;
   return start != NULL && start->has_top_level && !start->is_over && holt__former_is_unknown(events);
 }
 
@@ -155,7 +155,7 @@ static bool is_served(const struct holt_events *events, const struct kept *kept)
 }
 
 static void make_room(struct holt_events *events) {
-  struct holt_start *start = events->start;
+  struct holt_start *start = events->startup->start;
   if (!start->drops_served)
     HOLT_LIST_EACH(&start->kept, node, next)
       if (is_served(events, kept_at(node))) drop(start, kept_at(node));
@@ -181,7 +181,7 @@ static void note_offer(struct kept *kept, const struct holt_match *match) {
 
 /* A sender that lives for one event must not wait for a handler that a member's script may never have had. */
 static bool needs_hold(const struct holt_events *events, const struct kept *kept) {
-  if (events->start->unacknowledged > HOLD_BYTES || !kept->is_expected || kept->patterns.count > 0)
+  if (events->startup->start->unacknowledged > HOLD_BYTES || !kept->is_expected || kept->patterns.count > 0)
     return false;
   struct holt_wire_event wire = holt__event_read(kept->delivery->msg);
   bool is_backlog = kept->delivery->msg->born_ms <= events->overlay->started_ms;
@@ -189,19 +189,20 @@ static bool needs_hold(const struct holt_events *events, const struct kept *kept
 }
 
 static bool wants_all(const struct holt_events *events) {
-  return events->start->keeps_all || holt__start_is_blind(events);
+  return events->startup->start->keeps_all || holt__start_is_blind(events);
 }
 
 void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match) {
-  struct holt_start *start = events->start;
+  struct holt_start *start = events->startup->start;
   if (match->count > 0) acknowledge_up_to(start, start->serial);
   if (start->is_over) return;
   struct holt_wire_event wire = holt__event_read(e->msg);
-  static const struct holt_events_link gone = {0}; /* An event that a repair has held may outlive its link. */
-  const struct holt_events_link *from = e->from->link != NULL ? holt__link_at(e->from) : &gone;
+  /* An event that a repair has held may outlive its link. */
+  const struct holt_events_link *from = e->from->link != NULL ? holt__link_at(e->from) : NULL;
+  uint64_t kept_before_ms = from != NULL ? from->startup->kept_before_ms : 0;
   unsigned former_patterns = holt_graph_former_patterns(events->graph, wire.subject);
   bool is_expected = former_patterns > 0 || awaits_group(events, &wire, &(struct holt_set){0});
-  bool has_waited = e->msg->born_ms < from->kept_before_ms;
+  bool has_waited = e->msg->born_ms < kept_before_ms;
   bool is_wanted = is_expected || has_waited || wants_all(events);
   if (!is_wanted || HOLT_HAS_BUG(HOLT_BUS_BUG_KEEP_NOTHING)) return;
   struct kept *kept = holt_alloc(sizeof *kept);
@@ -210,8 +211,8 @@ void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const
                         .serial = ++start->serial,
                         .is_expected = is_expected,
                         .is_tapped = is_for_clients(events, wire.subject),
-                        .is_from_member = from->joins_members,
-                        .is_of_returned_client = from->kept_before_ms == UINT64_MAX};
+                        .is_from_member = from != NULL && from->joins_members,
+                        .is_of_returned_client = kept_before_ms == UINT64_MAX};
   holt_list_init(&kept->held);
   holt_event_retain(&e->event);
   holt_list_push(&start->kept, &kept->node);
@@ -242,7 +243,7 @@ static void offer(struct holt_events *events, struct kept *kept, struct holt_mat
   const struct holt_match *match = holt__match(events, holt_buf(e->event.subject, e->event.subject_len));
   takers->count = 0;
   for (size_t i = 0; i < match->count; i++) {
-    if (!is_new_to(events->start, kept, match->subs[i])) continue;
+    if (!is_new_to(events->startup->start, kept, match->subs[i])) continue;
     takers->subs = holt_grow(takers->subs, takers->count, &takers->cap, sizeof(struct holt_sub *));
     takers->subs[takers->count++] = match->subs[i];
   }
@@ -251,12 +252,12 @@ static void offer(struct holt_events *events, struct kept *kept, struct holt_mat
   holt__delivery_reopen(e);
   holt__hand_out(events, e, takers);
   holt_event_done(&e->event);
-  acknowledge_up_to(events->start, kept->serial);
+  acknowledge_up_to(events->startup->start, kept->serial);
 }
 
 static void catch_up(void *arg) {
   struct holt_events *events = arg;
-  struct holt_start *start = events->start;
+  struct holt_start *start = events->startup->start;
   struct holt_match takers = {0};
   if (start->offered == holt__subs_made(events)) return;
   /* drop() unlinks what it frees. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
@@ -277,12 +278,12 @@ static void count_unacknowledged(struct holt_start *start, size_t len) {
 
 const struct holt_match *holt__start_arrival(struct holt_events *events, const struct holt_wire_event *wire) {
   catch_up(events);
-  count_unacknowledged(events->start, holt_wire_event_size(wire));
+  count_unacknowledged(events->startup->start, holt_wire_event_size(wire));
   return holt__match(events, wire->subject);
 }
 
 static void on_sub(struct holt_events *events, const struct holt_sub *sub, bool has_ended) {
-  struct holt_start *start = events->start;
+  struct holt_start *start = events->startup->start;
   if (!has_ended) holt_env_post(events->env, &start->catch_up);
   if (!has_ended || sub->number > start->offered || start->serial == 0) return;
   uint64_t *serial = holt_alloc(sizeof *serial);
@@ -293,14 +294,14 @@ static void on_sub(struct holt_events *events, const struct holt_sub *sub, bool 
 /* --- Life -------------------------------------------------------------------------------------------- */
 
 static void set_timer(struct holt_events *events) {
-  uint64_t now = holt_env_now_ms(events->env), deadline_ms = events->start->deadline_ms;
+  uint64_t now = holt_env_now_ms(events->env), deadline_ms = events->startup->start->deadline_ms;
   uint64_t left_ms = deadline_ms > now ? deadline_ms - now : 0;
-  holt_timer_start(&events->start->timer, left_ms < INHERIT_MS ? left_ms : INHERIT_MS);
+  holt_timer_start(&events->startup->start->timer, left_ms < INHERIT_MS ? left_ms : INHERIT_MS);
 }
 
 static void on_timer(void *arg) {
   struct holt_events *events = arg;
-  if (holt_env_now_ms(events->env) >= events->start->deadline_ms) {
+  if (holt_env_now_ms(events->env) >= events->startup->start->deadline_ms) {
     holt_events_end_start(events);
     return;
   }
@@ -309,9 +310,10 @@ static void on_timer(void *arg) {
 }
 
 void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, size_t bytes_max) {
-  if (events->start != NULL) return;
+  if (events->startup->start != NULL) return;
   if (events->gateway.is_sparse) return; /* nothing is kept for the next start of a client */
-  struct holt_start *start = events->start = holt_alloc(sizeof *start);
+  struct holt_start *start = events->startup->start = holt_alloc(sizeof *start);
+  events->life.is_starting = true;
   start->bytes_max = bytes_max;
   start->has_top_level = true;
   start->offered = holt__subs_made(events);
@@ -324,22 +326,22 @@ void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, si
 }
 
 void holt_events_keep_unserved_only(struct holt_events *events) {
-  if (events->start == NULL) return;
-  events->start->has_top_level = false;
-  events->start->drops_served = true;
+  if (events->startup->start == NULL) return;
+  events->startup->start->has_top_level = false;
+  events->startup->start->drops_served = true;
 }
 
 void holt_events_note_return(struct holt_edge *client) {
-  holt__link_at(client)->kept_before_ms = UINT64_MAX;
+  holt__link_at(client)->startup->kept_before_ms = UINT64_MAX;
 }
 
 void holt__start_link_up(struct holt_events_link *el) {
   struct holt_events *events = el->events;
-  el->kept_before_ms = holt_env_now_ms(events->env);
+  el->startup->kept_before_ms = holt_env_now_ms(events->env);
   if (el->edge->is_neighbour) holt__start_review(events); /* This precedes the first advert for the link. */
-  if (events->start == NULL || holt_timer_is_active(&events->start->timer)) return;
-  events->start->linked_ms = holt_env_now_ms(events->env);
-  if (holt_env_now_ms(events->env) >= events->start->deadline_ms)
+  if (events->startup->start == NULL || holt_timer_is_active(&events->startup->start->timer)) return;
+  events->startup->start->linked_ms = holt_env_now_ms(events->env);
+  if (holt_env_now_ms(events->env) >= events->startup->start->deadline_ms)
     holt_events_end_start(events);
   else
     set_timer(events);
@@ -347,20 +349,20 @@ void holt__start_link_up(struct holt_events_link *el) {
 
 void holt__start_review(struct holt_events *events) {
   holt__former_review(events);
-  if (events->start == NULL) return;
+  if (events->startup->start == NULL) return;
   if (events->overlay->phase != HOLT_PHASE_OPEN) return;
   holt_graph_want_all(events->graph, wants_all(events), holt_env_now_ms(events->env));
 }
 
 void holt__start_keep_all(struct holt_events *events) {
-  if (events->start == NULL || events->start->is_over) return;
-  if (events->overlay->phase == HOLT_PHASE_OPEN) events->start->keeps_all = true;
+  if (events->startup->start == NULL || events->startup->start->is_over) return;
+  if (events->overlay->phase == HOLT_PHASE_OPEN) events->startup->start->keeps_all = true;
   holt__start_review(events);
 }
 
 static bool awaits_topics(const struct holt_events *events) {
   bool is_member = events->gateway.listens != NULL;
-  return is_member && holt_env_now_ms(events->env) < events->start->linked_ms + TOPICS_MS;
+  return is_member && holt_env_now_ms(events->env) < events->startup->start->linked_ms + TOPICS_MS;
 }
 
 static bool awaits_clients(const struct holt_events *events) {
@@ -369,7 +371,7 @@ static bool awaits_clients(const struct holt_events *events) {
 }
 
 void holt_events_end_start(struct holt_events *events) {
-  struct holt_start *start = events->start;
+  struct holt_start *start = events->startup->start;
   if (start == NULL) return;
   catch_up(events);
   if (events->overlay->phase != HOLT_PHASE_OPEN) return; /* the senders keep the rest for the next start */
@@ -412,37 +414,37 @@ static bool is_covered_by_any(const struct kept *kept, const struct holt_set *pa
 
 /* Whether a subscription has had this event, and nobody can tell if another was yet to come. */
 static bool is_doubtful(const struct holt_events *events, const struct kept *kept) {
-  if (events->start->is_over || kept->patterns.count == 0) return false;
+  if (events->startup->start->is_over || kept->patterns.count == 0) return false;
   if (holt__start_is_blind(events)) return kept->is_from_member || kept->is_of_returned_client;
   return kept->is_of_returned_client && !holt_graph_has_former_interest(events->graph);
 }
 
 void holt__start_part(struct holt_events *events) {
-  if (events->start == NULL) return;
+  if (events->startup->start == NULL) return;
   struct holt_set lacking = holt__census_lacking(events);
-  holt_timer_stop(&events->start->timer);
-  HOLT_LIST_EACH(&events->start->kept, node, next) {
+  holt_timer_stop(&events->startup->start->timer);
+  HOLT_LIST_EACH(&events->startup->start->kept, node, next) {
     const struct kept *kept = kept_at(node);
     bool lacks_pattern = kept->is_expected && !is_served(events, kept);
     bool lacks_handler = is_covered_by_any(kept, &lacking) || is_doubtful(events, kept);
     bool may_be_missed = lacks_pattern || lacks_handler || may_be_awaited(events, kept);
     if (is_held(kept) || !may_be_missed) continue;
     /* Until the script has started, it may be about to set a handler for an event that clients want too. */
-    if (!events->start->is_over || is_missed(events, kept)) note_gap(events, kept);
+    if (!events->startup->start->is_over || is_missed(events, kept)) note_gap(events, kept);
   }
   holt_set_free(&lacking);
 }
 
 void holt__start_each_unclaimed(struct holt_events *events,
                                 void (*each)(void *arg, const struct holt_msg *msg), void *arg) {
-  if (events->start == NULL || events->start->is_over) return;
+  if (events->startup->start == NULL || events->startup->start->is_over) return;
   if (holt_graph_has_former_interest(events->graph)) return;
-  HOLT_LIST_EACH(&events->start->kept, node, next)
+  HOLT_LIST_EACH(&events->startup->start->kept, node, next)
     if (kept_at(node)->patterns.count == 0) each(arg, kept_at(node)->delivery->msg);
 }
 
 void holt__start_free(struct holt_events *events) {
-  struct holt_start *start = events->start;
+  struct holt_start *start = events->startup->start;
   uint64_t hash;
   void *serial;
   if (start == NULL) return;
@@ -453,6 +455,7 @@ void holt__start_free(struct holt_events *events) {
   holt_post_cancel(&start->catch_up);
   free(start);
   events->life.started_ms = holt_env_now_ms(events->env);
-  events->start = NULL;
+  events->life.is_starting = false;
+  events->startup->start = NULL;
   holt__watch_subs(events, NULL);
 }

@@ -7,23 +7,23 @@
  * - A blind start that ends early has not made all its subscriptions, so what its neighbours remember is
  *   incomplete. Its checkpoint says so, and the next start is blind too.
  * - It may also die, so each neighbour has that mark from their meeting to the end of the start. */
-#include "bus/events/events_impl.h"
+#include "bus/events/startup/startup_impl.h"
 
 void holt_events_note_restart(struct holt_events *events) {
-  events->former.exists = true;
+  events->startup->former.exists = true;
   holt__origins_set_forgotten(events->origins, true);
 }
 
 bool holt__former_is_unknown(const struct holt_events *events) {
-  const struct holt_former *former = &events->former;
+  const struct holt_former *former = &events->startup->former;
   return former->exists && (former->was_blind || !former->is_told);
 }
 
 void holt__former_review(struct holt_events *events) {
-  if (!events->former.exists || events->former.is_told) return;
+  if (!events->startup->former.exists || events->startup->former.is_told) return;
   enum holt_restart restart = holt_graph_compare_boots(events->graph, holt_graph_self(events->graph));
-  events->former.is_told = restart != HOLT_RESTART_UNKNOWN;
-  holt__origins_set_forgotten(events->origins, !events->former.is_told);
+  events->startup->former.is_told = restart != HOLT_RESTART_UNKNOWN;
+  holt__origins_set_forgotten(events->origins, !events->startup->former.is_told);
 }
 
 /* The neighbour replaces its checkpoint by one that has nothing but the mark, or nothing at all. */
@@ -42,12 +42,13 @@ static void send_mark(struct holt_events_link *el, bool is_blind) {
 
 void holt__former_mark_blind(struct holt_events_link *el) {
   send_mark(el, true);
-  el->events->former.has_left_mark = true;
+  el->events->startup->former.has_left_mark = true;
 }
 
 void holt__former_forget(struct holt_events *events) {
-  if (events->on_checkpoint_used != NULL) events->on_checkpoint_used(events->checkpoint_arg);
-  if (!events->former.has_left_mark) return;
+  if (events->startup->on_checkpoint_used != NULL)
+    events->startup->on_checkpoint_used(events->startup->checkpoint_arg);
+  if (!events->startup->former.has_left_mark) return;
   HOLT_LIST_EACH(&events->links, node, next)
     send_mark(HOLT_CONTAINER(node, struct holt_events_link, node), false);
 }

@@ -10,8 +10,7 @@
 
 #include "base/mem.h"
 #include "base/rand.h"
-#include "bus/events/delivery/delivery.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/startup/startup_impl.h"
 
 enum { PATTERNS_MAX = 4096 };
 
@@ -48,14 +47,14 @@ static struct holt_map count_present(struct holt_events *events) {
 }
 
 void holt__census_hear(struct holt_events *events, uint64_t pattern, uint64_t count) {
-  events->census.has_heard = true;
-  if (!events->census.is_taken) set_count(&events->census.counts, pattern, count);
+  events->startup->census.has_heard = true;
+  if (!events->startup->census.is_taken) set_count(&events->startup->census.counts, pattern, count);
 }
 
 void holt__census_take(struct holt_events *events) {
-  free_counts(&events->census.counts);
-  events->census.counts = count_present(events);
-  events->census.is_taken = true;
+  free_counts(&events->startup->census.counts);
+  events->startup->census.counts = count_present(events);
+  events->startup->census.is_taken = true;
 }
 
 struct holt_set holt__census_lacking(struct holt_events *events) {
@@ -63,7 +62,7 @@ struct holt_set holt__census_lacking(struct holt_events *events) {
   struct holt_map present = count_present(events);
   uint64_t pattern;
   void *former;
-  for (size_t cursor = 0; holt_map_next(&events->census.counts, &cursor, &pattern, &former);) {
+  for (size_t cursor = 0; holt_map_next(&events->startup->census.counts, &cursor, &pattern, &former);) {
     const uint64_t *count = holt_map_get(&present, pattern);
     if (count == NULL || *count < *(uint64_t *)former) holt_set_append(&lacking, pattern);
   }
@@ -73,5 +72,5 @@ struct holt_set holt__census_lacking(struct holt_events *events) {
 }
 
 void holt__census_free(struct holt_events *events) {
-  free_counts(&events->census.counts);
+  free_counts(&events->startup->census.counts);
 }

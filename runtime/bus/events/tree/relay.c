@@ -15,6 +15,7 @@
 
 #include "base/cold.h"
 #include "base/mem.h"
+#include "bus/events/deliver.h"
 #include "bus/events/events_impl.h"
 #include "bus/events/repair/repair.h"
 #include "bus/events/send/send.h"
@@ -334,13 +335,8 @@ static bool on_event(struct holt_events_link *from, const struct holt_link_messa
       e->confirm = on_done;
       holt_list_push(&graft->open, &e->open);
       if (holt__awaits_repair(events, origin, e)) return true;
-      bool is_starting = events->start != NULL;
-      const struct holt_match *match =
-          is_starting ? holt__start_arrival(events, &wire) : holt__match_parsed(events, &wire);
-      if (holt__has_left_group(events)) holt__report_unclaimed(events, &wire, match);
-      if (holt__is_tapped(events, &wire)) holt__send_to_taps(events, e, &wire);
-      holt__hand_out(events, e, match);
-      if (is_starting) holt__start_keep(events, e, match);
+      const struct holt_match *match = holt__match_arrival(events, &wire);
+      holt__deliver(events, e, &wire, match, holt__is_tapped(events, &wire) ? &wire : NULL);
     }
   }
   holt_event_done(&e->event);

@@ -1,6 +1,7 @@
 /* Checkpoints and repairs: their messages under random damage, their bounds, and what they cost a link. */
 #include "base/rand.h"
 #include "bus/events/repair/repair_impl.h"
+#include "bus/events/startup/startup_impl.h"
 #include "env/sim.h"
 #include "net/link/history.h"
 #include "node/node.h"
@@ -171,7 +172,8 @@ static void damaged_records_requests_and_answers_leave_a_node_working(void **sta
     holt_edge_say(edge_of(hub), HOLT_GOSSIP_DIGEST, i);
     emit(leaf);
     holt_sim_run(room, 20);
-    if (i % 8 == 0) holt__registry_free(&from->events->registry); /* A damaged generation bars later ones. */
+    if (i % 8 == 0)
+      holt__registry_free(&from->events->startup->registry); /* A damaged generation bars later ones. */
   }
   holt_sim_run(room, 10000);
   assert_true(holt_node_events(leaf)->stats.repaired > 100);
@@ -203,7 +205,7 @@ static void an_answer_counts_once_and_only_with_the_token_of_its_request(void **
 static void at_most_1_mib_waits_for_a_repair(void **state) {
   (void)state;
   start_pair(HOLT_ERA_REPAIR);
-  holt__link_at(edge_of(hub))->repair_requests =
+  holt__link_at(edge_of(hub))->repair->requests =
       (struct holt_quota){UINT64_MAX, 1000000}; /* It answers none. */
   open_repair(STRANGER);
   flood(STRANGER, 6, 600000);

@@ -1,0 +1,25 @@
+/* startup.c - the life of this module, and of its part of each link. */
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "bus/events/startup/startup_impl.h"
+
+void holt__startup_init(struct holt_events *events) {
+  events->startup = holt_alloc(sizeof *events->startup);
+  holt_list_init(&events->startup->registry.records);
+}
+
+void holt__startup_free(struct holt_events *events) {
+  holt__start_free(events);
+  holt__registry_free(&events->startup->registry);
+  holt__census_free(events);
+  free(events->startup);
+}
+
+size_t holt__startup_link_bytes(void) {
+  return sizeof(struct holt_startup_link);
+}
+
+void holt__startup_link_close(struct holt_events_link *el) {
+  holt_writer_free(&el->startup->checkpoint);
+}

@@ -1,0 +1,75 @@
+/* startup.h - what a boot inherits from the previous boot of its node, and what it leaves to the next.
+ *
+ * While the script starts, events wait for its subscriptions. A *checkpoint* says how far a boot that has
+ * closed has come with each origin. Other nodes keep it, so that the next boot handles no event twice.
+ *
+ * Owns: the events that wait for the first subscriptions, what is known of the previous boot, and the
+ *   checkpoints of all nodes.
+ * Uses: origins/, core/, delivery/ and send/.
+ *
+ *   startup.c               life
+ *   checkpoint_store.c      the newest checkpoint of each name, at every node
+ *   checkpoint.c            what a node that closes leaves for its next start
+ *   pending_events.c        events that wait for the first subscriptions
+ *   subscription_counts.c   how many subscriptions a start has made for each pattern
+ *   previous_boot.c         whether a member knows what its former start listened to */
+#ifndef HOLT_EVENTS_STARTUP_STARTUP_H
+#define HOLT_EVENTS_STARTUP_STARTUP_H
+
+#include "bus/events/delivery/delivery.h"
+
+void holt__startup_init(struct holt_events *events);
+void holt__startup_free(struct holt_events *events);
+/* The size of `el->startup`. The caller provides that memory, zeroed. */
+size_t holt__startup_link_bytes(void);
+void holt__startup_link_close(struct holt_events_link *el);
+
+/* --- Events that wait -------------------------------------------------------------------------------- */
+
+/* These two need holt__is_starting. An event has arrived: returns what holt__match does, once these
+ * subscriptions have had the earlier events. */
+const struct holt_match *holt__start_arrival(struct holt_events *events, const struct holt_wire_event *wire);
+/* The event has been handed to the subscriptions of `match`, and the caller still owes it. */
+void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match);
+void holt__start_link_up(struct holt_events_link *el);
+/* If the node is starting, it attracts and keeps all events until its start ends. */
+void holt__start_keep_all(struct holt_events *events);
+/* Whether the node is starting, and keeps all events since it does not know its former start. */
+bool holt__start_is_blind(const struct holt_events *events);
+/* A blind start has exchanged its adverts with this neighbour. */
+void holt__former_mark_blind(struct holt_events_link *el);
+/* A neighbour may have told the node about its former start. */
+void holt__start_review(struct holt_events *events);
+void holt__start_part(struct holt_events *events);
+/* The kept events (borrowed) that no subscription has had, if the node does not know which it expects. */
+void holt__start_each_unclaimed(struct holt_events *events,
+                                void (*each)(void *arg, const struct holt_msg *msg), void *arg);
+
+/* --- Checkpoints at the neighbours ------------------------------------------------------------------- */
+
+/* The links are about to close. */
+void holt__checkpoint_leave(struct holt_events *events);
+/* The link is up, and has sent nothing yet. */
+void holt__checkpoint_greet(struct holt_events_link *el);
+/* KEEP or CHECKPOINT. */
+void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader *in);
+/* Whether this member also keeps a checkpoint in a data directory. */
+bool holt__saves_checkpoint(const struct holt_events *events);
+
+/* --- Checkpoints at every node ----------------------------------------------------------------------- */
+
+/* The links are about to close. */
+void holt__registry_leave(struct holt_events *events);
+/* The link is up, and has sent nothing yet. */
+void holt__registry_greet(struct holt_events_link *el);
+void holt__registry_link_synced(struct holt_events_link *el);
+/* A RECORD, DIGEST or STORED has arrived from a neighbour. */
+void holt__registry_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader in);
+/* Send each link the next records that it lacks. */
+void holt__registry_flush(struct holt_events *events);
+/* Whether an absent listener does not miss the event: a later start has continued its checkpoint, or other
+ * nodes of its groups were chosen. */
+bool holt__registry_rules_out(const struct holt_events *events, const struct holt_vertex *listener,
+                              const struct holt_wire_event *wire);
+
+#endif /* HOLT_EVENTS_STARTUP_STARTUP_H */
