@@ -4,6 +4,7 @@
 #include "bus/events/delivery/delivery.h"
 #include "bus/events/events_impl.h"
 #include "bus/events/origins/origins_impl.h"
+#include "bus/events/tree/tree_impl.h"
 #include "net/link/handshake/handshake.h"
 #include "net/link/remote/remote_impl.h"
 #include "net/link/resend/resend_impl.h"
@@ -123,8 +124,8 @@ static const char *walk_queue(const struct holt_own_tree *tree, const struct hol
 }
 
 static const char *check_tree(const struct holt_events *events, bool walks) {
-  const struct holt_own_tree *tree = events->trees.own;
-  enum holt_tree_state state = events->trees.state;
+  const struct holt_own_tree *tree = events->trees->own;
+  enum holt_tree_state state = events->trees->state;
   REQUIRE((tree != NULL) == (state == HOLT_TREE_BEGUN || state == HOLT_TREE_ANNOUNCED));
   if (tree == NULL) return NULL;
   REQUIRE(state != HOLT_TREE_ANNOUNCED || tree->first == 1);
@@ -163,6 +164,7 @@ const char *holt_bus_sim_check(struct holt_node *node, unsigned step) {
   CHECK(check_origins(events->origins, walks));
   CHECK(check_tree(events, walks));
   if (!walks) return NULL;
-  HOLT_LIST_EACH(&events->trees.all, at, next) CHECK(walk_graft(HOLT_CONTAINER(at, struct holt_graft, node)));
+  HOLT_LIST_EACH(&events->trees->all, at, next)
+    CHECK(walk_graft(HOLT_CONTAINER(at, struct holt_graft, node)));
   return NULL;
 }

@@ -11,6 +11,7 @@
 #include "bus/events/events_impl.h"
 #include "bus/events/send/send.h"
 #include "bus/events/startup/startup.h"
+#include "bus/events/tree/tree.h"
 #include "net/link/history.h"
 
 static int fail_about(struct holt_err *err, int code, const struct holt_link *link, const char *what) {
@@ -50,7 +51,7 @@ static inline int find_room(struct holt_events_link *el, struct holt_buf subject
 
 static int emit_to_graph(struct holt_events *events, const struct holt_wire_event *wire, size_t size,
                          bool has_turn, struct holt_link **stalled, struct holt_err *err) {
-  if (holt_graph_branches(events->graph)->suits_tree && events->trees.state != HOLT_TREE_OFF &&
+  if (holt_graph_branches(events->graph)->suits_tree && !holt__tree_is_off(events) &&
       events->overlay->era <= HOLT_ERA_TREES) {
     holt_overlay_hurry_interest(events->overlay);
     int rc = holt__tree_emit(events, wire, has_turn, err);

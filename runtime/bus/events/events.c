@@ -6,6 +6,7 @@
 #include "bus/events/repair/repair.h"
 #include "bus/events/send/send.h"
 #include "bus/events/startup/startup.h"
+#include "bus/events/tree/tree.h"
 #include "net/link/role.h"
 
 /* --- Edges ------------------------------------------------------------------------------------------- */
@@ -259,10 +260,9 @@ void holt_events_free(struct holt_events *events) {
   holt__origins_free(events->origins);
   holt_timer_stop(&events->tick);
   holt_timer_stop(&events->unreported.timer);
-  holt_timer_stop(&events->trees.confirm);
   holt_post_cancel(&events->gates.wake);
   holt_post_cancel(&events->no_peer);
-  holt_map_free(&events->trees.grafts);
+  holt__tree_free(events);
   free(events->slow);
   free(events);
 }

@@ -34,10 +34,10 @@
 #include "bus/events/core/wait_queue.h"
 #include "bus/events/events.h"
 #include "bus/events/origins/origins.h"
-#include "bus/events/tree/tree.h"
 #include "bus/graph/bug.h"
 
-#define HOLT_TICK_MS 250
+#define HOLT_TICK_MS         250
+#define HOLT_TREE_MASK_BYTES 8 /* A TREE_EVENT is an EVENT with these bytes behind it. */
 
 /* --- State ------------------------------------------------------------------------------------------- */
 
@@ -76,9 +76,7 @@ struct holt_events_link {
   struct holt_edge *edge;
   struct holt_link *link;
   uint64_t made_ms;
-  uint64_t
-      kept_before_ms; /* a starting node keeps the events from before this time (startup/pending_events.c) */
-  uint64_t slot;      /* its bit in holt_origin.carriers */
+  uint64_t slot; /* its bit in holt_origin.carriers */
   struct holt_send_link *send;
   struct holt_startup_link *startup;
   struct holt_repair_link *repair;
@@ -123,7 +121,7 @@ struct holt_events {
   struct holt_gates gates;
   struct holt_timer tick;
   struct holt_flushes flushes;
-  struct holt_trees trees;
+  struct holt_trees *trees;
   struct holt_unreported unreported;
   struct holt_log_limit unheard_warning; /* see holt_events_warn_of_unheard */
   struct holt_wire_range gap;            /* the origin of lost events that are not reported yet … */

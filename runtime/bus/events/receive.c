@@ -9,6 +9,7 @@
 #include "bus/events/events_impl.h"
 #include "bus/events/repair/repair.h"
 #include "bus/events/send/send.h"
+#include "bus/events/tree/tree.h"
 
 inline struct holt_origin *holt_events_screen(struct holt_events *events, struct holt_edge *from,
                                               const struct holt_link_message *message,

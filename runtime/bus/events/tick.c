@@ -4,6 +4,7 @@
 #include "bus/events/repair/repair.h"
 #include "bus/events/send/send.h"
 #include "bus/events/startup/startup.h"
+#include "bus/events/tree/tree.h"
 
 void holt__tick(void *arg) {
   struct holt_events *events = arg;

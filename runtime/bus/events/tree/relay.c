@@ -16,14 +16,14 @@
 #include "base/cold.h"
 #include "base/mem.h"
 #include "bus/events/deliver.h"
-#include "bus/events/events_impl.h"
 #include "bus/events/repair/repair.h"
 #include "bus/events/send/send.h"
+#include "bus/events/tree/tree_impl.h"
 
-enum { GRAFTS_MAX = 4096, CONFIRM_MS = 50, NAME_BYTES = 16 };
+enum { GRAFTS_MAX = 4096, CONFIRM_MS = 50 };
 
 static struct holt_graft *find(const struct holt_events *events, struct holt_tree_name tree) {
-  struct holt_graft *graft = holt_map_get(&events->trees.grafts, tree.boot);
+  struct holt_graft *graft = holt_map_get(&events->trees->grafts, tree.boot);
   return graft != NULL && graft->tree.first == tree.first ? graft : NULL;
 }
 
@@ -41,59 +41,21 @@ void holt__limbs_add(struct holt_limbs *limbs, struct holt_events_link *el, uint
   limb_of(limbs, el)->mask |= bit;
 }
 
-/* --- Messages ------------------------------------------------------------------------------------- */
-
-struct holt_tree_name holt__tree_name_read(struct holt_reader *in) {
-  uint64_t boot = holt_read_u64(in);
-  return (struct holt_tree_name){boot, holt_read_u64(in)};
-}
-
-static uint8_t *put_name(uint8_t *at, struct holt_tree_name tree) {
-  holt_put_u64(at, tree.boot);
-  holt_put_u64(at + 8, tree.first);
-  return at + NAME_BYTES;
-}
-
-void holt__graft_send(struct holt_events_link *el, const struct holt_graft_order *order) {
-  uint8_t body[NAME_BYTES + 5 + 8 * HOLT_TREE_HOPS_MAX], *at = put_name(body, order->tree);
-  HOLT_ASSERT(order->rest.len / 8 <= HOLT_TREE_HOPS_MAX);
-  at[0] = order->index;
-  holt_put_u32(at + 1, order->batch_bytes);
-  if (order->rest.len > 0) memcpy(at + 5, order->rest.data, order->rest.len);
-  holt_edge_send(el->edge, HOLT_LANE_BUS, HOLT_WIRE_GRAFT, holt_buf(body, NAME_BYTES + 5 + order->rest.len));
-}
-
-void holt__graft_prune(struct holt_events_link *el, struct holt_tree_name tree) {
-  uint8_t body[NAME_BYTES];
-  put_name(body, tree);
-  if (holt_link_is_up(el->link))
-    holt_edge_send(el->edge, HOLT_LANE_BUS, HOLT_WIRE_PRUNE, holt_buf(body, sizeof body));
-}
-
-static void send_cut(struct holt_events_link *parent, struct holt_tree_name tree) {
-  uint8_t body[1 + NAME_BYTES] = {HOLT_GOSSIP_CUT};
-  put_name(body + 1, tree);
-  holt_edge_gossip(parent->edge, holt_buf(body, sizeof body));
-}
-
 /* --- Confirming ----------------------------------------------------------------------------------- */
 
 static void confirm(struct holt_graft *graft) {
-  uint8_t body[1 + NAME_BYTES + 17] = {HOLT_GOSSIP_CONFIRM}, *at = put_name(body + 1, graft->tree);
-  uint64_t done = graft->received;
+  struct holt_confirmation confirmation = {
+      .index = (uint8_t)__builtin_ctzll(graft->own), .received = graft->received, .done = graft->received};
   if (!holt_list_is_empty(&graft->open))
-    done = HOLT_CONTAINER(graft->open.next, struct holt_delivery, open)->event.sequence - 1;
-  at[0] = (uint8_t)__builtin_ctzll(graft->own);
-  holt_put_u64(at + 1, graft->received);
-  holt_put_u64(at + 9, done);
-  holt_edge_gossip(graft->parent->edge, holt_buf(body, sizeof body));
+    confirmation.done = HOLT_CONTAINER(graft->open.next, struct holt_delivery, open)->event.sequence - 1;
+  holt__confirmation_send(graft->parent, graft->tree, confirmation);
   graft->done_bytes = 0;
   graft->has_news = false;
 }
 
 void holt__grafts_confirm(void *arg) {
   struct holt_events *events = arg;
-  HOLT_LIST_EACH(&events->trees.all, node, next) {
+  HOLT_LIST_EACH(&events->trees->all, node, next) {
     struct holt_graft *graft = HOLT_CONTAINER(node, struct holt_graft, node);
     if (graft->has_news) confirm(graft);
   }
@@ -102,7 +64,7 @@ void holt__grafts_confirm(void *arg) {
 static void confirm_soon(struct holt_events *events, struct holt_graft *graft) {
   if (graft->has_news) return;
   graft->has_news = true;
-  if (!holt_timer_is_active(&events->trees.confirm)) holt_timer_start(&events->trees.confirm, CONFIRM_MS);
+  if (!holt_timer_is_active(&events->trees->confirm)) holt_timer_start(&events->trees->confirm, CONFIRM_MS);
 }
 
 static void on_done(struct holt_delivery *e) {
@@ -122,7 +84,7 @@ static void prune(struct holt_events *events, struct holt_graft *graft) {
   for (size_t i = 0; i < graft->limbs.count; i++) holt__graft_prune(graft->limbs.items[i].el, graft->tree);
   for (struct holt_list *node; (node = holt_list_shift(&graft->open)) != NULL;)
     HOLT_CONTAINER(node, struct holt_delivery, open)->graft = NULL;
-  holt_map_remove(&events->trees.grafts, graft->tree.boot);
+  holt_map_remove(&events->trees->grafts, graft->tree.boot);
   holt_list_remove(&graft->node);
   free(graft->limbs.items);
   free(graft);
@@ -130,14 +92,14 @@ static void prune(struct holt_events *events, struct holt_graft *graft) {
 
 /* Returns false. */
 static bool cut(struct holt_events *events, struct holt_graft *graft) {
-  send_cut(graft->parent, graft->tree);
+  holt__cut_send(graft->parent, graft->tree);
   prune(events, graft);
   return false;
 }
 
 void holt__grafts_link_down(struct holt_events_link *el) {
   struct holt_events *events = el->events;
-  HOLT_LIST_EACH(&events->trees.all, node, next) {
+  HOLT_LIST_EACH(&events->trees->all, node, next) {
     struct holt_graft *graft = HOLT_CONTAINER(node, struct holt_graft, node);
     if (graft->parent == el)
       prune(events, graft);
@@ -160,16 +122,16 @@ void holt__graft_pass_up(struct holt_events_link *from, struct holt_tree_name tr
 
 static struct holt_graft *graft_new(struct holt_events *events, struct holt_events_link *from,
                                     struct holt_tree_name tree) {
-  struct holt_graft *older = holt_map_get(&events->trees.grafts, tree.boot);
+  struct holt_graft *older = holt_map_get(&events->trees->grafts, tree.boot);
   if (older != NULL && older->tree.first > tree.first) return NULL;
   if (older != NULL) prune(events, older);
-  if (events->trees.grafts.count == GRAFTS_MAX) return NULL;
+  if (events->trees->grafts.count == GRAFTS_MAX) return NULL;
   struct holt_graft *graft = holt_alloc(sizeof *graft);
   graft->tree = tree;
   graft->parent = from;
   holt_list_init(&graft->open);
-  holt_list_push(&events->trees.all, &graft->node);
-  holt_map_set(&events->trees.grafts, tree.boot, graft);
+  holt_list_push(&events->trees->all, &graft->node);
+  holt_map_set(&events->trees->grafts, tree.boot, graft);
   return graft;
 }
 
@@ -206,9 +168,7 @@ static bool grow(struct holt_events *events, struct holt_graft *graft, struct ho
 
 static void on_graft(struct holt_events *events, struct holt_events_link *from, struct holt_tree_name tree,
                      struct holt_reader *in) {
-  struct holt_graft_order order = {.tree = tree, .index = holt_read_u8(in)};
-  order.batch_bytes = holt_read_u32(in);
-  order.rest = holt_read_bytes(in, holt_reader_left(in));
+  struct holt_graft_order order = holt__graft_read(in, tree);
   if (in->failed || order.index > HOLT_TREE_NO_BIT || order.rest.len % 8 != 0 ||
       order.rest.len / 8 > HOLT_TREE_HOPS_MAX || tree.boot == events->boot || tree.first == 0)
     return;
@@ -218,7 +178,7 @@ static void on_graft(struct holt_events *events, struct holt_events_link *from, 
       tree.boot == parent->last.boot ? holt_graph_joins_trees(parent) : holt_graph_carries_trees(parent);
   if (graft == NULL && is_allowed) graft = graft_new(events, from, tree);
   if (graft == NULL || graft->parent != from)
-    send_cut(from, tree);
+    holt__cut_send(from, tree);
   else if (!grow(events, graft, order))
     cut(events, graft);
 }
@@ -298,7 +258,7 @@ static bool on_placeholder(struct holt_events *events, struct holt_graft *graft,
                            const struct holt_wire_event *wire) {
   events->stats.received--;
   if (graft->own == 0 || take(events, graft, wire) == NULL) return cut(events, graft);
-  holt_timer_start(&events->trees.confirm, 0);
+  holt_timer_start(&events->trees->confirm, 0);
   return false;
 }
 
@@ -310,7 +270,7 @@ static bool on_event(struct holt_events_link *from, const struct holt_link_messa
   struct holt_buf body = holt_buf(message->body.data, message->body.len - HOLT_TREE_MASK_BYTES);
   uint64_t mask = holt_get_u64(body.data + body.len);
   if (!holt_events_parse(events, body, &wire)) return false;
-  struct holt_graft *graft = holt_map_get(&events->trees.grafts, wire.boot);
+  struct holt_graft *graft = holt_map_get(&events->trees->grafts, wire.boot);
   if (graft == NULL || graft->parent != from || wire.sequence < graft->tree.first) return false;
   if (!may(from, HOLT_MAY_EMIT, wire.subject)) return cut(events, graft); /* the flood reports the breach */
   if (mask == 0) return on_placeholder(events, graft, &wire);

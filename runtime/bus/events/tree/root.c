@@ -18,8 +18,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "bus/events/events_impl.h"
 #include "bus/events/send/send.h"
+#include "bus/events/tree/tree_impl.h"
 #include "net/link/history.h"
 #include "net/link/metrics.h"
 
@@ -106,12 +106,12 @@ static void prune(struct holt_events *events, const struct holt_own_tree *tree, 
 }
 
 void holt__tree_end(struct holt_events *events) {
-  struct holt_own_tree *tree = events->trees.own;
+  struct holt_own_tree *tree = events->trees->own;
   if (tree == NULL) return;
-  bool is_announced = events->trees.state == HOLT_TREE_ANNOUNCED;
-  HOLT_MOVE(MOVES, events->trees.state, HOLT_TREE_NONE);
-  events->trees.own = NULL;
-  holt_timer_stop(&events->trees.watch);
+  bool is_announced = events->trees->state == HOLT_TREE_ANNOUNCED;
+  HOLT_MOVE(MOVES, events->trees->state, HOLT_TREE_NONE);
+  events->trees->own = NULL;
+  holt_timer_stop(&events->trees->watch);
   prune(events, tree, is_announced);
   uint64_t next = tree->flooded + 1;
   for (struct holt_msg *msg; (msg = oldest_of_all(tree)) != NULL; next++) {
@@ -119,7 +119,7 @@ void holt__tree_end(struct holt_events *events) {
     next = msg->tag[1];
     flood_again(events, msg);
     for (size_t i = 0; i < tree->listener_count; i++) release_up_to(tree->listeners[i], next);
-    events->trees.rest_until_ms = holt_env_now_ms(events->env) + REST_MS;
+    events->trees->rest_until_ms = holt_env_now_ms(events->env) + REST_MS;
   }
   pass_over(events, next, events->sequence);
   holt__start_ticking(events);
@@ -137,7 +137,7 @@ void holt__tree_end(struct holt_events *events) {
 /* Returns HOLT_ENOTFOUND. */
 static int give_up(struct holt_events *events, uint64_t rest_ms) {
   holt__tree_end(events);
-  events->trees.rest_until_ms = holt_env_now_ms(events->env) + rest_ms;
+  events->trees->rest_until_ms = holt_env_now_ms(events->env) + rest_ms;
   return HOLT_ENOTFOUND;
 }
 
@@ -158,7 +158,7 @@ static bool may_have_returned(const struct holt_events *events, const struct hol
 
 /* Some node may not know that this one has begun to emit. */
 static bool is_unheard_of(const struct holt_events *events, const struct holt_own_tree *tree) {
-  return tree->flooded == 0 && (events->trees.state == HOLT_TREE_BEGUN || may_have_returned(events, tree));
+  return tree->flooded == 0 && (events->trees->state == HOLT_TREE_BEGUN || may_have_returned(events, tree));
 }
 
 /* Flooding follows as far as events are confirmed. That is due soon:
@@ -194,7 +194,7 @@ static bool is_flooding_overdue(const struct holt_events *events, const struct h
 
 static void on_watch(void *arg) {
   struct holt_events *events = arg;
-  struct holt_own_tree *tree = events->trees.own;
+  struct holt_own_tree *tree = events->trees->own;
   uint64_t now = holt_env_now_ms(events->env);
   bool has_failed = false;
   for (size_t i = 0; i < tree->listener_count; i++) {
@@ -210,21 +210,33 @@ static void on_watch(void *arg) {
            (now >= tree->used_ms + IDLE_MS && oldest_of_all(tree) == NULL))
     holt__tree_end(events);
   else
-    holt_timer_start(&events->trees.watch, WATCH_MS);
+    holt_timer_start(&events->trees->watch, WATCH_MS);
 }
 
 void holt__tree_init(struct holt_events *events) {
-  holt_list_init(&events->trees.all);
-  holt_timer_init(&events->trees.watch, events->env, on_watch, events);
-  holt_timer_init(&events->trees.confirm, events->env, holt__grafts_confirm, events);
+  events->trees = holt_alloc(sizeof *events->trees);
+  holt_list_init(&events->trees->all);
+  holt_timer_init(&events->trees->watch, events->env, on_watch, events);
+  holt_timer_init(&events->trees->confirm, events->env, holt__grafts_confirm, events);
+}
+
+void holt__tree_free(struct holt_events *events) {
+  HOLT_ASSERT(events->trees->own == NULL);
+  holt_timer_stop(&events->trees->confirm);
+  holt_map_free(&events->trees->grafts);
+  free(events->trees);
+}
+
+bool holt__tree_is_off(const struct holt_events *events) {
+  return events->trees->state == HOLT_TREE_OFF;
 }
 
 void holt_events_without_tree(struct holt_events *events) {
-  HOLT_MOVE(MOVES, events->trees.state, HOLT_TREE_OFF);
+  HOLT_MOVE(MOVES, events->trees->state, HOLT_TREE_OFF);
 }
 
 uint64_t holt__tree_flooded(const struct holt_events *events) {
-  return events->trees.own != NULL ? events->trees.own->flooded : events->sequence;
+  return events->trees->own != NULL ? events->trees->own->flooded : events->sequence;
 }
 
 /* --- Choosing listeners --------------------------------------------------------------------------- */
@@ -290,8 +302,8 @@ static bool match(struct holt_events *events, struct holt_own_tree *tree, struct
 
 static struct holt_own_tree *begin(struct holt_events *events) {
   holt__unsent_tell_all(events); /* Otherwise the first event would wait for a repair of these numbers. */
-  struct holt_own_tree *tree = events->trees.own = holt_alloc(sizeof *tree);
-  HOLT_MOVE(MOVES, events->trees.state, HOLT_TREE_BEGUN);
+  struct holt_own_tree *tree = events->trees->own = holt_alloc(sizeof *tree);
+  HOLT_MOVE(MOVES, events->trees->state, HOLT_TREE_BEGUN);
   tree->first = events->sequence + 1;
   tree->flooded = events->sequence;
   tree->flooded_changes = holt_graph_changes(events->graph, HOLT_LSA_INTEREST);
@@ -300,7 +312,7 @@ static struct holt_own_tree *begin(struct holt_events *events) {
   HOLT_LIST_EACH(&events->links, node, next)
     if (!holt_link_is_up(HOLT_CONTAINER(node, struct holt_events_link, node)->link)) tree->has_absent = true;
   tree->reach = holt_graph_span(events->graph);
-  holt_timer_start(&events->trees.watch, WATCH_MS);
+  holt_timer_start(&events->trees->watch, WATCH_MS);
   return tree;
 }
 
@@ -353,7 +365,7 @@ static void announce(struct holt_events *events, struct holt_own_tree *tree) {
   for (size_t i = 0; i < count; i++)
     if (way_to(all[i])->first == NULL || way_to(all[i])->hops == HOLT_TREE_HOPS_MAX) return;
   for (size_t i = 0; i < count; i++) graft(events, tree, all[i], HOLT_TREE_NO_BIT, 0);
-  HOLT_MOVE(MOVES, events->trees.state, HOLT_TREE_ANNOUNCED);
+  HOLT_MOVE(MOVES, events->trees->state, HOLT_TREE_ANNOUNCED);
 }
 
 static void send_along(struct holt_events *events, struct holt_own_tree *tree, struct holt_msg *msg,
@@ -373,14 +385,14 @@ static void send_along(struct holt_events *events, struct holt_own_tree *tree, s
 
 int holt__tree_emit(struct holt_events *events, const struct holt_wire_event *wire, bool has_turn,
                     struct holt_err *err) {
-  struct holt_own_tree *tree = events->trees.own;
+  struct holt_own_tree *tree = events->trees->own;
   uint64_t now = holt_env_now_ms(events->env);
   size_t size = holt_wire_event_size(wire) + HOLT_TREE_MASK_BYTES;
   if (size > events->frame_max || holt_overlay_is_behind(events->overlay)) {
     holt__tree_end(events);
     return HOLT_ENOTFOUND;
   }
-  if (tree == NULL && now < events->trees.rest_until_ms) return HOLT_ENOTFOUND;
+  if (tree == NULL && now < events->trees->rest_until_ms) return HOLT_ENOTFOUND;
   if (tree == NULL && now < holt__paused_until_ms(events))
     return HOLT_ENOTFOUND; /* It would overtake a replay. */
   if (tree == NULL) tree = begin(events);
@@ -409,25 +421,24 @@ int holt__tree_emit(struct holt_events *events, const struct holt_wire_event *wi
 
 static void on_confirm(const struct holt_events_link *from, struct holt_reader *in) {
   struct holt_events *events = from->events;
-  const struct holt_own_tree *tree = events->trees.own;
-  uint8_t index = holt_read_u8(in);
-  uint64_t received = holt_read_u64(in), done = holt_read_u64(in);
-  if (in->failed || index >= tree->listener_count) return;
-  struct holt_listener *listener = tree->listeners[index];
-  if (listener->first != from || received > listener->sent || done > received) return;
-  if (received > listener->received) {
-    listener->received = received;
+  const struct holt_own_tree *tree = events->trees->own;
+  struct holt_confirmation said = holt__confirmation_read(in);
+  if (in->failed || said.index >= tree->listener_count) return;
+  struct holt_listener *listener = tree->listeners[said.index];
+  if (listener->first != from || said.received > listener->sent || said.done > said.received) return;
+  if (said.received > listener->received) {
+    listener->received = said.received;
     listener->silent_ms = holt_env_now_ms(events->env);
   }
   size_t count = listener->unconfirmed.count;
-  release_up_to(listener, done);
+  release_up_to(listener, said.done);
   if (listener->unconfirmed.count == count) return;
   listener->full_ms = 0;
   holt__gate_open(events, &listener->gate);
 }
 
 void holt__tree_progress(const struct holt_events_link *el) {
-  const struct holt_own_tree *tree = el->events->trees.own;
+  const struct holt_own_tree *tree = el->events->trees->own;
   for (size_t i = 0; tree != NULL && i < tree->listener_count; i++) {
     struct holt_listener *listener = tree->listeners[i];
     if (listener->first != el || way_to(listener->vertex)->hops > 1) continue;
@@ -440,7 +451,7 @@ void holt__tree_hear(struct holt_events_link *from, enum holt_gossip_kind kind, 
   struct holt_buf body = holt_buf(in.at - 1, holt_reader_left(&in) + 1); /* with its kind */
   struct holt_tree_name name = holt__tree_name_read(&in);
   if (in.failed) return;
-  bool is_own = events->trees.own != NULL && name.first == events->trees.own->first;
+  bool is_own = events->trees->own != NULL && name.first == events->trees->own->first;
   if (name.boot != events->boot)
     holt__graft_pass_up(from, name, kind == HOLT_GOSSIP_CUT, body);
   else if (is_own && kind == HOLT_GOSSIP_CONFIRM)
