@@ -1,8 +1,8 @@
 /* bus_invariants.c - see bus_invariants.h. Each function returns NULL, or the condition that is false. */
 #include "sim/bus_invariants.h"
 
+#include "bus/events/core/core.h"
 #include "bus/events/delivery/delivery.h"
-#include "bus/events/events_impl.h"
 #include "bus/events/origins/origins_impl.h"
 #include "bus/events/tree/tree_impl.h"
 #include "net/link/handshake/handshake.h"

@@ -25,14 +25,14 @@ static void note_no_peer(struct holt_events *events) {
   if (!holt_list_is_empty(&events->overlay->edges)) return;
   events->stats.no_peer++;
   if (holt_links_is_alone(events->overlay->links)) return;
-  events->no_peer_untold++;
-  holt_env_post(events->env, &events->no_peer);
+  events->top->no_peer_untold++;
+  holt_env_post(events->env, &events->top->no_peer);
 }
 
 void holt__tell_no_peer(void *arg) {
   struct holt_events *events = arg;
-  uint64_t count = events->no_peer_untold;
-  events->no_peer_untold = 0;
+  uint64_t count = events->top->no_peer_untold;
+  events->top->no_peer_untold = 0;
   if (events->ops->on_no_peer != NULL) events->ops->on_no_peer(events->arg, count);
 }
 
@@ -109,7 +109,7 @@ static int emit(struct holt_events *events, struct holt_wire_event *wire, bool i
     holt_events_choose(events, wire, is_heard_here);
     size = holt_wire_event_size(wire);
   }
-  bool has_turn = !holt__gates_are_busy(&events->gates) || holt__gates_take_turn(events, wire->subject);
+  bool has_turn = !holt__gates_are_busy(events) || holt__gates_take_turn(events, wire->subject);
   bool has_echo = !is_heard_here && holt__needs_echo(events, wire->subject);
   if (has_echo && holt__echo_room(events, wire->subject, has_turn) == HOLT_EAGAIN) return HOLT_EAGAIN;
   bool is_tapped = holt__has_taps(events);

@@ -31,9 +31,9 @@ static void add_link(struct holt_events *events, struct holt_events_link *el, st
   el->edge = edge;
   el->link = edge->link;
   el->made_ms = holt_env_now_ms(events->env);
-  el->slot = ~events->slots & (events->slots + 1); /* the lowest bit that is free */
+  el->slot = ~events->top->slots & (events->top->slots + 1); /* the lowest bit that is free */
   if (el->slot == 0 || !edge->is_neighbour) el->slot = HOLT_SLOT_SHARED;
-  events->slots |= el->slot & ~HOLT_SLOT_SHARED;
+  events->top->slots |= el->slot & ~HOLT_SLOT_SHARED;
   holt_list_init(&el->node);
   place_module_states(el);
   holt__send_link_init(el);
@@ -44,7 +44,7 @@ static void remove_link(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   holt__send_link_close(el);
   holt__origins_forget_slot(events->origins, el->slot, el->made_ms);
-  events->slots &= ~el->slot;
+  events->top->slots &= ~el->slot;
   holt_list_remove(&el->node);
   holt__startup_link_close(el);
 }
@@ -190,24 +190,25 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
                                  .frame_max = overlay->frame_max,
                                  .ops = ops,
                                  .arg = arg};
+  events->top = holt_alloc(sizeof *events->top);
   holt__deliveries_init(events);
   events->origins = holt__origins_new(2 * events->buffer_timeout_ms, holt__on_gap, holt__on_unheard, events);
   holt_list_init(&events->links);
   holt__startup_init(events);
-  holt_post_init(&events->no_peer, holt__tell_no_peer, events);
+  holt_post_init(&events->top->no_peer, holt__tell_no_peer, events);
   holt__gates_init(events);
   holt__flush_init(events);
   holt__tree_init(events);
   holt__send_init(events);
   holt__repairs_init(events);
   holt_timer_init(&events->tick, events->env, holt__tick, events);
-  holt_timer_init(&events->unreported.timer, events->env, holt__unreported_warn, events);
-  events->layer = (struct holt_layer_ops){.edge_bytes = link_bytes(),
-                                          .on_edge = on_edge,
-                                          .on_change = on_change,
-                                          .on_gossip = on_gossip,
-                                          .on_dropped = on_dropped};
-  holt_overlay_attach(overlay, HOLT_LAYER_EVENTS, &events->layer, events);
+  holt__gaps_init(events);
+  events->top->layer = (struct holt_layer_ops){.edge_bytes = link_bytes(),
+                                               .on_edge = on_edge,
+                                               .on_change = on_change,
+                                               .on_gossip = on_gossip,
+                                               .on_dropped = on_dropped};
+  holt_overlay_attach(overlay, HOLT_LAYER_EVENTS, &events->top->layer, events);
   return events;
 }
 
@@ -259,10 +260,11 @@ void holt_events_free(struct holt_events *events) {
   holt__deliveries_free(events);
   holt__origins_free(events->origins);
   holt_timer_stop(&events->tick);
-  holt_timer_stop(&events->unreported.timer);
-  holt_post_cancel(&events->gates.wake);
-  holt_post_cancel(&events->no_peer);
+  holt__gaps_free(events);
+  holt__gates_free(events);
+  holt_post_cancel(&events->top->no_peer);
   holt__tree_free(events);
-  free(events->slow);
+  holt__slow_free(events);
+  free(events->top);
   free(events);
 }

@@ -45,7 +45,7 @@ static void end_callers(struct holt_list *callers, int status) {
 }
 
 static void end_if_answered(struct holt_events *events, struct holt_wave *wave) {
-  struct holt_flushes *flushes = &events->flushes;
+  struct holt_flushes *flushes = &events->top->flushes;
   if (wave->awaited.count > 0 || wave->roll != 0) return;
   holt_list_remove(&wave->node);
   flushes->wave_count--;
@@ -76,9 +76,9 @@ static void begin_wave(struct holt_events *events, uint64_t id, struct holt_even
   struct holt_wave *wave = holt_alloc(sizeof *wave);
   *wave = (struct holt_wave){.id = id, .parent = parent, .is_whole = true, .asks_to_keep = asks_to_keep};
   if (events->gateway.call_roll != NULL) wave->roll = events->gateway.call_roll(events->gateway_arg);
-  holt_list_push(&events->flushes.waves, &wave->node);
-  events->flushes.wave_count++;
-  if (parent == NULL) events->flushes.own = wave;
+  holt_list_push(&events->top->flushes.waves, &wave->node);
+  events->top->flushes.wave_count++;
+  if (parent == NULL) events->top->flushes.own = wave;
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
     bool is_absent = !holt_link_is_up(el->link) && !events->gateway.is_sparse;
@@ -95,10 +95,10 @@ void holt__flush_hear(struct holt_events_link *el, enum holt_gossip_kind kind, s
   uint8_t detail = holt_read_u8(in);
   struct holt_wave *wave = NULL;
   if (in->failed) return;
-  HOLT_LIST_EACH(&events->flushes.waves, node, next)
+  HOLT_LIST_EACH(&events->top->flushes.waves, node, next)
     if (HOLT_CONTAINER(node, struct holt_wave, node)->id == id)
       wave = HOLT_CONTAINER(node, struct holt_wave, node);
-  if (kind == HOLT_GOSSIP_FLUSH && wave == NULL && events->flushes.wave_count < WAVES_MAX) {
+  if (kind == HOLT_GOSSIP_FLUSH && wave == NULL && events->top->flushes.wave_count < WAVES_MAX) {
     if (detail == ASK_TO_KEEP) holt__start_keep_all(events);
     begin_wave(events, id, el, detail == ASK_TO_KEEP);
   } else if (kind == HOLT_GOSSIP_FLUSH) {
@@ -111,7 +111,7 @@ void holt__flush_hear(struct holt_events_link *el, enum holt_gossip_kind kind, s
 
 void holt__flush_link_ready(struct holt_events_link *el) {
   struct holt_events *events = el->events;
-  HOLT_LIST_EACH(&events->flushes.waves, node, next) {
+  HOLT_LIST_EACH(&events->top->flushes.waves, node, next) {
     struct holt_wave *wave = HOLT_CONTAINER(node, struct holt_wave, node);
     if (holt_map_remove(&wave->unasked, (uintptr_t)el) != NULL) ask(wave, el);
     end_if_answered(events, wave);
@@ -120,7 +120,7 @@ void holt__flush_link_ready(struct holt_events_link *el) {
 
 bool holt_events_roll_ended(struct holt_events *events, uint64_t roll) {
   bool needs_next = false;
-  HOLT_LIST_EACH(&events->flushes.waves, node, next) {
+  HOLT_LIST_EACH(&events->top->flushes.waves, node, next) {
     struct holt_wave *wave = HOLT_CONTAINER(node, struct holt_wave, node);
     needs_next = needs_next || wave->roll > roll;
     if (wave->roll == 0 || wave->roll > roll) continue;
@@ -135,7 +135,7 @@ void holt__flush_link_lost(struct holt_events_link *el) {
   const struct holt_vertex *vertex = holt_graph_find(events->graph, el->edge->neighbour.last.boot);
   const struct holt_lsa *interest = vertex != NULL ? &vertex->lsa[HOLT_LSA_INTEREST] : NULL;
   bool is_dead_end = interest != NULL && interest->version != 0 && interest->links.count <= 1;
-  HOLT_LIST_EACH(&events->flushes.waves, node, next) {
+  HOLT_LIST_EACH(&events->top->flushes.waves, node, next) {
     struct holt_wave *wave = HOLT_CONTAINER(node, struct holt_wave, node);
     if (wave->parent == el) {
       send_wave(el, HOLT_GOSSIP_FLUSHED, wave->id, false);
@@ -159,7 +159,7 @@ static bool any_asks_to_keep(struct holt_list *callers) {
 
 static void on_begin(void *arg) {
   struct holt_events *events = arg;
-  struct holt_flushes *flushes = &events->flushes;
+  struct holt_flushes *flushes = &events->top->flushes;
   if (flushes->own != NULL || holt_list_is_empty(&flushes->waiting)) return;
   holt_list_move(&flushes->riding, &flushes->waiting);
   holt_graph_narrow(events->graph, holt_env_now_ms(events->env));
@@ -167,8 +167,8 @@ static void on_begin(void *arg) {
 }
 
 void holt_events_round_trip(struct holt_events *events, struct holt_events_flush *flush) {
-  holt_list_push(&events->flushes.waiting, &flush->node);
-  if (!holt_timer_is_active(&events->flushes.begin)) holt_timer_start(&events->flushes.begin, 0);
+  holt_list_push(&events->top->flushes.waiting, &flush->node);
+  if (!holt_timer_is_active(&events->top->flushes.begin)) holt_timer_start(&events->top->flushes.begin, 0);
 }
 
 int holt_events_flush(struct holt_events *events, struct holt_events_flush *flush) {
@@ -182,23 +182,24 @@ void holt_events_flush_cancel(struct holt_events_flush *flush) {
 }
 
 const char *holt_events_flush_awaited(const struct holt_events *events) {
-  if (events->flushes.own == NULL) return NULL;
+  if (events->top->flushes.own == NULL) return NULL;
   HOLT_LIST_EACH(&events->links, node, next) {
     const struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
-    if (holt_map_get(&events->flushes.own->awaited, (uintptr_t)el) != NULL) return holt_link_label(el->link);
+    if (holt_map_get(&events->top->flushes.own->awaited, (uintptr_t)el) != NULL)
+      return holt_link_label(el->link);
   }
   return NULL;
 }
 
 void holt__flush_init(struct holt_events *events) {
-  holt_list_init(&events->flushes.waves);
-  holt_list_init(&events->flushes.waiting);
-  holt_list_init(&events->flushes.riding);
-  holt_timer_init(&events->flushes.begin, events->env, on_begin, events);
+  holt_list_init(&events->top->flushes.waves);
+  holt_list_init(&events->top->flushes.waiting);
+  holt_list_init(&events->top->flushes.riding);
+  holt_timer_init(&events->top->flushes.begin, events->env, on_begin, events);
 }
 
 void holt__flush_close(struct holt_events *events) {
-  holt_timer_stop(&events->flushes.begin);
-  end_callers(&events->flushes.riding, HOLT_ECLOSED);
-  end_callers(&events->flushes.waiting, HOLT_ECLOSED);
+  holt_timer_stop(&events->top->flushes.begin);
+  end_callers(&events->top->flushes.riding, HOLT_ECLOSED);
+  end_callers(&events->top->flushes.waiting, HOLT_ECLOSED);
 }

@@ -92,7 +92,7 @@ static void add_if_stranded(struct loss *loss, const struct holt_events_link *el
   if (!read_event(msg, &wire) || !has_listener_behind(el, &wire) || is_kept_upstream(el, &wire)) return;
   if (loss->numbers.count == 0) loss->range = holt_range_of(wire.boot, wire.origin, wire.sequence);
   holt_set_append(&loss->numbers, wire.sequence);
-  note_neighbour(&el->events->stranded, holt_link_name(el->link));
+  note_neighbour(&el->events->top->stranded, holt_link_name(el->link));
 }
 
 struct walk {
@@ -143,7 +143,7 @@ static void tell_origin(struct holt_events *events, const struct holt_wire_range
 static void report(struct holt_events *events, struct loss *loss) {
   holt_set_sort(&loss->numbers);
   size_t count = loss->numbers.count;
-  events->stranded.count += count;
+  events->top->stranded.count += count;
   if (count > 0) {
     loss->range.from = loss->numbers.items[0];
     loss->range.to = loss->numbers.items[count - 1];
@@ -294,11 +294,11 @@ void holt__parting_end(struct holt_events *events) {
   each_buffered(events, (struct walk){.each = add_rest, .arg = &losses});
   for (size_t cursor = 0; holt_map_next(&losses, &cursor, &boot, &loss); free(loss)) report(events, loss);
   holt_map_free(&losses);
-  uint64_t count = events->stranded.count;
+  uint64_t count = events->top->stranded.count;
   if (count == 0) return;
   holt_log(HOLT_LOG_WARN,
            "%s: closed with %llu event%s of other nodes that '%s'%s had not received; "
            "any subscriber at such a node, or reachable only through it, has missed them",
-           events->overlay->name, (unsigned long long)count, count == 1 ? "" : "s", events->stranded.whom,
-           events->stranded.has_others ? " or others" : "");
+           events->overlay->name, (unsigned long long)count, count == 1 ? "" : "s",
+           events->top->stranded.whom, events->top->stranded.has_others ? " or others" : "");
 }

@@ -1,6 +1,6 @@
 /* message.c - an event as a message, and back. */
 #include "base/assert.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/core/core.h"
 
 struct holt_wire_range holt_range_of(uint64_t boot, struct holt_buf origin, uint64_t number) {
   struct holt_wire_range range = {.boot = boot, .from = number, .to = number};

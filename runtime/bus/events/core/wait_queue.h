@@ -11,24 +11,14 @@ struct holt_gate {
   bool is_open; /* there may be room: its first waiter gets a turn */
 };
 
-struct holt_gates {
-  struct holt_list busy;
-  struct holt_gate lobby;           /* always open: the waiters of gates that are gone */
-  struct holt_gate *refused;        /* the gate of the last HOLT_EAGAIN … */
-  uint64_t refused_subject;         /* … and the hash of its subject */
-  struct holt_events_waiter *woken; /* whose turn it is, until the next emit of its subject … */
-  struct holt_gate *woken_at;       /* … and where it waited */
-  struct holt_post wake;
-};
-
 void holt__gates_init(struct holt_events *events);
+void holt__gates_free(struct holt_events *events);
 /* The node closes: every waiter is called. */
 void holt__gates_wake_all(struct holt_events *events);
 /* Links may have room. */
 void holt__gates_open_all(struct holt_events *events);
-static inline bool holt__gates_are_busy(const struct holt_gates *gates) {
-  return gates->woken != NULL || !holt_list_is_empty(&gates->busy);
-}
+/* Whether some emitter waits, or has its turn. */
+bool holt__gates_are_busy(const struct holt_events *events);
 /* Whether this emit is the one whose turn it is. It then passes all who wait. */
 bool holt__gates_take_turn(struct holt_events *events, struct holt_buf subject);
 

@@ -17,7 +17,7 @@
 #ifndef HOLT_EVENTS_DELIVERY_DELIVERY_H
 #define HOLT_EVENTS_DELIVERY_DELIVERY_H
 
-#include "bus/events/events_impl.h"
+#include "bus/events/core/core.h"
 
 void holt__deliveries_init(struct holt_events *events);
 /* The node closes. Report as a gap the unhandled events that no other node has any more. */

@@ -22,7 +22,7 @@
 #ifndef HOLT_EVENTS_TREE_TREE_H
 #define HOLT_EVENTS_TREE_TREE_H
 
-#include "bus/events/events_impl.h"
+#include "bus/events/core/core.h"
 
 void holt__tree_init(struct holt_events *events);
 /* After holt__tree_end. */

@@ -2,7 +2,7 @@
 #include <malloc.h>
 
 #include "base/rand.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/core/core.h"
 #include "bus/graph/graph_impl.h"
 #include "env/sim.h"
 #include "net/link/remote/remote_impl.h"

@@ -1,7 +1,7 @@
 /* Clients as leaves of the bus: what they leave behind, and arbitrary messages about them. */
 #include "base/log.h"
 #include "base/rand.h"
-#include "bus/events/events_impl.h"
+#include "bus/events/core/core.h"
 #include "bus/graph/graph_impl.h"
 #include "consensus/server/broker_impl.h"
 #include "env/sim.h"

@@ -1,0 +1,145 @@
+/* core.h - what all modules of events/ know: the context, the links, the counters and the history of this
+ * boot.
+ *
+ * Owns: these; the reports of gaps and of slow receivers, the trace, and the emitters that wait for room.
+ * Uses: origins/.
+ *
+ *   gaps.c               reports of lost events
+ *   slow_receivers.c     the receivers that hold up events
+ *   trace.c              the latest steps of events
+ *   wait_queue.c         emitters that wait for room (wait_queue.h)
+ *   origin_access.c      the table of origins, for callers that have only the context
+ *   message.c            an event as a message, and back
+ *   packed_summaries.c   summaries for long-term storage (packed_summaries.h)
+ *   summary.c            lists of summaries, and their bytes (summary.h) */
+#ifndef HOLT_EVENTS_CORE_CORE_H
+#define HOLT_EVENTS_CORE_CORE_H
+
+#include "base/state.h"
+#include "bus/events/core/summary.h"
+#include "bus/events/core/wait_queue.h"
+#include "bus/events/events.h"
+#include "bus/events/origins/origins.h"
+#include "bus/graph/bug.h"
+
+#define HOLT_TICK_MS         250
+#define HOLT_TREE_MASK_BYTES 8 /* A TREE_EVENT is an EVENT with these bytes behind it. */
+
+/* The history of this boot. Each module records what it sees. It decides which missed events may be
+ * fetched. */
+struct holt_lifeline {
+  bool has_had_link;
+  bool has_lost_link;
+  uint64_t first_loss_change; /* The changes of interest when it first lost a link. */
+  bool is_starting;           /* Events wait for the first subscriptions. */
+  bool has_parted;
+  bool has_had_namesake;       /* Another node of this name has closed while this one ran. */
+  uint64_t former_boot;        /* The start before this one, as far as the registry tells. */
+  struct holt_set former_keys; /* The subscriptions in its checkpoint. */
+  uint64_t first_link_ms, last_link_ms;
+  uint64_t first_dial_ms;  /* From then on, own events have waited for the first link. */
+  uint64_t started_ms;     /* When the owner had made its first subscriptions. */
+  uint64_t tapped_ms;      /* When the gateway last added a listener. */
+  bool is_continued;       /* It has taken the checkpoint of the start right before it. */
+  bool was_continued_late; /* It had announced its subscriptions by then, without the former ones. */
+  uint64_t continued_ms;   /* When it took that checkpoint. */
+  uint64_t absence_ms;     /* For how long before that it may have missed the events of unknown origins. */
+};
+
+/* What events/ keeps of an edge. */
+struct holt_events_link {
+  struct holt_list node; /* in events->links; alone if the edge is no neighbour */
+  struct holt_events *events;
+  struct holt_edge *edge;
+  struct holt_link *link;
+  uint64_t made_ms;
+  uint64_t slot;            /* its bit in holt_origin.carriers */
+  bool can_repair;          /* The remote knows records and repairs. */
+  bool was_elsewhere;       /* The remote or its former start was in the graph before this session. */
+  bool joins_members;       /* both ends of its last connection were members */
+  bool was_absent_at_close; /* it was down when this node began to close */
+  /* Each of these is private to its module. */
+  struct holt_send_link *send;
+  struct holt_startup_link *startup;
+  struct holt_repair_link *repair;
+};
+
+struct holt_events {
+  struct holt_overlay *overlay;
+  struct holt_env *env; /* from here to `frame_max`: as in the overlay, for the path of an event */
+  struct holt_graph *graph;
+  struct holt_buf name;
+  uint64_t boot, buffer_timeout_ms;
+  uint32_t frame_max;
+  const struct holt_events_ops *ops;
+  void *arg;
+  struct holt_events_gateway gateway;
+  void *gateway_arg;
+  uint64_t sequence;
+  bool was_heard; /* there has been a subscription or a tap, or an event for one of the former start */
+  struct holt_list links; /* of the neighbours */
+  struct holt_timer tick;
+  struct holt_trace *trace; /* NULL: steps are not kept */
+  struct holt_events_stats stats;
+  struct holt_lifeline life;
+  /* Each of these is private to one module, or to one of its files. */
+  struct holt_origins *origins;
+  struct holt_gaps *gaps;
+  struct holt_slow *slow; /* NULL: no receiver ever was */
+  struct holt_gates *gates;
+  struct holt_delivery_state *delivery;
+  struct holt_send_state *send;
+  struct holt_startup_state *startup;
+  struct holt_repairs *repairs;
+  struct holt_trees *trees;
+  struct holt_top_state *top;
+};
+
+static inline struct holt_events_link *holt__link_at(const struct holt_edge *edge) {
+  return edge->data[HOLT_LAYER_EVENTS];
+}
+
+static inline struct holt_events_link *holt__link_of(const struct holt_neighbour *neighbour) {
+  return holt__link_at(holt_edge_of(neighbour));
+}
+
+static inline bool holt__is_starting(const struct holt_events *events) {
+  return events->life.is_starting;
+}
+
+static inline bool holt__has_listened(const struct holt_events *events) {
+  return events->was_heard || (holt__is_starting(events) && holt_graph_has_former_interest(events->graph));
+}
+
+static inline bool holt__can_repair(const struct holt_events *events) {
+  return !events->gateway.is_sparse && events->overlay->era == HOLT_ERA_REPAIR;
+}
+
+static inline void holt__start_ticking(struct holt_events *events) {
+  if (!holt_timer_is_active(&events->tick)) holt_timer_start(&events->tick, HOLT_TICK_MS);
+}
+
+/* Something of this origin has come over the link. */
+struct holt_origin *holt__origin_over(struct holt_events_link *el, uint64_t boot, struct holt_buf name);
+
+/* The bytes of a valid EVENT, or of a TREE_EVENT without its mask; and their fields. Both are borrowed. */
+struct holt_buf holt__event_body(const struct holt_msg *event);
+struct holt_wire_event holt__event_read(const struct holt_msg *event);
+
+/* --- Reports ----------------------------------------------------------------------------------------- */
+
+void holt__gaps_init(struct holt_events *events);
+void holt__gaps_free(struct holt_events *events);
+/* So many events are lost for this neighbour, and no record of them is left. */
+void holt__unreported_note(struct holt_events *events, const char *name, uint64_t count);
+void holt__unreported_warn(void *events);
+
+/* An event has found no room for this receiver, which has not dealt with one of `lag_ms` ago. */
+void holt__slow_note(struct holt_events *events, const char *name, uint64_t lag_ms, bool is_stalled);
+void holt__slow_free(struct holt_events *events);
+
+void holt__trace(struct holt_events *events, enum holt_step_kind kind, const struct holt_wire_event *event);
+void holt__trace_link(struct holt_events *events, enum holt_step_kind kind, uint64_t boot, uint64_t sequence,
+                      const struct holt_link *link);
+
+#endif /* HOLT_EVENTS_CORE_CORE_H */
