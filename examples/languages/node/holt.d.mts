@@ -1,13 +1,4 @@
 // The library of holt for Node. Do not edit: scripts/node-library.mjs generates this file from the folder src.
-/**
- * Run a node with the API at a free port, and return it when it is ready. Throws "not_found", "failed" or "timeout".
- * @param {{ after(hook: () => Promise<void>): unknown } | null} [context] That of a test of node:test. The node ends with that test.
- * @param {NodeOptions} [options]
- * @returns {Promise<TestNode>}
- */
-export function startNode(context?: {
-    after(hook: () => Promise<void>): unknown;
-} | null, options?: NodeOptions): Promise<TestNode>;
 export class HoltError extends Error {
     /**
      * @param {string} code One of holt's error codes, or "failed" for a job or run.
@@ -24,6 +15,13 @@ export class HoltError extends Error {
     /** @type {string | undefined} With the code "full": the queue whose option max_jobs has refused the write. */
     fullQueue: string | undefined;
 }
+export type GoesOn = (error: HoltError, haveAllFailed: boolean) => boolean;
+export type Access = {
+    urls: string[];
+    token?: string;
+    ca?: string;
+    timeout: number;
+};
 /** An emitter that the members' script has opened with `api = true`. For any other, a call throws "not_found". */
 export class Emitter {
     /** @param {Client} client @param {string} name */
@@ -38,6 +36,115 @@ export class Emitter {
     /** The subscriptions to one event, or to all. @param {string} [event] @returns {Promise<Subscriber[]>} */
     subscribers(event?: string): Promise<Subscriber[]>;
 }
+export type NodeFailure = {
+    node: string;
+    code: string;
+    error: string;
+    may_have_run: boolean;
+};
+export type Published = {
+    handled: string[];
+    silent: NodeFailure[];
+    failed: NodeFailure[];
+};
+export type Subscriber = {
+    event: string;
+    node: string;
+    meta?: any;
+};
+export class Queue {
+    /** @param {Client} client @param {string} name */
+    constructor(client: Client, name: string);
+    client: Client;
+    name: string;
+    /**
+     * Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again.
+     * @param {unknown} body @param {PutOptions} [options] @returns {Promise<string>}
+     */
+    put(body: unknown, options?: PutOptions): Promise<string>;
+    /**
+     * What the job's handler has returned. Throws "failed" for a job that has failed, "timeout" after `wait`, or "not_found".
+     * @param {string} id @param {{ wait?: number }} options @returns {Promise<any>}
+     */
+    result(id: string, options?: {
+        wait?: number;
+    }): Promise<any>;
+    /**
+     * Run `handler` for each job. It returns the job's result; if it throws, the job is tried again.
+     * @param {(job: Job) => unknown} handler @param {WorkOptions} options
+     */
+    work(handler: (job: Job) => unknown, options?: WorkOptions): Worker;
+}
+export type PutOptions = {
+    id?: string;
+    key?: string;
+    tenant?: string;
+    priority?: number;
+    delay?: number;
+    at?: number;
+    expires?: number;
+    expires_at?: number;
+};
+export type WorkOptions = {
+    /**
+     * Handlers at a time. Default: 1.
+     */
+    workers?: number | undefined;
+    /**
+     * The seconds that a stop gives them. Default: 5.
+     */
+    drain?: number | undefined;
+    /**
+     * It replaces the queue's option.
+     */
+    visibility?: number | undefined;
+    /**
+     * It replaces the queue's option.
+     */
+    timeout?: number | undefined;
+    /**
+     * It shows as a job's holder.
+     */
+    name?: string | undefined;
+    /**
+     * False leaves SIGTERM and SIGINT to the program, which calls `close` itself.
+     */
+    signals?: boolean | undefined;
+};
+/** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */
+export class Worker {
+    /** @param {(job: Job) => unknown} handler @param {Settings} settings */
+    constructor(handler: (job: Job) => unknown, settings: Settings, textKeys?: boolean);
+    /** Take no more jobs, give the handlers `drain` seconds, and give the other jobs back without spending an attempt. */
+    close(): Promise<void>;
+    /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token. */
+    wait(): Promise<void>;
+}
+export type Reserved = {
+    lease: string;
+    id: string;
+    body: any;
+    key?: string;
+    tenant?: string;
+    attempts: number;
+    fence: number;
+    error?: string;
+    idempotency_key?: string;
+    unique_key?: string;
+    traceparent?: string;
+    tracestate?: string;
+};
+export type Settings = {
+    access: Access;
+    queue: string;
+    path: string;
+    workers: number;
+    drain: number;
+    visibility?: number;
+    timeout?: number;
+    name: string;
+    signals: boolean;
+};
 /**
  * What a handler gets.
  * @template [Body=any]
@@ -61,38 +168,6 @@ export class Job<Body = any> {
     snooze(seconds: number): void;
     /** When the handler has ended, the job becomes a dead letter, whatever attempts it has left. @param {unknown} why */
     fail(why: unknown): void;
-}
-/** Runs the handler for the jobs that its keeper sends, and sends their outcomes back. */
-export class Worker {
-    /** @param {(job: Job) => unknown} handler @param {Settings} settings */
-    constructor(handler: (job: Job) => unknown, settings: Settings, textKeys?: boolean);
-    /** Take no more jobs, give the handlers `drain` seconds, and give the other jobs back without spending an attempt. */
-    close(): Promise<void>;
-    /** Wait until the worker has stopped. Throws the error that has stopped it, such as a refused token. */
-    wait(): Promise<void>;
-}
-export class Queue {
-    /** @param {Client} client @param {string} name */
-    constructor(client: Client, name: string);
-    client: Client;
-    name: string;
-    /**
-     * Put a job, and return its id once the cluster has the job. An `id` that the queue has, or remembers, is not put again.
-     * @param {unknown} body @param {PutOptions} [options] @returns {Promise<string>}
-     */
-    put(body: unknown, options?: PutOptions): Promise<string>;
-    /**
-     * What the job's handler has returned. Throws "failed" for a job that has failed, "timeout" after `wait`, or "not_found".
-     * @param {string} id @param {{ wait?: number }} options @returns {Promise<any>}
-     */
-    result(id: string, options?: {
-        wait?: number;
-    }): Promise<any>;
-    /**
-     * Run `handler` for each job. It returns the job's result; if it throws, the job is tried again.
-     * @param {(job: Job) => unknown} handler @param {WorkOptions} options
-     */
-    work(handler: (job: Job) => unknown, options?: WorkOptions): Worker;
 }
 /** The runs of a workflow, whose function is written in Lua. A call for an unknown run throws "not_found", except `get`. */
 export class Workflow {
@@ -201,150 +276,6 @@ export class Workflow {
         cursor?: string;
     }>;
 }
-/** The members of one cluster. It connects when it is first used. */
-export class Client {
-    /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
-    constructor(urls?: string | string[], options?: ClientOptions);
-    set timeout(seconds: number);
-    get timeout(): number;
-    /** @param {string} name @param {never} [options] */
-    queue(name: string, options?: never): Queue;
-    /** @param {string} name @param {never} [options] */
-    workflow(name: string, options?: never): Workflow;
-    /** @param {string} name @param {never} [options] */
-    emitter(name: string, options?: never): Emitter;
-    /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
-    workflows(): Promise<RunCounts[]>;
-    /**
-     * Any operation of the API, by its path below /v1. The request goes from member to member until one answers.
-     * @param {string} method
-     * @param {string} path
-     * @param {Record<string, any> | string} fields They may be JSON text.
-     * @param {{ once?: boolean, patience?: number, goesOn?: GoesOn }} options `once` gives a write an Idempotency-Key. Each member has
-     *   `patience` seconds of silence, besides the time that the operation may take. `goesOn` is asked before each repeat.
-     * @returns {Promise<any>}
-     */
-    request(method: string, path: string, fields?: Record<string, any> | string, { once, patience, goesOn }?: {
-        once?: boolean;
-        patience?: number;
-        goesOn?: GoesOn;
-    }): Promise<any>;
-    /** Close the connections. Idle ones do not keep the process alive. */
-    close(): void;
-}
-export function connect(urls?: string | string[], options?: ClientOptions): Client;
-/** What `startNode` returns. */
-export class TestNode {
-    /** @param {string} program @param {string} [script] */
-    constructor(program: string, script?: string);
-    url: string;
-    /** A client of this node. */
-    get client(): Client;
-    /** What the node has printed and logged so far. @returns {string} */
-    output(): string;
-    /** End the node, and delete its files. @returns {Promise<void>} */
-    close(): Promise<void>;
-}
-export type GoesOn = (error: HoltError, haveAllFailed: boolean) => boolean;
-export type Access = {
-    urls: string[];
-    token?: string;
-    ca?: string;
-    timeout: number;
-};
-export type NodeOptions = {
-    /**
-     * The path or file URL of a Lua script. Default: that of a bare member.
-     */
-    script?: string | {
-        href: string;
-    } | undefined;
-    /**
-     * Default: HOLT_PROGRAM, else `holt` in the PATH.
-     */
-    program?: string | undefined;
-    /**
-     * How long the node may take to become ready. Default: 30.
-     */
-    timeout?: number | undefined;
-};
-export type NodeFailure = {
-    node: string;
-    code: string;
-    error: string;
-    may_have_run: boolean;
-};
-export type Published = {
-    handled: string[];
-    silent: NodeFailure[];
-    failed: NodeFailure[];
-};
-export type Subscriber = {
-    event: string;
-    node: string;
-    meta?: any;
-};
-export type Reserved = {
-    lease: string;
-    id: string;
-    body: any;
-    key?: string;
-    tenant?: string;
-    attempts: number;
-    fence: number;
-    error?: string;
-    idempotency_key?: string;
-    unique_key?: string;
-    traceparent?: string;
-    tracestate?: string;
-};
-export type Settings = {
-    access: Access;
-    queue: string;
-    path: string;
-    workers: number;
-    drain: number;
-    visibility?: number;
-    timeout?: number;
-    name: string;
-    signals: boolean;
-};
-export type PutOptions = {
-    id?: string;
-    key?: string;
-    tenant?: string;
-    priority?: number;
-    delay?: number;
-    at?: number;
-    expires?: number;
-    expires_at?: number;
-};
-export type WorkOptions = {
-    /**
-     * Handlers at a time. Default: 1.
-     */
-    workers?: number | undefined;
-    /**
-     * The seconds that a stop gives them. Default: 5.
-     */
-    drain?: number | undefined;
-    /**
-     * It replaces the queue's option.
-     */
-    visibility?: number | undefined;
-    /**
-     * It replaces the queue's option.
-     */
-    timeout?: number | undefined;
-    /**
-     * It shows as a job's holder.
-     */
-    name?: string | undefined;
-    /**
-     * False leaves SIGTERM and SIGINT to the program, which calls `close` itself.
-     */
-    signals?: boolean | undefined;
-};
 export type RunState = "running" | "waiting" | "stuck" | "done" | "failed" | "canceled";
 export type RunCounts = {
     name: string;
@@ -430,6 +361,38 @@ export type Run = RunSummary & {
     }[];
     steps: RunStep[];
 };
+/** The members of one cluster. It connects when it is first used. */
+export class Client {
+    /** @param {string | string[]} urls Default: HOLT_URL, with commas between URLs. @param {ClientOptions} options */
+    constructor(urls?: string | string[], options?: ClientOptions);
+    set timeout(seconds: number);
+    get timeout(): number;
+    /** @param {string} name @param {never} [options] */
+    queue(name: string, options?: never): Queue;
+    /** @param {string} name @param {never} [options] */
+    workflow(name: string, options?: never): Workflow;
+    /** @param {string} name @param {never} [options] */
+    emitter(name: string, options?: never): Emitter;
+    /** The open runs of each workflow that the token may read. @returns {Promise<RunCounts[]>} */
+    workflows(): Promise<RunCounts[]>;
+    /**
+     * Any operation of the API, by its path below /v1. The request goes from member to member until one answers.
+     * @param {string} method
+     * @param {string} path
+     * @param {Record<string, any> | string} fields They may be JSON text.
+     * @param {{ once?: boolean, patience?: number, goesOn?: GoesOn }} options `once` gives a write an Idempotency-Key. Each member has
+     *   `patience` seconds of silence, besides the time that the operation may take. `goesOn` is asked before each repeat.
+     * @returns {Promise<any>}
+     */
+    request(method: string, path: string, fields?: Record<string, any> | string, { once, patience, goesOn }?: {
+        once?: boolean;
+        patience?: number;
+        goesOn?: GoesOn;
+    }): Promise<any>;
+    /** Close the connections. Idle ones do not keep the process alive. */
+    close(): void;
+}
+export function connect(urls?: string | string[], options?: ClientOptions): Client;
 export type ClientOptions = {
     /**
      * Default: HOLT_TOKEN.
@@ -447,4 +410,41 @@ export type ClientOptions = {
      * A table with numbers or booleans as keys arrives as an object, not as a Map. Default: false.
      */
     textKeys?: boolean | undefined;
+};
+/**
+ * Run a node with the API at a free port, and return it when it is ready. Throws "not_found", "failed" or "timeout".
+ * @param {{ after(hook: () => Promise<void>): unknown } | null} [context] That of a test of node:test. The node ends with that test.
+ * @param {NodeOptions} [options]
+ * @returns {Promise<TestNode>}
+ */
+export function startNode(context?: {
+    after(hook: () => Promise<void>): unknown;
+} | null, options?: NodeOptions): Promise<TestNode>;
+/** What `startNode` returns. */
+export class TestNode {
+    /** @param {string} program @param {string} [script] */
+    constructor(program: string, script?: string);
+    url: string;
+    /** A client of this node. */
+    get client(): Client;
+    /** What the node has printed and logged so far. @returns {string} */
+    output(): string;
+    /** End the node, and delete its files. @returns {Promise<void>} */
+    close(): Promise<void>;
+}
+export type NodeOptions = {
+    /**
+     * The path or file URL of a Lua script. Default: that of a bare member.
+     */
+    script?: string | {
+        href: string;
+    } | undefined;
+    /**
+     * Default: HOLT_PROGRAM, else `holt` in the PATH.
+     */
+    program?: string | undefined;
+    /**
+     * How long the node may take to become ready. Default: 30.
+     */
+    timeout?: number | undefined;
 };

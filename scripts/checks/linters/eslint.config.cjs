@@ -7,6 +7,8 @@ const files = ["**/*.{js,cjs,mjs}"];
 module.exports = [
   { files, ...require("@eslint/js").configs.recommended },
   { files, languageOptions: { ecmaVersion: 2022 }, rules: { "eqeqeq": ["error", "smart"], "no-var": "error" } },
+  // esbuild writes var at the top level, and drops the comments that explain empty blocks.
+  { files: ["examples/languages/node/holt.mjs"], rules: { "no-var": "off", "no-empty": "off" } },
   { files, ignores: ["lua/**"], languageOptions: { globals: globals.node } },
   { files: ["lua/**/*.js"], languageOptions: { globals: globals.browser, sourceType: "script" } },
   {
