@@ -155,4 +155,5 @@ add_executable(holt-sim spec/sim/main.c) # clusters under faults
 target_link_libraries(holt-sim PRIVATE holt_simulators)
 
 include(scripts/cmake/tests.cmake)
+include(scripts/cmake/ctest.cmake)
 include(scripts/cmake/measures.cmake)

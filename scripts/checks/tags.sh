@@ -34,7 +34,12 @@ EXTRAS=(
 # With `sample=N` the quick tier runs a fixed sample of the file's specs, one in N, and the slow tier the others.
 sample_of() { if [[ ${tags_of[$1]:-} =~ \ sample=([0-9]+) ]]; then echo "${BASH_REMATCH[1]}"; else echo 1; fi; }
 
-all_tests() { find spec examples \( -name '*_spec.lua' -o -name 'test_*.c' -o -name 'fuzz_*.c' \) -type f 2>/dev/null | sort; }
+# A caller that runs one file names it in $only_file, which saves reading the tags of all others.
+all_tests() {
+  local roots=(spec examples)
+  [ -z "${only_file:-}" ] || roots=("$only_file")
+  find "${roots[@]}" \( -name '*_spec.lua' -o -name 'test_*.c' -o -name 'fuzz_*.c' \) -type f 2>/dev/null | sort
+}
 
 declare -A tags_of=() # By path, with a space before and after each word.
 
