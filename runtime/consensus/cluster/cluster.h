@@ -15,6 +15,7 @@
 #include "base/list.h"
 #include "consensus/cluster/core/model.h"
 #include "consensus/cluster/health.h"
+#include "consensus/cluster/status_list.h"
 #include "consensus/cluster/time/day_clock.h"
 #include "consensus/raft/raft.h"
 #include "env/env.h"
@@ -283,21 +284,13 @@ struct holt_cluster_member {
 };
 
 struct holt_cluster_status {
-  char name[HOLT_NAME_MAX + 1];
-  uint64_t cluster_id, member_id; /* 0: none yet */
-  const char *state; /* "empty", "forming", "joining", "member", "left", "failed"; "connecting", "client" */
-  const char *role;  /* "follower", "candidate", "leader", "learner", "none"; "client" */
-  char leader[HOLT_NAME_MAX + 1]; /* "" when none is known */
-  uint64_t term, commit, applied, first, last, snapshot_index, log_bytes, state_hash;
-  char problem[400];               /* why it is in no cluster, or who is connected that should not; "" */
-  const char *disk;                /* "none" (in memory), "ok", "full", "failed" */
+#define HOLT_STATUS_FIELD(type, member, key, form) type member;
+#define HOLT_STATUS_TEXT(size, member, key)        char member[size];
+  HOLT_CLUSTER_STATUS_FIELDS(HOLT_STATUS_FIELD, HOLT_STATUS_TEXT)
+#undef HOLT_STATUS_FIELD
+#undef HOLT_STATUS_TEXT
+  /* The rest is not in the list, because what scripts see of it depends on other fields. */
   struct holt_diagnosis diagnosis; /* see holt_cluster_health */
-  bool has_quorum;
-  uint64_t no_quorum_ms;           /* for how long there has been none */
-  char via[HOLT_NAME_MAX + 1];     /* the member that serves this client; "" */
-  uint64_t session;                /* of this client; 0: none */
-  size_t clients, client_sessions; /* connected to this member; in the whole cluster */
-  size_t pending;                  /* operations and reads under way here */
   uint8_t version;                 /* that the members have agreed on; 0: this node does not know it */
   bool is_version_held;
   uint32_t member_count;

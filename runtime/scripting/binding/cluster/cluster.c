@@ -55,6 +55,15 @@ void holt__cluster_config(lua_State *L, struct holt_node_config *node) {
 
 /* --- Status -------------------------------------------------------------------------------------------- */
 
+/* The forms of status_list.h. */
+#define set_integer holt__set_integer
+#define set_boolean holt__set_bool
+#define set_seconds holt__set_seconds
+
+static void set_nonzero(lua_State *L, const char *name, uint64_t value) {
+  if (value != 0) holt__set_integer(L, name, value);
+}
+
 static void set_text(lua_State *L, const char *name, const char *text) {
   if (text[0] == '\0') return;
   holt__set_text(L, name, text);
@@ -103,30 +112,12 @@ static void set_version(lua_State *L, const struct holt_cluster_status *status) 
 
 static void push_status(lua_State *L, const struct holt_cluster_status *status) {
   lua_createtable(L, 0, 20);
-  set_text(L, "name", status->name);
-  set_hex(L, "id", status->cluster_id);
-  set_hex(L, "member", status->member_id);
-  set_text(L, "state", status->state);
-  set_text(L, "role", status->role);
-  set_text(L, "disk", status->disk);
+#define FIELD(type, member, key, form) set_##form(L, key, status->member);
+#define TEXT(size, member, key)        set_text(L, key, status->member);
+  HOLT_CLUSTER_STATUS_FIELDS(FIELD, TEXT)
+#undef FIELD
+#undef TEXT
   if (strcmp(status->state, "connecting") != 0) set_health(L, status->diagnosis);
-  set_text(L, "problem", status->problem);
-  set_text(L, "leader", status->leader);
-  holt__set_integer(L, "term", status->term);
-  holt__set_integer(L, "commit", status->commit);
-  holt__set_integer(L, "applied", status->applied);
-  holt__set_integer(L, "first", status->first);
-  holt__set_integer(L, "last", status->last);
-  holt__set_integer(L, "snapshot", status->snapshot_index);
-  holt__set_integer(L, "log_bytes", status->log_bytes);
-  set_hex(L, "state_hash", status->state_hash);
-  holt__set_bool(L, "quorum", status->has_quorum);
-  holt__set_seconds(L, "no_quorum", status->no_quorum_ms);
-  holt__set_integer(L, "pending", status->pending);
-  set_text(L, "via", status->via);
-  if (status->session != 0) holt__set_integer(L, "session", status->session);
-  holt__set_integer(L, "clients", status->clients);
-  holt__set_integer(L, "client_sessions", status->client_sessions);
   if (status->version != 0) set_version(L, status);
   lua_createtable(L, (int)status->member_count, 0);
   for (uint32_t i = 0; i < status->member_count; i++) {
