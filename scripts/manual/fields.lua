@@ -1,6 +1,8 @@
---- The sources that are made of the lists in lua/holt/jobs/fields.lua: annotations, and the options' numbers for C.
+--- The sources that are made of the lists in lua/holt/jobs/fields.lua: annotations, and the options' numbers for C. `all` adds the
+-- annotations of a map's writes.
 local fields = require("holt.jobs.fields")
 local lists = require("holt.util.lists")
+local map_options = require("scripts.manual.map_options")
 local tables = require("holt.util.tables")
 local values = require("holt.jobs.option_values")
 
@@ -179,6 +181,7 @@ function M.all()
   local exported = lists.filter(fields.JOB, function(row) return not row.is_transient and row[1] ~= "table" end)
   local kept = lists.filter(exported, function(row) return not row.is_ascii end) -- The machine has these in other forms.
   return {
+    [map_options.PATH] = map_options.text(),
     ["lua/holt/types/job_fields.lua"] = OPTIONS:format(NOTE, each(options, as_given), each(options, as_stored), each(options, as_change),
       put, shown),
     ["lua/holt/types/core_jobs.lua"] = PRIVATE:format(NOTE, each(exported, as_exported), each(kept, as_kept)),

@@ -20,7 +20,7 @@ local NOTE = "<!-- Made by scripts/reference from lua/holt. -->"
 local PAGES = {
   { "holt", "Tasks, time, errors, log, values", { "holt" }, "Manual: [Tasks](../use/tasks.md), [Codecs](../use/codecs.md)." },
   { "node", "Nodes and peers", { "node", "schedule" }, "Manual: [Events](../use/events.md), [Schedules](../use/schedules.md)." },
-  { "collections", "Clusters and shared objects", { "cluster", "txn", "job_fields", "jobs", "held", "fleet" },
+  { "collections", "Clusters and shared objects", { "cluster", "map_options", "txn", "job_fields", "jobs", "held", "fleet" },
     "Manual: [A cluster](../use/cluster.md), [Maps](../use/maps.md), [Jobs](../use/jobs.md), [Locks](../use/locks.md), "
       .. "[Transactions](../use/transactions.md), [Owners](../use/owners.md).", has_shared_errors = true },
   { "journal", "Journals", { "journal" }, "Manual: [Journals](../use/journal.md)." },

@@ -7,13 +7,14 @@ local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local objects = require("holt.objects.txn.objects")
 local options = require("holt.util.options")
+local write_options = require("holt.objects.write_options")
 
 local Txn = {}
 local M = { methods = Txn }
 
 local IF, KEYED, enter, is_counter = object.IF, objects.KEYED, objects.enter, counters.is_counter
-local INSERT_RULES = { map = { ttl = { "seconds" }, lease = { "table" } }, record = {} }
-local SET_RULES = { map = { ttl = { "seconds" }, lease = { "table" }, keep_ttl = { "boolean" } }, record = {} }
+local INSERT_RULES = { map = write_options.rules("t:insert"), record = {} }
+local SET_RULES = { map = write_options.rules("t:set"), record = {} }
 local NO_OPTIONS = {}
 local COPY_SIZE = 256 -- entries, doubled with each run that was overtaken
 
