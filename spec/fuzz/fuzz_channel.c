@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "consensus/clients/client_impl.h"
 #include "consensus/clients/lookup.h"
-#include "consensus/server/server_impl.h"
+#include "consensus/server/sessions/sessions_impl.h"
 #include "env/sim.h"
 #include "node/node.h"
 #include "objects/runs/open_run.h"

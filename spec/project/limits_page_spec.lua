@@ -44,7 +44,7 @@ local CONSTANTS = {
   { "sessions of clients", "runtime/consensus/cluster", "HOLT_CLUSTER_SESSIONS_MAX" },
   { "writes of clients that a member has taken and not yet applied", "runtime/consensus/server", "RELAYED_BYTES_MAX" },
   { "reads and waits of one client node without a reply", "runtime/consensus/clients", "HOLT_QUESTIONS_MAX" },
-  { "changes of other objects that wait at a member for a slow client", "runtime/consensus/server/feeds.c", "HELD_BYTES" },
+  { "changes of other objects that wait at a member for a slow client", "runtime/consensus/server/sessions/feeds.c", "HELD_BYTES" },
   { "changes that a member keeps for watches", "runtime/objects/collections", "PAST_MAX" },
   { "changes that wait for the listeners of a handle", "runtime/scripting/binding", "CHANGES_MAX" },
   { "listeners of a handle that run at once", "runtime/scripting/dispatch/inbox.c", "CALLS_MAX" },

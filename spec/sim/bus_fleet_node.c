@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
-#include "consensus/server/broker_impl.h"
+#include "consensus/server/broker/broker_impl.h"
 #include "sim/bus_fleet.h"
 #include "sim/bus_invariants.h"
 

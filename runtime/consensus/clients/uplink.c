@@ -1,4 +1,4 @@
-/* uplink.c - the events and calls of a client. server/broker_impl.h and server/relay.c have the other end.
+/* uplink.c - the events and calls of a client. server/broker/broker_impl.h and server/relay.c have the other end.
  *
  * - Each connection begins with RESET, a WANT for each subscription, and RESUME.
  * - The member gets every event and call of the client, which knows nothing of other nodes. A member may die
@@ -7,7 +7,7 @@
  *   They return to the buffer of the link, so that a member which has restarted takes them as new.
  *   If that could repeat them, RESUME says so: such a member then skips them, and reports them as dropped.
  * - The client gets only events that it wants, so a missing number means nothing. It reports as a gap what
- * its member says was lost, or doubtful (server/takeover.c).
+ * its member says was lost, or doubtful (server/broker/takeover.c).
  * - It asks for nothing from before its *horizon*, which is buffer_timeout before the start of its absence:
  *   it may have forgotten the origins of older events. The absence itself may have any length.
  * - An origin may have restarted since the client last heard it. Its new boot then takes over the doubt.
@@ -333,7 +333,7 @@ static void on_member_gap(struct holt_uplink *uplink, struct holt_reader *in) {
     return;
   }
   struct position *position = position_of(origin);
-  bool is_repeated = holt_reader_left(in) > 0; /* see server/gaps.c */
+  bool is_repeated = holt_reader_left(in) > 0; /* see server/broker/gaps.c */
   if (is_repeated && range.to <= position->told_before) return;
   if (range.to > position->told) position->told = range.to;
   note_gap(uplink, origin, count_above(&range, count, position->resumed));

@@ -2,7 +2,7 @@
 #include "../cluster/clusters.h"
 #include "consensus/clients/client_impl.h"
 #include "consensus/cluster/requests/requests.h"
-#include "consensus/server/server_impl.h"
+#include "consensus/server/sessions/sessions_impl.h"
 
 enum { MEMBERS = 3, CLIENTS = 3, FIRST = MEMBERS }; /* the clients are the stations after the members */
 

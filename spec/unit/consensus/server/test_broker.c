@@ -3,7 +3,7 @@
 #include "base/rand.h"
 #include "bus/events/core/core.h"
 #include "bus/graph/graph_impl.h"
-#include "consensus/server/broker_impl.h"
+#include "consensus/server/broker/broker_impl.h"
 #include "env/sim.h"
 #include "node/node.h"
 #include "unit.h"

@@ -8,7 +8,7 @@
  */
 #include "base/log.h"
 #include "base/mem.h"
-#include "consensus/server/broker_impl.h"
+#include "consensus/server/broker/broker_impl.h"
 
 /* --- Matching ------------------------------------------------------------------------------------- */
 

@@ -7,7 +7,7 @@
 
 #include "base/log.h"
 #include "base/names.h"
-#include "consensus/server/server_impl.h"
+#include "consensus/server/sessions/sessions_impl.h"
 
 enum { SURVEY_MS = 60000, SILENT_PERIODS_MAX = 2, WARNINGS_MAX = 10 };
 

@@ -3,7 +3,7 @@
  * Once a period each member tells the leader which sessions have a connection to it. That is a message, and
  * no entry of the log. The leader counts the periods without word of a session, and not the time: so a leader
  * that is new, or was paused, closes none early. */
-#include "consensus/server/server_impl.h"
+#include "consensus/server/sessions/sessions_impl.h"
 
 enum { PERIOD_MS = 1000, PERIODS_LEAST = 5 };
 

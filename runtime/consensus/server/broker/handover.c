@@ -11,7 +11,7 @@
  * - Origins choose the pool of a member that closes until they know a better one. So the member stays until
  *   its clients have moved, and then until round trips through the graph bring no further event.
  * - A member that dies hands nothing over (takeover.c). */
-#include "consensus/server/broker_impl.h"
+#include "consensus/server/broker/broker_impl.h"
 
 enum { EVENT_BYTES_MAX = 256 * 1024 - 17 }; /* what fits into a HANDOVER */
 enum { LINGER_MS = 3000 };                  /* for clients that do not move */

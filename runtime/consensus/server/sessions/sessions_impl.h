@@ -1,4 +1,4 @@
-/* server_impl.h - what the files of a member's server share. Each file uses only those below it:
+/* sessions_impl.h - what the files of a member's server share. Each file uses only those below it:
  *
  *   server.c      who is served, and questions; the proxy of its cluster
  *   welcome.c     when a client is served
@@ -9,8 +9,8 @@
  *   lookups.c     reads of entries by their keys
  *   feeds.c       changes of objects
  *   connection.c  the states of one connection, and what waits to be sent */
-#ifndef HOLT_SERVER_SERVER_IMPL_H
-#define HOLT_SERVER_SERVER_IMPL_H
+#ifndef HOLT_SERVER_SESSIONS_SESSIONS_IMPL_H
+#define HOLT_SERVER_SESSIONS_SESSIONS_IMPL_H
 
 #include "base/log_limit.h"
 #include "consensus/clients/channel.h"
@@ -120,4 +120,4 @@ void holt__balance(struct holt_server *s); /* once a second */
 /* Only the leader calls this, after it has counted the silences. */
 void holt__duplicates_survey(struct holt_server *s, uint64_t now_ms);
 
-#endif /* HOLT_SERVER_SERVER_IMPL_H */
+#endif /* HOLT_SERVER_SESSIONS_SESSIONS_IMPL_H */

@@ -35,7 +35,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "consensus/server/broker_impl.h"
+#include "consensus/server/broker/broker_impl.h"
 
 enum { UNDER_WAY_MS = 500 }; /* that an event may take from its origin to a client */
 

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #include "consensus/cluster/quota.h"
-#include "consensus/server/server_impl.h"
+#include "consensus/server/sessions/sessions_impl.h"
 #include "net/link/rights.h"
 #include "objects/runs/open_run.h"
 #include "objects/runs/runs.h"

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "base/names.h"
-#include "consensus/server/server_impl.h"
+#include "consensus/server/sessions/sessions_impl.h"
 #include "net/link/rights.h"
 
 enum { FEEDS_MAX = 1 << 20 };   /* of one client */

@@ -17,8 +17,8 @@
  * members stand by: they listen to its topics, too. So any member can continue where another has stopped.
  * - A client keeps its latest own events, and sends them again to its next member (clients/uplink.c).
  * - The clients of one member in one group are a pool, which the member announces with its size. */
-#ifndef HOLT_SERVER_BROKER_IMPL_H
-#define HOLT_SERVER_BROKER_IMPL_H
+#ifndef HOLT_SERVER_BROKER_BROKER_IMPL_H
+#define HOLT_SERVER_BROKER_BROKER_IMPL_H
 
 #include "base/log_limit.h"
 #include "bus/events/core/summary.h"
@@ -320,4 +320,4 @@ bool holt__fanout_listens(void *broker, struct holt_buf subject);
 /* Count an event that a client does not get, for its next notice. */
 void holt__fanout_dropped(void *broker, struct holt_edge *edge, struct holt_msg *msg, bool was_sent);
 
-#endif /* HOLT_SERVER_BROKER_IMPL_H */
+#endif /* HOLT_SERVER_BROKER_BROKER_IMPL_H */

@@ -5,7 +5,7 @@
  * - A subscription gets the events that the client lacks, and that were emitted after it was made.
  * - A group gets the events that no other node of the group has had, but only at the only member of a
  *   cluster. Elsewhere the pool of another member may take them. */
-#include "consensus/server/broker_impl.h"
+#include "consensus/server/broker/broker_impl.h"
 
 /* Which subscriptions of the client cover one event. */
 struct coverage {

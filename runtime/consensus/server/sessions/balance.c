@@ -5,7 +5,7 @@
  *
  * A member with a journal that cannot write also sends REFERRAL to the clients that hold the journal. It
  * tells the other members that it takes no more clients, so that neither kind of advice leads to it. */
-#include "consensus/server/server_impl.h"
+#include "consensus/server/sessions/sessions_impl.h"
 
 enum { GAP_LEAST = 8 };      /* clients that the other member has fewer; also half a share */
 enum { PERIODS_LEAST = 3 };  /* in a row: a member that has just started may get clients by itself */

@@ -7,7 +7,7 @@
  * - The client is of another cluster: WELCOME, once this member has a leader. Without one, this member may be
  *   what a recovery has left behind. */
 #include "base/log.h"
-#include "consensus/server/server_impl.h"
+#include "consensus/server/sessions/sessions_impl.h"
 #include "net/link/failover.h"
 
 enum { BARRIER_MS = 5000 };

@@ -13,7 +13,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "consensus/server/broker_impl.h"
+#include "consensus/server/broker/broker_impl.h"
 
 enum { ENDED_MS = 2000, LOST_MS = 300000, ORPHAN_MS = 5000, WANTS_MAX = 131072, IDLE_MAX = 4096 };
 

@@ -1,5 +1,5 @@
 /* party.c - what a client or another member may hear; losses. */
-#include "consensus/server/broker_impl.h"
+#include "consensus/server/broker/broker_impl.h"
 
 struct holt_party *holt__party_of(const struct holt_edge *edge) {
   return edge != NULL ? edge->data[HOLT_LAYER_BROKER] : NULL;

@@ -5,7 +5,7 @@
  * - Such a GAP is marked as repeated, and the client ignores it if this member has told it of those numbers.
  * - The member keeps HOLT_GAPS_KEPT gaps of each origin. Beyond that, the oldest two become one. */
 #include "base/assert.h"
-#include "consensus/server/broker_impl.h"
+#include "consensus/server/broker/broker_impl.h"
 
 enum { NOTICE_MS = 6000 }; /* By then, a linked member has noticed the same gap. */
 

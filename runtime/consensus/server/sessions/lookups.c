@@ -1,7 +1,7 @@
 /* lookups.c - a member answers a lookup (clients/lookup.h), and copies each value from the state straight
  * into the client's channel. */
 #include "consensus/clients/lookup.h"
-#include "consensus/server/server_impl.h"
+#include "consensus/server/sessions/sessions_impl.h"
 #include "net/link/rights.h"
 
 struct found {

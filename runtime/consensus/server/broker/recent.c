@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/set.h"
-#include "consensus/server/broker_impl.h"
+#include "consensus/server/broker/broker_impl.h"
 
 enum {
   COUNT_MAX = 32768,

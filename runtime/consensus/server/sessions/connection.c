@@ -1,5 +1,5 @@
 /* connection.c - one client at its member: its states, and the records that wait for it. */
-#include "consensus/server/server_impl.h"
+#include "consensus/server/sessions/sessions_impl.h"
 #include "net/link/silence.h"
 
 enum { BACKLOGS_BYTES = 64 << 20, CROWDED_BYTES = 64 << 10 }; /* of all clients; beyond that, of one */
