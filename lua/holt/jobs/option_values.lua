@@ -10,7 +10,7 @@ local M = {}
 
 local SLACK = core.constants.job.rate_slack_ms / 1000
 local NAME_MAX, RATE_MAX = 255, 0xFFFFFFFF
-local TAGGED_VERSION = 8 -- The options from this version on share one operation: see runtime/objects/jobs/forms.c.
+local TAGGED_VERSION = 8 -- The options from this version on share one operation: see runtime/objects/jobs/format/forms.c.
 local TAGGED_PAGE = 1
 
 ---The first version of the cluster that stores options.
@@ -213,7 +213,7 @@ function M.declaration(values, node_name, is_member)
   return steps
 end
 
----The seconds between two jobs that the cluster sustains at a rate (jobs/rate.c); 0 for no rate.
+---The seconds between two jobs that the cluster sustains at a rate (jobs/format/rate.c); 0 for no rate.
 ---@param rate integer
 ---@return number
 function M.interval(rate)

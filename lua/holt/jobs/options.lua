@@ -2,7 +2,7 @@
 -- handle, which is made of both.
 --
 -- - A handle declares the options that it names once in each run of the script, when that run is active and the node is ready. Its first
---   `put` and `reserve` wait for that. The cluster stores those that have changed in the script (runtime/objects/jobs/declared.h).
+--   `put` and `reserve` wait for that. The cluster stores those that have changed in the script (runtime/objects/jobs/format/declared.h).
 -- - Before version 5 the cluster cannot tell that, and the handle writes each option that differs from the stored one.
 -- - The members have not agreed on version 4, or the state is full: it tries again. It lacks the right: a warning says so.
 -- - The cluster refuses a reserve whose policy was made of other options than the stored ones. The handle then reads them again.

@@ -1,4 +1,4 @@
---- The tenants of a queue: their names and their pauses. runtime/objects/jobs/tenant.c has the limits.
+--- The tenants of a queue: their names and their pauses. runtime/objects/jobs/index/tenant.c has the limits.
 -- @module holt.jobs.tenants
 local core = require("holt.core")
 local job = require("holt.jobs.job")

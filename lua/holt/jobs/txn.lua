@@ -246,7 +246,7 @@ end
 
 --- Jobs with an owner -------------------------------------------------------------------------------------------------
 
----Put a job with terms (runtime/objects/jobs/terms.h). While a member is too old for them, it is an ordinary job with a reply.
+---Put a job with terms (runtime/objects/jobs/format/terms.h). While a member is too old for them, it is an ordinary job with a reply.
 ---@param t holt.TxnRun
 ---@param handle table
 ---@param item any
@@ -270,7 +270,7 @@ local function put_owned(t, handle, item, opts, terms, idempotency_key)
   return true
 end
 
----As `t:fail`, but from cluster version 5 on the dead letter keeps the job's key: see runtime/objects/jobs/park.h.
+---As `t:fail`, but from cluster version 5 on the dead letter keeps the job's key: see runtime/objects/jobs/lifecycle/park.h.
 ---@param t any
 ---@param job holt.Job
 ---@param why string

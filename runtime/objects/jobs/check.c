@@ -1,6 +1,6 @@
 /* check.c - the invariants of a whole queue. state.c checks those of one job after each move. */
-#include "objects/jobs/park.h"
-#include "objects/jobs/tenant.h"
+#include "objects/jobs/index/tenant.h"
+#include "objects/jobs/lifecycle/park.h"
 
 /* What the jobs and tombstones that were seen so far must have in the queue. */
 struct sums {

@@ -15,7 +15,7 @@
 
 #include "objects/collections/kind.h"
 #include "objects/jobs/clash.h"
-#include "objects/jobs/forms.h"
+#include "objects/jobs/format/forms.h"
 #include "objects/jobs/policy.h"
 #include "objects/jobs/reply.h"
 

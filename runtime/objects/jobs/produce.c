@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "objects/collections/kind.h"
-#include "objects/jobs/forms.h"
+#include "objects/jobs/format/forms.h"
 
 bool holt_op_adds_job(uint8_t op) {
   return op == HOLT_OP_PUSH || holt_op_family(op) == HOLT_OP_PUT;

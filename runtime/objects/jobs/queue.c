@@ -2,9 +2,9 @@
 #include <string.h>
 
 #include "objects/collections/model.h"
-#include "objects/jobs/park.h"
-#include "objects/jobs/tenant.h"
-#include "objects/jobs/unique_key.h"
+#include "objects/jobs/format/unique_key.h"
+#include "objects/jobs/index/tenant.h"
+#include "objects/jobs/lifecycle/park.h"
 
 static void push(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   struct holt__job job = {.rank = HOLT__RANK, .context = op->context, .body = op->value};

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "objects/collections/kind.h"
-#include "objects/jobs/forms.h"
+#include "objects/jobs/format/forms.h"
 
 struct walk {
   bool (*each)(void *arg, struct holt_buf name);

@@ -12,8 +12,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "objects/jobs/lists.h"
-#include "objects/jobs/tenant.h"
+#include "objects/jobs/index/lists.h"
+#include "objects/jobs/index/tenant.h"
 
 enum lane_kind { RECORDS, READY_OF_RANK, READY, READY_OF_TENANT, LIST };
 enum { NUMBER_BYTES = 8 };

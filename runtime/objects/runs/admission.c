@@ -36,7 +36,7 @@
 #include "objects/runs/admission.h"
 
 #include "base/bounds.h"
-#include "objects/jobs/tenant.h"
+#include "objects/jobs/index/tenant.h"
 #include "objects/runs/supply.h"
 
 enum {

@@ -43,7 +43,7 @@ bool holt_open_run_read(struct holt_reader *in, struct holt_run_entry *out) {
   return !in->failed;
 }
 
-/* jobs/work.c describes the bytes of a leased job. */
+/* jobs/operations/work.c describes the bytes of a leased job. */
 bool holt_leased_run_find(struct holt_collections *c, const char *queue, const struct holt_result *result,
                           struct holt_leased_run *out) {
   struct holt_reader in = holt_reader(result->value);

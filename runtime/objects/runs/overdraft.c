@@ -11,7 +11,7 @@
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include "objects/runs/overdraft.h"
 
-#include "objects/jobs/tenant.h"
+#include "objects/jobs/index/tenant.h"
 #include "objects/runs/admission.h"
 
 enum {

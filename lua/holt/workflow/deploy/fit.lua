@@ -14,7 +14,7 @@ local writes = require("holt.workflow.engine.writes")
 
 local M = {}
 
--- It comes first, because a full state keeps only the start of an error. runtime/objects/jobs/park.c knows it too.
+-- It comes first, because a full state keeps only the start of an error. runtime/objects/jobs/lifecycle/park.c knows it too.
 local PREFIX = "waits for code that fits: "
 local OLD_SUFFIX = ". Deploy code that fits and retry the run, or cancel it by force" -- Workers before cluster version 5 write this.
 local PROBLEM_MAX = 2000 -- bytes

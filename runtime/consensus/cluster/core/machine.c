@@ -12,7 +12,7 @@
 #include "consensus/cluster/core/machine.h"
 #include "consensus/cluster/core/shared_entry.h"
 #include "consensus/cluster/quota.h"
-#include "objects/jobs/unique_key.h"
+#include "objects/jobs/format/unique_key.h"
 
 /* The bound on the old values that sessions keep. All members must use the same numbers. */
 enum { EVICTION_VERSION = 8, LARGE_ANSWER_BYTES = 256, KEPT_QUOTA_SHARE = 4, KEPT_BYTES_MIN = 16 << 20 };

@@ -1,7 +1,7 @@
 /* constants.c - core.constants: the numbers of C that Lua passes or compares, by name. */
 #include "net/access/secret.h"
 #include "objects/collections/turns.h"
-#include "objects/jobs/forms.h"
+#include "objects/jobs/format/forms.h"
 #include "scripting/binding/objects/object_impl.h"
 
 _Static_assert((int)HOLT_REPLY_KEY_CODEC == (int)HOLT_CODEC_RAW, "a handle can open a queue of replies");

@@ -2,7 +2,7 @@
  *
  * Each function returns the first version that has the operation, the operation, its numbers and its texts.
  */
-#include "objects/jobs/forms.h"
+#include "objects/jobs/format/forms.h"
 #include "scripting/binding/base/types.h"
 #include "scripting/binding/objects/object_impl.h"
 

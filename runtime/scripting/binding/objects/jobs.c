@@ -7,9 +7,9 @@
 
 #include "objects/collections/catalog.h"
 #include "objects/collections/quota.h"
-#include "objects/jobs/forms.h"
-#include "objects/jobs/origins.h"
-#include "objects/jobs/terms.h"
+#include "objects/jobs/format/forms.h"
+#include "objects/jobs/format/terms.h"
+#include "objects/jobs/index/origins.h"
 #include "objects/runs/supply.h"
 #include "scripting/binding/base/types.h"
 #include "scripting/binding/binding.h"

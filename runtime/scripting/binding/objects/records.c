@@ -2,7 +2,7 @@
  * entries of pages. Lua has no layout of its own for any of them. Bytes that are too short raise. */
 #include "base/size.h"
 #include "consensus/clients/clients.h"
-#include "objects/jobs/forms.h"
+#include "objects/jobs/format/forms.h"
 #include "scripting/binding/base/types.h"
 #include "scripting/binding/objects/lease_text.h"
 #include "scripting/binding/objects/object_impl.h"

@@ -2,8 +2,8 @@
  *
  * A worker that has acknowledged a job and got the next needs no more than that job, so it gets no outcome.
  * jobs/work.c writes the bytes of a job. holt.jobs.reserve_command describes the result. */
+#include "objects/jobs/format/unique_key.h"
 #include "objects/jobs/jobs.h"
-#include "objects/jobs/unique_key.h"
 #include "scripting/binding/binding.h"
 #include "scripting/binding/objects/call.h"
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "objects/collections/range_read.h"
-#include "objects/jobs/forms.h"
+#include "objects/jobs/format/forms.h"
 #include "objects/jobs/produce.h"
 #include "scripting/binding/base/types.h"
 

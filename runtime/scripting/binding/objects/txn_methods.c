@@ -6,7 +6,7 @@
  * misuse exist only there. */
 #include <math.h>
 
-#include "objects/jobs/forms.h"
+#include "objects/jobs/format/forms.h"
 #include "scripting/binding/base/types.h"
 #include "scripting/binding/objects/txn.h"
 

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "objects/collections/quota.h"
-#include "objects/jobs/declared.h"
+#include "objects/jobs/format/declared.h"
 #include "objects/jobs/replica.h"
 
 /* Returns the rate that the queue has afterwards. */

@@ -4,8 +4,8 @@
 #include "base/rand.h"
 #include "objects/collections/estimate.h"
 #include "objects/collections/quota.h"
+#include "objects/jobs/index/origins.h"
 #include "objects/jobs/jobs_impl.h"
-#include "objects/jobs/origins.h"
 #include "objects/jobs/replica.h"
 
 enum { QUEUES = 4, TENANTS = 3, JOBS_MAX = 1000, PAGE_JOBS = 3 };

@@ -2,7 +2,7 @@
  * the log, no job is stuck, and a queue that is worked off leaves nothing behind. */
 #include "base/rand.h"
 #include "objects/collections/quota.h"
-#include "objects/jobs/unique_key.h"
+#include "objects/jobs/format/unique_key.h"
 #include "objects/runs/replica.h"
 
 enum { CHANCE = 0x5eed };

@@ -16,7 +16,7 @@ local writes = require("holt.workflow.engine.writes")
 
 local M = {}
 
-local LEASE_ENDED = "its lease ended before it was done" -- See runtime/objects/jobs/expiry.c.
+local LEASE_ENDED = "its lease ended before it was done" -- See runtime/objects/jobs/operations/expiry.c.
 M.LEASE_ENDED = LEASE_ENDED
 local KILLS = LEASE_ENDED .. ", again and again; the run seems to kill or freeze its worker"
 local SUSPECT_AFTER = 2 -- lost leases
