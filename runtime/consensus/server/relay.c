@@ -27,7 +27,7 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "consensus/cluster/proxy.h"
-#include "consensus/server/server.h"
+#include "consensus/server/relay.h"
 #include "net/wire/direct.h"
 
 #define BYTES_MAX        (256ull * 1024 * 1024)

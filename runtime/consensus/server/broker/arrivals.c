@@ -7,6 +7,7 @@
  * - The link between two members was down during the move: the announcement follows their greeting.
  * - The client has returned to the former member since: the higher number of its connection there wins. */
 #include "consensus/server/broker/broker_impl.h"
+#include "consensus/server/relay.h"
 #include "net/link/failover.h"
 
 static void announce(const struct holt_party *client, const struct holt_party *member) {

@@ -1,4 +1,4 @@
-/* broker.c - what happens to the edges of a member; life. broker_impl.h has the whole picture.
+/* broker.c - what happens to the edges of a member; life. broker.h has the whole picture.
  *
  * Flushes share a roll call, one round trip to all clients. It waits ROLL_MS for a silent client, and later
  * roll calls leave that client out until it has answered. */

@@ -1,22 +1,4 @@
-/* broker_impl.h - a member listens for its clients. Each file uses only those below it:
- *
- *   broker.c    what happens to the edges; the roll call of a flush; life
- *   fanout.c    which clients get an event
- *   handover.c  events of a group follow their client to the next member
- *   takeover.c  a client connects: what it has missed, and which member accepts its events
- *   arrivals.c  the other members learn that a client has moved here
- *   topics.c    the subscriptions of clients, counted by pattern
- *   recent.c    the latest events of each topic, for clients that return
- *   catch_up.c  the events of the restart log, for the same clients
- *   gaps.c      events that have not reached the member
- *   party.c     what a client or another member may hear; losses
- *
- * To the graph the member is one listener, which hands each event to its clients as it does to its handlers.
- *
- * - A member keeps nothing for one absent client. It keeps the latest events of each topic instead, and other
- * members stand by: they listen to its topics, too. So any member can continue where another has stopped.
- * - A client keeps its latest own events, and sends them again to its next member (clients/uplink.c).
- * - The clients of one member in one group are a pool, which the member announces with its size. */
+/* broker_impl.h - what the files of the broker share. broker.h has the whole picture. */
 #ifndef HOLT_SERVER_BROKER_BROKER_IMPL_H
 #define HOLT_SERVER_BROKER_BROKER_IMPL_H
 
@@ -24,7 +6,7 @@
 #include "bus/events/core/summary.h"
 #include "bus/events/send/replay_log.h"
 #include "bus/graph/bug.h"
-#include "consensus/server/server.h"
+#include "consensus/server/broker/broker.h"
 #include "net/link/role.h"
 
 enum { HOLT_HEIRS = 2 }; /* one of them may be the origin of an event */

@@ -1,4 +1,4 @@
-/* fanout.c - which clients of a member get an event. broker_impl.h has the whole picture.
+/* fanout.c - which clients of a member get an event. broker.h has the whole picture.
  *
  * - An event goes to each client with a matching subscription, and to one client of each pool that its origin
  *   has chosen: the one whose turn is oldest. That client gets a copy whose choices name it.

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "consensus/server/relay.h"
 #include "consensus/server/sessions/sessions_impl.h"
 #include "net/link/failover.h"
 #include "net/link/rights.h"

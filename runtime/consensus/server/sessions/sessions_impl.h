@@ -1,20 +1,10 @@
-/* sessions_impl.h - what the files of a member's server share. Each file uses only those below it:
- *
- *   server.c      who is served, and questions; the proxy of its cluster
- *   welcome.c     when a client is served
- *   balance.c     which clients are asked to move
- *   expiry.c      the end of sessions
- *   duplicates.c  two clients of one name
- *   proposals.c   sessions, operations and barriers
- *   lookups.c     reads of entries by their keys
- *   feeds.c       changes of objects
- *   connection.c  the states of one connection, and what waits to be sent */
+/* sessions_impl.h - what the files of a member's server share. sessions.h lists them. */
 #ifndef HOLT_SERVER_SESSIONS_SESSIONS_IMPL_H
 #define HOLT_SERVER_SESSIONS_SESSIONS_IMPL_H
 
 #include "base/log_limit.h"
 #include "consensus/clients/channel.h"
-#include "consensus/server/server.h"
+#include "consensus/server/sessions/sessions.h"
 
 /*        HELLO             see welcome.c
  *  NEW ─────────> GREETED ───────────────────────────────> WELCOMED
