@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "consensus/server/broker/broker_impl.h"
+#include "consensus/server/broker/fanout.h"
 
 enum { ROLL_MS = 2000 };
 
@@ -140,6 +141,7 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
   struct holt_broker *broker = holt_alloc(sizeof *broker);
   *broker =
       (struct holt_broker){.overlay = overlay, .env = overlay->env, .events = events, .cluster = cluster};
+  broker->fanout = holt__fanout_new();
   holt_list_init(&broker->peers);
   holt_list_init(&broker->clients);
   holt_list_init(&broker->round.node);
@@ -166,7 +168,6 @@ void holt_broker_free(struct holt_broker *broker) {
   holt_timer_stop(&broker->sweep);
   holt_timer_stop(&broker->roll_timer);
   holt_timer_stop(&broker->admission.timer);
-  free(broker->takers);
-  free(broker->picks);
+  holt__fanout_free(broker->fanout);
   free(broker);
 }

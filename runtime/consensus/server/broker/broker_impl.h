@@ -29,7 +29,7 @@ struct holt_topic {
   uint64_t until_ms; /* it outlives its wants until then */
   bool is_told;      /* other members stand by for it */
   struct holt_subscription subscription;
-  struct holt_topic *next_matched;    /* see broker->matched */
+  struct holt_topic *next_matched;    /* see `matched` in fanout.c */
   struct holt_offer *pool;            /* NULL: it is in no group */
   struct holt_list recent;            /* oldest first */
   struct holt_heir heirs[HOLT_HEIRS]; /* the one lost last is first */
@@ -112,31 +112,18 @@ static inline struct holt_intake *holt__intake_of(struct holt_origin *origin) {
   return holt_origin_data(origin, sizeof(struct holt_intake));
 }
 
-/* The client of a pool for one event. */
-struct holt_pick {
-  struct holt_topic *topic;
-  struct holt_want *want; /* NULL: an heir */
-};
-
 struct holt_broker {
   struct holt_overlay *overlay;
   struct holt_env *env;
   struct holt_events *events;
   struct holt_cluster *const *cluster;
+  struct holt_fanout *fanout;
   struct holt_list clients, peers;
   struct holt_trie index;
   struct holt_list topics, idle;
   size_t idle_count;
-  uint64_t made, matches, turns;
-  struct holt_log_limit surplus_groups_warning;
+  uint64_t made;
   struct holt_log_limit unheard_warning;
-  /* Of the event that was matched last. */
-  struct holt_party **takers;
-  size_t taker_count, taker_cap;
-  struct holt_topic *matched; /* the first of the topics without a group */
-  struct holt_pick *picks;
-  size_t pick_count, pick_cap;
-  bool is_inherited;       /* an earlier start of this member has served the pools */
   struct holt_list recent; /* of all topics; oldest first */
   struct holt_list parked; /* those of them that were handed over */
   size_t recent_count, recent_bytes, evicted_count;
@@ -219,7 +206,7 @@ void holt__catch_up_end(struct holt_catch_up *catch_up);
 
 /* Something is kept that has to expire. */
 void holt__sweep_later(struct holt_broker *broker);
-/* Give `msg` (retained), and `topic` or `client`. */
+/* Give `msg` (retained), and either `topic` and `match`, or `client`. */
 void holt__recent_keep(struct holt_broker *broker, struct holt_recent event);
 void holt__recent_trim(struct holt_broker *broker);
 /* The parked events expire now. */
@@ -291,15 +278,5 @@ void holt__handover_peer_down(struct holt_broker *broker, const struct holt_part
 /* HANDOVER, MOVED or RELEASED. */
 void holt__handover_hear(struct holt_broker *broker, struct holt_party *from, enum holt_gossip_kind kind,
                          struct holt_reader *in);
-
-/* --- fanout.c ---------------------------------------------------------------------------------------- */
-
-/* See struct holt_events_gateway. */
-size_t holt__fanout_match(void *broker, const struct holt_wire_event *wire);
-struct holt_edge *holt__fanout_taker(void *broker, size_t index);
-void holt__fanout_send(void *broker, const struct holt_wire_event *wire, struct holt_event *event);
-bool holt__fanout_listens(void *broker, struct holt_buf subject);
-/* Count an event that a client does not get, for its next notice. */
-void holt__fanout_dropped(void *broker, struct holt_edge *edge, struct holt_msg *msg, bool was_sent);
 
 #endif /* HOLT_SERVER_BROKER_BROKER_IMPL_H */

@@ -6,9 +6,40 @@
  *   cluster first waits for its clients, if it has just restarted (catch_up.c).
  * - A client without credit holds events up as a peer does. Once it is stalled they are dropped, and counted.
  */
+#include <stdlib.h>
+
 #include "base/log.h"
 #include "base/mem.h"
 #include "consensus/server/broker/broker_impl.h"
+#include "consensus/server/broker/fanout.h"
+
+/* The client of a pool for one event. */
+struct holt_pick {
+  struct holt_topic *topic;
+  struct holt_want *want; /* NULL: an heir */
+};
+
+struct holt_fanout {
+  uint64_t matches, turns;
+  struct holt_log_limit surplus_groups_warning;
+  /* Of the event that was matched last. */
+  struct holt_party **takers;
+  size_t taker_count, taker_cap;
+  struct holt_topic *matched; /* the first of the topics without a group */
+  struct holt_pick *picks;
+  size_t pick_count, pick_cap;
+  bool is_inherited; /* an earlier start of this member has served the pools */
+};
+
+struct holt_fanout *holt__fanout_new(void) {
+  return holt_alloc(sizeof(struct holt_fanout));
+}
+
+void holt__fanout_free(struct holt_fanout *fanout) {
+  free(fanout->takers);
+  free(fanout->picks);
+  free(fanout);
+}
 
 /* --- Matching ------------------------------------------------------------------------------------- */
 
@@ -21,14 +52,14 @@ static bool may_take(const struct holt_party *party, const struct holt_wire_even
   return party->is_live && holt__may_pass(party, wire);
 }
 
-static void add_taker(struct holt_broker *broker, struct holt_party *party) {
-  if (party->match == broker->matches) return;
-  party->match = broker->matches;
-  if (broker->taker_count == broker->taker_cap) {
-    broker->taker_cap = 2 * broker->taker_cap + 16;
-    broker->takers = holt_realloc(broker->takers, broker->taker_cap * sizeof(struct holt_party *));
+static void add_taker(struct holt_fanout *fanout, struct holt_party *party) {
+  if (party->match == fanout->matches) return;
+  party->match = fanout->matches;
+  if (fanout->taker_count == fanout->taker_cap) {
+    fanout->taker_cap = 2 * fanout->taker_cap + 16;
+    fanout->takers = holt_realloc(fanout->takers, fanout->taker_cap * sizeof(struct holt_party *));
   }
-  broker->takers[broker->taker_count++] = party;
+  fanout->takers[fanout->taker_count++] = party;
 }
 
 /* 0 is best. */
@@ -41,9 +72,9 @@ static bool is_better(const struct holt_want *want, const struct holt_want *othe
   return rank_of(want) != rank_of(other) ? rank_of(want) < rank_of(other) : want->turn < other->turn;
 }
 
-static struct holt_pick *pick_of(struct holt_broker *broker, uint64_t group) {
-  for (size_t i = 0; i < broker->pick_count; i++)
-    if (broker->picks[i].topic->pool->group == group) return &broker->picks[i];
+static struct holt_pick *pick_of(struct holt_fanout *fanout, uint64_t group) {
+  for (size_t i = 0; i < fanout->pick_count; i++)
+    if (fanout->picks[i].topic->pool->group == group) return &fanout->picks[i];
   return NULL;
 }
 
@@ -51,16 +82,17 @@ static const struct holt_heir *heir_for(const struct holt_topic *topic, uint64_t
   return &topic->heirs[topic->heirs[0].boot == origin];
 }
 
-static void add_pick(struct holt_broker *broker, struct holt_pick chosen) {
-  if (broker->pick_count == broker->pick_cap) {
-    broker->pick_cap = 2 * broker->pick_cap + 8;
-    broker->picks = holt_realloc(broker->picks, broker->pick_cap * sizeof *broker->picks);
+static void add_pick(struct holt_fanout *fanout, struct holt_pick chosen) {
+  if (fanout->pick_count == fanout->pick_cap) {
+    fanout->pick_cap = 2 * fanout->pick_cap + 8;
+    fanout->picks = holt_realloc(fanout->picks, fanout->pick_cap * sizeof *fanout->picks);
   }
-  broker->picks[broker->pick_count++] = chosen;
+  fanout->picks[fanout->pick_count++] = chosen;
 }
 
 static void pick(struct holt_broker *broker, struct holt_topic *topic, const struct holt_wire_event *wire) {
-  struct holt_pick *known = pick_of(broker, topic->pool->group);
+  struct holt_fanout *fanout = broker->fanout;
+  struct holt_pick *known = pick_of(fanout, topic->pool->group);
   struct holt_pick best = known != NULL ? *known : (struct holt_pick){topic, NULL};
   HOLT_LIST_EACH(&topic->wants, node, next) {
     struct holt_want *want = HOLT_CONTAINER(node, struct holt_want, node);
@@ -74,43 +106,45 @@ static void pick(struct holt_broker *broker, struct holt_topic *topic, const str
   if (known != NULL)
     *known = best;
   else if (best.want != NULL || has_heir)
-    add_pick(broker, best);
+    add_pick(fanout, best);
 }
 
 static void consider(void *arg, struct holt_trie_item *item) {
   const struct matching *m = arg;
   struct holt_broker *broker = m->broker;
+  struct holt_fanout *fanout = broker->fanout;
   struct holt_topic *topic = HOLT_CONTAINER(item, struct holt_topic, item);
   if (topic->pool != NULL) {
-    if (!broker->is_inherited && holt_graph_is_chosen(broker->overlay->graph, m->wire, topic->pool))
+    if (!fanout->is_inherited && holt_graph_is_chosen(broker->overlay->graph, m->wire, topic->pool))
       pick(broker, topic, m->wire);
     return;
   }
-  topic->next_matched = broker->matched;
-  broker->matched = topic;
+  topic->next_matched = fanout->matched;
+  fanout->matched = topic;
   HOLT_LIST_EACH(&topic->wants, node, next) {
     struct holt_party *party = HOLT_CONTAINER(node, struct holt_want, node)->party;
-    if (may_take(party, m->wire)) add_taker(broker, party);
+    if (may_take(party, m->wire)) add_taker(fanout, party);
   }
 }
 
 size_t holt__fanout_match(void *arg, const struct holt_wire_event *wire) {
   struct holt_broker *broker = arg;
-  broker->matches++;
-  broker->matched = NULL;
-  broker->taker_count = broker->pick_count = 0;
+  struct holt_fanout *fanout = broker->fanout;
+  fanout->matches++;
+  fanout->matched = NULL;
+  fanout->taker_count = fanout->pick_count = 0;
   const struct holt_origin *origin = holt_events_find_origin(broker->events, wire->boot);
-  broker->is_inherited = origin != NULL && wire->sequence <= origin->arrived_before;
+  fanout->is_inherited = origin != NULL && wire->sequence <= origin->arrived_before;
   holt_trie_match(&broker->index, (const char *)wire->subject.data, wire->subject.len, consider,
                   &(struct matching){broker, wire});
-  for (size_t i = 0; i < broker->pick_count; i++)
-    if (broker->picks[i].want != NULL) add_taker(broker, broker->picks[i].want->party);
-  return broker->taker_count;
+  for (size_t i = 0; i < fanout->pick_count; i++)
+    if (fanout->picks[i].want != NULL) add_taker(fanout, fanout->picks[i].want->party);
+  return fanout->taker_count;
 }
 
 struct holt_edge *holt__fanout_taker(void *arg, size_t index) {
   const struct holt_broker *broker = arg;
-  return broker->takers[index]->edge;
+  return broker->fanout->takers[index]->edge;
 }
 
 static void note_topic(void *has_topic, struct holt_trie_item *item) {
@@ -128,7 +162,8 @@ bool holt__fanout_listens(void *arg, struct holt_buf subject) {
 /* --- Sending -------------------------------------------------------------------------------------- */
 
 static void warn_of_surplus_groups(struct holt_broker *broker, const struct holt_party *party) {
-  if (!holt_log_limit_admits(&broker->surplus_groups_warning, holt_env_now_ms(broker->env))) return;
+  struct holt_fanout *fanout = broker->fanout;
+  if (!holt_log_limit_admits(&fanout->surplus_groups_warning, holt_env_now_ms(broker->env))) return;
   holt_log(HOLT_LOG_WARN,
            "more than %d groups of client '%s' match one event, and the groups beyond that limit do not get "
            "it; spread the groups over several clients",
@@ -138,10 +173,11 @@ static void warn_of_surplus_groups(struct holt_broker *broker, const struct holt
 /* A reference to `shared`, or a copy with the choices that name this client. NULL when memory is out. */
 static struct holt_msg *copy_for(struct holt_broker *broker, const struct holt_party *party,
                                  const struct holt_wire_event *plain, struct holt_msg *shared) {
+  struct holt_fanout *fanout = broker->fanout;
   uint8_t choices[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
   size_t len = 0;
-  for (size_t i = 0; i < broker->pick_count; i++) {
-    struct holt_want *want = broker->picks[i].want;
+  for (size_t i = 0; i < fanout->pick_count; i++) {
+    struct holt_want *want = fanout->picks[i].want;
     if (want == NULL || want->party != party) continue;
     if (len == sizeof choices) {
       warn_of_surplus_groups(broker, party);
@@ -150,7 +186,7 @@ static struct holt_msg *copy_for(struct holt_broker *broker, const struct holt_p
     holt_put_u64(choices + len, want->topic->pool->group);
     holt_put_u64(choices + len + 8, holt_graph_id(holt_link_name(party->link)));
     len += HOLT_WIRE_CHOICE_BYTES;
-    want->turn = ++broker->turns;
+    want->turn = ++fanout->turns;
     holt_list_remove(&want->node);
     holt_list_push(&want->topic->wants, &want->node);
   }
@@ -174,17 +210,19 @@ static void send_to_heir(struct holt_broker *broker, const struct holt_topic *to
 
 /* Whether a choice names a pool that has only the origin, or has ended, perhaps with an earlier start. */
 static bool is_stranded(struct holt_broker *broker, const struct holt_wire_event *wire) {
-  for (size_t at = 0; at < wire->choices.len && !broker->is_inherited; at += HOLT_WIRE_CHOICE_BYTES)
+  struct holt_fanout *fanout = broker->fanout;
+  for (size_t at = 0; at < wire->choices.len && !fanout->is_inherited; at += HOLT_WIRE_CHOICE_BYTES)
     if (holt_get_u64(wire->choices.data + at + 8) == holt_graph_id(broker->overlay->name) + 1 &&
-        pick_of(broker, holt_get_u64(wire->choices.data + at)) == NULL)
+        pick_of(fanout, holt_get_u64(wire->choices.data + at)) == NULL)
       return true;
   return false;
 }
 
 /* A client that returns later must not get the event for the same groups. */
 static void log_picks(struct holt_broker *broker, uint64_t position, uint64_t origin) {
-  for (size_t i = 0; i < broker->pick_count; i++) {
-    const struct holt_pick *chosen = &broker->picks[i];
+  struct holt_fanout *fanout = broker->fanout;
+  for (size_t i = 0; i < fanout->pick_count; i++) {
+    const struct holt_pick *chosen = &fanout->picks[i];
     uint64_t client_id = chosen->want != NULL ? holt_graph_id(holt_link_name(chosen->want->party->link))
                                               : heir_for(chosen->topic, origin)->id;
     (void)holt_events_assign(broker->events, position, chosen->topic->pool->group, client_id);
@@ -193,8 +231,9 @@ static void log_picks(struct holt_broker *broker, uint64_t position, uint64_t or
 
 void holt__fanout_send(void *arg, const struct holt_wire_event *wire, struct holt_event *event) {
   struct holt_broker *broker = arg;
+  struct holt_fanout *fanout = broker->fanout;
   bool is_lost = is_stranded(broker, wire);
-  if (!is_lost && broker->matched == NULL && broker->pick_count == 0) return;
+  if (!is_lost && fanout->matched == NULL && fanout->pick_count == 0) return;
   uint64_t born_ms = holt_env_now_ms(broker->env) - (event != NULL ? holt_event_age_ms(event) : 0);
   struct holt_wire_event plain = *wire;
   plain.choices.len = 0;
@@ -207,12 +246,14 @@ void holt__fanout_send(void *arg, const struct holt_wire_event *wire, struct hol
     holt_events_owe(broker->events, logged_at);
   else if (is_lost)
     holt__lose(broker, shared);
-  for (size_t i = 0; i < broker->pick_count; i++)
-    if (broker->picks[i].want == NULL) send_to_heir(broker, broker->picks[i].topic, plain, born_ms);
-  for (struct holt_topic *topic = broker->matched; topic != NULL; topic = topic->next_matched)
-    holt__recent_keep(broker, (struct holt_recent){.topic = topic, .msg = shared, .logged_at = logged_at});
-  for (size_t i = 0; i < broker->taker_count; i++) {
-    struct holt_party *party = broker->takers[i];
+  for (size_t i = 0; i < fanout->pick_count; i++)
+    if (fanout->picks[i].want == NULL) send_to_heir(broker, fanout->picks[i].topic, plain, born_ms);
+  for (struct holt_topic *topic = fanout->matched; topic != NULL; topic = topic->next_matched)
+    holt__recent_keep(broker,
+                      (struct holt_recent){
+                          .topic = topic, .msg = shared, .match = fanout->matches, .logged_at = logged_at});
+  for (size_t i = 0; i < fanout->taker_count; i++) {
+    struct holt_party *party = fanout->takers[i];
     struct holt_msg *msg = copy_for(broker, party, &plain, shared);
     if (msg != NULL) holt_events_pass(party->edge, event, msg);
     holt_msg_release(msg);

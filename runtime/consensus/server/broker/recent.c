@@ -104,7 +104,6 @@ void holt__recent_keep(struct holt_broker *broker, struct holt_recent event) {
   struct holt_recent *recent = holt_alloc(sizeof *recent);
   *recent = event;
   recent->log_end = holt_events_logged(broker->events).end;
-  recent->match = broker->matches;
   recent->kept_ms = holt_env_now_ms(broker->env);
   holt_list_push(&broker->recent, &recent->node);
   holt_list_push(event.topic != NULL ? &event.topic->recent : &broker->parked, &recent->of_owner);
