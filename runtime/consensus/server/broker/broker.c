@@ -7,6 +7,8 @@
 #include "base/mem.h"
 #include "consensus/server/broker/broker_impl.h"
 #include "consensus/server/broker/fanout.h"
+#include "consensus/server/broker/handover.h"
+#include "consensus/server/broker/takeover.h"
 
 enum { ROLL_MS = 2000 };
 
@@ -44,7 +46,10 @@ static uint64_t call_roll(void *arg) {
 static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind kind, struct holt_reader in) {
   struct holt_broker *broker = arg;
   struct holt_party *party = holt__party_of(from);
-  if (kind == HOLT_GOSSIP_RESET && party->is_client) holt_events_cancel_give_back(from); /* It may close. */
+  if (kind == HOLT_GOSSIP_RESET && party->is_client) {
+    holt_events_cancel_give_back(from); /* It may close. */
+    holt__takeover_dequeue(party);
+  }
   if (kind == HOLT_GOSSIP_ARRIVED || kind == HOLT_GOSSIP_MOVED) holt__arrivals_hear(broker, party, in);
   if (kind == HOLT_GOSSIP_RESET || kind == HOLT_GOSSIP_WANT || kind == HOLT_GOSSIP_UNWANT)
     holt__topics_hear(broker, party, kind, &in);
@@ -60,7 +65,7 @@ static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind k
 
 static void on_client(struct holt_broker *broker, struct holt_party *client, enum holt_edge_change change) {
   if (change == HOLT_EDGE_UP) {
-    client->moved = false;
+    holt__takeover_client_up(client);
     client->connection = 0;
   }
   if (change == HOLT_EDGE_LEAVING || (change == HOLT_EDGE_UP && !holt_link_is_resumed(client->link)))
@@ -89,10 +94,11 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
   struct holt_party *party = holt__party_of(edge);
   if (change == HOLT_EDGE_ADDED) {
     *party = (struct holt_party){.edge = edge, .link = edge->link, .is_client = !edge->is_neighbour};
-    holt_list_init(&party->queued);
+    holt__takeover_add_party(party);
     holt_list_push(party->is_client ? &broker->clients : &broker->peers, &party->node);
   } else if (change == HOLT_EDGE_REMOVED) {
     holt_list_remove(&party->node);
+    holt__takeover_remove_party(party);
   } else if (change == HOLT_EDGE_UP || change == HOLT_EDGE_DOWN || change == HOLT_EDGE_LEAVING) {
     (party->is_client ? on_client : on_peer)(broker, party, change);
   }
@@ -101,7 +107,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
 static void on_change(void *arg, enum holt_overlay_change change) {
   struct holt_broker *broker = arg;
   if (change != HOLT_OVERLAY_CLOSING) return;
-  broker->closed_ms = holt_env_now_ms(broker->env);
+  holt__handover_closing(broker);
   holt_timer_stop(&broker->sweep);
   holt__takeover_give_back(broker);
 }
@@ -142,16 +148,14 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
   *broker =
       (struct holt_broker){.overlay = overlay, .env = overlay->env, .events = events, .cluster = cluster};
   broker->fanout = holt__fanout_new();
+  broker->handover = holt__handover_new();
+  holt__takeovers_init(broker);
   holt_list_init(&broker->peers);
   holt_list_init(&broker->clients);
-  holt_list_init(&broker->round.node);
-  holt_list_init(&broker->survey.node);
   holt_list_init(&broker->topics);
   holt_list_init(&broker->idle);
   holt_list_init(&broker->recent);
   holt_list_init(&broker->parked);
-  holt_list_init(&broker->admission.queue);
-  holt_timer_init(&broker->admission.timer, broker->env, holt__takeover_admit, broker);
   holt_timer_init(&broker->sweep, broker->env, sweep, broker);
   holt_timer_init(&broker->roll_timer, broker->env, on_roll_timer, broker);
   holt_overlay_attach(overlay, HOLT_LAYER_BROKER, &layer, broker);
@@ -161,13 +165,12 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
 
 void holt_broker_free(struct holt_broker *broker) {
   holt_overlay_attach(broker->overlay, HOLT_LAYER_BROKER, NULL, NULL);
-  holt_events_flush_cancel(&broker->round);
-  holt_events_flush_cancel(&broker->survey);
+  holt__handover_free(broker->handover);
+  holt__takeovers_close(broker);
   holt__topics_end(broker, false);
   holt__recent_clear(broker, &broker->parked);
   holt_timer_stop(&broker->sweep);
   holt_timer_stop(&broker->roll_timer);
-  holt_timer_stop(&broker->admission.timer);
   holt__fanout_free(broker->fanout);
   free(broker);
 }

@@ -54,28 +54,20 @@ struct holt_want {
 
 /* What the broker keeps of an edge: a client, or a peer, which may be another member. */
 struct holt_party {
-  struct holt_list node;   /* in broker->clients or broker->peers */
-  struct holt_list queued; /* in broker->admission.queue, or alone */
+  struct holt_list node; /* in broker->clients or broker->peers */
   struct holt_edge *edge;
   struct holt_link *link;
+  struct holt_sender *sender; /* Private to takeover.c. */
   bool is_client;
-  struct holt_map wants;          /* by the number that the remote gave each */
-  uint64_t match;                 /* the last one that chose it */
-  bool is_live;                   /* it has said RESUME on this connection */
-  uint64_t connection;            /* how many the client has had, this one included */
-  bool moved;                     /* another member has taken over: events that still come are not accepted */
-  bool has_greeted;               /* of a member: it has said RESET on this connection, … */
-  bool releases;                  /* … and that it knows RELEASED; a client says that too */
-  bool takes_arrivals;            /* of a member: it has said that it knows ARRIVED */
-  uint64_t arrived_ms;            /* when the client became live */
-  uint64_t acknowledged;          /* members have passed on its events up to this number */
-  uint64_t offered;               /* a restarted member would repeat its events up to this number */
-  uint64_t repeats_below;         /* what this closing member has told it of such events; 0: there are none */
-  uint64_t given_back_from;       /* this closing member has told it to keep its events from this number on */
-  uint64_t contested;             /* a member that is lost may have accepted its events up to this number */
-  struct holt_takeover *takeover; /* NULL: its events are accepted as they come */
-  uint64_t handed_by; /* the boot of the member that last handed events over to it, on this connection */
-  uint64_t roll;      /* the roll call that it has not answered; 0: none */
+  struct holt_map wants; /* by the number that the remote gave each */
+  uint64_t match;        /* the last one that chose it */
+  bool is_live;          /* it has said RESUME on this connection */
+  uint64_t connection;   /* how many the client has had, this one included */
+  bool has_greeted;      /* of a member: it has said RESET on this connection, … */
+  bool releases;         /* … and that it knows RELEASED; a client says that too */
+  bool takes_arrivals;   /* of a member: it has said that it knows ARRIVED */
+  uint64_t arrived_ms;   /* when the client became live */
+  uint64_t roll;         /* the roll call that it has not answered; 0: none */
   struct holt_log_limit subscriptions_warning;
 };
 
@@ -117,31 +109,23 @@ struct holt_broker {
   struct holt_env *env;
   struct holt_events *events;
   struct holt_cluster *const *cluster;
+  /* Each of these three is private to the file of its name. */
   struct holt_fanout *fanout;
+  struct holt_handover *handover;
+  struct holt_takeovers *takeovers;
   struct holt_list clients, peers;
   struct holt_trie index;
   struct holt_list topics, idle;
   size_t idle_count;
   uint64_t made;
-  struct holt_log_limit unheard_warning;
   struct holt_list recent; /* of all topics; oldest first */
   struct holt_list parked; /* those of them that were handed over */
   size_t recent_count, recent_bytes, evicted_count;
-  uint64_t closed_ms;              /* of a member that closes: when it began, … */
-  unsigned rounds;                 /* … the round trips begun since its last handover, … */
-  struct holt_events_flush round;  /* … and the one under way */
-  struct holt_events_flush survey; /* the first round trip that includes another member … */
-  bool knows_groups;               /* … has ended */
   struct holt_timer sweep;
   struct holt_log_limit displaced_warning;
   uint64_t roll; /* number of the last roll call … */
   size_t silent; /* … and the clients that owe their answer to it */
   struct holt_timer roll_timer;
-  struct {
-    struct holt_list queue; /* of the clients that wait to read the restart log */
-    uint64_t read_count;    /* entries of that log since the timer ran last */
-    struct holt_timer timer;
-  } admission;
 };
 
 /* What one client that connects has, and what it wants. */
@@ -242,41 +226,5 @@ void holt__arrivals_announce(struct holt_broker *broker, struct holt_party *clie
 void holt__arrivals_repeat(struct holt_broker *broker, const struct holt_party *member);
 /* `in` is the body of an ARRIVED, or of a MOVED, which has the same fields. */
 void holt__arrivals_hear(struct holt_broker *broker, const struct holt_party *from, struct holt_reader in);
-
-/* --- takeover.c ----------------------------------------------------------------------------------- */
-
-/* The link to a peer is up. */
-void holt__takeover_greet(struct holt_broker *broker, const struct holt_party *peer);
-/* `in` is the body of a RESUME. */
-void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, struct holt_reader in);
-/* Serve the next clients of the admission queue. */
-void holt__takeover_admit(void *broker);
-/* The session of the client has ended: it sends the deferred events elsewhere. */
-void holt__takeover_cancel(struct holt_party *party);
-/* The member has answered for this client, or is lost. */
-void holt__takeover_answered(struct holt_broker *broker, const struct holt_party *member,
-                             struct holt_party *client);
-/* MOVED: the client has come here from another connection. */
-void holt__tell_moved(struct holt_broker *broker, const struct holt_party *client);
-/* RELEASED, if the member knows it; `connection` is that of the MOVED, or 0. */
-void holt__tell_released(struct holt_broker *broker, struct holt_party *member, uint64_t boot,
-                         uint64_t connection);
-/* This member closes: tell the clients by RELEASED which of their events they have to keep. */
-void holt__takeover_give_back(struct holt_broker *broker);
-/* Another member has accepted the events of the client of this boot up to this number. */
-void holt__takeover_released(struct holt_broker *broker, uint64_t boot, uint64_t accepted);
-
-/* --- handover.c ----------------------------------------------------------------------------------- */
-
-/* An event (borrowed) whose choices name the client of this boot goes to that client, wherever it is. */
-void holt__handover_send(struct holt_broker *broker, uint64_t boot, struct holt_msg *msg, bool has_moved);
-/* The link of a client is down, or begins anew. */
-void holt__handover_client_down(struct holt_broker *broker, struct holt_party *party);
-/* The link to a peer is up: hand over what is owed. */
-void holt__handover_greet(struct holt_broker *broker, const struct holt_party *party);
-void holt__handover_peer_down(struct holt_broker *broker, const struct holt_party *party);
-/* HANDOVER, MOVED or RELEASED. */
-void holt__handover_hear(struct holt_broker *broker, struct holt_party *from, enum holt_gossip_kind kind,
-                         struct holt_reader *in);
 
 #endif /* HOLT_SERVER_BROKER_BROKER_IMPL_H */

@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "consensus/server/broker/broker_impl.h"
 #include "consensus/server/broker/fanout.h"
+#include "consensus/server/broker/handover.h"
 
 /* The client of a pool for one event. */
 struct holt_pick {

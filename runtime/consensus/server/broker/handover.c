@@ -11,11 +11,33 @@
  * - Origins choose the pool of a member that closes until they know a better one. So the member stays until
  *   its clients have moved, and then until round trips through the graph bring no further event.
  * - A member that dies hands nothing over (takeover.c). */
+#include <stdlib.h>
+
+#include "base/mem.h"
 #include "consensus/server/broker/broker_impl.h"
+#include "consensus/server/broker/handover.h"
+#include "consensus/server/broker/takeover.h"
 
 enum { EVENT_BYTES_MAX = 256 * 1024 - 17 }; /* what fits into a HANDOVER */
 enum { LINGER_MS = 3000 };                  /* for clients that do not move */
 enum { QUIET_ROUNDS = 2 }; /* the first takes the news to the origins, the second follows their last events */
+
+struct holt_handover {
+  uint64_t closed_ms;             /* of a member that closes: when it began, … */
+  unsigned rounds;                /* … the round trips begun since its last handover, … */
+  struct holt_events_flush round; /* … and the one under way */
+};
+
+struct holt_handover *holt__handover_new(void) {
+  struct holt_handover *handover = holt_alloc(sizeof *handover);
+  holt_list_init(&handover->round.node);
+  return handover;
+}
+
+void holt__handover_free(struct holt_handover *handover) {
+  holt_events_flush_cancel(&handover->round);
+  free(handover);
+}
 
 static struct holt_party *find_client(const struct holt_broker *broker, uint64_t boot) {
   return holt__party_of(holt_overlay_client(broker->overlay, boot));
@@ -51,7 +73,7 @@ void holt__handover_send(struct holt_broker *broker, uint64_t boot, struct holt_
     tell_handover(broker, NULL, boot, msg);
   }
   deliver(broker, boot, msg, !has_moved);
-  broker->rounds = 0;
+  broker->handover->rounds = 0;
 }
 
 struct departure {
@@ -74,7 +96,7 @@ static bool take_out(void *arg, const struct holt_msg *msg) {
 
 void holt__handover_client_down(struct holt_broker *broker, struct holt_party *party) {
   uint64_t boot = party->is_live ? holt_link_boot(party->link) : 0;
-  party->acknowledged = party->offered = party->contested = party->handed_by = 0;
+  holt__takeover_client_down(party);
   holt__topics_drop(broker, party, true);
   holt_link_withhold(party->link, take_out, &(struct departure){broker, boot});
   holt_summaries_free(holt_events_drops(party->edge));
@@ -117,9 +139,7 @@ static void on_event(struct holt_broker *broker, struct holt_party *from, uint64
     holt_events_send(from->edge, msg); /* for its next start */
   holt_msg_release(msg);
   struct holt_party *party = find_client(broker, boot);
-  if (party == NULL || !party->is_live || party->handed_by == holt_link_boot(from->link)) return;
-  party->handed_by = holt_link_boot(from->link);
-  holt__tell_moved(broker, party);
+  if (party != NULL && party->is_live) holt__takeover_answer_handover(broker, from, party);
 }
 
 static void on_moved(struct holt_broker *broker, const struct holt_party *from, uint64_t boot,
@@ -128,7 +148,7 @@ static void on_moved(struct holt_broker *broker, const struct holt_party *from, 
   if (party != NULL && party->connection != 0 && party->connection < connection) {
     holt__takeover_cancel(party);
     if (party->is_live) holt__handover_client_down(broker, party);
-    party->moved = true;
+    holt__takeover_client_moved(party);
     holt_overlay_hurry(broker->overlay); /* the next member must not choose the pool that was left */
   }
   HOLT_LIST_EACH(&broker->parked, node, next) {
@@ -171,6 +191,10 @@ void holt__handover_hear(struct holt_broker *broker, struct holt_party *from, en
 
 /* --- A member closes ------------------------------------------------------------------------------ */
 
+void holt__handover_closing(struct holt_broker *broker) {
+  broker->handover->closed_ms = holt_env_now_ms(broker->env);
+}
+
 static bool owes_events(const struct holt_broker *broker) {
   HOLT_LIST_EACH(&broker->parked, node, next)
     if (HOLT_CONTAINER(node, struct holt_recent, of_owner)->is_owed) return true;
@@ -191,12 +215,12 @@ bool holt_broker_hand_over(struct holt_broker *broker) {
     if (!holt_list_is_empty(&topic->wants) || topic->heirs[0].member == 0) awaits_clients = true;
   }
   if (!has_pools) return false;
-  if (awaits_clients && holt_env_now_ms(broker->env) < broker->closed_ms + LINGER_MS) return true;
-  if (!holt_list_is_empty(&broker->round.node)) return true;
-  if (broker->rounds == QUIET_ROUNDS || HOLT_HAS_BUG(HOLT_BUS_BUG_CLOSE_EARLY)) return false;
-  broker->rounds++;
-  broker->round.cb = on_round_trip;
-  holt_events_round_trip(broker->events, &broker->round);
+  if (awaits_clients && holt_env_now_ms(broker->env) < broker->handover->closed_ms + LINGER_MS) return true;
+  if (!holt_list_is_empty(&broker->handover->round.node)) return true;
+  if (broker->handover->rounds == QUIET_ROUNDS || HOLT_HAS_BUG(HOLT_BUS_BUG_CLOSE_EARLY)) return false;
+  broker->handover->rounds++;
+  broker->handover->round.cb = on_round_trip;
+  holt_events_round_trip(broker->events, &broker->handover->round);
   return true;
 }
 
@@ -212,7 +236,8 @@ void holt_broker_part(struct holt_broker *broker) {
   HOLT_LIST_EACH(&broker->clients, node, next)
     holt__handover_client_down(broker, HOLT_CONTAINER(node, struct holt_party, node));
   holt__recent_expire(broker);
-  if (broker->rounds == QUIET_ROUNDS) { /* else origins keep events for the pools of its next start */
+  if (broker->handover->rounds ==
+      QUIET_ROUNDS) { /* else origins keep events for the pools of its next start */
     holt__topics_end(broker, true);
     holt_graph_close(broker->overlay->graph, holt_env_now_ms(broker->env));
   }

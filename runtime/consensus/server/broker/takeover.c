@@ -36,6 +36,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "consensus/server/broker/broker_impl.h"
+#include "consensus/server/broker/takeover.h"
 
 enum { UNDER_WAY_MS = 500 }; /* that an event may take from its origin to a client */
 
@@ -55,6 +56,32 @@ struct holt_takeover {
   uint64_t former;    /* the boot of the client's member; 0: it had none, or that one has closed in order */
   uint64_t sent;      /* its last event that a member may have had */
   struct holt_writer positions;
+};
+
+/* What this file keeps of a party, as a sender of events. */
+struct holt_sender {
+  struct holt_party *party;
+  struct holt_list queued;        /* in the admission queue, or alone */
+  bool moved;                     /* another member has taken over: events that still come are not accepted */
+  uint64_t acknowledged;          /* members have passed on its events up to this number */
+  uint64_t offered;               /* a restarted member would repeat its events up to this number */
+  uint64_t repeats_below;         /* what this closing member has told it of such events; 0: there are none */
+  uint64_t given_back_from;       /* this closing member has told it to keep its events from this number on */
+  uint64_t contested;             /* a member that is lost may have accepted its events up to this number */
+  struct holt_takeover *takeover; /* NULL: its events are accepted as they come */
+  uint64_t handed_by; /* the boot of the member that last handed events over to it, on this connection */
+};
+
+/* What this file keeps of the member. */
+struct holt_takeovers {
+  struct holt_events_flush survey; /* the first round trip that includes another member … */
+  bool knows_groups;               /* … has ended */
+  struct holt_log_limit unheard_warning;
+  struct {
+    struct holt_list queue; /* of the clients that wait to read the restart log */
+    uint64_t read_count;    /* entries of that log since the timer ran last */
+    struct holt_timer timer;
+  } admission;
 };
 
 /* --- The events of a client -------------------------------------------------------------------------- */
@@ -90,28 +117,29 @@ static bool on_event(struct holt_broker *broker, struct holt_party *client,
   struct holt_wire_event wire;
   struct holt_writer chosen = {0};
   struct holt_origin *origin = holt_events_screen(broker->events, client->edge, &message, &wire);
-  if (origin == NULL || wire.sequence <= holt__intake_of(origin)->accepted || client->moved) return false;
+  if (origin == NULL || wire.sequence <= holt__intake_of(origin)->accepted || client->sender->moved)
+    return false;
   holt__intake_of(origin)->accepted = wire.sequence;
   /* An earlier start of this member may have handled such an event. If not, the member that has acknowledged
    * it keeps it for this one, and that copy must not count as a duplicate. */
-  bool is_from_before = wire.sequence <= client->offered &&
+  bool is_from_before = wire.sequence <= client->sender->offered &&
                         message.age_ms > holt_env_now_ms(broker->env) - broker->overlay->started_ms;
   enum holt_seen seen = HOLT_SEEN_DUPLICATE;
   if (!is_from_before) seen = holt_events_see(broker->events, origin, wire.sequence);
-  if (is_from_before && wire.sequence > client->acknowledged) {
+  if (is_from_before && wire.sequence > client->sender->acknowledged) {
     report_skipped(broker, client, &wire);
     if (client->releases && holt__is_only_member(broker))
       return holt_events_accept_here(broker->events, client->edge, &message, &wire, origin);
   }
   if (seen != HOLT_SEEN_DUPLICATE) {
-    if (client->connection > 1 && !broker->knows_groups) holt__intake_of(origin)->unchosen++;
+    if (client->connection > 1 && !broker->takeovers->knows_groups) holt__intake_of(origin)->unchosen++;
     if (holt_graph_has_groups(broker->overlay->graph)) choose(broker, &wire, &message.body, &chosen);
     if (wire.choices.len > 0) origin->may_repeat = true;
-    if (wire.sequence <= client->contested && wire.choices.len > 0)
+    if (wire.sequence <= client->sender->contested && wire.choices.len > 0)
       holt_events_note_gap(broker->events, wire.boot, wire.origin, 1);
   }
   bool is_taken = holt_events_accept(broker->events, client->edge, &message, &wire, origin, seen);
-  if (wire.sequence <= client->contested && wire.choices.len == 0) contest_in_log(broker, &wire);
+  if (wire.sequence <= client->sender->contested && wire.choices.len == 0) contest_in_log(broker, &wire);
   holt_writer_free(&chosen);
   return is_taken;
 }
@@ -122,7 +150,7 @@ static void defer(struct holt_broker *broker, struct holt_party *party,
   *deferred = (struct deferred){.message = *message, .since_ms = holt_env_now_ms(broker->env)};
   if (message->body.len > 0) memcpy(deferred->body, message->body.data, message->body.len);
   deferred->message.body.data = deferred->body;
-  holt_list_push(&party->takeover->deferred, &deferred->node);
+  holt_list_push(&party->sender->takeover->deferred, &deferred->node);
 }
 
 void holt_broker_hear(struct holt_broker *broker, struct holt_edge *from,
@@ -130,7 +158,7 @@ void holt_broker_hear(struct holt_broker *broker, struct holt_edge *from,
   struct holt_party *client = holt__party_of(from);
   HOLT_ASSERT(client->is_client);
   if (broker->overlay->phase == HOLT_PHASE_SEALED) return;
-  if (client->takeover != NULL) {
+  if (client->sender->takeover != NULL) {
     defer(broker, client, message);
   } else if (message->type != HOLT_WIRE_EVENT) {
     holt_events_hear(broker->events, from, message);
@@ -143,7 +171,7 @@ void holt_broker_hear(struct holt_broker *broker, struct holt_edge *from,
 /* --- Doubt ------------------------------------------------------------------------------------------- */
 
 static bool is_doubtful(const struct holt_broker *broker, const struct holt_party *party, bool is_orphan) {
-  uint64_t number, absent_ms = party->takeover->absent_ms;
+  uint64_t number, absent_ms = party->sender->takeover->absent_ms;
   uint64_t started_ms = broker->overlay->started_ms;
   bool is_unhanded = started_ms >= absent_ms || is_orphan;
   bool is_fresh = started_ms + UNDER_WAY_MS >= absent_ms;
@@ -173,7 +201,7 @@ static const char *find_origin(const struct holt_broker *broker, const struct ho
 }
 
 static const char *find_unheard(const struct holt_broker *broker, const struct holt_party *party) {
-  struct holt_takeover *takeover = party->takeover;
+  struct holt_takeover *takeover = party->sender->takeover;
   struct holt_map heard = {0};
   holt_map_set(&heard, holt_link_boot(party->link), takeover);
   for (size_t i = 0; i < HOLT_POSITIONS_MAX && i < takeover->positions.len / 16; i++)
@@ -187,10 +215,11 @@ static const char *find_unheard(const struct holt_broker *broker, const struct h
  */
 static void warn_of_unheard(struct holt_broker *broker, const struct holt_party *party) {
   uint64_t now_ms = holt_env_now_ms(broker->env);
-  if (party->connection <= 1 || holt_log_limit_wait_ms(&broker->unheard_warning, now_ms) > 0) return;
+  if (party->connection <= 1 || holt_log_limit_wait_ms(&broker->takeovers->unheard_warning, now_ms) > 0)
+    return;
   const char *origin = find_unheard(broker, party);
   if (origin == NULL) return;
-  holt_log_limit_note(&broker->unheard_warning, now_ms);
+  holt_log_limit_note(&broker->takeovers->unheard_warning, now_ms);
   holt_log(HOLT_LOG_WARN,
            "client '%s', and others that return now, may have missed events from node '%s' while they were "
            "away; no 'gap' event fires at a client that had received nothing from that node, so refresh any "
@@ -201,7 +230,7 @@ static void warn_of_unheard(struct holt_broker *broker, const struct holt_party 
 /* The client reports as a gap, for each origin that it knows, all numbers up to the first event that was
  * emitted after its return. An origin may stay silent, so the member adds its own last numbers. */
 static void tell_doubt(struct holt_broker *broker, struct holt_party *party) {
-  const struct holt_writer *positions = &party->takeover->positions;
+  const struct holt_writer *positions = &party->sender->takeover->positions;
   warn_of_unheard(broker, party);
   if (positions->len == 0 || HOLT_HAS_BUG(HOLT_BUS_BUG_NO_DOUBT)) return;
   holt_edge_say(party->edge, HOLT_GOSSIP_DOUBT, 0);
@@ -222,10 +251,18 @@ static void tell_doubt(struct holt_broker *broker, struct holt_party *party) {
 
 /* --- Takeovers --------------------------------------------------------------------------------------- */
 
-void holt__tell_moved(struct holt_broker *broker, const struct holt_party *client) {
+/* MOVED: the client has come here from another connection. */
+static void tell_moved(struct holt_broker *broker, const struct holt_party *client) {
   holt_overlay_hurry(broker->overlay); /* the new pools are known before the old ones retire */
   holt__tell(broker, NULL, HOLT_GOSSIP_MOVED, holt_link_boot(client->link), client->connection,
              holt_buf("", 0));
+}
+
+void holt__takeover_answer_handover(struct holt_broker *broker, const struct holt_party *member,
+                                    struct holt_party *client) {
+  if (client->sender->handed_by == holt_link_boot(member->link)) return;
+  client->sender->handed_by = holt_link_boot(member->link);
+  tell_moved(broker, client);
 }
 
 static void send_released(const struct holt_party *to, uint64_t boot, uint64_t connection, uint64_t number) {
@@ -245,7 +282,7 @@ void holt__tell_released(struct holt_broker *broker, struct holt_party *member, 
 
 static void give_back(struct holt_broker *broker, struct holt_party *client) {
   if (!client->is_live || !client->releases) return;
-  uint64_t boot = holt_link_boot(client->link), accepted = client->acknowledged;
+  uint64_t boot = holt_link_boot(client->link), accepted = client->sender->acknowledged;
   struct holt_origin *origin =
       holt_events_origin(broker->events, boot, holt_buf_text(holt_link_name(client->link)));
   if (holt_graph_has_groups(broker->overlay->graph) || holt_events_may_forget(broker->events))
@@ -253,10 +290,10 @@ static void give_back(struct holt_broker *broker, struct holt_party *client) {
   if (holt__intake_of(origin)->accepted > accepted) accepted = holt__intake_of(origin)->accepted;
   uint64_t repeats_below = origin->may_repeat ? accepted + 1 : 0;
   uint64_t passed = holt_events_give_back(client->edge, accepted, holt__is_only_member(broker));
-  if (client->given_back_from != passed + 1 || client->repeats_below != repeats_below)
+  if (client->sender->given_back_from != passed + 1 || client->sender->repeats_below != repeats_below)
     send_released(client, boot, repeats_below, passed);
-  client->repeats_below = repeats_below;
-  client->given_back_from = passed + 1;
+  client->sender->repeats_below = repeats_below;
+  client->sender->given_back_from = passed + 1;
 }
 
 void holt__takeover_give_back(struct holt_broker *broker) {
@@ -271,23 +308,23 @@ void holt__takeover_released(struct holt_broker *broker, uint64_t boot, uint64_t
 }
 
 void holt__takeover_cancel(struct holt_party *party) {
-  struct holt_takeover *takeover = party->takeover;
+  struct holt_takeover *takeover = party->sender->takeover;
   if (takeover == NULL) return;
-  holt_list_remove(&party->queued);
+  holt_list_remove(&party->sender->queued);
   for (struct holt_list *node; (node = holt_list_shift(&takeover->deferred)) != NULL;) free(node);
   holt_map_free(&takeover->awaited);
   holt_writer_free(&takeover->positions);
   free(takeover);
-  party->takeover = NULL;
+  party->sender->takeover = NULL;
 }
 
 static void end_if_answered(struct holt_broker *broker, struct holt_party *party) {
-  struct holt_takeover *takeover = party->takeover;
+  struct holt_takeover *takeover = party->sender->takeover;
   struct holt_list deferred;
   HOLT_ASSERT(party->is_client);
   /* Also before the end: a former member that returns meanwhile has not been asked. */
   bool is_orphan = holt__is_out_of_touch(broker, takeover->former);
-  if (is_orphan) party->contested = takeover->sent;
+  if (is_orphan) party->sender->contested = takeover->sent;
   if (takeover->awaited.count > 0 || !party->is_live) return;
   if (is_doubtful(broker, party, is_orphan)) tell_doubt(broker, party); /* behind the replay */
   holt_list_init(&deferred);
@@ -303,24 +340,25 @@ static void end_if_answered(struct holt_broker *broker, struct holt_party *party
 static void count_reading(struct holt_broker *broker, const struct holt_party *party) {
   struct holt_log_span span = holt_events_logged(broker->events);
   if (!holt__reads_log(party) || span.begin == span.end) return;
-  if (broker->admission.read_count == 0) holt_timer_start(&broker->admission.timer, 1);
-  broker->admission.read_count += span.end - span.begin;
+  if (broker->takeovers->admission.read_count == 0) holt_timer_start(&broker->takeovers->admission.timer, 1);
+  broker->takeovers->admission.read_count += span.end - span.begin;
 }
 
 static void admit(struct holt_broker *broker, struct holt_party *party) {
-  struct holt_takeover *takeover = party->takeover;
+  struct holt_takeover *takeover = party->sender->takeover;
   count_reading(broker, party);
   party->is_live = true;
-  party->given_back_from = 0;
+  party->sender->given_back_from = 0;
   if (party->connection > 1) holt_events_note_return(party->edge);
-  if (takeover->sent > party->acknowledged) holt_events_take_over(party->edge, party->acknowledged);
+  if (takeover->sent > party->sender->acknowledged)
+    holt_events_take_over(party->edge, party->sender->acknowledged);
   if (holt_overlay_is_closed(broker->overlay)) give_back(broker, party);
   struct holt_reader positions = holt_reader(holt_buf(takeover->positions.data, takeover->positions.len));
   holt__gaps_repeat(broker, party, positions, takeover->former, takeover->absent_ms);
   holt__recent_replay(broker, party, positions);
   holt__arrivals_announce(broker, party);
   if (party->connection > 1 && holt_graph_has_groups(broker->overlay->graph)) {
-    holt__tell_moved(broker, party);
+    tell_moved(broker, party);
     HOLT_LIST_EACH(&broker->peers, node, next) {
       struct holt_party *member = HOLT_CONTAINER(node, struct holt_party, node);
       if (member->releases && holt__may_tell(member) && !HOLT_HAS_BUG(HOLT_BUS_BUG_ACCEPT_TWICE))
@@ -330,13 +368,14 @@ static void admit(struct holt_broker *broker, struct holt_party *party) {
   end_if_answered(broker, party);
 }
 
-void holt__takeover_admit(void *arg) {
+/* Serve the next clients of the admission queue. */
+static void admit_queued(void *arg) {
   struct holt_broker *broker = arg;
-  broker->admission.read_count = 0;
-  while (broker->admission.read_count < HOLT_REPLAY_TURN_ENTRIES) {
-    struct holt_list *next = holt_list_shift(&broker->admission.queue);
+  broker->takeovers->admission.read_count = 0;
+  while (broker->takeovers->admission.read_count < HOLT_REPLAY_TURN_ENTRIES) {
+    struct holt_list *next = holt_list_shift(&broker->takeovers->admission.queue);
     if (next == NULL) return;
-    admit(broker, HOLT_CONTAINER(next, struct holt_party, queued));
+    admit(broker, HOLT_CONTAINER(next, struct holt_sender, queued)->party);
   }
 }
 
@@ -351,38 +390,39 @@ static bool is_in_group(const struct holt_party *party) {
 /* A fleet that read the restart log within one turn would hold the loop for seconds. Beside other members,
  * the log does not keep the events of a pool, so its clients cannot wait. */
 static bool must_queue(const struct holt_broker *broker, const struct holt_party *party) {
-  if (!holt__reads_log(party) || broker->admission.read_count < HOLT_REPLAY_TURN_ENTRIES) return false;
+  if (!holt__reads_log(party) || broker->takeovers->admission.read_count < HOLT_REPLAY_TURN_ENTRIES)
+    return false;
   return !is_in_group(party) || holt__is_only_member(broker);
 }
 
 void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, struct holt_reader in) {
   party->connection = holt_read_u64(&in);
-  party->acknowledged = holt_read_u64(&in);
-  party->offered = holt_read_u64(&in);
+  party->sender->acknowledged = holt_read_u64(&in);
+  party->sender->offered = holt_read_u64(&in);
   uint64_t now = holt_env_now_ms(broker->env), away_ms = holt_read_u64(&in), former = holt_read_u64(&in);
   if (in.failed) return;
   struct holt_buf positions = holt_read_bytes(&in, holt_reader_left(&in) / 16 * 16);
-  struct holt_takeover *takeover = party->takeover;
+  struct holt_takeover *takeover = party->sender->takeover;
   if (takeover == NULL) { /* else the same session goes on after a cut */
-    takeover = party->takeover = holt_alloc(sizeof *takeover);
+    takeover = party->sender->takeover = holt_alloc(sizeof *takeover);
     holt_list_init(&takeover->deferred);
   }
   takeover->absent_ms = now > away_ms ? now - away_ms : 0;
   takeover->former = former;
-  takeover->sent = holt_reader_left(&in) == 8 ? holt_read_u64(&in) : party->offered;
+  takeover->sent = holt_reader_left(&in) == 8 ? holt_read_u64(&in) : party->sender->offered;
   takeover->positions.len = 0;
   holt_write_bytes(&takeover->positions, positions.data, positions.len);
-  holt_list_remove(&party->queued);
+  holt_list_remove(&party->sender->queued);
   if (must_queue(broker, party))
-    holt_list_push(&broker->admission.queue, &party->queued);
+    holt_list_push(&broker->takeovers->admission.queue, &party->sender->queued);
   else
     admit(broker, party);
 }
 
 void holt__takeover_answered(struct holt_broker *broker, const struct holt_party *member,
                              struct holt_party *client) {
-  if (client->takeover == NULL) return;
-  holt_map_remove(&client->takeover->awaited, (uintptr_t)member);
+  if (client->sender->takeover == NULL) return;
+  holt_map_remove(&client->sender->takeover->awaited, (uintptr_t)member);
   end_if_answered(broker, client);
 }
 
@@ -393,8 +433,8 @@ static void on_surveyed(void *arg, int status) {
   (void)status;
   HOLT_LIST_EACH(&broker->peers, node, next)
     if (holt_link_joins_members(HOLT_CONTAINER(node, struct holt_party, node)->link))
-      broker->knows_groups = true;
-  if (!broker->knows_groups || !holt_graph_has_groups(broker->overlay->graph)) return;
+      broker->takeovers->knows_groups = true;
+  if (!broker->takeovers->knows_groups || !holt_graph_has_groups(broker->overlay->graph)) return;
   for (struct holt_origin *origin = NULL; (origin = holt_events_next_origin(broker->events, origin)) != NULL;)
     if (holt__intake_of(origin)->unchosen > 0)
       holt_events_note_gap(broker->events, origin->boot, holt_buf_text(origin->name),
@@ -402,10 +442,61 @@ static void on_surveyed(void *arg, int status) {
 }
 
 void holt__takeover_greet(struct holt_broker *broker, const struct holt_party *peer) {
-  struct holt_events_flush *survey = &broker->survey;
-  if (broker->knows_groups || !holt_link_joins_members(peer->link) || !holt_list_is_empty(&survey->node))
+  struct holt_events_flush *survey = &broker->takeovers->survey;
+  if (broker->takeovers->knows_groups || !holt_link_joins_members(peer->link) ||
+      !holt_list_is_empty(&survey->node))
     return;
   survey->cb = on_surveyed;
   survey->arg = broker;
   holt_events_round_trip(broker->events, survey);
+}
+
+/* --- Life -------------------------------------------------------------------------------------------- */
+
+void holt__takeover_add_party(struct holt_party *party) {
+  party->sender = holt_alloc(sizeof *party->sender);
+  party->sender->party = party;
+  holt_list_init(&party->sender->queued);
+}
+
+void holt__takeover_remove_party(struct holt_party *party) {
+  HOLT_ASSERT(party->sender->takeover == NULL);
+  free(party->sender);
+  party->sender = NULL;
+}
+
+void holt__takeover_client_up(struct holt_party *client) {
+  client->sender->moved = false;
+}
+
+void holt__takeover_client_moved(struct holt_party *client) {
+  client->sender->moved = true;
+}
+
+void holt__takeover_dequeue(struct holt_party *client) {
+  holt_list_remove(&client->sender->queued);
+}
+
+void holt__takeover_client_down(struct holt_party *client) {
+  struct holt_sender *sender = client->sender;
+  sender->acknowledged = 0;
+  sender->offered = 0;
+  sender->contested = 0;
+  sender->handed_by = 0;
+  holt__takeover_dequeue(client);
+}
+
+void holt__takeovers_init(struct holt_broker *broker) {
+  struct holt_takeovers *takeovers = holt_alloc(sizeof *takeovers);
+  holt_list_init(&takeovers->survey.node);
+  holt_list_init(&takeovers->admission.queue);
+  holt_timer_init(&takeovers->admission.timer, broker->env, admit_queued, broker);
+  broker->takeovers = takeovers;
+}
+
+void holt__takeovers_close(struct holt_broker *broker) {
+  holt_events_flush_cancel(&broker->takeovers->survey);
+  holt_timer_stop(&broker->takeovers->admission.timer);
+  free(broker->takeovers);
+  broker->takeovers = NULL;
 }

@@ -199,7 +199,6 @@ void holt__topics_drop(struct holt_broker *broker, struct holt_party *party, boo
     end_want(broker, want, is_lost ? lost_ms : ENDED_MS);
   }
   holt_map_free(&party->wants);
-  holt_list_remove(&party->queued);
   party->is_live = false;
 }
 
