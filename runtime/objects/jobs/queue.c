@@ -1,9 +1,10 @@
-/* queue.c - the descriptor of the kind queue, with push and pop. jobs_impl.h lists the files of jobs. */
+/* queue.c - the descriptor of the kind queue, with push and pop. jobs_impl.h lists the folders of jobs. */
 #include <string.h>
 
 #include "objects/collections/model.h"
 #include "objects/jobs/format/unique_key.h"
 #include "objects/jobs/index/tenant.h"
+#include "objects/jobs/jobs_impl.h"
 #include "objects/jobs/lifecycle/park.h"
 
 static void push(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {

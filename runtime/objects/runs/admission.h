@@ -2,7 +2,7 @@
 #ifndef HOLT_RUNS_ADMISSION_H
 #define HOLT_RUNS_ADMISSION_H
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/index/index.h"
 
 /* The scheduler of the queues whose jobs are runs. */
 extern const struct holt__scheduler holt__admission_scheduler;

@@ -2,7 +2,7 @@
 #ifndef HOLT_RUNS_OVERDRAFT_H
 #define HOLT_RUNS_OVERDRAFT_H
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/lifecycle/lifecycle.h"
 
 /* The size of a state with a quota up to which a large result of this job of a run is accepted. */
 uint64_t holt__overdraft_limit(struct holt_collections *c, const struct holt__job *job);

@@ -9,7 +9,7 @@
  * - The reminder itself is removed: that puts a new one, as long as any run is open. */
 #include "objects/runs/reminder.h"
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/operations/operations.h"
 #include "objects/runs/suspects.h"
 
 enum { DELAY_MS = 20000, NAME_BYTES = UINT8_MAX + sizeof ".replies" };

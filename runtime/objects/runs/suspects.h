@@ -5,7 +5,7 @@
 #ifndef HOLT_RUNS_SUSPECTS_H
 #define HOLT_RUNS_SUSPECTS_H
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/lifecycle/lifecycle.h"
 
 enum holt__suspicion {
   HOLT__SUSPECT_JOB,     /* A job or its dead letter has ended. */

@@ -1,5 +1,5 @@
 /* forms.c - see forms.h. enum holt_op lists the arguments of each operation. */
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/format/format.h"
 
 #define ABSENT UINT64_MAX /* The number of an option that is not stored, not named, or removed. */
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/utf8.h"
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/format/format.h"
 
 #define OPEN UINT64_MAX
 

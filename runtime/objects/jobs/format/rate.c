@@ -4,7 +4,7 @@
  * or takes several jobs loses nothing. The intervals are stretched by more than that head start: no second
  * has more jobs than the rate, rounded up, and 96 % of the rate can be sustained. Below one job a second, two
  * jobs are at least 1 / rate apart. A new rate holds from the next job on. */
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/format/format.h"
 
 enum { EARLY_US = (HOLT_RATE_SLACK_MS - 2) * 1000 }; /* time stamps are rounded to milliseconds */
 

@@ -26,7 +26,7 @@
  * sides[HOLT__IDS] maps an id to number, until_ms u64. */
 #include <string.h>
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/format/format.h"
 
 enum { HAS_TIMES = 0x80, IS_REQUEUED = 0x40, HAS_TENANT = 0x20, HAS_HISTORY = 0x10, HAS_REPLY = 0x08 };
 enum { STATE_BITS = 0x07 };

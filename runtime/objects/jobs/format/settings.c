@@ -1,8 +1,6 @@
 /* settings.c - reading the stored options of a queue, and the end of its pause. */
 #include "objects/jobs/format/settings.h"
 
-#include "objects/jobs/index/tenant.h"
-
 /* False: the queue lacks the page. */
 static bool read_page(const struct holt_object *queue, int page, struct holt_queue_options *out) {
   const struct holt_item *item = holt__settings_item(queue, HOLT__OPTIONS_KEY(page));

@@ -8,7 +8,7 @@
 #ifndef HOLT_JOBS_FORMAT_SETTINGS_H
 #define HOLT_JOBS_FORMAT_SETTINGS_H
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/format/format.h"
 
 enum { HOLT__STAMP_MAX = INT32_MAX };
 

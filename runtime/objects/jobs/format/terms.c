@@ -2,7 +2,7 @@
  * name of a dead letter queue, u8 + bytes. */
 #include "objects/jobs/format/terms.h"
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/format/format.h"
 
 bool holt_job_terms_read(struct holt_buf bytes, struct holt_job_terms *out) {
   if (bytes.len == 0) return false;

@@ -2,7 +2,7 @@
 #include "objects/jobs/format/unique_key.h"
 
 #include "base/siphash.h"
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/format/format.h"
 
 enum { NONCE_VERSION = 6, NAME_BYTES_MAX = 255, BY_ID = 'i', BY_NONCE = 'n' };
 

@@ -11,7 +11,7 @@
  * From version 6 on, BY_EXPIRY and `expiries` order the jobs that can expire, by that time of day. */
 #include <string.h>
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/index/index.h"
 
 static struct holt_tree *tree_of(struct holt_collections *c, uint8_t order) {
   if (order == HOLT__BY_EXPIRY) return &holt__queues(c)->expiries;

@@ -3,7 +3,7 @@
  * numbers[HOLT__ID_USE] has the flag HAS_UNNAMED. Its other bits are the lowest id of digits plus 1, or 0. */
 #include "objects/jobs/clash.h"
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/index/index.h"
 
 #define HAS_UNNAMED (UINT64_C(1) << 62)
 

@@ -4,7 +4,7 @@
  * begin at 0 with each machine, so after a start or a snapshot from the leader. Entries that a start replays
  * are not counted, or a monitor would count their jobs twice. */
 #include "base/mem.h"
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/index/index.h"
 
 const uint32_t holt_job_time_bounds_ms[HOLT_JOB_TIME_BOUNDS] = {5,     25,    100,   250,    1000,   2500,
                                                                 10000, 30000, 60000, 300000, 900000, 3600000};

@@ -1,5 +1,5 @@
 /* id.c - the ids that a queue knows, and finding a job by its id. */
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/index/index.h"
 
 /* Add the deadline of an id, or remove it. */
 static void arm_id(struct holt_collections *c, struct holt_object *queue, struct holt_buf id,

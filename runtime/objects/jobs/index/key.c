@@ -5,7 +5,7 @@
  *   key 0            -> the number of a job that has ended, but still holds the key (tombstone.c)
  *   key 0 number     -> nothing: a job
  *   key 0 position   -> the number of a job that has a position of its own */
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/index/index.h"
 
 enum { ENTRY_BYTES_MAX = HOLT_JOB_TEXT_MAX + 9 };
 

@@ -2,7 +2,7 @@
 #ifndef HOLT_JOBS_INDEX_LISTS_H
 #define HOLT_JOBS_INDEX_LISTS_H
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/index/index.h"
 
 enum { HOLT__LIST_KEY_MAX = 3 + HOLT_JOB_TENANT_MAX + UINT8_MAX + 8, HOLT__LIST_NUMBER_BYTES = 7 };
 

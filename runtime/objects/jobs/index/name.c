@@ -8,7 +8,7 @@
  * have seen as its `worker_id`, when it has to answer to another id. */
 #include <string.h>
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/index/index.h"
 
 static const char PREFIX[] = "holt.job.";
 

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "objects/collections/catalog.h"
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/index/index.h"
 
 enum { NUMBER_BYTES = 8, KEY_BYTES_MAX = 1 + UINT8_MAX + NUMBER_BYTES };
 

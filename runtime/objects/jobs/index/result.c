@@ -11,7 +11,7 @@
 
 #include "base/utf8.h"
 #include "objects/collections/estimate.h"
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/index/index.h"
 
 enum { SIDE = HOLT__MORE, RESULTS = HOLT__REF_RESULT, BY_NUMBER = 'n', BY_ID = 'i' };
 enum { PLACE_BYTES = 10, ID_KEY_BYTES_MAX = 2 + HOLT_JOB_TEXT_MAX };

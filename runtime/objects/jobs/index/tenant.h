@@ -2,12 +2,10 @@
 #ifndef HOLT_JOBS_INDEX_TENANT_H
 #define HOLT_JOBS_INDEX_TENANT_H
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/index/index.h"
 
 /* The first byte of a key in sides[HOLT__MORE], and of the deadline of that item. */
 enum { HOLT__FRONT_ROTATION = 'b', HOLT__TENANT_PAUSE = 'p', HOLT__TENANT = 't', HOLT__ROTATION = 'u' };
-/* Places in tallies: the ready jobs that the limits of their tenants hold back; the paused tenants. */
-enum { HOLT__HELD_BACK = HOLT_TALLIES - 4, HOLT__PAUSED_TENANTS };
 
 /* --- turn.c ---------------------------------------------------------------------------------------- */
 
@@ -61,5 +59,6 @@ uint64_t holt__tenant_growth(const struct holt_object *queue, struct holt_buf te
 bool holt__tenant_due(struct holt__run *run, struct holt_object *queue, struct holt_buf ref);
 void holt__tenant_restored(struct holt_collections *c, struct holt_object *queue,
                            const struct holt_item *item);
+holt__op_cb holt__op_pause_tenant;
 
 #endif /* HOLT_JOBS_INDEX_TENANT_H */

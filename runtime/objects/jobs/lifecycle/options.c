@@ -10,6 +10,7 @@
 #include "objects/jobs/format/declared.h"
 #include "objects/jobs/format/settings.h"
 #include "objects/jobs/index/tenant.h"
+#include "objects/jobs/lifecycle/lifecycle.h"
 
 enum { PAUSED_MS = 1000, BURST_US = 100000 };
 

@@ -5,7 +5,7 @@
 #ifndef HOLT_JOBS_LIFECYCLE_PARK_H
 #define HOLT_JOBS_LIFECYCLE_PARK_H
 
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/lifecycle/lifecycle.h"
 
 /* The key is kept by a tombstone (tombstone.c) with this fence, which no lease has. */
 enum { HOLT__PARKED_FENCE = 0 };
@@ -29,8 +29,5 @@ void holt__park_end_all(struct holt__run *run, const struct holt_object *letters
 /* tombstone.c */
 void holt__tombstone_store(struct holt__run *run, struct holt_object *queue,
                            const struct holt__tombstone *tombstone);
-/* letter.c. Move back the letter of the HOLT_OP_PICK before a reserve with this pace, if the limits let it
- * begin. Returns its ready item, borrowed; or NULL, and then the reserve has its answer. */
-struct holt_item *holt__letter_take_picked(struct holt__run *run, struct holt_object *queue, uint64_t pace);
 
 #endif /* HOLT_JOBS_LIFECYCLE_PARK_H */

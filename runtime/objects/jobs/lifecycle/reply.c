@@ -14,7 +14,7 @@
 #include "objects/jobs/reply.h"
 
 #include "base/utf8.h"
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/lifecycle/lifecycle.h"
 
 enum { FIXMAP = 0x80, FIXSTR = 0xa0, FIXSTR_MAX = 31, BIN8 = 0xc4, STR8 = 0xd9 }; /* BIN16, STR16 follow */
 enum { FIXINT_MAX = 127, UINT8 = 0xcc, LAST_ERROR_BYTES_MAX = 200 };              /* UINT16, UINT32 follow */

@@ -10,7 +10,7 @@
  * Ready jobs of one priority are in the order of their numbers. From version 4 on, a job that comes again
  * after a failed attempt or a delay is requeued: it goes behind all jobs that are there. Otherwise a few jobs
  * that keep failing would occupy every worker. A scheduler (policy.h) can give another order. */
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/lifecycle/lifecycle.h"
 
 static const struct move {
   uint8_t from, to; /* Sets of states. The job's key and times choose among several. */

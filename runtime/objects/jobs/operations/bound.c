@@ -3,7 +3,7 @@
  * Only pushes and puts count as growth, so retries, dead letters and replies always get in. So do imports.
  * All members must use the same rules: a change needs a new version of the cluster. */
 #include "base/rand.h"
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/operations/operations.h"
 
 enum { BOUND_VERSION = 8 };
 

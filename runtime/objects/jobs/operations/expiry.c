@@ -1,6 +1,7 @@
 /* expiry.c - what happens in a queue when a deadline expires, or a time of day comes. */
 #include "objects/collections/model.h"
 #include "objects/jobs/index/tenant.h"
+#include "objects/jobs/operations/operations.h"
 
 enum { PIECE = 1024 }; /* jobs that one entry ends or makes ready. All members must use the same number */
 

@@ -5,6 +5,7 @@
  * All members must use the same numbers and rules: a change needs a new version of the cluster. */
 #include "objects/collections/estimate.h"
 #include "objects/jobs/index/tenant.h"
+#include "objects/jobs/operations/operations.h"
 
 enum {
   JOB_KEY_BYTES = 16,

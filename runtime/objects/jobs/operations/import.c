@@ -5,6 +5,7 @@
 #include "objects/jobs/format/unique_key.h"
 #include "objects/jobs/index/tenant.h"
 #include "objects/jobs/lifecycle/park.h"
+#include "objects/jobs/operations/operations.h"
 
 /* Another job can have the number after a destroy or an import. */
 static bool is_free(const struct holt_object *queue, uint64_t number) {

@@ -5,6 +5,7 @@
  * had none: then its `worker_id` equals its `id`. */
 #include "objects/jobs/index/tenant.h"
 #include "objects/jobs/lifecycle/park.h"
+#include "objects/jobs/operations/operations.h"
 
 void holt_collections_on_dead(struct holt_collections *c, holt_dead_cb cb, void *arg) {
   holt__queues(c)->on_dead = cb;

@@ -3,6 +3,7 @@
  * Its cost depends on the jobs that run, not on the backlog. Options, pauses and tombstones outlast it. The
  * replies of the removed jobs follow in bounded steps: see collections/finalizer.c. */
 #include "objects/jobs/lifecycle/park.h"
+#include "objects/jobs/operations/operations.h"
 
 void holt__op_purge(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   holt__policy_purged(run->c, queue, holt_buf_text(queue->name));

@@ -1,6 +1,6 @@
 /* steer.c - the operations of operators: pause, cancel and promote. */
 #include "objects/jobs/index/origins.h"
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/operations/operations.h"
 
 void holt__op_pause(struct holt__run *run, struct holt_object *queue, const struct holt__op *op) {
   holt__queue_pause(run, queue, op->numbers[0] != 0, 0);

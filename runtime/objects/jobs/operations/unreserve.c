@@ -2,7 +2,7 @@
  *
  * A member applies nothing while its Lua computes. It does see in the log which entry holds its reserve, and
  * when: that gives the revision of the job's record, and the end of the lease. */
-#include "objects/jobs/jobs_impl.h"
+#include "objects/jobs/operations/operations.h"
 
 /* Load the job that the entry `revision` has leased until `due_ms`. False: none, and nothing to close. */
 static bool find(const struct holt_object *queue, uint64_t revision, uint64_t due_ms, struct holt__job *job) {

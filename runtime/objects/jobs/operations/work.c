@@ -3,6 +3,7 @@
 
 #include "objects/jobs/index/tenant.h"
 #include "objects/jobs/lifecycle/park.h"
+#include "objects/jobs/operations/operations.h"
 
 enum { DETAILS_BYTES = 16 };
 enum { ANSWER_HEAD_BYTES = 21, LEASED_BYTES_MAX = 768 << 10 }; /* the log keeps an answer of up to 1 MiB */
