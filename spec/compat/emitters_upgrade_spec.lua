@@ -63,7 +63,7 @@ describe("emitters of two releases", function()
     sender:eval([[
       local receivers = require("holt.emitter.subscriptions").receivers(news, "count")
       local send_queue = receivers[1].send_queue or receivers[2].send_queue
-      send_queue.takes_batches = true -- So it is after a reply of this release.
+      send_queue.takes_batches = "yes" -- So it is after a reply of this release.
       for number = 1, 50 do assert(news:notify("count", "sender", number)) end]])
     member:wait_for("last.sender == 50")
     assert.same({ true, 0 }, { member:eval("is_ordered"), sender:eval("news:stats().dropped") })

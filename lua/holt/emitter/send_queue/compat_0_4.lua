@@ -15,13 +15,21 @@ local ENDS_BACKLOG = { closed = true, denied = true, stalled = true } -- These e
 
 ---@alias holt.CompatSend fun(queue: holt.SendQueue, receiver: holt.Receiver, request: holt.EmitterRequest, timeout: number)
 
+-- The probe gives no result. An earlier reply may have given one, which still holds.
+---@param queue holt.SendQueue
+local function assume_no_batches(queue)
+  if queue.takes_batches == "unknown" then
+    queue.takes_batches = "no"
+  end
+end
+
 -- Make a call that the pool has counted, in the form that the node is known to take.
 ---@type holt.CompatSend
 local function dispatch(queue, receiver, request, timeout)
-  if queue.takes_batches == nil and request.count > 0 then
+  if queue.takes_batches == "unknown" and request.count > 0 then
     queue.probe = request
     queue.backlog = queue.backlog or wait_queue.new()
-  elseif not queue.takes_batches and request.count > 1 then
+  elseif queue.takes_batches ~= "yes" and request.count > 1 then
     M.split(queue, receiver, request, timeout)
     return queue:release(request)
   end
@@ -31,7 +39,7 @@ end
 ---Send each event of a batch by itself.
 ---@type holt.CompatSend
 function M.split(queue, receiver, request, timeout)
-  queue.takes_batches = false
+  queue.takes_batches = "no"
   for _, single in ipairs(requests.singles_of(request)) do
     queue.pool:charge({ receiver }, single)
     dispatch(queue, receiver, single, timeout)
@@ -56,7 +64,7 @@ function M.end_probe(queue, err)
   local backlog = queue.backlog --[[@as holt.WaitQueue]]
   queue.probe = false
   if err and err.code == "remote_error" then
-    queue.takes_batches = queue.takes_batches or false
+    assume_no_batches(queue)
   end
   while backlog.first and not queue.probe do
     local entry = backlog.first ---@cast entry -nil
@@ -81,7 +89,7 @@ end
 ---@param queue holt.SendQueue
 function M.skip_probe(queue)
   if queue.probe then
-    queue.takes_batches = queue.takes_batches or false
+    assume_no_batches(queue)
     M.end_probe(queue)
   end
 end

@@ -34,7 +34,6 @@ local Pool = {}
 Pool.__index = Pool
 
 ---@class holt.SendQueue
----@field takes_batches? boolean|integer It is truthy if the node accepts batches, and nil until that is known.
 ---@field absent_at? integer The value of `replies` when the node last missed a roll call.
 ---@field lagged_at? integer The value of `replies` when a sender last gave up keeping pace with the node.
 ---@field silent_at? integer The value of `replies` when a client's writes last gave up waiting for the node.
@@ -90,6 +89,7 @@ function M.of(node, id)
     last_post = 0, -- This is the number of the latest answered call of `notify`.
     last_arrival = 0, -- This is the receiver's sequence number in the reply to that call. It detects reordering.
     batch = false, ---@type holt.Batch|false It has not been sent yet.
+    takes_batches = "unknown", ---@type "unknown"|"yes"|"no" Each reply shows whether the node accepts batches.
     probe = false, ---@type holt.EmitterRequest|false See compat_0_4.lua.
     backlog = false, ---@type holt.WaitQueue|false Its entries are like `waiters`, but they have room and wait for the probe.
   }
@@ -250,7 +250,7 @@ function Pool:charge(receivers, request)
     end
     queue.bytes = bytes + cost
     queue.events_sent = queue.events_sent + count
-    if queue.takes_batches and not queue.backlog then
+    if queue.takes_batches == "yes" and not queue.backlog then
       subjects[i] = queue.subject
     else
       subjects[i] = false
@@ -271,7 +271,7 @@ local function end_call(self, pool, size, heard, arrival)
   pool.bytes = pool.bytes - CALL_COST
   if heard ~= nil then
     self.replies = self.replies + 1
-    self.takes_batches = arrival or false
+    self.takes_batches = arrival and "yes" or "no"
     self.progress_at = now()
     self.silent_since = pool.waiting == 0 and pool.waited or pool:clock()
     self.bytes_max = BYTES_MAX
