@@ -33,10 +33,12 @@ M.ROLL_REQUEST = { "", "", "", true } -- Any node answers a `publish` for an emi
 local Pool = {}
 Pool.__index = Pool
 
+---@alias holt.SendMark
+---| "absent" # The node has missed a roll call.
+---| "lagging" # A sender has given up keeping pace with the node.
+---| "silent" # A client's writes have given up waiting for the node.
+
 ---@class holt.SendQueue
----@field absent_at? integer The value of `replies` when the node last missed a roll call.
----@field lagged_at? integer The value of `replies` when a sender last gave up keeping pace with the node.
----@field silent_at? integer The value of `replies` when a client's writes last gave up waiting for the node.
 local Queue = { skip_probe = compat.skip_probe }
 Queue.__index = Queue
 
@@ -80,6 +82,7 @@ function M.of(node, id)
     waiters = wait_queue.new(), -- Each waits for room, and has a `receiver`, a `request` and a `deadline`.
     has_turn = false, -- The queue is in the pool's `turns`.
     replies = 0,
+    marks = {}, ---@type table<holt.SendMark, integer> The value of `replies` when each mark was last set.
     silent_since = 0.0, -- The pool's clock had this value at the last reply, or when a reply became due.
     failed_at = 0.0, -- A call last failed at this time while the node was left out.
     events_sent = 0, -- Only events of `notify` count.
@@ -99,6 +102,18 @@ end
 
 function Queue:reply_count()
   return self.replies
+end
+
+---Set a mark that the node's next reply removes. The reply only raises a count, so marks cost it nothing.
+---@param mark holt.SendMark
+function Queue:mark_until_reply(mark)
+  self.marks[mark] = self.replies
+end
+
+---@param mark holt.SendMark
+---@return boolean
+function Queue:is_marked(mark)
+  return self.marks[mark] == self.replies
 end
 
 function Queue:awaits_reply()

@@ -39,13 +39,13 @@ function M.await_replies(receivers)
     began = began or core.now()
     for i = last, 1, -1 do
       local queue = receivers[i].send_queue ---@cast queue -nil
-      if is_behind(queue) and queue.silent_at ~= queue.replies then
+      if is_behind(queue) and not queue:is_marked("silent") then
         local deadline = math.max(began, queue.progress_at) + SILENT
         if deadline - core.now() >= TICK then
           last = i
           return queue, deadline
         end
-        queue.silent_at = queue.replies
+        queue:mark_until_reply("silent")
       end
     end
   end)
@@ -73,7 +73,8 @@ function M.pace(emitter, receivers, size)
   if pool.unpaced_bytes < STEP_BYTES or not core.can_wait() then
     return
   elseif safe_defaults.is_on("notify_keeps_pace", emitter.node) then
-    local lagging = lists.filter(lists.pluck(receivers.others, "send_queue"), function(queue) return queue.lagged_at ~= queue.replies end)
+    local queues = lists.pluck(receivers.others, "send_queue")
+    local lagging = lists.filter(queues, function(queue) return not queue:is_marked("lagging") end)
     local deadline = core.now() + emitter.timeout
     local silent_polls = 0
     local replies, emptiest
@@ -82,7 +83,7 @@ function M.pace(emitter, receivers, size)
       silent_polls = survey(lagging) == replies and silent_polls + 1 or 0
       if silent_polls >= POLLS or core.now() >= deadline then
         for _, queue in ipairs(lagging) do
-          queue.lagged_at = queue.replies
+          queue:mark_until_reply("lagging")
         end
         return
       end

@@ -30,7 +30,7 @@ local function leave_out_absent(pool)
   if pool.bytes < pool.bytes_max or pool:clock() < pool.next_scan_at then
     return
   end
-  for _, queue in ipairs(pool:select(function(queue) return queue.absent_at == queue.replies and is_silent(queue) end)) do
+  for _, queue in ipairs(pool:select(function(queue) return queue:is_marked("absent") and is_silent(queue) end)) do
     queue.bytes_max = 0
     queue.failed_at = core.now()
     core.node_stall_calls(pool.node, queue.subject)
@@ -75,7 +75,7 @@ local function call_roll(pool, waiter, deadline)
     queues = absent
   end
   for _, queue in ipairs(queues) do
-    queue.absent_at = queue.replies
+    queue:mark_until_reply("absent")
   end
   pool.next_scan_at = 0
   leave_out_absent(pool)
