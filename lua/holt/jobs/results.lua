@@ -20,7 +20,7 @@ local M = {}
 
 local ANSWER_BYTES = 1 << 20 -- of the results in one answer; the result that passes it is the last
 local ALIAS = "^holt%.job%." -- Such an id can change while its job waits.
-local EXPIRED = "it expired before it could begin" -- runtime/objects/jobs/lifecycle/end.c stores this error only for a job that has expired.
+local EXPIRED = "it expired before it could begin" -- objects/jobs/lifecycle/end.c stores this error only for a job that has expired.
 local IDS_MAX = 1000
 local RULES = { wait = { "seconds" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local MAY_BE_LOST = "%s: queue '%s' has no result of job '%s', but that job may have ended: far above the cluster's quota no result is "
@@ -154,7 +154,7 @@ local function look(node, name, ids, given_ids)
       pending = pending + 1
     elseif found.state == "unknown" then
       has_unknown = true
-    elseif found.error == EXPIRED and found.bytes then -- The value is a mark of runtime/objects/jobs/lifecycle/end.c, and no result for a client.
+    elseif found.error == EXPIRED and found.bytes then -- The value is a mark of objects/jobs/lifecycle/end.c, and no result for a client.
       found.has_never_begun, found.bytes = true, nil
     else
       bytes = bytes + #(found.bytes or "") + #(found.error or "")

@@ -1,4 +1,4 @@
-/* uplink.c - the events and calls of a client. server/broker/broker_impl.h and server/relay.c have the other end.
+/* uplink.c - the events and calls of a client. server/broker/ and server/relay.c have the other end.
  *
  * - Each connection begins with RESET, a WANT for each subscription, and RESUME.
  * - The member gets every event and call of the client, which knows nothing of other nodes. A member may die

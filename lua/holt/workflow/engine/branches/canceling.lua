@@ -49,7 +49,8 @@ local function remove_job(run, link)
   return was_there
 end
 
----Whether a job was removed while it ran, and the run has yet to hear that its worker has stopped. See runtime/objects/jobs/lifecycle/reply.c.
+---Whether a job was removed while it ran, and the run has yet to hear that its worker has stopped.
+---See runtime/objects/jobs/lifecycle/reply.c.
 ---@param run holt.workflow.LeasedRun
 ---@param link { kind?: string, id?: string }
 ---@return boolean
