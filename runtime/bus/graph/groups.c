@@ -126,14 +126,13 @@ static struct holt_buf choose(struct election election, uint8_t *room) {
   /* Flags take the room of one choice. The members of a group without a choice elect for themselves. */
   election.cap = event->flags != 0 ? HOLT_WIRE_CHOICES_MAX - 1 : HOLT_WIRE_CHOICES_MAX;
   HOLT_ASSERT(event->choices.len <= (size_t)HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES);
-  for (size_t at = 0; at < event->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
-    best[election.count++] = (struct candidate){.group = holt_get_u64(event->choices.data + at),
-                                                .member = holt_get_u64(event->choices.data + at + 8),
+  for (size_t i = 0; i < holt_wire_choice_count(event->choices); i++)
+    best[election.count++] = (struct candidate){.group = holt_wire_choice_at(event->choices, i).group,
+                                                .member = holt_wire_choice_at(event->choices, i).member,
                                                 .rank = RANK_CHOSEN};
   elect(&election);
   for (size_t i = 0; i < election.count; i++) {
-    holt_put_u64(room + i * HOLT_WIRE_CHOICE_BYTES, best[i].group);
-    holt_put_u64(room + i * HOLT_WIRE_CHOICE_BYTES + 8, best[i].member);
+    holt_wire_choice_put(room, i, (struct holt_wire_choice){best[i].group, best[i].member});
   }
   return holt_buf(room, election.count * HOLT_WIRE_CHOICE_BYTES);
 }
@@ -155,9 +154,9 @@ struct holt_buf holt_graph_choose_among(struct holt_graph *graph, const struct h
 bool holt_graph_is_chosen(struct holt_graph *graph, const struct holt_wire_event *event,
                           const struct holt_offer *own) {
   HOLT_ASSERT(own->vertex == graph->self);
-  for (size_t at = 0; at < event->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
-    if (holt_get_u64(event->choices.data + at) == own->group)
-      return holt_get_u64(event->choices.data + at + 8) == own->member;
+  for (size_t i = 0; i < holt_wire_choice_count(event->choices); i++)
+    if (holt_wire_choice_at(event->choices, i).group == own->group)
+      return holt_wire_choice_at(event->choices, i).member == own->member;
   if (graph->is_client) return false; /* its member chooses */
   struct candidate best;
   struct election election = {.graph = graph, .event = event, .voter = own, .best = &best, .cap = 1};
@@ -194,9 +193,9 @@ struct passage {
 };
 
 static bool is_named(const struct holt_wire_event *event, const struct holt_offer *membership) {
-  for (size_t at = 0; at < event->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
-    if (holt_get_u64(event->choices.data + at) == membership->group)
-      return holt_get_u64(event->choices.data + at + 8) == membership->member;
+  for (size_t i = 0; i < holt_wire_choice_count(event->choices); i++)
+    if (holt_wire_choice_at(event->choices, i).group == membership->group)
+      return holt_wire_choice_at(event->choices, i).member == membership->member;
   return false;
 }
 

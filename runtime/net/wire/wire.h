@@ -194,8 +194,34 @@ struct holt_wire_event {
 };
 #define HOLT_WIRE_CHOICE_BYTES 16
 #define HOLT_WIRE_CHOICES_MAX  64
-#define HOLT_WIRE_EVENT_HOPS                                                                                 \
-  16 /* where the hop count lies in the body: a node on the way adds one in place */
+
+/* One of the `choices` of an event. */
+struct holt_wire_choice {
+  uint64_t group, member;
+};
+
+static inline size_t holt_wire_choice_count(struct holt_buf choices) {
+  return choices.len / HOLT_WIRE_CHOICE_BYTES;
+}
+
+static inline struct holt_wire_choice holt_wire_choice_at(struct holt_buf choices, size_t index) {
+  const uint8_t *at = choices.data + index * HOLT_WIRE_CHOICE_BYTES;
+  return (struct holt_wire_choice){.group = holt_get_u64(at), .member = holt_get_u64(at + 8)};
+}
+
+static inline void holt_wire_choice_put(uint8_t *choices, size_t index, struct holt_wire_choice choice) {
+  uint8_t *at = choices + index * HOLT_WIRE_CHOICE_BYTES;
+  holt_put_u64(at, choice.group);
+  holt_put_u64(at + 8, choice.member);
+}
+
+#define HOLT_WIRE_EVENT_HOPS 16 /* where the hop count lies in the body */
+
+/* A node on the way changes the body of a valid event in place. */
+static inline void holt_wire_event_add_hop(uint8_t *body) {
+  body[HOLT_WIRE_EVENT_HOPS]++;
+}
+
 size_t holt_wire_event_size(const struct holt_wire_event *event);
 void holt_wire_event_write(uint8_t *out, const struct holt_wire_event *event);
 int holt_wire_event_read(struct holt_buf body, struct holt_wire_event *out, struct holt_err *err);

@@ -52,7 +52,7 @@ struct holt_delivery *holt__delivery_new(struct holt_events *events, struct holt
   struct holt_msg *msg = e->msg;
   uint64_t now = holt_env_now_ms(events->env);
   memcpy(msg->data, body.data, body.len);
-  msg->data[HOLT_WIRE_EVENT_HOPS]++;
+  holt_wire_event_add_hop(msg->data);
   msg->tag[0] = wire->boot;
   msg->tag[1] = wire->sequence;
   msg->born_ms = now > message->age_ms ? now - message->age_ms : 0;

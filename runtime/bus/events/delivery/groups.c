@@ -72,8 +72,8 @@ static bool has_members(struct holt_events *events, struct holt_wire_event wire,
   uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
   wire.choices.len = 0;
   struct holt_buf choices = holt_graph_choose(events->graph, &wire, false, room);
-  for (size_t at = 0; at < choices.len; at += HOLT_WIRE_CHOICE_BYTES)
-    if (holt_get_u64(choices.data + at) == group) return true;
+  for (size_t i = 0; i < holt_wire_choice_count(choices); i++)
+    if (holt_wire_choice_at(choices, i).group == group) return true;
   return false;
 }
 
@@ -83,9 +83,9 @@ bool holt__has_left_group(const struct holt_events *events) {
 
 void holt__report_unclaimed(struct holt_events *events, const struct holt_wire_event *wire,
                             const struct holt_match *match) {
-  for (size_t at = 0; at < wire->choices.len; at += HOLT_WIRE_CHOICE_BYTES) {
-    uint64_t group = holt_get_u64(wire->choices.data + at);
-    if (holt_get_u64(wire->choices.data + at + 8) != holt_graph_id(events->overlay->name)) continue;
+  for (size_t i = 0; i < holt_wire_choice_count(wire->choices); i++) {
+    uint64_t group = holt_wire_choice_at(wire->choices, i).group;
+    if (holt_wire_choice_at(wire->choices, i).member != holt_graph_id(events->overlay->name)) continue;
     if (taker_of(match, group, 0) != NULL || !has_members(events, *wire, group)) continue;
     holt_events_note_gap(events, wire->boot, wire->origin, 1);
     return;

@@ -99,8 +99,10 @@ void holt__unwanted_free(struct holt_repairs *repairs) {
 /* --- Searching --------------------------------------------------------------------------------------- */
 
 static bool overlaps(struct holt_buf spans, struct holt_span span) {
-  for (size_t at = 0; at < spans.len; at += HOLT_SPAN_BYTES)
-    if (span.from <= holt_get_u64(spans.data + at + 8)) return span.to >= holt_get_u64(spans.data + at);
+  for (size_t i = 0; i < holt__span_count(spans); i++) {
+    struct holt_span requested = holt__span_at(spans, i);
+    if (span.from <= requested.to) return span.to >= requested.from;
+  }
   return false;
 }
 
@@ -203,7 +205,7 @@ static uint64_t write_items(const struct search *search, struct holt_writer *out
     last_at = out->len;
     holt__item_write(out, &item);
   }
-  return holt_get_u64(request->spans.data + request->spans.len - 8);
+  return holt__span_at(request->spans, holt__span_count(request->spans) - 1).to;
 }
 
 void holt__request_serve(struct holt_events *events, const struct holt_repair_request *request) {

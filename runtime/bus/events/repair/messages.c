@@ -126,7 +126,7 @@ static struct holt_events_link *link_to(struct holt_events *events, uint64_t boo
 static void write_event(struct holt_writer *out, const struct holt_repair_item *item, bool is_relayed) {
   size_t event_at = out->len + sizeof(uint32_t);
   holt__item_write(out, item);
-  if (is_relayed) out->data[event_at + HOLT_WIRE_EVENT_HOPS]++;
+  if (is_relayed) holt_wire_event_add_hop(out->data + event_at);
 }
 
 void holt__answer_send(struct holt_events *events, const struct holt_events_link *from,

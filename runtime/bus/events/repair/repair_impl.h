@@ -96,6 +96,15 @@ struct holt_repair_item {
 
 enum { HOLT_SPAN_BYTES = 16, HOLT_PATH_BYTES_MAX = 64 * 8 };
 
+static inline size_t holt__span_count(struct holt_buf spans) {
+  return spans.len / HOLT_SPAN_BYTES;
+}
+
+static inline struct holt_span holt__span_at(struct holt_buf spans, size_t index) {
+  const uint8_t *at = spans.data + index * HOLT_SPAN_BYTES;
+  return (struct holt_span){.from = holt_get_u64(at), .to = holt_get_u64(at + 8)};
+}
+
 /* These two return false for a malformed message. The path of the request gains `from`, and lies in `room`.
  */
 bool holt__request_read(const struct holt_events_link *from, struct holt_reader in,

@@ -60,8 +60,8 @@ static bool is_missing(struct holt_events *events, uint64_t member, struct holt_
 }
 
 static bool is_orphan(struct holt_events *events, const struct holt_wire_event *wire, bool is_owed) {
-  for (size_t at = 0; at < wire->choices.len; at += HOLT_WIRE_CHOICE_BYTES) {
-    uint64_t member = holt_get_u64(wire->choices.data + at + 8);
+  for (size_t i = 0; i < holt_wire_choice_count(wire->choices); i++) {
+    uint64_t member = holt_wire_choice_at(wire->choices, i).member;
     if (is_owed && member == own_pool_id(events)) return true;
     if (is_missing(events, member, wire->subject)) return true;
   }
@@ -213,16 +213,16 @@ bool holt_events_assign(struct holt_events *events, uint64_t position, uint64_t 
   struct handing handing = {.log = &events->send->restart.log, .position = position};
   uint8_t room[CHOICES_BYTES];
   struct holt_wire_event wire = with_past_choices(events, &handing, room);
-  size_t at = 0;
-  while (at < wire.choices.len && holt_get_u64(room + at) != group) at += HOLT_WIRE_CHOICE_BYTES;
-  if (at == wire.choices.len) {
-    if (at + HOLT_WIRE_CHOICE_BYTES >= CHOICES_BYTES) return false; /* Flags may need the last place. */
+  size_t count = holt_wire_choice_count(wire.choices);
+  size_t index = 0;
+  while (index < count && holt_wire_choice_at(wire.choices, index).group != group) index++;
+  if (index == count) {
+    if (count + 1 >= HOLT_WIRE_CHOICES_MAX) return false; /* Flags may need the last place. */
     wire.choices.len += HOLT_WIRE_CHOICE_BYTES;
-  } else if (holt_get_u64(room + at + 8) != own_pool_id(events)) {
+  } else if (holt_wire_choice_at(wire.choices, index).member != own_pool_id(events)) {
     return false;
   }
-  holt_put_u64(room + at, group);
-  holt_put_u64(room + at + 8, client_id);
+  holt_wire_choice_put(room, index, (struct holt_wire_choice){group, client_id});
   return rewrite(&events->send->restart.log, position, &wire);
 }
 

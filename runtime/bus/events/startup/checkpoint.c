@@ -21,10 +21,29 @@
 
 enum { ENTRY_BYTES = 24, SAVED_ENTRY_BYTES = 16, ENTRIES_MAX = 4096 };
 
+/* An entry: the boot of an origin, its last number that has come with all before it, and the last of these
+ * that the handlers are done with. */
+struct entry {
+  uint64_t boot, arrived, handled;
+};
+
+static struct entry entry_at(const uint8_t *at) {
+  return (struct entry){holt_get_u64(at), holt_get_u64(at + 8), holt_get_u64(at + 16)};
+}
+
+static void put_entry(uint8_t *at, struct entry entry) {
+  holt_put_u64(at, entry.boot);
+  holt_put_u64(at + 8, entry.arrived);
+  holt_put_u64(at + 16, entry.handled);
+}
+
 static void note_unhandled(void *entries, const struct holt_edge *from, const struct holt_msg *msg) {
-  uint8_t *entry = holt_map_get(entries, msg->tag[0]);
+  uint8_t *at = holt_map_get(entries, msg->tag[0]);
   (void)from;
-  if (entry != NULL && msg->tag[1] <= holt_get_u64(entry + 16)) holt_put_u64(entry + 16, msg->tag[1] - 1);
+  if (at == NULL) return;
+  struct entry entry = entry_at(at);
+  if (msg->tag[1] <= entry.handled) entry.handled = msg->tag[1] - 1;
+  put_entry(at, entry);
 }
 
 static void write_count(struct holt_writer *body, uint64_t pattern, uint64_t count) {
@@ -61,8 +80,6 @@ static bool leaves_blind(const struct holt_events *events) {
   return holt__start_is_blind(events) && (events->startup->former.was_blind || has_synced_neighbour(events));
 }
 
-/* An entry: the boot of an origin, its last number that has come with all before it, and the last of these
- * that the handlers are done with. */
 static void write_entries(struct holt_events *events, struct holt_writer *body) {
   struct holt_map entries = {0};
   size_t count = holt_min(holt__origins_count(events->origins), ENTRIES_MAX);
@@ -72,9 +89,9 @@ static void write_entries(struct holt_events *events, struct holt_writer *body) 
   for (const struct holt_origin *origin = NULL; count-- > 0; entry += ENTRY_BYTES) {
     origin = holt_events_next_origin(events, origin);
     uint64_t arrived = holt__origin_settled(origin);
-    holt_put_u64(entry, origin->boot);
-    holt_put_u64(entry + 8, arrived > origin->arrived_before ? arrived : origin->arrived_before);
-    holt_put_u64(entry + 16, arrived > origin->handled_before ? arrived : origin->handled_before);
+    put_entry(entry, (struct entry){.boot = origin->boot,
+                                    .arrived = holt_max(arrived, origin->arrived_before),
+                                    .handled = holt_max(arrived, origin->handled_before)});
     holt_map_set(&entries, origin->boot, entry);
   }
   holt_events_unhandled(events, note_unhandled, &entries);
@@ -243,7 +260,7 @@ static void continue_origins(struct holt_events_link *from, struct holt_buf entr
   struct holt_reader in = holt_reader(entries);
   holt__checkpoint_hear(from, HOLT_GOSSIP_CHECKPOINT, &in);
   for (size_t at = 0; at + ENTRY_BYTES <= entries.len; at += ENTRY_BYTES) {
-    struct holt_origin *origin = holt_events_find_origin(from->events, holt_get_u64(entries.data + at));
+    struct holt_origin *origin = holt_events_find_origin(from->events, entry_at(entries.data + at).boot);
     if (origin != NULL) holt__origin_continue(origin);
   }
   for (struct holt_reader floor = holt_reader(floors); holt_reader_left(&floor) >= FLOOR_BYTES;) {
@@ -277,8 +294,8 @@ void holt__checkpoint_continue(struct holt_events_link *from, struct holt_buf ch
 bool holt__checkpoint_rules_out(const struct holt_events *events, struct holt_buf checkpoint, uint64_t id,
                                 const struct holt_wire_event *wire) {
   if (wire->choices.len == 0) return false;
-  for (size_t at = 0; at < wire->choices.len; at += HOLT_WIRE_CHOICE_BYTES)
-    if (holt_get_u64(wire->choices.data + at + 8) == id) return false;
+  for (size_t i = 0; i < holt_wire_choice_count(wire->choices); i++)
+    if (holt_wire_choice_at(wire->choices, i).member == id) return false;
   struct holt_reader in = holt_reader(checkpoint);
   struct holt_interest ungrouped = {.keys = holt_set_read(&in, 8, UINT16_MAX)};
   bool is_wanted = in.failed || holt_graph_covers(events->graph, &ungrouped, wire->subject);

@@ -81,10 +81,10 @@ static size_t cost_of(const struct holt_delivery *e) {
 /* Whether the origin has chosen this node in a group other than those of `served`. */
 static bool awaits_group(const struct holt_events *events, const struct holt_wire_event *wire,
                          const struct holt_set *served) {
-  for (size_t at = 0; at < wire->choices.len; at += HOLT_WIRE_CHOICE_BYTES) {
-    const uint8_t *choice = wire->choices.data + at;
-    bool is_chosen = holt_get_u64(choice + 8) == holt_graph_id(events->overlay->name);
-    if (is_chosen && holt_set_find(served, holt_get_u64(choice)) < 0) return true;
+  for (size_t i = 0; i < holt_wire_choice_count(wire->choices); i++) {
+    struct holt_wire_choice choice = holt_wire_choice_at(wire->choices, i);
+    bool is_chosen = choice.member == holt_graph_id(events->overlay->name);
+    if (is_chosen && holt_set_find(served, choice.group) < 0) return true;
   }
   return false;
 }

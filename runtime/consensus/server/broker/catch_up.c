@@ -47,8 +47,8 @@ static struct holt_buf assign(const struct coverage *coverage, uint64_t position
   for (size_t i = 0; i < coverage->group_count; i++) {
     uint64_t client_id = holt_graph_id(holt_link_name(catch_up->party->link));
     if (!holt_events_assign(catch_up->broker->events, position, coverage->groups[i], client_id)) continue;
-    holt_put_u64(room + len, coverage->groups[i]);
-    holt_put_u64(room + len + 8, client_id);
+    holt_wire_choice_put(room, len / HOLT_WIRE_CHOICE_BYTES,
+                         (struct holt_wire_choice){coverage->groups[i], client_id});
     len += HOLT_WIRE_CHOICE_BYTES;
   }
   return holt_buf(room, len);

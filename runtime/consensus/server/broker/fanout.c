@@ -184,8 +184,9 @@ static struct holt_msg *copy_for(struct holt_broker *broker, const struct holt_p
       warn_of_surplus_groups(broker, party);
       break;
     }
-    holt_put_u64(choices + len, want->topic->pool->group);
-    holt_put_u64(choices + len + 8, holt_graph_id(holt_link_name(party->link)));
+    holt_wire_choice_put(
+        choices, len / HOLT_WIRE_CHOICE_BYTES,
+        (struct holt_wire_choice){want->topic->pool->group, holt_graph_id(holt_link_name(party->link))});
     len += HOLT_WIRE_CHOICE_BYTES;
     want->turn = ++fanout->turns;
     holt_list_remove(&want->node);
@@ -201,8 +202,7 @@ static void send_to_heir(struct holt_broker *broker, const struct holt_topic *to
                          struct holt_wire_event wire, uint64_t born_ms) {
   const struct holt_heir *heir = heir_for(topic, wire.boot);
   uint8_t choice[HOLT_WIRE_CHOICE_BYTES];
-  holt_put_u64(choice, topic->pool->group);
-  holt_put_u64(choice + 8, heir->id);
+  holt_wire_choice_put(choice, 0, (struct holt_wire_choice){topic->pool->group, heir->id});
   wire.choices = holt_buf(choice, sizeof choice);
   struct holt_msg *msg = holt_event_msg(&wire, born_ms);
   if (msg != NULL) holt__handover_send(broker, heir->boot, msg, heir->member != 0);
@@ -212,9 +212,9 @@ static void send_to_heir(struct holt_broker *broker, const struct holt_topic *to
 /* Whether a choice names a pool that has only the origin, or has ended, perhaps with an earlier start. */
 static bool is_stranded(struct holt_broker *broker, const struct holt_wire_event *wire) {
   struct holt_fanout *fanout = broker->fanout;
-  for (size_t at = 0; at < wire->choices.len && !fanout->is_inherited; at += HOLT_WIRE_CHOICE_BYTES)
-    if (holt_get_u64(wire->choices.data + at + 8) == holt_graph_id(broker->overlay->name) + 1 &&
-        pick_of(fanout, holt_get_u64(wire->choices.data + at)) == NULL)
+  for (size_t i = 0; i < holt_wire_choice_count(wire->choices) && !fanout->is_inherited; i++)
+    if (holt_wire_choice_at(wire->choices, i).member == holt_graph_id(broker->overlay->name) + 1 &&
+        pick_of(fanout, holt_wire_choice_at(wire->choices, i).group) == NULL)
       return true;
   return false;
 }
