@@ -5,7 +5,7 @@
  *
  * - when the link drops the event, or this node closes;
  * - for the pool of a neighbour that has died, after MOVE_MS: its clients are at other members by then. They
- *   report the events that the dead member has acknowledged (server/takeover.c).
+ *   report the events that the dead member has acknowledged (server/broker/takeover.c).
  *
  * A neighbour that has said goodbye has handled its share of the events from before. */
 #include "bus/events/events_impl.h"

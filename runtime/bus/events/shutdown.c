@@ -1,8 +1,8 @@
 /* shutdown.c - events of other nodes that a closing node has taken, and cannot pass on.
  *
  * - A client gets its events back, from the first one that a handler or a connected neighbour has not had. It
- *   keeps them for its next member (server/takeover.c). Clients leave early, so they learn of the events for
- *   absent neighbours at that moment too.
+ *   keeps them for its next member (server/broker/takeover.c). Clients leave early, so they learn of the
+ *   events for absent neighbours at that moment too.
  * - Any other event that is left in the buffer of a link is *stranded*, if a node behind that link listens to
  *   it, and no node nearer to its origin has a link to that neighbour too.
  * - A GAP takes the number of stranded events to their origin, which reports them as dropped.

@@ -18,7 +18,7 @@ enum holt_gossip_kind {
   HOLT_GOSSIP_FLUSHED,
   HOLT_GOSSIP_CONFIRM, /* events/tree/tree.h */
   HOLT_GOSSIP_CUT,
-  HOLT_GOSSIP_RESET, /* server/broker_impl.h */
+  HOLT_GOSSIP_RESET, /* server/broker/broker_impl.h */
   HOLT_GOSSIP_WANT,
   HOLT_GOSSIP_UNWANT,
   HOLT_GOSSIP_RESUME,
@@ -29,7 +29,7 @@ enum holt_gossip_kind {
   HOLT_GOSSIP_RELEASED,
   HOLT_GOSSIP_KEEP, /* events/startup/checkpoint.c */
   HOLT_GOSSIP_CHECKPOINT,
-  HOLT_GOSSIP_ARRIVED, /* server/arrivals.c */
+  HOLT_GOSSIP_ARRIVED, /* server/broker/arrivals.c */
   HOLT_GOSSIP_RECORD,  /* events/startup/checkpoint_store.c */
   HOLT_GOSSIP_DIGEST,
   HOLT_GOSSIP_STORED,

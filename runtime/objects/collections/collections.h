@@ -59,7 +59,7 @@ struct holt_object {
   uint64_t revision;             /* of the last change */
   uint64_t made_at;              /* The revision that has made it, or 0 if it comes from a snapshot. */
   struct holt_buf options;       /* what all members must agree on: codecs and the like; opaque */
-  /* Map, record: key to value. Queue: its ready jobs, see jobs/record.c. Emitter: the event's name,
+  /* Map, record: key to value. Queue: its ready jobs, see jobs/format/record.c. Emitter: the event's name,
    * a zero byte, the member's id (eight bytes, big-endian) to its metadata. */
   struct holt_tree tree;
   uint64_t head, tail; /* queue: the next position to pop and to push */
@@ -175,7 +175,8 @@ enum holt_op {
   HOLT_OP_SNOOZE_AT, /* job, fence, time of day -> as HOLT_OP_NACK of an untried job, which waits until then
                       */
   HOLT_OP_SNOOZE_WITHIN, /* job, fence, time of day, delay -> the same, but it waits at most for the delay */
-  /* whether a member sends it; dead, numbers, node (jobs/forms.h) -> DONE, or REFUSED: nothing is new */
+  /* whether a member sends it; dead, numbers, node (jobs/format/forms.h) -> DONE, or REFUSED: nothing is new
+   */
   HOLT_OP_DECLARE,
   HOLT_OP_DECLARE_BACK, /* the digests of an export -> DONE */
   HOLT_OP_RETRY_ONE,    /* job; from -> DONE: this ready dead letter has gone back, or REFUSED */
@@ -185,10 +186,11 @@ enum holt_op {
                      * the next `count` jobs that the command pushes or puts back get the numbers from `job`
                      * on, if these are free. The time of HOLT_OP_REPLACE begins again; with a count of 0 it
                      * ends */
-  /* attempts, has back-off, its min, max; reply, dead, idempotency key -> as HOLT_OP_REPLY_TO: jobs/terms.h
+  /* attempts, has back-off, its min, max; reply, dead, idempotency key -> as HOLT_OP_REPLY_TO:
+   * jobs/format/terms.h
    */
   HOLT_OP_OWN,
-  HOLT_OP_PARK, /* as HOLT_OP_FAIL, but the dead letter keeps the job's key: see jobs/park.h */
+  HOLT_OP_PARK, /* as HOLT_OP_FAIL, but the dead letter keeps the job's key: see jobs/lifecycle/park.h */
   HOLT_OP_PICK, /* letter; its queue -> DONE, or REFUSED: that is no ready dead letter of this queue. The
                  * HOLT_OP_RESERVE after it moves the letter back and leases that job, or none */
   /* value, offset, stride, count; key -> DONE, or REFUSED: the entry lacks these places. For each refused one

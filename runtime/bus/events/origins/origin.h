@@ -31,6 +31,15 @@ struct holt_origin {
   enum holt_origin_state state;
   void *data; /* see holt_origin_data */
   uint64_t first_ms;
+  bool is_saved;           /* the checkpoint in the data directory has named it */
+  bool knows_us;           /* a summary of its events had this node in its audience */
+  bool is_continued;       /* This start continues a checkpoint that lists the origin. */
+  uint64_t delivered;      /* The highest number that handlers or clients have got. */
+  uint64_t carriers;       /* links (by slot) over which something of this origin came */
+  struct holt_hole *holes; /* ascending */
+  size_t hole_count, hole_cap;
+  struct holt_taken *taken; /* ascending: numbers of which a tree has brought all events for this node */
+  size_t taken_count;
   /* Owned by shutdown.c. */
   uint64_t taken_over_from; /* the first event that this client has brought from another member; 0: none */
   uint64_t given_back_from; /* the first event that this client has to keep; 0: none */
@@ -38,21 +47,10 @@ struct holt_origin {
   uint64_t skipped_from; /* the first number that an idle neighbour has no summary of; 0: none */
   /* Owned by the gateway of a member. */
   bool may_repeat; /* an event that this client sends again may be handled twice */
-  /* Owned by origins/. */
-  bool is_saved;      /* the checkpoint in the data directory has named it */
-  bool knows_us;      /* a summary of its events had this node in its audience */
-  bool is_continued;  /* This start continues a checkpoint that lists the origin. */
-  uint64_t delivered; /* The highest number that handlers or clients have got. */
   /* Owned by repair/. */
   uint64_t known_ms;          /* Since when this node has known its name. */
   uint64_t unwanted_end;      /* The position behind its latest remembered summary. */
   struct holt_repair *repair; /* NULL while none runs. */
-  /* Owned by origins/. */
-  uint64_t carriers;       /* links (by slot) over which something of this origin came */
-  struct holt_hole *holes; /* ascending */
-  size_t hole_count, hole_cap;
-  struct holt_taken *taken; /* ascending: numbers of which a tree has brought all events for this node */
-  size_t taken_count;
 };
 
 uint64_t holt_origin_latest(const struct holt_origin *origin); /* that flooding or a tree has brought */

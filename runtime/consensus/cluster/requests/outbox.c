@@ -202,8 +202,8 @@ bool holt__outbox_admit(struct holt_cluster *c, struct holt__op *op, uint64_t lo
 }
 
 /* Operations with the same key may share an entry, unless it is 0. A member recalls its own reserves by the
- * index of their entry (jobs/unreserve.c). So these must not share it with a reserve that the recall cannot
- * tell: one of a client, or one that has timed out earlier. */
+ * index of their entry (jobs/operations/unreserve.c). So these must not share it with a reserve that the
+ * recall cannot tell: one of a client, or one that has timed out earlier. */
 static uint64_t sharing_key(const struct holt__op *op) {
   static const uint64_t OF_CLIENTS = UINT64_MAX - 1;
   if (op->class != HOLT_COMMAND_SHAREABLE || op->is_unshared) return 0;

@@ -1,4 +1,5 @@
-/* catch_up.c - a client that returns to a restarted member gets its events from the log of events/restart.h.
+/* catch_up.c - a client that returns to a restarted member gets its events from the log of
+ * events/send/replay_log.h.
  *
  * That log also has the events from before the member knew the client's topics. recent.c merges the two.
  *

@@ -13,9 +13,9 @@
  *   graph, and cannot choose in them. If groups turn up, the events that it has accepted so far are a gap.
  *
  * A member that closes may not pass on all that it has acknowledged. It tells each client by RELEASED which
- * events to keep (events/parting.c): when it begins to close, and whenever that number has risen.
+ * events to keep (events/shutdown.c): when it begins to close, and whenever that number has risen.
  *
- * - A restarted member knows by its checkpoint which of them it has handled (events/checkpoint.c).
+ * - A restarted member knows by its checkpoint which of them it has handled (events/startup/checkpoint.c).
  * - That does not help a group, where it would choose anew, or a node without such a checkpoint. RELEASED
  *   then says that a resend may repeat events. A restarted member skips these, and tells the client.
  * - The only member of a cluster gives the skipped events to its own handlers that are in no group, because

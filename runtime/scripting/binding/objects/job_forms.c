@@ -1,4 +1,5 @@
-/* job_forms.c - puts and changes of a queue's options, as the operations that jobs/forms.h makes of them.
+/* job_forms.c - puts and changes of a queue's options, as the operations that jobs/format/forms.h makes of
+ * them.
  *
  * Each function returns the first version that has the operation, the operation, its numbers and its texts.
  */

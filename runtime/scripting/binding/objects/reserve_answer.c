@@ -1,7 +1,7 @@
 /* reserve_answer.c - the answer to a reserve as Lua gets it: a named outcome, and a table for each job.
  *
  * A worker that has acknowledged a job and got the next needs no more than that job, so it gets no outcome.
- * jobs/work.c writes the bytes of a job. holt.jobs.reserve_command describes the result. */
+ * jobs/operations/work.c writes the bytes of a job. holt.jobs.reserve_command describes the result. */
 #include "objects/jobs/format/unique_key.h"
 #include "objects/jobs/jobs.h"
 #include "scripting/binding/binding.h"
