@@ -1,5 +1,4 @@
 -- holt owners, and the lines of holt status about failing keys.
--- Tags: sample=3
 local json = require("holt.json")
 local owning = require("spec.helper.owning")
 local provide = require("spec.helper.keys").provide
