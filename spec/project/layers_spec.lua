@@ -146,6 +146,17 @@ describe("the check of the layers", function()
     fails_with("c", "runtime/consensus/cluster/: a cycle of modules: ", "storage uses holt__session_ask")
   end)
 
+  it("fails on a reach into the private header of another module #slow", function()
+    plant("runtime/bus/events/tree/planted.c", '#include "bus/events/send/send_impl.h"')
+    plant("runtime/consensus/server/sessions/planted.c", '#include "consensus/server/broker/broker_impl.h"')
+    fails_with("c", "tree/planted.c:1: runtime/bus/events/send/send_impl.h is private", "broker/broker_impl.h is private")
+  end)
+
+  it("fails on a module of the event bus that uses what its row does not name #slow", function()
+    plant("runtime/bus/events/send/planted.c", '#include "bus/events/events_impl.h"\nvoid f(void) { holt_events_end_start(0); }')
+    fails_with("c", "planted.c:1: send may not use the files at the top", "planted.c:2: send may not use startup: holt_events_end_start")
+  end)
+
   it("runs all its parts if none is named #slow", function()
     empty_sources("lua runtime")
     plant("runtime/net/wire/planted.c", "#include <uv.h>")
