@@ -2,7 +2,7 @@
 #include <malloc.h>
 
 #include "base/rand.h"
-#include "bus/events/core/core.h"
+#include "bus/events/tree/tree_impl.h"
 #include "bus/graph/graph_impl.h"
 #include "env/sim.h"
 #include "net/link/remote/remote_impl.h"
@@ -254,12 +254,12 @@ static void an_event_crosses_each_link_of_the_shortest_ways_once(void **state) {
     holt_sim_run(room, 1000);
     assert_int_equal(holt_events_emit(holt_node_events(nodes[0]), "x", 1, 0, holt_buf("", 0), NULL), 0);
     holt_sim_run(room, 70000); /* the tree ends meanwhile */
-    assert_null(holt_node_events(nodes[0])->trees.own);
+    assert_null(holt_node_events(nodes[0])->trees->own);
     assert_int_equal(events_received(20), is_mesh ? 3 : 5 + 2);
     for (unsigned i = 0; i < 20; i++) {
       const struct holt_events *bus = holt_node_events(nodes[i]);
       assert_int_equal(bus->stats.delivered, i == 3 || i == 5 || i == 18);
-      assert_int_equal(bus->stats.lost + bus->trees.grafts.count, 0);
+      assert_int_equal(bus->stats.lost + bus->trees->grafts.count, 0);
     }
     stop(20);
   }

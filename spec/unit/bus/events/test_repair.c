@@ -250,7 +250,7 @@ static void the_registry_is_bounded_in_records_and_bytes(void **state) {
   (void)state;
   static const uint8_t large[100 * 1024];
   start_pair(HOLT_ERA_REPAIR);
-  const struct holt_registry *registry = &holt_node_events(leaf)->registry;
+  const struct holt_registry *registry = &holt_node_events(leaf)->startup->registry;
   for (uint64_t id = 1; id <= 5000; id++) send_to_leaf(record(id, 1, holt_buf(large, 8)));
   holt_sim_run(room, 1000);
   assert_int_equal(registry->by_id.count, 4096);
@@ -293,7 +293,7 @@ static struct reconnect_cost cost_of_reconnects(enum holt_era era) {
     holt_node_free(node);
   }
   holt_sim_run(room, 10000);
-  assert_int_equal(holt_node_events(leaf)->registry.by_id.count, era == HOLT_ERA_REPAIR ? count : 0);
+  assert_int_equal(holt_node_events(leaf)->startup->registry.by_id.count, era == HOLT_ERA_REPAIR ? count : 0);
   uint64_t before = link_bytes();
   holt_sim_break(room, "hub", "leaf");
   holt_sim_run(room, 3000);

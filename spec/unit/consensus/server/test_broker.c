@@ -1,7 +1,7 @@
 /* Clients as leaves of the bus: what they leave behind, and arbitrary messages about them. */
 #include "base/log.h"
 #include "base/rand.h"
-#include "bus/events/core/core.h"
+#include "bus/events/delivery/delivery.h"
 #include "bus/graph/graph_impl.h"
 #include "consensus/server/broker/broker_impl.h"
 #include "env/sim.h"
@@ -87,7 +87,7 @@ static void short_lived_clients_cause_no_gossip_and_leave_nothing(void **state) 
   holt_sim_run(room, 60000);
   for (size_t i = 0; i < 2; i++) {
     assert_int_equal(holt__origins_count(buses[i]->origins), HOLT_ORIGINS_KEPT);
-    assert_int_equal(buses[i]->tap_count, 0);
+    assert_false(holt__has_taps(buses[i]));
     assert_true(holt_list_is_empty(&holt_node_broker(i == 0 ? near : far)->clients));
   }
   assert_false(holt_graph_has_interest(buses[0]->graph->self));
