@@ -1,4 +1,5 @@
-/* deliver.h - the last step of an event that has arrived by flooding, along a tree or in a repair.
+/* deliver.h - hands an arrived event to the subscriptions, and to startup/ while the script starts. The event
+ * may have come by flooding, along a tree or in a repair.
  *
  * Owns: nothing.
  * Uses: core/, delivery/ and startup/. */

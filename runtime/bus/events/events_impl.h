@@ -1,20 +1,20 @@
-/* events_impl.h - what the files at the top of events/ share. They join the modules, and no module uses them.
+/* events_impl.h - what the files at the top of events/ share. They join the modules.
  *
- *   events.c            what happens to the edges; life
+ *   events.c            handles links that open, break and close; creates and frees all modules
  *   emit.c              own events
  *   receive.c           events that arrive
  *   receive_summary.c   summaries and last numbers that arrive
  *   tick.c              the periodic work
- *   gap_policy.c        whether a closed hole is a gap of this node
+ *   gap_policy.c        whether lost events concern this node, and are reported
  *   flush.c             a round trip through the graph
  *   shutdown.c          events of other nodes that a closing node cannot pass on
  *   group_losses.c      events of a group that wait for a node which may never return
  *
- * A module uses only those below it. The header of its name says what it owns.
+ * The modules follow. The header of each, such as send/send.h, says what it owns and which others it uses.
  *
  *   tree/               one path through a mesh
  *   repair/             fetches missing events
- *   deliver.c           the last step of an event that has arrived
+ *   deliver.c           hands an arrived event to the subscriptions
  *   startup/            what a boot inherits
  *   send/               what each link carries
  *   delivery/           subscriptions and acknowledgement

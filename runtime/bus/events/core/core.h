@@ -1,14 +1,14 @@
 /* core.h - what all modules of events/ know: the context, the links, the counters and the history of this
  * boot.
  *
- * Owns: these; the reports of gaps and of slow receivers, the trace, and the emitters that wait for room.
- * Uses: origins/.
+ * Owns: the three structs below, which all modules read. Privately: the reports of gaps and of slow
+ * receivers, the trace, and the emitters that wait for room. Uses: origins/.
  *
  *   gaps.c               reports of lost events
  *   slow_receivers.c     the receivers that hold up events
- *   trace.c              the latest steps of events
+ *   trace.c              what has recently happened to each event
  *   wait_queue.c         emitters that wait for room (wait_queue.h)
- *   origin_access.c      the table of origins, for callers that have only the context
+ *   origin_access.c      calls of origins/ that take the context and its clock
  *   message.c            an event as a message, and back
  *   packed_summaries.c   summaries for long-term storage (packed_summaries.h)
  *   summary.c            lists of summaries, and their bytes (summary.h) */

@@ -1,4 +1,4 @@
-/* origin_access.c - the table of origins, for callers that have only the context. */
+/* origin_access.c - calls of origins/ that take the context and its clock. */
 #include "bus/events/core/core.h"
 
 struct holt_origin *holt_events_find_origin(const struct holt_events *events, uint64_t boot) {

@@ -1,19 +1,19 @@
 /* delivery.h - an event goes to the subscriptions of this node, and is acknowledged when they are done with
  * it.
  *
- * A *delivery* is this node's copy of one event. Whoever handles, forwards or keeps it owes it a
- * holt_event_done, and the last of these acknowledges the event to its link.
+ * A *delivery* is this node's copy of one event. Whoever handles, forwards or keeps it must call
+ * holt_event_done once. The last of these calls acknowledges the event on the link by which it came.
  *
  * Owns: the subscriptions and their groups, the count of a gateway's listeners, the deliveries, and the
  *   backlog of own events.
- * Uses: core/.
+ * Uses: origins/ and core/.
  *
- *   own_events.c      own events for own subscriptions
+ *   own_events.c      hands the events that this node emits to its own subscriptions
  *   taps.c            the listeners of a gateway
  *   groups.c          the choice of one member of each group, and the call of the subscriptions
- *   delivery.c        one event between its link, its handlers and the links onward
+ *   delivery.c        tracks one event until it is acknowledged
  *   subscriptions.c   subscriptions, and which of them match a subject
- *   loopback.c        the bound on own events for own subscriptions */
+ *   loopback.c        limits the backlog of own_events.c */
 #ifndef HOLT_EVENTS_DELIVERY_DELIVERY_H
 #define HOLT_EVENTS_DELIVERY_DELIVERY_H
 

@@ -1,7 +1,8 @@
 /* origins.h - which events of each origin this node has seen: duplicates, holes and gaps.
  *
  * Each origin numbers its events. A number that has been skipped is a *hole*. An event that is neither new
- * nor in a hole is a *duplicate*. A hole that closes without its events is a *gap*, which goes to `on_gap`.
+ * nor in a hole is a *duplicate*. When the node stops waiting for a hole, it becomes a *gap*, which goes to
+ * `on_gap`.
  *
  * Owns: the table of origins, and their holes (origin.h).
  * Uses: no other module of events/. It is pure: the time comes in as an argument.
@@ -59,7 +60,7 @@ struct holt_taken {
 typedef void (*holt_gap_cb)(void *arg, const struct holt_origin *origin, struct holt_span span,
                             uint64_t count);
 
-/* --- The table ------------------------------------------------------------------------------------------ */
+/* --- The table --------------------------------------------------------------------------------------- */
 
 struct holt_origins;
 
@@ -99,7 +100,7 @@ void holt__origins_set_forgotten(struct holt_origins *origins, bool is_forgotten
 void holt__origins_note_neighbour(struct holt_origins *origins);
 bool holt__origins_have_had_neighbour(const struct holt_origins *origins);
 
-/* --- Numbers and holes ---------------------------------------------------------------------------------- */
+/* --- Numbers and holes ------------------------------------------------------------------------------- */
 
 /* The origin emits its first event: no hole of it is silent. Its name comes with its first number. */
 void holt__origins_expect(struct holt_origins *origins, uint64_t boot, uint64_t now_ms);
@@ -144,7 +145,7 @@ void holt__origin_give_up(struct holt_origins *origins, struct holt_origin *orig
 /* Give up the holes that are old enough. */
 void holt__origins_close_holes(struct holt_origins *origins, uint64_t now_ms);
 
-/* --- Links, handlers and checkpoints -------------------------------------------------------------------- */
+/* --- Links, handlers and checkpoints ----------------------------------------------------------------- */
 
 /* Something of the origin has come over the link of `slot`. */
 void holt__origin_add_carrier(struct holt_origin *origin, uint64_t slot);

@@ -1,4 +1,4 @@
-/* links.c - the life of this module and of its part of each link, and what a link asks of it. */
+/* links.c - creates and frees the state of this module, and answers the callbacks of a link. */
 #include <stdlib.h>
 
 #include "base/mem.h"

@@ -1,14 +1,16 @@
 /* send.h - what each link carries: every number of an origin reaches a neighbour, as its event or in a
  * summary.
  *
+ * A *summary* names numbers whose events a link does not carry (core/summary.h).
+ *
  * The link itself buffers messages, and resends them after an outage (net/link/). This module decides which
- * messages these are, and adds the events that subscriptions from the time of the outage need.
+ * messages these are, and adds the events that match subscriptions which were made while the link was down.
  *
- * Owns: for each link its pending summaries, its last outage and the events that wait for its credit; the
- *   losses of forgotten neighbours; the wait and the log of a restarted node.
- * Uses: origins/, core/ and delivery/.
+ * Owns: for each link its pending summaries, its last outage and the events that wait for room in it; what
+ *   neighbours have missed after this node gave up on them; after a restart, the wait for peers and the
+ *   events that are kept for them. Uses: origins/, core/ and delivery/.
  *
- *   links.c               life; credit, room and notices of a link
+ *   links.c               creates and frees the state; the flow control of a link
  *   high_water_marks.c    the last number of each origin
  *   reconnect.c           what a link carries after an outage, or after its node was forgotten
  *   peer_wait.c           a restarted node waits for its peers

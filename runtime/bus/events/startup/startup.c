@@ -1,4 +1,4 @@
-/* startup.c - the life of this module, and of its part of each link. */
+/* startup.c - creates and frees the state of this module, and its part of each link. */
 #include <stdlib.h>
 
 #include "base/mem.h"

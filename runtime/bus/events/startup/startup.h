@@ -1,14 +1,15 @@
 /* startup.h - what a boot inherits from the previous boot of its node, and what it leaves to the next.
  *
- * While the script starts, events wait for its subscriptions. A *checkpoint* says how far a boot that has
- * closed has come with each origin. Other nodes keep it, so that the next boot handles no event twice.
+ * While the script starts, events wait for its subscriptions. A *checkpoint* has the last event of each
+ * origin that a boot handled before its clean stop. Other nodes keep it, so that the next boot handles no
+ * event twice.
  *
  * Owns: the events that wait for the first subscriptions, what is known of the previous boot, and the
  *   checkpoints of all nodes.
  * Uses: origins/, core/, delivery/ and send/.
  *
- *   startup.c               life
- *   checkpoint_store.c      the newest checkpoint of each name, at every node
+ *   startup.c               creates and frees the state
+ *   checkpoint_store.c      the newest checkpoint of each node name, at every node
  *   checkpoint.c            what a node that closes leaves for its next start
  *   pending_events.c        events that wait for the first subscriptions
  *   subscription_counts.c   how many subscriptions a start has made for each pattern

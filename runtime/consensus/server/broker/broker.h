@@ -2,16 +2,16 @@
  *
  * To the graph the member is one listener, which hands each event to its clients as it does to its handlers.
  *
- * - A member keeps nothing for one absent client. It keeps the latest events of each topic instead, and other
+ * - A member keeps no buffer for each client. It keeps the latest events of each topic instead, and other
  * members stand by: they listen to its topics, too. So any member can continue where another has stopped.
  * - A client keeps its latest own events, and sends them again to its next member (clients/uplink.c).
  * - The clients of one member in one group are a pool, which the member announces with its size.
  *
  * It owns the subscriptions of clients, the latest events of their topics, and its data of each edge and
- * origin. It may use the bus, the list of the cluster's voters, and relay.h. It never calls sessions/.
+ * origin. It may use the bus, the list of the cluster's voters, and server/relay.h. It never calls sessions/.
  * Each file uses only those below it:
  *
- *   broker.c    what happens to the edges; the roll call of a flush; life
+ *   broker.c    links that open and close; which clients have answered a flush
  *   fanout.c    which clients get an event
  *   handover.c  events of a group follow their client to the next member
  *   takeover.c  a client connects: what it has missed, and which member accepts its events

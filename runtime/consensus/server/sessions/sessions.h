@@ -1,8 +1,8 @@
-/* sessions.h - the *server*: a member gives its clients access to the shared objects.
+/* sessions.h - the part of a member that serves the shared objects to its clients.
  *
  * It owns the member's cluster, the connection of each client, and the writes, questions and feeds in flight
- * on it. It may use that cluster, the channel of clients/, the links, and relay.h. It never calls broker/.
- * Each file uses only those below it:
+ * on it. It may use that cluster, the channel of clients/, the links, and server/relay.h. It never calls
+ * broker/. Each file uses only those below it:
  *
  *   server.c      who is served, and questions; the proxy of its cluster
  *   welcome.c     when a client is served
