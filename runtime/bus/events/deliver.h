@@ -14,8 +14,9 @@ const struct holt_match *holt__match_arrival(struct holt_events *events, const s
 /* The same for an event that has been held since it was parsed. */
 const struct holt_match *holt__match_held(struct holt_events *events, const struct holt_wire_event *wire);
 
-/* Give the event to the gateway, to the subscriptions of `match`, and to those that the start may yet make.
- * `for_gateway` is the event as the gateway gets it, or NULL. The caller still owes its holt_event_done. */
+/* Give the event to the gateway and to the subscriptions of `match`. While the script starts, keep it for
+ * later subscriptions. `for_gateway` is the event as the gateway gets it, or NULL. The caller still owes its
+ * holt_event_done. */
 void holt__deliver(struct holt_events *events, struct holt_delivery *e, const struct holt_wire_event *wire,
                    const struct holt_match *match, const struct holt_wire_event *for_gateway);
 /* The same without the gateway, and without a gap for a group that this node has left. */

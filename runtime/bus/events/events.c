@@ -11,7 +11,8 @@
 
 /* --- Edges ------------------------------------------------------------------------------------------- */
 
-/* The memory of an edge has the state of each module behind the common part. All sizes are multiples of 8. */
+/* The memory of an edge holds the common struct, and then the state of each module. Each size is a multiple
+ * of 8, so all are aligned. */
 static size_t link_bytes(void) {
   return sizeof(struct holt_events_link) + holt__send_link_bytes() + holt__startup_link_bytes() +
          holt__repairs_link_bytes();
@@ -253,9 +254,11 @@ void holt_events_free(struct holt_events *events) {
   holt_overlay_attach(events->overlay, HOLT_LAYER_EVENTS, NULL, NULL);
   holt__flush_close(events);
   holt_events_roll_ended(events, UINT64_MAX); /* This frees the waves that wait for a roll call. */
+  /* A module is freed before those that it uses. */
+  holt__tree_free(events);
+  holt__repairs_free(events);
   holt__startup_free(events);
   holt__send_free(events);
-  holt__repairs_free(events);
   holt_set_free(&events->life.former_keys);
   holt__deliveries_free(events);
   holt__origins_free(events->origins);
@@ -263,7 +266,6 @@ void holt_events_free(struct holt_events *events) {
   holt__gaps_free(events);
   holt__gates_free(events);
   holt_post_cancel(&events->top->no_peer);
-  holt__tree_free(events);
   holt__slow_free(events);
   free(events->top);
   free(events);

@@ -15,7 +15,7 @@ local ENDS_BACKLOG = { closed = true, denied = true, stalled = true } -- These e
 
 ---@alias holt.CompatSend fun(queue: holt.SendQueue, receiver: holt.Receiver, request: holt.EmitterRequest, timeout: number)
 
--- The probe gives no result. An earlier reply may have given one, which still holds.
+-- The probe has not shown whether the node takes batches. Assume that it does not, unless an earlier reply has told.
 ---@param queue holt.SendQueue
 local function assume_no_batches(queue)
   if queue.takes_batches == "unknown" then

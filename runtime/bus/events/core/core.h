@@ -2,7 +2,8 @@
  * boot.
  *
  * Owns: the three structs below, which all modules read. Privately: the reports of gaps and of slow
- * receivers, the trace, and the emitters that wait for room. Uses: origins/.
+ *   receivers, the trace, and the emitters that wait for room.
+ * Uses: origins/.
  *
  *   gaps.c               reports of lost events
  *   slow_receivers.c     the receivers that hold up events

@@ -64,7 +64,7 @@ void holt__delivery_reopen(struct holt_delivery *e);
 /* The delivery of this event that is not done, or NULL. */
 struct holt_delivery *holt__delivery_find_unhandled(struct holt_events *events,
                                                     const struct holt_wire_event *wire);
-/* Its link gets the acknowledgement now. When it is done, the message `number` of `from` gets one. */
+/* Acknowledge the event on its present link now, and the message `number` of `from` when it is done. */
 void holt__delivery_transfer(struct holt_delivery *e, struct holt_edge *from, uint64_t number);
 bool holt__has_deliveries(const struct holt_events *events);
 
@@ -113,9 +113,9 @@ void holt__send_to_taps(struct holt_events *events, struct holt_delivery *e,
 bool holt__needs_echo(struct holt_events *events, struct holt_buf subject);
 /* Whether one more echo may be made: 0, HOLT_EAGAIN or HOLT_ESTALLED. */
 int holt__echo_room(struct holt_events *events, struct holt_buf subject, bool has_turn);
-/* Hand an own event to those subscriptions; or, as an import, to all. 0, HOLT_ENOMEM, or for an echo
- * HOLT_ESTALLED. `wire` is not valid afterwards. */
+/* Hand an own event to those subscriptions: 0, HOLT_ESTALLED or HOLT_ENOMEM. It invalidates `wire`. */
 int holt__echo(struct holt_events *events, struct holt_wire_event *wire, struct holt_err *err);
+/* Hand an imported event to all matching subscriptions: 0 or HOLT_ENOMEM. It invalidates `wire`. */
 int holt__import(struct holt_events *events, struct holt_wire_event *wire, struct holt_err *err);
 
 #endif /* HOLT_EVENTS_DELIVERY_DELIVERY_H */

@@ -1,8 +1,8 @@
 /* origins.h - which events of each origin this node has seen: duplicates, holes and gaps.
  *
  * Each origin numbers its events. A number that has been skipped is a *hole*. An event that is neither new
- * nor in a hole is a *duplicate*. When the node stops waiting for a hole, it becomes a *gap*, which goes to
- * `on_gap`.
+ * nor in a hole is a *duplicate*. If the node gives up a hole in which it may have lost events, that is a
+ * *gap*, which goes to `on_gap`.
  *
  * Owns: the table of origins, and their holes (origin.h).
  * Uses: no other module of events/. It is pure: the time comes in as an argument.
@@ -155,7 +155,7 @@ void holt__origin_note_audience(struct holt_origin *origin);
 void holt__origin_note_delivered(struct holt_origin *origin, uint64_t number);
 /* The node closes, and a handler is not done with the event of this number. */
 void holt__origin_note_unhandled(struct holt_origin *origin, uint64_t number);
-/* A checkpoint says how far an earlier start has come. The higher numbers hold. */
+/* A checkpoint says how far an earlier start has come. Each number only rises. */
 void holt__origin_inherit(struct holt_origin *origin, uint64_t arrived, uint64_t handled);
 /* The same for the checkpoint in the data directory, which replaces the numbers. */
 void holt__origin_restore(struct holt_origin *origin, uint64_t handled);

@@ -8,7 +8,8 @@
  *
  * Owns: for each link its pending summaries, its last outage and the events that wait for room in it; what
  *   neighbours have missed after this node gave up on them; after a restart, the wait for peers and the
- *   events that are kept for them. Uses: origins/, core/ and delivery/.
+ *   events that are kept for them.
+ * Uses: origins/, core/ and delivery/.
  *
  *   links.c               creates and frees the state; the flow control of a link
  *   high_water_marks.c    the last number of each origin
@@ -58,8 +59,8 @@ void holt__unsent_tell_all(struct holt_events *events);
 void holt__unsent_tell_withheld(struct holt_events_link *el);
 /* The link has dropped this message (borrowed). */
 void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *msg);
-/* A summary (borrowed) has come that speaks for all nodes behind this one: its numbers are passed over
- * here. */
+/* The summary (borrowed) covers all nodes behind this one, so its numbers join a run, and it is not
+ * forwarded. */
 void holt__unsent_absorb(struct holt_events_link *from, const struct holt_summary *summary);
 /* Any other summary (borrowed) goes to the other links. */
 void holt__unsent_pass_on(const struct holt_events_link *from, const struct holt_summary *summary);
@@ -98,7 +99,7 @@ bool holt__backlog_has_widened(const struct holt_events_link *el, uint64_t id);
 /* Whether this node waits for its peers now; and whether it has ever begun to. */
 bool holt__is_awaiting(const struct holt_events *events);
 bool holt__has_awaited(const struct holt_events *events);
-/* Until then a link may be paused for its replay. */
+/* When the latest pause of a link for its replay ends. No tree may begin earlier. */
 uint64_t holt__paused_until_ms(const struct holt_events *events);
 /* It needs holt__is_awaiting. `msg` is retained. */
 void holt__log_append(struct holt_events *events, struct holt_msg *msg, bool was_heard_here);

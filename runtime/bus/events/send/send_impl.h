@@ -111,7 +111,7 @@ void holt__unsent_except(struct holt_run *run, struct holt_events_link *el, uint
 void holt__unsent_skip(struct holt_run *run, struct holt_events_link *el);
 /* Empty a list into the buffer of the link, as messages of this type. */
 void holt__unsent_write(struct holt_events_link *el, struct holt_summaries *list, enum holt_wire_type type);
-/* That for what was passed over. */
+/* Write the link's pending summaries into its buffer. */
 void holt__unsent_tell(struct holt_events_link *el);
 /* The remote may not hear these events: it is told soon that it does not miss them. */
 void holt__unsent_withhold(struct holt_events_link *el, struct holt_wire_range range);

@@ -1,8 +1,8 @@
 /* startup.h - what a boot inherits from the previous boot of its node, and what it leaves to the next.
  *
- * While the script starts, events wait for its subscriptions. A *checkpoint* has the last event of each
- * origin that a boot handled before its clean stop. Other nodes keep it, so that the next boot handles no
- * event twice.
+ * While the script starts, events wait for its subscriptions. At a clean stop, a *checkpoint* records the
+ * subscriptions, and how far the events of each origin have arrived and are handled. Other nodes keep it, so
+ * that the next boot handles no event twice.
  *
  * Owns: the events that wait for the first subscriptions, what is known of the previous boot, and the
  *   checkpoints of all nodes.

@@ -166,6 +166,7 @@ struct holt_broker *holt_broker_new(struct holt_overlay *overlay, struct holt_ev
 void holt_broker_free(struct holt_broker *broker) {
   holt_overlay_attach(broker->overlay, HOLT_LAYER_BROKER, NULL, NULL);
   holt__handover_free(broker->handover);
+  broker->handover = NULL;
   holt__takeovers_close(broker);
   holt__topics_end(broker, false);
   holt__recent_clear(broker, &broker->parked);

@@ -33,7 +33,8 @@ void holt__takeover_cancel(struct holt_party *party);
 /* The member has answered for this client, or is lost. */
 void holt__takeover_answered(struct holt_broker *broker, const struct holt_party *member,
                              struct holt_party *client);
-/* The member has handed over an event for this live client: say MOVED, unless its last one was answered. */
+/* The member has handed over an event for this live client. Say MOVED, unless the last handover that was
+ * answered came from this member. */
 void holt__takeover_answer_handover(struct holt_broker *broker, const struct holt_party *member,
                                     struct holt_party *client);
 /* RELEASED, if the member knows it; `connection` is that of the MOVED, or 0. */
