@@ -180,7 +180,7 @@ WORDS["docs/internals/releases.md"] = { not_run = 1 }
 WORDS["docs/internals/testing.md"] = { not_run = 5 }
 
 WORDS["docs/HACKING.md"] = {
-  not_run = 2,
+  not_run = 3,
   finish = function(reader) -- specs of holt itself run in its checkout
     local busted = program.start { "busted", "--lua=lua5.4", reader.folder .. "/spec/away_spec.lua" }
     assert.equal(0, (busted:wait()), busted:output())

@@ -18,8 +18,8 @@
 #include "scripting/lease/lease.h"
 #include "scripting/script/urgent.h"
 
-#define HELD_LOOK 0.002 /* seconds between two looks for a commit or a free turn, while Lua holds the loop   \
-                         */
+/* Seconds between two looks for a commit or a free turn, while Lua holds the loop. */
+#define HELD_LOOK 0.002
 
 enum { RENEWALS = 3, LOOKS = 10 }; /* within one lease; between two renewals */
 
