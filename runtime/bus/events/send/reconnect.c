@@ -154,6 +154,7 @@ static void evict_missed(struct holt_events *events) {
 
 /* Ranges without a loss matter only to a neighbour that returns with a new subscription. The oldest go. */
 static void make_room(struct holt_events *events) {
+  /* let_go() unlinks what it frees. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
   HOLT_LIST_EACH(&events->send->missed, node, next) {
     struct missed *missed = HOLT_CONTAINER(node, struct missed, node);
     if (events->send->missed_ranges < SHARED_RANGES) return;
