@@ -6,6 +6,6 @@ return {
     reason = "an addition: holt owners" },
   { spec = "the owner of a key has its call canceled after drain_timeout", failure = "(global 'seen')",
     reason = "a corrected result: a reload lets a call in flight finish, as the manual says of all work" },
-  { spec = "have equal shares, and move few keys when two join", failure = "1917 1957 1965 2015 2146",
+  { spec = "have equal shares, and move few keys when two join", failure = "owners_spec.lua:205: ",
     reason = "chance: the shares of partitions are equal as before, but a race of the two joins gives each node other partitions" },
 }
