@@ -73,7 +73,8 @@ static bool is_newer(const struct holt_events *events, uint64_t made_ms,
 
 bool holt__is_unwanted_history(struct holt_events *events, const struct holt_repair_item *item) {
   if (!holt__is_starting(events) || !events->life.is_continued) return false;
-  if (!is_newer(events, events->overlay->started_ms, item)) return false; /* This start may claim it. */
+  /* This start may claim an event that is newer than itself, or that a former subscription matches. */
+  if (!is_newer(events, events->overlay->started_ms, item)) return false;
   return holt__match(events, item->wire.subject)->count == 0 && !holt__is_tapped(events, &item->wire);
 }
 

@@ -137,8 +137,8 @@ uint64_t holt__first_claimed(const struct holt_events *events, const struct holt
                              uint64_t after);
 /* For how long it has certainly been entitled to the events of the origin. */
 uint64_t holt__claim_age_ms(const struct holt_events *events, const struct holt_origin *origin);
-/* True during startup if the event is older than this start, and matches neither a present subscription nor
- * one of the checkpoint. */
+/* True during a startup that continues a checkpoint, if the event is older than this start, and matches
+ * neither a present subscription nor one of the checkpoint. */
 bool holt__is_unwanted_history(struct holt_events *events, const struct holt_repair_item *item);
 /* Whether the event is older than one of the listeners that would get it. */
 bool holt__predates_listener(struct holt_events *events, const struct holt_repair_item *item);

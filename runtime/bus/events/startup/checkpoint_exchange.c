@@ -65,6 +65,7 @@ void holt__record_send(struct holt_events_link *to, const struct holt_record *re
   holt_write_u64(&body, holt__record_age_ms(to->events, record));
   holt_write_u8(&body, record->is_continued);
   holt_write_sized(&body, record->checkpoint);
+  if (record->withdrawn_wall_ms > 0) holt_write_u64(&body, record->withdrawn_wall_ms);
   if (record->id == holt__id_of(to) && record->checkpoint.len > 0) holt__witness_lend(to, record, &body);
   holt_edge_gossip(to->edge, holt_buf(body.data, body.len));
   holt_writer_free(&body);

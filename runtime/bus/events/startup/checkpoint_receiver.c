@@ -1,6 +1,7 @@
 /* checkpoint_receiver.c - a record arrives from a neighbour, and is stored, or taken by this start.
  *
  * - It is outdated and has a checkpoint: the neighbour gets the newer record back.
+ * - Of it and the stored one, a checkpoint wins over a later start: it is marked (withdrawal.c).
  * - Its writer has sent it, and is closing: it is confirmed (checkpoint_exchange.c). */
 #include "bus/events/startup/startup_impl.h"
 
@@ -23,6 +24,7 @@ static bool read_record(const struct holt_events_link *from, struct holt_reader 
   record->age_ms = holt_read_u64(in);
   record->is_continued = holt_read_u8(in) != 0;
   record->checkpoint = holt_read_sized(in);
+  if (record->checkpoint.len == 0 && holt_reader_left(in) > 0) record->withdrawn_wall_ms = holt_read_u64(in);
   if (in->failed || record->checkpoint.len > HOLT_RECORD_BYTES_MAX) return false;
   return record->generation <= HOLT_GENERATION_MAX && !holt__record_is_expired(from->events, record);
 }
@@ -41,6 +43,7 @@ static void on_record(struct holt_events_link *from, struct holt_reader in) {
   bool is_for_us = record.id == holt_graph_id(events->overlay->name) && record.boot != events->boot;
   bool is_passing = false;
   const struct holt_record *known = holt__store_find(events, record.id);
+  bool has_later_start = known != NULL && holt__records_show_later_start(&record, known);
   if (known != NULL && !is_newer(&record, known)) {
     bool is_outdated = record.checkpoint.len > 0 && is_newer(known, &record);
     if (is_outdated && holt_link_has_spare_room(from->link, known->checkpoint.len))
@@ -55,6 +58,7 @@ static void on_record(struct holt_events_link *from, struct holt_reader in) {
     dismiss_former_link(events, &record);
     is_passing = true;
   }
+  if (has_later_start) holt__withdrawal_note_later_start(events, record.id);
   if (is_for_us && !holt__has_rules(from)) holt__resumption_hear_testimony(from, record.boot, in);
   if (record.id != holt__id_of(from) && !is_for_us) from->startup->has_relayed = true;
   if (record.checkpoint.len > 0 && record.id != holt__id_of(from)) exchange->has_checkpoints = true;

@@ -11,6 +11,11 @@
 
 enum { RECORDS_MAX = 4096, BYTES_MAX = 32 * 1024 * 1024 };
 
+uint64_t holt__wall_ms(const struct holt_events *events) {
+  double wall_s = holt_env_wall_s(events->env);
+  return wall_s > 0 ? (uint64_t)(wall_s * 1000) : 0;
+}
+
 uint64_t holt__record_age_ms(const struct holt_events *events, const struct holt_record *record) {
   return holt_env_now_ms(events->env) - record->stored_ms + record->age_ms;
 }

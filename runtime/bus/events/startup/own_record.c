@@ -72,8 +72,7 @@ static uint64_t event_count(const struct holt_events *events) {
 /* This node may not know the last generation of its name. So the new one is at least the time of day. */
 static uint64_t next_generation(const struct holt_events *events) {
   const struct holt_record *former = holt__store_find(events, holt_graph_id(events->overlay->name));
-  double wall_s = holt_env_wall_s(events->env);
-  uint64_t generation = wall_s > 0 ? (uint64_t)(wall_s * 1000) : 0;
+  uint64_t generation = holt__wall_ms(events);
   if (former != NULL) generation = holt_max(generation, former->generation + 2);
   return holt_max(generation, events->startup->own.generation + 2);
 }

@@ -31,7 +31,8 @@ struct holt_record {
   uint64_t serial;            /* Its position in the order of this store. */
   uint64_t source;            /* The boot of the neighbour that has sent it, or 0. */
   uint64_t origin_changes;    /* holt__origins_changes when it was stored. */
-  bool follows_checkpoint;    /* An earlier record of its name in this store had one. */
+  bool follows_checkpoint;    /* An earlier record of its name here had a checkpoint. */
+  uint64_t withdrawn_wall_ms; /* The writer's time of day when it used up a checkpoint; 0 if unknown. */
   struct holt_buf checkpoint; /* It is empty while the node runs. */
 };
 
@@ -222,6 +223,8 @@ static inline uint64_t holt__id_of(const struct holt_events_link *el) {
   return holt_graph_id(holt_link_name(el->link));
 }
 
+/* The time of day; 0 before 1970. */
+uint64_t holt__wall_ms(const struct holt_events *events);
 uint64_t holt__record_age_ms(const struct holt_events *events, const struct holt_record *record);
 bool holt__record_is_expired(const struct holt_events *events, const struct holt_record *record);
 /* Returned: NULL, or a record that is valid until the next put or trim. */
@@ -265,6 +268,10 @@ void holt__unresumed_hear(struct holt_events_link *from, struct holt_reader in);
 /* A record of this id was stored. If it replaces a checkpoint, tell the hubs that no batch has told yet. */
 void holt__withdrawal_announce(struct holt_events *events, uint64_t id);
 void holt__outdated_hear(struct holt_events *events, struct holt_reader in);
+/* Whether one of two records of a name is a checkpoint, and the other is from a start after that stop. */
+bool holt__records_show_later_start(const struct holt_record *a, const struct holt_record *b);
+/* If the record of this id is a complete checkpoint, flood a copy that is marked as incomplete. */
+void holt__withdrawal_note_later_start(struct holt_events *events, uint64_t id);
 
 /* --- witness.c --------------------------------------------------------------------------------------- */
 

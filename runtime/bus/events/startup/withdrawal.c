@@ -7,16 +7,18 @@
  * A checkpoint stops being complete when a later start may have acted without using it up. The first node
  * that learns of this floods a copy that is marked as incomplete. Its numbers stay, and still serve a repair.
  *
- * - The start has been told that it has not resumed, and says so by UNRESUMED. Each node without its
- *   checkpoint passes that on, since it may have rules, or be a hub that the checkpoint has yet to reach.
- *   The first one repeats that to a hub that was cut off meanwhile.
+ * - The start has been told that it has not resumed, and says so by UNRESUMED. Each hub passes that on,
+ *   since another may have a newer checkpoint. The start's neighbour repeats it to a hub that was cut off.
+ * - The start has used up an older checkpoint, because the newest had not reached its hub.
  * - The link of a start that has borrowed the checkpoint breaks without a goodbye. A handler may have run.
  *
  * A hub that holds a checkpoint vouches for it (witness.c). On a slow link, the next record may wait long
- * for a batch. So a node that replaces a checkpoint says OUTDATED at once, or when the link is up again. */
+ * for a batch. So a node that replaces a checkpoint says OUTDATED ahead of the batches, and again when a
+ * link returns. */
 #include "bus/events/startup/startup_impl.h"
 
-enum { UNRESUMED_BOOTS_MAX = 16384 }; /* Far more than can be in transit, so that no UNRESUMED circles. */
+/* At this size the set of boots is cleared. Far fewer are in transit, so no UNRESUMED circles. */
+enum { UNRESUMED_BOOTS_MAX = 16384 };
 
 /* --- Hubs that lag behind ---------------------------------------------------------------------------- */
 
@@ -69,6 +71,7 @@ void holt__own_record_withdraw(struct holt_events *events, uint64_t generation, 
   struct holt_record former = {.id = holt_graph_id(events->overlay->name), .generation = generation};
   struct holt_record record = record_after(events, &former);
   record.is_continued = is_continued;
+  record.withdrawn_wall_ms = holt__wall_ms(events);
   holt__store_put(events, &record);
   holt__record_send_to_all(events, &record);
 }
@@ -117,6 +120,22 @@ void holt__outdated_hear(struct holt_events *events, struct holt_reader in) {
   if (known->generation < generation) mark_incomplete(events, known);
 }
 
+/* A start that has missed the newest checkpoint withdraws a lower generation, so only the time of day shows
+ * that it ran later. Ages cannot show it, because they omit the time in transit. */
+static bool was_withdrawn_after(const struct holt_record *record, const struct holt_record *stop) {
+  if (stop->checkpoint.len == 0 || record->boot == stop->boot) return false;
+  return record->withdrawn_wall_ms > stop->generation;
+}
+
+bool holt__records_show_later_start(const struct holt_record *a, const struct holt_record *b) {
+  return was_withdrawn_after(a, b) || was_withdrawn_after(b, a);
+}
+
+void holt__withdrawal_note_later_start(struct holt_events *events, uint64_t id) {
+  const struct holt_record *known = holt__store_find(events, id);
+  if (known != NULL && known->checkpoint.len > 0) mark_incomplete(events, known);
+}
+
 void holt__withdrawal_link_down(struct holt_events_link *el) {
   const struct holt_record *known = holt__store_find(el->events, holt__id_of(el));
   el->startup->down_ms = holt_env_now_ms(el->events->env);
@@ -140,13 +159,13 @@ static void tell_unresumed(struct holt_events *events) {
 
 /* A hub of release 0.8 does not know UNRESUMED, but passes on the marked copy. */
 void holt__own_record_disown(struct holt_events *events) {
-  const struct holt_record *known = holt__store_find(events, holt_graph_id(events->overlay->name));
-  if (!events->startup->own.is_borrowing || known == NULL) {
-    tell_unresumed(events);
-  } else if (mark_incomplete(events, known)) {
-    known = holt__store_find(events, holt_graph_id(events->overlay->name));
-    if (known != NULL) holt__record_send_to_all(events, known);
+  uint64_t id = holt_graph_id(events->overlay->name);
+  const struct holt_record *known = holt__store_find(events, id);
+  if (events->startup->own.is_borrowing && known != NULL && mark_incomplete(events, known)) {
+    const struct holt_record *marked = holt__store_find(events, id);
+    if (marked != NULL) holt__record_send_to_all(events, marked);
   }
+  tell_unresumed(events);
 }
 
 /* False: this start has been noted before. */
@@ -167,10 +186,7 @@ void holt__unresumed_hear(struct holt_events_link *from, struct holt_reader in) 
   bool is_from_start = id == holt__id_of(from);
   if (!note_unresumed(events, boot) && !is_from_start) return;
   const struct holt_record *known = holt__store_find(events, id);
-  if (known != NULL && known->checkpoint.len > 0) {
-    if (known->boot != boot) mark_incomplete(events, known);
-    return;
-  }
+  if (known != NULL && known->boot != boot) holt__withdrawal_note_later_start(events, id);
   if (is_from_start) {
     from->startup->unresumed_boot = boot;
     from->startup->unresumed_ms = holt_env_now_ms(events->env);
