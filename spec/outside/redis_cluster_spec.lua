@@ -204,19 +204,33 @@ describe("with a Redis Cluster", function()
     end)
 
     it("ends a redirection at its timeout, a cancel or a close, and the command never runs", function()
-      local redis, hasty, closing = connect(), connect(0.3), connect()
+      local redis, hasty = connect(), connect(0.3)
       assert(redis:call("SET", "{stuck}1", "old"))
       local migration = cluster:migrate("stuck")
       local function write(client)
         return client:call("MSET", "{stuck}1", "new", "{stuck}2", "new")
       end
+      local function write_and_close()
+        local closing = connect()
+        local closed = turned_away(migration.from, "TRYAGAIN", write, closing)
+        closing:close()
+        return select(2, closed:join())
+      end
+      -- An end while an attempt awaits its answer is rightly "unknown", so `f` is repeated until it ends between two attempts.
+      local function error_between_attempts(f, ...)
+        for _ = 1, 20 do
+          local result, err = f(...)
+          if code_of(result, err) ~= "unknown" then
+            return err
+          end
+        end
+        error("each end was unknown")
+      end
       local canceled = turned_away(migration.from, "TRYAGAIN", write, redis)
       canceled:cancel()
-      local closed = turned_away(migration.from, "TRYAGAIN", write, closing)
-      closing:close()
-      assert.equal("closed", code_of(select(2, closed:join())))
+      assert.equal("closed", error_between_attempts(write_and_close).code)
       assert.equal("timeout", code_of(holt.timeout(0.05, write, redis)))
-      local _, err = write(hasty)
+      local err = error_between_attempts(write, hasty)
       assert.same({ "again", "TRYAGAIN" }, { err.code, err.cause:match("%u+"), err.may_have_run })
       migration:finish()
       assert.same({ "old", holt.null }, redis:call("MGET", "{stuck}1", "{stuck}2"))
