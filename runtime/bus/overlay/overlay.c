@@ -448,6 +448,7 @@ struct holt_overlay *holt_overlay_new(struct holt_env *env, struct holt_links *l
                                    .started_ms = holt_env_now_ms(env),
                                    .buffer_timeout_ms = config->buffer_timeout_ms,
                                    .prefers_heard = config->prefers_heard,
+                                   .limits_keeping_leaves = config->limits_keeping_leaves,
                                    .frame_max = holt_links_frame_max(links)};
   snprintf(overlay->name, sizeof overlay->name, "%s", config->name);
   holt_list_init(&overlay->edges);

@@ -3,7 +3,8 @@
  * - A session begins with a digest of all checkpoints, and with the neighbour's own record. Both are ahead of
  *   the events.
  * - A *keeper* is a neighbour that gets the checkpoints of all nodes. Each one that listens at a port or
- *   relays is a keeper. So are two leaves, which give the checkpoints back after a restart of this node.
+ *   relays is a keeper. So are the leaves, which give the checkpoints back after a restart of this node.
+ *   With `limits_keeping_leaves` only two leaves are, so that the traffic does not grow with their number.
  * - A keeper also gets the last number of every origin. A listener that returns there learns from these
  *   numbers which events it lacks.
  * - Records and numbers travel in batches, and each batch waits until the one before it is acknowledged. The
@@ -27,7 +28,7 @@
 #include "net/link/silence.h"
 
 enum {
-  KEEPING_LEAVES = 2,
+  KEEPING_LEAVES_MAX = 2,
   RECORD_HEAD_BYTES = 64, /* A record takes about so much of a link, besides its checkpoint. */
   BATCH_BYTES_MIN = 1024,
   BATCH_BYTES_MAX = 1024 * 1024,
@@ -205,7 +206,7 @@ static void choose_keeping_leaves(struct holt_events *events) {
   }
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = link_at(node);
-    if (count >= KEEPING_LEAVES) return;
+    if (events->overlay->limits_keeping_leaves && count >= KEEPING_LEAVES_MAX) return;
     if (!el->startup->exchange.is_leaf || el->startup->exchange.is_keeper) continue;
     if (!holt_link_is_up(el->link) || holt__has_rules(el)) continue;
     make_keeper(el);
