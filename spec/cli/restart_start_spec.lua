@@ -37,6 +37,12 @@ describe("holt restart with a top level that outlasts start_timeout", function()
     assert.equal(other, pid("b"))
   end)
 
+  it("ends at the first node also if the next one is unlike it", function()
+    launcher.up("", "'a', { name = 'b', args = { 'other' } }", SHORT_START)
+    deploy(LATE_ERROR)
+    assert.matches("not restarted: b", (select(2, holt("restart", "--all"))))
+  end)
+
   it("goes on as soon as the script calls holt.started()", function()
     launcher.up("", "'a'", SHORT_START)
     deploy("holt.sleep(0.5) has_slept = true holt.started() " .. ENDLESS)
@@ -109,6 +115,46 @@ describe("holt restart with a top level that outlasts start_timeout", function()
     local code, output = holt("restart", "a", "b", "c", "d")
     assert.equal(0, code, output)
     assert.not_matches("warning", output)
+  end)
+end)
+
+describe("holt restart with older defaults and the default start_timeout #slow", function()
+  local UNLIKE = "'a', { name = 'b', script = 'other.lua' }"
+  local NEEDS_B = "assert(node:call('catalogue', nil, { wait = 20 }))"
+
+  local function deploy_other(script)
+    test.write("other.lua", 'holt = require "holt"\nnode = holt.node {}\n' .. script)
+  end
+
+  it("ends at the first of alike nodes if the script raises", function()
+    launcher.up("", "'a', 'b'")
+    deploy("holt.sleep(11) error 'planted'")
+    local code, output = holt("restart", "--all")
+    assert.equal(1, code, output)
+    assert.matches("not restarted: b", output)
+  end)
+
+  for how, commands in pairs({ ["one command"] = { "--all" }, ["a command for each"] = { "a", "b" } }) do
+    it("lets a top level wait for the new script of an unlike node, in " .. how, function()
+      deploy_other("")
+      launcher.up("", UNLIKE)
+      deploy(NEEDS_B .. " has_prices = true")
+      deploy_other("node:serve('catalogue', function() return {} end)")
+      for _, argument in ipairs(commands) do
+        local code, output = holt("restart", argument)
+        assert.equal(0, code, output)
+      end
+      test.wait_until("a has its prices", function() return eval("a", "has_prices == true") end)
+    end)
+  end
+
+  it("fails at its end if a top level that it has not awaited raises", function()
+    deploy_other("")
+    launcher.up("", UNLIKE)
+    deploy("holt.sleep(13) error 'planted'")
+    local code, output = holt("restart", "--all")
+    assert.equal(1, code, output)
+    assert.matches("restarting b.*a ended with exit code 1", output)
   end)
 end)
 

@@ -9,9 +9,12 @@ local scope = require("holt.script.scope")
 
 local M = {}
 
----Whether `holt restart` may go on after `start_timeout`. A script can rely on that if it sets this option, and has older defaults.
----@type true|nil
-M.timeout_suffices = nil
+---When `holt restart` waits for the top level beyond `start_timeout`. With "if_alike", it waits only if all nodes that it has not
+---restarted run the same script. Otherwise this top level might wait for the new script of one of them.
+---@alias holt.RestartWait "always"|"if_alike"|"never"
+
+---@type holt.RestartWait
+M.restart_waits = "always"
 
 local WEAK_KEYS = { __mode = "k" }
 

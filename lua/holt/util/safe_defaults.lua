@@ -76,8 +76,9 @@ M.ROWS = {
   { name = "branches_obey_deadline", since = "0.9",
     when = "a request's handler uses a shared object without `timeout` within `holt.all`, `holt.race` or `holt.timeout`",
     without = "that call has the handle's timeout", with = "it ends before the deadline of the handler's caller, as in the handler" },
-  { name = "restart_awaits_top_level", since = "0.9", when = "`holt restart` starts a node that sets its own `start_timeout`",
-    without = "the command goes on after that time", with = "it waits for the top level, as for other nodes" },
+  { name = "restart_awaits_top_level", since = "0.9",
+    when = "`holt restart` starts a node that sets `start_timeout`, or whose script differs from that of a remaining node",
+    without = "the command goes on after `start_timeout`", with = "it waits for the top level, as for other nodes" },
 }
 
 ---The rule of the option.
