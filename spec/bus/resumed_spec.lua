@@ -550,6 +550,19 @@ describe("peer:close()", function()
     s:run(8)
     assert.same({ { 5 }, 2 }, { s:eval("door", "return heard, missed") })
   end)
+
+  for _, state in ipairs({ "up", "down" }) do
+    scenario(("of a link that is %s drops no event that is emitted after it"):format(state), function(s)
+      if state == "down" then
+        s:cut("meter")
+        s:run(30)
+        s:heal()
+      end
+      s:eval("meter", "peer:close() dial 'east' send(2)")
+      s:run(8)
+      assert.same({ { 1, 2, 3 }, 0 }, { s:eval("display", "return heard, missed") })
+    end)
+  end
 end)
 
 describe("behind a gateway that may not export a subject", function()

@@ -335,7 +335,8 @@ bool holt_link_is_nearly_empty(struct holt_link *link, enum holt_lane lane, size
  * that can wait then do, so that silent peers leave the rest of the memory to events. */
 bool holt_link_hoards_calls(struct holt_link *link);
 /* Queue `msg` (retained); it is resent after each reconnect until acknowledged. Never refuses: call
- * holt_link_room first where waiting is possible. With an absent peer the oldest may be dropped for it. */
+ * holt_link_room first where waiting is possible. With an absent peer the oldest may be dropped for it.
+ * A closed link ignores events. They would count as dropped with its buffer, although a new link has them. */
 void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg);
 /* Send `body` (copied) in the raft lane, ahead of everything numbered: at once or never. HOLT_EUNREACHABLE:
  * not up; HOLT_ETOOLARGE; HOLT_EFULL: more than HOLT_POST_MAX bytes wait for the connection already. It

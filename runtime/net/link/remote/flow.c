@@ -173,6 +173,7 @@ static HOLT_COLD void keep_for_absent(struct holt_link *link, enum holt_lane lan
 
 void holt_link_send(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg) {
   HOLT_ASSERT(holt_lane_is_numbered(lane));
+  if (link->state == HOLT_LINK_DOOMED && msg->type == HOLT_WIRE_EVENT) return;
   if (!holt_link_is_up(link)) {
     keep_for_absent(link, lane, msg);
     return;
