@@ -148,11 +148,11 @@ describe("holt restart with older defaults and the default start_timeout #slow",
     end)
   end
 
-  it("fails at its end if a top level that it has not awaited raises", function()
+  it("waits at its end for a top level that it has put off, and for the whole timeout", function()
     deploy_other("")
     launcher.up("", UNLIKE)
-    deploy("holt.sleep(13) error 'planted'")
-    local code, output = holt("restart", "--all")
+    deploy("holt.sleep(18) error 'planted'")
+    local code, output = holt("restart", "--all", "--timeout=15")
     assert.equal(1, code, output)
     assert.matches("restarting b.*a ended with exit code 1", output)
   end)

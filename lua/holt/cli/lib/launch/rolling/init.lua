@@ -3,8 +3,9 @@
 -- - steps.lua checks the edited topology, and orders the nodes.
 -- - A node stops when quorum.lua allows it. If it was ready, the next node waits until it is ready again.
 -- - Added, stopped and unready nodes may need each other, so they are awaited together, before a ready node stops.
--- - If a node has ever finished its start, its new top level must finish too before the next running node stops. With defaults
---   before 0.9, that wait is put off while a node with another script remains, since the top level may need that script.
+-- - If a node has ever finished its start, its new top level must finish too before the next running node stops.
+-- - With defaults before 0.9, that wait is put off while an unlike node is left, since the top level may need that node's restart.
+--   If the command does not restart that node, the wait never happens.
 -- - The failure of any new process, a timeout or the end of the command leaves the remaining nodes as they are.
 -- @module holt.cli.lib.launch.rolling
 local children = require("holt.cli.lib.launch.children")
@@ -35,7 +36,7 @@ local RELINK_WAIT = 3 -- A node without a cluster has this many seconds to regai
 ---@field keeper holt.Keeper
 ---@field child table
 ---@field files_id string
----@field deadline number
+---@field deadline? number Nil while the wait is put off.
 
 ---@class holt.RollingRestart
 ---@field host holt.KeeperHost
@@ -193,6 +194,7 @@ end
 function Restart:await_top_level(start)
   local name, timeout = start.keeper.name, self.caller.timeout
   local explain_at = core.now() + EXPLAIN_AFTER
+  local deadline = start.deadline or core.now() + timeout
   while not self.host.unawaited_files[start.files_id] do
     local status = start.keeper:status()
     if self:has_ended(start.child) or (status and needs_no_wait(status)) then
@@ -201,7 +203,7 @@ function Restart:await_top_level(start)
       return true
     end
     self:check_may_go_on()
-    if core.now() >= start.deadline then
+    if core.now() >= deadline then
       self.host.unawaited_files[start.files_id] = true
       local warning = "warning: %s has not finished its start after %g s, and the restart goes on; "
         .. "a top level that never returns should call holt.started()"
@@ -220,6 +222,7 @@ function Restart:await_top_levels()
   local put_off = {}
   for _, start in ipairs(self.pending_starts) do
     if self:await_top_level(start) then
+      start.deadline = nil
       table.insert(put_off, start)
     end
   end
