@@ -108,7 +108,7 @@ end
 
 ---Everything about the node, as `holt status --json` shows it, the `pid` of its process, and whether its script has `started`.
 ---`start_finished` is true only once the top level has returned or has called `holt.started()`. `restart_waits` says when
----`holt restart` waits for that: `always`, `never`, or `if_alike`, which means that the remaining nodes run the same script.
+---`holt restart` waits for that: `always`, `never`, or `if_alike`: only if the nodes that it has not restarted are like this one.
 function operations.status(context)
   local node = context.nodes[#context.nodes]
   local status = node and node:status() or {}

@@ -9,8 +9,8 @@ local scope = require("holt.script.scope")
 
 local M = {}
 
----When `holt restart` waits for the top level beyond `start_timeout`. With "if_alike", it waits only if all nodes that it has not
----restarted run the same script. Otherwise this top level might wait for the new script of one of them.
+---When `holt restart` waits for the top level beyond `start_timeout`. With "if_alike", it waits only while no unlike node is left,
+---since the top level may need that node's restart. holt.cli.lib.launch.rolling compares the nodes.
 ---@alias holt.RestartWait "always"|"if_alike"|"never"
 
 ---@type holt.RestartWait

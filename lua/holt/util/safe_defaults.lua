@@ -77,8 +77,8 @@ M.ROWS = {
     when = "a request's handler uses a shared object without `timeout` within `holt.all`, `holt.race` or `holt.timeout`",
     without = "that call has the handle's timeout", with = "it ends before the deadline of the handler's caller, as in the handler" },
   { name = "restart_awaits_top_level", since = "0.9",
-    when = "`holt restart` starts a node that sets `start_timeout`, or whose script differs from that of a remaining node",
-    without = "the command goes on after `start_timeout`", with = "it waits for the top level, as for other nodes" },
+    when = "`holt restart` starts a node that sets `start_timeout`, or while [unlike nodes](launchers.md#holt-restart) are left",
+    without = "the next node stops after `start_timeout`", with = "the next node waits until the top level has finished" },
 }
 
 ---The rule of the option.

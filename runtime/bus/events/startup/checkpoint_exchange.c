@@ -3,7 +3,7 @@
  * - A session begins with a digest of all checkpoints, and with the neighbour's own record. Both are ahead of
  *   the events.
  * - A *keeper* is a neighbour that gets the checkpoints of all nodes. Each one that listens at a port or
- *   relays is a keeper. So are the leaves, which give the checkpoints back after a restart of this node.
+ *   relays is a keeper. So are leaves without rules, which give the checkpoints back if this node restarts.
  *   With `limits_keeping_leaves` only two leaves are, so that the traffic does not grow with their number.
  * - A keeper also gets the last number of every origin. A listener that returns there learns from these
  *   numbers which events it lacks.
@@ -195,7 +195,7 @@ static void make_keeper(struct holt_events_link *el) {
   exchange->sent = holt_min(exchange->sent, from - 1);
 }
 
-/* A leaf stays a keeper until its link breaks, so that the checkpoints are not sent to ever new leaves. */
+/* A leaf stays a keeper until its link breaks. Under the limit, that spares copies to ever new leaves. */
 static void choose_keeping_leaves(struct holt_events *events) {
   size_t count = 0;
   HOLT_LIST_EACH(&events->links, node, next) {

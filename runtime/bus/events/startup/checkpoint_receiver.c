@@ -1,8 +1,8 @@
 /* checkpoint_receiver.c - a record arrives from a neighbour, and is stored, or taken by this start.
  *
  * - It is outdated and has a checkpoint: the neighbour gets the newer record back.
- * - It and the stored one show that a start ran after a checkpoint was written: that checkpoint is marked as
- *   incomplete (withdrawal.c).
+ * - It is a checkpoint, and the stored record is of a start that ran later, or the reverse: the checkpoint is
+ *   marked as incomplete (withdrawal.c).
  * - Its writer has sent it, and is closing: it is confirmed (checkpoint_exchange.c). */
 #include "bus/events/startup/startup_impl.h"
 
