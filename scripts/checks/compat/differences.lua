@@ -6,8 +6,6 @@ return {
     reason = "an addition: holt owners" },
   { spec = "the owner of a key has its call canceled after drain_timeout", failure = "(global 'seen')",
     reason = "a corrected result: a reload lets a call in flight finish, as the manual says of all work" },
-  { spec = "have equal shares, and move few keys when two join", failure = "owners_spec.lua:205: ",
-    reason = "chance: the shares of partitions are equal as before, but a race of the two joins gives each node other partitions" },
   { spec = "has a rule for each alert, and a metric for each rule", failure = "attempt to index a nil value",
     reason = "internals: the spec reads the rules from a private table, and they are a file now" },
   { spec = "has each metric of a member and of a client, with its labels", failure = "alert_rules_spec.lua:129: ",
