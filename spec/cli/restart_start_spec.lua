@@ -37,12 +37,6 @@ describe("holt restart with a top level that outlasts start_timeout", function()
     assert.equal(other, pid("b"))
   end)
 
-  it("ends at the first node also if the next one is unlike it", function()
-    launcher.up("", "'a', { name = 'b', args = { 'other' } }", SHORT_START)
-    deploy(LATE_ERROR)
-    assert.matches("not restarted: b", (select(2, holt("restart", "--all"))))
-  end)
-
   it("goes on as soon as the script calls holt.started()", function()
     launcher.up("", "'a'", SHORT_START)
     deploy("holt.sleep(0.5) has_slept = true holt.started() " .. ENDLESS)
@@ -105,6 +99,20 @@ describe("holt restart with a top level that outlasts start_timeout", function()
     assert.not_matches("warning", output)
   end)
 
+  it("lets a top level wait for the new script of another node with older defaults #slow", function()
+    launcher.up("", "'a', 'b'")
+    deploy([[
+      if node.name == "a" then
+        prices = assert(node:call("catalogue", nil, { wait = 20 }))
+      else
+        node:serve("catalogue", function() return 3 end)
+      end
+    ]])
+    local code, output = holt("restart", "--all")
+    assert.equal(0, code, output)
+    test.wait_until("a has its prices", function() return eval("a", "prices == 3") end)
+  end)
+
   it("starts all nodes that are down before it waits, since their top levels may need each other #slow", function()
     local options = SHORT_START .. ", data = 'data/{name}', cluster = { members = 5 }"
     local up = launcher.up("assert(node:ready(20))", "'a', 'b', 'c', 'd', 'e'", options)
@@ -115,46 +123,6 @@ describe("holt restart with a top level that outlasts start_timeout", function()
     local code, output = holt("restart", "a", "b", "c", "d")
     assert.equal(0, code, output)
     assert.not_matches("warning", output)
-  end)
-end)
-
-describe("holt restart with older defaults and the default start_timeout #slow", function()
-  local UNLIKE = "'a', { name = 'b', script = 'other.lua' }"
-  local NEEDS_B = "assert(node:call('catalogue', nil, { wait = 20 }))"
-
-  local function deploy_other(script)
-    test.write("other.lua", 'holt = require "holt"\nnode = holt.node {}\n' .. script)
-  end
-
-  it("ends at the first of alike nodes if the script raises", function()
-    launcher.up("", "'a', 'b'")
-    deploy("holt.sleep(11) error 'planted'")
-    local code, output = holt("restart", "--all")
-    assert.equal(1, code, output)
-    assert.matches("not restarted: b", output)
-  end)
-
-  for how, commands in pairs({ ["one command"] = { "--all" }, ["a command for each"] = { "a", "b" } }) do
-    it("lets a top level wait for the new script of an unlike node, in " .. how, function()
-      deploy_other("")
-      launcher.up("", UNLIKE)
-      deploy(NEEDS_B .. " has_prices = true")
-      deploy_other("node:serve('catalogue', function() return {} end)")
-      for _, argument in ipairs(commands) do
-        local code, output = holt("restart", argument)
-        assert.equal(0, code, output)
-      end
-      test.wait_until("a has its prices", function() return eval("a", "has_prices == true") end)
-    end)
-  end
-
-  it("waits at its end for a top level that it has put off, and for the whole timeout", function()
-    deploy_other("")
-    launcher.up("", UNLIKE)
-    deploy("holt.sleep(18) error 'planted'")
-    local code, output = holt("restart", "--all", "--timeout=15")
-    assert.equal(1, code, output)
-    assert.matches("restarting b.*a ended with exit code 1", output)
   end)
 end)
 

@@ -107,15 +107,15 @@ function operations.eval(context, request, peer)
 end
 
 ---Everything about the node, as `holt status --json` shows it, the `pid` of its process, and whether its script has `started`.
----`start_finished` is true only once the top level has returned or has called `holt.started()`. `restart_waits` says when
----`holt restart` waits for that: `always`, `never`, or `if_alike`: only if the nodes that it has not restarted are like this one.
+---`start_finished` is true only once the top level has returned or has called `holt.started()`. With `start_timeout_suffices`,
+---`holt restart` does not wait for that.
 function operations.status(context)
   local node = context.nodes[#context.nodes]
   local status = node and node:status() or {}
   status.pid = core.pid()
   status.started = startup.has_started()
   status.start_finished = startup.has_finished()
-  status.restart_waits = startup.restart_waits
+  status.start_timeout_suffices = startup.timeout_suffices
   return status
 end
 

@@ -335,8 +335,8 @@ function M.new(given)
   otlp.node_name = otlp.node_name or node.name
   handlers.attach(node)
   startup.begin(node, settings.start_timeout or defaults.node.start_timeout, settings.buffer_bytes or core.node_defaults().buffer_bytes)
-  if startup.restart_waits ~= "never" and not safe_defaults.is_on("restart_awaits_top_level", node) then
-    startup.restart_waits = origins.start_timeout and "never" or "if_alike"
+  if not safe_defaults.is_on("restart_awaits_top_level", node) then
+    startup.timeout_suffices = true
   end
   watchdog.set_watch()
   local is_monitored, why = pcall(scope.within, nil, start_monitor, node, settings)

@@ -9,12 +9,9 @@ local scope = require("holt.script.scope")
 
 local M = {}
 
----When `holt restart` waits for the top level beyond `start_timeout`. With "if_alike", it waits only while no unlike node is left,
----since the top level may need that node's restart. holt.cli.lib.launch.rolling compares the nodes.
----@alias holt.RestartWait "always"|"if_alike"|"never"
-
----@type holt.RestartWait
-M.restart_waits = "always"
+---Whether `holt restart` may go on after `start_timeout`. A script with defaults before 0.9 can rely on that.
+---@type true|nil
+M.timeout_suffices = nil
 
 local WEAK_KEYS = { __mode = "k" }
 

@@ -77,7 +77,7 @@ M.ROWS = {
     when = "a request's handler uses a shared object without `timeout` within `holt.all`, `holt.race` or `holt.timeout`",
     without = "that call has the handle's timeout", with = "it ends before the deadline of the handler's caller, as in the handler" },
   { name = "restart_awaits_top_level", since = "0.9",
-    when = "`holt restart` starts a node that sets `start_timeout`, or while [unlike nodes](launchers.md#holt-restart) are left",
+    when = "`holt restart` starts a node whose top level outlasts `start_timeout`",
     without = "the next node stops after `start_timeout`", with = "the next node waits until the top level has finished" },
 }
 

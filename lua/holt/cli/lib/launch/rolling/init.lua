@@ -4,8 +4,7 @@
 -- - A node stops when quorum.lua allows it. If it was ready, the next node waits until it is ready again.
 -- - Added, stopped and unready nodes may need each other, so they are awaited together, before a ready node stops.
 -- - If a node has ever finished its start, its new top level must finish too before the next running node stops.
--- - With defaults before 0.9, that wait is put off while an unlike node is left, since the top level may need that node's restart.
---   If the command does not restart that node, the wait never happens.
+--   This holds only for a node with the defaults of 0.9.
 -- - The failure of any new process, a timeout or the end of the command leaves the remaining nodes as they are.
 -- @module holt.cli.lib.launch.rolling
 local children = require("holt.cli.lib.launch.children")
@@ -15,7 +14,6 @@ local paths = require("holt.util.paths")
 local probe = require("holt.cli.lib.launch.probe")
 local quorum = require("holt.cli.lib.launch.rolling.quorum")
 local steps = require("holt.cli.lib.launch.rolling.steps")
-local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -36,7 +34,7 @@ local RELINK_WAIT = 3 -- A node without a cluster has this many seconds to regai
 ---@field keeper holt.Keeper
 ---@field child table
 ---@field files_id string
----@field deadline? number Nil while the wait is put off.
+---@field deadline number
 
 ---@class holt.RollingRestart
 ---@field host holt.KeeperHost
@@ -159,51 +157,25 @@ function Restart:seeds_of(node, cluster)
   return seeds
 end
 
----@param a holt.PlannedNode
----@param b holt.PlannedNode
----@return boolean
-local function is_alike(a, b)
-  return a.script == b.script and a.is_client == b.is_client and tables.is_same(a.args, b.args) and tables.is_same(a.env, b.env)
-end
-
----Whether a node that is unlike this one has not been restarted, or a removed one still runs.
----@param node holt.PlannedNode
----@return boolean
-function Restart:has_unlike_node_left(node)
-  local topology = self.plan.topology
-  local is_restarted = lists.set(lists.pluck(self.new_children, "name"))
-  local function is_removed(keeper)
-    return keeper:is_running() and not topology.by_name[keeper.name]
-  end
-  local function is_unlike(other)
-    return not is_restarted[other.name] and not is_alike(node, other)
-  end
-  return lists.any(self.host.keepers, is_removed) or lists.any(topology.nodes, is_unlike)
-end
-
 ---@param status holt.ProbedStatus
 ---@return boolean
 local function needs_no_wait(status)
-  return status.start_finished ~= false or status.restart_waits == "never"
+  return status.start_finished ~= false or status.start_timeout_suffices == true
 end
 
 ---Wait until a top level has returned or has called `holt.started()`. An edit may have made it endless on purpose, so the timeout is
 ---no failure, and the same files are not awaited again.
 ---@param start holt.PendingStart
----@return boolean is_put_off
 function Restart:await_top_level(start)
   local name, timeout = start.keeper.name, self.caller.timeout
   local explain_at = core.now() + EXPLAIN_AFTER
-  local deadline = start.deadline or core.now() + timeout
   while not self.host.unawaited_files[start.files_id] do
     local status = start.keeper:status()
     if self:has_ended(start.child) or (status and needs_no_wait(status)) then
-      return false
-    elseif status and status.restart_waits == "if_alike" and self:has_unlike_node_left(start.keeper.node) then
-      return true
+      return
     end
     self:check_may_go_on()
-    if core.now() >= deadline then
+    if core.now() >= start.deadline then
       self.host.unawaited_files[start.files_id] = true
       local warning = "warning: %s has not finished its start after %g s, and the restart goes on; "
         .. "a top level that never returns should call holt.started()"
@@ -215,18 +187,12 @@ function Restart:await_top_level(start)
     end
     core.sleep(POLL)
   end
-  return false
 end
 
 function Restart:await_top_levels()
-  local put_off = {}
-  for _, start in ipairs(self.pending_starts) do
-    if self:await_top_level(start) then
-      start.deadline = nil
-      table.insert(put_off, start)
-    end
+  while self.pending_starts[1] do
+    self:await_top_level(table.remove(self.pending_starts, 1))
   end
-  self.pending_starts = put_off
 end
 
 ---Start a node with its new plan, after stopping its process. Returns when its script has started.
@@ -355,7 +321,6 @@ function Restart:run()
     self:take(number, step)
   end
   self:await_started_nodes()
-  self:await_top_levels()
   for _, child in ipairs(self.new_children) do
     self:check_child(child)
   end
