@@ -335,8 +335,8 @@ function M.new(given)
   otlp.node_name = otlp.node_name or node.name
   handlers.attach(node)
   startup.begin(node, settings.start_timeout or defaults.node.start_timeout, settings.buffer_bytes or core.node_defaults().buffer_bytes)
-  if not safe_defaults.is_on("restart_awaits_top_level", node) then
-    startup.timeout_suffices = true
+  if startup.is_awaited ~= false then
+    startup.is_awaited = safe_defaults.is_on("restart_awaits_top_level", node)
   end
   watchdog.set_watch()
   local is_monitored, why = pcall(scope.within, nil, start_monitor, node, settings)

@@ -9,9 +9,9 @@ local scope = require("holt.script.scope")
 
 local M = {}
 
----Whether `holt restart` may go on after `start_timeout`. A script with defaults before 0.9 can rely on that.
----@type true|nil
-M.timeout_suffices = nil
+---Whether `holt restart` waits for the top level: true if every node has the defaults of 0.9, and nil before the first opens.
+---@type boolean|nil
+M.is_awaited = nil
 
 local WEAK_KEYS = { __mode = "k" }
 

@@ -78,7 +78,8 @@ M.ROWS = {
     without = "that call has the handle's timeout", with = "it ends before the deadline of the handler's caller, as in the handler" },
   { name = "restart_awaits_top_level", since = "0.9",
     when = "`holt restart` starts a node whose top level outlasts `start_timeout`",
-    without = "the next node stops after `start_timeout`", with = "the next node waits until the top level has finished" },
+    without = "the next node stops after `start_timeout`",
+    with = "the next node waits until the top level has finished, and a later failure of the new process ends the command" },
 }
 
 ---The rule of the option.

@@ -16,7 +16,6 @@ local TIMEOUT = 2 -- seconds
 ---@field members? table[]
 ---@field peers table[]
 ---@field start_finished? boolean Nodes of 0.8 and earlier lack it.
----@field start_timeout_suffices? true
 ---@field unready string|false Why the check of /ready fails.
 
 ---@param path? string Of a control socket.

@@ -3,9 +3,11 @@
 -- - steps.lua checks the edited topology, and orders the nodes.
 -- - A node stops when quorum.lua allows it. If it was ready, the next node waits until it is ready again.
 -- - Added, stopped and unready nodes may need each other, so they are awaited together, before a ready node stops.
--- - If a node has ever finished its start, its new top level must finish too before the next running node stops.
---   This holds only for a node with the defaults of 0.9.
--- - The failure of any new process, a timeout or the end of the command leaves the remaining nodes as they are.
+-- - A failure, a timeout or the end of the command leaves the remaining nodes as they are.
+--
+-- Two more rules hold for a new process that reports the defaults of 0.9:
+-- - If its node has ever finished a start, its top level must finish too before the next running node stops.
+-- - Its failure ends the restart also after it was ready.
 -- @module holt.cli.lib.launch.rolling
 local children = require("holt.cli.lib.launch.children")
 local core = require("holt.core")
@@ -43,7 +45,7 @@ local RELINK_WAIT = 3 -- A node without a cluster has this many seconds to regai
 ---@field unchanged string[] The names of the nodes whose step has not begun.
 ---@field unawaited holt.Keeper[] These have started, but are not known to be ready.
 ---@field pending_starts holt.PendingStart[]
----@field new_children table[] The processes that this restart has started.
+---@field watched table[] The new processes whose failure ends the restart at any time.
 local Restart = {}
 Restart.__index = Restart
 
@@ -71,7 +73,7 @@ function Restart:check_may_go_on()
   elseif not self.caller.is_there() then
     fail(EXIT.failed, "the command was interrupted")
   end
-  for _, child in ipairs(self.new_children) do
+  for _, child in ipairs(self.watched) do
     self:check_child(child)
   end
 end
@@ -157,12 +159,6 @@ function Restart:seeds_of(node, cluster)
   return seeds
 end
 
----@param status holt.ProbedStatus
----@return boolean
-local function needs_no_wait(status)
-  return status.start_finished ~= false or status.start_timeout_suffices == true
-end
-
 ---Wait until a top level has returned or has called `holt.started()`. An edit may have made it endless on purpose, so the timeout is
 ---no failure, and the same files are not awaited again.
 ---@param start holt.PendingStart
@@ -171,7 +167,7 @@ function Restart:await_top_level(start)
   local explain_at = core.now() + EXPLAIN_AFTER
   while not self.host.unawaited_files[start.files_id] do
     local status = start.keeper:status()
-    if self:has_ended(start.child) or (status and needs_no_wait(status)) then
+    if self:has_ended(start.child) or (status and status.start_finished) then
       return
     end
     self:check_may_go_on()
@@ -217,11 +213,7 @@ function Restart:start(step)
     fail(EXIT.failed, "%s could not be started; holt up says why", step.name)
   end ---@cast keeper -nil
   local child = keeper.child
-  table.insert(self.new_children, child)
-  if has_finished_start and child.control ~= "none" then
-    local deadline = core.now() + self.caller.timeout
-    table.insert(self.pending_starts, { keeper = keeper, child = child, files_id = keeper:files_id(), deadline = deadline })
-  end
+  local pending = { keeper = keeper, child = child, files_id = keeper:files_id(), deadline = core.now() + self.caller.timeout }
   local starting = core.go(keeper.await_start, keeper)
   self:await(step.name .. " is not ready", EXIT.timeout, function()
     if self:has_ended(child) or starting:join(POLL) then
@@ -230,6 +222,12 @@ function Restart:start(step)
     return "its script has not started"
   end)
   self:has_ended(child)
+  if child.awaits_top_level then
+    table.insert(self.watched, child)
+    if has_finished_start then
+      table.insert(self.pending_starts, pending)
+    end
+  end
   if old_data and keeper.is_volatile then -- The script may name the directory, so only the new process can tell.
     local warning = "warning: %s no longer uses %s, and keeps the cluster's state only in memory; give it `data` again to keep it on disk"
     self.caller.tell(warning:format(step.name, old_data))
@@ -321,7 +319,7 @@ function Restart:run()
     self:take(number, step)
   end
   self:await_started_nodes()
-  for _, child in ipairs(self.new_children) do
+  for _, child in ipairs(self.watched) do
     self:check_child(child)
   end
 end
@@ -346,7 +344,7 @@ function M.run(host, caller)
     unchanged = lists.pluck(plan.steps, "name"),
     unawaited = {},
     pending_starts = {},
-    new_children = {},
+    watched = {},
   }, Restart)
   local ok, failure = pcall(restart.run, restart) ---@type boolean, any
   if ok then
