@@ -187,6 +187,8 @@ describe("a node that is idle after a burst #slow", function()
       node:eval("table.insert(kept, ('y'):rep(200000))") -- It keeps its part of the heap in use.
     end
     node:eval("for i = 1, 2000 do cache:remove(i, { with_old = false }) end")
-    test.wait_until(function() return is_sanitized or node:eval("status('VmRSS')") < before + 90 * MIB end, 40)
+    -- The log and the other buffers stay, and so does free memory that is too little for the cleanup: up to 110 MiB together.
+    -- If the free pages between the kept blocks stay too, it is more than 140 MiB.
+    test.wait_until(function() return is_sanitized or node:eval("status('VmRSS')") < before + 128 * MIB end, 40)
   end)
 end)
