@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.22)
-project(holt VERSION 0.9.0 LANGUAGES C)
+project(holt VERSION 0.10.0 LANGUAGES C)
 
 option(HOLT_SANITIZE "Build with address and undefined behaviour sanitizers" OFF)
 option(HOLT_SANITIZE_THREADS "Build with the thread sanitizer" OFF)
