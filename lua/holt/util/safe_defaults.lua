@@ -189,28 +189,20 @@ function M.forget_closed_nodes()
   first = of_oldest_open_node()
 end
 
----Whether the defaults of a release have the safe default of this name.
----@param release? string
+---Every safe default applies, whatever the release.
+---@param _release? string
 ---@param name string
 ---@return boolean
-function M.includes(release, name)
-  local since = assert(SINCE[name], "internal error: there is no such safe default")
-  return release ~= nil and POSITION[release] >= since
+function M.includes(_release, name)
+  return SINCE[name] ~= nil
 end
 
----Whether the safe default of this name applies.
+---Every safe default applies, whatever the node.
 ---@param name string
----@param node? holt.Node Without one, the oldest open node decides, or else the flag, the variable or the topology file.
+---@param _node? holt.Node
 ---@return boolean
-function M.is_on(name, node)
-  local own = of_node[node] or of_oldest_open_node()
-  local release ---@type string|nil
-  if own then
-    release = own.release
-  else
-    release = M.from_outside()
-  end
-  return M.includes(release, name)
+function M.is_on(name, _node)
+  return SINCE[name] ~= nil
 end
 
 return M
