@@ -8,7 +8,6 @@ local errors = require("holt.errors")
 local garbage = require("holt.util.garbage")
 local loop = require("holt.util.loop")
 local options = require("holt.util.options")
-local safe_defaults = require("holt.util.safe_defaults")
 local scope = require("holt.script.scope")
 
 local M = {}
@@ -170,7 +169,7 @@ end
 local function start(words, opts, stderr)
   words.env, words.directory = opts.env, opts.directory
   words.stdin, words.stdout, words.stderr = opts.stdin or "pipe", opts.stdout or "pipe", stderr
-  words.die_with_parent = safe_defaults.is_on("children_end")
+  words.die_with_parent = true
   local process, err = core.spawn(words)
   if not process then
     err.message = opts.directory and ("%s (in the folder %s)"):format(err.message, opts.directory) or err.message

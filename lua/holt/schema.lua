@@ -52,7 +52,6 @@ end
 local function new_message(schema, number, described)
   local handle = schema.handle
   local absent_fields = require("holt.util.absent_fields")
-  local safe_defaults = require("holt.util.safe_defaults")
   schema._layouts = schema._layouts or absent_fields.layouts(schema:describe())
   local has_optional_scalars = absent_fields.has_optional_scalars(schema._layouts, described.full_name)
   return setmetatable({
@@ -69,8 +68,7 @@ local function new_message(schema, number, described)
       if opts ~= nil then
         has_defaults = options.check("message.decode", opts, DECODE_RULES).defaults
       end
-      local may_keep_absent = has_optional_scalars and has_defaults == nil
-      if may_keep_absent and safe_defaults.is_on("absent_stays_absent") then
+      if has_optional_scalars and has_defaults == nil then
         return decode_keeping_absent(schema, number, described.full_name, bytes)
       end
       return handle:decode(number, bytes, has_defaults ~= false)

@@ -5,7 +5,6 @@
 local core = require("holt.core")
 local errors = require("holt.errors")
 local paths = require("holt.util.paths")
-local safe_defaults = require("holt.util.safe_defaults")
 local show = require("holt.util.show")
 local tables = require("holt.util.tables")
 
@@ -144,7 +143,7 @@ function M.write(node, origin, entry)
   log(entry.operation .. " " .. entry.outcome, fields)
 end
 
----An operation is about to run. With the safe default it gets a line now, because a node that is killed writes no outcome.
+---An operation is about to run. It gets a line now, because a node that is killed writes no outcome.
 ---@param node holt.Node|nil
 ---@param origin holt.audit.Origin
 ---@param entry holt.audit.Entry
@@ -152,7 +151,7 @@ function M.start(node, origin, entry)
   local started = tables.merged(entry, { outcome = "started" })
   if origin.report_start then
     origin.report_start(started)
-  elseif safe_defaults.is_on("audit_starts", node) then
+  else
     M.write(node, origin, started)
   end
 end

@@ -4,7 +4,6 @@
 local ask = require("holt.backend.client.ask")
 local audit = require("holt.audit")
 local core = require("holt.core")
-local safe_defaults = require("holt.util.safe_defaults")
 
 local M = { now = {} }
 
@@ -88,15 +87,6 @@ local function new_writer(what)
 end
 
 M.now.report = new_writer("reports of one client")
-
-local write_start = new_writer("started operations of one client")
-
----@param asker holt.Asker
----@param entry any
-function M.now.start(asker, entry)
-  if safe_defaults.is_on("audit_starts", asker.node) then
-    write_start(asker, entry)
-  end
-end
+M.now.start = new_writer("started operations of one client")
 
 return M

@@ -116,7 +116,7 @@ function M.attach(node, settings)
     has_cluster_flags = settings.join_only == true or settings.cluster_name ~= nil,
     is_client = settings.cluster ~= nil and settings.cluster.client == true,
     stays_learner = settings.cluster ~= nil and settings.cluster.voter == false,
-    protects_offline_maps = settings.cluster and settings.cluster.protect_offline_maps, -- If absent, the safe defaults decide.
+    protects_offline_maps = settings.cluster and settings.cluster.protect_offline_maps, -- If absent, the kind of cluster decides.
     name = settings.cluster and settings.cluster.name or "default",
     data = settings.data,
     is_durable = settings.data ~= nil and not (settings.cluster and settings.cluster.client),

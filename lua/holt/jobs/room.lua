@@ -17,7 +17,6 @@ local object = require("holt.objects.object")
 local put_group = require("holt.jobs.put_group")
 local quota = require("holt.cluster.quota")
 local results = require("holt.jobs.results")
-local safe_defaults = require("holt.util.safe_defaults")
 local tables = require("holt.util.tables")
 local wait_queue = require("holt.util.wait_queue")
 
@@ -271,22 +270,20 @@ end
 ---@return holt.WaitingPut
 local function new_put(queue, opts, encoded, context)
   local now = core.now()
-  local put = {
+  local deadline = now + opts.wait
+  local timeout = opts.timeout or queue.timeout
+  return {
     opts = opts,
     encoded = encoded,
     context = context,
     bytes = OVERHEAD_BYTES + #encoded + #(opts.id or "") + #(opts.key or ""),
     serial = 0,
-    deadline = now + opts.wait,
-    timeout = opts.timeout or queue.timeout,
+    deadline = deadline,
+    timeout = timeout,
     reply_by = opts.timeout and math.huge or now + core.cap_timeout(math.huge),
-    gives_up = math.huge,
+    gives_up = deadline + timeout / 2, -- An attempt with less time would often end with `unknown`.
     attempt_ends = false,
   }
-  if safe_defaults.is_on("unsent_puts_time_out", queue.node) then
-    put.gives_up = put.deadline + put.timeout / 2 -- An attempt with less time would often end with `unknown`.
-  end
-  return put
 end
 
 ---Send a put in its turn, and again whenever the queue has room after a refusal.

@@ -17,7 +17,6 @@ local options = require("holt.util.options")
 local pieces = require("holt.script.pieces")
 local reader = require("holt.journal.reader")
 local records = require("holt.script.records")
-local safe_defaults = require("holt.util.safe_defaults")
 local scope = require("holt.script.scope")
 local stalls = require("holt.journal.stalls")
 
@@ -389,18 +388,15 @@ local function backlog_of(handler)
 end
 
 ---Whether a handler gets an entry again after it has returned `nil, err`.
----@param log holt.Log
 ---@param given table Its options.
 ---@return boolean
-local function retries_returned(log, given)
+local function retries_returned(given)
   if given.retry_returned ~= nil then
     return given.retry_returned
   elseif given.batch then -- One bad entry must not take the rest of its batch with it.
     return true
-  elseif given.cursor or given.group then
-    return safe_defaults.is_on("retry_returned", log.node)
   end
-  return false
+  return given.cursor ~= nil or given.group ~= nil
 end
 
 ---Add a handler; misuse is told at the line of the script.
@@ -438,7 +434,7 @@ function M.add(log, method, name, f, given)
     batch = given.batch,
     from = given.from or (is_kept and "start" or "now"),
     retries = given.retries or (retries_always and math.huge or 0),
-    retries_returned = retries_returned(log, given),
+    retries_returned = retries_returned(given),
   }
   if handler.group then
     if log.closed then

@@ -5,7 +5,7 @@
 -- - A client has linked here, or is linked and recorded as offline: it is recorded as online at this member.
 -- - A client is recorded at this member and is not linked, as after a restart: it is recorded as offline.
 -- - The leader does the same for the clients of a member that is not linked to it.
--- - With the defaults of 0.8, a client is linked with another boot than the recorded one: it is recorded as online since now.
+-- - A client is linked with another boot than the recorded one: it is recorded as online since now.
 -- - A write fails: the member compares again, after growing pauses. A change of the links or of the quorum cuts the pause short.
 -- @module holt.node.presence
 local arguments = require("holt.util.arguments")
@@ -16,7 +16,6 @@ local log_limit = require("holt.script.log_limit")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 local peers_of = require("holt.monitor.peers")
-local safe_defaults = require("holt.util.safe_defaults")
 local tasks = require("holt.script.tasks")
 
 local M = {}
@@ -62,12 +61,8 @@ local function corrector(self, linked)
       is_leader = member.leader
     end
   end
-  local shows_boot = safe_defaults.is_on("presence_shows_boot", node)
   return function(name, record)
-    local boot ---@type string|nil
-    if shows_boot and linked[name] then
-      boot = linked[name].boot
-    end
+    local boot = linked[name] and linked[name].boot
     local is_online = type(record) == "table" and record.online
     if not is_online then
       return linked[name] and { online = true, member = node.name, since = os.time(), boot = boot }

@@ -11,7 +11,6 @@ local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
-local safe_defaults = require("holt.util.safe_defaults")
 local semaphore = require("holt.util.semaphore")
 
 local M = {}
@@ -104,15 +103,7 @@ end
 ---@param reason any
 ---@return boolean is_failure
 local function is_refusal(update, reason)
-  local warnings = require("holt.objects.txn.warnings")
-  if not warnings.is_reason(reason) or options.is_own(update.f) then
-    return false
-  elseif safe_defaults.is_on("update_fails", update.node) then
-    return true
-  end
-  warnings.warn_of_results(update.f, update.what .. ": the function returned false and a message, and false is stored; "
-    .. "return nil and the message to write nothing, or set " .. safe_defaults.RECOMMENDED)
-  return false
+  return require("holt.objects.txn.warnings").is_reason(reason) and not options.is_own(update.f)
 end
 
 ---@param update holt.Update

@@ -9,7 +9,6 @@ local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
-local safe_defaults = require("holt.util.safe_defaults")
 local scope = require("holt.script.scope")
 local watch_loop = require("holt.objects.watch_loop")
 
@@ -129,19 +128,11 @@ local function list_again(self)
   return add_listing(self, list_entries(self))
 end
 
-local function waits_out_outage(self)
-  local node = self.map.node
-  if self.timeout then
-    return false
-  end
-  return not node.backend.reads_locally or safe_defaults.is_on("watch_awaits_state", node)
-end
-
 -- Try to begin a watch that has `resync` with the present entries.
 local function try_first_listing(self)
   local ok, entries, upto = pcall(list_entries, self)
   if not ok then
-    if not waits_out_outage(self) or not errors.is_transient(entries) then
+    if self.timeout or not errors.is_transient(entries) then
       error(entries, 0)
     end
   elseif not self.began then -- Another task that reads this watch may have been faster.

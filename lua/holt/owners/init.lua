@@ -20,7 +20,6 @@ local options = require("holt.util.options")
 local owner = require("holt.owners.owner")
 local records = require("holt.script.records")
 local register = require("holt.owners.register")
-local safe_defaults = require("holt.util.safe_defaults")
 local scope = require("holt.script.scope")
 local trace = require("holt.trace")
 local txn = require("holt.owners.txn")
@@ -238,16 +237,6 @@ function M.own(map, f, opts)
   return self
 end
 
----@param map holt.Map
----@param is_nested boolean
----@return number
-local function default_timeout(map, is_nested)
-  if is_nested and not safe_defaults.is_on("owner_calls_obey_deadline", map.node) then
-    return map.timeout
-  end
-  return core.cap_timeout(map.timeout)
-end
-
 ---@type holt.SpanDescriber
 local function describe_span(map, key)
   return map.name, "client", { ["rpc.system"] = "holt", ["rpc.method"] = map.name, ["holt.key"] = records.key_text(key) }
@@ -265,7 +254,7 @@ function M.call(map, key, request, opts)
     return nil, err
   end
   local nested <close> = answer.begin_nested()
-  timeout = timeout or default_timeout(map, nested ~= nil)
+  timeout = timeout or core.cap_timeout(map.timeout)
   if not trace.is_on then
     return call(map, key, request, timeout, nested ~= nil)
   end

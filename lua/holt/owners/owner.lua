@@ -13,7 +13,6 @@ local failures = require("holt.owners.failures")
 local invoke = require("holt.script.invoke")
 local log_limit = require("holt.script.log_limit")
 local records = require("holt.script.records")
-local safe_defaults = require("holt.util.safe_defaults")
 local scope = require("holt.script.scope")
 local wait_queue = require("holt.util.wait_queue")
 
@@ -247,9 +246,7 @@ end
 ---@param reason "removed"|"changed"
 function M.lose_key(self, reason)
   self.key_loss = reason
-  if self.state == "canceled" or safe_defaults.is_on("removal_fences_owner", self.host.node) then
-    M.fence(self, reason)
-  end
+  M.fence(self, reason)
 end
 
 --- The function --------------------------------------------------------------------------------------------------------

@@ -1,7 +1,7 @@
 --- `owner:txn`: a transaction that expects the claim of the owner's partition, so that it cannot commit after the next claim.
 --
--- With the safe default `removal_fences_owner` it also expects the revision of the owner's key, since the node may not have heard of a
--- removal yet. An update changes that revision too. The transaction then waits until the host has seen the change, and runs again.
+-- It also expects the revision of the owner's key, since the node may not have heard of a removal yet. An update changes that revision
+-- too. The transaction then waits until the host has seen the change, and runs again.
 -- @module holt.owners.txn
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
@@ -13,7 +13,6 @@ local options = require("holt.util.options")
 local owner = require("holt.owners.owner")
 local records = require("holt.script.records")
 local register = require("holt.owners.register")
-local safe_defaults = require("holt.util.safe_defaults")
 local tables = require("holt.util.tables")
 local trace = require("holt.trace")
 
@@ -64,9 +63,6 @@ end
 ---@return boolean
 local function may_expect_key(self)
   local node = self.host.node
-  if not safe_defaults.is_on("removal_fences_owner", node) then
-    return false
-  end
   return not node.own_rules or node.own_rules:allow("write", self.host.map.name)
 end
 

@@ -39,7 +39,6 @@ local rerun = require("holt.workflow.admin.rerun")
 local reserve = require("holt.jobs.reserve")
 local scope = require("holt.script.scope")
 local spans = require("holt.workflow.spans")
-local safe_defaults = require("holt.util.safe_defaults")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local view = require("holt.workflow.admin.view")
@@ -179,10 +178,7 @@ function M.new(node, name, opts, f)
     archive = archive_name(node, opts.archive), _identity = function() end,
     store = store.open(node, name, next(of_queue) and of_queue) }, Workflow)
   if f then
-    self._is_strict = opts.strict
-    if opts.strict == nil then
-      self._is_strict = safe_defaults.is_on("strict_workflows", node)
-    end
+    self._is_strict = opts.strict ~= false
     hire(self, opts.workers or defaults.workflow.workers)
   end
   return self --[[@as holt.Workflow]]

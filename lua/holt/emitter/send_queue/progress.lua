@@ -2,7 +2,6 @@
 -- @module holt.emitter.send_queue.progress
 local core = require("holt.core")
 local lists = require("holt.util.lists")
-local safe_defaults = require("holt.util.safe_defaults")
 local send_queue = require("holt.emitter.send_queue")
 
 local M = {}
@@ -72,28 +71,27 @@ function M.pace(emitter, receivers, size)
   pool.unpaced_bytes = pool.unpaced_bytes + size * #receivers
   if pool.unpaced_bytes < STEP_BYTES or not core.can_wait() then
     return
-  elseif safe_defaults.is_on("notify_keeps_pace", emitter.node) then
-    local queues = lists.pluck(receivers.others, "send_queue")
-    local lagging = lists.filter(queues, function(queue) return not queue:is_marked("lagging") end)
-    local deadline = core.now() + emitter.timeout
-    local silent_polls = 0
-    local replies, emptiest
-    local _ <close> = pool:run_clock()
-    await_progress(receivers.others, function(is_behind)
-      silent_polls = survey(lagging) == replies and silent_polls + 1 or 0
-      if silent_polls >= POLLS or core.now() >= deadline then
-        for _, queue in ipairs(lagging) do
-          queue:mark_until_reply("lagging")
-        end
-        return
-      end
-      lagging = lists.filter(lagging, function(queue) return is_behind(queue) and queue.bytes > STEP_BYTES // #receivers end)
-      if #lagging > #receivers // 2 then
-        replies, emptiest = survey(lagging)
-        return emptiest, math.min(deadline, core.now() + send_queue.STALLED / POLLS)
-      end
-    end)
   end
+  local queues = lists.pluck(receivers.others, "send_queue")
+  local lagging = lists.filter(queues, function(queue) return not queue:is_marked("lagging") end)
+  local deadline = core.now() + emitter.timeout
+  local silent_polls = 0
+  local replies, emptiest
+  local _ <close> = pool:run_clock()
+  await_progress(receivers.others, function(is_behind)
+    silent_polls = survey(lagging) == replies and silent_polls + 1 or 0
+    if silent_polls >= POLLS or core.now() >= deadline then
+      for _, queue in ipairs(lagging) do
+        queue:mark_until_reply("lagging")
+      end
+      return
+    end
+    lagging = lists.filter(lagging, function(queue) return is_behind(queue) and queue.bytes > STEP_BYTES // #receivers end)
+    if #lagging > #receivers // 2 then
+      replies, emptiest = survey(lagging)
+      return emptiest, math.min(deadline, core.now() + send_queue.STALLED / POLLS)
+    end
+  end)
   pool.unpaced_bytes = 0
 end
 

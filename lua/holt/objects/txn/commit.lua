@@ -132,8 +132,8 @@ function M.run(t, draft, state, body, fence)
     return "failed", t.abortion
   elseif state == "reads" then
     return "committed"
-  elseif t.results and state == "writes" then
-    warnings.check_commit(t._wrapped or body, t.results)
+  elseif state == "writes" and t.results and t.results[1] == false then
+    warnings.check_false("node:txn", t._wrapped or body, t.results[2])
   end
   local refusal = extensions.check_draft and extensions.check_draft(draft)
   if refusal then

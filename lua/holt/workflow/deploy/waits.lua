@@ -20,7 +20,6 @@ local must = require("holt.util.must")
 local recall = require("holt.workflow.engine.steps.recall")
 local reload = require("holt.script.reload")
 local replays = require("holt.workflow.engine.replay")
-local safe_defaults = require("holt.util.safe_defaults")
 local scope = require("holt.script.scope")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
@@ -182,9 +181,7 @@ end
 ---@return holt.workflow.WaitPass
 local function make_first_pass(self)
   local workflow = self.workflow
-  if safe_defaults.is_on("strict_workflows", workflow.node) then
-    recall.note_release(workflow)
-  end
+  recall.note_release(workflow)
   local code = ("%d %s"):format(workflow.version, digest.of_function(workflow.f))
   local since = read_checkpoint(workflow, code)
   local pass = make_pass(self, since, true)

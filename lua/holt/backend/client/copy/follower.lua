@@ -16,7 +16,6 @@ local entries = require("holt.objects.entries")
 local errors = require("holt.errors")
 local must = require("holt.util.must")
 local replay = require("holt.backend.client.copy.replay")
-local safe_defaults = require("holt.util.safe_defaults")
 
 local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, new, revision
 local POLL, WAIT_MAX, RETRY_MAX = 600, 3600, 60 -- seconds
@@ -253,7 +252,7 @@ local function judge(copy, cluster, verdict)
   return "unknown"
 end
 
----A cluster without data directories begins anew whenever all its members restart, so the safe defaults do not protect a copy of it.
+---A cluster without data directories begins anew whenever all its members restart, so by default a copy of it is not protected.
 ---@param copy holt.Copy
 ---@return boolean
 local function is_protected(copy)
@@ -265,7 +264,7 @@ local function is_protected(copy)
   if is_durable == nil then -- Release 0.5 has stored the copy. The new cluster is probably set up like the former one.
     is_durable = copy.tracker:is_durable()
   end
-  return is_durable and safe_defaults.is_on("protect_offline_maps", copy.node)
+  return is_durable
 end
 
 ---Raise if the copy is protected, and the cluster is neither its own nor restored from its own.

@@ -1,12 +1,10 @@
 --- What a worker does for a sleep, and for a wait for signals.
 -- @module holt.workflow.engine.actions.waits
 local clock = require("holt.cluster.clock")
-local core = require("holt.core")
 local lateness = require("holt.workflow.engine.waits.lateness")
 local lists = require("holt.util.lists")
 local quota = require("holt.cluster.quota")
 local relays = require("holt.workflow.engine.waits.relays")
-local safe_defaults = require("holt.util.safe_defaults")
 local spans = require("holt.workflow.spans")
 local tables = require("holt.util.tables")
 local writes = require("holt.workflow.engine.writes")
@@ -154,19 +152,15 @@ end
 ---@param now number
 ---@return any ...
 local function take(run, call, record, place, now)
-  local node, inbox = run.store.node, lists.joined(run.head.inbox)
+  local inbox = lists.joined(run.head.inbox)
   local signal = table.remove(inbox, place)
   local doubt = not record.is_doubted and lateness.doubt(run, call, record, signal)
-  if doubt and safe_defaults.is_on("late_signals_stick", node) then
+  if doubt then
     return stick(run, call, record, doubt)
   end
   record.signal, record.value, record.ended = signal.name, signal.value, now
   record.sent = signal.restore and lateness.time_of(signal)
-  local ok, err = commit(run, call, record, { awaited = false, inbox = #inbox > 0 and inbox })
-  if ok and doubt then
-    core.log("warn", ("%s: workflow '%s': run '%s': %s. The run has accepted the signal"):format(node.name, run.store.name, run.id, doubt))
-  end
-  return ok, err
+  return commit(run, call, record, { awaited = false, inbox = #inbox > 0 and inbox })
 end
 
 function ACTIONS.wait(run, call)

@@ -15,8 +15,8 @@
 --
 -- Without such a guard, other code may come to another step than the one that had begun. Under `strict` that code does not fit the run,
 -- and the lease stays in the head until code fits or an operator skips the unknown step. Otherwise a worker with another digest says in
--- the note and in its log that the step is a guess. A guard tells only of the code that it was written to replace. So under the safe
--- defaults the map names the last two codes that have started, and no guard counts for the lease of an older one.
+-- the note and in its log that the step is a guess. A guard tells only of the code that it was written to replace. So the map
+-- names the last two codes that have started, and no guard counts for the lease of an older one.
 -- @module holt.workflow.engine.steps.recall
 local attempted = require("holt.workflow.store.attempted")
 local attempts = require("holt.workflow.engine.steps.attempts")
@@ -29,7 +29,6 @@ local lists = require("holt.util.lists")
 local next_step = require("holt.workflow.engine.steps.next_step")
 local quota = require("holt.cluster.quota")
 local replays = require("holt.workflow.engine.replay")
-local safe_defaults = require("holt.util.safe_defaults")
 local tables = require("holt.util.tables")
 local writes = require("holt.workflow.engine.writes")
 
@@ -297,22 +296,20 @@ end
 ---@param replay holt.workflow.Replay
 ---@param call holt.workflow.Call
 ---@param lease holt.Attempt
----@param is_lax boolean
 ---@return boolean
-local function is_known(replay, call, lease, is_lax)
+local function is_known(replay, call, lease)
   local run = replay.run --[[@as holt.workflow.LeasedRun]]
   local note = call.name and attempted.find(run, call.name)
   local has_begun = note and note.place == run.count
   local is_waiting = IS_WAIT[call.kind] and run.records[call.name] -- No code gets past that record without a write.
-  local is_guarded = is_lax and replay.new_guards -- Programs without the safe defaults count on any guard after the last record.
-  if has_begun or is_waiting or is_guarded then
+  if has_begun or is_waiting then
     return true
   elseif not version_of(lease) then -- Release 0.4 and a full state name no lease, and a crash alone must not leave a run stuck.
     return true
   elseif version_of(lease) == run.workflow.version then
     return has_same_code(lease, run.workflow)
   end
-  return replay.has_read_version or is_lax -- They also count on another version alone, in runs that have not come to its guard.
+  return replay.has_read_version
 end
 
 -- Replay a run whose lost lease has stored the names of its steps.
@@ -360,12 +357,11 @@ function M.replay(run)
       return replay, call, true
     end
   end
-  local is_lax = not safe_defaults.is_on("strict_workflows", run.store.node) -- Such code is not among the stored ones.
-  local has_gap = run.head.lost.has_gap and not (is_lax or has_same_code(lease, run.workflow))
+  local has_gap = run.head.lost.has_gap and not has_same_code(lease, run.workflow)
   local replay, call, is_guarded = replay_lost(run, lease, has_gap)
   local is_unknown = is_guarded and has_gap
   if run.workflow._is_strict and not is_guarded then
-    is_unknown = not is_known(replay, call, lease, is_lax)
+    is_unknown = not is_known(replay, call, lease)
   end
   if is_unknown and not (run.head.lost.is_skipped or IS_HALT[call.kind]) then
     local remedy = has_gap and GAP_REMEDY or "the former code, a guard, or strict = false to insert a step"
@@ -439,7 +435,7 @@ function M.attribute(run)
 end
 
 ---The code has come to `call` after a guard has said false. If that is a step, note it before it begins. So a guard that stays in the code
----is not taken for a guard of the next deploy. `w:has` costs that write only under the safe defaults, and binds no other code to the step.
+---is not taken for a guard of the next deploy. `w:has` costs that write too, but binds no other code to the step.
 ---@param run holt.workflow.LeasedRun
 ---@param call holt.workflow.Call
 ---@return any err
@@ -453,8 +449,6 @@ function M.announce(run, call)
   end
   run.replay.new_guards = nil
   if not is_first_attempt(run, call) then
-    return nil
-  elseif not (is_announced or safe_defaults.is_on("strict_workflows", run.store.node)) then
     return nil
   end
   local note = tables.merged(attempts.note_of(run, call), { is_announced = is_announced })
