@@ -8,7 +8,7 @@ NEEDS=(
   server  # a server of the connectors: Redis, PostgreSQL, Mosquitto or NATS
   browser # Chromium
   tool    # another program that only `scripts/setup --test` installs, such as nginx, npm, clang or MkDocs
-  release # the program or the commit of an earlier release
+  release # the program or the commit of the previous release
   alone   # the machine alone: it uses fixed ports, or depends on the pace of the processor or the disk
 )
 
@@ -44,7 +44,7 @@ all_tests() {
 declare -A tags_of=() # By path, with a space before and after each word.
 
 # Further tags follow from the text: `mixed` if both tiers have a part of the file, each tag of its specs with the "#", and `upgrades` if
-# specs start earlier releases.
+# specs start the previous release.
 read_tags() {
   local path words
   while read -r path words; do

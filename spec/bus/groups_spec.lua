@@ -290,7 +290,7 @@ describe("a group of processes", function()
     assert.is_true(#lists.m1 > 0 and #lists.m2 > 0 and #lists.m3 > 0)
   end)
 
-  releases.all("works beside an origin, a relay and a listener of an older release", function(old, new)
+  releases.previous("works beside an origin, a relay and a listener of the previous release", function(old, new)
     test.executable = old
     local hub = test.start({ name = "hub", script = SCRIPT .. "node:on('>', function(n) heard[#heard + 1] = n end)" })
     test.executable = new

@@ -67,7 +67,7 @@ describe("clean restarts of a hub lose and repeat no event", function()
     restart_hub(("cluster = { members = 1 }, data = %q"):format(test.folder() .. "/hub"), "cluster = { client = true }")
   end)
 
-  releases.one("HOLT_0_6", "between leaves of release 0.6", function(old)
+  releases.previous("between leaves of the previous release", function(old)
     restart_hub("", "", old)
   end)
 end)

@@ -268,7 +268,7 @@ describe("more slow nodes than a sender keeps track of", function()
 end)
 
 describe("nodes of an older release in a graph with loops", function()
-  releases.all("hear, relay and emit every event once and in order", function(old, new)
+  releases.previous("hear, relay and emit every event once and in order", function(old, new)
     local function start(name, program, ...)
       test.executable = program
       return test.start { name = name, script = NODE, connect = { ... } }

@@ -207,7 +207,7 @@ describe("holt reload --all", function()
     assert.equal(2, (holt({}, "reload", "--all", "a")))
   end)
 
-  releases.each("reloads a node of an older release, whose cluster takes a queue's initial once", function(old, new)
+  releases.previous("reloads a node of the previous release, whose cluster takes a queue's initial once", function(old, new)
     local member = "node = require('holt').node { cluster = { members = 2 } } "
     test.executable = old
     local address = ":" .. test.free_port()

@@ -18,19 +18,19 @@ local function token(name)
   return name .. ("0"):rep(32)
 end
 
-local function start_member(program)
+local function start_member()
   local lines, address = {}, "127.0.0.1:" .. test.free_port()
   for name, rules in pairs(TOKENS) do
     lines[#lines + 1] = ("%s %s %s\n"):format(name, token(name), rules)
   end
   local flags = { "--http", address, "--api-tokens", test.write("tokens", table.concat(lines)) }
-  return test.start({ name = "office", script = MEMBER, flags = flags, program = program }), address
+  return test.start({ name = "office", script = MEMBER, flags = flags }), address
 end
 
 local function start_client(name, member, given)
   given = given or {}
   local client = test.start({ name = name, file = test.write(given.file or "shop.lua", CLIENT), listen = false, connect = { member },
-    options = { data = test.folder() .. "/" .. name }, program = given.program })
+    options = { data = test.folder() .. "/" .. name } })
   client:wait_for("sales")
   return client
 end
@@ -89,24 +89,7 @@ describe("the fleet", function()
     assert.equal(1, (holt(office, "fleet", "forget", "shop1")))
   end)
 
-  releases.one("HOLT_0_4", "lists a client of 0.4.0 with what is known", function(old)
-    local office = start_member()
-    local shop = start_client("shop1", office, { program = old })
-    office:eval([[ -- It was here before, so it need not stay for a minute.
-      local last = { member = "office", boot = "", since = 0, seen = os.time(), report = { release = "0.5.0" } }
-      assert(node:map("holt.clients"):set("client/shop1", { first = 0, links = {}, last = last }))]])
-    local found = office:wait_for("node:fleet({ release = 'unknown' }).clients[1]")
-    assert.same({ "shop1", "ok", "127.0.0.1" }, { found.name, found.state, found.address, found.digest })
-    assert.is_nil(require("holt.util.lists").find_by(shop:eval("node:objects()"), "name", "holt.clients"))
-  end)
-
-  releases.one("HOLT_0_4", "is empty at a member of 0.4.0, which serves its clients as ever", function(old)
-    local shop = start_client("shop1", (start_member(old)))
-    assert.equal(0, shop:eval("node:fleet().count"))
-    assert.is_true(shop:eval("(node:map('stock'):set('tea', 1))"))
-  end)
-
-  releases.one("HOLT_PREVIOUS", "has the clients of a member of the last release, and does not warn of it", function(old)
+  releases.previous("has the clients of a member of the previous release, and does not warn of it", function(old)
     local script = MEMBER:gsub("members = 1", "members = 2")
     local office = test.start({ name = "office", script = script })
     local annex = test.start({ name = "annex", script = script, connect = { office }, program = old })

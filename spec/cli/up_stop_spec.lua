@@ -4,7 +4,6 @@ local control = require("holt.control")
 local core = require("holt.core")
 local nodes = require("holt.test")
 local program = require("holt.test.program")
-local releases = require("spec.helper.releases")
 
 -- `note` leaves a line in a file, which outlasts the terminal. `await` waits until the spec has made a file.
 local PRELUDE = [[
@@ -235,24 +234,6 @@ describe("the stop of holt up", function()
     end
     assert.error_matches(function() require("holt.cli.down").run({ sockets = nodes.folder() }, {}) end, "far enough")
     assert.equal(5, timeout)
-  end)
-
-  releases.one("HOLT_OLD", "ends nodes that cannot pause", function(old, new)
-    local path = nodes.folder() .. "/program"
-    local function install(from)
-      assert(os.execute(("cp %s %s.new && mv %s.new %s"):format(from, path, path, path)))
-    end
-    write("print('set up')", "'a', 'b'")
-    install(new)
-    nodes.executable = path
-    local up = start("--restart=always")
-    nodes.executable = new
-    install(old)
-    signal("KILL", assert(ask("b", { op = "status" })).pid)
-    up:wait_output("b | ready again")
-    up:wait_output("b | set up.*b | set up")
-    assert.equal(0, (up:stop()))
-    assert.equal("b hook\na hook\n", notes())
   end)
 
   it("does not hold a node for longer than it has said, and refuses an unknown step", function()

@@ -233,7 +233,7 @@ describe("requests at clients", function()
     end
   end, { seeds = 3 })
 
-  releases.all("go to and come from a node of an older release", function(old, new)
+  releases.previous("go to and come from a node of the previous release", function(old, new)
     local function script(options)
       return ("holt = require 'holt' node = holt.node { %s } %s serve(node.name)"):format(options, HELPERS)
     end

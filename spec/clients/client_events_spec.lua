@@ -362,7 +362,7 @@ describe("events at clients", function()
     assert_whole(s, 600, "w1", "w2", "w3", "m2")
   end, 3)
 
-  releases.all("pass to and from a node of the released holt", function(old, new)
+  releases.previous("pass to and from a node of the previous release", function(old, new)
     local script = test.write("one.lua", (SCRIPT:gsub("members = 3", "members = 1")))
     local member = test.run(script, { name = "m" })
     local client = test.run(script, { name = "w", client = true, connect = member })

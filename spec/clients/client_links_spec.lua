@@ -3,7 +3,6 @@
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local holt = require("holt")
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
@@ -287,11 +286,5 @@ describe("a client in a process of its own", function()
     assert.equal(1, client:eval("node:counter('n'):add(1)"))
     assert.equal(1, client:eval("#node:peers()"))
     assert.not_matches("is down", client:output())
-  end)
-
-  releases.one("HOLT_OLDEST", "says that a member of an older holt takes no clients", function(program)
-    local old = test.start({ name = "old", script = MEMBER:gsub("COUNT", 1), program = program })
-    local client = test.start({ name = "c", script = CLIENT, listen = false, connect = { old } })
-    client:wait_output("node 'old' takes no clients: it is in no cluster, or runs a holt before 0.2")
   end)
 end)

@@ -1,6 +1,5 @@
 -- Clients in real networks, on real processes: what a simulation does not have. Each network is a namespace of the spec's own.
 local process = require("holt.process")
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local MEMBER = 'node = require("holt").node { insecure = true, cluster = { members = COUNT, client_timeout = 1000 } }'
@@ -125,16 +124,5 @@ listen holt
     member:restart()
     clients:wait_for(("client:status().cluster.id ~= %q"):format(old))
     assert.equal(2, clients:eval("client:counter('n'):add(1)"))
-  end)
-
-  releases.one("HOLT_OLDER", "of release 0.2 stay at a crowded member, while new ones move", function(program)
-    local first = test.start({ name = "m1", script = MEMBER:gsub("COUNT", 2) })
-    local second = test.start({ name = "m2", script = MEMBER:gsub("COUNT", 2), connect = { first } })
-    first:wait_for("node:ready()")
-    local old = start_clients(12, first:address(), { program = program })
-    test.start({ name = "new", script = 'node = require("holt").node { cluster = { client = true } }', listen = false,
-      connect = { first:address() } })
-    second:wait_for("node:status().cluster.clients == 1")
-    old:eval("for _, client in ipairs(nodes) do assert(client:peers()[1]:status().connects == 1 and client:counter('n'):add(1)) end")
   end)
 end)

@@ -1,7 +1,6 @@
 -- Clients and their members: sessions, writes that count once, changes, and moving on.
 -- Tags: asan
 local cluster = require("spec.helper.cluster")
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 local holt = require("holt")
 local nodes = require("holt.test")
@@ -142,15 +141,6 @@ describe("the revision of a client's write", function()
       assert.not_equal(via, s:eval("c1", "return node:status().cluster.via"))
       assert.same({ true, 0, entry.revision }, s:eval("c1", "return { err:outcome(10) }"))
     end)
-
-  releases.one("HOLT_OLDER", "is nil at an older member, whose entries and pages have revisions", function(program)
-    local old = test.start({ name = "old", script = SCRIPT:format("members = 1"), program = program })
-    local client = test.start({ name = "c", script = SCRIPT:format("client = true"), listen = false, connect = { old } })
-    old:eval("assert(node:ready(30)) watch = map:watch()")
-    assert.same({ true }, client:eval("return { map:set('k', 1, { with_revision = true, timeout = 30 }) }"))
-    local entry = { key = "k", value = 1, revision = old:eval("return watch().revision") }
-    assert.same({ entry, { entry } }, client:eval("return { map:entry('k'), map:page().entries }"))
-  end)
 end)
 
 describe("a client that has left a member without a quorum", function()

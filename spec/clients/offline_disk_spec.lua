@@ -176,7 +176,7 @@ describe("an offline copy on a real disk", function()
     shop:wait_for("node:map('prices', { offline = true, codec = 'json' }):copy().problem_code == 'denied'")
   end)
 
-  releases.one("HOLT_OLD", "follows a member of the last release", function(old)
+  releases.previous("follows a member of the previous release", function(old)
     local office, shop = start(old)
     assert.equal(7, (shop:eval("prices:set('sku1', 7) return prices:get('sku1')")))
     shop:kill()

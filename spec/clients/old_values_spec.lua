@@ -1,5 +1,4 @@
 -- Old values in answers: `with_old = false`, and the answers that the session of an idle node keeps.
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local SCRIPT = [[node = require("holt").node { request_timeout = 60, cluster = { %s } }]]
@@ -95,15 +94,5 @@ describe("a recorded history", function()
       local map = node:map("m", { with_old = false })
       return { { map:set("k", 1) }, { map:set("k", 2) }, { map:remove("k") } }
     ]]))
-  end)
-end)
-
-describe("a member of release 0.7", function()
-  releases.one("HOLT_0_7", "takes a client's writes without old values, and its empty write", function(program)
-    local old = test.start({ name = "old", script = SCRIPT:format("members = 1"), program = program })
-    local client = test.start({ name = "c", script = SCRIPT:format("client = true"), listen = false, connect = { old } })
-    expect_writes(client:eval(WRITES))
-    local revision = client:eval(OVERWRITE:format("map:set('k', page)"))
-    old:wait_for("node:map('probe'):page().revision > " .. revision)
   end)
 end)

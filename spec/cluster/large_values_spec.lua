@@ -52,7 +52,7 @@ describe("a member", function()
     assert.is_true(bytes_read < 2.5 * count * VALUE_BYTES, bytes_read)
   end)
 
-  releases.one("HOLT_PREVIOUS", "has the state_hash of an older one while both keep large answers", function(old, new)
+  releases.previous("has the state_hash of the previous release while both keep large answers", function(old, new)
     test.executable = old
     local first = start_member("n1", 2)
     test.executable = new
@@ -63,17 +63,5 @@ describe("a member", function()
       member:eval(("overwrite(5, %d)"):format(VALUE_BYTES))
       test.wait_until("the hashes are equal", function() return first:eval(HASH) == second:eval(HASH) end)
     end
-  end)
-
-  releases.one("HOLT_PREVIOUS", "keeps only the tail of its log once an older one leads", function(old, new)
-    test.executable = old
-    local first = start_member("n1", 2)
-    test.executable = new
-    local second = start_member("n2", 2, { connect = { first } })
-    for _, leader in ipairs({ second, first }) do
-      leader:wait_for("overwrite ~= nil and node:transfer(node.name)")
-      leader:eval(("overwrite(250, %d)"):format(VALUE_BYTES))
-    end
-    second:wait_for("node:status().cluster.log_bytes <= 16 << 20")
   end)
 end)

@@ -1,5 +1,4 @@
 -- After a delete and `holt member scrub`, no file of a member and no new backup has the deleted data.
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local ADDRESS, KEPT = "17 Privet Drive, Little Whinging", "221B Baker Street"
@@ -150,13 +149,6 @@ describe("holt member scrub", function()
     assert.equal(0, (scrub(n3)))
     assert_erased(n1, n2, n3)
     assert.matches("log%-notes", files_with("mine", folder_of("n3")))
-  end)
-
-  releases.one("HOLT_0_4", "is refused beside a member of 0.4.0, which it names", function(program)
-    local n1 = start_three({ program = program })
-    local code, output = scrub(n1)
-    assert.equal(1, code, output)
-    assert.matches("n3 runs an older holt.*wrong_version", output)
   end)
 end)
 

@@ -1,6 +1,5 @@
 -- Nodes that must not become voters by accident: a stranger at a member's address, and a one-off script.
 -- Tags: sample=4
-local releases = require("spec.helper.releases")
 local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
@@ -73,19 +72,6 @@ describe("an empty node at the address of a stopped member", function()
     a:kill()
     local n3 = test.start { name = "n3", script = MEMBER, listen = address }
     assert.equal(cluster_of(n1), cluster_of(n3))
-  end)
-
-  releases.one("HOLT_0_4", "stays out of an older cluster if it would begin alone, and joins it otherwise", function(old, new)
-    test.executable = old
-    local n1, _, address = lose_third()
-    test.executable = new
-    local a = start_at(address, "a", "members = 1, election_timeout = 3")
-    a:wait_for("#node:peers() >= 2")
-    assert.not_equal(cluster_of(n1), cluster_of(a))
-    a:kill()
-    local b = start_at(nil, "b", "members = 3")
-    n1:eval(("assert(node:connect(%q))"):format(b:address()))
-    assert.equal(cluster_of(n1), cluster_of(b))
   end)
 end)
 

@@ -1,5 +1,4 @@
 -- Tags: sample=6
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local HOUR, DAY, YEAR = 3600, 86400, 365 * 86400
@@ -279,9 +278,9 @@ sim("an export keeps the limit of a snooze, if that comes first", 1, 0, function
 end)
 
 describe("on real processes", function()
-  local function start(name, cluster, connect, program)
+  local function start(name, cluster, connect)
     local script = ("node = require('holt').node { cluster = { %s } }"):format(cluster)
-    return test.start { name = name, script = script, connect = { connect }, program = program, listen = not cluster:find("client") }
+    return test.start { name = name, script = script, connect = { connect }, listen = not cluster:find("client") }
   end
 
   local function shell(node, ...)
@@ -307,38 +306,5 @@ describe("on real processes", function()
     assert.matches("member   b [^\n]*clock 75%d%d s behind", shell(a, "status"))
     c:eval("require('holt.core').skew_wall(0)")
     c:wait_for("node:status().cluster.clock_wrong == false")
-  end)
-
-  releases.one("HOLT_OLD", "a member that reaches only a leader of release 0.3 has a time", function(old)
-    local hub = start("hub", "members = 2", nil, old)
-    local function start_spoke(name, cluster, program)
-      local script = ("node = require('holt').node { cluster = { members = 2, %s } }"):format(cluster)
-      local node = test.start { name = name, script = script, connect = { hub }, program = program, listen = false }
-      node:wait_for("node:ready(1)")
-      return node
-    end
-    start_spoke("voter", "can_lead = false", old)
-    start_spoke("learner", "voter = false"):wait_for("node:time(1)")
-  end)
-
-  releases.one("HOLT_OLD", "nodes of two releases share a schedule, and workflows sleep", function(old)
-    local a = start("a", "members = 2", nil, old)
-    local b = start("b", "members = 2", a)
-    local all = { a, b, start("c", "client = true", a), start("d", "client = true", b, old), start("e", "client = true", b) }
-    local seen = {}
-    for _, node in ipairs(all) do
-      node:wait_for("node:ready(1)")
-      node:eval([[
-        dues = {}
-        schedule = node:every({ id = "tick", interval = 1 }, function(due) dues[#dues + 1] = due end)
-        flow = node:workflow(node.name, function(w) w:sleep("nap", 86400) end)
-        assert(flow:start("run"))]])
-      node:wait_for("node:queue('workflow.' .. node.name .. '.jobs'):get('run').at")
-      node:wait_for("#dues > 0")
-      for _, due in ipairs((node:eval("schedule:close() return dues"))) do
-        assert.is_nil(seen[due])
-        seen[due] = true
-      end
-    end
   end)
 end)

@@ -1,7 +1,6 @@
 -- Calls and groups avoid a member that is stalled or has failed.
 -- Tags: sample=3
 local departures = require("spec.helper.departures")
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local at, sim = departures.at, departures.sim
@@ -127,39 +126,4 @@ describe("a failed member", function()
     at(s, { "n2", "n3" }, "work()")
     assert_all_go_to(s, "n1", "n2")
   end)
-end)
-
-describe("the mark of a stalled member", function()
-  -- The member computes until the file exists.
-  local COMPUTE = [[
-    holt.go(function()
-      repeat local file <close> = io.open(%q) until file
-    end)
-  ]]
-  local MEMBER = departures.SCRIPT:gsub("cluster = [^\n]*", "cluster = { members = 1, election_timeout = 0.09, heartbeat = 0.02 } }")
-
-  for _, variable in ipairs({ "HOLT_PREVIOUS", "HOLT_0_7" }) do
-    releases.one(variable, "passes through an older hub, which goes on choosing that member", function(old, new)
-      test.executable = old
-      local hub = test.start { name = "hub", script = departures.SCRIPT }
-      test.executable = new
-      local member = test.start { name = "member", connect = { hub }, script = MEMBER .. "work()" }
-      local worker = test.start { name = "worker", connect = { hub }, script = departures.SCRIPT .. "work()" }
-      local till = test.start { name = "till", connect = { hub }, script = departures.SCRIPT }
-      local sent = 0
-      local function send(sender)
-        sent = sent + 10
-        return sender:eval("return send(10)")
-      end
-      test.wait_until(function() return send(till).member == 5 end)
-      local release = test.folder() .. "/release" .. variable
-      member:eval(COMPUTE:format(release))
-      test.wait_until(function() return send(till).worker == 10 end, { timeout = 60 })
-      assert.same({ worker = 5, timeout = 5 }, send(hub))
-      test.write("release" .. variable, "")
-      test.wait_until(function() return send(till).member == 5 end)
-      test.wait_until(function() return member:eval("handled") + worker:eval("handled") == sent end)
-      assert.not_matches("warning", hub:output())
-    end)
-  end
 end)

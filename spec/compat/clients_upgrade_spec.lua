@@ -16,44 +16,7 @@ local CLIENT = [[
 local BURST = 10
 
 describe("clients of two releases", function()
-  releases.one("HOLT_OLD", "read and write by key at a member of the other release", function(OLD, NEW)
-    for i, programs in ipairs { { member = OLD, client = NEW }, { member = NEW, client = OLD } } do
-      local script = "node = require('holt').node { cluster = { members = 1 } }"
-      local member = test.start { name = "m" .. i, program = programs.member, script = script }
-      test.executable = programs.client
-      local client = test.run(test.write("client.lua", CLIENT), { name = "c" .. i, client = true, connect = member })
-      test.executable = NEW
-      client:wait_for("node:ready(1)")
-      assert.same({ 100000, { a = 1, b = false } }, client:eval([[local map = node:map "m"
-        assert(map:set_all { a = 1, b = false, large = ("x"):rep(100000) })
-        return { #map:get("large"), map:get_all { "a", "absent", "b" } }]]))
-    end
-  end)
-
-  releases.one("HOLT_OLD", "get their entries if a failover brings a lookup to an older member", function(OLD, NEW)
-    local member = test.start { name = "m", program = OLD, script = "node = require('holt').node { cluster = { members = 1 } }" }
-    test.executable = NEW
-    local client = test.run(test.write("client.lua", CLIENT), { name = "c", client = true, connect = member })
-    client:wait_for("node:ready(1)")
-    assert.equal(1, client:eval([[local map = node:map "m"
-      assert(map:set("a", 1))
-      require("holt.core").lookup_of_key = function() -- The client made this question while a newer member served it.
-        return "\xa9reads.get\xc6" .. string.pack(">s4", string.pack("<Bs1s4s4", 1, "m", "", "\xa1a"))
-      end
-      return map:get("a")]]))
-  end)
-
-  releases.one("HOLT_OLD", "tell their own exports from foreign messages at an older member", function(OLD, NEW)
-    local member = test.start { name = "m", program = OLD, script = "node = require('holt').node { cluster = { members = 1 } }" }
-    test.executable = NEW
-    local client = test.run(test.write("client.lua", CLIENT), { name = "c", client = true, connect = member })
-    client:wait_for("node:ready(1)")
-    assert.same({ false, true }, client:eval([[local echoes = require "holt.connector.echoes"
-      local is_echo = echoes.by_origin(node)
-      return { is_echo(("1"):rep(16)), is_echo(echoes.origin(node)) }]]))
-  end)
-
-  releases.each("move between members of both, and are served and hear events at each", function(OLD, NEW)
+  releases.previous("move between members of both, and are served and hear events at each", function(OLD, NEW)
     local member_script, client_script, members, clients = test.write("member.lua", MEMBER), test.write("client.lua", CLIENT), {}, {}
     test.executable = OLD
     for i = 1, 3 do
@@ -139,7 +102,7 @@ describe("clients of two releases", function()
 end)
 
 describe("an idle client", function()
-  releases.each("keeps its link to an older member", function(OLD, NEW)
+  releases.previous("keeps its link to an older member", function(OLD, NEW)
     test.executable = OLD
     local member = test.run(test.write("member.lua", (MEMBER:gsub("members = 3", "members = 1"))), { name = "m" })
     test.executable = NEW

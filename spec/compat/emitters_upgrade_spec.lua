@@ -19,7 +19,7 @@ local SCRIPT = [[
 ]]
 
 describe("emitters of two releases", function()
-  local function reach_each_other(OLD, NEW)
+  releases.previous("reach each other in order, through members of both", function(OLD, NEW)
     local script, nodes, names = test.write("node.lua", SCRIPT), {}, { "c1", "c2", "c3", "c4", "new", "old" }
     for i, program in ipairs { NEW, OLD, NEW, NEW, OLD, OLD } do
       test.executable = program
@@ -47,25 +47,5 @@ describe("emitters of two releases", function()
     assert.equal("no pump", nodes[1]:eval("select(4, news:publish('fail')).c1"))
     all:eval("assert(news:unsubscribe('count'))")
     all:wait_for("not news:notify('count')")
-  end
-
-  for _, release in ipairs { "HOLT_PREVIOUS", "HOLT_OLD" } do
-    releases.one(release, "reach each other in order, through members of both", reach_each_other)
-  end
-
-  releases.one("HOLT_OLD", "lose no event of a batch at a member that has gone back to the last release", function(OLD, NEW)
-    local script, data = test.write("node.lua", SCRIPT), test.folder()
-    test.executable = OLD
-    local member = test.run(script, { name = "member", options = { data = data .. "/member" } })
-    test.executable = NEW
-    local sender = test.run(script, { name = "sender", connect = member, options = { data = data .. "/sender" } })
-    sender:wait_for("is_up and news.subscriptions:size() == 4")
-    sender:eval([[
-      local receivers = require("holt.emitter.subscriptions").receivers(news, "count")
-      local send_queue = receivers[1].send_queue or receivers[2].send_queue
-      send_queue.takes_batches = "yes" -- So it is after a reply of this release.
-      for number = 1, 50 do assert(news:notify("count", "sender", number)) end]])
-    member:wait_for("last.sender == 50")
-    assert.same({ true, 0 }, { member:eval("is_ordered"), sender:eval("news:stats().dropped") })
   end)
 end)

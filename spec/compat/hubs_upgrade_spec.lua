@@ -1,4 +1,4 @@
--- A listener restarts at one of two linked hubs, beside nodes of 0.7.
+-- A listener restarts at one of two linked hubs, beside nodes of the previous release.
 -- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
@@ -29,7 +29,7 @@ local function send(meter, number, display)
 end
 
 describe("a listener that restarts", function()
-  releases.one("HOLT_0_7", "at another hub gets the events of a publisher of 0.7 from a relay", function(OLD, NEW)
+  releases.previous("at another hub gets the events of an older publisher from a relay", function(OLD, NEW)
     local east = start(NEW, "east")
     local west = start(NEW, "west", east)
     local meter = start(OLD, "meter", east)
@@ -38,7 +38,7 @@ describe("a listener that restarts", function()
     assert.same({ 2, 3 }, send(meter, 3, start(NEW, "display", west)))
   end)
 
-  releases.one("HOLT_0_7", "at a hub of 0.7 gets what that hub has kept", function(OLD, NEW)
+  releases.previous("at an older hub gets what that hub has kept", function(OLD, NEW)
     local east = start(OLD, "east")
     local meter = start(NEW, "meter", east)
     send(meter, 1, start(NEW, "display", east))
@@ -46,7 +46,7 @@ describe("a listener that restarts", function()
     assert.same({ 2, 3 }, send(meter, 3, start(NEW, "display", east)))
   end)
 
-  releases.one("HOLT_0_7", "repeats nothing that it has handled during a downgrade to 0.7", function(OLD, NEW)
+  releases.previous("repeats nothing that it has handled during a downgrade", function(OLD, NEW)
     local east = start(NEW, "east")
     local west = start(NEW, "west", east)
     local meter = start(NEW, "meter", west)

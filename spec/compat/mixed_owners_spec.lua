@@ -1,4 +1,4 @@
--- Nodes of 0.8 and of today own one map together.
+-- Nodes of the previous release and of this one own one map together.
 -- Tags: release
 local releases = require("spec.helper.releases")
 local test = require("holt.test")
@@ -34,7 +34,7 @@ local CALLER = [[
 ]]
 
 describe("owners of two releases", function()
-  releases.one("HOLT_PREVIOUS", "share a map through a rolling restart, and fail no call", function(old, new)
+  releases.previous("share a map through a rolling restart, and fail no call", function(old, new)
     local members = {}
     test.executable = old
     for i = 1, 3 do

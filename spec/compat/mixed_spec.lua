@@ -1,4 +1,4 @@
--- Real nodes of the older release and of this one in one graph and cluster, on narrow links, under faults that a seed draws.
+-- Real nodes of the previous release and of this one in one graph and cluster, on narrow links, under faults that a seed draws.
 -- HOLT_SEED is the first seed, and HOLT_SEEDS says how many run.
 -- Tags: release
 local core = require("holt.core")
@@ -118,7 +118,7 @@ end
 
 describe("nodes of two releases on narrow links", function()
   for seed = SEED, SEED + SEEDS - 1 do
-    releases.all("keep shared objects linearizable, and events once and in order, with seed " .. seed, function(OLD, NEW)
+    releases.previous("keep shared objects linearizable, and events once and in order, with seed " .. seed, function(OLD, NEW)
       run(seed, OLD, NEW)
     end)
   end
@@ -130,7 +130,7 @@ describe("an imported event whose codec takes one value", function()
     node = holt.node { codec = "raw" }
     node:on("door", function(value) got = { value, holt.event().imported } end)]]
 
-  releases.all("is handled and passed on by an older node", function(OLD, NEW, version)
+  releases.previous("is handled and passed on by an older node", function(OLD, NEW)
     local a = test.start({ name = "a", program = NEW, script = LISTENER })
     local old = test.start({ name = "old", program = OLD, script = LISTENER, connect = { a } })
     local c = test.start({ name = "c", program = NEW, script = LISTENER, connect = { old } })
@@ -141,8 +141,6 @@ describe("an imported event whose codec takes one value", function()
       assert(node:bridge(broker, { import = "door", codec = "raw" }))
       deliver("open", { topic = "door" })]])
     assert.same({ "open", "open" }, { old:wait_for("got")[1], c:wait_for("got")[1] })
-    if version >= 4 then
-      assert.is_true(c:eval("got[2]"))
-    end
+    assert.is_true(c:eval("got[2]"))
   end)
 end)

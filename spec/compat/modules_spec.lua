@@ -60,13 +60,13 @@ describe("the public names of modules", function()
     finds_all(test.program({ "lua5.4", "-e", start, test.write("names.lua", CHECK) }))
   end)
 
-  it("let the `holt reload` of the first release reload a node", function()
+  it("let the `holt reload` of a release reload a node", function()
     local node = test.run(test.write("runs.lua", 'require("holt").node {}; runs = (runs or 0) + 1'))
     node:eval('assert(require("holt.reload").run())')
     assert.same(2, node:eval("runs"))
   end)
 
-  releases.recent("let `holt workflow check` read the runs of a node of the other release", function(old, new)
+  releases.previous("let `holt workflow check` read the runs of a node of the other release", function(old, new)
     local fitting = test.write("fitting.lua", WORKFLOW:format("charge"))
     local changed = test.write("changed.lua", WORKFLOW:format("bill"))
     for i, programs in ipairs { { old, new }, { new, old } } do

@@ -38,13 +38,11 @@ local function exchange(member_program, client_program)
 end
 
 describe("calls, entries and values that are larger than a piece", function()
-  for _, release in ipairs { "HOLT_PREVIOUS", "HOLT_0_4" } do
-    releases.one(release, "pass between a client and a member of an older release", function(OLD, NEW)
-      exchange(OLD, NEW)
-    end)
+  releases.previous("pass between a client and an older member", function(OLD, NEW)
+    exchange(OLD, NEW)
+  end)
 
-    releases.one(release, "pass between a member and a client of an older release", function(OLD, NEW)
-      exchange(NEW, OLD)
-    end)
-  end
+  releases.previous("pass between a member and an older client", function(OLD, NEW)
+    exchange(NEW, OLD)
+  end)
 end)

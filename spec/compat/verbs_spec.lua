@@ -19,7 +19,7 @@ local STORY = {
 }
 
 describe("the verbs on objects", function()
-  releases.each("work with a node of the other release, both ways", function(old, new)
+  releases.previous("work with a node of the other release, both ways", function(old, new)
     for i, programs in ipairs { { old, new }, { new, old } } do
       test.executable = programs[1]
       local node = test.start { name = "n" .. i, script = SCRIPT }

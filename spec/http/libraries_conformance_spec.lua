@@ -6,8 +6,6 @@ local files = require("spec.helper.files")
 local holt = require("holt")
 local languages = require("spec.helper.languages")
 local lists = require("holt.util.lists")
-local releases = require("spec.helper.releases")
-local seeds = require("spec.helper.seeds")
 local tables = require("holt.util.tables")
 local test = require("holt.test")
 local values = require("spec.http.libraries.conformance.values")
@@ -17,7 +15,7 @@ local DRIVERS = "spec/http/libraries/conformance"
 local LINTERS = "build/tools/linters/node_modules"
 local OTEL_NODE, OTEL_PYTHON = "build/tools/opentelemetry/node_modules", "build/tools/opentelemetry-python/bin/python"
 local OTEL_MISSING = "OpenTelemetry is not installed: scripts/setup --otel"
-local RELEASE_0_7, RELEASE_0_6, RELEASE_0_5, RELEASE_0_4, RELEASE_0_3 = files.read("scripts/checks/released"):match(("\n(%x+)"):rep(5))
+local PREVIOUS_RELEASE = files.read("scripts/checks/released"):match("%x+")
 local PYTHON = { name = "Python", program = "python3", ending = "py", class = "Client" }
 local ASYNCIO = tables.merged(PYTHON, { name = "Python with asyncio", class = "AsyncClient" })
 local NODE = { name = "Node", program = "node", ending = "mjs" }
@@ -252,14 +250,6 @@ for _, library in ipairs { ASYNCIO, NODE } do
       assert.same({ { hash = assert(answer.hash), majority = true } }, member:eval("appends"))
     end)
   end)
-
-  releases.one("HOLT_0_4", library.name .. " sends no traceback to a member that takes none", function(old)
-    test.executable = old
-    prepare()
-    serve(library, { "declines" })
-    assert.equal(declined, letter_of("declines").error)
-    assert.equal(1, member:eval("polls['/v1/queues/declines/nack']"))
-  end)
 end
 
 -- Start a row of traces.py or traces.mjs at a new member. The function that it returns gives the report, with the member's requests.
@@ -463,22 +453,6 @@ describe("with OpenTelemetry, #slow", function()
     end
     expect_own_traces(start_traced(NODE, "jobs", { has_sdk = true, is_bundled = true })())
   end)
-
-  for _, library in ipairs { PYTHON, NODE } do
-    releases.one("HOLT_0_4", library.name .. " is refused once by a member that takes no context, and goes on without", function(old)
-      if not is_installed(library) then
-        return pending(OTEL_MISSING)
-      end
-      test.executable = old
-      local report = start_traced(library, "jobs", { has_sdk = true })()
-      expect_outcomes(report)
-      local refused_count = 0
-      for _, request in ipairs(report.requests) do
-        refused_count = refused_count + math.min(1, count(request.body, '"traceparent"'))
-      end
-      assert.equal(1, refused_count)
-    end)
-  end
 end)
 
 local function start_slow_rows(library)
@@ -752,23 +726,16 @@ for _, library in ipairs { PYTHON, NODE } do
   end)
 end
 
-local OWN, PRESENT = "its own", "the present"
-local EVERY_PAIR = { { OWN, PYTHON }, { OWN, NODE }, { PRESENT, PYTHON }, { PRESENT, NODE } }
-
--- A short run tries only the rows of `few`.
-local function old_programs(commit, few)
+-- Libraries are upgraded after the nodes. `scripts/check released` runs the same programs with today's libraries.
+describe("the programs and libraries of the previous release #slow", function()
   before_each(prepare)
 
-  for _, row in ipairs(seeds.sample_of(EVERY_PAIR, few)) do
-    local age, library = table.unpack(row)
-    it(("with %s library for %s, work unchanged"):format(age, library.name), function()
-      if not has("git cat-file -e " .. commit) then
+  for _, library in ipairs({ PYTHON, NODE }) do
+    it(("in %s work unchanged"):format(library.name), function()
+      if not has("git cat-file -e " .. PREVIOUS_RELEASE) then
         return pending("this copy lacks the commit of that release")
       end
-      shell([[git archive "$1" examples/languages spec/http/libraries | tar -xC "$2"]], commit, folder)
-      if age == PRESENT then
-        shell([[rm -r "$1"/{python,node} && cp -r examples/languages/{python,node} "$1"]], folder .. "/examples/languages")
-      end
+      shell([[git archive "$1" examples/languages spec/http/libraries | tar -xC "$2"]], PREVIOUS_RELEASE, folder)
       local env = { PYTHONPATH = "examples/languages/python", PYTHONDONTWRITEBYTECODE = false, COMPUTE_PAUSE = "0" }
       local function drive(command, name, items)
         local program = start({ library.program, "spec/http/libraries/driver." .. library.ending, command, name, "{}", input = true }, env)
@@ -792,11 +759,4 @@ local function old_programs(commit, few)
       end
     end)
   end
-end
-
--- `scripts/check released` covers the last release.
-describe("the programs of release 0.7, #slow", function() old_programs(RELEASE_0_7, { { PRESENT, PYTHON } }) end)
-describe("the programs of release 0.6, #slow", function() old_programs(RELEASE_0_6, { { PRESENT, PYTHON } }) end)
-describe("the programs of release 0.5, #slow", function() old_programs(RELEASE_0_5, { { PRESENT, NODE } }) end)
-describe("the programs of release 0.4, #slow", function() old_programs(RELEASE_0_4, { { OWN, PYTHON } }) end)
-describe("the programs of release 0.3, #slow", function() old_programs(RELEASE_0_3, { { OWN, NODE } }) end)
+end)

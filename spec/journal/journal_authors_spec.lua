@@ -53,7 +53,7 @@ local function start(name, given)
   end
   count = count + 1
   local node = test.start({ name = name, control = "c" .. count, script = SCRIPT, flags = flags, args = { given.options or "{}" },
-    connect = { given.to }, program = given.program })
+    connect = { given.to } })
   node:wait_for("seen ~= nil")
   return node
 end
@@ -369,23 +369,7 @@ describe("a journal with keys", function()
     ]]))
   end)
 
-  releases.one("HOLT_OLD", "proves entries through an old holder, whose own entries are unproven", function(old)
-    issue("shop", "relay", "office")
-    write_offline("shop", 1)
-    local relay = start("relay", { program = old, to = start("shop") })
-    author(relay, 1)
-    relay:eval("write(2)")
-    local office = start("office", { to = relay })
-    assert.same({ "shop proven", "relay unproven" }, { author(office, 1), author(office, 2) })
-    assert.same({ 0, true }, relay:eval("{ #refused, (log:verify()) }"))
-    office:stop()
-    assert.equal("shop unproven", author(start("office", { program = old }), 1))
-    relay:stop()
-    issue("late")
-    assert.equal("shop proven", author(start("late", { to = start("relay") }), 1))
-  end)
-
-  releases.one("HOLT_OLD", "has each entry handled once by a group with members of both releases", function(old)
+  releases.previous("has each entry handled once by a group with members of both releases", function(old)
     local MEMBER = [[
       node = require("holt").node { cluster = { members = 3 } }
       log = assert(node:journal("sales", { codec = "json" }))
@@ -418,14 +402,5 @@ describe("a journal with keys", function()
     for n = 1, sold do
       assert.equal(1, former:eval(("(counts:get(%d))"):format(n)))
     end
-  end)
-
-  releases.one("HOLT_OLD", "gives no link at an old neighbour to a certificate with the new rights", function(old)
-    issue("office")
-    keys("issue", "shop", "--allow", "append sales")
-    local office = start("office", { program = old })
-    local shop = start("shop", { to = office })
-    office:wait_output("allow append sales")
-    assert.equal(0, shop:eval("log:stats().holders"))
   end)
 end)

@@ -3,7 +3,6 @@
 local carry = require("spec.helper.carry")
 local files = require("holt.file")
 local process = require("holt.process")
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 local timers = require("spec.helper.timers")
 
@@ -45,7 +44,7 @@ end
 local function start(name, folder, cluster, more)
   more = more or {}
   local node = test.start({ name = name, script = SCRIPT:gsub("CLUSTER", cluster), connect = more.connect,
-    program = more.program, flags = folder and { "--data=" .. path(folder) } })
+    flags = folder and { "--data=" .. path(folder) } })
   if cluster ~= NONE and not more.is_early then
     node:eval("assert(node:ready(20))")
   end
@@ -253,15 +252,6 @@ describe("a backup with journals", function()
       assert.same({ "disk_full", true }, s:eval("a", "return { select(2, backup:read()).code, sell() }"))
     end)
     assert(not report.failure, report.failure and report.failure.text)
-  end)
-
-  releases.one("HOLT_0_4", "is refused in words by an older node and an older restore", function(OLD, NEW)
-    for name, cluster in pairs({ member = ALONE, plain = NONE }) do
-      local _, _, said = on(start(name, name, cluster, { program = OLD }), "backup", path("all"), "--journals")
-      assert.matches("older holt", said)
-    end
-    must(on(start("new", "new", ALONE, { program = NEW }), "backup", path("all"), "--journals"))
-    assert.equal(1, assert(process.run({ OLD, "restore", path("all"), path("again") })).code)
   end)
 end)
 

@@ -1,7 +1,6 @@
 -- Retention on a disk that the journal itself, or another file, has filled.
 -- Tags: sample=3
 local holt = require("holt")
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local MIB = 1 << 20
@@ -256,11 +255,12 @@ describe("a journal on a real disk", function()
     assert.equal("true\ttrue\n", output, errors)
   end)
 
-  releases.one("HOLT_0_4", "says that a disk which 0.4.0 has filled needs room once, and then frees it", function(OLD)
+  it("says that a store without a reserve needs room once, and then frees it #slow", function()
     test.write("fill.lua", [[
-      local log = assert(require("holt").node { data = "card" }:journal("readings", { codec = "raw" }))
-      repeat until not log:emit("Reading", ("x"):rep(20000))
-      os.exit(0)]])
+      local node = require("holt").node { data = "card" }
+      local log = assert(node:journal("readings", { codec = "raw" }))
+      for _ = 1, 200 do assert(log:emit("Reading", ("x"):rep(20000))) end
+      node:close()]])
     test.write("open.lua", [[
       local node = require("holt").node { data = "card" }
       assert(node:journal("readings", { codec = "raw" }))
@@ -272,8 +272,14 @@ describe("a journal on a real disk", function()
       repeat holt.sleep(0.05) until log:stats().bytes - log:stats().bytes_free < 1000000
       print(log:emit("Reading", ("x"):rep(20000)) ~= nil, (log:verify()))
       node:close()]])
-    local commands = "head -c 4M /dev/zero >card/other; %s run fill.lua; $HOLT run open.lua; rm card/other; timeout 20 $HOLT run drop.lua"
-    local output, errors = run_on_tmpfs("12m", commands:format(OLD))
+    local output, errors = run_on_tmpfs("12m", [[
+      head -c 4M /dev/zero >card/other
+      $HOLT run fill.lua
+      sqlite3 "$(find card -name journal.db)" "PRAGMA wal_checkpoint(TRUNCATE)" >/dev/null # The write-ahead log holds the reserve.
+      cat /dev/zero >card/filler
+      $HOLT run open.lua
+      rm card/other
+      timeout 20 $HOLT run drop.lua]])
     if not output then
       return pending("no small file system can be mounted here")
     end

@@ -1,10 +1,9 @@
 -- The updates of one key take turns among members and clients, in simulation.
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local SCRIPT = [[
   holt = require "holt"
-  node = holt.node { cluster = { members = 3 }, hold_version = %s }
+  node = holt.node { cluster = { members = 3 } }
   map, tries = node:map("m"), 0
   function add(options)
     local ok, err = map:update("k", function(count)
@@ -24,8 +23,8 @@ local SCRIPT = [[
   end
 ]]
 
-local function options(clients, seeds, is_held)
-  local script = test.write(is_held and "held.lua" or "turns.lua", releases.HOLD_AT_6 .. SCRIPT:format(is_held == true))
+local function options(clients, seeds)
+  local script = test.write("turns.lua", SCRIPT)
   return { script = script, nodes = 3, clients = clients, seeds = seeds or 1 }
 end
 
@@ -169,18 +168,5 @@ describe("the updates of one key", function()
     s:crash(leader)
     s:wait_until("all have ended", function() return s:count("has_ended") == 8 end)
     assert.equal(40, s:eval("c1", "map:get('k', { linearizable = true })"))
-  end)
-
-  test.sim("go without turns while the version is held #slow", options(4, 1, true), function(s)
-    s:ready()
-    s:go("n1", "assert(add())")
-    s:go("n2", "assert(add())")
-    add_together(s, 4)
-    s:wait_until("all have written", function() return s:eval("n1", "map:get('k') == 6") end)
-    for _, name in ipairs { "n1", "c1" } do
-      s:eval(name, "abandon_turn()")
-      assert.is_false(s:eval("n1", "holder()"))
-      assert.equal("wrong_version", s:eval(name, "add { keep_ttl = true }"))
-    end
   end)
 end)

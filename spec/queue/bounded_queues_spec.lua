@@ -1,6 +1,5 @@
 -- The option `max_jobs`, and puts that wait for room.
 local cluster = require("spec.helper.cluster")
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local function assert_full(result, err)
@@ -241,37 +240,5 @@ describe("the option max_jobs at running nodes", function()
     member:eval("assert(node:lift_hold())")
     member:wait_for("queue:put(1)")
     member:eval("assert(node:txn(function(t) t:put(queue, 2) end))")
-  end)
-
-  releases.one("HOLT_0_7", "is refused by release 0.7 and during a hold", function(OLD, NEW)
-    local given = { name = "m", script = SCRIPT:gsub("max_jobs", "concurrency"), env = { HOLT_HOLD_VERSION = "1" },
-      flags = { "--data=" .. test.folder() .. "/held" } }
-    for _, program in ipairs({ OLD, NEW, OLD }) do
-      test.executable = program
-      local member = test.start(given)
-      member:wait_for("queue and queue:ready()")
-      test.executable = NEW
-      local _, output = shell(member, "queue", "options", "q", "--max-jobs", "1")
-      assert.matches(program == OLD and "older holt" or "wrong_version", output)
-      assert.same({ concurrency = 2 }, member:eval("assert(queue:import(queue:export())) return queue:options()"))
-      member:stop()
-    end
-  end)
-
-  releases.one("HOLT_0_7", "bounds a client of release 0.7", function(OLD)
-    local member = test.start({ name = "m", script = SCRIPT })
-    member:wait_for("queue and queue:push(1, 2)")
-    test.executable = OLD
-    local script = "node = require('holt').node { cluster = { client = true } }"
-    local client = test.start({ name = "c", script = script, connect = { member }, listen = false })
-    client:wait_for("node:ready(1)")
-    assert.equal("full", client:eval("select(2, node:queue('q'):put(3)).code"))
-    assert.is_true(client:eval("node:queue('q'):reserve():ack() and (node:queue('q'):put(3))"))
-    client:eval([[
-      local source = node:queue("source", { attempts = 1 })
-      tries = 0
-      source:work(function() tries = tries + 1 return node:queue("q"):put(4) end)
-      assert(source:put(1))]])
-    client:wait_for("tries > 1")
   end)
 end)

@@ -165,7 +165,7 @@ end)
 
 describe("beside an earlier release", function()
   for _, older in ipairs({ "member", "client" }) do
-    releases.one("HOLT_OLD", "a client gets batches, waits for jobs and follows a rate, with an older " .. older, function(old, new)
+    releases.previous("a client gets batches, waits for jobs and follows a rate, with an older " .. older, function(old, new)
       local member = test.start({ name = "m", script = SCRIPT:format(1), program = older == "member" and old or new })
       local client = test.start({ name = "c", script = SCRIPT:gsub("members = %%d", "client = true"), listen = false, connect = { member },
         program = older == "client" and old or new })

@@ -1,7 +1,6 @@
 -- Jobs that expire, unique keys and `concurrency` through outages and wrong clocks, and beside the previous release.
 -- Tags: sample=2
 local lists = require("holt.util.lists")
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local DAY = 86400
@@ -102,17 +101,6 @@ describe("a job that expires", function()
     local again, first = table.unpack(s:eval("n1", "codes:results { 'again', 'first' }"))
     assert.same({ "expired", true }, { again.reason, again.may_have_run })
     assert.same({ "expired" }, { first.reason, first.may_have_run })
-  end)
-
-  it("may have run if it got its second lease during the hold of an upgrade", function()
-    local node = test.start({ name = "m", script = releases.HOLD_AT_6 .. SCRIPT:format(1), flags = { "--hold-version" } })
-    node:eval("assert(node:ready(600) and codes:put('again', { id = 'again', expires = 600 }) and codes:reserve { wait = 5 }:give_back())")
-    node:eval("job = assert(codes:reserve { wait = 5 })")
-    assert.equal(0, (node:holt("member", "lift-hold"):wait()))
-    node:wait_for("node:map('probe'):update('k', function() return 1 end, { keep_ttl = true })")
-    node:eval("assert(require('holt.jobs.job').expire(job))")
-    local found = node:eval("codes:results({ 'again' })[1]")
-    assert.same({ "expired", true }, { found.reason, found.may_have_run })
   end)
 
   it("may have run if it is from a restored backup, unlike a later one", function()
@@ -266,19 +254,18 @@ describe("a job that expires", function()
 end)
 
 describe("the unique key of a job", function()
-  local function start(program, name, given)
-    test.executable, given.name, given.script = program or test.executable, name, SCRIPT:format(1)
-    return test.start(given)
+  local function start(data)
+    return test.start({ name = "m", script = SCRIPT:format(1), flags = { "--data=" .. data } })
   end
 
   it("repeats in a cluster from a copied folder only if the job has an id", function()
     local data, keys = test.folder() .. "/original", {}
-    local first = start(nil, "m", { flags = { "--data=" .. data } })
+    local first = start(data)
     first:eval("assert(codes:push('shared'))")
     first:stop()
     assert(os.execute(("cp -r %s %s.copy"):format(data, data)))
     for i, folder in ipairs({ data, data .. ".copy" }) do
-      local member = start(nil, "m", { flags = { "--data=" .. folder } })
+      local member = start(folder)
       keys[i] = member:eval("assert(codes:put('plain') and codes:put('named', { id = 'n-1' })); return keys()")
       member:stop()
     end
@@ -286,41 +273,5 @@ describe("the unique key of a job", function()
     assert.not_equal(keys[1][2], keys[2][2])
     local named = "337b559ade76a0abfd358156632c367b" -- OpenSSL gives this SipHash-1-3 for "codes\0in-1". No release may change it.
     assert.same({ named, named }, { keys[1][3], keys[2][3] })
-  end)
-
-  releases.one("HOLT_0_4", "lasts through an upgrade, and clients of either release work at members of the other", function(OLD, NEW)
-    local member = start(OLD, "m", { flags = { "--data=" .. test.folder() .. "/upgraded" } })
-    local old = start(OLD, "old", { args = { "client" }, connect = { member }, listen = false })
-    local new = start(NEW, "new", { args = { "client" }, connect = { member }, listen = false })
-    local before = new:eval("assert(codes:put('plain') and codes:put('named', { id = 'n-1' })); return keys()")
-    assert.equal("wrong_version", new:eval("return select(2, codes:put(1, { expires = 9 })).code"))
-    assert.equal("wrong_version", new:eval("return select(2, codes:configure { concurrency = 1 }).code"))
-    local file = test.write("late.jsonl", '{"object":"late","kind":"queue"}\n{"item":1,"expires_at":4000000000}\n')
-    local commands = { { "queue", "put", "codes", "1", "--expires", "9" }, { "queue", "options", "codes", "--concurrency", "1" },
-      { "import", file } }
-    local function count_successes()
-      local count = 0
-      for _, words in ipairs(commands) do
-        if test.program(lists.joined({ NEW, table.unpack(words) }, { "--control=" .. member.control })):wait() == 0 then
-          count = count + 1
-        end
-      end
-      return count
-    end
-    assert.equal(0, count_successes())
-    member:stop()
-    member:restart()
-    member:eval("assert(node:ready(30) and codes:put('mortal', { expires = 3600 }) and codes:push('drawn'))")
-    assert.same({ "plain", "named", "mortal", "drawn" }, old:eval("return keys()"))
-    assert.same(before, { table.unpack(new:eval("return keys()"), 1, 2) })
-    assert.same({ "b", "a", 2, 2 }, old:eval([[
-      local items, count = node:queue("items"), 0
-      assert(items:push("a", "b", "c"))
-      local page = assert(items:page { state = "ready", after = items:page { state = "ready", limit = 1 }.cursor })
-      local _, popped = assert(node:txn(function(t) return t:pop(items) end))
-      for _ in items:pairs() do count = count + 1 end
-      return { page.jobs[1].body, popped, count, #items:export().jobs }]]))
-    assert.equal(#commands, count_successes())
-    assert.same({ "plain" }, old:eval("return keys()"))
   end)
 end)

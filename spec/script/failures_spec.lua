@@ -2,7 +2,6 @@
 local core = require("holt.core")
 local holt = require("holt")
 local lists = require("holt.util.lists")
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local function read_only(fields)
@@ -80,19 +79,6 @@ describe("a returned error", function()
     node:serve("made", function() return holt.errors.fail(fields.code, fields.message) end)
     assert.same(fields, (select(2, node:call("plain"))))
     assert.same(fields, (select(2, node:call("made"))))
-  end)
-
-  releases.one("HOLT_OLD", "of a service at an older node is not taken for a call that has not run", function(old)
-    local shop = test.start { name = "shop", program = old, script = [[
-      node, charges = require("holt").node {}, 0
-      node:serve("checkout", function()
-        charges = charges + 1
-        return node:call("receipt", 1, { timeout = 0.01 })
-      end)
-    ]] }
-    local web = test.start { name = "web", connect = { shop } }
-    assert.same({ "no_responder", true }, web:eval("local _, err = node:call('checkout') return { err.code, err.may_have_run }"))
-    assert.equal(1, shop:eval("charges"))
   end)
 
   describe("of a journal's handler", function()

@@ -5,7 +5,6 @@ local files = require("spec.helper.files")
 local holt = require("holt")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
-local releases = require("spec.helper.releases")
 local tables = require("holt.util.tables")
 local test = require("holt.test")
 local webs = require("spec.helper.web")
@@ -429,18 +428,5 @@ describe("the audit log", function()
     local page = assert(webs.request(url .. "/dashboard/object?name=conf", { headers = headers, timeout = 30 }))
     assert.same({ rows = { { "mode", "eco" } } }, page:json())
     assert.same({}, lines())
-  end)
-
-  releases.one("HOLT_0_4", "does not disturb release 0.4, whose worker ends a run that has canceled_by", function(old, new)
-    test.executable = old
-    node = test.start { name = "m", script = SCRIPT }
-    test.executable = new
-    node:eval(START)
-    assert.equal(0, (run("workflow", "cancel", "bill", "a", "--connect", node:address())))
-    assert.equal(0, (run("workflow", "cancel", "bill", "b", "--force", "--connect", node:address())))
-    node:eval('node:workflow("bill", function(w) w:wait("paid") end)')
-    for _, id in ipairs({ "a", "b" }) do
-      assert.equal("it was canceled", node:eval(("return (select(2, flow:result(%q, { wait = 30 })))"):format(id)))
-    end
   end)
 end)

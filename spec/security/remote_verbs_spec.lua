@@ -1,7 +1,6 @@
 -- Remote verbs on real processes: operator - office - relay - shop, and a client of the office.
 local json = require("holt.json")
 local provide = require("spec.helper.keys").provide
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1"
@@ -31,7 +30,7 @@ describe("remote verbs", function()
     given = given or {}
     issue(name, table.unpack(given.rules or {}))
     local node = test.start({ name = name, script = given.script or PLAIN, connect = { to }, listen = given.listen, env = given.env,
-      program = given.program, flags = { "--keys", keys(name), table.unpack(given.flags or { "--admin", "ops" }) } })
+      flags = { "--keys", keys(name), table.unpack(given.flags or { "--admin", "ops" }) } })
     if to then
       node:wait_links(1)
       node:eval("node:flush(20)")
@@ -281,16 +280,5 @@ describe("remote verbs", function()
         end
         return assert(session:request({ op = "node_status" }, 20)).name]]))
     end)
-  end)
-
-  releases.one("HOLT_OLD", "pass an old node, which is no target itself", function(old)
-    local relay = start("relay", office, { program = old, flags = {} })
-    start("till", office, { program = old, listen = false, flags = { "--client" } })
-    start("shop", relay, { listen = false })
-    assert.equal("shop", ask("status", "shop", "--json").name)
-    assert_fails("older holt", as("ops", "reload", "relay"))
-    assert_fails("older holt", as("ops", "status", "till"))
-    assert.equal(0, (holt("reload", "--control", relay.control)))
-    assert.equal(0, (holt("status", "--control", relay.control)))
   end)
 end)

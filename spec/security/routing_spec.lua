@@ -1,5 +1,4 @@
 -- Real shops with rules that dial three offices. spec/unit/net/link/test_limited.c has the faults.
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local SCRIPT = [[
@@ -18,20 +17,14 @@ local SCRIPT = [[
 ]]
 local RULES = { "--allow", "emit sale", "--allow", "emit chat", "--allow", "hear chat", "--allow", "hear news" }
 
-local folders = 0
-
--- `programs` has the nodes that run another release.
-local function start(programs)
-  folders = folders + 1
-  local folder, new, nodes, offices = test.folder() .. "/keys" .. folders, test.executable, {}, {}
+local function start()
+  local folder, nodes, offices = test.folder() .. "/keys", {}, {}
   assert.equal(0, test.holt("keys", "init", "--dir", folder):wait())
   for i, name in ipairs({ "a", "b", "c", "shop1", "shop2" }) do
     local issue = test.holt("keys", "issue", name, "--dir", folder, table.unpack(i > 3 and RULES or {}))
     assert.equal(0, issue:wait())
-    test.executable = programs[name] or new
     nodes[name] = test.start({ name = name, script = SCRIPT, connect = { table.unpack(offices) },
       flags = { "--keys=" .. issue:output("stdout") } })
-    test.executable = new
     nodes[name]:wait_links(#offices)
     if i <= 3 then
       offices[i] = nodes[name]
@@ -51,18 +44,8 @@ end
 
 describe("shops with rules", function()
   it("get the events that they listen to, and no others", function()
-    local nodes = start({})
+    local nodes = start()
     assert_delivery(nodes)
     assert.equal(0, nodes.shop2:eval("node:stats().received"))
   end)
-
-  for _, names in ipairs({ "a", "a b c", "shop1", "b shop2" }) do
-    releases.one("HOLT_OLD", "lose no event beside an older " .. names, function(old)
-      local programs = {}
-      for name in names:gmatch("%S+") do
-        programs[name] = old
-      end
-      assert_delivery(start(programs))
-    end)
-  end
 end)

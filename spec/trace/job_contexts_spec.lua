@@ -1,6 +1,5 @@
 -- The stored context of a job through restarts, the shell, the quota and an upgrade.
 local lists = require("holt.util.lists")
-local releases = require("spec.helper.releases")
 local spans_of = require("spec.helper.spans")
 local test = require("holt.test")
 
@@ -21,17 +20,12 @@ local SCRIPT = ([[
   end
 ]]):format(spans_of.TRACEPARENT)
 
-local function start(program, name, given)
-  test.executable, given.name, given.script = program or test.executable, name, SCRIPT
-  return test.start(given)
+local function start_member(data)
+  return test.start({ name = "m", script = SCRIPT, flags = { "--data=" .. (data or test.folder() .. "/m") } })
 end
 
-local function start_member(program, env)
-  return start(program, "m", { flags = { "--data=" .. test.folder() .. "/m" }, env = env })
-end
-
-local function start_client(program, name, member)
-  return start(program, name, { args = { "client" }, connect = { member }, listen = false })
+local function start_client(member)
+  return test.start({ name = "c", script = SCRIPT, args = { "client" }, connect = { member }, listen = false })
 end
 
 describe("the context of a job", function()
@@ -55,7 +49,7 @@ describe("the context of a job", function()
   end)
 
   it("is that of its own put, also among puts that wait together", function()
-    local client = start_client(nil, "c", start_member())
+    local client = start_client(start_member())
     client:wait_for("mail and node:ready(1)")
     assert.same({ "rojo=1", "rojo=2", "rojo=3", "rojo=4" }, client:eval(([[
       local trace, puts, states = require("holt.trace"), {}, {}
@@ -82,7 +76,7 @@ describe("the context of a job", function()
     assert.equal(0, (member:holt("backup", backup):wait()))
     member:stop()
     assert.equal(0, test.program({ test.executable, "restore", backup, "--data", restored }):wait())
-    member = start(nil, "m", { flags = { "--data=" .. restored } })
+    member = start_member(restored)
     member:wait_for("node:barrier(1)")
     for _, id in ipairs({ "dead", "delayed", "leased", "ready" }) do
       assert.equal(TRACE_ID, member:eval(("return mail:get(%q).trace_id"):format(id)))
@@ -97,18 +91,5 @@ describe("the context of a job", function()
     local long = member:eval(fill:format("a=" .. ("x"):rep(250) .. ",b=" .. ("x"):rep(250)))
     assert.is_true(member:eval("return node:status().cluster.state_bytes") <= 65536)
     assert.is_true(long < 0.75 * member:eval(fill:format("")))
-  end)
-
-  releases.one("HOLT_0_4", "is left out at an old member and during a hold, and hidden from an old client", function(OLD, NEW)
-    local member = start_member(OLD, { HOLT_HOLD_VERSION = "1" })
-    local old, new = start_client(OLD, "old", member), start_client(NEW, "new", member)
-    assert.same({ "a" }, new:eval("assert(put('a')); return take()"))
-    member:stop()
-    member:restart() -- It runs the program that was chosen last.
-    assert.same({ "b" }, new:eval("assert(put('b')); return take()"))
-    assert.same({ "c" }, member:eval("assert(put('c')); return take()"))
-    member:eval("assert(node:lift_hold())")
-    assert.same({ "d", TRACE_ID }, new:eval("assert(put('d') and put('e')); return take()"))
-    assert.same({ "e" }, old:eval("return take()"))
   end)
 end)

@@ -1,5 +1,4 @@
 -- The contexts of runs beyond one node: at a client that only produces, in an export, in the shell, and beside the last release.
-local releases = require("spec.helper.releases")
 local run_spans = require("spec.helper.run_spans")
 local test = require("holt.test")
 
@@ -36,17 +35,15 @@ local function start(name, script, flags)
   return node
 end
 
--- A member of the program `executable`, and a client of this one that may only produce.
-local function with_producer(executable)
+-- A member, and a client that may only produce.
+local function with_producer()
   local function keys(verb, ...)
     return "--keys=" .. shell("keys", verb, "--dir", test.folder() .. "/keys", ...)
   end
   keys("init")
-  local member_keys, own = keys("issue", "m"), test.executable
+  local member_keys = keys("issue", "m")
   local client_keys = keys("issue", "c", "--allow", "use shop", "--allow", "produce workflow.flow.>")
-  test.executable = executable
   local member = start("m", MEMBER, { member_keys })
-  test.executable = own
   return member, start("c", CLIENT, { "--connect", member:address(), client_keys })
 end
 
@@ -54,7 +51,7 @@ describe("the context of a run", function()
   after_each(test.stop_all)
 
   it("comes from a client that only produces, and its member makes no second span", function()
-    local member, client = with_producer(test.executable)
+    local member, client = with_producer()
     member:eval("record() work()")
     client:eval("record() assert(flow:start('r')) assert(flow:signal('r', 'go')) assert(flow:result('r', { wait = 20 }))")
     member:wait_for("spans[4] ~= nil")
@@ -73,28 +70,5 @@ describe("the context of a run", function()
     for i, id in ipairs({ "open", "ended" }) do
       assert.matches("\ntrace +" .. starts[i].trace_id, shell("workflow", "get", "flow", id, "--control=" .. target.control))
     end
-  end)
-
-  releases.one("HOLT_0_4", "is kept by an old worker, at an old member", function(old, new)
-    test.executable = old
-    local member = start("m", MEMBER)
-    test.executable = new
-    local client = start("c", CLIENT, { "--connect", member:address() })
-    member:eval("worker = work()")
-    client:eval("record() assert(flow:start('r', 'input')) assert(flow:signal('r', 'note', 'value'))")
-    member:wait_for("(flow:get('r') or {}).state == 'waiting'")
-    assert.same({ "input", "value" }, member:eval("worker:close() return { flow:get('r').input, flow:get('r').inbox[1].value }"))
-    client:eval("assert(flow:signal('r', 'go')) work() assert(flow:result('r', { wait = 20 }))")
-    client:wait_for("spans[6] ~= nil")
-    assert.same({ "signal flow", "signal flow", "start flow", "start flow > end flow", "start flow > step charge", "start flow > wait go" },
-      paths(client:eval("spans")))
-    assert.equal("done", member:eval("flow:get('r').state"))
-  end)
-
-  releases.one("HOLT_0_4", "is dropped by an old member that acts for a producer", function(old, new)
-    test.executable = new
-    local member, client = with_producer(old)
-    member:eval("work()")
-    assert.is_true(client:eval("record() assert(flow:start('r')) assert(flow:signal('r', 'go')) return (flow:result('r', { wait = 20 }))"))
   end)
 end)

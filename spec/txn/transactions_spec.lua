@@ -2,7 +2,6 @@
 -- Tags: tsan sample=6
 local cluster = require("spec.helper.cluster")
 local nodes = require("holt.test")
-local releases = require("spec.helper.releases")
 local three = require("spec.helper.three")
 
 local PATIENCE = require("holt.test.waiting").timeout
@@ -446,24 +445,5 @@ describe("a transaction of a client behind 40 ms", function()
         assert.same({ head, head, true }, { a, b, runs > 1 and runs <= most })
       end
     end)
-  end)
-end)
-
-describe("a transaction beside a member of the last release", function()
-  releases.each("adds to a counter, at a member and at a client", function(old)
-    local function script(settings)
-      return ("node = require('holt').node { cluster = { %s } } assert(node:ready(600)) is_up = true"):format(settings)
-    end
-    local a = nodes.start({ name = "a", script = script("members = 2"), program = old })
-    local b = nodes.start({ name = "b", script = script("members = 2"), connect = { a } })
-    local list = { b }
-    for i, member in ipairs({ a, b }) do
-      list[i + 1] = nodes.start({ name = "c" .. i, script = script("client = true"), listen = false, connect = { member } })
-    end
-    for i, node in ipairs(list) do
-      node:wait_for("is_up")
-      node:eval("assert(node:txn(function(t) t:add(node:counter('c'), 5) end))")
-      assert.equal(5 * i, a:eval("node:counter('c'):get { linearizable = true }"))
-    end
   end)
 end)

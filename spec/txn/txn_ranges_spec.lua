@@ -2,7 +2,6 @@
 local cluster = require("spec.helper.cluster")
 local core = require("holt.core")
 local nodes = require("holt.test")
-local releases = require("spec.helper.releases")
 
 local PATIENCE = require("holt.test.waiting").timeout
 
@@ -134,25 +133,4 @@ describe("a transaction that reads a range", function()
       end
     end)
   end
-end)
-
-describe("a transaction beside a member of an earlier release #slow", function()
-  releases.each("reads a range, at a member and at a client", function(old)
-    local function script(settings)
-      return ("node = require('holt').node { cluster = { %s } } assert(node:ready(600)) m = node:map('m')"):format(settings)
-    end
-    local a = nodes.start({ name = "a", script = script("members = 2"), program = old })
-    local b = nodes.start({ name = "b", script = script("members = 2"), connect = { a } })
-    local list = { b }
-    for i, member in ipairs({ a, b }) do
-      list[i + 1] = nodes.start({ name = "c" .. i, script = script("client = true"), listen = false, connect = { member } })
-    end
-    for i, node in ipairs(list) do
-      node:wait_for("m ~= nil")
-      node:eval([[assert(m:set_all { a = 100, b11 = 1, b2 = 10 }) assert(node:txn(function(t)
-        for _, value in t:pairs(m, { prefix = "b", limit = 1 }) do t:add(node:counter("c"), value) end
-      end, { timeout = 600 }))]])
-      assert.equal(i, a:eval("node:counter('c'):get { linearizable = true }"))
-    end
-  end)
 end)

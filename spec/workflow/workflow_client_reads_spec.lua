@@ -1,6 +1,5 @@
 -- A client's worker gets a run with its lease, and a waiter gets the result with its wake-up. Where that is not possible, they read.
 local flows = require("spec.helper.flows")
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local MEMBER = 'node = require("holt").node { cluster = { name = "shop", members = 1 } }'
@@ -129,23 +128,5 @@ describe("a client that works on runs and waits for them", function()
     assert.same({ true, 7 }, client:eval("assert(flow:start('good', { value = 7 })) return { flow:result('good', { wait = 30 }) }"))
     assert.same({ false, "no" }, client:eval("assert(flow:start('bad', { why = 'no' })) return { flow:result('bad', { wait = 30 }) }"))
     assert.not_matches("may not", member:output() .. client:output())
-  end)
-
-  releases.held("reads both at an older member", function(old, new)
-    test.executable = old
-    local member = test.start { name = "m", script = MEMBER }
-    test.executable = new
-    local client = start_client("c", member, FLOW)
-    assert.same({ true, 3, 3 }, client:eval("return outcome('good', { bytes = 3 })")) -- It has two leases and a result.
-    assert.same({ false, "sold out" }, { table.unpack(client:eval("return outcome('bad', { bytes = 3, why = 'sold out' })"), 1, 2) })
-    assert.not_matches("warn", member:output())
-  end)
-
-  releases.one("HOLT_0_5", "reads both if it is older than its member", function(old)
-    local member = test.start { name = "m", script = MEMBER }
-    test.executable = old
-    local client = start_client("c", member, FLOW)
-    assert.same({ true, 3 }, { table.unpack(client:eval("return outcome('good', { bytes = 3 })"), 1, 2) })
-    assert.not_matches("warn", member:output() .. client:output())
   end)
 end)

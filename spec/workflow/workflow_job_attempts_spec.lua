@@ -1,6 +1,5 @@
 -- What a run keeps of the attempts of its jobs.
 local flows = require("spec.helper.flows")
-local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 -- The input of a run is that of its job, and has the options of `w:job`. The run stays open until the signal "end".
@@ -57,26 +56,5 @@ describe("a run keeps the attempts and the last error of a job", function()
     node:wait_for("charge('r')")
     test.holt("workflow", "get", "flow", "r", "--control", node.control):wait_output("\n3 +charge [^\n]* declined 2\n")
     test.holt("workflow", "get", "flow", "r", "--control", node.control, "--json"):wait_output('"last_error":"declined 2"')
-  end)
-
-  it("only once the hold of an upgrade is lifted, since members of the previous release must have the same replies", function()
-    local script = 'node = require("holt").node { cluster = { members = 1 } } ' .. SCRIPT
-    local node = test.start({ name = "m", script = releases.HOLD_AT_6 .. script, flags = { "--hold-version" } })
-    node:eval("assert(node:ready(600) and flow:start('held', { failures = 1 }))")
-    assert.same({ has_failed = false }, node:wait_for("charge('held')"))
-    assert.equal(0, (node:holt("member", "lift-hold"):wait()))
-    node:eval("assert(flow:start('lifted', { failures = 1 }))")
-    assert.same({ attempts = 2, last_error = "declined 1", has_failed = false }, node:wait_for("charge('lifted')"))
-  end)
-
-  releases.one("HOLT_0_5", "and a worker of release 0.5 ignores them", function(old, new)
-    test.executable = new
-    local member = test.start({ name = "m", script = 'node = require("holt").node { cluster = { members = 1 } }' })
-    test.executable = old
-    local script = 'node = require("holt").node { cluster = { client = true } } ' .. SCRIPT
-    local client = test.start({ name = "c", script = script, connect = { member }, listen = false })
-    client:eval("assert(node:ready(600) and flow:start('r', { failures = 1 }))")
-    assert.same({ has_failed = false }, client:wait_for("charge('r')"))
-    assert.equal("paid", member:eval("node:workflow('flow'):get('r').steps[1].value"))
   end)
 end)

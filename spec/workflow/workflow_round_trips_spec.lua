@@ -1,7 +1,5 @@
 -- What `w:job` costs a client, and the ids that it finds taken without having read them.
 local flows = require("spec.helper.flows")
-local releases = require("spec.helper.releases")
-local test = require("holt.test")
 
 local ROUND_TRIP = 0.5 -- In simulated seconds. The members' work adds little to this, and a client fails over only after 1 s of silence.
 
@@ -55,19 +53,5 @@ describe("w:job at a client", function()
       assert.matches("time", flows.await(s, at, "r", "done").result)
       assert.not_matches("warn", s:output(at))
     end)
-  end)
-
-  releases.one("HOLT_0_4", "works with a member that cannot check an id", function(old, new)
-    test.executable = old
-    local member = test.start { name = "m", script = 'node = require("holt").node { cluster = { members = 1 } }' }
-    test.executable = new
-    local client = test.start { name = "c", connect = { member }, listen = false, script = [[
-      node = require("holt").node { request_timeout = 60, cluster = { client = true } }
-      local queue = node:queue("sums")
-      queue:work(function(number) return number + 1 end)
-      flow = node:workflow("flow", function(w) return w:job("second", queue, (w:job("first", queue, 1, { attempts = 2 }))) end)]] }
-    client:wait_for("node:barrier(1)")
-    assert.same({ true, 3 }, client:eval("assert(flow:start('r')) return { flow:result('r', { wait = 20 }) }"))
-    assert.not_matches("warn", member:output() .. client:output())
   end)
 end)
