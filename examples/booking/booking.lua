@@ -8,7 +8,7 @@ local services = require "services"
 local FARE = 120
 local REVIEW_SECONDS = tonumber(os.getenv("REVIEW_SECONDS") or (2 * 86400))
 
-local node = holt.node { defaults = "0.6", cluster = { name = "booking", members = 3 } }
+local node = holt.node { cluster = { name = "booking", members = 3 } }
 local seats = node:map("seats") -- the booking that has each seat
 local tickets = node:queue("tickets", { visibility = 10, attempts = 5 }) -- for render.py
 

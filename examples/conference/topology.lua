@@ -4,7 +4,6 @@ local shape = require("holt.topology")
 return {
   base_port = 8001,
   restart = "on-failure",
-  options = { defaults = "0.9" },
   nodes = shape.mesh({
     { name = "m", count = 3, script = "member.lua" },
     { name = "media", count = 2, script = "media.lua", client = true },

@@ -1,2 +1,2 @@
 -- A member holds the shared objects, and serves clients. It needs no code for either.
-require("holt").node { defaults = "0.6", cluster = { name = "fleet", members = 3 } }
+require("holt").node { cluster = { name = "fleet", members = 3 } }

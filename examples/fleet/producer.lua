@@ -4,7 +4,7 @@
 local holt = require("holt")
 
 local count = tonumber((...)) or 100
-local node = holt.node { defaults = "0.6", cluster = { name = "fleet", client = true } }
+local node = holt.node { cluster = { name = "fleet", client = true } }
 local photos = node:queue("photos", { visibility = 3 })
 
 assert(node:ready { timeout = 60 })

@@ -5,7 +5,7 @@
 --   holt run examples/fleet/worker.lua --connect :7901     (one more)
 local holt = require("holt")
 
-local node = holt.node { defaults = "0.6", cluster = { name = "fleet", client = true } }
+local node = holt.node { cluster = { name = "fleet", client = true } }
 local photos, thumbnails = node:queue("photos", { visibility = 3 }), node:map("thumbnails")
 
 photos:work(function(photo)

@@ -5,7 +5,7 @@ local summary = require("summary")
 local LIMIT = 90 -- a reading above this raises an alarm
 local WEEK = 7 * 24 * 3600 -- a gateway must not repeat a batch for longer
 
-local node = holt.node { defaults = "0.6", cluster = { name = "centre", members = 3 } }
+local node = holt.node { cluster = { name = "centre", members = 3 } }
 local totals, stored = node:map("totals"), node:map("stored", { ttl = WEEK })
 
 node:serve("batch.store", function(batch)

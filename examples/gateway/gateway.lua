@@ -18,9 +18,9 @@ local INTERVAL = tonumber(os.getenv("GATEWAY_INTERVAL")) or 10 -- seconds from o
 
 -- The first node takes the flags, and is linked to the centre. The second is a cluster of one without links, which gives the gateway
 -- transactions and a queue on its own disk.
-local node = holt.node { defaults = "0.6" }
+local node = holt.node {}
 local data = assert(node:settings().data, "the gateway needs --data").value:gsub("/+$", "")
-local store = holt.node { defaults = "0.6", name = node.name .. "-store", data = data .. "-store", cluster = { members = 1 } }
+local store = holt.node { name = node.name .. "-store", data = data .. "-store", cluster = { members = 1 } }
 local open, newest = store:map("open"), store:map("newest") -- by sensor: the summary of this interval; the time of its last reading
 local uplink = store:queue("uplink", { backoff = { min = 1, max = 10 }, visibility = 5 }) -- after a crash, a batch under way waits so long
 local readings = holt.metric("gateway_readings", "counter", { help = "Readings by result: counted, copy or malformed." })

@@ -1,7 +1,7 @@
 -- The head office: it has the prices, counts each sale once, knows which shops are online, and sends them commands.
 local holt = require("holt")
 
-local node = holt.node { defaults = "0.6", cluster = { name = "chain", members = 3 } }
+local node = holt.node { cluster = { name = "chain", members = 3 } }
 local sales = assert(node:journal("sales", { schema = require("sales") }))
 local totals = node:map("totals")
 node:presence("shops", { prefix = "shop" })

@@ -1,7 +1,7 @@
 -- A shop: its till sells with or without a network. Prices and commands come down, and sales go up.
 local holt = require("holt")
 
-local node = holt.node { defaults = "0.6", cluster = { name = "chain", client = true, slow_heartbeat = true } }
+local node = holt.node { cluster = { name = "chain", client = true, slow_heartbeat = true } }
 local prices = node:map("prices", { offline = true })
 local sales = assert(node:journal("sales", {
   schema = require("sales"),

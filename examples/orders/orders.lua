@@ -7,7 +7,7 @@ local holt = require "holt"
 local payments = require "payments"
 local webhook = require "webhook"
 
-local node = holt.node { defaults = "0.6", cluster = { name = "orders", members = 3 } }
+local node = holt.node { cluster = { name = "orders", members = 3 } }
 
 local webhooks = holt.metric("orders_webhooks", "counter", { help = "Webhooks, by what became of them." })
 local settled = holt.metric("orders_settled", "counter", { help = "Orders that were paid or declined." })

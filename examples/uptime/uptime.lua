@@ -10,7 +10,7 @@ local holt = require("holt")
 local INTERVAL = tonumber(os.getenv("UPTIME_INTERVAL") or 10)
 assert(arg[1], "name the URLs to check after --")
 
-local node = holt.node { defaults = "0.6", cluster = { name = "uptime", members = 3 } }
+local node = holt.node { cluster = { name = "uptime", members = 3 } }
 local sites = node:map("sites")
 
 local function check(url)

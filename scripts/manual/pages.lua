@@ -8,7 +8,6 @@ local lists = require("holt.util.lists")
 local markdown = require("scripts.manual.markdown")
 local monitoring = require("scripts.manual.monitoring")
 local prose = require("scripts.manual.prose")
-local safe_defaults = require("holt.util.safe_defaults")
 local topology = require("holt.topology")
 
 local M = { FOLDER = "docs/reference", COMMAND = "scripts/reference" }
@@ -358,31 +357,19 @@ local function settings_page(index)
     end
   end
   for name, rule in pairs(config.rules) do
-    if not described[name] then
+    local has_effect = rule.only == nil
+    if has_effect and not described[name] then
       add(lines, ("- `%s` (`%s`)"):format(name, rule[1]))
     end
-    named[#named + 1] = rule[1] ~= "table" and "HOLT_" .. name:upper() or nil
+    if has_effect and rule[1] ~= "table" then
+      named[#named + 1] = "HOLT_" .. name:upper()
+    end
   end
   table.sort(named)
   add(lines, prose.variables:format(markdown.codes(named)))
   for _, name in ipairs(variables()) do
     add(lines, ("- `%s`: %s"):format(name, VARIABLES[name] or ""))
   end
-  return lines
-end
-
-local function safe_defaults_page()
-  local lines = begin("Safe defaults", prose.safe_defaults)
-  for _, release in ipairs(safe_defaults.RELEASES) do
-    add(lines, "## Release " .. release, "", ('| situation | without the option | with `"%s"` |'):format(release), "|---|---|---|")
-    for _, row in ipairs(safe_defaults.ROWS) do
-      if row.since == release then
-        add(lines, ("| %s | %s | %s |"):format(row.when, row.without, row.with))
-      end
-    end
-    add(lines, "")
-  end
-  add(lines, prose.safe_defaults_rules)
   return lines
 end
 
@@ -417,7 +404,7 @@ local SHARED_FLAGS = {
   { title = "Flags to connect through HTTPS", short = "HTTPS flags", verb = "get", "proxy", "https-authority" },
   { title = "Flags to filter nodes", short = "filter flags", verb = "ps", "topology", "sockets" },
   { title = "Flags for a topology", short = "topology flags", verb = "up",
-    "restart", "only", "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version", "defaults" },
+    "restart", "only", "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version" },
   { title = "Flags to open a journal", short = "journal flags", verb = "journal export", "data", "name", "schema", "codec" },
   { title = "Flags to link replicas", short = "link flags", verb = "journal",
     "listen", "connect", "advertise", "node", "retry", "keys", "secret-file", "insecure" },
@@ -443,7 +430,7 @@ end
 local function setting_flags(verb, is_own)
   local names = {}
   for _, flag in ipairs(verb.name == "run" and verb.flags or {}) do
-    if not flag.key and config.rules[flag[1]:gsub("-", "_")] then
+    if not (flag.key or flag.is_hidden) and config.rules[flag[1]:gsub("-", "_")] then
       names[#names + 1], is_own[flag_row(flag)] = (flag[2] and "-" .. flag[2] .. "`/`" or "") .. "--" .. flag[1], false
     end
   end
@@ -749,7 +736,6 @@ function M.all()
     put(page.name, function_page(index, page))
   end
   put("settings", settings_page(index))
-  put("safe-defaults", safe_defaults_page())
   put("command-line", commands_page())
   put("errors", errors_page())
   put("control-socket", control_page())

@@ -3,37 +3,11 @@ return {
   settings = [[
 A flag of [`holt run`](command-line.md#holt-run) overrides an environment variable, which overrides a topology file, which overrides the
 script. Only the first node of a process is overridden. `node:settings()` shows where each value came from. An unknown option is
-refused, and the message suggests the most similar option. Set `defaults` in new programs to get the
-[safe defaults](safe-defaults.md). A nil inside a list gets a warning, because it can hide the later items.
+refused, and the message suggests the most similar option. A nil inside a list gets a warning, because it can hide the later items.
 
 ## Options of holt.node
 
 Times are seconds.]],
-
-  safe_defaults = [[
-Existing programs keep working with a new release of holt. A release may correct a wrong result, and may change log lines, timings and the
-wording of messages. [The upgrade steps](../run/upgrade.md) list such changes. Any other change that a correct program could notice waits
-until you turn it on with the option `defaults`.
-
-The option selects all safe defaults up to the release that it names. Set it in every new program: `holt.node { defaults = "0.9" }`.
-What the manual says of `defaults = "0.6"` therefore holds for each later value too.]],
-
-  safe_defaults_rules = [[
-## Where the option applies
-
-- Like any [setting](settings.md), it can come from the flag `--defaults`, the variable `HOLT_DEFAULTS`, the `options` of a topology file,
-  or the script. A change needs a restart.
-- Each node has its own value, so you can turn it on one node at a time. If a process makes several nodes, those that set no value take
-  that of the first.
-- Calls that belong to no node, such as `holt.all`, `holt.process.spawn` and the decoding of protobuf, follow the oldest open node. While
-  no node is open, they follow the flag, the variable or the topology file.
-- A call's own option overrides it: `retry_returned = false`, `strict = false` or `cluster.protect_offline_maps = false`.
-- A surplus argument never raises an error, because functions such as `gsub` and `assert` return extra values. A table of options for a
-  call that takes none counts as a surplus argument, and gets a warning.
-- `holt workflow check` reads the script and the variable. If only a flag or a topology file sets the option, give the check `--strict`.
-- A release rejects the values of later releases, also in the variable. Set `"0.9"` [at the end of an upgrade](../run/upgrade.md#to-09).
-- holt 0.5 rejects the option and the flag, but ignores the variable. Use the variable while you may still
-  [roll back](../run/upgrade.md#the-hold).]],
 
   variables = [[
 

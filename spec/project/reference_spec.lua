@@ -101,9 +101,11 @@ describe("docs/reference", function()
   end)
 
   it("has each option with what it does", function()
-    for name in pairs(config.rules) do
-      local rest = texts["settings.md"]:match("\n%- `" .. name .. "`([^\n]*)"):gsub("^ %b()", "")
-      assert.is_truthy(rest:find("^: %S"), name .. " has no description in lua/holt/types/node.lua")
+    for name, rule in pairs(config.rules) do
+      if rule.only == nil then
+        local rest = texts["settings.md"]:match("\n%- `" .. name .. "`([^\n]*)"):gsub("^ %b()", "")
+        assert.is_truthy(rest:find("^: %S"), name .. " has no description in lua/holt/types/node.lua")
+      end
     end
   end)
 

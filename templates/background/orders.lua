@@ -1,7 +1,7 @@
 -- orders.lua
 local holt = require "holt"
 
-local node = holt.node { defaults = "0.9" }
+local node = holt.node {}
 local db = holt.postgres(os.getenv "DATABASE_URL" or "postgres:///shop")
 local mail = node:queue("mail", { attempts = 10 })
 node:outbox(db, { feeds = { "order" } })

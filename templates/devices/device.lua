@@ -1,7 +1,7 @@
 -- device.lua
 local holt = require "holt"
 
-local node = holt.node { defaults = "0.9", cluster = { name = "fridges", client = true } }
+local node = holt.node { cluster = { name = "fridges", client = true } }
 local settings = node:map("settings", { offline = true })
 local readings = assert(node:journal("readings", {
   codec = "json",

@@ -1,7 +1,7 @@
 -- hub.lua
 local holt = require "holt"
 
-local node = holt.node { defaults = "0.9", cluster = { name = "fridges", members = 3 } }
+local node = holt.node { cluster = { name = "fridges", members = 3 } }
 local readings = assert(node:journal("readings", {
   codec = "json",
   keep = { confirmed_by = { majority = true }, time = 30 * 86400 },

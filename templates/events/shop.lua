@@ -1,7 +1,7 @@
 -- shop.lua
 local holt = require "holt"
 
-local node = holt.node { defaults = "0.9" }
+local node = holt.node {}
 
 node:on("order.*", function(sku)
   print(holt.event().origin .. " sold: " .. sku)

@@ -18,7 +18,6 @@ local options = require("holt.util.options")
 local otlp = require("holt.otlp")
 local paths = require("holt.util.paths")
 local reload = require("holt.script.reload")
-local safe_defaults = require("holt.util.safe_defaults")
 local secret = require("holt.util.secret")
 local signals = require("holt.cli.lib.launch.signals")
 local term = require("holt.cli.lib.term")
@@ -44,7 +43,7 @@ local verb = {
     { "listen", "l", value = "ADDRESS", help = "listen on host:port or :port; may be repeated", is_repeatable = true },
     { "connect", "c", value = "ADDRESS", is_repeatable = true,
       help = "connect to host:port, :port or wss://host/holt, or to several with commas between them; may be repeated" },
-    { "defaults", value = "RELEASE", values = safe_defaults.RELEASES, help = "use the safe defaults of the given release, such as 0.9" },
+    { "defaults", value = "RELEASE", is_hidden = true, help = "no effect; holt up of 0.9.0 passes it on" },
     { "proxy", value = "URL", help = "HTTP proxy for wss:// addresses (default: from https_proxy and no_proxy)" },
     { "https-authority", value = "FILE", help = "CA certificates to trust for wss:// servers (default: the system's)" },
     { "client", help = "run as a client of the members given by --connect, regardless of the script's settings" },
@@ -140,6 +139,17 @@ local function warn_alone(nodes)
   end
 end
 
+---@param variable string
+---@param rule holt.OptionRule
+---@return string|nil
+local function variable_problem(variable, rule)
+  local value = os.getenv(variable)
+  if value == nil or value == "" then
+    return nil
+  end
+  return options.problem(variable, value, rule)
+end
+
 ---The settings that the command line and the topology file give. It stops the verb if they are wrong.
 ---@param values table Flags.
 ---@return table flags
@@ -159,9 +169,7 @@ function verb.layers(values)
   if problem then
     term.stop(2, "run: %s", (problem:gsub("_", "-"):gsub("^option '", "'--")))
   end
-  local level = os.getenv("HOLT_LOG_LEVEL")
-  problem = level and level ~= "" and options.problem("HOLT_LOG_LEVEL", level, config.rules.log_level)
-  problem = problem or safe_defaults.variable_problem()
+  problem = variable_problem("HOLT_LOG_LEVEL", config.rules.log_level) or variable_problem("HOLT_DEFAULTS", config.rules.defaults)
   if problem then
     term.stop(2, "run: %s", (problem:gsub("^option '(%S+)'", "%1")))
   elseif not values.topology and not os.getenv("HOLT_PLAN") then

@@ -42,8 +42,7 @@ local verb = {
     { "insecure", help = "allow unencrypted listening on addresses that other machines can reach" },
     { "accept-plain", help = "let nodes with keys also link without TLS, while you migrate nodes to TLS" },
     { "hold-version", help = "keep a rollback to the previous release possible, until holt member lift-hold" },
-    { "defaults", value = "RELEASE", values = config.rules.defaults.values,
-      help = "all nodes use the safe defaults of the given release, such as 0.9" },
+    { "defaults", value = "RELEASE", is_hidden = true, help = "passed on to all nodes, for those that run holt 0.9.0" },
   },
   arguments = { min = 0, max = 1, names = "FILE" },
 }
@@ -235,6 +234,10 @@ local function provide_keys(list)
 end
 
 function verb.run(values, arguments)
+  local wrong = values.defaults and options.problem("--defaults", values.defaults, config.rules.defaults)
+  if wrong then
+    term.stop(2, "up: %s", wrong)
+  end
   local file = arguments[1] or "topology.lua"
   local version = edits.version(file)
   local list = verb.chosen(file, values.only)

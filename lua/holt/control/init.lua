@@ -107,15 +107,14 @@ function operations.eval(context, request, peer)
 end
 
 ---Everything about the node, as `holt status --json` shows it, the `pid` of its process, and whether its script has `started`.
----`start_finished` is true only once the top level has returned or has called `holt.started()`. The field `restart_awaits_top_level`
----is true if the node has the defaults of 0.9, with which `holt restart` waits for that.
+---`start_finished` is true only once the top level has returned or has called `holt.started()`.
 function operations.status(context)
   local node = context.nodes[#context.nodes]
   local status = node and node:status() or {}
   status.pid = core.pid()
   status.started = startup.has_started()
   status.start_finished = startup.has_finished()
-  status.restart_awaits_top_level = startup.is_awaited
+  status.restart_awaits_top_level = true -- Without this field, `holt up` of 0.9.0 would not wait for `start_finished`.
   return status
 end
 

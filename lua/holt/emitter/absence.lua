@@ -267,7 +267,7 @@ function Detector:add_limit(seconds)
   self.absence_min = math.min(self.absence_min, seconds)
 end
 
----A `publish` with `skip_absent` is about to send: watch its replies. A client may wait here.
+---A `publish` is about to send: watch its replies. A client may wait here.
 ---@param receivers holt.Receiver[] Other nodes.
 ---@param absence_max number
 ---@param timeout number

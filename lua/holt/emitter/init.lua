@@ -12,7 +12,6 @@ local indexed_list = require("holt.util.indexed_list")
 local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
-local safe_defaults = require("holt.util.safe_defaults")
 local send_queue = require("holt.emitter.send_queue")
 local subscribing = require("holt.emitter.subscribing")
 local subscriptions = require("holt.emitter.subscriptions")
@@ -25,8 +24,8 @@ local OP = object.ops("emitter")
 local MSGPACK = codec.msgpack
 local closed, note_send = subscribing.fail_closed, core.note_send
 
-local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 }, skip_absent = { "boolean" },
-  api = { "boolean" } }
+local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 }, api = { "boolean" },
+  skip_absent = { "any", only = true, advice = "remove it, because publish always skips absent nodes" } }
 local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" }, concurrency = { "integer", min = 1, max = 1 } }
 local HAS_RULES = { own = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 local EVENTS = { "dropped", "resync", "close" }
@@ -39,7 +38,7 @@ local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 ---@field internal table
 ---@field inbox holt.Inbox
 ---@field sender holt.EmitterSender
----@field _skips_absent boolean
+---@field _skips_absent boolean False only for a handle with a time limit that its caller has chosen.
 ---@field _absence_max number `publish` gives up on a node that has been absent for so many seconds.
 ---@field _time_limit number|false `publish` returns after so many seconds, even while a subscriber of this node runs.
 ---@field _detector holt.AbsenceDetector
@@ -313,11 +312,8 @@ switch_tracing(trace.is_on)
 trace.on_switch(switch_tracing)
 
 ---@param self holt.SharedEmitter
----@param skips_absent? boolean The option.
+---@param skips_absent boolean
 local function limit_absence(self, skips_absent)
-  if skips_absent == nil then
-    skips_absent = safe_defaults.is_on("skip_absent", self.node)
-  end
   self._skips_absent = skips_absent
   self._absence_max = skips_absent and self.timeout / 2 or math.huge
   self._time_limit = false
@@ -325,9 +321,13 @@ local function limit_absence(self, skips_absent)
   self._detector:add_limit(self._absence_max)
 end
 
----Get or create; returns at once.
-function M.new(node, name, given, level)
-  given = options.check("node:emitter", given, RULES)
+---@param node holt.Node
+---@param name string
+---@param given table The checked options.
+---@param level integer Of errors about misuse.
+---@param skips_absent boolean
+---@return holt.SharedEmitter
+local function open(node, name, given, level, skips_absent)
   local fields, payloads = {}, {}
   for event, wanted in pairs(given.codecs or {}) do
     if type(event) ~= "string" then
@@ -349,7 +349,7 @@ function M.new(node, name, given, level)
   self._pending_subscribers = indexed_list.new(SUBSCRIBER_INDEX)
   self.bytes_max = (core.node_frame_max(node) or math.maxinteger) - #name - send_queue.FRAME_REST
   self.sender = node.backend.emitter_sender()
-  limit_absence(self, given.skip_absent)
+  limit_absence(self, skips_absent)
   self.subscriptions = subscriptions.new(self)
   object.bound(self, self.subscriptions.handlers)
   if node.backend.serves_when_opened then
@@ -358,13 +358,18 @@ function M.new(node, name, given, level)
   return self
 end
 
+---Get or create; returns at once.
+function M.new(node, name, given, level)
+  return open(node, name, options.check("node:emitter", given, RULES), level, true) -- The tail call keeps `level` right.
+end
+
 ---Open a second handle, whose timeout holds for the subscribers of this node too. The caller closes it.
 ---@param shared holt.SharedEmitter
 ---@param seconds? number It replaces the timeout of `shared`, and no absent node is skipped then.
 ---@return holt.SharedEmitter
 function M.with_time_limit(shared, seconds)
-  local self = M.new(shared.node, shared.name, { codecs = shared.spec.options.codecs, request_timeout = seconds or shared.timeout,
-    skip_absent = shared._skips_absent and not seconds }, 1)
+  local given = { codecs = shared.spec.options.codecs, request_timeout = seconds or shared.timeout }
+  local self = open(shared.node, shared.name, given, 1, seconds == nil)
   self._time_limit = self.timeout + LIMIT_MARGIN
   return self
 end

@@ -16,7 +16,6 @@ local loop = require("holt.util.loop")
 local options = require("holt.util.options")
 local peers = require("holt.journal.peers")
 local reader = require("holt.journal.reader")
-local safe_defaults = require("holt.util.safe_defaults")
 local scope = require("holt.script.scope")
 local settings = require("holt.journal.settings")
 local stalls = require("holt.journal.stalls")
@@ -359,7 +358,7 @@ local function open_box(node, name, given)
   local deadline = core.now() + LOCK_WAIT
   local began = core.now()
   local config = settings.config(name, given, true)
-  config.awaits_older = safe_defaults.is_on("replicas_await_older", node)
+  config.awaits_older = true
   while not node.journals_open[name] do
     local box, err = core.journal_open(node, config)
     if box or (err.code ~= "busy" and err.code ~= "again") then

@@ -4,7 +4,6 @@
 -- @module holt.node.config
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
-local safe_defaults = require("holt.util.safe_defaults")
 local secret = require("holt.util.secret")
 local under_test = require("holt.node.under_test")
 local urls = require("holt.link.urls")
@@ -16,7 +15,8 @@ local M = {}
 ---@type table<string, holt.OptionRule>
 M.rules = {
   name = { "string" },
-  defaults = safe_defaults.RULE,
+  -- During a rolling upgrade the same settings also start holt 0.9.0, which is safe only with this value.
+  defaults = { "any", only = "0.9", advice = "remove it, and check the script against the steps to 0.10.0 in the changelog" },
   listen = { "string|list", example = 'listen = ":7001"' },
   connect = { "string|list", example = 'connect = ":7001"' },
   advertise = { "string|list" },
@@ -98,7 +98,6 @@ function M.set_layer(name, values)
     error("holt.node.config.set_layer: the layer must be 'flags' or 'file', not " .. tostring(name), 2)
   end
   layers[name] = options.check("settings from the " .. (name == "flags" and "command line" or "file"), values, M.rules)
-  safe_defaults.layers[name] = layers[name].defaults
 end
 
 ---Set the `cluster` of the node's row, if the layer "file" has it merged over the file's.
@@ -205,8 +204,6 @@ end
 ---Forget all layers, and that a node has taken them: for tests.
 function M.reset()
   layers, own_cluster, is_taken = {}, nil, false
-  safe_defaults.layers = {}
-  safe_defaults.forget_closed_nodes()
 end
 
 return M

@@ -7,7 +7,6 @@ local core = require("holt.core")
 local effects = require("holt.outbox.effects")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
-local quota = require("holt.cluster.quota")
 local sql = require("holt.outbox.sql")
 local store = require("holt.workflow.store")
 
@@ -96,12 +95,11 @@ local function answer(relay, feed, read, only_signals)
   local first = must(runs:page({ prefix = asks.prefix(name), limit = 1 })).entries[1]
   local note = (must(runs:get(asks.NOTES)) or {})[name] or {}
   local has_answer = first ~= nil and first.value.time < read_at
-  local is_outdated = note.fence ~= fence or note.is_failing or note.is_asked
   if has_answer then
     retry_signals(relay, feed.store, only_signals)
     store_in_database(relay, assert(read))
   end
-  if has_answer or is_outdated then
+  if has_answer or note.fence ~= fence then
     relay:update({ read = relay.outbox._read }, function(t)
       asks.announce(t, runs, name, fence, has_answer and read_at or nil)
     end)
@@ -140,25 +138,6 @@ end
 ---@return holt.outbox.Answers
 function M.new(relay)
   return setmetatable({ relay = relay, feeds = {} }, Answers)
-end
-
----Tell the waits of a workflow that the relay has a problem with its database.
----@param of holt.workflow.Store
----@param name string Of the outbox.
----@param fence integer
-function M.report_failure(of, name, fence)
-  local _ <close> = quota.use_reserve()
-  local _, is_new = must(of.node:txn(function(t)
-    local note = (t:get(of.runs, asks.NOTES) or {})[name] or {}
-    if note.fence ~= fence or note.is_failing then
-      return false
-    end
-    asks.note(t, of.runs, name, { is_failing = true })
-    return true
-  end))
-  if is_new then
-    asks.wake(of, name, math.huge)
-  end
 end
 
 return M

@@ -19,7 +19,6 @@
 -- This file has the handle. It waits for the lock, and begins the relay anew after each error. The hold of the workflows is
 -- workflow/store/outbox_hold.lua.
 -- @module holt.outbox
-local answers = require("holt.outbox.answers")
 local arguments = require("holt.util.arguments")
 local audit = require("holt.workflow.deploy.audit")
 local backoff = require("holt.util.backoff")
@@ -129,15 +128,6 @@ local function note_problem(self, problem)
   end
 end
 
----Raises error tables.
----@param self holt.outbox.Handle
----@param lock holt.Lock
-local function report_failure(self, lock)
-  for _, workflow in ipairs(states.read(self.node, self.name).feeds) do
-    answers.report_failure(store.open(self.node, workflow), self.name, lock.fence)
-  end
-end
-
 ---Have the relay look at the table now.
 function Outbox:_wake()
   self._woken_at = core.now()
@@ -176,9 +166,6 @@ local function attempt(self, f, ...)
   local is_of_database = raised == self._db_error or problem.code == "compacted"
   if is_of_database or not errors.is_transient(problem) then
     self._startup:finish()
-  end
-  if is_of_database and self.lock and self.lock:is_held() then
-    pcall(report_failure, self, self.lock)
   end
   self.pauses:sleep()
 end

@@ -9,10 +9,6 @@ local scope = require("holt.script.scope")
 
 local M = {}
 
----Whether `holt restart` waits for the top level: true if every node has the defaults of 0.9, and nil before the first opens.
----@type boolean|nil
-M.is_awaited = nil
-
 local WEAK_KEYS = { __mode = "k" }
 
 local deadlines = setmetatable({}, WEAK_KEYS) ---@type table<holt.Node, number> Of the nodes whose start `finish` has not ended.

@@ -109,7 +109,6 @@ local function end_nodes(scope)
     require("holt.postgres.library").release()
   end
   program.stop_after(scope.programs)
-  require("holt.util.safe_defaults").forget_closed_nodes()
 end
 
 local function release()

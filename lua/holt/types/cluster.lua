@@ -37,8 +37,8 @@ local Node = {}
 ---takes up to 18 s. Members ignore this option.
 ---@field slow_heartbeat? boolean Default false.
 ---A client keeps the entries of its [offline maps](../use/offline-maps.md#protect-the-copy-from-an-empty-cluster) when it connects to a
----cluster that is neither the one they came from, nor restored from that one. The [safe defaults](safe-defaults.md) turn it on for copies
----from members with data directories. Members ignore this option.
+---cluster that is neither the one they came from, nor restored from that one. By default it is on for copies from members with data
+---directories. Members ignore this option.
 ---@field protect_offline_maps? boolean
 ---@field client_timeout? number Seconds without a link to a member after which a client's session ends. Default 30.
 
@@ -100,9 +100,9 @@ function Node:applied(options) end
 ---@return holt.Error? err closed
 function Node:members() end
 
----A shared map in which the members record their clients by name: `{ online, since, member }`. Call it at every member.
+---A shared map in which the members record their clients by name: `{ online, since, member, boot }`. Call it at every member.
 ---`since` is in seconds since 1970. A client that has been offline for 30 days is removed.
----With `defaults = "0.8"` at the members, entries also have the client's `boot`, and a restart changes `boot` and `since`.
+---A restart of the client changes `boot` and `since`.
 ---@param name string Of the map.
 ---@param options? { prefix?: string } Record only the clients whose names begin with `prefix`.
 ---@return holt.Map
@@ -289,7 +289,7 @@ function Node:release_lock(name, lease, options) end
 function Node:holders(name, options) end
 
 ---Run `body(t)` as an atomic transaction. The body must not wait, and may run several times.
----With `defaults = "0.6"`, a body that returns `nil, err` aborts it, as `t:abort(err)` does.
+---A body that returns `nil, err` aborts it, as `t:abort(err)` does.
 ---`optimistic` saves the round trip before the body, whose first run may then read an older state.
 ---@param body fun(t: holt.Txn): ...
 ---@param options? { timeout?: number, fence?: integer, optimistic?: boolean } The fence applies to each object that the transaction writes.
@@ -663,7 +663,6 @@ function Owner:is_held() end
 ---@field codecs? table<string, string|table> By event. Other events take MessagePack.
 ---@field request_timeout? number How long `publish` waits for a node. Default: the node's.
 ---@field events_max? integer Changes of the subscriptions that may wait for slow listeners; more cause `resync`. Default 100000.
----@field skip_absent? boolean `publish` does not wait for an absent node. `defaults = "0.8"` turns it on.
 ---@field api? boolean Programs may publish on it and list its subscribers through this node's HTTP API.
 
 ---@class holt.RecordOptions

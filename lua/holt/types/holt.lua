@@ -91,7 +91,7 @@ function holt.on_stop(f) end
 function holt.stopping() end
 
 ---Run all functions of a table concurrently, and wait for them. If one raises an error, the others are canceled, and the error is returned.
----With `defaults = "0.6"` the same holds for a function that returns `nil, err`.
+---The same holds for a function that returns `nil, err`.
 ---@param functions table<any, function> A list, functions by name, or both. The name `n` is refused.
 ---@param options? { timeout?: number } At the timeout the functions are canceled. Default: no limit.
 ---@return table|nil results The first result of each function, under its key. `n` is the highest index of a function.
@@ -216,7 +216,7 @@ function Channel:send(value, options) end
 function Channel:receive(options) end
 
 ---Receive values in a loop, until the channel is closed and empty. A reload lets the round in progress end before the new script's loop
----receives. With `defaults = "0.6"`, a stop waits until the loop is idle and the channel is empty.
+---receives. A stop waits until the loop is idle and the channel is empty.
 ---@param options? holt.Timeout For each round; the loop raises `timeout`. Default: no limit.
 ---@return fun(): any
 function Channel:values(options) end
@@ -427,7 +427,7 @@ holt.json = json
 ---@field full_name string
 ---@field schema holt.Schema
 ---@field encode fun(value: table): string|nil, holt.Error? A table as bytes; the same table gives the same bytes.
----`defaults = false` leaves absent fields out. `defaults = true` puts their defaults into the table itself, whatever the safe defaults say.
+---`defaults = false` leaves absent fields out. `defaults = true` puts their defaults into the table itself.
 ---@field decode fun(bytes: string, options?: { defaults?: boolean }): table|nil, holt.Error?
 ---Whether stored bytes fit this schema. It refuses unknown fields, fields of another type, and numbers outside their enum or range.
 ---@field check fun(bytes: string): true|nil, holt.Error?

@@ -8,8 +8,6 @@
 ---The name that others know the node by. Default: a random one, or with `keys` the certificate's first name. With `keys`, "#" makes a
 ---random instance of that name.
 ---@field name? string
----Use the [safe defaults](safe-defaults.md) of this release. Without it, a later node of the process takes the value of the first.
----@field defaults? "0.6"|"0.7"|"0.8"|"0.9"
 ---@field listen? string|string[] Accept links at these addresses: "127.0.0.1:7001", ":7001", "[::1]:7001"; port 0 takes a free one.
 ---@field connect? string|string[] Link to the nodes at these addresses, and again after each loss.
 ---The address at which other nodes reach this node, for example behind a router.

@@ -11,7 +11,7 @@ local holt = {}
 ---A stop or reload ends the programs of the top level and its tasks, and their descendants: with SIGTERM, and SIGKILL a second later. A
 ---stop also ends a handler's programs, unless the script has dropped the handle and its pipes.
 ---
----With `defaults = "0.6"`, a program gets SIGKILL when the node's process ends in any way. A daemon that has forked lives on.
+---A program gets SIGKILL when the node's process ends in any way. A daemon that has forked lives on.
 ---@class holt.Processes
 local process = {}
 

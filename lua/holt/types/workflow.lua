@@ -13,9 +13,7 @@ local Txn = {}
 ---@field keep? number Seconds for which a run that has ended keeps its result and its id. Default 86400.
 ---@field archive? string|holt.Queue This queue gets each ended run and round as a job, whose body is an `ArchivedRun`.
 ---@field workers? integer Runs that this node works on at once. Waiting runs do not count. Default 16.
----Code that skips an attempted step has a replay mismatch; otherwise that gets a warning. The [safe defaults](safe-defaults.md) turn
----it on.
----@field strict? boolean
+---@field strict? boolean Code that skips an attempted step has a replay mismatch. With false it only gets a warning. Default true.
 ---@field attempts? integer Failed attempts of a step until the run is stuck. Default: no limit.
 ---@field backoff? number|{ min?: number, max?: number } As for a queue.
 ---@field visibility? number As for a queue.

@@ -97,6 +97,8 @@ end
 ---@field skips_nil? boolean The items after a nil count, so the list gets no warning.
 ---@field default? any The checks ignore it.
 ---@field example? string For the message about a value of another type.
+---@field only? any The option has no effect, and this is its only value. No message suggests such an option.
+---@field advice? string With `only`: what the message about another value tells the user to do.
 
 local checks = {}
 for _, kind in ipairs({ "string", "boolean", "function", "table" }) do
@@ -182,6 +184,9 @@ end
 ---@param place? string As for `warn`.
 ---@return string|nil
 function M.problem(name, value, rule, place)
+  if rule.only ~= nil and value ~= rule.only then
+    return ("option '%s' cannot be %s; %s"):format(name, describe(value), rule.advice)
+  end
   local only = checks[rule[1]]
   local fits, expected = only and only(value), nil
   if not fits then
@@ -256,7 +261,7 @@ function M.problems(options, rules, place)
       if type(name) ~= "string" then
         return ("options must be written as name = value, but the table has the key %s"):format(describe(name))
       end
-      return unknown_option(name, lists.keys(rules))
+      return unknown_option(name, lists.filter(lists.keys(rules), function(known) return rules[known].only == nil end))
     end
     local problem = M.problem(name, options[name], rule, place)
     if problem then

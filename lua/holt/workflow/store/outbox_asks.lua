@@ -2,7 +2,6 @@
 --
 --   "relays:"                 by the name of an outbox, a note from its relay. Only a relay with a note is asked.
 --   "ask:" NAME ":" TIME ID   that run waits until the relay has read all that was committed before that time
---   "timer:" NAME             expires when the relay has not answered for a minute. It does not run without a quorum.
 --
 -- The relay watches the asks, writes how far it has read into its note, and wakes the runs. A worker's write depends on the notes and on
 -- the head of its run, so it misses neither an answer nor a signal.
@@ -16,15 +15,13 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
-M.NOTES, M.TIMER = "relays:", "timer:"
-
----Seconds that the timer runs.
-M.AWAY_MAX = 60
+M.NOTES = "relays:"
 
 ---Seconds after which a waiting run asks again, at the latest.
 M.PAUSE_MAX = 3600
 
 local ASK = "ask:"
+local TIMER = "timer:" -- Data and backups of releases up to 0.9 may have such entries. They expire by themselves.
 local WAKE_RUNS = 200 -- in one transaction
 
 ---@class holt.workflow.RelayNote
@@ -32,14 +29,12 @@ local WAKE_RUNS = 200 -- in one transaction
 ---@field fed_at? number When the note was created. Earlier timeouts have not asked the relay. Release 0.6 does not set it.
 ---@field read_at? number The relay has read all that was committed before this time.
 ---@field passed_at? number The waits that were due before this time do not wait for the relay. No later row counts from before it.
----@field is_failing? boolean The relay has a problem with its database.
----@field is_asked? boolean An ask is open, and the timer was started.
 
 ---Whether an entry of the map of runs is one of these.
 ---@param key string
 ---@return boolean
 function M.has_key(key)
-  return lists.find({ M.NOTES, ASK, M.TIMER }, key:match("^%a+:")) ~= nil
+  return lists.find({ M.NOTES, ASK, TIMER }, key:match("^%a+:")) ~= nil
 end
 
 ---What the keys of the asks of an outbox begin with.
@@ -53,20 +48,14 @@ end
 ---@param t holt.Txn
 ---@param runs holt.Map
 ---@param name string
----@param fields table False removes a field.
+---@param fields table
 function M.note(t, runs, name, fields)
   local notes = t:get(runs, M.NOTES) or {}
   if not (notes[name] or fields.fence) then
     return
   end
-  local note = tables.merged(notes[name] or { fed_at = clock.now(runs.node) })
-  for field, value in pairs(fields) do
-    note[field] = value or nil
-  end
+  local note = tables.merged(notes[name] or { fed_at = clock.now(runs.node) }, fields)
   t:set(runs, M.NOTES, tables.merged(notes, { [name] = note }))
-  if fields.is_asked then
-    t:set(runs, M.TIMER .. name, true, { ttl = M.AWAY_MAX })
-  end
 end
 
 ---Say that the relay is at work, and answers asks.
@@ -76,7 +65,7 @@ end
 ---@param fence? integer
 ---@param read_at? number
 function M.announce(t, runs, name, fence, read_at)
-  M.note(t, runs, name, { fence = fence, read_at = read_at, is_failing = false, is_asked = false })
+  M.note(t, runs, name, { fence = fence, read_at = read_at })
 end
 
 ---@param t holt.Txn

@@ -109,7 +109,6 @@ local function await_status(child)
     if type(status) == "table" and status.pid == child.process:pid() then
       child.drain_timeout = tonumber(status.drain_timeout)
       child.has_finished_start = status.start_finished
-      child.awaits_top_level = status.restart_awaits_top_level == true
       return status
     end
     core.sleep(LOOK)

@@ -5,7 +5,7 @@ local NODE = [[
 -- What each node of PROJECT does.
 local holt = require "holt"
 
-local node = holt.node { defaults = "0.9" }
+local node = holt.node {}
 
 node:on("greet", function(text)
   print(("%s says: %s"):format(holt.event().origin, text))

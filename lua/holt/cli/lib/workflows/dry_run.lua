@@ -10,7 +10,6 @@ local holt = require("holt")
 local loader = require("holt.script.loader")
 local nodes = require("holt.node")
 local reload = require("holt.script.reload")
-local safe_defaults = require("holt.util.safe_defaults")
 
 local M = {}
 
@@ -19,8 +18,7 @@ local FREE_PORT = "127.0.0.1:0"
 ---@param given table
 ---@return table
 local function isolated(given)
-  local defaults = safe_defaults.from_outside() or given.defaults
-  return { name = given.name, defaults = defaults, codecs = given.codecs, handler_warning = 0, cluster = { members = 1 } }
+  return { name = given.name, codecs = given.codecs, handler_warning = 0, cluster = { members = 1 } }
 end
 
 local function divert_sockets()

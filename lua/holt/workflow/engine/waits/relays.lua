@@ -8,7 +8,6 @@ local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local questions = require("holt.backend.server.parts")
-local safe_defaults = require("holt.util.safe_defaults")
 local writes = require("holt.workflow.engine.writes")
 
 local M = {}
@@ -16,7 +15,6 @@ local M = {}
 local FENCE = "outboxes.fence"
 local PAUSE_MIN = 1 -- seconds until a run that has no answer looks again
 local PAUSE_FACTOR = 3 -- Later pauses last this many times its delay. They can be long, because a relay that answers wakes the run.
-local TICK = 0.001 -- seconds
 
 ---@class holt.workflow.Store
 ---@field may_have_relays? boolean Until a write fails, a worker assumes that there is no note, and reads nothing.
@@ -28,11 +26,9 @@ local TICK = 0.001 -- seconds
 ---What a wait does after its deadline. The lists have names of outboxes.
 ---@class holt.workflow.TimeoutPlan
 ---@field time number The relays must have read up to this time.
----@field now number
 ---@field notes table<string, holt.workflow.RelayNote>
 ---@field revision? integer Of the notes, if there are any.
 ---@field awaited string[] Unless it is empty, the wait goes on.
----@field passed string[] The wait does without their answers.
 ---@field starting string[] They do not feed the workflow yet, and cannot be asked. Unless it is empty, the wait goes on.
 ---@field replaced string[] Their relay does not answer asks.
 ---@field pause number
@@ -76,22 +72,6 @@ local function is_replaced(self, name, note)
   return fence ~= nil and fence ~= note.fence
 end
 
----For how many more seconds a wait may wait for this relay.
----@param self holt.workflow.Store
----@param name string
----@param note holt.workflow.RelayNote
----@return number
-local function time_left(self, name, note)
-  if safe_defaults.is_on("timeouts_await_relay", self.node) then
-    return math.huge
-  elseif note.is_failing then
-    return 0
-  elseif not note.is_asked then
-    return asks.AWAY_MAX
-  end
-  return must(self.runs:ttl_of(asks.TIMER .. name)) or 0
-end
-
 ---@param plan holt.workflow.TimeoutPlan
 ---@param node holt.Node
 local function add_starting(plan, node)
@@ -115,20 +95,16 @@ local function make_plan(run, record, now)
   local time = math.min(record.asked or time_to_ask(run, record), now)
   local due = math.min(assert(record.due), time)
   local pause = record.asked and math.max(PAUSE_MIN, PAUSE_FACTOR * (now - time)) or PAUSE_MIN
-  local plan = { time = time, now = now, notes = entry.value or {}, revision = entry.revision, awaited = {}, passed = {}, replaced = {},
+  local plan = { time = time, notes = entry.value or {}, revision = entry.revision, awaited = {}, replaced = {},
     starting = {}, pause = math.min(pause, asks.PAUSE_MAX) }
   self.may_have_relays = entry.revision ~= nil
   for _, name in ipairs(lists.keys(plan.notes)) do
     local note = plan.notes[name]
     if not (is_after(note.read_at, time, now) or is_after(note.passed_at, due, now)) then
-      local left = time_left(self, name, note)
       if record.asked and is_replaced(self, name, note) then
         table.insert(plan.replaced, name)
-      elseif left > 0 then
-        table.insert(plan.awaited, name)
-        plan.pause = math.min(plan.pause, left + TICK)
       else
-        table.insert(plan.passed, name)
+        table.insert(plan.awaited, name)
       end
     end
   end
@@ -154,14 +130,8 @@ function M.write(t, run, plan)
   for _, name in ipairs(plan.replaced) do
     asks.withdraw(t, runs, name)
   end
-  for _, name in ipairs(plan.passed) do
-    asks.note(t, runs, name, { passed_at = plan.now + TICK })
-  end
   for _, name in ipairs(plan.awaited) do
     asks.put(t, run, name, plan.time)
-    if not plan.notes[name].is_asked then
-      asks.note(t, runs, name, { is_asked = true })
-    end
   end
   if plan.awaited[1] or plan.starting[1] then
     t:snooze(run.job, plan.pause)

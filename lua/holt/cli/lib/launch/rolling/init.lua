@@ -4,10 +4,8 @@
 -- - A node stops when quorum.lua allows it. If it was ready, the next node waits until it is ready again.
 -- - Added, stopped and unready nodes may need each other, so they are awaited together, before a ready node stops.
 -- - A failure, a timeout or the end of the command leaves the remaining nodes as they are.
---
--- Two more rules hold for a new process that reports the defaults of 0.9:
--- - If its node has ever finished a start, its top level must finish too before the next running node stops.
--- - Its failure ends the restart also after it was ready.
+-- - If a node has ever finished a start, its new top level must finish too before the next running node stops.
+-- - The failure of a new process ends the restart also after it was ready.
 -- @module holt.cli.lib.launch.rolling
 local children = require("holt.cli.lib.launch.children")
 local core = require("holt.core")
@@ -222,11 +220,9 @@ function Restart:start(step)
     return "its script has not started"
   end)
   self:has_ended(child)
-  if child.awaits_top_level then
-    table.insert(self.watched, child)
-    if has_finished_start then
-      table.insert(self.pending_starts, pending)
-    end
+  table.insert(self.watched, child)
+  if has_finished_start and child.is_ready then -- Without a control socket it cannot be asked.
+    table.insert(self.pending_starts, pending)
   end
   if old_data and keeper.is_volatile then -- The script may name the directory, so only the new process can tell.
     local warning = "warning: %s no longer uses %s, and keeps the cluster's state only in memory; give it `data` again to keep it on disk"
