@@ -451,7 +451,7 @@ describe("checkpoints", function()
     return bytes
   end
 
-  scenario("go to only two leaves of a hub that has the defaults of 0.9", function(s)
+  scenario("go to only two leaves of a hub", function(s)
     local leaves = { "meter", "l1", "l2", "l3" }
     for index = 2, #leaves do
       add(s, leaves[index], "dial 'east'", false)
@@ -460,23 +460,6 @@ describe("checkpoints", function()
     table.sort(bytes)
     local checkpoint_bytes = 2 * 200 * 8
     assert.is_true(bytes[3] - bytes[2] > 3 * checkpoint_bytes)
-  end, { options = { defaults = "0.9" } })
-
-  scenario("outlive a crash of the only hub at any one leaf, with older defaults", function(s)
-    s:stop("west")
-    local leaves = { "l1", "l2", "l3" }
-    for _, name in ipairs(leaves) do
-      add(s, name, "dial 'east'", false)
-    end
-    start(s, "meter", "dial 'east' sent = 1") -- It is now the newest leaf.
-    send_during_stop(s, "send(2)")
-    s:crash("east")
-    for _, name in ipairs(leaves) do
-      s:crash(name)
-    end
-    start(s, "east", "")
-    start(s, "display", AT_EAST)
-    assert.same({ "no_witness", { 2, 3 }, 0 }, results(s))
   end)
 
   scenario("outlive a restart of the only hub at a leaf, also if it has replaced another", function(s)
@@ -488,7 +471,7 @@ describe("checkpoints", function()
     s:stop("l1")
     start(s, "east", "")
     assert.equal("no_witness", answer_at(s, AT_EAST))
-  end, { options = { defaults = "0.9" } })
+  end)
 
   scenario("are lost with the only hub if all its leaves have rules", function(s)
     s:stop("west")

@@ -1,7 +1,6 @@
 -- Calls and groups avoid a node that has fallen silent without closing its sockets.
 -- Tags: sample=3
 local departures = require("spec.helper.departures")
-local tables = require("holt.util.tables")
 local test = require("holt.test")
 
 local at, sim = departures.at, departures.sim
@@ -159,23 +158,18 @@ describe("a silent server beside a more distant one", function()
     ["a neighbour"] = { sender = "till", nodes = { { name = "till" }, { name = "near", connect = { "till" } },
       { name = "hub", connect = { "till" } }, { name = "far", connect = { "hub" } } } },
   }) do
-    for defaults, answers in pairs({ ["0.8"] = { timeout = 20 }, ["0.9"] = { far = 20 } }) do
-      local options = tables.merged(shape, { options = { defaults = defaults } })
-      sim(("gets no calls only with new defaults (%s): %s"):format(defaults, what), options, function(s)
-        at(s, { "near", "far" }, "work()")
-        s:pause("near")
-        s:eval(shape.sender, "send(30)")
-        assert.same(answers, s:eval(shape.sender, "send(20)"))
-        s:resume("near")
-        s:run(2)
-        assert.same({ near = 20 }, s:eval(shape.sender, "send(20)"))
-      end)
-    end
+    sim("gets no calls while that one is heard: " .. what, shape, function(s)
+      at(s, { "near", "far" }, "work()")
+      s:pause("near")
+      s:eval(shape.sender, "send(30)")
+      assert.same({ far = 20 }, s:eval(shape.sender, "send(20)"))
+      s:resume("near")
+      s:run(2)
+      assert.same({ near = 20 }, s:eval(shape.sender, "send(20)"))
+    end)
   end
 
-  local SAFE = { members = 2, clients = { near = "n1", far = "n2" }, options = { defaults = "0.9" } }
-
-  sim("keeps its calls if that one is silent too", SAFE, function(s)
+  sim("keeps its calls if that one is silent too", { members = 2, clients = { near = "n1", far = "n2" } }, function(s)
     at(s, { "near", "far" }, "work()")
     s:pause("near", 5)
     s:pause("far", 5)

@@ -293,8 +293,6 @@ function M.new(given)
   local given_to_core = setmetatable({ secret = shared_secret, readers = node.backend.readers }, { __index = settings })
   given_to_core.cluster = cluster_settings.for_core(settings)
   given_to_core.skips_replaced = safe_defaults.includes(settings.defaults, "skips_replaced")
-  given_to_core.prefers_heard = safe_defaults.includes(settings.defaults, "prefers_heard")
-  given_to_core.limits_keeping_leaves = safe_defaults.includes(settings.defaults, "limits_keeping_leaves")
   if settings.keys then
     local text, unreadable = tls.read(settings.keys)
     if not text then

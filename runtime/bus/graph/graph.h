@@ -216,10 +216,9 @@ void holt_graph_remove(struct holt_graph *graph, struct holt_neighbour *neighbou
 void holt_graph_link_up(struct holt_graph *graph, struct holt_neighbour *neighbour,
                         const struct holt_handshake *handshake, uint64_t now_ms);
 void holt_graph_link_down(struct holt_graph *graph, struct holt_neighbour *neighbour, uint64_t now_ms);
-/* The offers behind a silent neighbour lose ties. A link that comes up is not silent. */
+/* Behind a silent neighbour, a server ranks below every one that is heard, at any distance, and a member of a
+ * group loses ties. A link that comes up is not silent. */
 void holt_graph_set_silent(struct holt_neighbour *neighbour, bool is_silent);
-/* From now on a silent server also ranks below every more distant one that is heard. */
-void holt_graph_prefer_heard(struct holt_graph *graph);
 /* The answer of `is_expected` may have changed for some link. */
 void holt_graph_links_changed(struct holt_graph *graph, uint64_t now_ms);
 /* Whether the neighbour has told the subscriptions and groups of its side of the graph. */
@@ -425,7 +424,7 @@ const struct holt_vertex *holt_graph_route(struct holt_graph *graph, uint64_t bo
 struct holt_way holt_graph_way(struct holt_graph *graph, const struct holt_vertex *to,
                                enum holt_offer_kind kind, struct holt_buf subject);
 /* The nearest other node that serves `subject` and is not among the boots of `tried`; `turn` chooses among
- * equally near nodes. Among those an unfit one ranks below the others, and a silent one below all. */
+ * equally near nodes. Among those an unfit one ranks below the others. A silent one ranks below all nodes. */
 struct holt_nearest {
   const struct holt_vertex *server; /* NULL: there is none. */
   bool is_silent, is_unfit;

@@ -54,7 +54,6 @@ struct holt_graph {
   void *arg;
   uint32_t frame_max;
   bool is_client;
-  bool prefers_heard; /* see holt_graph_prefer_heard */
   enum holt_era era;
   enum holt_phase phase;
   uint64_t now_ms; /* as it was told last */

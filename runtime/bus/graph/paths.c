@@ -202,7 +202,7 @@ static unsigned cost_of(struct holt_graph *graph, const struct holt_trie_item *i
   const struct holt_offer *service = HOLT_CONTAINER(item, struct holt_offer, item);
   const struct holt_vertex *host = service->vertex;
   bool is_silent = holt__is_silent(graph, service);
-  if (is_silent && graph->prefers_heard) hops += (unsigned)graph->by_boot.count; /* No route is longer. */
+  if (is_silent) hops += (unsigned)graph->by_boot.count; /* No route is longer. */
   if (is_silent || holt__is_suspect(graph, host)) return TIES * hops + TIE_SILENT;
   const struct holt_vertex *before = host->way[HOLT_VIEW_ROUTES].before;
   if (before != NULL && holt_graph_is_annex(host)) host = before; /* Clients write through their member. */

@@ -22,10 +22,6 @@ bool holt__is_marked(const struct holt_graph *graph, const struct holt_offer *of
   return holt_trie_exact(&graph->offers[HOLT_OFFER_SERVICE], (const char *)mark.data, mark.len) != NULL;
 }
 
-void holt_graph_prefer_heard(struct holt_graph *graph) {
-  graph->prefers_heard = true;
-}
-
 void holt_graph_set_silent(struct holt_neighbour *neighbour, bool is_silent) {
   neighbour->is_silent = is_silent;
 }

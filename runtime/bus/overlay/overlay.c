@@ -447,8 +447,6 @@ struct holt_overlay *holt_overlay_new(struct holt_env *env, struct holt_links *l
                                    .boot = config->boot,
                                    .started_ms = holt_env_now_ms(env),
                                    .buffer_timeout_ms = config->buffer_timeout_ms,
-                                   .prefers_heard = config->prefers_heard,
-                                   .limits_keeping_leaves = config->limits_keeping_leaves,
                                    .frame_max = holt_links_frame_max(links)};
   snprintf(overlay->name, sizeof overlay->name, "%s", config->name);
   holt_list_init(&overlay->edges);
@@ -457,7 +455,6 @@ struct holt_overlay *holt_overlay_new(struct holt_env *env, struct holt_links *l
   holt_timer_init(&overlay->timer, env, on_timer, overlay);
   overlay->graph =
       holt_graph_new(config->boot, overlay->name, overlay->frame_max, config->is_client, &ops, overlay);
-  if (overlay->prefers_heard) holt_graph_prefer_heard(overlay->graph);
   return overlay;
 }
 

@@ -111,8 +111,6 @@ struct holt_overlay {
   uint32_t frame_max;
   enum holt_phase phase;
   enum holt_era era;
-  bool prefers_heard;         /* see holt_graph_prefer_heard */
-  bool limits_keeping_leaves; /* see checkpoint_exchange.c */
   struct holt_list edges;
   size_t neighbour_count;
   const struct holt_rules *rules; /* of this node's certificate; NULL: it has none */

@@ -6,8 +6,8 @@
  * - A request for an annex is relayed in the same way, to one of the member's clients.
  * - The member closes: it tells its clients, and stops naming its annexes, so that no further calls come.
  * Calls under way may end. It turns the others away, and their callers wait for the client to move.
- * - A client is silent: it gets only the calls that no equally near responder can take, or with
- * `prefers_heard` no responder at all. A pool of silent clients is marked in the graph.
+ * - A client is silent: it gets only the calls that no other responder can take, at any distance. A pool of
+ * silent clients is marked in the graph.
  * - A client wants to move: it gets only the calls that no other client can take, and is released once no
  * call is under way. Its pools stay for HOLT_MOVE_MS; one without a client turns calls away in the same way.
  * - Calls of one caller with the same large payload, as an emitter makes them, hold and count it once.
@@ -400,7 +400,7 @@ static void choose(void *arg, const struct holt_attempt *attempt, struct holt_ca
   struct client *client = next_client(pool, attempt);
   if (client == NULL) return;
   bool has_heard_server = way->edge != NULL && !way->is_silent;
-  if (relay->overlay->prefers_heard && has_heard_server && holt_link_is_silent(client->edge->link)) return;
+  if (has_heard_server && holt_link_is_silent(client->edge->link)) return;
   *way = (struct holt_call_way){
       .edge = client->edge, .boot = client->edge->boot, .name = holt_link_name(client->edge->link)};
 }

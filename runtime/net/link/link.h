@@ -49,11 +49,8 @@ struct holt_links_config {
   uint64_t backoff_min_ms, backoff_max_ms;
   enum holt_overflow overflow;
   bool skips_replaced; /* `overflow` ignores a node at whose address another one now answers. */
-  bool prefers_heard;  /* Calls go to a silent server only if no server at any distance is heard. */
   bool is_client;      /* it has one link, to one member at a time: see failover.h */
   bool takes_clients;  /* it is a member */
-  /* Only two of its leaves get the checkpoints of other nodes. */
-  bool limits_keeping_leaves;
   /* Limits for incoming connections, see HOLT_LIMITS. */
   uint32_t max_connections;          /* 0: max_peers, max_handshakes and, at a member, max_clients together */
   uint32_t max_connections_per_host; /* 0: as many as in all */

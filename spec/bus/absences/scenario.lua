@@ -39,9 +39,7 @@ function M.options_of(plan)
   end
   local script = require("holt.core").real_path("spec/bus/absences/node.lua")
   local authority = plan.has_rules and '"keys"' or "nil"
-  local defaults = plan.seed % 2 == 0 and '"0.9"' or "nil" -- They decide how many leaves keep checkpoints.
-  local template = "return { script = %q, authority = %s, options = { defaults = %s }, nodes = {\n%s\n} }"
-  local text = template:format(script, authority, defaults, table.concat(nodes, "\n"))
+  local text = ("return { script = %q, authority = %s, nodes = {\n%s\n} }"):format(script, authority, table.concat(nodes, "\n"))
   -- A simulation that allows nothing would run its first seed twice, and here each seed is a first.
   return { topology = test.write("site.lua", text), seed = plan.seed, errors = "ignore", allow = { "files" } }
 end

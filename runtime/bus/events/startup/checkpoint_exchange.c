@@ -3,8 +3,8 @@
  * - A session begins with a digest of all checkpoints, and with the neighbour's own record. Both are ahead of
  *   the events.
  * - A *keeper* is a neighbour that gets the checkpoints of all nodes. Each one that listens at a port or
- *   relays is a keeper. So are leaves without rules, which give the checkpoints back if this node restarts.
- *   With `limits_keeping_leaves` only two leaves are, so that the traffic does not grow with their number.
+ *   relays is a keeper. So are two leaves without rules, which give the checkpoints back if this node
+ *   restarts. With more of them, the traffic would grow with the number of leaves.
  * - A keeper also gets the last number of every origin. A listener that returns there learns from these
  *   numbers which events it lacks.
  * - Records and numbers travel in batches, and each batch waits until the one before it is acknowledged. The
@@ -195,7 +195,7 @@ static void make_keeper(struct holt_events_link *el) {
   exchange->sent = holt_min(exchange->sent, from - 1);
 }
 
-/* A leaf stays a keeper until its link breaks. Under the limit, that spares copies to ever new leaves. */
+/* A leaf stays a keeper until its link breaks. That spares copies to ever new leaves. */
 static void choose_keeping_leaves(struct holt_events *events) {
   size_t count = 0;
   HOLT_LIST_EACH(&events->links, node, next) {
@@ -206,7 +206,7 @@ static void choose_keeping_leaves(struct holt_events *events) {
   }
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = link_at(node);
-    if (events->overlay->limits_keeping_leaves && count >= KEEPING_LEAVES_MAX) return;
+    if (count >= KEEPING_LEAVES_MAX) return;
     if (!el->startup->exchange.is_leaf || el->startup->exchange.is_keeper) continue;
     if (!holt_link_is_up(el->link) || holt__has_rules(el)) continue;
     make_keeper(el);

@@ -41,11 +41,7 @@ static void read_options(lua_State *L, struct holt_node_config *config) {
   config->insecure = holt__option_bool(L, 1, "insecure", false);
   lua_getfield(L, 1, "skips_replaced");
   link->skips_replaced = lua_toboolean(L, -1);
-  lua_getfield(L, 1, "prefers_heard");
-  link->prefers_heard = lua_toboolean(L, -1);
-  lua_getfield(L, 1, "limits_keeping_leaves");
-  link->limits_keeping_leaves = lua_toboolean(L, -1);
-  lua_pop(L, 3);
+  lua_pop(L, 1);
   static const char *const overflows[] = {"drop_oldest", "wait", "error", NULL};
   if (lua_getfield(L, 1, "overflow") != LUA_TNIL)
     link->overflow = (enum holt_overflow)luaL_checkoption(L, -1, NULL, overflows);

@@ -335,6 +335,17 @@ static void calls_take_turns_among_the_nearest_servers(void **state) {
   assert_int_equal(nearest("s", boot_of(2), 0), boot_of(3));
 }
 
+static void a_silent_server_is_called_only_if_no_server_is_heard(void **state) {
+  (void)state;
+  holt_graph_serve(hosts[1].graph, holt_buf_text("s"));
+  holt_graph_serve(hosts[4].graph, holt_buf_text("s"));
+  link_up("01 02 23 34");
+  holt_graph_set_silent(&hosts[0].links[1], true);
+  assert_int_equal(nearest("s", 0, 0), boot_of(4));
+  holt_graph_set_silent(&hosts[0].links[2], true);
+  assert_int_equal(nearest("s", 0, 0), boot_of(1));
+}
+
 static void
 a_limited_neighbour_relays_calls_only_as_a_last_resort_and_serves_no_more_than_it_may(void **state) {
   (void)state;
@@ -498,6 +509,7 @@ int main(void) {
       T(a_newcomer_hears_of_a_stray_only_when_the_stray_is_back),
       T(a_route_that_does_not_fit_into_known_still_arrives),
       T(calls_take_turns_among_the_nearest_servers),
+      T(a_silent_server_is_called_only_if_no_server_is_heard),
       T(a_limited_neighbour_relays_calls_only_as_a_last_resort_and_serves_no_more_than_it_may),
       T(a_tree_avoids_links_that_are_down_and_nodes_that_know_no_trees),
       T(the_services_of_clients_are_a_hop_behind_their_member_until_it_closes),
