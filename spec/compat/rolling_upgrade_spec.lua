@@ -1,6 +1,5 @@
 -- The procedure of docs/run/upgrade.md, forward and back, under load. A `holt up` of the previous release runs throughout.
 -- Tags: release
-local control = require("holt.control")
 local holt = require("holt")
 local launcher = require("spec.helper.launcher")
 local lists = require("holt.util.lists")
@@ -102,8 +101,8 @@ local MISSING = [[
 local function notes(names, what)
   local lines = {}
   for _, name in ipairs(names) do
-    local file <close> = io.open(("%s/%s.%s"):format(test.folder(), name, what))
-    for line in file and file:lines() or pairs({}) do
+    local file <close> = assert(io.open(("%s/%s.%s"):format(test.folder(), name, what), "a+"))
+    for line in file:lines() do
       table.insert(lines, line)
     end
   end
@@ -111,15 +110,8 @@ local function notes(names, what)
   return lines
 end
 
-local function release_of_program(program)
+local function release_of(program)
   return holt.process.run({ program, "--version" }).stdout:match("^holt (%S+)")
-end
-
-local function release_of_node(name)
-  local client = assert(control.connect(("%s/s/%s.sock"):format(test.folder(), name)))
-  local status = assert(client:request({ op = "status" }, 60))
-  client:close()
-  return status.version
 end
 
 local function let_tills_work()
@@ -140,7 +132,7 @@ local function restart(names)
   for _, name in ipairs(names) do
     local code, output = launcher.holt("restart", name)
     assert.equal(0, code, output)
-    assert.equal(release_of_program(test.executable), release_of_node(name))
+    assert.equal(release_of(test.executable), launcher.eval(name, "holt.version"))
     let_tills_work()
   end
 end

@@ -726,16 +726,17 @@ for _, library in ipairs { PYTHON, NODE } do
   end)
 end
 
--- Libraries are upgraded after the nodes. `scripts/check released` runs the same programs with today's libraries.
-describe("the programs and libraries of the previous release #slow", function()
+-- `scripts/check released` runs them with the libraries of their own release.
+describe("the programs of the previous release #slow", function()
   before_each(prepare)
 
   for _, library in ipairs({ PYTHON, NODE }) do
-    it(("in %s work unchanged"):format(library.name), function()
+    it(("work unchanged with today's library for %s"):format(library.name), function()
       if not has("git cat-file -e " .. PREVIOUS_RELEASE) then
         return pending("this copy lacks the commit of that release")
       end
       shell([[git archive "$1" examples/languages spec/http/libraries | tar -xC "$2"]], PREVIOUS_RELEASE, folder)
+      shell([[rm -r "$1"/{python,node} && cp -r examples/languages/{python,node} "$1"]], folder .. "/examples/languages")
       local env = { PYTHONPATH = "examples/languages/python", PYTHONDONTWRITEBYTECODE = false, COMPUTE_PAUSE = "0" }
       local function drive(command, name, items)
         local program = start({ library.program, "spec/http/libraries/driver." .. library.ending, command, name, "{}", input = true }, env)
