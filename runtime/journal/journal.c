@@ -50,7 +50,6 @@ static struct holt_journal *journal_new(struct holt_journals *all, const struct 
   j->options.hash_at = holt__journal_hash_at;
   j->options.arg = j;
   j->emit_bytes_max = emit_bytes_max(config);
-  j->awaits_older = config->awaits_older;
   j->loop_crypto = holt_crypto_new();
   j->chain = holt__journals_new_chain(all);
   j->self = UINT32_MAX;

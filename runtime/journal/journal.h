@@ -131,8 +131,6 @@ struct holt_journal_config {
   /* With `can_retry`: a worker makes a new journal, and the opening gives HOLT_EBUSY until it is done. */
   bool has_timeout;
   bool is_keep_suspended; /* Entries age, but none is dropped. */
-  /* Do not begin at a neighbour's horizon while another may send older entries. Only the opening reads it. */
-  bool awaits_older;
 };
 
 /* Open, or make, the journal; the same name gives the same one, counted: each open needs its close. Blocks

@@ -264,18 +264,14 @@ describe("after a move, a running listener", function()
 end)
 
 describe("a peer at whose address another node answers", function()
-  local function emit_after_replacement(s, name)
-    s:eval("west", "ear = holt.node { name = ..., listen = ':7001', connect = {} } ear:on('wage', print)", name)
+  scenario("blocks no emit", function(s)
+    s:eval("west", "ear = holt.node { name = 'first', listen = ':7001', connect = {} } ear:on('wage', print)")
     s:eval("meter", "node:connect('west:7001')")
     s:run(2)
     s:eval("west", "ear:close() ear = holt.node { name = 'next', listen = ':7001', connect = {} }")
     s:run(3)
-    return s:eval("meter", "(pcall(send, 20, 'wage'))")
-  end
-
-  scenario("blocks no emit with the defaults of 0.8", function(s)
-    assert.is_true(emit_after_replacement(s, "first"))
-  end, { overflow = "error", buffer_max = 10, defaults = "0.8" })
+    assert.is_true(s:eval("meter", "(pcall(send, 20, 'wage'))"))
+  end, { overflow = "error", buffer_max = 10 })
 
   scenario("causes no warning of dropped events, if that node is linked with it", function(s)
     s:eval("west", "ear = holt.node { name = 'first', listen = ':7001', connect = 'west:7000' } ear:on('reading', function() end)")
@@ -289,10 +285,6 @@ describe("a peer at whose address another node answers", function()
     assert.equal(10, s:eval("display", "node:stats().dropped"))
     assert.not_matches("are dropped", s:output("display"))
   end, { buffer_max = 10 })
-
-  scenario("keeps its events without them, since it may return", function(s)
-    assert.is_false(emit_after_replacement(s, "first"))
-  end, { overflow = "error", buffer_max = 10 })
 end)
 
 describe("a repair at a member", function()

@@ -3,7 +3,7 @@ local test = require("holt.test")
 
 local SCRIPT = [[
   holt = require "holt"
-  node = holt.node { defaults = "0.6" }
+  node = holt.node {}
   truncated = 0
   function open(options)
     log = assert(node:journal("sales", options))
@@ -25,14 +25,13 @@ end
 ---The node "short" writes 200 entries, and keeps the last few. The node "new" has not opened the journal.
 ---@param options string? The options of the journal at the node "long", as Lua. Without them it is not opened there.
 ---@param scenario fun(s: table)
----@param script? string
-local function simulate(options, scenario, script)
+local function simulate(options, scenario)
   local nodes = {
     { name = "short" },
     { name = "long", connect = { "short" } },
     { name = "new", connect = { "short", "long" } },
   }
-  test.sim("horizon", { script = test.write("holder.lua", script or SCRIPT), nodes = nodes, seeds = 1 }, function(s)
+  test.sim("horizon", { script = test.write("holder.lua", SCRIPT), nodes = nodes, seeds = 1 }, function(s)
     s:run(5)
     if options then
       s:eval("long", "open " .. options)
@@ -122,16 +121,6 @@ describe("a new replica", function()
       s:run(10)
       assert.is_true(count(s, "new") >= 10)
     end)
-  end)
-
-  it("confirms entries without a wait, and reports the cut, if it lacks the safe defaults", function()
-    simulate("{}", function(s)
-      s:pause("long")
-      s:eval("new", "open {}")
-      assert.is_true(s:eval("short", "return log:emit('Sale', 'tea', { holders = 1, timeout = 1 }) ~= nil"))
-      s:run(1)
-      assert.equal(1, s:eval("new", "return truncated"))
-    end, (SCRIPT:gsub('defaults = "0.6"', "")))
   end)
 
   it("confirms entries within the usual timeout, although a neighbour never opens the journal", function()

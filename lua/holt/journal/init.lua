@@ -358,7 +358,6 @@ local function open_box(node, name, given)
   local deadline = core.now() + LOCK_WAIT
   local began = core.now()
   local config = settings.config(name, given, true)
-  config.awaits_older = true
   while not node.journals_open[name] do
     local box, err = core.journal_open(node, config)
     if box or (err.code ~= "busy" and err.code ~= "again") then

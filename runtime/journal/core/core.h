@@ -92,7 +92,6 @@ struct holt_journal {
   unsigned opens; /* The number of opens without a close. */
   struct holt_dag_options options;
   _Atomic uint32_t emit_bytes_max; /* Entries of others may have HOLT_JOURNAL_ENTRY_MAX. */
-  bool awaits_older;
 
   enum holt__journal_state state; /* Only holt__journal_move changes it. */
   struct holt_err failure;        /* Why the last failed commit failed. */

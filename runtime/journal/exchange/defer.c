@@ -39,7 +39,6 @@ static bool must_wait(const struct holt_journal *j, const struct holt__exchange 
 }
 
 bool holt__exchange_defers(struct holt_journal *j, struct holt__exchange *x, const struct holt_dag_run *run) {
-  if (!j->awaits_older) return false;
   if (x->deferral.is_active) return true;
   struct holt__deferral d = {.is_active = true, .has_begun = true};
   d.begun_ms = x->deferral.has_begun ? x->deferral.begun_ms : holt_env_now_ms(j->all->env);

@@ -48,9 +48,8 @@ struct holt_links_config {
   uint32_t max_clients; /* most clients that are linked; they count for neither of the two */
   uint64_t backoff_min_ms, backoff_max_ms;
   enum holt_overflow overflow;
-  bool skips_replaced; /* `overflow` ignores a node at whose address another one now answers. */
-  bool is_client;      /* it has one link, to one member at a time: see failover.h */
-  bool takes_clients;  /* it is a member */
+  bool is_client;     /* it has one link, to one member at a time: see failover.h */
+  bool takes_clients; /* it is a member */
   /* Limits for incoming connections, see HOLT_LIMITS. */
   uint32_t max_connections;          /* 0: max_peers, max_handshakes and, at a member, max_clients together */
   uint32_t max_connections_per_host; /* 0: as many as in all */

@@ -106,8 +106,7 @@ static HOLT_COLD int refuse_present(struct holt_link *link, enum holt_lane lane,
 static HOLT_COLD int room_if_absent(struct holt_link *link, enum holt_lane lane, size_t len) {
   struct holt_links *links = link->links;
   if (links->config.overflow == HOLT_OVERFLOW_DROP_OLDEST || link->is_client) return 0;
-  if (holt__link_is_vacant(link) || link->is_dismissed) return 0;
-  if (link->is_replaced && (link->has_left || links->config.skips_replaced)) return 0;
+  if (holt__link_is_vacant(link) || link->is_dismissed || link->is_replaced) return 0;
   bool is_full = holt__resend_is_full(link->resend, lane, len);
   bool has_memory = !holt__budget_is_short(links, false, len);
   if (!is_full && has_memory) return 0;

@@ -35,7 +35,6 @@ struct holt_link {
 
   struct holt_conn *conn;
   bool is_dismissed; /* holt_link_dismiss */
-  bool has_left;     /* Its node has said that no events need to be kept for it. */
   bool is_redundant; /* holt_link_note_redundant */
   bool is_replaced;  /* Another node answers at its address. */
   bool is_resumed;   /* The present connection has resumed the session of the last one. */

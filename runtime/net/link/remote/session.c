@@ -22,8 +22,8 @@ static void on_bye(struct holt_link *link, struct holt_buf body) {
   /* Another member takes the events of a client. */
   if (link->state == HOLT_LINK_UP && !link->links->config.is_client) holt__link_move(link, HOLT_LINK_PARTED);
   holt__conn_close(link->conn, &err, false);
-  link->has_left = strcmp(reason.word, HOLT_WORD_LEFT) == 0;
-  if (link->is_client || link->has_left) holt__link_part(link);
+  bool has_left = strcmp(reason.word, HOLT_WORD_LEFT) == 0;
+  if (link->is_client || has_left) holt__link_part(link);
 }
 
 static void on_control(struct holt_link *link, enum holt_wire_type type, struct holt_buf body) {
@@ -93,7 +93,6 @@ void holt__link_up(struct holt_link *link, uint64_t number, const struct holt_re
   link->is_dismissed = false;
   link->is_replaced = false;
   link->is_redundant = false;
-  link->has_left = false;
   links->remotes->has_moved = false;
   note_joined(link);
   if (link->state != HOLT_LINK_DOOMED) holt__link_move(link, HOLT_LINK_UP);

@@ -133,8 +133,6 @@ static struct holt_journal_config read_config(lua_State *L) {
   config.has_timeout = lua_toboolean(L, -1);
   lua_getfield(L, 2, "is_keep_suspended");
   config.is_keep_suspended = lua_toboolean(L, -1);
-  lua_getfield(L, 2, "awaits_older");
-  config.awaits_older = lua_toboolean(L, -1);
   return config;
 }
 

@@ -39,9 +39,6 @@ static void read_options(lua_State *L, struct holt_node_config *config) {
   link->handshake_timeout_ms = holt__option_ms(L, 1, "handshake_timeout", link->handshake_timeout_ms);
   link->max_link_memory = holt__option_integer(L, 1, "max_link_memory", link->max_link_memory);
   config->insecure = holt__option_bool(L, 1, "insecure", false);
-  lua_getfield(L, 1, "skips_replaced");
-  link->skips_replaced = lua_toboolean(L, -1);
-  lua_pop(L, 1);
   static const char *const overflows[] = {"drop_oldest", "wait", "error", NULL};
   if (lua_getfield(L, 1, "overflow") != LUA_TNIL)
     link->overflow = (enum holt_overflow)luaL_checkoption(L, -1, NULL, overflows);

@@ -466,6 +466,51 @@ static void an_absent_peer_may_also_mean_an_error(void **state) {
   assert_int_equal(emit_sized(&n1, 4, 8, &err), HOLT_EFULL);
 }
 
+/* n1 dials the node "first", which dies. Three events fill the buffer for it. */
+static void fill_the_buffer_of_a_dead_peer(enum holt_overflow overflow) {
+  struct holt_node_config config = settings("n1");
+  struct holt_node_config first = settings("first");
+  config.link.overflow = overflow;
+  config.link.buffer_max = 3;
+  start(&n1, "n1", &config);
+  start(&n0, "n0", &first);
+  dial(&n1, "n0:7000");
+  holt_sim_run(room, 1000);
+  kill_station(&n0);
+  holt_sim_run(room, 100);
+  emit(&n1, 1, 3);
+}
+
+static void start_another_node_at_its_address(void) {
+  struct holt_node_config next = settings("next");
+  start(&n0, "n0", &next);
+  holt_sim_run(room, 5000);
+}
+
+static void an_emitter_stops_waiting_for_a_peer_at_whose_address_another_node_answers(void **state) {
+  (void)state;
+  struct holt_events_waiter waiter = {0};
+  fill_the_buffer_of_a_dead_peer(HOLT_OVERFLOW_WAIT);
+  assert_int_equal(emit_sized(&n1, 4, 8, NULL), HOLT_EAGAIN);
+  woken = 0;
+  holt_events_wait(holt_node_events(n1.node), &waiter, on_woken, NULL);
+  start_another_node_at_its_address();
+  assert_int_equal(woken, 1);
+  emit(&n1, 4, 20);
+  holt_sim_run(room, 1000);
+  assert_int_equal(n0.heard[n0.heard_count - 1], 20);
+}
+
+static void a_peer_at_whose_address_another_node_answers_causes_no_error(void **state) {
+  (void)state;
+  fill_the_buffer_of_a_dead_peer(HOLT_OVERFLOW_ERROR);
+  assert_int_equal(emit_sized(&n1, 4, 8, NULL), HOLT_EFULL);
+  start_another_node_at_its_address();
+  emit(&n1, 4, 20);
+  holt_sim_run(room, 1000);
+  assert_int_equal(n0.heard[n0.heard_count - 1], 20);
+}
+
 static void a_large_event_passes_and_one_too_large_is_refused_at_once(void **state) {
   (void)state;
   struct holt_err err;
@@ -805,6 +850,8 @@ int main(void) {
       T(a_peer_without_credit_for_a_second_is_stalled_until_it_takes_something),
       T(an_emitter_may_wait_for_an_absent_peer),
       T(an_absent_peer_may_also_mean_an_error),
+      T(an_emitter_stops_waiting_for_a_peer_at_whose_address_another_node_answers),
+      T(a_peer_at_whose_address_another_node_answers_causes_no_error),
       T(a_large_event_passes_and_one_too_large_is_refused_at_once),
       T(what_was_handled_is_acknowledged_within_the_interval),
       T(large_messages_are_acknowledged_by_their_bytes),
