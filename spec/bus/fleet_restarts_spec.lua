@@ -2,7 +2,7 @@
 local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
-local HUB = [[require("holt").node { defaults = "0.9", max_peers = 2000, max_away = 2000, max_handshakes = 2000,
+local HUB = [[require("holt").node { max_peers = 2000, max_away = 2000, max_handshakes = 2000,
   max_handshakes_per_host = 2000, handshake_rate = 5000, handshake_rate_per_host = 5000 }]]
 
 -- One machine has all nodes of a kind, which saves a Lua state for each.

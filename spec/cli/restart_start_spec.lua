@@ -6,7 +6,7 @@ local test = require("holt.test")
 
 local eval, holt, pid = launcher.eval, launcher.holt, launcher.pid
 
-local SHORT_START = "defaults = '0.9', start_timeout = 0.05"
+local SHORT_START = "start_timeout = 0.05"
 local LATE_ERROR = "holt.sleep(1) error 'planted'"
 local ENDLESS = "while true do holt.sleep(1) end"
 
@@ -91,51 +91,12 @@ describe("holt restart with a top level that outlasts start_timeout", function()
     assert.matches("a ended with exit code 1", output)
   end)
 
-  it("goes on with older defaults when a node that it has restarted before ends #slow", function()
-    local up = launcher.up("", "'a', 'b'")
-    deploy([[
-      local function await(file) while not io.open(file) do holt.sleep(0.05) end end
-      if node.name == "a" then
-        holt.go(function() await("b_starts") holt.exit(1) end)
-      else
-        io.open("b_starts", "w")
-        await("a_has_ended")
-      end
-    ]])
-    local command = launcher.spawn("restart", "--all")
-    up:wait_output("a | ended with exit code 1")
-    test.write("a_has_ended", "")
-    assert.equal(0, (command:wait(120)), command:output("stderr"))
-  end)
-
   it("does not wait for the top level of a script that has not opened its node #slow", function()
     launcher.up("", "'a'")
     test.write("node.lua", "require('holt').every(10, function() end)")
     local code, output = holt("restart", "a", "--timeout=40")
     assert.equal(0, code, output)
     assert.not_matches("warning", output)
-  end)
-
-  it("lets top levels wait for each other if older defaults set start_timeout #slow", function()
-    launcher.up("", "'a', 'b'", "start_timeout = 0.05")
-    deploy("if node.name == 'b' then io.open('ready', 'w') end while not io.open('ready') do holt.sleep(0.1) end")
-    local code, output = holt("restart", "--all", "--timeout=10")
-    assert.equal(0, code, output)
-    assert.not_matches("warning", output)
-  end)
-
-  it("lets a top level wait for the new script of another node with older defaults #slow", function()
-    launcher.up("", "'a', 'b'")
-    deploy([[
-      if node.name == "a" then
-        prices = assert(node:call("catalogue", nil, { wait = 20 }))
-      else
-        node:serve("catalogue", function() return 3 end)
-      end
-    ]])
-    local code, output = holt("restart", "--all")
-    assert.equal(0, code, output)
-    test.wait_until("a has its prices", function() return eval("a", "prices == 3") end)
   end)
 
   it("starts all nodes that are down before it waits, since their top levels may need each other #slow", function()

@@ -5,7 +5,7 @@ local test = require("holt.test")
 -- A scenario sets the global `top_level` to the code that the next reload runs.
 local SCRIPT = test.write("node.lua", [[
   holt = require "holt"
-  node = holt.node { defaults = "0.8", cluster = { members = 2 } }
+  node = holt.node { cluster = { members = 2 } }
   news = node:emitter "news"
   prices = node:map "prices"
   heard = {}

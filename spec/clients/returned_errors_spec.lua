@@ -1,9 +1,9 @@
--- What becomes of an error that the body of a transaction or the function of an update returns, with and without the safe defaults.
+-- What becomes of an error that the body of a transaction or the function of an update returns.
 local test = require("holt.test")
 
 local SCRIPT = [[
   holt = require "holt"
-  node = holt.node { cluster = { members = 1 }, defaults = %s }
+  node = holt.node { cluster = { members = 1 } }
   map = node:map("m")
   function fails(t) t:set(map, "k", "written") return nil, "no" end
   function refuses(t) t:set(map, "k", "written") return false, "no" end
@@ -21,13 +21,12 @@ local SCRIPT = [[
     assert(map:set("k", "old"))
     call(...)
     local ok, first, second = call(...)
-    return ("%%s %%s %%s: %%s"):format(ok, first, second, map:get("k", { linearizable = true }))
+    return ("%s %s %s: %s"):format(ok, first, second, map:get("k", { linearizable = true }))
   end
 ]]
 
-local function options(defaults)
-  local script = test.write(defaults == "nil" and "old_bodies.lua" or "bodies.lua", SCRIPT:format(defaults))
-  return { script = script, nodes = 1, clients = 1, seeds = 1 }
+local function options()
+  return { script = test.write("bodies.lua", SCRIPT), nodes = 1, clients = 1, seeds = 1 }
 end
 
 -- The line and the call of each warning.
@@ -40,18 +39,8 @@ local function warnings(s, name)
 end
 
 describe("a returned error", function()
-  test.sim("is committed or stored without the safe defaults, with one warning for each function", options("nil"), function(s)
-    s:ready()
-    for _, name in ipairs { "n1", "c1" } do
-      assert.equal("true nil no: written", s:eval(name, "outcome(node.txn, node, fails)"))
-      assert.equal("true false no: written", s:eval(name, "outcome(node.txn, node, refuses)"))
-      assert.equal("true false nil: false", s:eval(name, "outcome(map.update, map, 'k', refuses_update)"))
-      assert.same({ "4: node:txn", "5: node:txn", "6: map:update" }, warnings(s, name))
-    end
-  end)
-
   for _, has_history in ipairs { false, true } do
-    test.sim("writes nothing with the safe defaults" .. (has_history and ", in a history #slow" or ""), options('"0.6"'), function(s)
+    test.sim("writes nothing" .. (has_history and ", in a history #slow" or ""), options(), function(s)
       if has_history then
         s:history("m")
       end
@@ -66,7 +55,7 @@ describe("a returned error", function()
     end)
   end
 
-  test.sim("is not `false` in a transaction, which gets a warning only after a write and with a message", options('"0.6"'), function(s)
+  test.sim("is not `false` in a transaction, which gets a warning only after a write and with a message", options(), function(s)
     s:ready()
     assert.equal("true false no: old", s:eval("n1", "outcome(node.txn, node, answers)"))
     assert.equal("true false 42: written", s:eval("n1", "outcome(node.txn, node, finds)"))
@@ -77,7 +66,7 @@ describe("a returned error", function()
     assert.same({ "5: node:txn", "7: w:txn" }, warnings(s, "n1"))
   end)
 
-  test.sim("of holt's own transaction is committed in silence #slow", options('"0.6"'), function(s)
+  test.sim("of holt's own transaction is committed in silence #slow", options(), function(s)
     s:history("m") -- It puts a function of its own around each body.
     s:ready()
     local own = [[load('local map = ... return function(t) t:set(map, "k", "written") return nil, "no" end',
@@ -86,7 +75,7 @@ describe("a returned error", function()
     assert.is_nil(s:output("n1"):find("node:txn"))
   end)
 
-  test.sim("has a job tried again with the safe defaults, although the body has acknowledged it #slow", options('"0.6"'), function(s)
+  test.sim("has a job tried again, although the body has acknowledged it #slow", options(), function(s)
     s:ready()
     s:eval("c1", [[node:queue("q", { backoff = 0.1 }):work(function(_, job)
       return node:txn(function(t)

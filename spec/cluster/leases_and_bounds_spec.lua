@@ -25,7 +25,7 @@ return { script = "node.lua", base_port = 7000, authority = %s, nodes = nodes }
 
 local SCRIPT = [[
 holt = require "holt"
-node = holt.node { cluster = { name = "shop", members = MEMBERS }, defaults = DEFAULTS }
+node = holt.node { cluster = { name = "shop", members = MEMBERS } }
 losses = 0
 node.events:on("lease_lost", function() losses = losses + 1 end)
 
@@ -110,7 +110,6 @@ local function draw(seed)
     members = one_of({ 1, 3, 5 }),
     link = one_of(LINKS),
     lease = one_of({ "node", "lock" }),
-    defaults = one_of({ "0.8", "0.9" }),
     callers = one_of({ 30, 300, 1000 }),
     role = one_of({ "client", "client with least permissions", "follower" }),
   }
@@ -121,7 +120,7 @@ local function draw(seed)
 end
 
 local function write_topology(setup)
-  local script = SCRIPT:gsub("MEMBERS", setup.members):gsub("DEFAULTS", ("%q"):format(setup.defaults))
+  local script = SCRIPT:gsub("MEMBERS", setup.members)
   local authority, rules = "nil", "nil"
   if setup.role == "client with least permissions" then
     authority = ("%q"):format(test.folder() .. "/keys")
@@ -265,8 +264,8 @@ describe("a leased entry lasts as long as its holder", function()
   for seed = seeds.first, seeds.first + seeds.count(15) - 1 do
     for position, name in ipairs(names) do
       local setup = draw(seed * #names + position)
-      local title = ("through %s (seed %d): %d members, a %s on %s, a %s lease, %d callers, defaults %s"):format(
-        name, seed, setup.members, setup.role, setup.link.name, setup.lease, setup.callers, setup.defaults)
+      local title = ("through %s (seed %d): %d members, a %s on %s, a %s lease, %d callers"):format(
+        name, seed, setup.members, setup.role, setup.link.name, setup.lease, setup.callers)
       it(title, function()
         test.sim(name, { topology = write_topology(setup), seed = seed, seeds = 1 }, function(s)
           s:ready()

@@ -84,7 +84,7 @@ describe("a stalled member", function()
     assert.same({ n3 = 20 }, s:eval("n1", "send(20)"))
   end)
 
-  sim("is not absent for an emitter", { members = 3, options = { defaults = "0.9" } }, function(s)
+  sim("is not absent for an emitter", { members = 3 }, function(s)
     at(s, { "n3" }, "subscribe()")
     stall(s, { "n3" })
     s:run(10)

@@ -4,7 +4,7 @@ local test = require("holt.test")
 
 local SCRIPT = [[
   holt = require("holt")
-  node = holt.node { defaults = "0.7", cluster = { members = 3 } }
+  node = holt.node { cluster = { members = 3 } }
 ]]
 
 describe("a transfer to an absent member", function()

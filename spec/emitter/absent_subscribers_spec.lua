@@ -5,8 +5,7 @@ local departures = require("spec.helper.departures")
 local at, sim = departures.at, departures.sim
 
 local CLIENTS = { c1 = "n1", c2 = "n2" }
-local SKIPPING = { members = 3, clients = CLIENTS, options = { defaults = "0.8" } }
-local WAITING = { members = 3, clients = CLIENTS, options = { defaults = "0.7" } }
+local SHAPE = { members = 3, clients = CLIENTS }
 
 local function assert_publish(s, publisher, code, expected, least, most)
   local result, seconds = s:eval(publisher, code)
@@ -19,10 +18,10 @@ local function unsent(name, handled)
 end
 
 for _, publisher in ipairs { "n1", "c1" } do
-  describe("publish with skip_absent at " .. publisher, function()
+  describe("publish at " .. publisher, function()
     for _, case in ipairs { { "stop", "n3" }, { "crash", "n3" }, { "pause", "n3" }, { "crash", "c2" }, { "pause", "c2" } } do
       local fault, absent = table.unpack(case)
-      sim(("waits once after the %s of %s, and then skips it"):format(fault, absent), SKIPPING, function(s)
+      sim(("waits once after the %s of %s, and then skips it"):format(fault, absent), SHAPE, function(s)
         at(s, { "n2", absent }, "subscribe()")
         s[fault](s, absent)
         s:run(2)
@@ -35,7 +34,7 @@ for _, publisher in ipairs { "n1", "c1" } do
       end)
     end
 
-    sim("reaches a node with the first event after its return, and with no skipped one", SKIPPING, function(s)
+    sim("reaches a node with the first event after its return, and with no skipped one", SHAPE, function(s)
       at(s, { "n3" }, "subscribe()")
       s:pause("n3")
       s:run(3)
@@ -46,18 +45,18 @@ for _, publisher in ipairs { "n1", "c1" } do
       assert.equal(1, s:eval("n3", "handled"))
     end)
 
-    sim("yields in a loop that repeats until all have responded", SKIPPING, function(s)
+    sim("yields in a loop that repeats until all have responded", SHAPE, function(s)
       at(s, { "c2" }, "subscribe()")
       s:pause("c2", 3.5)
       assert.is_true(s:eval(publisher, "local rounds = 0 repeat rounds = rounds + 1 until #publish().silent == 0 return rounds") > 2)
     end)
 
-    sim("awaits a slow subscriber", SKIPPING, function(s)
+    sim("awaits a slow subscriber", SHAPE, function(s)
       at(s, { "n3", "c2" }, "subscribe { concurrency = 1 }")
       assert_publish(s, publisher, "publish(4.5)", { handled = { "c2", "n3" }, silent = {} }, 4.5, 5)
     end)
 
-    sim("skips no subscriber behind a link of 64 kbit/s, also if another publisher fills it", SKIPPING, function(s)
+    sim("skips no subscriber behind a link of 64 kbit/s, also if another publisher fills it", SHAPE, function(s)
       at(s, { "c2" }, "subscribe()")
       s:throttle(8000, "c2")
       s:go("n3", "publish(nil, ('x'):rep(100000))")
@@ -67,7 +66,7 @@ for _, publisher in ipairs { "n1", "c1" } do
       assert.same({ "c2" }, s:eval(publisher, "publish()").handled)
     end)
 
-    sim("waits again for a node that was back between two absences", SKIPPING, function(s)
+    sim("waits again for a node that was back between two absences", SHAPE, function(s)
       at(s, { "c2" }, "subscribe()")
       s:pause("c2", 6)
       s:eval(publisher, "publish()")
@@ -78,7 +77,7 @@ for _, publisher in ipairs { "n1", "c1" } do
     end)
 
     sim("does not list the former process of a client that has restarted at another member", {
-      members = 3, clients = { c1 = "n1", c2 = "n2 n3" }, options = SKIPPING.options,
+      members = 3, clients = { c1 = "n1", c2 = "n2 n3" }, options = SHAPE.options,
     }, function(s)
       at(s, { "c2" }, "subscribe()")
       s:cut("c2", s:eval("c2", "node:status().cluster.via"))
@@ -88,13 +87,13 @@ for _, publisher in ipairs { "n1", "c1" } do
       assert_publish(s, publisher, "publish() return publish()", { handled = { "c2" }, silent = {} }, 0, 0.1)
     end)
 
-    sim("returns before the deadline of its caller a second time", SKIPPING, function(s)
+    sim("returns before the deadline of its caller a second time", SHAPE, function(s)
       at(s, { "n2" }, "subscribe()")
       at(s, { publisher }, "node:serve('sell', function() publish(2) return publish(2) end)")
       assert.same({ "n2" }, s:eval("n3", "assert(node:call('sell', nil, { timeout = 1 }))").silent)
     end)
 
-    sim("skips no subscriber after a pause of its own", SKIPPING, function(s)
+    sim("skips no subscriber after a pause of its own", SHAPE, function(s)
       at(s, { "c2" }, "subscribe()")
       s:delay(0.15, "c2")
       s:go(publisher, "publish(1)")
@@ -108,7 +107,7 @@ for _, publisher in ipairs { "n1", "c1" } do
       ["a first notify"] = "news:notify('sold')",
       ["a full outbox"] = "for _ = 1, 17 do news:notify('sold', nil, ('x'):rep(1000000)) end",
     }) do
-      sim("does not wait longer behind " .. what, SKIPPING, function(s)
+      sim("does not wait longer behind " .. what, SHAPE, function(s)
         at(s, { "n3" }, "subscribe()")
         s:stop("n3")
         s:eval(publisher, "news = node:emitter('news') " .. earlier)
@@ -117,7 +116,7 @@ for _, publisher in ipairs { "n1", "c1" } do
     end
 
     for _, options in ipairs { "{}", "{ concurrency = 1 }" } do
-      sim("returns before the deadline of its caller, while subscribers with " .. options .. " go on", SKIPPING, function(s)
+      sim("returns before the deadline of its caller, while subscribers with " .. options .. " go on", SHAPE, function(s)
         at(s, { publisher, "n2" }, "subscribe " .. options)
         at(s, { publisher }, "node:serve('sell', publish)")
         local late = { handled = {}, silent = { publisher, "n2" }, code = "timeout", may_have_run = true }
@@ -127,7 +126,7 @@ for _, publisher in ipairs { "n1", "c1" } do
       end)
     end
 
-    sim("returns before the deadline of its caller from the wait for room", SKIPPING, function(s)
+    sim("returns before the deadline of its caller from the wait for room", SHAPE, function(s)
       at(s, { "n2" }, "subscribe()")
       at(s, { publisher }, [[
         local large = ("x"):rep(1000000)
@@ -137,27 +136,7 @@ for _, publisher in ipairs { "n1", "c1" } do
       assert.same({ handled = {}, silent = { "n2" }, code = "buffer_full", may_have_run = false }, refused)
     end)
 
-    sim("leaves the whole timeout to a handle without the option", SKIPPING, function(s)
-      at(s, { "n3" }, "subscribe()")
-      s:pause("n3", 6)
-      s:run(2)
-      s:go(publisher, "patient = node:emitter('news', { skip_absent = false }):publish('sold')")
-      assert.same({ "n3" }, s:eval(publisher, "publish()").silent)
-      s:run(3)
-      assert.same({ "n3" }, s:eval(publisher, "patient"))
-    end)
-  end)
-
-  describe("publish with the defaults of 0.7 at " .. publisher, function()
-    sim("waits for an absent node each time, unless the handle has skip_absent", WAITING, function(s)
-      at(s, { "n3" }, "subscribe()")
-      s:stop("n3")
-      assert.near(5, s:eval(publisher, "publish() return select(2, publish())"), 0.1)
-      s:eval(publisher, "news = node:emitter('news', { skip_absent = true }) publish()")
-      assert_publish(s, publisher, "publish()", unsent("n3"), 0, 0.1)
-    end)
-
-    sim("stops waiting for a client when its session ends", WAITING, function(s)
+    sim("stops waiting for a client when its session ends", SHAPE, function(s)
       at(s, { "c2" }, "subscribe() holt.on_stop(function() holt.sleep(1) end)")
       s:go(publisher, "holt.sleep(0.5) result, seconds = publish()")
       s:stop("c2")
@@ -165,7 +144,7 @@ for _, publisher in ipairs { "n1", "c1" } do
       assert_publish(s, publisher, "return result, seconds", unsent("c2"), 0.4, 1)
     end)
 
-    sim("gives up on an absent node in the last second of a drain, but not on a slow one that stops too", WAITING, function(s)
+    sim("gives up on an absent node in the last second of a drain, but not on a slow one that stops too", SHAPE, function(s)
       at(s, { "n2", "c2" }, "subscribe()")
       s:pause("c2")
       s:eval(publisher, [[

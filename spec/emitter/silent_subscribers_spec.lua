@@ -5,7 +5,7 @@ describe("subscribed nodes that have fallen silent", function()
   local SUBSCRIBERS = { "c1", "c2", "c3" }
   local SCRIPT = [[
     holt = require "holt"
-    node = holt.node { cluster = { members = 1 }, request_timeout = 30, defaults = "0.8" }
+    node = holt.node { cluster = { members = 1 }, request_timeout = 30 }
     news = node:emitter("news")
     runs = node:map("runs")
     function seconds_for_write()

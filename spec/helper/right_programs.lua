@@ -6,7 +6,7 @@ local programs = {}
 
 ---@param name string
 ---@param code string
----@param facts? { is_ordered?: boolean, defaults?: string } Whether it keeps the order of the numbers, and which defaults it needs.
+---@param facts? { is_ordered?: boolean } Whether it keeps the order of the numbers.
 local function program(name, code, facts)
   table.insert(programs, { name = name, code = code, facts = facts or {} })
 end
@@ -95,7 +95,7 @@ program("a pool of loops over a stashed channel", [[
       for n in stash.inbox:values() do work() work(n) end
     end)
   end
-  serve(function(n) assert(stash.inbox:send(n)) end)]], { defaults = "0.6" })
+  serve(function(n) assert(stash.inbox:send(n)) end)]])
 
 program("a pool of workers for each request", [[
   serve(function(n)
@@ -208,7 +208,7 @@ program("a long iteration that checks holt.stopping", [[
     for _ in feeds:values() do
       repeat work(fetch()) until holt.stopping()
     end
-  end)]], { defaults = "0.6" })
+  end)]])
 
 program("a cache that a hand-written loop refreshes on a tick", [[
   local ticks, cache = holt.channel(1), nil
@@ -243,7 +243,7 @@ program("an actor that is a loop", [[
   holt.go(function()
     for n in stash.mailbox:values() do work(n) end
   end)
-  serve(function(n) assert(stash.mailbox:send(n)) end)]], { is_ordered = true, defaults = "0.6" })
+  serve(function(n) assert(stash.mailbox:send(n)) end)]], { is_ordered = true })
 
 program("an actor for each session, which is closed and forgotten", [[
   local session
@@ -354,7 +354,7 @@ program("a pipeline of stashed loops", [[
   holt.go(function()
     for n in stash.parsed:values() do work(n) end
   end)
-  serve(function(n) assert(stash.raw:send(n)) end)]], { is_ordered = true, defaults = "0.6" })
+  serve(function(n) assert(stash.raw:send(n)) end)]], { is_ordered = true })
 
 program("a pipeline from a stashed loop to workers", [[
   stash.raw = stash.raw or holt.channel(2)
@@ -363,7 +363,7 @@ program("a pipeline from a stashed loop to workers", [[
   holt.go(function()
     for n in stash.raw:values() do assert(parsed:send(n)) end
   end)
-  serve(function(n) assert(stash.raw:send(n)) end)]], { defaults = "0.6" })
+  serve(function(n) assert(stash.raw:send(n)) end)]])
 
 program("a pipeline from workers to a stashed channel", [[
   local raw = holt.channel(2)

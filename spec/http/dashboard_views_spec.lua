@@ -10,7 +10,7 @@ local TOKENS = ("ops %s\nmailer %s allow read mail; allow read mail.dead; allow 
 
 local SCRIPT = [[
   holt = require("holt")
-  node = holt.node { defaults = "0.7", cluster = { name = "shop", members = 1 } }
+  node = holt.node { cluster = { name = "shop", members = 1 } }
   assert(node:ready(600))
   bank = node:map("bank")
   invoice = node:workflow("invoice", { attempts = 1 }, function(w, card)

@@ -23,7 +23,7 @@ local SCRIPT = [=[
   local PROTO = [[syntax = "%s"; message Value {
     optional string mark = 1; optional int64 count = 2; optional double ratio = 3; optional bool flag = 4; optional bytes blob = 5;
     optional Value inner = 6; repeated Value items = 7; map<int64, Value> by_id = 8; oneof choice { string word = 9; } }]]
-  node = holt.node { defaults = "0.7", cluster = CLUSTER }
+  node = holt.node { cluster = CLUSTER }
   assert(node:ready(60))
   local codecs = { msgpack = "msgpack", json = "json", raw = "raw", custom = { encode = values.text, decode = values.parse } }
   for _, syntax in ipairs({ "proto2", "proto3" }) do

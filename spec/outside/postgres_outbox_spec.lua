@@ -355,7 +355,7 @@ describe("the outbox", function()
   end)
 
   it("answers a wait that times out while a full state keeps the relay at an earlier row", function()
-    local n1 = start({ HOLT_DEFAULTS = "0.6" })
+    local n1 = start()
     n1:eval([[polls = node:workflow("polls", function(w)
       w:wait("go")
       return w:wait("notice", "quit", { timeout = 0 }) or "none"

@@ -12,7 +12,7 @@ local OPENING_BALANCE = 1000
 -- Each account also counts its calls in memory, and saves that number only when its owner ends.
 local SCRIPT = [[
   holt = require "holt"
-  node = holt.node { cluster = { members = tonumber(os.getenv "MEMBERS") }, defaults = os.getenv "DEFAULTS" }
+  node = holt.node { cluster = { members = tonumber(os.getenv "MEMBERS") } }
   accounts, balances, visits = node:map("accounts"), node:map("balances"), node:map("visits")
   if node.name ~= "teller" then
     owners = assert(accounts:own(function(key, owner)
@@ -61,7 +61,6 @@ function M.draw(seed)
     distance = pick { "none", 0.01, 0.05, "64 kbit/s" },
     has_rules = pick { false, true },
     call_seconds = pick { 0, 0.1, 0.5 },
-    defaults = pick { "0.8", "0.9" },
   }
 end
 
@@ -205,7 +204,7 @@ end
 
 ---Run a bank. Returns the text of its failure, or nil.
 function M.run(plan)
-  local env = { MEMBERS = tostring(plan.members), DEFAULTS = plan.defaults }
+  local env = { MEMBERS = tostring(plan.members) }
   local report = test.sim.run({ topology = write_topology(plan), seed = plan.seed, env = env }, function(s)
     s:ready()
     open_accounts(s, plan)

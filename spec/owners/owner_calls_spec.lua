@@ -60,25 +60,22 @@ describe("a handler that calls a key of its own partition", function()
     assert.equal(TO .. " at " .. place, outcome_of(s))
   end)
 
-  for defaults, expected in pairs { ["0.8"] = 1, ["0.9"] = 0 } do
-    local name = ("%s its caller's deadline with the defaults of %s"):format(expected == 1 and "outlasts" or "obeys", defaults)
-    scenario(name, { defaults = defaults }, function(s)
-      assert.equal(expected, s:eval("n1", function(from, to)
-        runs = 0
-        rooms:own(function(key, owner)
-          holt.sleep(key == to and 2 or 0)
-          owner:serve(function()
-            if key == from then return rooms:call(to) end
-            runs = runs + 1
-          end)
+  scenario("obeys its caller's deadline", {}, function(s)
+    assert.equal(0, s:eval("n1", function(from, to)
+      runs = 0
+      rooms:own(function(key, owner)
+        holt.sleep(key == to and 2 or 0)
+        owner:serve(function()
+          if key == from then return rooms:call(to) end
+          runs = runs + 1
         end)
-        assert(rooms:set_all { [from] = true, [to] = true })
-        rooms:call(from, nil, { timeout = 1 })
-        holt.sleep(5)
-        return runs
-      end, FROM, TO))
-    end)
-  end
+      end)
+      assert(rooms:set_all { [from] = true, [to] = true })
+      rooms:call(from, nil, { timeout = 1 })
+      holt.sleep(5)
+      return runs
+    end, FROM, TO))
+  end)
 
   scenario("keeps that key from other callers until the next owner has it", { script = CHAINS, clients = 2 }, function(s)
     local place = begin_call(s, { 0, TO, 2 }, 20)

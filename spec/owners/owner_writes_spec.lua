@@ -167,20 +167,13 @@ describe("the owner of a removed key", function()
     assert.same({ "fenced", "none" }, remove_in_call(s, 0.65))
   end)
 
-  scenario("may finish its call's write with the defaults of 0.8", { script = TOPICS, clients = 1, defaults = "0.8" }, function(s)
-    assert.same({ "done", "private" }, remove_in_call(s, 0.2))
+  scenario("saves nothing in its cleanup, without a warning", { script = METERS, clients = 1 }, function(s)
+    add_to_all(s, 3)
+    s:eval("n1", "assert(rooms:remove(1) and rooms:clear())")
+    s:run(1)
+    assert.same({ 0, 0 }, { s:eval("c1", "#states, node:status().owners[1].keys") })
+    assert.not_matches("warning", s:output("c1"))
   end)
-
-  for _, defaults in ipairs { "0.8", "0.9" } do
-    local shape = { script = METERS, clients = 1, defaults = defaults }
-    scenario("saves nothing in its cleanup, without a warning, with the defaults of " .. defaults, shape, function(s)
-      add_to_all(s, 3)
-      s:eval("n1", "assert(rooms:remove(1) and rooms:clear())")
-      s:run(1)
-      assert.same({ 0, 0 }, { s:eval("c1", "#states, node:status().owners[1].keys") })
-      assert.not_matches("warning", s:output("c1"))
-    end)
-  end
 end)
 
 describe("the owner of an updated key", function()
@@ -206,23 +199,21 @@ describe("the owner of an updated key", function()
     end))
   end)
 
-  for _, defaults in ipairs { "0.8", "0.9" } do
-    local shape = { script = TOPICS:gsub("end%)\n  end\n", "end, { ttl = 600 })\n  end\n"), clients = 1, defaults = defaults }
-    scenario("restarts if its node has missed the change, with the defaults of " .. defaults, shape, function(s)
-      s:eval("n1", "assert(rooms:set_all { true, true } and rooms:call(1) and rooms:call(2))")
-      s:cut("c1")
-      s:eval("n1", function()
-        assert(states:set(1, "new") and rooms:remove(1) and rooms:set(1, true))
-        for _ = 1, 20 do assert(rooms:set("large", ("x"):rep(1 << 20))) end -- The member keeps 16 MiB of changes.
-        assert(rooms:remove("large"))
-      end)
-      s:run(30)
-      s:heal()
-      s:run(10)
-      assert.same({ "new", "none" }, { s:eval("n1", "rooms:call(1), (rooms:call(2))") })
-      assert.equal(3, s:eval("c1", "starts"))
+  local shape = { script = TOPICS:gsub("end%)\n  end\n", "end, { ttl = 600 })\n  end\n"), clients = 1 }
+  scenario("restarts if its node has missed the change", shape, function(s)
+    s:eval("n1", "assert(rooms:set_all { true, true } and rooms:call(1) and rooms:call(2))")
+    s:cut("c1")
+    s:eval("n1", function()
+      assert(states:set(1, "new") and rooms:remove(1) and rooms:set(1, true))
+      for _ = 1, 20 do assert(rooms:set("large", ("x"):rep(1 << 20))) end -- The member keeps 16 MiB of changes.
+      assert(rooms:remove("large"))
     end)
-  end
+    s:run(30)
+    s:heal()
+    s:run(10)
+    assert.same({ "new", "none" }, { s:eval("n1", "rooms:call(1), (rooms:call(2))") })
+    assert.equal(3, s:eval("c1", "starts"))
+  end)
 end)
 
 describe("a codec that refuses", function()

@@ -5,16 +5,16 @@ local test = require("holt.test")
 
 local OPENING = [[
   holt = require "holt"
-  node = holt.node { cluster = { members = %d }, defaults = %q }
+  node = holt.node { cluster = { members = %d } }
   rooms, states = node:map("rooms"), node:map("states")
   function on_close(f) return setmetatable({}, { __close = f }) end
 ]]
 
----`shape` has the `script`, and may have `members`, `clients`, `defaults`, `errors` and `prepare(s)`, which runs before the nodes do.
+---`shape` has the `script`, and may have `members`, `clients`, `errors` and `prepare(s)`, which runs before the nodes do.
 return function(name, shape, body)
   busted.it(name, function()
     local members = shape.members or 1
-    local script = OPENING:format(members, shape.defaults or "0.9") .. (shape.script or "")
+    local script = OPENING:format(members) .. (shape.script or "")
     local given = { script = test.write("rooms.lua", script), nodes = members, clients = shape.clients, errors = shape.errors }
     given.seeds = seeds.count(3)
     local report = test.sim.run(given, function(s)

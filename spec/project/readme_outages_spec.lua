@@ -4,7 +4,7 @@ local test = require("holt.test")
 
 local SHOP = files.read("README.md"):match("```lua\n(%-%- shop%.lua.-)```")
 local TILL = [[
-  node = require("holt").node { defaults = "0.9" }
+  node = require("holt").node {}
   function order(id)
     repeat until node:call("order", { id = id, item = "apple" }, { timeout = 2, wait = 2 })
   end

@@ -22,7 +22,7 @@ describe("README.md", function()
   it("begins with the two commands, the demo's output and a script that uses the core", function()
     local commands, _, script = table.unpack(pages.blocks("README.md"))
     assert.matches("^scripts/demo .*\nscripts/test ", commands.text)
-    assert.matches("defaults = .*:map .*:queue .*:emitter .*node:serve%(.*node:on%(", script.text)
+    assert.matches(":map .*:queue .*:emitter .*node:serve%(.*node:on%(", script.text)
     assert.is_true(script.line <= 30)
   end)
 

@@ -15,7 +15,7 @@ local FIRST_ORDER = 1000
 -- The customer repeats each order until the shop has confirmed it.
 local CUSTOMER = [[
   local holt = require "holt"
-  local node = holt.node { defaults = "0.9" }
+  local node = holt.node {}
   local orders = node:map("orders")
   local first = tonumber(arg[1])
   last = first - 1

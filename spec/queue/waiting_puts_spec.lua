@@ -34,7 +34,7 @@ local function story(name, f, given)
   given = given or {}
   it(name, function()
     local script = test.write("node.lua", (SCRIPT:gsub("MEMBERS", given.members or 1)))
-    local options = { script = script, nodes = given.members or 1, clients = 1, seeds = 1, options = { defaults = given.defaults } }
+    local options = { script = script, nodes = given.members or 1, clients = 1, seeds = 1 }
     test.sim(name, options, function(s)
       s:ready()
       s:eval("c1", "assert(queue:put(0)) assert(queue:pop())")
@@ -181,15 +181,11 @@ describe("a put that is still behind another after its wait and half its timeout
     return s:eval("c1", "join()")
   end
 
-  story("fails with the defaults of 0.9, and is never sent", function(s)
+  story("fails, and is never sent", function(s)
     assert.same({ true, "timeout" }, put_behind_slow_one(s))
     assert.near(0.5 + 1 / 2, s:eval("c1", "ended_at[2] - began"), 0.05)
     assert.same({ 1 }, s:eval("n1", "drain()"))
-  end, { defaults = "0.9" })
-
-  story("waits for its turn with earlier defaults", function(s)
-    assert.same({ true, true }, put_behind_slow_one(s))
-  end, { defaults = "0.8" })
+  end)
 end)
 
 describe("producers that wait for room", function()

@@ -1,4 +1,4 @@
--- The optional fields that a proto2 message lacks, with and without the defaults of 0.7.
+-- The optional fields that a proto2 message lacks.
 -- Tags: schemas
 local holt = require("holt")
 local show = require("holt.util.show")
@@ -27,20 +27,14 @@ local ITEM = [[
   message Basket { repeated Item items = 1; }]]
 local FIG = "\10\3fig"
 
-local function open(defaults)
-  local node = holt.node { transport = "memory", defaults = defaults, cluster = { members = 1 } }
+local function open()
+  local node = holt.node { transport = "memory", cluster = { members = 1 } }
   return assert(holt.schema(ITEM, { files = { ["plain.proto"] = PLAIN } })).messages, node
 end
 
 describe("an absent field of proto2", function()
-  it("is set to its default with the defaults of 0.6", function()
-    local Item = open("0.6").Item
-    assert.is_nil(getmetatable(Item.decode(FIG)))
-    assert.equal(FIG .. "\16\5\24\0\32\3\90\0", Item.encode(Item.decode(FIG)))
-  end)
-
   it("reads as its default, and stays absent until it is assigned", function()
-    local Item = open("0.7").Item
+    local Item = open().Item
     local item = Item.decode(FIG)
     assert.same({ 5, false, "SMALL", "[]", {} }, { item.price, item.on_sale, item.size, holt.json.encode(item.parts), item.by_id })
     assert.is_nil(item.cash)
@@ -51,7 +45,7 @@ describe("an absent field of proto2", function()
   end)
 
   it("stays absent in every kind of inner message, and beside unknown fields", function()
-    local Basket = open("0.7").Basket
+    local Basket = open().Basket
     local given = { spare = {}, parts = { {} }, by_id = { [7] = {} }, ["[gift]"] = {}, box = {}, plain = {} }
     local bytes = assert(Basket.encode({ items = { given } })) .. "\120\1"
     local basket = Basket.decode(bytes)
@@ -62,13 +56,13 @@ describe("an absent field of proto2", function()
   end)
 
   it("follows the option of decode", function()
-    local Item = open("0.7").Item
+    local Item = open().Item
     assert.equal(5, rawget(Item.decode(FIG, { defaults = true }), "price"))
     assert.is_nil(Item.decode(FIG, { defaults = false }).price)
   end)
 
   it("does not match another value in a condition", function()
-    local messages, node = open("0.7")
+    local messages, node = open()
     local items = node:map("items", { value_codec = messages.Item })
     assert(items:set("a", { name = "fig" }))
     local expected = items:get("a")
@@ -78,7 +72,7 @@ describe("an absent field of proto2", function()
   end)
 
   it("leaves its message data, for printing and for a simulated node", function()
-    local Item = open("0.7").Item
+    local Item = open().Item
     local item = Item.decode(Item.encode({ name = "fig", kind = "fruit", price = 77 }))
     assert.matches("price = 77", show.text(item))
     test.sim("a node", { script = test.write("node.lua", "node = require('holt').node {}"), nodes = 1, seeds = 1 }, function(s)

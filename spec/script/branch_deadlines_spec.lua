@@ -47,9 +47,9 @@ local SCRIPT = [[
 ]]
 local FULL_TIME = 5 -- seconds: the default of `request_timeout`
 
-local function scenario(name, defaults, f)
+local function scenario(name, f)
   it(name, function()
-    test.sim(name, { script = test.write("node.lua", SCRIPT), seeds = 1, options = { defaults = defaults } }, function(s)
+    test.sim(name, { script = test.write("node.lua", SCRIPT), seeds = 1 }, function(s)
       s:ready()
       s:crash("n2")
       s:crash("n3")
@@ -62,31 +62,23 @@ end
 describe("a write in a branch of a request's handler", function()
   local BRANCHES = { "all", "race", "timeout", "nested" }
 
-  scenario("ends in time for the caller to learn why, with the defaults of 0.9", "0.9", function(s)
+  scenario("ends in time for the caller to learn why", function(s)
     for _, name in ipairs(BRANCHES) do
       assert.equal("no_quorum", (s:eval("n1", "ask(...)", name)), name)
     end
   end)
 
-  scenario("has its full time with earlier defaults", "0.8", function(s)
-    for _, name in ipairs(BRANCHES) do
-      local reason, took = s:eval("n1", "ask(...)", name)
-      assert.equal("the caller's timeout", reason, name)
-      assert.near(FULL_TIME, took, 0.1, name)
-    end
-  end)
-
-  scenario("keeps its own timeout", "0.9", function(s)
+  scenario("keeps its own timeout", function(s)
     assert.near(3, select(2, s:eval("n1", "ask 'own_timeout'")), 0.1)
   end)
 
-  scenario("has its full time in a background task, and in the cleanup after a cancel", "0.9", function(s)
+  scenario("has its full time in a background task, and in the cleanup after a cancel", function(s)
     for _, name in ipairs({ "background", "cleanup" }) do
       assert.near(FULL_TIME, select(2, s:eval("n1", "ask(...)", name)), 0.1, name)
     end
   end)
 
-  scenario("leaves no deadline to a later task", "0.9", function(s)
+  scenario("leaves no deadline to a later task", function(s)
     s:eval("n1", "node:serve('quick', function() return holt.timeout(60, function() return true end) end) and nil")
     assert.near(FULL_TIME, s:eval("n1", "assert(node:call('quick', nil, { timeout = 1 })) return write_outside()"), 0.1)
   end)

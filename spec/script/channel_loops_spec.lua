@@ -45,8 +45,8 @@ describe("a loop over a channel in a reload", function()
     end)
   end
 
-  it("does so at a client, and with the defaults of 0.6", function()
-    assert_quiet(IN_TURN, play(SHAPES["in a task"], reload, "defaults = '0.6'", "client"))
+  it("does so at a client", function()
+    assert_quiet(IN_TURN, play(SHAPES["in a task"], reload, "", "client"))
   end)
 
   it("wakes one of many new loops at the end of a round, and the next if that one is canceled", function()
@@ -147,7 +147,7 @@ describe("a loop over a channel in a reload", function()
 end)
 
 describe("a loop over a channel in a stop", function()
-  local ALL, SAFE = "1:1 1:2 1:3 1:4", "defaults = '0.6',"
+  local ALL = "1:1 1:2 1:3 1:4"
 
   local SHAPES = {
     ["in a task"] = "holt.go(consume)",
@@ -157,14 +157,8 @@ describe("a loop over a channel in a stop", function()
   }
 
   for shape, code in pairs(SHAPES) do
-    it("is counted in one warning, with the values that are left: " .. shape, function()
-      local rounds, warnings = play(code, stop)
-      assert.same({ "", 1 }, { rounds, #warnings })
-      assert.matches("a.lua:4: .* cut off: 1; values that were left: 3; with defaults", warnings[1])
-    end)
-
-    it("empties its channel with the defaults of 0.6: " .. shape, function()
-      assert_quiet(ALL, play(code, stop, SAFE))
+    it("empties its channel: " .. shape, function()
+      assert_quiet(ALL, play(code, stop))
     end)
   end
 
@@ -172,12 +166,12 @@ describe("a loop over a channel in a stop", function()
     local code = [[
       holt.go(function() for value in middle:values() do work(assert(node:counter("sum"):add(1)) and value) end end)
       holt.go(function() for value in inbox:values() do assert(middle:send(value)) end end)]]
-    assert_quiet(ALL, play(code, stop, SAFE, "client"))
+    assert_quiet(ALL, play(code, stop, "", "client"))
   end)
 
   it("takes what a hook sends", function()
     local code = "holt.go(consume) holt.on_stop(function() inbox:send('last') end)"
-    assert_quiet(ALL .. " 1:last", play(code, stop, SAFE))
+    assert_quiet(ALL .. " 1:last", play(code, stop))
   end)
 
   it("needs no warning if a hook waits for it", function()
@@ -185,21 +179,21 @@ describe("a loop over a channel in a stop", function()
   end)
 
   it("ends a reload's round, and then the new loop's", function()
-    assert_quiet("1:1 2:2 2:3 2:4", play("holt.go(consume)", function(s) reload(s) stop(s) end, SAFE))
+    assert_quiet("1:1 2:2 2:3 2:4", play("holt.go(consume)", function(s) reload(s) stop(s) end))
   end)
 
   it("is counted after drain_timeout", function()
-    local rounds, warnings = play("holt.go(consume)", stop, SAFE .. "drain_timeout = 1")
+    local rounds, warnings = play("holt.go(consume)", stop, "drain_timeout = 1")
     assert.equal("1:1", rounds)
     assert.matches("cut off: 1; values that were left: 2; .*drain%-timeout", warnings[#warnings])
   end)
 
   it("is neither awaited nor counted once it is left", function()
-    assert_quiet("", play("holt.go(function() for _ in inbox:values() do break end holt.sleep(600) end)", stop, SAFE))
+    assert_quiet("", play("holt.go(function() for _ in inbox:values() do break end holt.sleep(600) end)", stop))
   end)
 
   it("goes on when only its node closes", function()
-    assert_quiet(ALL, play("holt.go(consume)", function(s) assert(s:eval("a", "node:close()")) end, SAFE))
+    assert_quiet(ALL, play("holt.go(consume)", function(s) assert(s:eval("a", "node:close()")) end))
   end)
 end)
 

@@ -177,7 +177,7 @@ describe("the workers of a channel", function()
     holt.on_stop(function() print("@ hook") assert(own:send("last")) end)]]
 
   for _, place in ipairs({ "member", "client" }) do
-    it("empty it at a stop, without safe defaults, and can write at a " .. place, function()
+    it("empty it at a stop, and can write at a " .. place, function()
       assert_quiet(ALL, play("inbox:work(function() work(assert(node:counter('n'):add(1))) end)", stop, "", place))
     end)
   end
@@ -266,7 +266,7 @@ describe("holt.stopping", function()
     ["an iteration"] = "holt.go(function() for _ in own:values() do poll() end end) own:send(1)",
   }) do
     it("tells only the old code of a reload, and then the new code of a stop, in " .. place, function()
-      assert_quiet("1:reload 2:stop", play(POLL .. code, function(s) reload(s) s:run(3) stop(s) end, "defaults = '0.6'"))
+      assert_quiet("1:reload 2:stop", play(POLL .. code, function(s) reload(s) s:run(3) stop(s) end))
     end)
   end
 end)

@@ -61,10 +61,9 @@ describe("the table of holt.all and holt.race", function()
 end)
 
 describe("a function of holt.all that returns `nil, err`", function()
-  local function play(defaults)
+  local function play()
     local outcome
-    test.sim("all", { script = test.write("all.lua", "holt = require 'holt' node = holt.node {}"), nodes = 1, seeds = 1,
-      options = { defaults = defaults } }, function(s)
+    test.sim("all", { script = test.write("all.lua", "holt = require 'holt' node = holt.node {}"), nodes = 1, seeds = 1 }, function(s)
       s:run(1)
       outcome = s:eval("n1", [[
         local has_finished = false
@@ -76,12 +75,8 @@ describe("a function of holt.all that returns `nil, err`", function()
     return outcome
   end
 
-  it("is a result without the safe defaults", function()
-    assert.same({ count = 2, has_finished = true, answer = false }, play(nil))
-  end)
-
-  it("fails the call with them", function()
-    assert.same({ err = "sold out", has_finished = false, answer = false }, play("0.6"))
+  it("fails the call, and cancels the others", function()
+    assert.same({ err = "sold out", has_finished = false, answer = false }, play())
   end)
 end)
 

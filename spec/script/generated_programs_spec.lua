@@ -1,5 +1,5 @@
 -- Generated programs lose nothing at a cancel, a stop or a reload. Read generated/generator.lua first, and then judge.lua.
--- HOLT_SEED is the first seed. HOLT_SEEDS says how many run with each value of `defaults`; 2000 is the long run.
+-- HOLT_SEED is the first seed. HOLT_SEEDS says how many run; 2000 is the long run.
 local generator = require("spec.script.generated.generator")
 local lists = require("holt.util.lists")
 local search = require("spec.script.generated.search")
@@ -10,11 +10,11 @@ local COUNT_MIN = os.getenv("HOLT_SEED") and 1 or 6 -- One program has only a fe
 local LAST = seeds.first + math.max(seeds.count(36), COUNT_MIN) - 1
 local REPEAT = "To repeat it: HOLT_SEED=%d HOLT_SEEDS=1 busted --lua=lua5.4 spec/script/generated_programs_spec.lua --filter=lose"
 
-local function lose_nothing(defaults)
+describe("generated programs", function()
   local function define(first, last, tag)
     it(("lose nothing with the seeds %d to %d%s"):format(first, last, tag), function()
       for seed = first, last do
-        local report = search.check(seed, defaults)
+        local report = search.check(seed)
         if report then
           error(report .. REPEAT:format(seed), 0)
         end
@@ -25,14 +25,6 @@ local function lose_nothing(defaults)
   for first = seeds.first + 1, LAST, PER_SPEC do
     define(first, math.min(first + PER_SPEC - 1, LAST), " #slow")
   end
-end
-
-describe("generated programs without safe defaults", function()
-  lose_nothing(nil)
-end)
-
-describe("generated programs with the defaults of 0.6", function()
-  lose_nothing("0.6")
 end)
 
 describe("the judge of generated programs", function()

@@ -149,16 +149,16 @@ describe("holt.process", function()
     }
     local SCRIPT = [[
       holt = require "holt"
-      node = holt.node { defaults = %q }
+      node = holt.node {}
       child = assert(holt.process.spawn({ "sh", "-c", %q, %q }, { stderr = "pipe" }))
       repeat holt.sleep(0.01) until is_failing
       error("planted")
     ]]
 
     -- The child starts a daemon, and waits for it.
-    local function play(defaults, finish)
+    local function play(finish)
       local path = nodes.folder() .. "/pids"
-      local node = nodes.start { name = "a", script = SCRIPT:format(defaults, DAEMON .. " >/dev/null 2>&1 & wait", path) }
+      local node = nodes.start { name = "a", script = SCRIPT:format(DAEMON .. " >/dev/null 2>&1 & wait", path) }
       noted(path)
       local pid = node:wait_for("child and child.pid")
       finish(node)
@@ -167,18 +167,12 @@ describe("holt.process", function()
     end
 
     for name, finish in pairs(ENDS) do
-      it("ends a child, but no daemon, with the defaults of 0.6: " .. name, function()
-        local pid, path = play("0.6", finish)
+      it("ends a child, but no daemon: " .. name, function()
+        local pid, path = play(finish)
         wait_for_ends({ pid }, 1)
         assert_alive(path)
       end)
     end
-
-    it("leaves a child alone without those defaults", function()
-      local pid, path = play(nil, ENDS.SIGKILL)
-      assert.is_true(is_running(pid))
-      assert_alive(path)
-    end)
   end)
 
   it("keeps a program in the process group that a terminal sends Ctrl-C to", function()

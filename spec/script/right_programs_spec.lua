@@ -9,7 +9,7 @@ local STOP_TIMEOUT = 10 -- Seconds of virtual time after which the simulation ki
 
 local SCRIPT = [[
   local holt = require "holt"
-  local node = holt.node { drain_timeout = %d, defaults = %q }
+  local node = holt.node { drain_timeout = %d }
   local stash = holt.stash
   stash.run = (stash.run or 0) + 1
   local run = stash.run
@@ -47,8 +47,8 @@ local function read(output)
   return seen
 end
 
-local function play(code, defaults)
-  local script = test.write("a.lua", SCRIPT:format(DRAIN_TIMEOUT, defaults, code))
+local function play(code)
+  local script = test.write("a.lua", SCRIPT:format(DRAIN_TIMEOUT, code))
   local nodes = { { name = "a", script = script }, { name = "caller", connect = { "a" } } }
   local seen
   test.sim("right", { script = test.write("caller.lua", CALLER), nodes = nodes, seeds = 1 }, function(s)
@@ -63,8 +63,8 @@ local function play(code, defaults)
   return seen
 end
 
-local function check(program, defaults)
-  local seen = play(program.code, defaults)
+local function check(program)
+  local seen = play(program.code)
   assert.same({}, seen.log)
   assert.equal(0, seen.exit_code)
   assert.same({ "1:reload", "2:stop" }, seen.hooks)
@@ -79,10 +79,7 @@ end
 describe("a right program does all its work through a reload and a stop, without a warning:", function()
   for _, program in ipairs(programs) do
     it(program.name, function()
-      check(program, "0.6")
-      if not program.facts.defaults then
-        check(program, nil)
-      end
+      check(program)
     end)
   end
 end)

@@ -304,8 +304,8 @@ describe("the audit log", function()
     assert.matches("canceled by +" .. user(), (select(2, run("workflow", "get", "bill", "a", "--node", "m"))))
   end)
 
-  describe("with the safe defaults", function()
-    before_each(function() start { flags = { "--defaults", "0.6" } } end)
+  describe("with the outcome `started`", function()
+    before_each(function() start() end)
 
     it("names a change whose node is killed before it answers", function()
       node:eval([[require("holt.api").by_name.workflow_pause.run = function() io.stderr:write("pausing\n") holt.sleep(600) end]])

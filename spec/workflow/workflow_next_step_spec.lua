@@ -8,7 +8,7 @@ local function script(body)
   return ([[
     holt = require "holt"
     is_mended = ...
-    node = holt.node { defaults = "0.6", cluster = { members = 1 } }
+    node = holt.node { cluster = { members = 1 } }
     if node.name == "n1" then return end
     local function effect(name, input)
       return function()

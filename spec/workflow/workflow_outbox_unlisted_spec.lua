@@ -3,7 +3,7 @@ local test = require("holt.test")
 
 local SCRIPT = [[
   holt = require "holt"
-  node = holt.node { defaults = "0.6", cluster = { members = 1 } }
+  node = holt.node { cluster = { members = 1 } }
   outbox = node:outbox(holt.postgres("postgres://db/shop", { timeout = 1 }))
   trial = node:workflow("trial", node.name == os.getenv("WORKER") and function(w, wait)
     return w:wait("notice", "quit", wait) or "charged"

@@ -26,7 +26,6 @@ local peers = require("holt.link.peers")
 local pubsub = require("holt.node.pubsub")
 local reload = require("holt.script.reload")
 local requests = require("holt.node.requests")
-local safe_defaults = require("holt.util.safe_defaults")
 local scope = require("holt.script.scope")
 local secret = require("holt.util.secret")
 local shutdown = require("holt.node.shutdown")
@@ -161,7 +160,6 @@ local function give_up(node, err)
   drain.abandon(node)
   links.watch_keys(node)
   nodes.open[node] = nil
-  safe_defaults.node_closed(node)
   watchdog.set_watch()
   error(err, 0)
 end
@@ -242,9 +240,6 @@ end
 ---@return string|nil problem What is wrong with them.
 function M.settle(given)
   local settings, origins = config.resolve(given)
-  if not settings.defaults then
-    settings.defaults, origins.defaults = safe_defaults.inherited()
-  end
   cluster_settings.merge(settings)
   under_test.decline_address(settings, origins, given)
   return settings, origins, settings_problem(settings, origins)
@@ -262,6 +257,10 @@ function M.new(given)
     error(("holt.node: unknown option '%s'; it belongs in cluster = { %s = … }"):format(misplaced, misplaced), options.script_level())
   end
   given = options.check("holt.node", given, config.rules)
+  if given.defaults then -- It has no effect, so a reload that removes it must not ask for a restart.
+    given = tables.merged(given)
+    given.defaults = nil
+  end
   if M.adjust then
     given = M.adjust(given)
   end
@@ -292,7 +291,7 @@ function M.new(given)
   end)
   local given_to_core = setmetatable({ secret = shared_secret, readers = node.backend.readers }, { __index = settings })
   given_to_core.cluster = cluster_settings.for_core(settings)
-  given_to_core.skips_replaced = safe_defaults.includes(settings.defaults, "skips_replaced")
+  given_to_core.skips_replaced = true
   if settings.keys then
     local text, unreadable = tls.read(settings.keys)
     if not text then
@@ -329,13 +328,9 @@ function M.new(given)
   end
   nodes.open[node] = true
   exit.guard_nodes()
-  safe_defaults.node_opened(node, settings.defaults, origins.defaults)
   otlp.node_name = otlp.node_name or node.name
   handlers.attach(node)
   startup.begin(node, settings.start_timeout or defaults.node.start_timeout, settings.buffer_bytes or core.node_defaults().buffer_bytes)
-  if startup.is_awaited ~= false then
-    startup.is_awaited = safe_defaults.is_on("restart_awaits_top_level", node)
-  end
   watchdog.set_watch()
   local is_monitored, why = pcall(scope.within, nil, start_monitor, node, settings)
   if not is_monitored then

@@ -11,7 +11,7 @@ local CLUSTERS = { members = { members = member_count }, clients = { client = tr
 local KINDS = { "members", "clients" }
 local LEASE = 5
 
-local node = holt.node { defaults = "0.8", cluster = CLUSTERS[kind] }
+local node = holt.node { cluster = CLUSTERS[kind] }
 local is_reloaded = holt.stash.has_run
 holt.stash.has_run = true
 

@@ -217,11 +217,10 @@ function Draw:act()
 end
 
 ---@param seed integer
----@param defaults? string The option of its nodes.
 ---@return table plan For `M.reduce`. `parts` is the number of its parts.
-function M.draw(seed, defaults)
+function M.draw(seed)
   local self = setmetatable({ random = dice(seed, 7), parts = 0, places = {}, roles = {} }, Draw)
-  local plan = { seed = seed, defaults = defaults, places = self.places, roles = self.roles, acts = {} }
+  local plan = { seed = seed, places = self.places, roles = self.roles, acts = {} }
   self.theme = self:one_of(THEMES)
   plan.three_members, plan.clients = self:maybe(self.theme.three_members), self:maybe(self.theme.clients)
   plan.slow_start = self:maybe(0.6, { seconds = self:one_of { 0.01, 0.1, 1, 1 } })

@@ -262,7 +262,7 @@ local function check_calls(self, place, worker)
   end
 end
 
--- A reload lets a round end, "within drain_timeout". With the defaults of 0.6 so does a stop, which also waits for an empty channel.
+-- A reload lets a round end, "within drain_timeout". So does a stop, which also waits for an empty channel.
 local function check_loop(self, place, process)
   local stop = self.seen.stops[place.node][process]
   local own = { place = place.id, process = process }
@@ -273,9 +273,9 @@ local function check_loop(self, place, process)
   end
   self:settle("round_cut", self:without(rounds, "done"), self.notes:sum("warned_of_rounds", at_node), "at the end of a round")
   local is_clean_stop = stop and not self.notes:all("overdue", at_node)[1]
-  if is_clean_stop and self.program.defaults and place.is_stashed then
+  if is_clean_stop and place.is_stashed then
     local earlier = lists.filter(self.notes:all("sent", own), function(note) return note.time < stop end)
-    self:settle("stop_did_not_wait", self:without(earlier, "done"), 0, "after a stop with the defaults of 0.6")
+    self:settle("stop_did_not_wait", self:without(earlier, "done"), 0, "after a stop")
   end
 end
 

@@ -304,10 +304,9 @@ end
 ---@param program table
 ---@return string source
 function M.write(program)
-  local defaults = program.defaults and (", defaults = %q"):format(program.defaults) or ""
   local lines = {
     'local holt, t = require "holt", require "spec.script.generated.tokens"',
-    ("local node = holt.node { cluster = { members = %d }%s }"):format(#program.members, defaults),
+    ("local node = holt.node { cluster = { members = %d } }"):format(#program.members),
     "t.open(node, ...)",
   }
   for _, node in ipairs(program.nodes) do

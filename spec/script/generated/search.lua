@@ -48,11 +48,10 @@ function M.shrink(plan, rule, setup)
 end
 
 ---@param seed integer
----@param defaults? string
 ---@param setup? function
 ---@return string|nil report The first broken rule, with the seed and a short script; nil if the program loses nothing.
-function M.check(seed, defaults, setup)
-  local plan = generator.draw(seed, defaults)
+function M.check(seed, setup)
+  local plan = generator.draw(seed)
   local rule = lists.keys((M.faults(generator.reduce(plan), setup)))[1]
   if not rule then
     return nil

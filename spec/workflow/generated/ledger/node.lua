@@ -8,7 +8,7 @@ local CODE = ... or 1 -- The number of this script: 2 is the deploy, and 3 its r
 local ROLE = select(2, ...)
 local OPTIONS = { workers = 4, visibility = 2, attempts = 30, backoff = { min = 0.3, max = 0.8 } }
 
-local node = holt.node { defaults = "0.6", cluster = { members = tonumber(os.getenv("MEMBERS")) } }
+local node = holt.node { cluster = { members = tonumber(os.getenv("MEMBERS")) } }
 
 if node.name == "c2" or ROLE == "idle" then
   _G.workflows = { plain = node:workflow("plain"), lenient = node:workflow("lenient"), versioned = node:workflow("versioned") }

@@ -8,7 +8,7 @@ local dice = require("holt.test.sim.dice")
 
 local TRIALS = 8
 local CALM = 2.5 -- Seconds before the trouble begins.
-local LONG_OUTAGE = 65 -- Seconds; without the safe defaults, a wait gives the relay a minute.
+local LONG_OUTAGE = 65 -- Seconds; a wait outlasts any absence of the relay.
 local IS_RESTORE = { backup = true, directories = true }
 local PHASES = { "before the run", "before the wait", "during the wait" } -- When the trouble begins, which for a restore is its backup.
 

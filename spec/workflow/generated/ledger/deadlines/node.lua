@@ -4,7 +4,7 @@ local holt = require("holt")
 
 local OPTIONS = { workers = 4, visibility = 2, backoff = { min = 0.3, max = 0.8 } }
 
-local node = holt.node { defaults = "0.6", cluster = { members = tonumber(os.getenv("MEMBERS")) } }
+local node = holt.node { cluster = { members = tonumber(os.getenv("MEMBERS")) } }
 
 local function post(path, payment)
   return function(step)
