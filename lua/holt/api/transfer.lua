@@ -156,21 +156,17 @@ local function take_pinned(request)
 end
 
 ---Open a snapshot of one object: { id, kind, options, size }, with `number` and `now`, or with `next` and `is_paused` for a queue.
----The shell of an older holt does not ask for the `whole`.
 function actions.view(node, request)
   local source, about
   if request.pin then
     source, about = take_pinned(request)
   else
-    source, about = core.object_view(node, request.name, request.whole)
+    source, about = core.object_view(node, request.name, true)
   end
   if source and about.kind == "queue" and request.pin then
     source = in_pieces(node, source, about)
   elseif source and about.kind == "queue" then
     source:close()
-    if not request.whole then
-      fail("unsupported", "your holt is older than this node's, and cannot export all jobs of a queue; use the newer holt")
-    end
     source, about = core.queue_view(node, request.name)
     source = source and in_pieces(node, source, about)
   end
@@ -268,13 +264,11 @@ function builders.count(op, list, _, _, number)
 end
 
 -- An import takes many commands. The jobs that it replaces may come back, so their replies wait for its last command.
--- A shell of 0.3 does not mark that command: then they wait until no job has come back for HOLD_REPLIES_MS.
-local HOLD_REPLIES_MS = 10000
 local HOLD_UNTIL_LAST_MS = 10 * 365 * 86400 * 1000
 
 function builders.clear(op, list, _, _, next_number)
   if op.replace and list.version >= 5 then
-    table.move({ 1, op.replace, false, false, { list.hold_ms, next_number } }, 1, 5, #list + 1, list)
+    table.move({ 1, op.replace, false, false, { HOLD_UNTIL_LAST_MS, next_number } }, 1, 5, #list + 1, list)
   else
     table.move({ 1, op.clear, false, false, false }, 1, 5, #list + 1, list)
   end
@@ -305,7 +299,7 @@ end
 
 function builders.job(op, list, fields, body)
   local _, job = core.msgpack_decode(fields)
-  local identify, identity = queue_contents.identify(job, HOLD_REPLIES_MS, list.version)
+  local identify, identity = queue_contents.identify(job, HOLD_UNTIL_LAST_MS, list.version)
   if identify then
     table.move({ 1, identify, false, false, identity }, 1, 5, #list + 1, list)
   end
@@ -353,7 +347,6 @@ end
 -- One command with the items from `first` to `last`.
 local function command(step, first, last)
   local list, ops = { version = step.version, now = clock.now(step.node) }, object.ops(step.kind)
-  list.hold_ms = step.steps_left and HOLD_UNTIL_LAST_MS or HOLD_REPLIES_MS
   if step.kind == "queue" then -- This marks the command as an import, which may exceed `max_jobs`.
     since(8, list, ops.skip_to, false, false, { 0 })
   end

@@ -17,22 +17,13 @@ local ELSEWHERE = {
   remote_map = "its entries are in its backing store",
 }
 
--- A name that is not UTF-8 comes as base64; from an older node only as a text with \xNN for such bytes.
-local function name_of(found)
-  return found.name64 and core.from_base64(found.name64) or type(found.name) == "table" and found.name.text:gsub("\\x(%x%x)", core.from_hex)
-    or found.name
-end
-
--- The request for the objects of these names, or for all. A node of release 0.3 knows only `name`.
+-- The request for the objects of these names, or for all.
 ---@param names string[]
 ---@return table
 local function request_for(names)
   local request = { names64 = names[1] and {} }
   for i, name in ipairs(names) do
     request.names64[i] = core.to_base64(name)
-  end
-  if #names == 1 and utf8.len(names[1]) then
-    request.name = names[1]
   end
   return request
 end
@@ -44,7 +35,9 @@ end
 local function list(carrier, request)
   local by_name, has_workflow = {}, false
   for _, found in ipairs(carrier:ask("list", request)) do
-    found.name = name_of(found)
+    if found.name64 then -- The name is not UTF-8.
+      found.name = core.from_base64(found.name64)
+    end
     by_name[found.name] = found
     has_workflow = has_workflow or store.workflow_of(found.name) ~= nil
   end
@@ -89,7 +82,6 @@ local function choose(carrier, names)
   names = expand(names, by_name)
   for i, name in ipairs(names[1] and names or lists.keys(by_name)) do
     if not by_name[name] then
-      carrier:ask("list", request_for({ name })) -- An older node raises `denied` only when it is asked for one name.
       transfer.fail("there is no object '%s'; holt keys lists them", name)
     end
     chosen[i] = by_name[name]
@@ -150,17 +142,12 @@ end
 ---@return boolean is_exported
 local function export_one(carrier, found, write, exported, needed)
   local name = found.name
-  if not found.pin and select(2, store.workflow_of(name)) == "runs" then
-    term.say("export: this node runs an older holt, so '%s' is consistent with its queues only if the workflow's workers are stopped", name)
-  end
   local is_there, about = pcall(carrier.ask, carrier, "view", { name = name, whole = true, pin = found.pin })
   if not is_there and type(about) == "table" and about.code == "not_found" and not found.pin then
     term.say("export: '%s' is left out: it was destroyed during the export", name)
     return false
   elseif not is_there then
     error(about, 0)
-  elseif about.kind == "queue" and not about.next then
-    transfer.fail("this node runs an older holt, which cannot export all jobs of queue '%s'; restart it with this release", name)
   end
   about.pin = found.pin
   about.name, about.options = name, core.from_base64(about.options)
@@ -183,21 +170,9 @@ local function to_stdout(text)
   end
 end
 
--- Whether the node's list omits the objects that it may not read. A node up to release 0.8 does not tell.
----@param carrier holt.Carrier
----@return boolean
-local function is_list_limited(carrier)
-  local is_answered, answer = pcall(carrier.ask, carrier, "read_limits", {})
-  local is_refused = type(answer) == "table" and answer.code ~= nil
-  if not is_answered and not is_refused then
-    error(answer, 0)
-  end
-  return is_answered and answer.is_limited
-end
-
 local function run(carrier, names, path)
   local chosen = choose(carrier, names)
-  local is_limited = not names[1] and is_list_limited(carrier)
+  local is_limited = not names[1] and carrier:ask("read_limits", {}).is_limited
   local file <close> = path and transfer.must(aside.new(path)) or nil
   local write = file and function(text)
     transfer.must(file:write(text))

@@ -91,11 +91,6 @@ local function overview(node, idle_max, prefix)
       end
     end
   end
-  if prefix then -- A member of release 0.3 gives all queues.
-    list = lists.filter(list, function(counts)
-      return counts.name:sub(1, #prefix) == prefix
-    end)
-  end
   return tables.sort_by(list, "name")
 end
 

@@ -4,7 +4,7 @@
 -- - Once a job has run for `PAUSE`, the task waits at a member. Only a revoked lease of that queue wakes it; an acknowledgement does not.
 -- - The log confirms each end, since the holder's own acknowledgement may be under way.
 -- - A job is detached, or the outcome of its report is unknown: the end of its lease may be no cancel, and is left to the next renewal.
--- - An older member cannot be asked. A worker then learns of a cancel at its next renewal.
+-- - The member denies the request: a worker learns of a cancel at its next renewal.
 -- - The cluster of a client was restored or replaced: its leases are over, and nothing is reported, since other jobs may get their fences.
 -- @module holt.jobs.lease_watch
 local codecs = require("holt.objects.codecs")
@@ -129,7 +129,7 @@ local function await_cancel(queue)
   end
   local wait = math.min(math.max(WAIT_MIN, visibility / 3, core.rest()), WAIT_MAX)
   local places, err = queue.node.backend.ended_leases(queue, leases, wait)
-  if err and (err.code == "wrong_version" or err.code == "denied") then
+  if err and err.code == "denied" then
     core.sleep(WAIT_MIN)
   end
   local ended, found = {}, {}

@@ -2,7 +2,6 @@
 --
 -- Both read views of the member, which has an index for states and tenants. Dead letters have one view for each queue that holds some.
 -- Ids have no sorted index, so a prefix is compared job by job. After passing over many jobs, a page ends and a loop lets others run.
--- A member of release 0.3 filters only by the state of a job, and has no cursors; its client applies the rest of the filter.
 -- @module holt.jobs.listing
 local clock = require("holt.cluster.clock")
 local core = require("holt.core")
@@ -31,14 +30,11 @@ local JOBS_RULES = tables.merged(lookup.GET_RULES, { state = { "string", values 
   prefix = { "string" } })
 local PAGE_RULES = tables.merged(JOBS_RULES, { after = { "string" }, limit = { "integer", min = 1 } })
 local NO_CURSOR = "'after' is not the cursor of a page with this state; give the `cursor` of the previous page, and the same state"
-M.NO_PAGES = "this client's member runs an older holt, which cannot list jobs in pages; update that member"
 
 --- Reading views ------------------------------------------------------------------------------------------------------
 
 ---@class holt.JobSource
 ---@field view holt.QueueView
----@field filter holt.ViewFilter
----@field is_filtered? boolean Whether the member has applied the filter.
 ---@field holder? string The queue of the view, if the list is one of dead letters.
 
 ---A snapshot of the jobs of one list.
@@ -62,13 +58,9 @@ end
 ---@param state string|nil
 ---@param filter holt.ViewFilter
 function Reader:add_source(name, state, filter)
-  local view, about = must(core.queue_view(self.queue.node, name, state, filter))
-  if not view then
-    return
-  end
-  table.insert(self.sources, { view = view, filter = filter, is_filtered = about.is_filtered, holder = filter.from and name })
-  if filter.after and not about.is_filtered then
-    error(errors.new("wrong_version", M.NO_PAGES), 0)
+  local view = must(core.queue_view(self.queue.node, name, state, filter))
+  if view then
+    table.insert(self.sources, { view = view, holder = filter.from and name })
   end
 end
 
@@ -99,25 +91,6 @@ function Reader:open(after)
   end
 end
 
----@param job holt.StoredJob
----@return boolean
-local function is_failing(job)
-  local running = job.state == "leased" and 1 or 0
-  return not job.from and (job.error ~= nil or job.attempts > running)
-end
-
----@param job holt.StoredJob
----@param filter holt.ViewFilter
----@return boolean
-local function matches(job, filter)
-  if filter.tenant and job.tenant ~= filter.tenant then
-    return false
-  elseif filter.from then
-    return job.from == filter.from
-  end
-  return not filter.is_failing or is_failing(job)
-end
-
 ---@return holt.StoredJob|nil
 ---@return string? holder
 function Reader:next()
@@ -130,7 +103,7 @@ function Reader:next()
         table.remove(self.sources, 1).view:close()
       end
       self.batch, self.at, self.read_bytes = batch or {}, 0, READ_BYTES
-    elseif source.is_filtered or matches(job, source.filter) then
+    else
       return job, source.holder
     end
   end
@@ -162,7 +135,7 @@ local function new_reader(queue, method, opts)
   return setmetatable({ queue = queue, opts = opts, sources = {}, batch = {}, at = 0, read_bytes = READ_BYTES }, Reader)
 end
 
----Read one page, or raise an error table. A page from a member of release 0.3 has no cursor.
+---Read one page, or raise an error table.
 ---@param queue holt.Queue
 ---@param opts holt.JobPageOptions
 ---@param is_last? fun(job: holt.JobInfo): boolean It sees each job of the page, and can end the page before its limit.
@@ -178,7 +151,7 @@ function M.read_page(queue, opts, is_last)
   reader.read_bytes = math.min(limit, READ_BYTES // JOB_BYTES) * JOB_BYTES
   local skipped_jobs, skipped_bytes = 0, 0
   for job, holder in reader.next, reader do
-    after = job.position and { bytes = job.position, holder = holder }
+    after = { bytes = job.position, holder = holder }
     local is_full
     if reader:has_prefix(job) then
       jobs[#jobs + 1] = reader:describe(job, holder)
@@ -227,13 +200,7 @@ function M.page(self, opts)
   if opts.tenant then
     tenants.check("queue:page", opts.tenant)
   end
-  local page, err = lookup.try(M.read_page, self, opts)
-  if not page then
-    return nil, err
-  elseif page.has_more and not page.cursor then
-    return errors.fail("wrong_version", M.NO_PAGES)
-  end
-  return page
+  return lookup.try(M.read_page, self, opts)
 end
 
 return M

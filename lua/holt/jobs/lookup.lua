@@ -15,7 +15,6 @@ local M = {}
 local SHOWN = fields.with(fields.JOB, "shown")
 local NO_NUMBER = core.constants.job.none
 local ID_MAX = core.constants.limit.job_text -- bytes; a longer text names no job
-local PAGE_BYTES = 16 * 1024
 local ALL = math.maxinteger
 
 M.GET_RULES = { or_bytes = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
@@ -40,24 +39,6 @@ function M.address(id)
   return tostring(number) == id and number or NO_NUMBER, id:sub(1, ID_MAX + 1)
 end
 
--- The oldest dead letter of the queue `name` with this id in `holder`, whose index leads to another job with the same id.
----@param node holt.Node
----@param holder string
----@param name string
----@param id string|integer
----@return holt.StoredJob|nil
-local function scan_letters(node, holder, name, id)
-  local view <close> = must(core.queue_view(node, holder))
-  repeat
-    local page = view and view:jobs(PAGE_BYTES)
-    for _, job in ipairs(page or {}) do
-      if job.id == id and job.from == name then
-        return job
-      end
-    end
-  until not page
-end
-
 ---The dead letter in the queue `holder` of the job with this id or number in the queue `name`.
 ---@param node holt.Node
 ---@param holder string
@@ -65,16 +46,10 @@ end
 ---@param id string|integer
 ---@return holt.StoredJob|nil
 function M.letter_in(node, holder, name, id)
-  -- An older member ignores the last argument, and so may give another job.
   if type(id) ~= "string" then
-    local letter = must(core.queue_job(node, holder, id, "", name))
-    return letter and letter.origin_number and letter
+    return (must(core.queue_job(node, holder, id, "", name)))
   end
-  local letter = must(core.queue_job(node, holder, NO_NUMBER, id, name))
-  if letter and letter.from ~= name then
-    return scan_letters(node, holder, name, id)
-  end
-  return letter
+  return (must(core.queue_job(node, holder, NO_NUMBER, id, name)))
 end
 
 -- The dead letter of the job with this id or number in the queue `name`, and the queue that holds it.

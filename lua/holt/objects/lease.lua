@@ -25,9 +25,6 @@ end
 ---@return integer|holt.Error fence `invalid` unless the text is a lease of this object.
 function M.read(node, kind, name, text)
   local number, fence = core.lease_read(cluster_status.name(node), kind, name, text)
-  if not number then -- A client has written it without the name, because it or its member runs 0.3.
-    number, fence = core.lease_read("", kind, name, text)
-  end
   if not number and cluster_status.name(node) == "" then
     local is_ready, err = node:ready(core.cap_timeout(node.cluster_settings.request_timeout))
     if not is_ready then

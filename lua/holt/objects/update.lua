@@ -2,7 +2,7 @@
 --
 -- - The updates of one key through one handle run one after the other, so that they do not make each other begin again.
 -- - Those of different handles and nodes take turns after a conflict: see holt.objects.turns.
--- - Remote maps and older nodes have no turns. There the node that has written last reads the new value first, and so would win each
+-- - Without turns, as in a remote map, the node that has written last reads the new value first, and so would win each
 --   race for as long as it has updates. So after a time slice of updates without a break a node pauses.
 -- @module holt.objects.update
 local arguments = require("holt.util.arguments")

@@ -39,7 +39,7 @@ M.IS_OF_RUN = { start = true, signal = true }
 ---@field has_started? boolean It has started a run, which the cluster may have forgotten.
 ---@field dated number
 ---@field written number When the application made its call, in the cluster's time.
----@field was_held? boolean It got its number while the workflows were held. Only release 0.5 writes false.
+---@field was_held? boolean It got its number while the workflows were held. Only rows that release 0.5 has numbered have false.
 ---@field counts_from? number Of a signal: see signal_times.lua.
 ---@field restore? holt.workflow.Restore The same.
 ---@field delay? number
@@ -204,11 +204,7 @@ end
 function EFFECTS.signal(t, row, targets, parent)
   local message = must(signalling.message("t:signal", row.run, row.signal, body_of(row), { id = row.given_id }))
   message.at = row.dated
-  if row.was_held then -- A worker of release 0.5 knows only `at`, and does not ask the relay.
-    message.at = row.counts_from
-  else
-    message.written = row.counts_from
-  end
+  message.written = row.counts_from
   if not row.given_id then
     message.row_id = row.id
   end

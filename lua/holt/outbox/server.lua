@@ -1,34 +1,22 @@
---- What a worker may know of an outbox that feeds its workflow. A member answers for a client that may not read the outbox's state.
+--- What a member tells a client about an outbox that feeds its workflow. Only the workers of release 0.9.0 ask.
 -- @module holt.outbox.server
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
-local permission = require("holt.objects.permission")
 local states = require("holt.outbox.state")
 local store = require("holt.workflow.store")
 
 local M = { later = {} }
 
 ---The fence of the last relay. Raises error tables.
----@param node holt.Node
----@param workflow string
----@param name string Of the outbox.
----@return integer|nil fence 0 if no relay feeds the workflow. Nil if this node has to ask its member.
-function M.fence(node, workflow, name)
-  if not node.backend.reads_locally and permission.is_in_doubt(node, states.MAP) then
-    return nil
-  end
-  local state = must(states.map(node):get(states.key(name), { linearizable = true }))
-  local feeds_it = state and lists.find(state.feeds, workflow)
-  return feeds_it and state.fence or 0
-end
-
 ---@param asker holt.Asker
 ---@param workflow string
----@param name string
----@return integer|nil fence
+---@param name string Of the outbox.
+---@return integer fence 0 if no relay feeds the workflow.
 function M.later.fence(asker, workflow, name)
   must(asker:may_read(store.names(workflow).runs, true))
-  return M.fence(asker.node, workflow, name)
+  local state = must(states.map(asker.node):get(states.key(name), { linearizable = true }))
+  local feeds_it = state and lists.find(state.feeds, workflow)
+  return feeds_it and state.fence or 0
 end
 
 return M

@@ -212,7 +212,7 @@ end
 ---@param host holt.OwnerHost
 ---@param encoded_key string
 ---@param request any
----@param is_nested any Nodes of 0.8 do not send it.
+---@param is_nested any
 ---@return any ...
 function M.answer(host, encoded_key, request, is_nested)
   local self = find_owner(host, encoded_key, is_nested)

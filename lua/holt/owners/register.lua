@@ -36,7 +36,7 @@ function M.partition_of(encoded_key)
   return core.digest("sha256", encoded_key):byte() + 1
 end
 
----"BOOT-HOST/NUMBER", and at a member "BOOT-HOST/NUMBER/MEMBER". Nodes of 0.8 read only what precedes the first slash.
+---"BOOT-HOST/NUMBER", and at a member "BOOT-HOST/NUMBER/MEMBER".
 ---@param host_id string
 ---@param number integer
 ---@param member? integer

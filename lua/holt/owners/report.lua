@@ -1,7 +1,7 @@
 --- What an owning node tells other nodes about its keys, for `holt owners` and the dashboard.
 --
 -- The request goes to the subject that takes the calls of the map, so it needs no further route and no further permission. It has
--- `REQUEST` in the place of the key. A node of 0.8 finds no owner for that, and answers as it does for any key that it lacks.
+-- `REQUEST` in the place of the key.
 -- @module holt.owners.report
 local core = require("holt.core")
 local errors = require("holt.errors")
@@ -9,7 +9,7 @@ local register = require("holt.owners.register")
 
 local M = {}
 
----No encoded key has this value. It must not be `false`, which would damage the start queue of a node of 0.8.
+---No encoded key has this value.
 M.REQUEST = true
 
 ---@class holt.OwnerReport
@@ -36,9 +36,7 @@ end
 ---@param timeout number
 ---@return holt.Error
 local function explain(err, timeout)
-  if err == register.NOT_TAKEN then
-    return errors.new("wrong_version", "it runs holt 0.8, which reports no keys to other nodes")
-  elseif err.code == "timeout" then
+  if err.code == "timeout" then
     return errors.new("timeout", ("no answer within %g s: it is busy, frozen or cut off"):format(timeout))
   elseif err.code == "no_responder" then
     return errors.new("no_responder", "it is not running, or no link leads to it")

@@ -139,7 +139,7 @@ local NONCES = "\3" -- No answer begins with this byte.
 ---@class holt.KeptSteps
 ---@field at integer The last step.
 ---@field answers table<integer, string> By step: those that the cluster may request again.
----@field nonces table<integer, integer> Of their requests. Release 0.4 stores none.
+---@field nonces table<integer, integer> Of their requests. Data stored by release 0.4 has none.
 
 -- The stored text: identity, step, then texts: NONCES with pairs of a step and its nonce, and the answers up to the last step.
 ---@param text string|nil

@@ -46,7 +46,7 @@ end
 ---The answer that a store has kept for the step of this write. A restored cluster gives that step to another write, which has none.
 ---@param asked holt.RemoteAsked
 ---@param answer? string
----@param nonce? integer Of the request that has got the answer. Release 0.4 stores none.
+---@param nonce? integer Of the request that has got the answer. An answer stored by release 0.4 has none.
 ---@return string|nil
 function M.kept_answer(asked, answer, nonce)
   if nonce == nil or nonce == asked.nonce then

@@ -2,7 +2,7 @@
 --
 -- An entry has spans of time in which each due time counts as claimed. A clock that jumps ahead leaves a gap between two spans.
 -- After its correction the schedule continues in that gap, and later passes over the span that it has already run.
--- `due` never decreases, because releases up to 0.3 read only that field.
+-- `due` never decreases. An entry stored by a release up to 0.3 has no spans.
 -- @module holt.schedule.claims
 local EARLIEST = require("holt.cluster.clock").EARLIEST
 local tables = require("holt.util.tables")
@@ -34,7 +34,7 @@ local function is_span(span)
   return type(span) == "table" and math.type(span[1]) == "integer" and math.type(span[2]) == "integer"
 end
 
--- A copy of the spans. Older releases write none, and an operator may have changed `due`.
+-- A copy of the spans. An old entry has none, and an operator may have changed `due`.
 ---@param entry holt.Claims
 ---@param assumed integer
 ---@return holt.ClaimedSpan[]
@@ -129,7 +129,7 @@ end
 ---@param due integer
 ---@return holt.Claims
 function M.add(entry, first, due)
-  local spans = spans_of(entry, math.max(0, entry.due)) -- The time has passed `due`, so an older release may have run all before it.
+  local spans = spans_of(entry, math.max(0, entry.due)) -- The time has passed `due`, so all before an entry without spans may have run.
   spans[#spans + 1] = { first, due }
   return entry_of(spans, due)
 end

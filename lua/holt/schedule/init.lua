@@ -125,7 +125,7 @@ local function replace(self, found, entry)
 end
 
 -- Write this plan into the map, once: members with different plans, as during a deploy, do not overwrite each other for ever.
--- Members that run an older holt write no plan.
+-- An entry stored by an early release has no plan.
 local function announce(self, found)
   if self.is_announced or found.plan == self.plan then
     return found
@@ -662,7 +662,7 @@ function M.describe(node, id, entry)
   local plan = type(entry.plan) == "string" and entry.plan or nil
   local info, now, due, offset_of = { id = id, plan = plan }, clock.now(node), read_plan(plan or "")
   local last = claims.last(entry)
-  local is_off_plan = due and not entry.since and cron.next(due, last - 1, offset_of) ~= last -- an older holt sets no `is_new`
+  local is_off_plan = due and not entry.since and cron.next(due, last - 1, offset_of) ~= last -- An old entry lacks `is_new`.
   if not (entry.is_new or is_off_plan) then
     info.last, info.node = last, entry.node
   end

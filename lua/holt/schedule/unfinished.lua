@@ -5,7 +5,6 @@
 -- - A long run renews its mark, at doubling intervals.
 -- - A mark is lost if its renewal is overdue, or if it is of an earlier boot of this node. The node that removes it logs the warning.
 -- - No time of day is compared: each node measures for how long it has seen a mark unchanged, while it could read the map.
--- - A claim of release 0.5 drops all marks.
 -- @module holt.schedule.unfinished
 local core = require("holt.core")
 local defer = require("holt.util.defer")

@@ -10,7 +10,7 @@ local targets = require("holt.backend.client.target")
 ---@param wait number
 ---@param timeout number
 ---@param map? holt.Map
----@param ... string Keys of that map. A member of release 0.5 ignores them.
+---@param ... string Keys of that map.
 ---@return holt.StoredResult[]|nil
 ---@return holt.Error? err
 return function(queue, ids, wait, timeout, map, ...)

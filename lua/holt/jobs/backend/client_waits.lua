@@ -112,7 +112,7 @@ local function ask_for_turns(self, asking)
       core.sleep(PAUSE)
       count = self.waiters.count
     end
-    if not interval then -- An older member names none.
+    if not interval then -- The request has failed.
       interval = has_rate(self) and self.queue.policy.interval or 0
     end
     local grant = { id = asking.id, left = math.min(count or 0, self.waiters.count), retry_after = 0 }

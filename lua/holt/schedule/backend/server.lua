@@ -18,7 +18,7 @@ local RULES = {
     local entry, err = core.object_get(waits.box, seen.id)
     entry = type(entry) == "table" and entry or {}
     local has_changed = entry.due ~= seen.due or entry.plan ~= seen.plan
-    local has_moved = seen.last ~= nil and seen.last ~= (entry.last or false)
+    local has_moved = seen.last ~= (entry.last or false)
     if err or has_changed or has_moved then
       waits:dismiss()
     end
@@ -31,7 +31,7 @@ local RULES = {
 ---@param id string
 ---@param due? integer
 ---@param plan? string
----@param last? integer|false False: the entry has none. Clients up to release 0.3 leave it out.
+---@param last integer|false False: the entry has none.
 ---@return boolean
 function M.later.wait(asker, id, due, plan, last)
   local key = table.concat({ id, due or "", plan or "", last or "" }, "\0")

@@ -4,7 +4,6 @@ local admission = require("holt.workflow.store.admission")
 local core = require("holt.core")
 local fit = require("holt.workflow.deploy.fit")
 local job_counts = require("holt.jobs.counts")
-local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local outbox_hold = require("holt.workflow.store.outbox_hold")
@@ -165,14 +164,6 @@ local function of_step(self, step)
   return found
 end
 
--- A worker of release 0.3 puts off a run of newer code, although the run has its signal.
----@param step holt.StepInfo
----@param info holt.RunInfo
----@return boolean
-local function has_signal(step, info)
-  return lists.any(step.signals or {}, function(name) return lists.find_by(info.inbox, "name", name) end)
-end
-
 ---Nil while a worker has the run, and there is room. Raises the error of a reader.
 ---@param run holt.workflow.Run
 ---@param job holt.JobInfo|nil
@@ -203,8 +194,6 @@ function M.of(run, job, info, others)
       record.outbox)
     found.step, found.target = step.name, record.outbox
     return found
-  elseif has_signal(step, info) then
-    return hold("code", "it has its signal, and waits for a node with version %d or newer", info.version or 1)
   end
   return of_step(run.store, step)
 end

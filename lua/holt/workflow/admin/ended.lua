@@ -1,10 +1,9 @@
 --- Lists of ended runs. Each state has a list of its own, which is sorted by position, and the state "ended" merges them.
 --
 -- The position of a run is its id. With `since` or `before` the time of its end precedes the id. A member reads the lists that its
--- state keeps (runtime/objects/runs/search.c). A client comes here only if its member cannot list runs for it, and passes over the map.
+-- state keeps (runtime/objects/runs/search.c). A client asks its member for pages: see listing.lua.
 -- @module holt.workflow.admin.ended
 local core = require("holt.core")
-local errors = require("holt.errors")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
 local store = require("holt.workflow.store")
@@ -15,7 +14,6 @@ local M = {}
 M.STATES = { done = { "done" }, failed = { "failed" }, canceled = { "canceled" }, ended = { "done", "failed", "canceled" } }
 
 local READ_RUNS, TIME_BYTES = 256, 8
-local NO_TIMES = "this client's member runs an older holt, which cannot list runs by time; update that member"
 
 ---@class holt.workflow.EndedList
 ---@field store holt.workflow.Store
@@ -23,7 +21,6 @@ local NO_TIMES = "this client's member runs an older holt, which cannot list run
 ---@field opts holt.RunListOptions
 ---@field from string The least position of the next read.
 ---@field positions string[] Of the last read.
----@field heads table<string, holt.workflow.Head> By position, if that read has given them.
 ---@field at integer The next one of `positions`.
 ---@field has_more boolean
 
@@ -40,37 +37,16 @@ local function time_position(seconds)
 end
 
 ---@param list holt.workflow.EndedList
-local function read_index(list)
+local function read(list)
   local self, opts = list.store, list.opts
   local bytes = must(core.runs_ended(self.node, self.runs.name, list.state, opts.tenant or "", M.is_by_time(opts), list.from, READ_RUNS))
+  list.positions = {}
+  list.at = 1
   local at = 1
   while at <= #bytes do
     list.positions[#list.positions + 1], at = string.unpack("<s4", bytes, at)
   end
   list.has_more = #list.positions == READ_RUNS
-end
-
----@param list holt.workflow.EndedList
-local function read_map(list)
-  local opts, prefix = list.opts, store.prefix_of(list.state)
-  local after = list.from:match("^(.*)\0$")
-  local range = { prefix = prefix .. (opts.prefix or ""), after = after and prefix .. after, limit = READ_RUNS, timeout = opts.timeout }
-  local page = must(list.store.runs:page(range))
-  for i, entry in ipairs(page.entries) do
-    list.positions[i] = entry.key:sub(#prefix + 1)
-    list.heads[list.positions[i]] = entry.value
-  end
-  list.has_more = page.has_more
-end
-
----@param list holt.workflow.EndedList
-local function read(list)
-  list.positions, list.heads, list.at = {}, {}, 1
-  if list.store.node.backend.reads_locally then
-    read_index(list)
-  else
-    read_map(list)
-  end
   if list.has_more then
     list.from = list.positions[#list.positions] .. "\0"
   end
@@ -108,7 +84,7 @@ end
 ---@param id string
 ---@return holt.RunSummary|nil
 local function summary_of(list, position, id)
-  local head = list.heads[position] or must(list.store.runs:get(store.prefix_of(list.state) .. id))
+  local head = must(list.store.runs:get(store.prefix_of(list.state) .. id))
   local opts = list.opts
   if type(head) ~= "table" or head.state ~= list.state then
     return nil
@@ -121,16 +97,13 @@ local function summary_of(list, position, id)
     version = head.version, canceled_by = head.canceled_by }
 end
 
----The runs after a position, each with its own. The iterator holds nothing. It raises error tables, as this function does.
+---The runs after a position, each with its own, at a member. The iterator holds nothing. It raises error tables, as this function does.
 ---@param self holt.workflow.Store
 ---@param opts holt.RunListOptions
 ---@param after? string
 ---@return fun(): holt.RunSummary|nil, string?
 function M.runs(self, opts, after)
   local is_by_time, prefix = M.is_by_time(opts), opts.prefix or ""
-  if is_by_time and not self.node.backend.reads_locally then
-    error(errors.new("wrong_version", NO_TIMES), 0)
-  end
   must(self.runs:size({ linearizable = opts.linearizable, timeout = opts.timeout })) -- It waits until this node has the state.
   local from = prefix
   if is_by_time then

@@ -2,7 +2,7 @@
 --
 -- Open runs come from the indexes of their queue, one list of jobs after the other. Ended runs come from ended.lua, where list 1
 -- is sorted by id, and list 2 by time. A cursor is the state, the number of the list, and the position in that list, joined by dots.
--- A client has its member read each page (server.lua). If the member cannot or may not, the client reads the objects itself.
+-- A client has its member read each page (server.lua). If the member denies it a page of open runs, it reads the objects itself.
 -- @module holt.workflow.admin.listing
 local arguments = require("holt.util.arguments")
 local ask = require("holt.backend.client.ask")
@@ -68,20 +68,21 @@ function M.problem(opts)
   end
 end
 
--- Nil at a member, and if this client has to read for itself. Raises any other error.
+-- Nil at a member, and if the member denies the request. Raises any other error.
 ---@param self holt.workflow.Store
 ---@param timeout? number
 ---@param question string
 ---@return any answer
+---@return holt.Error? denial
 local function ask_member(self, timeout, question, ...)
   if self.node.backend.reads_locally then
     return nil
   end
   local answer, err = ask.call(self.node, timeout or self.node.cluster_settings.request_timeout, question, self.name, ...)
-  if err and err.code ~= "wrong_version" and err.code ~= "denied" then
+  if err and err.code ~= "denied" then
     error(err, 0)
   end
-  return answer
+  return answer, err
 end
 
 ---@param self holt.workflow.Store
@@ -247,8 +248,10 @@ local function fill_by_member(self, opts, filling)
   local is_scan = opts.prefix and not M.is_of_ended(opts) -- Its cost is bounded only for one answer.
   repeat
     selection.after, selection.limit = page.cursor, filling.runs_left
-    local found = ask_member(self, opts.timeout, "runs.page", selection, filling.bytes_left)
-    if not found then
+    local found, denial = ask_member(self, opts.timeout, "runs.page", selection, filling.bytes_left)
+    if denial and M.is_of_ended(opts) then
+      error(denial, 0)
+    elseif not found then
       return page.runs[1] ~= nil
     end
     for _, run in ipairs(found.runs) do
@@ -259,7 +262,7 @@ local function fill_by_member(self, opts, filling)
   return true
 end
 
----Read one page, or raise an error table. A page of open runs from a member of release 0.3 has no cursor.
+---Read one page, or raise an error table.
 ---@param self holt.workflow.Store
 ---@param opts holt.RunPageOptions
 ---@param bytes_max number The run whose id and error pass it is the last of the page.
@@ -327,11 +330,7 @@ end
 ---@return holt.RunPage|nil
 ---@return holt.Error? err
 function M.page(self, opts)
-  local page, err = object.caught(pcall(M.read_page, self.store, M.check_page(opts), math.huge))
-  if page and page.has_more and not page.cursor then
-    return errors.fail("wrong_version", job_listing.NO_PAGES)
-  end
-  return page, err
+  return object.caught(pcall(M.read_page, self.store, M.check_page(opts), math.huge))
 end
 
 return M

@@ -18,7 +18,7 @@ local REPLY_STATES = { "ready", "leased", "failing", "dead" }
 ---@field obstacle? string Why the run cannot be deleted yet.
 ---@field children { workflow: string, id: string }[]
 ---@field jobs table<string, { number: integer, is_result?: boolean }[]> By queue.
----@field has_more? boolean A further page may have more. A member of release 0.5 has only the first page.
+---@field has_more? boolean A further page may have more.
 
 -- The records in what a search of `core` returns.
 ---@param format string

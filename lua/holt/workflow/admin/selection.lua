@@ -80,7 +80,6 @@ local function read(self, selection, cursor)
   reading.limit = math.min(left, PAGE_JOBS)
   local page = left > 0 and job_listing.read_page(self.jobs, reading) or { jobs = {} }
   if page.has_more and left > #page.jobs then
-    must(page.cursor, errors.new("wrong_version", job_listing.NO_PAGES))
     return page.jobs, ("%s.%d.%s"):format(list, left - #page.jobs, page.cursor)
   elseif list == "waiting" and not page.jobs[1] then
     return read(self, selection, start_of(self, selection, names[place + 1]))

@@ -226,7 +226,7 @@ end
 function Adoption:scan()
   repeat
     local after = self.cursor
-    local page = audit.page(self.workflow.store, "dead", after)
+    local page = must(self.workflow.store.jobs:page({ state = "dead", after = after }))
     for _, job in ipairs(page.jobs) do
       self:examine(job)
     end

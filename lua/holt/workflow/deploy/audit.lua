@@ -86,23 +86,6 @@ function M.await_ready(node)
   return false
 end
 
----A page of jobs; all of them, if the client's member is too old for pages. Raises the error of a read.
----@param self holt.workflow.Store
----@param state "dead"|nil
----@param after? string
----@return holt.JobPage
-function M.page(self, state, after)
-  local page, err = self.jobs:page({ state = state, after = after })
-  if not (err and err.code == "wrong_version") then
-    return must(page, err)
-  end
-  local all = {}
-  for job in self.jobs:jobs({ state = state }) do
-    table.insert(all, job)
-  end
-  return { jobs = all, has_more = false }
-end
-
 ---For another process: a page with the ids, tenants and errors of open runs, and the leases of those that have lost one.
 ---@param node holt.Node
 ---@param name string
@@ -112,7 +95,7 @@ end
 function M.export_ids(node, name, state, after)
   must(core.cluster_wait(node, "barrier", SAMPLE_SECONDS))
   local self = store.open(node, name)
-  local page = M.page(self, state, after) --[[@as table]]
+  local page = must(self.jobs:page({ state = state, after = after })) --[[@as table]]
   for i, job in ipairs(page.jobs) do
     local info = job.error == crashes.LEASE_ENDED and must(self.jobs:get(job.id)) or {}
     page.jobs[i] = { id = job.id, tenant = job.tenant, error = job.error and show.cut(job.error, ERROR_BYTES), leases = info.history }

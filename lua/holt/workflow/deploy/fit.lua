@@ -16,7 +16,7 @@ local M = {}
 
 -- It comes first, because a full state keeps only the start of an error. runtime/objects/jobs/lifecycle/park.c knows it too.
 local PREFIX = "waits for code that fits: "
-local OLD_SUFFIX = ". Deploy code that fits and retry the run, or cancel it by force" -- Workers before cluster version 5 write this.
+local OLD_SUFFIX = ". Deploy code that fits and retry the run, or cancel it by force" -- Dead letters stored by release 0.3 end so.
 local PROBLEM_MAX = 2000 -- bytes
 
 ---@class holt.workflow.Record

@@ -34,7 +34,7 @@ local function record_of(t, self, branch)
   end
 end
 
----A cluster below version 7 reports no attempts.
+---A reply that was stored before cluster version 7 has no attempts.
 ---@class holt.workflow.Reply: holt.JobResult
 ---@field queue string
 ---@field attempts? integer

@@ -1,7 +1,7 @@
 --- What a run remembers of attempts that have left no record. Pure, but for the transaction that `change` is given.
 --
 -- The head has a *note* for each step with such attempts. The step's record takes the note over, so a success costs no further write.
--- Release 0.4 keeps these fields when it rewrites a head or a record, and writes none of them.
+-- Heads and records stored by release 0.4 lack these fields.
 -- @module holt.workflow.store.attempted
 local lists = require("holt.util.lists")
 local show = require("holt.util.show")

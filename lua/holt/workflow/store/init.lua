@@ -67,7 +67,6 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@field parent? { workflow: string, id: string, name: string }
 ---@field trace? string The trace context of its start: see holt.workflow.spans.
 ---@field inbox? holt.workflow.Signal[]
----@field may_split? boolean See layout.lua.
 ---@field split? holt.workflow.Split
 ---@field signal_ids? string[]
 ---@field awaited? string[] The signals that wake the run.
@@ -361,8 +360,7 @@ function M.steps(run, ended)
   return steps
 end
 
----The steps of a run that ends, and then the results of `attempted.facts`. So the cluster trims them together, and release 0.4 reads
----only the first value.
+---The steps of a run that ends, and then the results of `attempted.facts`, so that the cluster trims them together.
 ---@param run holt.workflow.Run
 ---@param ended number
 ---@return string|nil

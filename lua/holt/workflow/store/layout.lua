@@ -8,12 +8,8 @@
 --
 -- `join` and `write` hide the difference: the head of a loaded run always has its input, its inbox and its version.
 --
--- Release 0.3 knows only the head, and may run at a client:
---
--- - A run is split only after a newer worker has made it wait (`may_split`). So a workflow with only such workers has no split run.
--- - A split head has a version that no script reaches, so those workers leave the run to others.
--- - That release appends its signals to `inbox` in the stored head. Each newer write moves them out, so they are always the newest.
--- - It takes each entry below the head for a record, which must have a `place`.
+-- A stored split head has placeholders for `input` and `version`, and its true version is in `split`. The entries of the input and of the
+-- signals have the `place` 0, which no record has. Signals in the `inbox` of a stored split head are newer than those in entries.
 -- @module holt.workflow.store.layout
 local core = require("holt.core")
 local lists = require("holt.util.lists")
@@ -66,9 +62,6 @@ end
 ---@param head holt.workflow.Head With its input and its whole inbox.
 ---@return boolean
 local function needs_split(head)
-  if not head.may_split then
-    return false
-  end
   local bytes = #head.input
   for _, signal in ipairs(head.inbox or NONE) do
     bytes = bytes + SIGNAL_BYTES + M.size_of(signal) + #(signal.trace or "")

@@ -26,7 +26,7 @@ local WAKE_RUNS = 200 -- in one transaction
 
 ---@class holt.workflow.RelayNote
 ---@field fence integer Of the relay's lock.
----@field fed_at? number When the note was created. Earlier timeouts have not asked the relay. Release 0.6 does not set it.
+---@field fed_at? number When the note was created. Earlier timeouts have not asked the relay. Notes stored by 0.6 lack it.
 ---@field read_at? number The relay has read all that was committed before this time.
 ---@field passed_at? number The waits that were due before this time do not wait for the relay. No later row counts from before it.
 

@@ -2,7 +2,6 @@
 -- The other side is holt.workflow.server.
 -- @module holt.workflow.store.producer
 local ask = require("holt.backend.client.ask")
-local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local store = require("holt.workflow.store")
@@ -14,7 +13,7 @@ local REPEAT_MAX = store.RECEIPT_TTL / 2 -- seconds for which a request may be r
 
 -- After any other error, a member that the client has asked before may still commit the write.
 local REFUSALS = { denied = true, not_found = true, invalid = true, limit = true, full = true, too_large = true, wrong_kind = true,
-  option_conflict = true, wrong_version = true }
+  option_conflict = true }
 
 ---@class holt.workflow.ProducerRequest
 ---@field run string
@@ -25,7 +24,7 @@ local REFUSALS = { denied = true, not_found = true, invalid = true, limit = true
 ---@field signal? string
 ---@field value? string The input, or the value of the signal, packed.
 ---@field options? table
----@field trace? string The context of the client's span. Release 0.4 ignores it.
+---@field trace? string The context of the client's span.
 
 ---@alias holt.workflow.ProducerOutcome { id: string, state: string, result?: any, error?: string }
 
@@ -37,12 +36,12 @@ function M.needs_member(workflow, right)
   return workflow.node.backend.only_produces(workflow.node, workflow.store.runs.name, right)
 end
 
----Whether this node is a client whose member would act for it. The time is agreed once all members are upgraded.
+---Whether this node is a client whose member would act for it.
 ---@param workflow holt.workflow.Handle
 ---@return boolean
 function M.may_ask_member(workflow)
   local node = workflow.node ---@type any
-  if node.backend.reads_locally or clock.state(node) ~= "agreed" then
+  if node.backend.reads_locally then
     return false
   end
   for _, name in pairs(store.names(workflow.name)) do
@@ -59,12 +58,7 @@ end
 ---@return any ...
 local function ask_member(workflow, question, request)
   request.workflow = workflow.name
-  local answer, err = ask.call(workflow.node, request.timeout, "producers." .. question, request)
-  if err and err.code == "invalid" and err.message:find("unknown option 'key_seed'", 1, true) then
-    return errors.fail("wrong_version", ("workflow '%s': this client's member runs an older holt, which has no option 'key_seed'; "
-      .. "upgrade the member"):format(workflow.name))
-  end
-  return answer, err
+  return ask.call(workflow.node, request.timeout, "producers." .. question, request)
 end
 
 ---@param workflow holt.workflow.Handle
@@ -74,13 +68,12 @@ local function timeout_of(workflow, given)
   return given or workflow.node.cluster_settings.request_timeout
 end
 
----Whether an error proves that the write is not done. A member that denies a repeated request, or is too old for it, may not know its
----receipt.
+---Whether an error proves that the write is not done. A member that denies a repeated request may not know its receipt.
 ---@param err holt.Error
 ---@param is_repeated boolean
 ---@return boolean
 local function is_refusal(err, is_repeated)
-  if is_repeated and (err.code == "denied" or err.code == "wrong_version") then
+  if is_repeated and err.code == "denied" then
     return false
   end
   return REFUSALS[err.code] == true

@@ -145,7 +145,7 @@ function M.complete(info, job, now, workers, notes, since)
   if job and state == "leased" then
     table.insert(stretches, under_way(stretches, job, now))
   end
-  if since == math.huge or not workers then -- Release 0.4 and a trimmed run do not tell when the run was first ready.
+  if since == math.huge or not workers then -- A run that is trimmed, or stored by 0.4, does not tell when it was first ready.
     since = stretches[1] and stretches[1].began or math.huge
   end
   local last = info.ended or now

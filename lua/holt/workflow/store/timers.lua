@@ -1,5 +1,5 @@
 --- The time-outs of jobs. A timer is a delayed job in the workflow's queue of replies. Its id names the job, and its body is the
--- number of seconds. A worker of release 0.3 fails on such a body, so the timer stays for a newer worker.
+-- number of seconds.
 -- @module holt.workflow.store.timers
 local clock = require("holt.cluster.clock")
 local lookup = require("holt.jobs.lookup")

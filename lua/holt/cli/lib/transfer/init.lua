@@ -23,8 +23,6 @@ function Carrier:ask(action, request)
   local answer, err, has_answered, was_asked = asking.request(self.client, self.values, request, PATIENCE)
   if answer ~= nil then
     return answer
-  elseif has_answered and err.message:find("no method", 1, true) then
-    error({ message = "this node runs an older holt, which cannot do that; restart it with this release", exit = 1 }, 0)
   elseif has_answered then
     error({ message = tostring(err), exit = EXIT[err.code] or 1, code = err.code }, 0)
   end

@@ -94,7 +94,7 @@ local function replace_lost(run, call)
   end)
 end
 
--- The records of the children that have a key. Release 0.3 did not record the key, so it comes from the call.
+-- The records of the children that have a key. A record stored by release 0.3 lacks the key, so it comes from the call.
 ---@param run holt.workflow.LeasedRun
 ---@param calls holt.workflow.Call[]
 ---@return holt.workflow.Record[]

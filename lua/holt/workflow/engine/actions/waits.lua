@@ -78,10 +78,6 @@ local function commit(run, call, record, changes, plan)
       writes.snooze(t, run, record.due)
     end
   end
-  -- The time is agreed once all members are upgraded. Until then the cluster may go back to a release that reads no split run.
-  if not run.head.may_split and clock.state(run.store.node) == "agreed" then
-    changes.may_split = true
-  end
   if next(changes) then
     return writes.noted(run, call, record, writes.change_head(run, changes, body))
   end

@@ -17,7 +17,7 @@ local writes = require("holt.workflow.engine.writes")
 
 local M = {}
 
-local RECHECK = 60 -- seconds; a worker of release 0.3 does not report the end of a child of an earlier round
+local RECHECK = 60 -- Seconds after which a run that awaits one branch of an earlier round looks at all of them again.
 
 -- The store of a branch that is an open child of this run.
 ---@param t holt.Txn

@@ -4,7 +4,7 @@
 --   This prediction passes from one run to others, so it is never a name that was built from a run's data.
 -- - Another step comes next: one write corrects that record. The head is left alone, because it may hold a large input.
 -- - This worker has not just recorded a step, or an undo comes next: one write stores the name in the head, which overrides the record.
--- - A mark in the name of a lease promises all this. Workers of release 0.6 lack the mark, and ignore the stored names.
+-- - A mark in the name of a lease promises all this. A lease stored by release 0.6 lacks the mark, so the stored names do not count for it.
 -- - The quota refuses the write: the worker gives the lease back, and takes leases without the mark until such a write succeeds.
 -- @module holt.workflow.engine.steps.next_step
 local attempts = require("holt.workflow.engine.steps.attempts")

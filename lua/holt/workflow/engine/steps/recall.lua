@@ -1,4 +1,4 @@
---- Attempts that their worker could not note: it has lost its lease, has found the state full, or runs release 0.4.
+--- Attempts that their worker could not note: it has lost its lease, or has found the state full. Runs stored by release 0.4 have no notes.
 --
 -- After a lost lease, the step after the last record counts as begun. The next worker keeps the lease in the head at once, and turns it
 -- into a note when its replay has come to that step. Other code fits if it reaches the step that the worker has stored
@@ -304,7 +304,7 @@ local function is_known(replay, call, lease)
   local is_waiting = IS_WAIT[call.kind] and run.records[call.name] -- No code gets past that record without a write.
   if has_begun or is_waiting then
     return true
-  elseif not version_of(lease) then -- Release 0.4 and a full state name no lease, and a crash alone must not leave a run stuck.
+  elseif not version_of(lease) then -- Leases of 0.4 and of a full state have no name; a crash alone must not leave a run stuck.
     return true
   elseif version_of(lease) == run.workflow.version then
     return has_same_code(lease, run.workflow)
