@@ -44,7 +44,7 @@ local BOUNDARIES = {
     except = { "^lua/holt/emitter/send_queue/" },
     refuses = {
       "queue%.bytes", "queue%.pool", "queue%.waiters", "queue%.replies", "queue%.events_", "queue%.[%l_]+_at%f[^%w_]", "queue%.silent_",
-      "queue%.batch%f[^%w_]", "queue%.probe", "queue%.backlog", "queue%.takes_batches", "queue%.marks",
+      "queue%.batch%f[^%w_]", "queue%.marks",
       "queue%.[%l_]+ = ", "pool%.[%l_]+ = ",
     },
     says = "uses the private state of a send queue; call a method of holt.emitter.send_queue",

@@ -237,11 +237,10 @@ end
 
 -- The reply to a `publish` whose subscribers have failed.
 ---@param failures holt.InboxFailures
----@param takes_errors? boolean A node of 0.4 does not.
-local function reply_with(failures, takes_errors)
+local function reply_with(failures)
   if failures.refused then
     error(failures.refused[1], 0)
-  elseif failures.log and not (takes_errors and core.event().left > 0) then
+  elseif failures.log and core.event().left <= 0 then -- The publisher has given up, and will not see the error.
     failures.log()
   end
   return true, failures.bytes, true
@@ -336,7 +335,7 @@ function M.service(node, id)
     elseif is_starting then
       early.await_claimed(node)
     end
-    local self = request and inboxes[request[1]] -- A probe may have no request.
+    local self = request and inboxes[request[1]] -- `is_gone` of holt.emitter.server calls without a request.
     if not self or node.emitter_id ~= id and not node.backend.serves_former_ids then
       return false, nil, true
     elseif not request[4] then
@@ -356,7 +355,7 @@ function M.service(node, id)
       self:warn("overtaken", OVERTAKEN:format(origin))
     end
     if failures then
-      return reply_with(failures, request[5])
+      return reply_with(failures)
     end
     return heard > 0, nil, true
   end

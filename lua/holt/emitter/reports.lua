@@ -23,25 +23,12 @@ local WARNING_PERIOD = 1 -- seconds for which dropped events are gathered for on
 ---@class holt.Node
 ---@field pending_events? holt.PendingEvents
 
--- Events that wait behind a probe must be in the link before it closes.
----@param node holt.Node
----@param seconds number
-local function skip_probes_after(node, seconds)
-  core.sleep(seconds)
-  for _, queue in pairs(node._send_queues or {}) do
-    queue:skip_probe()
-  end
-end
-
 ---@param group holt.PendingEvents
 ---@param reason holt.EndReason
 local function flush(group, reason)
   local node = assert(group.node)
   local deadline = core.now() + drain.time_left(node)
   group.progress = group.progress or wait_queue.new()
-  if group.count > 0 then
-    core.go_quiet(skip_probes_after, node, math.min(SILENCE_MAX, drain.time_left(node)) / 2)
-  end
   while group.count > 0 and core.now() < deadline do
     if not group.progress:wait(math.min(deadline, core.now() + SILENCE_MAX)) then
       break

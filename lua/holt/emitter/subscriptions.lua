@@ -19,7 +19,7 @@ local EVENTS = { "added", "updated", "removed", "resync" }
 local DIGEST_MIN = 4 -- A list of fewer subscribers is hardly longer than its digest.
 local UNNAMED = "^" .. ("%x"):rep(16) .. "$" -- A node whose name is not known is shown by its id.
 
----With `one_per`, the first subscription of each event or node is enough. A member of 0.5 gives the others too.
+---With `one_per`, the list has only the first subscription of each event or node.
 ---@alias holt.SubscriptionFilter
 ---| { event?: string, node?: string, id?: integer, one_per?: "event"|"node", has_meta?: boolean, is_ordered?: boolean, unless?: string }
 
@@ -329,11 +329,9 @@ end
 
 ---The events that somebody listens to.
 function Subscriptions:events(opts)
-  local list, last = {}, nil
+  local list = {}
   for event in each(self, "events", opts, { one_per = "event" }) do
-    if event ~= last then
-      list[#list + 1], last = event, event
-    end
+    list[#list + 1] = event
   end
   return list
 end

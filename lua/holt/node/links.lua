@@ -228,18 +228,10 @@ function Node:flush(timeout)
   if not self.backend.await_notifications(self, seconds_until(deadline)) then
     return errors.fail("timeout", "flush: events of emitter:notify have not been sent yet")
   end
-  local compat = self._send_queues and require("holt.emitter.send_queue.compat_0_4")
-  if not (compat and compat.held_back(self)[1]) then
-    return flush_emitted(self, deadline)
+  if self._send_pool then
+    self._send_pool:flush()
   end
-  -- The first round trip decides the result, so it has all the time. The second follows the events that a probe has held back.
-  local ok, err = flush_emitted(self, deadline)
-  compat.await_probes(self, seconds_until(deadline) / 10)
-  if not ok then
-    return nil, err
-  end
-  core.node_flush(self, seconds_until(deadline))
-  return true
+  return flush_emitted(self, deadline)
 end
 
 -- The names of the nodes to which a link is up, sorted. Several peers may lead to one node.

@@ -293,7 +293,7 @@ function core.node_call_patiently(node, subject, timeout, request, absence_max) 
 
 ---The same for each subject, without waiting. After `true`, the callback gets the place and the results of each call on a later turn.
 ---@param node table
----@param subjects (string|false)[] They have one length.
+---@param subjects string[] They have one length.
 ---@param timeout number
 ---@param callback fun(...) It must not wait.
 ---@param context string|false|nil Of its trace.

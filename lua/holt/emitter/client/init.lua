@@ -4,7 +4,6 @@
 local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
-local lists = require("holt.util.lists")
 local object = require("holt.objects.object")
 local send_queue = require("holt.emitter.send_queue")
 local snapshots = require("holt.backend.client.snapshot")
@@ -20,11 +19,7 @@ local M = {
     return not node.inboxes or require("holt.emitter.client.rounds").await_rounds(node, timeout)
   end,
   subscriber_routes = function(node, ids, awaits_stopping, timeout)
-    local routes, err = ask.call(node, timeout, "emitters.routes", ids, awaits_stopping)
-    if errors.has_code(err, "wrong_version") then -- A member of 0.7 or earlier cannot tell.
-      return lists.map(ids, function() return "unknown" end)
-    end
-    return routes
+    return (ask.call(node, timeout, "emitters.routes", ids, awaits_stopping))
   end,
   unsubscribed = function(shared, events)
     ask.call(shared.node, 1, "emitters.await_recall", shared.name, events)

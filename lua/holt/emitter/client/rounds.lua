@@ -8,7 +8,6 @@
 -- - Rounds run in lasting tasks, which go on during `holt.exit`.
 -- @module holt.emitter.client.rounds
 local ask = require("holt.backend.client.ask")
-local compat = require("holt.emitter.send_queue.compat_0_4")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -61,7 +60,6 @@ local function forget(lease)
   end
 end
 
--- A member of 0.4 grants no lease, so each `notify` there asks.
 ---@param lease holt.EventLease
 ---@param id integer
 local function hold(lease, id)
@@ -292,7 +290,6 @@ function M.notify(self, event, bytes)
   local write_hold <close> = write_order.hold(self.node)
   write_hold:extend(receivers)
   if may_wait and not core.current() then
-    compat.await_probes(self.node, self.timeout)
     core.sleep(0) -- This turn sends the event. The main thread of plain Lua may end without another one.
   end
   if not has_receivers then

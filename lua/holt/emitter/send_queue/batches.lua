@@ -45,7 +45,7 @@ function Batch:flush()
     send_all(self.receivers, requests.single(self.emitter, events[1], events[2], self.contexts and self.contexts[1]))
   else
     local fields = { self.emitter.name, false, false, false, events }
-    local request = { emitter = self.emitter, fields = fields, size = self.size, calls = 0, count = count, contexts = self.contexts }
+    local request = { emitter = self.emitter, fields = fields, size = self.size, calls = 0, count = count }
     request.context = self.contexts and require("holt.trace.bus").pack_contexts(self.contexts, count)
     send_all(self.receivers, request)
   end

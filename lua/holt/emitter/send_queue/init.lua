@@ -2,7 +2,6 @@
 --
 -- The state is private to this folder. Other modules call methods, and read only a queue's `id` and `subject` and the pool's `bytes`.
 -- @module holt.emitter.send_queue
-local compat = require("holt.emitter.send_queue.compat_0_4")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
@@ -39,7 +38,7 @@ Pool.__index = Pool
 ---| "silent" # A client's writes have given up waiting for the node.
 
 ---@class holt.SendQueue
-local Queue = { skip_probe = compat.skip_probe }
+local Queue = {}
 Queue.__index = Queue
 
 ---@param node holt.Node
@@ -92,9 +91,6 @@ function M.of(node, id)
     last_post = 0, -- This is the number of the latest answered call of `notify`.
     last_arrival = 0, -- This is the receiver's sequence number in the reply to that call. It detects reordering.
     batch = false, ---@type holt.Batch|false It has not been sent yet.
-    takes_batches = "unknown", ---@type "unknown"|"yes"|"no" Each reply shows whether the node accepts batches.
-    probe = false, ---@type holt.EmitterRequest|false See compat_0_4.lua.
-    backlog = false, ---@type holt.WaitQueue|false Its entries are like `waiters`, but they have room and wait for the probe.
   }
   node._send_queues[id] = setmetatable(queue, Queue)
   return queue
@@ -127,6 +123,13 @@ end
 function Queue:flush()
   if self.batch then
     self.batch:flush()
+  end
+end
+
+---Send the open batches of all queues.
+function Pool:flush()
+  for _, queue in ipairs(self:select(function(queue) return queue.batch end)) do
+    queue:flush()
   end
 end
 
@@ -238,17 +241,16 @@ function Queue:expect_reply()
   end
 end
 
----Count a call of the request to each of these nodes.
+-- Count a call of the request to each of these nodes.
+---@param self holt.SendPool
 ---@param receivers holt.Receiver[]
 ---@param request holt.EmitterRequest
----@return (string|false)[] subjects It has false for each node whose call must go through `compat`.
----@return boolean needs_compat There is such a node.
-function Pool:charge(receivers, request)
+---@return string[] subjects
+local function charge(self, receivers, request)
   local calls = #receivers
   local count = request.count
   local cost = request.size + CALL_COST
-  local subjects = { false, false } ---@type (string|false)[]
-  local needs_compat = false
+  local subjects = { nil, nil } ---@type string[] It is made with room for two, which saves growing it.
   local clock = self.waiting == 0 and self.waited or self:clock()
   self.bytes = self.bytes + calls * CALL_COST + (request.calls == 0 and request.size or 0)
   request.calls = request.calls + calls
@@ -265,28 +267,22 @@ function Pool:charge(receivers, request)
     end
     queue.bytes = bytes + cost
     queue.events_sent = queue.events_sent + count
-    if queue.takes_batches == "yes" and not queue.backlog then
-      subjects[i] = queue.subject
-    else
-      subjects[i] = false
-      needs_compat = true
-    end
+    subjects[i] = queue.subject
   end
-  local is_used_later = count > 1 or needs_compat or request.has_waiters
+  local is_used_later = count > 1 or request.has_waiters
   if is_used_later and not request.payload then
     request.payload = core.payload_new(self.node, request.fields)
   end
-  return subjects, needs_compat
+  return subjects
 end
 
--- A call has ended. `heard` and `arrival` are from its reply, if one has come.
+-- A call has ended. `heard` is from its reply, if one has come.
 ---@param self holt.SendQueue
-local function end_call(self, pool, size, heard, arrival)
+local function end_call(self, pool, size, heard)
   self.bytes = self.bytes - size - CALL_COST
   pool.bytes = pool.bytes - CALL_COST
   if heard ~= nil then
     self.replies = self.replies + 1
-    self.takes_batches = arrival and "yes" or "no"
     self.progress_at = now()
     self.silent_since = pool.waiting == 0 and pool.waited or pool:clock()
     self.bytes_max = BYTES_MAX
@@ -295,12 +291,13 @@ local function end_call(self, pool, size, heard, arrival)
   end
 end
 
----Undo `charge` for this node.
+-- Undo `charge` for this node.
+---@param self holt.SendQueue
 ---@param request holt.EmitterRequest
-function Queue:release(request, heard, err, arrival)
+local function release(self, request, heard)
   local pool = self.pool
   local calls = request.calls - 1
-  end_call(self, pool, request.size, heard, arrival)
+  end_call(self, pool, request.size, heard)
   request.calls = calls
   if calls == 0 then
     pool.bytes = pool.bytes - request.size
@@ -310,9 +307,6 @@ function Queue:release(request, heard, err, arrival)
     end
   end
   if request.count > 0 then
-    if self.probe == request then
-      compat.end_probe(self, heard == nil and err or nil)
-    end
     self.events_settled = self.events_settled + request.count
     if heard == nil then
       self.progress_at = now()
@@ -338,20 +332,21 @@ end
 -- Report the events of `notify` that a node has not taken. `err` is the error of the call, or has the refusals of a batch.
 ---@param request holt.EmitterRequest
 local function report_drops(request, to, heard, err)
-  for number, single in ipairs(request.event and { request } or requests.singles_of(request)) do
+  for number, event in ipairs(requests.event_names(request)) do
     if request.event or heard == nil then
-      reports.drop(request.emitter, single.event, to, err)
+      reports.drop(request.emitter, event, to, err)
     elseif err[number] then
       local fields = { node = to, remote = core.mark_err(err[number]), may_have_run = false }
-      reports.drop(request.emitter, single.event, to, errors.new("remote_error", err[number].message, fields))
+      reports.drop(request.emitter, event, to, errors.new("remote_error", err[number].message, fields))
     end
   end
 end
 
----A call has ended, with the values of its reply or with `nil, err`.
+-- A call has ended, with the values of its reply or with `nil, err`.
+---@param self holt.SendQueue
 ---@param receiver holt.Receiver
 ---@param request holt.EmitterRequest
-function Queue:finish(receiver, request, heard, err, arrival)
+local function finish(self, receiver, request, heard, err)
   if heard == nil then
     self:explain_timeout(err)
   end
@@ -364,19 +359,19 @@ function Queue:finish(receiver, request, heard, err, arrival)
     if err then
       report_drops(request, receiver.name, heard, err)
     end
-  elseif not (request.event or arrival) then
-    compat.split(self, receiver, request, request.emitter.timeout)
   end
-  return Queue.release(self, request, heard, err, arrival)
+  return release(self, request, heard)
 end
 
 local post_count = 0
 
----Make calls that `charge` has counted. Each waits for a route and for room on it, within `timeout`.
----@param receivers holt.Receiver[]
----@param subjects (string|false)[]
+---Send a request to nodes that have room for it. Each call waits for a route and for room on it, within `timeout`.
+---@param receivers holt.Receiver[] The list must not change afterwards.
 ---@param request holt.EmitterRequest
-function Pool:post(receivers, subjects, request, timeout)
+---@param timeout number
+function M.send(receivers, request, timeout)
+  local node = request.emitter.node
+  local subjects = charge(node._send_pool --[[@as holt.SendPool]], receivers, request)
   local number = post_count + 1
   post_count = number
   local function on_reply(i, heard, err, arrival)
@@ -393,41 +388,24 @@ function Pool:post(receivers, subjects, request, timeout)
         queue.last_arrival = arrival
       end
     end
-    return Queue.finish(queue, receiver, request, heard, err, arrival)
+    return finish(queue, receiver, request, heard, err)
   end
   local body = request.payload or request.fields ---@cast body -nil
-  local ok, err = node_post(self.node, subjects, timeout, on_reply, request.context, body, request.absence_max)
+  local ok, err = node_post(node, subjects, timeout, on_reply, request.context, body, request.absence_max)
   if not ok then
     for i = 1, #receivers do
-      if subjects[i] then
-        on_reply(i, nil, err)
-      end
+      on_reply(i, nil, err)
     end
   end
 end
 
----Send a request to nodes that have room for it. The list must not change afterwards.
----@type fun(receivers: holt.Receiver[], request: holt.EmitterRequest, timeout: number)
-function M.send(receivers, request, timeout)
-  local pool = request.emitter.node._send_pool ---@cast pool -nil
-  local subjects, needs_compat = Pool.charge(pool, receivers, request) -- Hot paths save the lookup through the metatable.
-  Pool.post(pool, receivers, subjects, request, timeout)
-  if needs_compat then
-    for i, receiver in ipairs(receivers) do
-      if not subjects[i] then
-        compat.send(receiver.send_queue, receiver, request, timeout)
-      end
-    end
-  end
-end
-
--- The entries of a queue whose `publish` gives up on a node that has been absent for so long.
----@param queue holt.WaitQueue|false
+-- The waiters whose `publish` gives up on a node that has been absent for so long.
+---@param queue holt.WaitQueue
 ---@param absence number
 ---@return table[]
 local function expired_in(queue, absence)
   local expired = {}
-  local entry = queue and queue.first
+  local entry = queue.first
   while entry do
     local absence_max = entry.request.absence_max
     if absence_max and absence >= absence_max then
@@ -446,22 +424,16 @@ function Queue:refuse_unsent(absence, error_for)
     self.waiters:wake(waiter, true)
     waiter.request.on_reply(waiter.receiver.name, nil, error_for(waiter.receiver.name))
   end
-  for _, entry in ipairs(expired_in(self.backlog, absence)) do
-    if entry.queue then -- Refusing an earlier entry frees room, so this one may have been sent already.
-      entry.queue:remove(entry)
-      self:finish(entry.receiver, entry.request, nil, error_for(entry.receiver.name))
-    end
-  end
   self:admit()
 end
 
--- A call that a task waits for: { queue, size, is_heard, arrival }.
+-- A call that a task waits for: { queue, size, is_heard }.
 local Call = {}
 
 function Call:__close()
   local queue = self[1]
   local pool = queue.pool
-  end_call(queue, pool, self[2], self[3], self[4])
+  end_call(queue, pool, self[2], self[3])
   pool.bytes = pool.bytes - self[2]
   if queue.waiters.count > 0 or pool.turns.count > 0 then
     queue:wake_waiters()
@@ -470,8 +442,7 @@ end
 
 ---Whether a request of this size has room, and would overtake no unsent event.
 function Queue:can_publish(size)
-  local has_unsent = self.batch or self.backlog
-  return not has_unsent and (self.pool.bytes == 0 or self:room() >= size)
+  return not self.batch and (self.pool.bytes == 0 or self:room() >= size)
 end
 
 ---Send the request of a `publish`, and wait for the reply. The caller has checked `can_publish`.
@@ -490,10 +461,9 @@ function Queue:publish(fields, size, timeout, absence_max)
   end
   self.bytes = self.bytes + size + CALL_COST
   pool.bytes = pool.bytes + size + CALL_COST
-  local call <close> = setmetatable({ self, size, nil, nil }, Call)
-  local is_heard, err, arrival = node_call_patiently(pool.node, self.subject, timeout, fields, absence_max)
+  local call <close> = setmetatable({ self, size, nil }, Call)
+  local is_heard, err = node_call_patiently(pool.node, self.subject, timeout, fields, absence_max)
   call[3] = is_heard
-  call[4] = arrival
   if is_heard == nil then
     self:explain_timeout(err)
   end

@@ -8,6 +8,7 @@
 --
 -- `arrival` numbers the requests that a node has taken, and so shows that one was overtaken on its way. It may be just `true`.
 -- Its upper 32 bits identify the process, so two numbers compare only if they agree in those.
+-- A node of 0.9.0 needs the last `true` of a `publish` to expect errors, and a third value in each reply to send batches.
 --
 -- The trace context of an event is that of its call. The call of a batch has a list of contexts in that place.
 -- @module holt.emitter.send_queue.requests
@@ -28,8 +29,7 @@ local M = { EVENT_COST = EVENT_COST }
 ---@field count integer The number of its events of `notify`.
 ---@field event? string The name, if it has one such event.
 ---@field context? string|false Of the call.
----@field contexts? table<integer, string> Those of a batch, by the number of the event.
----@field singles? holt.EmitterRequest[] One for each event of a batch.
+---@field event_names? string[] Those of a batch, once a report has needed them.
 ---@field absence_max? number Of a `publish`: see holt.emitter.absence.
 ---@field on_reply? fun(to: string, is_heard: boolean|nil, err: any) Of a `publish`. It must not wait.
 
@@ -41,18 +41,21 @@ function M.single(emitter, event, bytes, context)
   return { emitter = emitter, fields = fields, size = size, calls = 0, count = 1, event = event, context = context }
 end
 
----@param batch holt.EmitterRequest
----@return holt.EmitterRequest[]
-function M.singles_of(batch)
-  if not batch.singles then
-    local _, fields = core.msgpack_decode(core.payload_bytes(assert(batch.payload)))
+---The names of a request's events of `notify`, in order.
+---@param request holt.EmitterRequest
+---@return string[]
+function M.event_names(request)
+  if request.event then
+    return { request.event }
+  elseif not request.event_names then
+    local _, fields = core.msgpack_decode(core.payload_bytes(assert(request.payload)))
     local events = fields[5]
-    batch.singles = {}
-    for number = 1, batch.count do
-      batch.singles[number] = M.single(batch.emitter, events[2 * number - 1], events[2 * number], batch.contexts and batch.contexts[number])
+    request.event_names = {}
+    for number = 1, request.count do
+      request.event_names[number] = events[2 * number - 1]
     end
   end
-  return batch.singles
+  return request.event_names
 end
 
 return M

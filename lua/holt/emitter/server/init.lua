@@ -47,7 +47,7 @@ local function digest_cache(node)
   return cache
 end
 
----The subscriptions, as `core.emitter_list` gives them; "unchanged" if `only.unless` is their digest. A member of 0.6 ignores that.
+---The subscriptions, as `core.emitter_list` gives them; "unchanged" if `only.unless` is their digest.
 ---@param asker holt.Asker
 ---@param name string
 ---@param agreement string
@@ -108,7 +108,7 @@ end
 ---Wait until the emitter may have been destroyed, so that a subscriber need not follow the subscriptions of all others.
 ---@param asker holt.Asker
 ---@param name string
----@param key? string That of one subscription of the client. A client of 0.5 sends none.
+---@param key? string That of one subscription of the client, if it has any.
 ---@return true
 function M.later.await_end(asker, name, key)
   local waits = wait_queues.open(asker, RULES, name, "")

@@ -316,7 +316,7 @@ static int post_all(lua_State *L, struct lua_node *node, struct holt_msg *payloa
   for (lua_Integer place = 1; lua_rawgeti(L, 2, place) != LUA_TNIL; place++) {
     subject.data = (const uint8_t *)lua_tolstring(L, -1, &subject.len);
     lua_pop(L, 1);
-    if (subject.data == NULL) continue;
+    HOLT_ASSERT(subject.data != NULL);
     HOLT_ASSERT(subject.len <= HOLT_SUBJECT_MAX);
     lua_pushvalue(L, 4);
     struct call *call = call_new(node, subject, luaL_ref(L, LUA_REGISTRYINDEX));
@@ -335,9 +335,9 @@ static int post_all(lua_State *L, struct lua_node *node, struct holt_msg *payloa
 }
 
 /* post(node, subjects, timeout, callback, context | nil, payload | request, absence_max?) -> true | nil, err.
- * As call_patiently for each of a list of subjects of one length, which may have false in places, but it
- * returns at once. After true, `callback` gets the place and the results of each call; it must not wait. The
- * calls name their context, since one task may post for others. */
+ * As call_patiently for each of a list of subjects of one length, but it returns at once. After true,
+ * `callback` gets the place and the results of each call; it must not wait. The calls name their context,
+ * since one task may post for others. */
 static int l_post(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   luaL_checktype(L, 2, LUA_TTABLE);
