@@ -130,7 +130,7 @@ export type Reserved = {
     fence: number;
     error?: string;
     idempotency_key?: string;
-    unique_key?: string;
+    unique_key: string;
     traceparent?: string;
     tracestate?: string;
 };
@@ -153,7 +153,7 @@ export class Job<Body = any> {
     /** @param {Reserved} fields */
     constructor(fields: Reserved);
     id: string;
-    uniqueKey: string | undefined;
+    uniqueKey: string;
     idempotencyKey: string;
     /** @type {Body} */
     body: Body;

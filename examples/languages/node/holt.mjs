@@ -428,31 +428,26 @@ function withCarrier(object, carrier) {
   if (!carrier || object === "{}") return object;
   return `${object.slice(0, -1)},${JSON.stringify(carrier).slice(1)}`;
 }
-var lacksTraceFields = (error) => error.status === 400 && /no field '(jobs\[\d+\]\.)?trace(parent|state)'/.test(error.message);
-var needsPlainBody = (error) => lacksTraceFields(error) || error.status === 413;
 var TracedBody = class {
   /** @type {"traced" | "plain" | "committed"} */
   #state = "traced";
   #traced;
   #plain;
-  #onOldMember;
-  /** @param {string} traced @param {string} plain @param {() => void} onOldMember */
-  constructor(traced, plain, onOldMember) {
+  /** @param {string} traced @param {string} plain */
+  constructor(traced, plain) {
     this.#traced = traced;
     this.#plain = plain;
-    this.#onOldMember = onOldMember;
   }
   /** One attempt at one member. @param {(body: string) => Promise<Reply>} post @returns {Promise<Reply>} */
   async send(post) {
     try {
       return await post(this.#state === "plain" ? this.#plain : this.#traced);
     } catch (error) {
-      if (lacksTraceFields(error)) this.#onOldMember();
-      if (this.#state === "traced" && needsPlainBody(error)) {
+      if (this.#state === "traced" && error.status === 413) {
         this.#state = "plain";
       } else if (this.#state === "plain" && error.status === 422) {
         this.#state = "committed";
-      } else if (this.#state === "committed" && needsPlainBody(error)) {
+      } else if (this.#state === "committed" && error.status === 413) {
         throw new HoltError("unknown", "another member has taken the request, and this one cannot repeat its answer");
       } else {
         throw error;
@@ -587,7 +582,6 @@ function beginProcess(queue, job) {
 }
 
 // src/members.mjs
-var PLAIN_SECONDS = 60;
 function pathOf(kind, name) {
   const hasNoText = typeof name === "object" && /^\[object \w+\]$/.test(String(name));
   const isMissing = name == null || Number.isNaN(name);
@@ -599,7 +593,6 @@ function pathOf(kind, name) {
 var Members = class {
   #hosts;
   #current = 0;
-  #plainUntil = 0;
   /** @type {Record<string, string>} */
   #headers = { "Content-Type": "application/json" };
   /** @param {Access} access */
@@ -621,8 +614,7 @@ var Members = class {
       headers["Idempotency-Key"] = randomUUID();
       headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));
     }
-    const isTraced = tracedBody !== body && now() >= this.#plainUntil;
-    const traced = isTraced ? new TracedBody(tracedBody, body, () => this.#plainUntil = now() + PLAIN_SECONDS) : void 0;
+    const traced = tracedBody === body ? void 0 : new TracedBody(tracedBody, body);
     return withContext(context, () => this.#insist({ method, path, headers, body, onLate, onArriving }, traced, wait, silence, goesOn));
   }
   close() {
@@ -1257,31 +1249,26 @@ var Host = class {
 };
 
 // src/traced-body.mjs
-var lacksTraceFields = (error) => error.status === 400 && /no field '(jobs\\[\\d+\\]\\.)?trace(parent|state)'/.test(error.message);
-var needsPlainBody = (error) => lacksTraceFields(error) || error.status === 413;
 var TracedBody = class {
   /** @type {"traced" | "plain" | "committed"} */
   #state = "traced";
   #traced;
   #plain;
-  #onOldMember;
-  /** @param {string} traced @param {string} plain @param {() => void} onOldMember */
-  constructor(traced, plain, onOldMember) {
+  /** @param {string} traced @param {string} plain */
+  constructor(traced, plain) {
     this.#traced = traced;
     this.#plain = plain;
-    this.#onOldMember = onOldMember;
   }
   /** One attempt at one member. @param {(body: string) => Promise<Reply>} post @returns {Promise<Reply>} */
   async send(post) {
     try {
       return await post(this.#state === "plain" ? this.#plain : this.#traced);
     } catch (error) {
-      if (lacksTraceFields(error)) this.#onOldMember();
-      if (this.#state === "traced" && needsPlainBody(error)) {
+      if (this.#state === "traced" && error.status === 413) {
         this.#state = "plain";
       } else if (this.#state === "plain" && error.status === 422) {
         this.#state = "committed";
-      } else if (this.#state === "committed" && needsPlainBody(error)) {
+      } else if (this.#state === "committed" && error.status === 413) {
         throw new HoltError("unknown", "another member has taken the request, and this one cannot repeat its answer");
       } else {
         throw error;
@@ -1323,11 +1310,9 @@ function carrierOf(context) {
 }
 
 // src/members.mjs
-var PLAIN_SECONDS = 60;
 var Members = class {
   #hosts;
   #current = 0;
-  #plainUntil = 0;
   /** @type {Record<string, string>} */
   #headers = { "Content-Type": "application/json" };
   /** @param {Access} access */
@@ -1349,8 +1334,7 @@ var Members = class {
       headers["Idempotency-Key"] = (0, import_node_crypto.randomUUID)();
       headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));
     }
-    const isTraced = tracedBody !== body && now() >= this.#plainUntil;
-    const traced = isTraced ? new TracedBody(tracedBody, body, () => this.#plainUntil = now() + PLAIN_SECONDS) : void 0;
+    const traced = tracedBody === body ? void 0 : new TracedBody(tracedBody, body);
     return withContext(context, () => this.#insist({ method, path, headers, body, onLate, onArriving }, traced, wait, silence, goesOn));
   }
   close() {
@@ -1574,12 +1558,11 @@ var Keeper = class {
   #admit({ answer, text: reserved, began }, isWanted) {
     const { jobs, visibility, keeps_results: hasResult } = answer;
     const timeout = this.#settings.timeout ?? answer.timeout;
-    for (const { lease: text, id, unique_key: uniqueKey } of jobs) {
+    for (const { lease: text, id } of jobs) {
       const lease = this.#inTransit.get(text) ?? newLease(text, visibility, began);
       lease.id = id;
       lease.timeout = timeout;
       lease.hasResult = hasResult;
-      lease.takesTraceback = uniqueKey !== void 0;
       this.#inTransit.delete(text);
       this.#held.set(text, lease);
       if (!isWanted) this.#end(lease, GIVE_BACK);
@@ -1663,7 +1646,6 @@ var Keeper = class {
   /** @param {Lease} lease @param {Step} outcome */
   async #report(lease, outcome) {
     this.#reporting++;
-    if (outcome.traceback && !lease.takesTraceback) outcome = { ...outcome, traceback: void 0 };
     if (outcome.verb === "ack") this.#inTransit.set(lease.text, lease);
     try {
       const holds = await this.#submit(lease, outcome);
@@ -1679,7 +1661,7 @@ var Keeper = class {
       }
       const isRefused = [400, 413].includes(error.status);
       if (isTransient(error)) this.#report(lease, outcome);
-      else if (isRefused && outcome.traceback) {
+      else if (error.status === 413 && outcome.traceback) {
         this.#report(lease, { ...outcome, traceback: void 0 });
       } else if (isRefused && outcome.result) {
         const refused = failure("fail", \`its result was refused: \${error.message}\`);

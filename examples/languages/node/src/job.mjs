@@ -20,7 +20,7 @@ export class Job {
   /** @param {Reserved} fields */
   constructor(fields) {
     this.id = fields.id;
-    this.uniqueKey = fields.unique_key; // A member of release 0.4 gives none.
+    this.uniqueKey = fields.unique_key;
     this.idempotencyKey = fields.idempotency_key ?? fields.id;
     /** @type {Body} */
     this.body = fields.body;

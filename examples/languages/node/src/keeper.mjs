@@ -17,7 +17,7 @@ const LEAVING = 10; // the most that a stop waits for the cluster, after `drain`
 
 /**
  * @typedef {{ text: string, id: string, visibility: number, timeout?: number, began: number, renewed: number, due: number,
- *   isRenewing: boolean, hasResult?: boolean, lacksRoom?: boolean, takesTraceback?: boolean }} Lease
+ *   isRenewing: boolean, hasResult?: boolean, lacksRoom?: boolean }} Lease
  */
 
 /**
@@ -158,12 +158,11 @@ class Keeper {
   #admit({ answer, text: reserved, began }, isWanted) {
     const { jobs, visibility, keeps_results: hasResult } = answer;
     const timeout = this.#settings.timeout ?? answer.timeout;
-    for (const { lease: text, id, unique_key: uniqueKey } of jobs) {
+    for (const { lease: text, id } of jobs) {
       const lease = this.#inTransit.get(text) ?? newLease(text, visibility, began);
       lease.id = id;
       lease.timeout = timeout;
       lease.hasResult = hasResult;
-      lease.takesTraceback = uniqueKey !== undefined; // A member of release 0.4 knows neither.
       this.#inTransit.delete(text);
       this.#held.set(text, lease);
       if (!isWanted) this.#end(lease, GIVE_BACK);
@@ -204,7 +203,7 @@ class Keeper {
       const { answer } = await this.#members.send(outgoing, { wait: WATCH_WAIT, goesOn: () => false });
       for (const text of answer.lost) this.#revoke(text);
     } catch (error) {
-      if (!isTransient(error)) pause = WATCH_WAIT; // An older member lacks the route. The next renewal finds the cancel.
+      if (!isTransient(error)) pause = WATCH_WAIT; // The token may lack the permission. The next renewal finds the cancel.
     }
     this.#watchAt = now() + pause;
   }
@@ -255,7 +254,6 @@ class Keeper {
   /** @param {Lease} lease @param {Step} outcome */
   async #report(lease, outcome) {
     this.#reporting++;
-    if (outcome.traceback && !lease.takesTraceback) outcome = { ...outcome, traceback: undefined };
     if (outcome.verb === "ack") this.#inTransit.set(lease.text, lease);
     try {
       const holds = await this.#submit(lease, outcome);
@@ -271,7 +269,7 @@ class Keeper {
       }
       const isRefused = [400, 413].includes(error.status);
       if (isTransient(error)) this.#report(lease, outcome);
-      else if (isRefused && outcome.traceback) { // The request has moved on to an older member, or is too large.
+      else if (error.status === 413 && outcome.traceback) { // The traceback has made the request too large.
         this.#report(lease, { ...outcome, traceback: undefined });
       } else if (isRefused && outcome.result) {
         const refused = failure("fail", `its result was refused: ${error.message}`);

@@ -12,8 +12,6 @@ import { carrierOf, UNTRACED, withContext } from "./tracing.mjs";
 /** @import { Outgoing, Reply } from "./exchange.mjs" */
 /** @import { Context } from "./tracing.mjs" */
 
-const PLAIN_SECONDS = 60; // After a member of release 0.4 has refused the fields of a trace, requests go without them for so long.
-
 /** @typedef {(error: HoltError, haveAllFailed: boolean) => boolean} GoesOn */
 /** @typedef {{ urls: string[], token?: string, ca?: string, timeout: number }} Access */
 
@@ -33,7 +31,6 @@ export function pathOf(kind, name) {
 export class Members {
   #hosts;
   #current = 0;
-  #plainUntil = 0;
   /** @type {Record<string, string>} */
   #headers = { "Content-Type": "application/json" };
 
@@ -58,8 +55,7 @@ export class Members {
       headers["Idempotency-Key"] = randomUUID();
       headers["Idempotency-TTL"] = String(Math.ceil(Math.min(3600, Math.max(300, 2 * (this.access.timeout + wait)))));
     }
-    const isTraced = tracedBody !== body && now() >= this.#plainUntil;
-    const traced = isTraced ? new TracedBody(tracedBody, body, () => (this.#plainUntil = now() + PLAIN_SECONDS)) : undefined;
+    const traced = tracedBody === body ? undefined : new TracedBody(tracedBody, body);
     return withContext(context, () => this.#insist({ method, path, headers, body, onLate, onArriving }, traced, wait, silence, goesOn));
   }
 

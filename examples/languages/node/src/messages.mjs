@@ -6,7 +6,7 @@ import { tracebackOf } from "./traceback.mjs";
  * @typedef {{ verb: string, fields?: string, result?: string, needsTwin?: boolean, traceback?: string }} Step An operation on a lease.
  *   `fields` is JSON text without its braces, and `result` and `traceback` are JSON text.
  * @typedef {{ lease: string, id: string, body: any, key?: string, tenant?: string, attempts: number, fence: number,
- *   error?: string, idempotency_key?: string, unique_key?: string, traceparent?: string, tracestate?: string }} Reserved
+ *   error?: string, idempotency_key?: string, unique_key: string, traceparent?: string, tracestate?: string }} Reserved
  * @typedef {{ access: Access, queue: string, path: string, workers: number, drain: number, visibility?: number, timeout?: number,
  *   name: string, signals: boolean }} Settings
  * @typedef {{ reserved?: string, hasResult?: boolean, isTimed?: boolean, wantsReply?: boolean, canceled?: string, warning?: string,

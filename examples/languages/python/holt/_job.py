@@ -58,7 +58,7 @@ class Job:
         self.tenant: str | None = fields.get("tenant")
         self.attempts: int = fields["attempts"]
         self.fence: int = fields["fence"]
-        self.unique_key: str | None = fields.get("unique_key")  # A member of release 0.4 gives none.
+        self.unique_key: str = fields["unique_key"]
         self.idempotency_key: str = fields.get("idempotency_key", self.id)
         self.error: str | None = fields.get("error")
         self.signal = threading.Event()

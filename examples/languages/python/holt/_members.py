@@ -28,7 +28,6 @@ SILENCE = 2.0  # A member that is silent for so long is left. The time doubles w
 _WAIT_MAX = 20.0  # The API's limit for a long poll, and for the time-out of a call.
 _SLOW_BYTES_PER_SECOND = 64 * 1024  # Buffers hide the progress of an upload, so it gets the time that it needs on such a link.
 _METHODS_WITH_BODY = ("POST", "PUT", "PATCH")
-_PLAIN_SECONDS = 60  # After a member of release 0.4 has refused the fields of a trace, requests go without them for so long.
 
 GoesOn = Callable[[HoltError, bool], bool]
 Fields = Mapping[str, Any] | str | None
@@ -91,7 +90,6 @@ class Members:
         self._text_keys = text_keys
         self._hosts = [Host(url) for url in (urls.split(",") if isinstance(urls, str) else urls)]
         self._current = 0
-        self._plain_until = -math.inf
         self._headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token.strip()}"} if token else {})
         has_tls = any(host.url.scheme == "https" for host in self._hosts)
         self._tls = ssl.create_default_context(cafile=ca or os.getenv("HOLT_CA")) if has_tls else None
@@ -113,12 +111,9 @@ class Members:
     def _join_trace(self, request: _Request, carrier: Carrier, traced_body: str | None = None) -> _Request:
         """`carrier` goes into the headers. `traced_body` is the body with the fields of a trace."""
         request = request._replace(headers=request.headers | carrier)
-        if traced_body is None or now() < self._plain_until:
+        if traced_body is None:
             return request
-        return request._replace(traced=TracedBody(traced_body.encode(), request.body, self._note_old_member))
-
-    def _note_old_member(self) -> None:
-        self._plain_until = now() + _PLAIN_SECONDS
+        return request._replace(traced=TracedBody(traced_body.encode(), request.body))
 
     async def _request(
         self, method: str, path: str, fields: Fields = None, *, once: bool = True, patience: float = SILENCE, goes_on: GoesOn | None = None

@@ -1,10 +1,10 @@
-"""The body of a request that has trace contexts in its fields, which a member of release 0.4 refuses.
+"""The body of a request that has trace contexts in its fields, which can push it over a member's limit.
 
-Such a member gets the plain body, under the same Idempotency-Key. A key stands for the bytes of one body, so the cluster carries out
-at most one of the two. If it refuses the plain body with 422, the traced one has arrived before, and only that gets the answer again.
+A member that answers 413 gets the plain body, under the same Idempotency-Key. A key stands for the bytes of one body, so the cluster
+carries out at most one of the two. If it refuses the plain body with 422, the traced one has arrived before at a member with a higher
+limit, and only that body gets the answer again.
 """
 
-import re
 from collections.abc import Awaitable, Callable
 from typing import Any, Literal
 
@@ -20,18 +20,10 @@ def with_carrier(text: str, carrier: Carrier) -> str:
     return f"{text[:-1]},{encode(carrier)[1:]}"
 
 
-def _lacks_trace_fields(error: HoltError) -> bool:
-    return error.status == 400 and re.search(r"no field '(jobs\[\d+\]\.)?trace(parent|state)'", error.message) is not None
-
-
-def _needs_plain_body(error: HoltError) -> bool:
-    """The contexts can also push a body over a member's limit."""
-    return _lacks_trace_fields(error) or error.status == 413
-
-
 class TracedBody:
-    def __init__(self, traced: bytes, plain: bytes, on_old_member: Callable[[], None]) -> None:
-        self._traced, self._plain, self._on_old_member = traced, plain, on_old_member
+    def __init__(self, traced: bytes, plain: bytes) -> None:
+        self._traced = traced
+        self._plain = plain
         self._state: Literal["traced", "plain", "committed"] = "traced"
 
     async def send(self, post: Callable[[bytes], Awaitable[Any]]) -> Any:
@@ -40,13 +32,11 @@ class TracedBody:
             try:
                 return await post(self._plain if self._state == "plain" else self._traced)
             except HoltError as error:
-                if _lacks_trace_fields(error):
-                    self._on_old_member()
-                if self._state == "traced" and _needs_plain_body(error):
+                if self._state == "traced" and error.status == 413:
                     self._state = "plain"
                 elif self._state == "plain" and error.status == 422:
                     self._state = "committed"
-                elif self._state == "committed" and _needs_plain_body(error):
+                elif self._state == "committed" and error.status == 413:
                     raise HoltError("unknown", "another member has taken the request, and this one cannot repeat its answer") from None
                 else:
                     raise

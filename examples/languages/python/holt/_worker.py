@@ -281,7 +281,7 @@ class Worker:
         try:
             lost = self._client._post(path, fields, goes_on=lambda *_: False)["lost"]
         except HoltError as error:
-            if not is_transient(error):  # An older member lacks the route. The next renewal finds the cancel.
+            if not is_transient(error):  # The token may lack the permission. The next renewal finds the cancel.
                 pause = _WATCH_WAIT
         with self._changed:
             self._watch_at = now() + pause
@@ -334,8 +334,6 @@ class Worker:
                 self._report(lease, outcome)
 
     def _report(self, lease: _Lease, outcome: Step) -> None:
-        if lease.job.unique_key is None:  # The job comes from a member of release 0.4, which takes no traceback.
-            outcome = outcome._replace(traceback="")
         self._reporting.add(lease)
         self._submit(lease, outcome).add_done_callback(partial(self._reported, lease, outcome))
 
@@ -348,8 +346,8 @@ class Worker:
                     lease.lacks_room = True
                     self._warn(f"job {lease.job.id} waits with its result: {error}")
                 self._report(lease, outcome)
-            elif isinstance(error, HoltError) and error.status in (400, 413) and outcome.traceback:
-                self._report(lease, outcome._replace(traceback=""))  # The request has moved on to an older member, or is too large.
+            elif isinstance(error, HoltError) and error.status == 413 and outcome.traceback:
+                self._report(lease, outcome._replace(traceback=""))  # The traceback has made the request too large.
             elif isinstance(error, HoltError) and error.status in (400, 413) and outcome.result != "null":
                 refused = failure("fail", f"its result was refused: {error}")
                 self._report(lease, refused if lease.has_result else Step("ack", result="null"))

@@ -115,7 +115,7 @@ class _Workflow(Generic[_Client]):
     async def _ask(self, method: str, verb: str, **fields: Any) -> Any:
         """A cancel, retry or delete may be repeated, and works without an Idempotency-Key while the cluster's state is full.
 
-        A field that is None is left out, because a member of an older release refuses a field that it does not know.
+        A field that is None is left out, so that its default applies.
         """
         fields = {name: value for name, value in fields.items() if value is not None}
         path = f"{self._path}/{verb}"

@@ -13,19 +13,19 @@ web:before(function(request)
   if request.path == "/v1/counters/refused_once" and polls[request.path] == 1 then
     return 503, { code = "busy", error = "try again" }
   end
-  if request.path == "/v1/queues/older/nack" and request.body:find('"traceback"', 1, true) then -- As a member of release 0.4 answers.
-    return 400, { code = "invalid", error = "there is no field 'traceback'" }
+  if request.path == "/v1/queues/older/nack" and request.body:find('"traceback"', 1, true) then
+    return 413, { code = "too_large", error = "the body is too large" }
   end
 end)
 
--- The first put of the queue "repeated" is carried out, and its answer is lost. Then a member of release 0.4 answers three times.
-local function play_upgrade(request, count)
+-- The first put of the queue "repeated" is carried out, and its answer is lost. Then a member with a lower limit answers three times.
+local function play_failover(request, count)
   if count == 1 then
     local headers = { ["idempotency-key"] = request.headers["idempotency-key"], ["content-type"] = "application/json", inner = "1" }
     assert(holt.http.request(web.url .. request.path, { method = "POST", headers = headers, body = request.body }))
     return 503, { code = "unknown", error = "the leader has changed" }
   elseif count <= 4 and request.body:find('"traceparent"', 1, true) then
-    return 400, { code = "invalid", error = "there is no field 'jobs[0].traceparent'" }
+    return 413, { code = "too_large", error = "the body is too large" }
   end
 end
 
@@ -39,13 +39,13 @@ function note_requests()
         traceparent = headers.traceparent, tracestate = headers.tracestate,
       })
       if request.path == "/v1/queues/repeated/jobs" then
-        return play_upgrade(request, #requests)
+        return play_failover(request, #requests)
       end
     end
   end)
 end
 
-pcall(node.emitter, node, "alerts", { api = true, request_timeout = 600 }) -- Releases before 0.8 lack the option.
+node:emitter("alerts", { api = true, request_timeout = 600 })
 
 node:workflow("awaited", function(w) return (w:wait("go")) end)
 
