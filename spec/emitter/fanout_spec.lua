@@ -14,8 +14,8 @@ describe("the sender of an emitter", function()
   local MEGABYTE = 1 << 20
 
   -- The clients c1 to c`count` subscribe to "all", and each to its own name. One more client subscribes to nothing.
-  local function simulate(count, f, script)
-    local options = { script = test.write("node.lua", script or SCRIPT), nodes = 1, clients = count + 1, seeds = 1 }
+  local function simulate(count, f)
+    local options = { script = test.write("node.lua", SCRIPT), nodes = 1, clients = count + 1, seeds = 1 }
     test.sim("a member and its clients", options, function(s)
       local names = {}
       s:ready()
@@ -249,28 +249,8 @@ describe("the sender of an emitter", function()
     end)
   end)
 
-  local function simulate_paced(count, f)
-    simulate(count, f, (SCRIPT:gsub("request_timeout = 30", "%0, defaults = '0.6'")))
-  end
-
-  it("does not wait for nodes behind a slow link without the safe defaults", function()
-    simulate(12, function(s, names, client)
-      s:eval(client, "news:publish('all', 1)")
-      s:throttle(4 * MEGABYTE, client, "n1")
-      assert.is_false(s:eval(client, [[
-        local has_waited = false
-        holt.go(function() holt.sleep(0.1) has_waited = true end)
-        for i = 2, 3 do assert(news:notify("all", i, ("x"):rep(1 << 19))) end
-        return has_waited]]))
-      s:run(10)
-      for _, name in ipairs(names) do
-        assert.same(numbers(3), s:eval(name, "heard"))
-      end
-    end)
-  end)
-
   it("keeps pace with many nodes behind a slow link, and loses nothing", function()
-    simulate_paced(12, function(s, names, client)
+    simulate(12, function(s, names, client)
       s:eval(client, "hasty = node:emitter('news', { request_timeout = 5 }) hasty:publish('all', 1)")
       s:throttle(4 * MEGABYTE, client, "n1")
       s:eval(client, "for i = 2, 9 do assert(hasty:notify('all', i, ('x'):rep(1 << 19))) end")
@@ -282,7 +262,7 @@ describe("the sender of an emitter", function()
   end)
 
   it("does not keep pace with a few nodes that are silent or slow", function()
-    simulate_paced(6, function(s, names)
+    simulate(6, function(s, names)
       s:eval("n1", "news:publish('all', 1)")
       s:pause(names[1])
       s:throttle(MEGABYTE, "n1", names[2])
@@ -300,7 +280,7 @@ describe("the sender of an emitter", function()
   end)
 
   it("is woken by the nodes that answer, though the last subscriber is silent #slow", function()
-    simulate_paced(6, function(s)
+    simulate(6, function(s)
       local last = s:eval("n1", "news:publish('all', 1) local list = news.index.receivers.all return list[#list].name")
       local burst = [[
         local began, text = holt.now(), ("x"):rep(3 << 18)
@@ -314,7 +294,7 @@ describe("the sender of an emitter", function()
   end)
 
   it("does not keep pace with two other nodes beside its own subscriber", function()
-    simulate_paced(2, function(s, names)
+    simulate(2, function(s, names)
       s:eval("n1", "assert(news:subscribe('all', hear)) news:publish('all', 1)")
       s:pause(names[1])
       s:pause(names[2])
