@@ -19,24 +19,26 @@ local SCRIPT = [[
 local TAX = [[if number % 100 == 0 then w:step("tax", function() error("a step has run") end) end]]
 
 describe("a script that passes over an attempted step", function()
-  it("gets a warning from the check and the reload, and --strict refuses it", function()
+  it("is refused by the check, but with strict = false gets only a warning, unless the check has --strict", function()
     local code = [[
       node = require("holt").node { cluster = { members = 1 } }
-      invoice = node:workflow("invoice", { attempts = 1 }, function(w)
+      invoice = node:workflow("invoice", { attempts = 1, strict = %s }, function(w)
         %s
         w:step("charge", function() return nil, "the answer is lost" end)
       end)]]
-    local node = test.run(test.write("passing.lua", code:format("")), { name = "a" })
+    local node = test.run(test.write("passing.lua", code:format(nil, "")), { name = "a" })
     node:wait_for("invoice and node:ready(1)")
     node:eval("invoice:start('i')")
     node:wait_for("invoice:get('i').state == 'stuck'")
-    local path = test.write("passing.lua", code:format("w:step('tax', print)"))
+    local path = test.write("passing.lua", code:format(nil, "w:step('tax', print)"))
     local function says(exit, pattern, ...)
       local program = test.holt(table.unpack(lists.joined({ ... }, { "--control", node.control })))
       assert.equal(exit, program:wait())
       assert.matches(pattern, program:output("stdout") .. program:output("stderr"))
     end
     says(0, "\n1 +charge .* a, version 1 +step 'charge': the answer is lost", "workflow", "get", "invoice", "i")
+    says(1, "passes over step 'charge'.*strict = false.*0 of 1 open runs fit", "workflow", "check", path)
+    test.write("passing.lua", code:format(false, "w:step('tax', print)"))
     says(0, "^warning: .*reaches step 'tax' and passes over step 'charge'.*1 of 1 open runs fit", "workflow", "check", path)
     says(1, "passes over step 'charge'.*0 of 1 open runs fit", "workflow", "check", path, "--strict")
     says(0, "passes over step 'charge'", "reload")

@@ -514,3 +514,48 @@ scenario("local commands read an offline copy, and others say that no member ser
   assert.same({ "no_quorum", true }, s:eval("c1", ASK, "get", { name = "prices", key = "fig" }))
   assert.same({ "no_quorum", true }, s:eval("c1", ASK, "get", { name = "other", key = "fig", stale = true }))
 end)
+
+describe("an offline map at a new, empty cluster", function()
+  -- The price that the client has after its member has lost everything.
+  local function price_after_loss(option)
+    local price
+    local script = test.write("node.lua", ([[
+      node = require("holt").node { cluster = { members = 1, protect_offline_maps = %s } }
+      prices = node:map("prices", { offline = node.name == "c1" or nil })
+    ]]):format(option))
+    test.sim("a loss", { script = script, nodes = 1, clients = 1, seeds = 1 }, function(s)
+      s:ready()
+      assert(s:eval("c1", "prices:set('tea', 2) return prices:get('tea')"))
+      s:crash("c1")
+      s:replace("n1")
+      s:restart("c1")
+      s:run(120)
+      price = s:eval("c1", "prices:get('tea')")
+    end)
+    return price
+  end
+
+  it("keeps its entries, also after a restart", function()
+    assert.equal(2, price_after_loss(nil))
+  end)
+
+  it("is erased if the client opts out", function()
+    assert.is_nil(price_after_loss(false))
+  end)
+
+  it("follows a cluster without data directories", function()
+    local script = test.write("node.lua", [[
+      node = require("holt").node { cluster = { members = 1 } }
+      prices = node:map("prices", { offline = node.name == "c1" or nil })
+    ]])
+    test.sim("a restart", { script = script, nodes = 1, clients = 1, seeds = 1, data = false }, function(s)
+      s:ready()
+      assert(s:eval("c1", "prices:set('tea', 2) return prices:get('tea')"))
+      s:replace("n1")
+      s:ready()
+      assert(s:eval("n1", "prices:set('tea', 3)"))
+      s:run(120)
+      assert.equal(3, s:eval("c1", "prices:get('tea')"))
+    end)
+  end)
+end)

@@ -17,6 +17,15 @@ local function unsent(name, handled)
   return { handled = handled or {}, silent = { name }, code = "timeout", may_have_run = false }
 end
 
+describe("the option skip_absent", function()
+  sim("may only be true, which changes nothing", SHAPE, function(s)
+    assert.is_true(s:eval("n1", "node:emitter('news', { skip_absent = true }) ~= nil"))
+    assert.matches("'skip_absent' cannot be false; remove it", s:eval("n1", "select(2, pcall(node.emitter, node, 'news', ...))", {
+      skip_absent = false,
+    }))
+  end)
+end)
+
 for _, publisher in ipairs { "n1", "c1" } do
   describe("publish at " .. publisher, function()
     for _, case in ipairs { { "stop", "n3" }, { "crash", "n3" }, { "pause", "n3" }, { "crash", "c2" }, { "pause", "c2" } } do

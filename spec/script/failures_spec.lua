@@ -102,16 +102,16 @@ describe("a returned error", function()
       return got
     end
 
-    it("lets the next entry follow", function()
-      assert.same({ 1, 2, 3 }, handled({ cursor = "plain" }, 3))
+    it("lets the next entry follow with retry_returned = false", function()
+      assert.same({ 1, 2, 3 }, handled({ cursor = "plain", retry_returned = false }, 3))
     end)
 
-    it("brings the entry again with retry_returned #slow", function()
-      assert.same({ 1, 2, 2, 2, 3 }, handled({ cursor = "retried", retry_returned = true }, 5))
+    it("brings the entry again #slow", function()
+      assert.same({ 1, 2, 2, 2, 3 }, handled({ cursor = "retried" }, 5))
     end)
 
     it("brings it again as often as retries allows", function()
-      assert.same({ 1, 2, 2, 3 }, handled({ cursor = "bounded", retry_returned = true, retries = 1 }, 4))
+      assert.same({ 1, 2, 2, 3 }, handled({ cursor = "bounded", retries = 1 }, 4))
     end)
   end)
 end)
