@@ -146,7 +146,7 @@ local function add_timeouts(class, prefix, names, needs_argument, run)
       if not needs_argument then
         argument, opts = arguments.skip_optional(argument, opts)
       end
-      local timeout = type(opts) == "table" and arguments.timeout_option(what, opts)
+      local timeout = type(opts) == "table" and arguments.trailing_timeout(what, opts)
       if timeout then
         return run(what, timeout, f, subject, argument)
       end

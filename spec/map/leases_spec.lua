@@ -161,16 +161,13 @@ describe("a lease", function()
     end)
   end)
 
-  it("of a wrong type is ignored by a transaction, or raises with the safe defaults", function()
-    for _, options in ipairs({ {}, { defaults = "0.6" } }) do
-      simulate(function(s)
-        for _, write in ipairs({ "set(seats, 'a', 1, { lease = true })", "insert(seats, 'b', 1, { lease = {} })" }) do
-          assert.equal(not options.defaults, (s:eval("n1", "(pcall(node.txn, node, function(t) t:" .. write .. " end))")))
-        end
-        assert.equal(options.defaults and "" or "a b", keys(s))
-        assert.equal(options.defaults and 0 or 2, select(2, s:output("n1"):gsub("an option is ignored", "")))
-      end, options)
-    end
+  it("of a wrong type raises in a transaction", function()
+    simulate(function(s)
+      for _, write in ipairs({ "set(seats, 'a', 1, { lease = true })", "insert(seats, 'b', 1, { lease = {} })" }) do
+        assert.matches("option 'lease' must be", s:eval("n1", "select(2, pcall(node.txn, node, function(t) t:" .. write .. " end))"))
+      end
+      assert.equal("", keys(s))
+    end)
   end)
 
   it("is a lock or the node, comes without a ttl, and adds no object to the list", function()

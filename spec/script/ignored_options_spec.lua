@@ -82,18 +82,13 @@ end
 local TAKE_A_TABLE = { ["Metric:add"] = "amount", ["StandIn:notify"] = "payload" }
 -- These calls raise an error of their own for any surplus argument.
 local REFUSE_SURPLUS = lists.set { "Scenario:throttle", "Scenario:throttle_uplink", "Scenario:hang_disk" }
--- In 0.6.0 these calls took no options, and only warned of a table.
-local ONLY_WARN = lists.set { "Shared:once", "Map:on", "Record:on", "Queue:on", "Counter:on", "SharedEmitter:on", "Subscriptions:on",
-  "Subscriptions:once", "Scenario:cut" }
 
 -- The positions at which a script may write options, each with the outcomes that are right for an unknown one.
-local function probes_of(call, has_safe_defaults)
+local function probes_of(call)
   local probes, last = {}, call.params[#call.params]
   for position, param in ipairs(call.params) do
-    if param.name == "options" and ONLY_WARN[name_of(call)] then
-      table.insert(probes, { position = position, "warns" })
-    elseif param.name == "options" then
-      table.insert(probes, { position = position, "raises", not has_safe_defaults and "warns" or nil })
+    if param.name == "options" then
+      table.insert(probes, { position = position, "raises" })
     elseif param.is_optional and not takes_tables(param) and TAKE_A_TABLE[name_of(call)] ~= param.name then
       table.insert(probes, { position = position, "raises", "warns", "fails otherwise" })
     end
@@ -264,13 +259,12 @@ local function kit(try)
   try("Test", test, given)
 end
 
-local function simulation(try, _, node)
+local function simulation(try)
   local script = test.write("node.lua", [[
     node = require("holt").node { cluster = { members = 1 } }
     node:http { listen = ":8080" }
     node:map("history")]])
-  local options = { defaults = (node:settings().defaults or {}).value }
-  test.sim("a scenario", { script = script, nodes = 1, seeds = 1, allow = { "files" }, options = options }, function(s)
+  test.sim("a scenario", { script = script, nodes = 1, seeds = 1, allow = { "files" } }, function(s)
     local postgres = s:stand_in("postgres", function() return {} end)
     local nats, mqtt = s:stand_in("nats"), s:stand_in("mqtt")
     postgres:commit(function(outbox) try("StandInOutbox", outbox) end)
@@ -305,12 +299,11 @@ end
 
 local SAMPLES = { without_node, sockets, connectors, http, shared_objects, journals, kit, simulation, bus }
 
----@param defaults? string
 ---@return string faults One line for each.
-local function faults_with(defaults)
+local function try_all_calls()
   local calls, faults, is_tried = public_calls(), {}, {}
   local function try_call(call, object, given, try_elsewhere)
-    for _, probe in ipairs(probes_of(call, defaults ~= nil)) do
+    for _, probe in ipairs(probes_of(call)) do
       local arguments = arguments_of(call, probe.position, object, given)
       local outcome
       if try_elsewhere then
@@ -333,7 +326,7 @@ local function faults_with(defaults)
   end
   local server <close> = assert(holt.net.listen("127.0.0.1:0"))
   for _, samples in ipairs(SAMPLES) do
-    local node <close> = holt.node { transport = "memory", defaults = defaults, drain_timeout = 0.1, handler_warning = 0,
+    local node <close> = holt.node { transport = "memory", drain_timeout = 0.1, handler_warning = 0,
       cluster = { members = 1, election_timeout = 0.01, heartbeat = 0.002 } }
     assert(node:ready(30))
     samples(try, server, node)
@@ -349,29 +342,12 @@ local function faults_with(defaults)
 end
 
 describe("an unknown option", function()
-  it("gets a warning or an error from every public call", function()
-    assert.equal("", faults_with(nil))
+  it("raises in every public call, unless it is a surplus argument", function()
+    assert.equal("", try_all_calls())
   end)
 
-  it("raises with the defaults of 0.6, unless it is a surplus argument #slow", function()
-    assert.equal("", faults_with("0.6"))
-  end)
-
-  it("raises by the defaults of the call's own node", function()
-    local function outcomes(defaults)
-      local node = holt.node { transport = "memory", defaults = defaults, cluster = { members = 1 } }
-      assert(node:ready(30))
-      local lock = assert(node:lock("lock"))
-      return { unknown.try(node.once, table.pack(node, "a", nothing, unknown.option())),
-        unknown.try(lock.close, table.pack(lock, unknown.option())) }
-    end
-    assert.same({ "warns", "warns" }, outcomes(nil))
-    assert.same({ "raises", "raises" }, outcomes("0.6"))
-  end)
-
-  it("raises by the defaults of a handle's node, although an older node has none", function()
-    local _ <close> = holt.node { transport = "memory" }
-    local node <close> = holt.node { transport = "memory", defaults = "0.6", cluster = { members = 1 } }
+  it("raises in the calls of handles, runs and transactions", function()
+    local node <close> = holt.node { transport = "memory", cluster = { members = 1 } }
     assert(node:ready(30))
     local queue = node:queue("queue")
     local wrong = { surplus = true }
@@ -396,12 +372,12 @@ end)
 --- Single calls -------------------------------------------------------------------------------------------------------
 
 -- Run `code` at a member and at a client. It has `node` and `warnings`, and its first line is line 2 of calls.lua.
-local function at_each_node(defaults, code, check)
+local function at_each_node(code, check)
   local script = test.write("calls.lua", table.concat({
     [[holt, warnings = require "holt", {} node = holt.node { cluster = { members = 1 } } function run()]], code,
     [[end require("holt.core").log = function(level, text) warnings[#warnings + 1] = level == "warn" and text or nil end]],
   }, "\n"))
-  test.sim("the calls", { script = script, nodes = 1, clients = 1, seeds = 1, options = { defaults = defaults or nil } }, function(s)
+  test.sim("the calls", { script = script, nodes = 1, clients = 1, seeds = 1 }, function(s)
     s:ready()
     for _, name in ipairs({ "n1", "c1" }) do
       check(s:eval(name, "run()"), s:eval(name, "warnings"))
@@ -409,7 +385,7 @@ local function at_each_node(defaults, code, check)
   end)
 end
 
-describe("a known option that a call ignores", function()
+describe("a known option that a call would ignore", function()
   local CODE = [[
     local queue, raised = node:queue(node.name), {}
     for i, call in ipairs {
@@ -421,90 +397,78 @@ describe("a known option that a call ignores", function()
       function() node:every({ id = node.name, interval = 3600, zone = "Europe/Berlin" }, print) end,
       function() assert(node:txn(function(t) t:put(queue, 1, { timeout = 1 }) end)) end,
       function() assert(node:txn(function(t) t:pairs(queue, { limit = 1 }) end)) end,
+      function() queue:on("push", print, { concurrency = 2 }) end,
+      function() holt.require("string", { timeout = 1 }) end,
     } do
       raised[i] = select(2, pcall(call)) or false
     end
     return { raised = raised, size = queue:counts().ready + queue:counts().delayed }]]
 
-  it("gets a warning", function()
-    at_each_node(nil, CODE, function(result, warnings)
-      assert.same({ false, false, false, false, false, false, false, false }, result.raised)
-      assert.equal(#result.raised, #warnings)
-    end)
-  end)
-
-  it("raises at the script's line with the defaults of 0.6, before it has an effect", function()
-    at_each_node("0.6", CODE, function(result, warnings)
+  it("raises at the script's line, before it has an effect", function()
+    at_each_node(CODE, function(result, warnings)
+      assert.equal(10, #result.raised)
       for i, text in ipairs(result.raised) do
         assert.matches(("calls.lua:%d: "):format(i + 3), text)
       end
       assert.same({ 0, {} }, { result.size, warnings })
     end)
   end)
+end)
 
-  it("of a client without the safe defaults does not raise at a member that has them", function()
-    local script = test.write("flow.lua", "flow = require('holt').node { cluster = { members = 1 } }:workflow('flow')")
-    local nodes = { { name = "n1", options = { defaults = "0.6" } } }
-    test.sim("a start", { script = script, nodes = nodes, clients = 1, seeds = 1 }, function(s)
-      s:ready()
-      assert.is_false(s:eval("n1", "pcall(flow.start, flow, 'a', 1, { at = 1, delay = 1 })"))
-      assert.is_truthy(s:eval("c1", "flow:start('b', 1, { at = 1, delay = 1 })"))
+describe("arguments that are no options", function()
+  it("a push takes a table of options as an item, and warns once with its line", function()
+    at_each_node([[local queue = node:queue(node.name)
+      for _ = 1, 2 do queue:push("a", { delay = 60 }) end
+      node:txn(function(t) t:push(queue, "b", { priority = 1 }) end)
+      queue:push({ id = "c" }, { id = "d" })
+      queue:push("e", { delay = 60, name = "f" })
+      return queue:size()]], function(size, warnings)
+      assert.same({ 10, 2 }, { size, #warnings })
+      assert.matches("calls.lua:3: queue:push: ", warnings[1])
+      assert.matches("calls.lua:4: t:push: ", warnings[2])
+    end)
+  end)
+
+  it("node:once takes the option own", function()
+    at_each_node([[local heard = {}
+      node:once(node.name, function(number) table.insert(heard, number) end, { own = true })
+      node:emit(node.name, 1)
+      node:emit(node.name, 2)
+      holt.sleep(1)
+      return heard]], function(heard, warnings)
+      assert.same({ { 1 }, {} }, { heard, warnings })
+    end)
+  end)
+
+  it("the name alone warns once if the object has handles with different options", function()
+    at_each_node([[local expiring = node:map("sessions", { ttl = 1 })
+      assert(node:map("sessions") == expiring)
+      local plain = node:map("sessions", {})
+      for _ = 1, 2 do assert(node:map("sessions") == plain) end
+      return true]], function(_, warnings)
+      assert.equal(1, #warnings)
+      assert.matches("calls.lua:5: map 'sessions' has handles with different options", warnings[1])
+    end)
+  end)
+
+  it("a surplus argument never raises, and an error that closes a variable is none", function()
+    at_each_node([[local map = node:map(node.name)
+      holt.sleep(assert(0, "no number"))
+      holt.base64.encode(("a"):gsub("a", "b"))
+      node:once("a", assert(print, "no function"))
+      pcall(function()
+        local _ <close> = holt.go(holt.sleep, 1)
+        local _ <close> = node:subscribe("a", print)
+        local _ <close> = holt.net.udp.listen("127.0.0.1:0")
+        error({ reason = "a plain table" })
+      end)
+      assert(#warnings == 0, warnings[1])
+      map:on("insert", assert(print, "no function"))
+      map:ttl_of(("a"):gsub("a", "b"))
+      holt.all(assert({ print }, "no list"))
+      assert(#warnings == 3, #warnings)
+      return node:txn(function(t) t:set(map, "key", ("a"):gsub("a", "b")) end) and map:get("key")]], function(value)
+      assert.equal("b", value)
     end)
   end)
 end)
-
-for _, defaults in ipairs({ false, "0.6" }) do
-  describe(defaults and "with the defaults of 0.6" or "without the safe defaults", function()
-    it("a push takes a table of options as an item, and warns once with its line", function()
-      at_each_node(defaults, [[local queue = node:queue(node.name)
-        for _ = 1, 2 do queue:push("a", { delay = 60 }) end
-        node:txn(function(t) t:push(queue, "b", { priority = 1 }) end)
-        queue:push({ id = "c" }, { id = "d" })
-        queue:push("e", { delay = 60, name = "f" })
-        return queue:size()]], function(size, warnings)
-        assert.same({ 10, 2 }, { size, #warnings })
-        assert.matches("calls.lua:3: queue:push: ", warnings[1])
-        assert.matches("calls.lua:4: t:push: ", warnings[2])
-      end)
-    end)
-
-    it("node:once takes the option own", function()
-      at_each_node(defaults, [[local heard = {}
-        node:once(node.name, function(number) table.insert(heard, number) end, { own = true })
-        node:emit(node.name, 1)
-        node:emit(node.name, 2)
-        holt.sleep(1)
-        return heard]], function(heard, warnings)
-        assert.same({ { 1 }, {} }, { heard, warnings })
-      end)
-    end)
-
-    it("the name alone warns once if the object has handles with different options", function()
-      at_each_node(defaults, [[local expiring = node:map("sessions", { ttl = 1 })
-        assert(node:map("sessions") == expiring)
-        local plain = node:map("sessions", {})
-        for _ = 1, 2 do assert(node:map("sessions") == plain) end
-        return true]], function(_, warnings)
-        assert.equal(1, #warnings)
-        assert.matches("calls.lua:5: map 'sessions' has handles with different options", warnings[1])
-      end)
-    end)
-
-    it("a surplus argument never raises, and an error that closes a variable is none", function()
-      at_each_node(defaults, [[local map = node:map(node.name)
-        holt.sleep(assert(0, "no number"))
-        holt.base64.encode(("a"):gsub("a", "b"))
-        node:once("a", assert(print, "no function"))
-        pcall(function()
-          local _ <close> = holt.go(holt.sleep, 1)
-          local _ <close> = node:subscribe("a", print)
-          local _ <close> = holt.net.udp.listen("127.0.0.1:0")
-          error({ reason = "a plain table" })
-        end)
-        assert(#warnings == 0, warnings[1])
-        return node:txn(function(t) t:set(map, "key", ("a"):gsub("a", "b")) end) and map:get("key")]], function(value)
-        assert.equal("b", value)
-      end)
-    end)
-  end)
-end

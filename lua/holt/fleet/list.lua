@@ -283,7 +283,7 @@ end
 function M.forget(node, name, opts)
   cluster.check_member(node, "forget_client", 2)
   arguments.expect("node:forget_client", name, "string", "the name of a client")
-  local timeout = arguments.timeout_option("node:forget_client", opts, node)
+  local timeout = arguments.trailing_timeout("node:forget_client", opts)
   local map <close> = layout.open(node)
   local ok, record = node:txn(function(t)
     local found = records.read(t:get(map, layout.CLIENT .. name))

@@ -221,7 +221,7 @@ function Response:read(opts)
     return nil, call.err
   end
   core.before_take()
-  call.read_timeout = arguments.timeout_option("response:read", opts) or call.timeout
+  call.read_timeout = arguments.trailing_timeout("response:read", opts) or call.timeout
   call.deadline = core.now() + call.read_timeout
   local piece, err = pull(call, "take")
   if not piece then

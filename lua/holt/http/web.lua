@@ -185,7 +185,7 @@ end
 
 function Web:close(opts)
   check_self(self, "close")
-  local deadline = core.now() + (arguments.timeout_option("web:close", opts, self.node) or drain.timeout_of(self.node))
+  local deadline = core.now() + (arguments.trailing_timeout("web:close", opts) or drain.timeout_of(self.node))
   closing.complete(function()
     close(self.server, math.max(0, deadline - core.now()))
     scope.remove(self)

@@ -107,7 +107,7 @@ M.JOB = {
     api = "Seconds until it is ready.", flag_place = 2, flag = "make the job ready after this delay",
     shown = "Seconds until it is ready." },
   { "seconds", name = "at", stored = "at_ms", version = 3, is_time = true, is_option = true, needs = "put_back",
-    help = "Run the job at this time of day, as `node:time()` gives it. Ignored with `delay`.", shown = "Seconds since 1970.",
+    help = "Run the job at this time of day, as `node:time()` gives it. Not together with `delay`.", shown = "Seconds since 1970.",
     api = "Instead of `delay`: when it is ready, in seconds since 1970.", flag_place = 3, flag = "make the job ready at this Unix time" },
   { "integer", name = "number", version = 3, min = 0, max = NUMBER_MAX, shown = "Its number in its queue." },
   { "string", name = "state", version = 3, bytes = 16, is_ascii = true, help = "At the export. An import derives it from the rest." },

@@ -40,26 +40,12 @@ local function warn_once(queue, method, doubt)
   end
 end
 
-local AT_BESIDE_DELAY = "option 'at' is ignored beside 'delay'; give one of them"
-
----With the safe defaults, raise for `at` beside `delay`.
+---Raise for `at` beside `delay`.
 ---@param method string For the message.
 ---@param opts table
----@param node holt.Node
-function M.check_start_time(method, opts, node)
+function M.check_start_time(method, opts)
   if opts.at and opts.delay then
-    options.refuse_ignored(method .. ": " .. AT_BESIDE_DELAY, node)
-  end
-end
-
-local function doubt_time(queue, method, opts)
-  if opts.delay then
-    if options.script_line() then -- A member also puts for its clients, which have their own defaults.
-      M.check_start_time(method, opts, queue.node)
-    end
-    warn_once(queue, method, AT_BESIDE_DELAY)
-  elseif opts.at >= contents.AT_DOUBTFUL then
-    warn_once(queue, method, "option 'at' is thousands of years ahead; give seconds since 1970, not milliseconds")
+    error(method .. ": give 'at' or 'delay', not both", options.script_level())
   end
 end
 
@@ -143,7 +129,10 @@ function M.check(queue, method, opts, rules)
     warn_once(queue, method, "option 'remember' is ignored without 'id'; give the job an id to deduplicate it")
   end
   if opts.at then
-    doubt_time(queue, method, opts)
+    M.check_start_time(method, opts)
+    if opts.at >= contents.AT_DOUBTFUL then
+      warn_once(queue, method, "option 'at' is thousands of years ahead; give seconds since 1970, not milliseconds")
+    end
   end
   if opts.expires or opts.expires_at then
     check_expiry(queue, method, opts)

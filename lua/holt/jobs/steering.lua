@@ -50,7 +50,7 @@ end
 ---The name of the queue that takes the dead letters of this handle's jobs; nil: there is none.
 function M.dead_letter_queue(self, opts)
   if not (self.settings.stamp and object.must_wait(self)) then -- a client asks once, and its reserves keep it up to date
-    object.read_tolerantly(self, "dead_letter_queue", opts, queue_options.learn, self)
+    object.read(self, "dead_letter_queue", options.trailing("queue:dead_letter_queue", opts), queue_options.learn, self)
   end
   return self.policy.dead ~= "" and self.policy.dead or nil
 end

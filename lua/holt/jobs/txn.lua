@@ -42,7 +42,7 @@ function Txn.put(t, handle, item, opts)
   end
   local replies = puts.check(handle, "t:put", opts)
   if opts.timeout or opts.fence then
-    options.ignored("t:put: the options 'timeout' and 'fence' are ignored here; give them to node:txn", handle.node)
+    error("t:put: the options 'timeout' and 'fence' apply to the whole transaction; give them to node:txn", options.script_level())
   end
   if replies then
     enter(t, replies, "put", QUEUE)

@@ -374,7 +374,7 @@ end
 ---decoded: `err.position` tells which, and the next call goes on behind it.
 ---@return holt.Entry|nil
 function Reader:next(opts)
-  local timeout = opts and arguments.timeout_option("reader:next", opts, self.log.node) or self.timeout
+  local timeout = opts and arguments.trailing_timeout("reader:next", opts) or self.timeout
   local deadline = timeout and core.now() + timeout
   core.before_take()
   if self.follow then

@@ -246,7 +246,7 @@ CLIENT = scope.kind({
 
 ---@return boolean was_open
 function Client:close(opts)
-  local timeout = arguments.timeout_option("mqtt:close", opts)
+  local timeout = arguments.trailing_timeout("mqtt:close", opts)
   if self.is_closed then
     return false
   end

@@ -223,7 +223,7 @@ local function close(self, timeout)
 end
 
 function Client:close(opts)
-  return close(self, arguments.timeout_option("nats:close", opts) or self.connection.config.timeout)
+  return close(self, arguments.trailing_timeout("nats:close", opts) or self.connection.config.timeout)
 end
 
 ---@param self table

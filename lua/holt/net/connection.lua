@@ -154,7 +154,7 @@ function Connection:read_all(timeout)
 end
 
 function Connection:lines(opts)
-  local timeout = arguments.timeout_option("connection:lines", opts)
+  local timeout = arguments.trailing_timeout("connection:lines", opts)
   return function()
     local line, err = self:read_line(timeout)
     if err and err.code ~= "end_of_stream" and err.code ~= "closed" then
@@ -194,7 +194,7 @@ function Connection:write(bytes, timeout)
 end
 
 function Connection:shutdown(opts)
-  local timeout = arguments.timeout_option("connection:shutdown", opts)
+  local timeout = arguments.trailing_timeout("connection:shutdown", opts)
   if timeout then
     return timed.call("connection:shutdown", timeout, self.shutdown, self)
   end
@@ -231,7 +231,7 @@ end
 
 function Connection:start_tls(given, opts)
   local what = "connection:start_tls"
-  local timeout = arguments.timeout_option(what, opts)
+  local timeout = arguments.trailing_timeout(what, opts)
   if self.secured or given == false or given ~= nil and given ~= true and type(given) ~= "table" and self.host then
     arguments.refuse(what, "%s", self.secured and "the connection has TLS already" or "expected a table of options")
   end

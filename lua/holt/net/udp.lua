@@ -373,7 +373,7 @@ end
 ---@return holt.Error?
 function Socket:send(data, to, opts)
   to, opts = arguments.skip_optional(to, opts)
-  local timeout = arguments.timeout_option("socket:send", opts) or self.settings.timeout or defaults.udp.timeout
+  local timeout = arguments.trailing_timeout("socket:send", opts) or self.settings.timeout or defaults.udp.timeout
   arguments.string("socket:send", "data", data)
   if not self.peer then
     arguments.string("socket:send", "address to send to", to)

@@ -5,7 +5,6 @@ local core = require("holt.core")
 local defaults = require("holt.util.defaults")
 local handlers = require("holt.script.handlers")
 local options = require("holt.util.options")
-local tables = require("holt.util.tables")
 
 local M = {}
 
@@ -89,21 +88,18 @@ function Node:on(pattern, f, opts)
 end
 
 -- The options that `once` takes. A value that is no table is a surplus argument.
-local function once_options(given, node)
+local function once_options(given)
   if type(given) ~= "table" then
     return nil
   elseif given.group ~= nil then
-    options.ignored("node:once: option 'group' is ignored, so each node gets the event; use node:subscribe, and close it in the handler",
-      node)
-    given = tables.merged(given)
-    given.group = nil
+    arguments.refuse("node:once", "it takes no option 'group'; use node:subscribe, and close the subscription in the handler")
   end
-  return options.tolerate("node:once", given, ONCE_RULES, node)
+  return options.check("node:once", given, ONCE_RULES)
 end
 
 ---The same, for the next event only.
 function Node:once(pattern, f, opts)
-  local handler = handler_of("node:once", pattern, f, once_options(opts, self))
+  local handler = handler_of("node:once", pattern, f, once_options(opts))
   return add(self, handler, self)
 end
 

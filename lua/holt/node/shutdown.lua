@@ -91,7 +91,7 @@ end
 ---that are still being dialled or briefly away. When `drain_timeout` is over, each remaining step still gets a second. Then say goodbye,
 ---close, and release the data folder for the next node.
 function Node:close(opts)
-  local timeout = arguments.timeout_option("node:close", opts, self)
+  local timeout = arguments.trailing_timeout("node:close", opts)
   local closing = self[fields.CLOSING]
   if timeout then
     core.node_confirm_within(self, timeout - math.min(timeout / 2, LAST_STEPS))

@@ -13,20 +13,6 @@ local LEASE = object.ops("map").lease
 local WRITTEN = core.constants.touch.written
 local NO_LEASE = "option 'lease' must be the map's node, or a lock that this node has taken"
 
----A transaction ignores a wrong option with a warning, or raises with the safe defaults.
----@param what string
----@param node holt.Node
----@param lease table
----@return boolean is_lease
-function M.tolerate(what, node, lease)
-  if rawequal(lease, node) or locks.lease_fence(node, lease) then
-    return true
-  end
-  options.refuse_ignored(what .. ": " .. NO_LEASE, node)
-  options.warn(what .. ": an option is ignored: " .. NO_LEASE)
-  return false
-end
-
 ---Raise if the option is wrong.
 ---@param what string
 ---@param node holt.Node

@@ -92,13 +92,12 @@ end
 
 ---@param kind string
 ---@param given table
----@param node holt.Node
-local function report_ignored(kind, given, node)
+local function check_options(kind, given)
   if given.codec and given.value_codec then
-    options.ignored(("node:%s: option 'codec' is ignored beside 'value_codec'; give only one of them"):format(kind), node)
+    arguments.refuse("node:" .. kind, "give 'codec' or 'value_codec', not both")
   end
   if kind == "queue" and type(given.backoff) == "table" then
-    options.tolerate("node:queue: backoff", given.backoff, BACKOFF_RULES, node)
+    options.check("node:queue: backoff", given.backoff, BACKOFF_RULES)
   end
 end
 
@@ -138,7 +137,7 @@ local function open(self, kind, name, given)
     end
   end
   if type(given) == "table" then
-    report_ignored(kind, given, self)
+    check_options(kind, given)
   end
   local object = classes.of(kind).new(self, name, given, 4)
   object.given = {}
@@ -207,19 +206,19 @@ function Node:extend_lock(name, lease, ttl, opts)
   if type(ttl) ~= "number" or ttl ~= ttl or ttl <= 0 then
     error("node:extend_lock: expected a number of seconds above 0, got " .. tostring(ttl), 2)
   end
-  return require("holt.objects.lock").change_detached(self, name, lease, ttl, arguments.timeout_option("node:extend_lock", opts, self))
+  return require("holt.objects.lock").change_detached(self, name, lease, ttl, arguments.trailing_timeout("node:extend_lock", opts))
 end
 
 ---Release a lock that any node has detached. False: its lease has ended.
 function Node:release_lock(name, lease, opts)
   check_lock(self, "release_lock", name)
-  return require("holt.objects.lock").change_detached(self, name, lease, nil, arguments.timeout_option("node:release_lock", opts, self))
+  return require("holt.objects.lock").change_detached(self, name, lease, nil, arguments.trailing_timeout("node:release_lock", opts))
 end
 
 ---The names of the nodes that hold a lock or semaphore.
 function Node:holders(name, opts)
   check_lock(self, "holders", name)
-  return require("holt.objects.lock").holders(self, name, arguments.timeout_option("node:holders", opts, self))
+  return require("holt.objects.lock").holders(self, name, arguments.trailing_timeout("node:holders", opts))
 end
 
 local transactions -- The module is loaded by the first transaction.

@@ -133,7 +133,7 @@ function Offline:ready(timeout)
 end
 
 function Offline:copy(opts)
-  local timeout = arguments.timeout_option("map:copy", opts, self.node)
+  local timeout = arguments.trailing_timeout("map:copy", opts)
   if self.kept then
     self.kept.loaded:wait(timeout or core.cap_timeout(self.timeout))
     return self.kept:status()

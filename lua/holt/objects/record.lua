@@ -272,7 +272,7 @@ object.finish(Record, "record", "kind", { get = true })
 function M.new(node, name, given, level)
   given = options.check("node:record", given, RULES)
   if given.max_batch_bytes then
-    options.ignored("node:record: option 'max_batch_bytes' is ignored: each call of a record is one atomic write", node)
+    error("node:record: each call of a record is one atomic write; remove the option 'max_batch_bytes'", options.script_level())
   end
   local known = node.cluster_settings.codecs
   local value = codecs.resolve("node:record", "codec", given.codec, known, level)

@@ -131,7 +131,7 @@ function Postgres:status()
 end
 
 function Postgres:close(opts)
-  arguments.timeout_option("db:close", opts)
+  arguments.trailing_timeout("db:close", opts)
   if self.pool.is_closed then
     return false
   end

@@ -104,7 +104,7 @@ end
 ---Close the client; calls under way and later ones fail. False if it was already closed.
 ---@return boolean
 function Redis:close(opts)
-  arguments.timeout_option("redis:close", opts)
+  arguments.trailing_timeout("redis:close", opts)
   if self.pool.is_closed then
     return false
   end

@@ -147,18 +147,14 @@ end
 ---@param method "on"|"once"
 ---@param name string
 ---@param f function
----@param opts? any Released programs may pass anything here, so a wrong value only gets a warning.
+---@param opts? any Options, or a surplus argument.
 local function add(self, method, name, f, opts)
   local what, is_once = ("%s:%s"):format(self.what, method), method == "once"
   local is_serial = false
   if not self.bounded then
     options.surplus_options(what, opts)
-  elseif type(opts) ~= "table" then
-    options.surplus(what, opts or nil)
-  elseif options.problems(opts, RULES) then
-    options.warn(("%s: the options are ignored: %s"):format(what, options.problems(opts, RULES)))
-  else
-    is_serial = rawget(opts, "concurrency") == 1
+  elseif opts then
+    is_serial = options.check_trailing(what, opts, RULES).concurrency == 1
   end
   check_name(self, method, name)
   f = arguments.handler(what, f)

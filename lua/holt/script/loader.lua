@@ -179,7 +179,7 @@ function M.require(name, surplus)
   if type(name) ~= "string" then
     error(("bad argument #1 to 'require' (string expected, got %s)"):format(type(name)), 2)
   elseif type(surplus) == "table" and rawget(surplus, "timeout") then
-    options.warn("require: the option 'timeout' is ignored; call require within holt.timeout")
+    error("require: it takes no option 'timeout'; call require within holt.timeout", options.script_level())
   elseif surplus ~= nil then
     options.surplus_options("require", surplus)
   end

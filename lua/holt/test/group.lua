@@ -94,7 +94,7 @@ for _, verb in ipairs({ "kill", "stop", "pause", "resume", "restart", "eval", "e
   Group[verb] = function(self, ...)
     local values = table.pack(...)
     if TAKES_ONLY_TIMEOUT[verb] and type(values[values.n]) == "table" then -- The tasks of `each` do not know the line of the spec.
-      values[values.n] = { timeout = arguments.timeout_option("group:" .. verb, values[values.n]) }
+      values[values.n] = { timeout = arguments.trailing_timeout("group:" .. verb, values[values.n]) }
     end
     return each(self, function(member)
       return member[verb](member, table.unpack(values, 1, values.n))
@@ -168,7 +168,7 @@ end
 ---@param opts? { timeout?: number }
 local function heal(self, other, opts)
   other, opts = skip_others(other, opts)
-  links.ask_within(arguments.timeout_option("heal", opts), "heal", names_of(self), names_of(other))
+  links.ask_within(arguments.trailing_timeout("heal", opts), "heal", names_of(self), names_of(other))
 end
 
 ---Make all bytes take this long, each way.
@@ -177,7 +177,7 @@ end
 ---@param opts? { timeout?: number }
 local function delay(self, seconds, other, opts)
   other, opts = skip_others(other, opts)
-  links.ask_within(arguments.timeout_option("delay", opts), "delay", names_of(self), names_of(other), seconds)
+  links.ask_within(arguments.trailing_timeout("delay", opts), "delay", names_of(self), names_of(other), seconds)
 end
 
 ---Limit the bandwidth of each link, each way.
@@ -186,7 +186,7 @@ end
 ---@param opts? { timeout?: number }
 local function throttle(self, rate, other, opts)
   other, opts = skip_others(other, opts)
-  links.ask_within(arguments.timeout_option("throttle", opts), "throttle", names_of(self), names_of(other), links.rate(rate))
+  links.ask_within(arguments.trailing_timeout("throttle", opts), "throttle", names_of(self), names_of(other), links.rate(rate))
 end
 
 for _, class in ipairs({ node.Node, Group }) do

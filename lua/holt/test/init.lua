@@ -83,7 +83,7 @@ end
 ---End all programs and nodes that the kit has started, and remove the directory.
 ---@param opts? { timeout?: number }
 function M.stop_all(opts)
-  guard.stop_all(arguments.timeout_option("test.stop_all", opts))
+  guard.stop_all(arguments.trailing_timeout("test.stop_all", opts))
 end
 
 local function wait_unnamed(check, timeout, describe)

@@ -163,7 +163,7 @@ end
 
 ---Start it again after `kill` or `stop`, with the same name, address and options.
 function Node:restart(opts)
-  local timeout = arguments.timeout_option("node:restart", opts)
+  local timeout = arguments.trailing_timeout("node:restart", opts)
   if self:is_running() then
     self:stop(nil, { timeout = timeout })
   end
@@ -295,7 +295,7 @@ end
 ---@return table|nil
 ---@return string? problem
 function Node:status(opts)
-  local timeout = arguments.timeout_option("node:status", opts)
+  local timeout = arguments.trailing_timeout("node:status", opts)
   local usual = self.is_paused and 2 or waiting.scaled(2)
   local list, problem = self:request(at_own_node(self, "node:status()"), timeout or usual)
   return list and list[1], problem

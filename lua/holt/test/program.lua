@@ -182,7 +182,7 @@ end
 ---@param text string
 ---@param opts? { timeout?: number }
 function Program:write(text, opts)
-  local timeout = arguments.timeout_option("program:write", opts)
+  local timeout = arguments.trailing_timeout("program:write", opts)
   if not self.process.stdin then
     waiting.fail(("%s has no standard input to write to; start it with input = true"):format(self.name))
   end
@@ -300,7 +300,7 @@ end
 ---@return integer code
 ---@return string? signal
 function Program:kill(opts)
-  local timeout = arguments.timeout_option("program:kill", opts)
+  local timeout = arguments.trailing_timeout("program:kill", opts)
   M.note_crash(self)
   self.process:kill("KILL")
   return self:wait(timeout)
@@ -312,7 +312,7 @@ end
 ---@return string? signal
 function Program:stop(signal, opts)
   signal, opts = arguments.skip_optional(signal, opts)
-  local timeout = arguments.timeout_option("program:stop", opts)
+  local timeout = arguments.trailing_timeout("program:stop", opts)
   if self.is_paused then
     self:resume()
   end

@@ -188,7 +188,7 @@ function M.direct(given)
     waiting.fail("test.start: connect is a list of nodes or addresses, such as connect = { b }")
   end
   local listen = IS_ANY_PORT[given.listen == nil or given.listen] and ports.address() or given.listen
-  local checked = options.tolerate("test.start", given, START_RULES)
+  local checked = options.check("test.start", given, START_RULES)
   local added = variables(checked.options or {})
   added.HOLT_DATA = added.HOLT_DATA or substitute_for_flags(given, merged(added, given.env))
   local command = setmetatable({ -- a spec may change `given` before a restart

@@ -60,7 +60,7 @@ function Txn:remove(object, key) end
 function Txn:discard(object, key) end
 
 ---Iterate over keys and values, or positions and items. `prefix`, `after` and `limit` select keys as in `map:pairs`; the transaction then
----conflicts only with changes in that range. A queue ignores these options, with a warning.
+---conflicts only with changes in that range. A queue takes no options.
 ---@param object holt.Map|holt.Record|holt.Queue
 ---@param options? { prefix?: string, after?: any, limit?: integer }
 ---@return fun(): any, any

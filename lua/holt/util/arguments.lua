@@ -101,18 +101,18 @@ function M.timeout(what, given)
   return timeout
 end
 
----The same for a call that only warns of a wrong argument, and takes no bare seconds.
+---The same for a call that takes no bare seconds: a value that is no table is a surplus argument.
 ---@param what string
 ---@param given any
----@param node? holt.Node The node of the call, whose defaults apply.
 ---@return number|nil timeout
-function M.timeout_option(what, given, node)
-  if type(given) == "table" and not getmetatable(given) then
-    return options.tolerate(what, given, WAIT_RULES, node).timeout
+function M.trailing_timeout(what, given)
+  if given == nil then
+    return nil
   end
-  options.surplus(what, given)
-  return nil
+  return options.check_trailing(what, given, WAIT_RULES).timeout
 end
+
+M.timeout_option = M.trailing_timeout
 
 ---Check that the file of an option can be read now. Raises at the script's line.
 ---@param what string

@@ -173,7 +173,7 @@ end
 ---@param opts? { timeout?: number } For each line.
 ---@return fun(): string|nil
 function M.lines(reader, opts)
-  local timeout = arguments.timeout_option("lines", opts)
+  local timeout = arguments.trailing_timeout("lines", opts)
   local each = timeout and { timeout = timeout }
   return function()
     local line, err = reader:read_line(each)

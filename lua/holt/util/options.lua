@@ -158,7 +158,7 @@ local function describe(value, is_hidden)
   return "a " .. type(value)
 end
 
----Warn if a list has items after a nil. It never raises, whatever the defaults.
+---Warn if a list has items after a nil. It never raises.
 ---@param name string The option or function that takes the list.
 ---@param list any Other values than tables pass.
 ---@param place? string As for `warn`.
@@ -469,52 +469,10 @@ function M.take_none(functions, prefix, names)
   end
 end
 
----A call is about to ignore an option. With the safe defaults that raises, at the script's line; so call it before any effect.
+---Raise at the script's line.
 ---@param text string
----@param node? holt.Node The node of the call, whose defaults apply.
-function M.refuse_ignored(text, node)
-  if require("holt.util.safe_defaults").is_on("options_raise", node) then
-    error(text, M.script_level())
-  end
-end
-
----As `refuse_ignored`, with a warning where that does not raise.
----@param text string
----@param node? holt.Node The node of the call, whose defaults apply.
-function M.ignored(text, node)
-  M.refuse_ignored(text, node)
-  M.warn(text)
-end
-
----The options that fit their rules. The others are ignored with a warning, or raise with the safe defaults.
----A value that is no plain table may be a surplus argument, and never raises.
----@param what string The function, for the message.
----@param options any
----@param rules table<string, holt.OptionRule>
----@param node? holt.Node The node of the call, whose defaults apply.
----@return table
-function M.tolerate(what, options, rules, node)
-  if type(options) ~= "table" then
-    if options ~= nil then
-      M.warn(("%s: options must be a table; %s is ignored"):format(what, describe(options, true)))
-    end
-    return {}
-  end
-  local problem = M.problems(options, rules)
-  if not problem then
-    return options
-  end
-  if is_plain_table(options) then
-    M.refuse_ignored(what .. ": " .. problem, node)
-  end
-  M.warn(("%s: an option is ignored: %s"):format(what, problem))
-  local fitting = {}
-  for name, rule in pairs(rules) do
-    if not M.problem(name, options[name], rule) then
-      fitting[name] = options[name]
-    end
-  end
-  return fitting
+function M.refuse_ignored(text)
+  error(text, M.script_level())
 end
 
 ---Make these methods of a class refuse a call with a dot. Those without parameters also warn of options.
@@ -556,6 +514,28 @@ function M.check(what, options, rules)
     error(what .. ": " .. problem, math.max(3, M.script_level()))
   end
   return options
+end
+
+---The options at the end of a call, unchecked. A value that is no table is a surplus argument, such as the second result of `gsub`,
+---and only gets a warning.
+---@param what string The function, for the message.
+---@param value any
+---@return table|nil options
+function M.trailing(what, value)
+  if value == nil or type(value) == "table" then
+    return value
+  end
+  M.warn(("%s: options must be a table; %s is ignored"):format(what, describe(value, true)))
+  return nil
+end
+
+---As `check`, for a place where a surplus argument may stand. See `trailing`.
+---@param what string
+---@param value any
+---@param rules table<string, holt.OptionRule>
+---@return table options
+function M.check_trailing(what, value, rules)
+  return M.check(what, M.trailing(what, value), rules)
 end
 
 return M

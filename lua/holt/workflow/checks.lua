@@ -45,11 +45,10 @@ end
 ---@param what string
 ---@param opts any
 ---@param has_timeout boolean The call is a write of its own.
----@param node holt.Node
 ---@return holt.StartOptions
-function M.start_options(what, opts, has_timeout, node)
+function M.start_options(what, opts, has_timeout)
   opts = options.check(what, opts, has_timeout and START_RULES or TXN_START_RULES)
-  puts.check_start_time(what, opts, node)
+  puts.check_start_time(what, opts)
   if opts.key_seed == "" then
     arguments.refuse(what, "option 'key_seed' is empty; give a text that tells this run from all others, such as an invoice number")
   end

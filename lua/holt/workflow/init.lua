@@ -86,7 +86,7 @@ Workflow.delete, Workflow.rerun = deletion.delete, rerun.rerun
 ---@return boolean|nil
 ---@return holt.Error? err
 function Workflow:close(opts)
-  local timeout = arguments.timeout_option("workflow:close", opts, self.node)
+  local timeout = arguments.trailing_timeout("workflow:close", opts)
   local deadline = timeout and core.now() + timeout
   local was_open, is_late = not self.is_closed, false
   self.is_closed = true

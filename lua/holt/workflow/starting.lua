@@ -108,7 +108,7 @@ end
 ---@return holt.Error? err
 function Workflow:start(id, input, opts)
   local head, err = new_head(self, "workflow:start", id, input)
-  opts = checks.start_options("workflow:start", opts, true, self.node)
+  opts = checks.start_options("workflow:start", opts, true)
   if not head then
     return nil, err
   elseif trace.is_on then
@@ -127,7 +127,7 @@ end
 ---@return holt.Error? err
 function Workflow.internal.start_alone(self, id, input, opts, parent)
   local head, err = new_head(self, "workflow:start", id, input)
-  opts = checks.start_options("workflow:start", opts, true, self.node)
+  opts = checks.start_options("workflow:start", opts, true)
   if not head then
     return nil, err
   elseif trace.is_on then
@@ -146,7 +146,7 @@ end
 ---@return boolean
 function Workflow.internal.start(self, t, id, input, opts, parent)
   local head, err = new_head(self, "t:start", id, input)
-  opts = checks.start_options("t:start", opts, false, self.node)
+  opts = checks.start_options("t:start", opts, false)
   if not head then
     return t:abort(err) --[[@as any]]
   elseif store.exists(t, self.store, id) then

@@ -160,7 +160,7 @@ end
 ---As `read`, for a method that only warns of wrong options.
 function M.read_tolerantly(self, method, opts, read, ...)
   if opts ~= nil then
-    opts = options.tolerate(self.kind .. ":" .. method, opts, M.READ_RULES, self.node)
+    opts = options.trailing(self.kind .. ":" .. method, opts)
   end
   return M.read(self, method, opts, read, ...)
 end

@@ -196,7 +196,8 @@ end
 
 ---The content as a table of plain values, of one moment.
 function Object:export(opts)
-  return arguments.read_tolerantly(self, "export", opts, self.node.backend.with_contents, self, export)
+  opts = options.trailing(self.kind .. ":export", opts)
+  return arguments.read(self, "export", opts, self.node.backend.with_contents, self, export)
 end
 
 ---Put in what export gave, as one operation through the log: merged into a map or record, in place of what a

@@ -103,10 +103,7 @@ end
 ---@return boolean? is_leased
 local function expiry_of(t, place, handle, call, opts)
   if opts.lease then
-    local entry_lease = require("holt.objects.entry_lease")
-    if entry_lease.tolerate(call, t.node, opts.lease) then
-      return entry_lease.require_held(t, place, call, opts), true
-    end
+    return require("holt.objects.entry_lease").require_held(t, place, call, opts), true
   end
   local ttl = opts.ttl or handle.ttl
   if ttl and ttl > 0 then
@@ -151,7 +148,7 @@ function Txn.set(t, handle, key, value, opts)
   if value == nil then
     objects.refuse_nil("set")
   end
-  opts = opts ~= nil and options.tolerate("t:set", opts, SET_RULES[handle.kind], handle.node) or NO_OPTIONS
+  opts = opts ~= nil and options.check_trailing("t:set", opts, SET_RULES[handle.kind]) or NO_OPTIONS
   local expiry, is_leased = expiry_of(t, place, handle, "t:set", opts)
   if opts.keep_ttl and read(t, handle, "set", key) ~= nil then
     draft:set(place, box, key, value)
@@ -167,7 +164,7 @@ function Txn.insert(t, handle, key, value, opts)
   if value == nil then
     objects.refuse_nil("insert")
   end
-  opts = opts ~= nil and options.tolerate("t:insert", opts, INSERT_RULES[handle.kind], handle.node) or NO_OPTIONS
+  opts = opts ~= nil and options.check_trailing("t:insert", opts, INSERT_RULES[handle.kind]) or NO_OPTIONS
   local found = read(t, handle, "insert", key)
   if found ~= nil then
     return false, found

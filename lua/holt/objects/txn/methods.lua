@@ -13,33 +13,21 @@ local ranges = require("holt.objects.range")
 local scans = require("holt.objects.txn.scans")
 local tables = require("holt.util.tables")
 
-local RANGE_NAMES = { prefix = { "any" }, after = { "any" }, limit = { "any" } }
-
 local Txn = extensions.class
 tables.assign(Txn, tables.merged(entries.methods, items.methods, { add = counters.add }))
 Txn.__index = Txn
 Txn.__name = "holt.txn"
 Txn.series = {} -- The first run at a member has no series of its own, and only reads this one.
 
----An unknown option gets a warning, and a wrong value raises.
----@param handle table
----@param opts any
----@return holt.KeyRange|nil
-local function range_of(handle, opts)
-  if type(opts) ~= "table" or options.problems(opts, ranges.RULES) then
-    opts = options.check("t:pairs", options.tolerate("t:pairs", opts, RANGE_NAMES, handle.node), ranges.RULES)
-  end
-  return next(opts) and ranges.new(handle, "t:pairs", opts)
-end
-
 ---@param t holt.TxnRun
 function Txn.pairs(t, handle, opts)
   local _, place, first = objects.enter(t, handle, "pairs", objects.COLLECTION)
+  local has_range = opts ~= nil and next(options.check_trailing("t:pairs", opts, ranges.RULES)) ~= nil
   if handle.kind ~= "queue" then
-    return scans.pairs(t, place, first, range_of(handle, opts))
-  elseif next(options.tolerate("t:pairs", opts, RANGE_NAMES, handle.node)) then
-    options.ignored(("t:pairs: queue '%s' ignores 'prefix', 'after' and 'limit'; leave the loop with break"):format(handle.name),
-      handle.node)
+    return scans.pairs(t, place, first, has_range and ranges.new(handle, "t:pairs", opts) or nil)
+  elseif has_range then
+    local text = "t:pairs: queue '%s' takes no 'prefix', 'after' or 'limit'; leave the loop with break"
+    error(text:format(handle.name), options.script_level())
   end
   return items.pairs(t, handle)
 end

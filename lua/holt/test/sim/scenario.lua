@@ -240,7 +240,7 @@ function methods.wait_output(run, name, pattern, within)
 end
 
 function methods.ready(run, given)
-  local timeout = arguments.timeout_option("s:ready", given) or patience(run) - 10
+  local timeout = arguments.trailing_timeout("s:ready", given) or patience(run) - 10
   each_within(run, timeout + 10, "if node then assert(node:ready(...)) node:flush() end", timeout)
 end
 
@@ -334,13 +334,7 @@ function methods.cut(run, a, b, given)
   elseif is_cut_options(b) and not b[1] then
     return methods.cut(run, a, nil, b)
   end
-  if not is_cut_options(given) then -- Up to 0.7 a further argument only got a warning, whatever the defaults.
-    if type(given) == "table" and next(given) ~= nil then
-      options.warn("s:cut: the table is ignored; its only option is one_way")
-    end
-    given = nil
-  end
-  given = options.tolerate("s:cut", given, CUT)
+  given = options.check_trailing("s:cut", given, CUT)
   local from, to = sides(run, a, b)
   if not given.one_way then
     faults.cut(run, from, to, true, "spec")
@@ -398,7 +392,7 @@ function methods.drop(run, a, b)
 end
 
 function methods.calm(run, given)
-  local timeout = arguments.timeout_option("s:calm", given)
+  local timeout = arguments.trailing_timeout("s:calm", given)
   run.is_calm = true
   run:wait(timeout and after(run, timeout) or math.maxinteger, function() return run.striking == 0 end)
   if timeout and run.striking > 0 then
@@ -419,7 +413,7 @@ function methods.crash(run, name)
 end
 
 function methods.stop(run, name, given)
-  local timeout = arguments.timeout_option("s:stop", given)
+  local timeout = arguments.trailing_timeout("s:stop", given)
   faults.stop(run, take_over(run, name), false, limit_of(timeout))
 end
 
@@ -552,7 +546,7 @@ function methods.add(run, what)
 end
 
 function methods.remove(run, name, given)
-  local timeout = arguments.timeout_option("s:remove", given)
+  local timeout = arguments.trailing_timeout("s:remove", given)
   local node = take_over(run, name)
   run:tell(node.name .. " is removed")
   faults.stop(run, node, true, limit_of(timeout))

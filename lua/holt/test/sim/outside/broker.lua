@@ -12,7 +12,7 @@ local PUBLISH_RULES = { qos = ANY, retain = ANY, headers = ANY }
 ---@param given any
 ---@return { qos?: integer, retain?: boolean, headers?: table }
 function M.publish_options(given)
-  return options.tolerate("stand_in:publish", given, PUBLISH_RULES)
+  return options.check_trailing("stand_in:publish", given, PUBLISH_RULES)
 end
 
 ---Check what the spec publishes.

@@ -81,7 +81,7 @@ end
 local REQUEST_RULES = { timeout = { "any" }, headers = { "any" } }
 
 function M.methods.request(service, subject, payload, given)
-  given = options.tolerate("stand_in:request", given, REQUEST_RULES)
+  given = options.check_trailing("stand_in:request", given, REQUEST_RULES)
   service.asked = service.asked + 1
   local run, reply, timeout = service.run, "_INBOX.spec." .. service.asked, given.timeout or defaults.nats.timeout
   local message = { topic = subject, payload = broker.payload_of(subject, payload), reply = reply, headers = given.headers }

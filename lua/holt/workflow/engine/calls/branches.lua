@@ -42,11 +42,10 @@ local EACH_RULES = {
 ---@param what string
 ---@param opts any
 ---@param rules table<string, holt.OptionRule>
----@param node holt.Node
 ---@return table
-local function check_options(what, opts, rules, node)
+local function check_options(what, opts, rules)
   opts = options.check(what, opts, rules)
-  puts.check_start_time(what, opts, node)
+  puts.check_start_time(what, opts)
   if opts.backoff then
     arguments.refuse_if(what, queue_values.problem("", { backoff = opts.backoff }, true))
   end
@@ -79,7 +78,7 @@ function Run:start(name, workflow, input, opts)
   if type(opts) == "table" and rawget(opts, "timeout") then
     arguments.refuse("w:start", "this call does not wait for the child run; give the option 'timeout' to w:join")
   end
-  opts = check_options("w:start", opts, CHILD_RULES, node)
+  opts = check_options("w:start", opts, CHILD_RULES)
   return branch(self, "start", { kind = "child", name = name, target = workflow, input = input, options = opts })
 end
 
@@ -89,7 +88,7 @@ for _, method in ipairs({ "put", "job" }) do
     local node = history.enter(self, method).run.store.node
     checks.handle(what, queue, "queue", node)
     arguments.refuse_if(what, body == nil and "the body of the job is nil; for an empty body, pass holt.null")
-    opts = check_options(what, opts, JOB_RULES, node)
+    opts = check_options(what, opts, JOB_RULES)
     local call = { kind = "job", name = name, target = queue, input = body, options = opts, is_awaited = method == "job" or nil }
     local begun = branch(self, method, call)
     if method == "put" then
@@ -208,7 +207,7 @@ function Run:join(given, opts)
   if getmetatable(opts) == Branch then
     arguments.refuse("w:join", "got several branches; put them into one table, as in w:join { a, b }")
   end
-  local timeout = options.tolerate("w:join", opts, JOIN_RULES, replay.run.store.node).timeout or math.huge
+  local timeout = options.check_trailing("w:join", opts, JOIN_RULES).timeout or math.huge
   local is_single = type(given) ~= "table" or getmetatable(given) == Branch
   local branches
   if is_single then
@@ -262,7 +261,7 @@ function Run:each(name, target, source, opts)
   if type(source) ~= "function" and not is_checked then
     arguments.refuse_if("w:each", items.list_problem(source))
   end
-  opts = check_options("w:each", opts, EACH_RULES[kind], replay.run.store.node)
+  opts = check_options("w:each", opts, EACH_RULES[kind])
   local call = { kind = "each", name = name, target = target, input = source, options = opts }
   if not replay.used[name] then -- A name that is taken is refused below, and its record belongs to another call.
     table.insert(replay.branches, call)

@@ -25,16 +25,11 @@ local RULES = { attempts = queue_values.RULES.attempts, backoff = queue_values.R
 
 ---@param what string
 ---@param opts any
----@param is_last boolean They follow the function. What is no option there is ignored with a warning, as any surplus argument is.
----@param node holt.Node
+---@param is_last boolean They follow the function, where a surplus argument may stand.
 ---@return holt.StepOptions
-local function check_options(what, opts, is_last, node)
-  if is_last and type(opts) ~= "table" then
-    options.surplus(what, opts)
-    return {}
-  end
-  local check = is_last and options.tolerate or options.check
-  opts = check(what, opts, RULES, node)
+local function check_options(what, opts, is_last)
+  local check = is_last and options.check_trailing or options.check
+  opts = check(what, opts, RULES)
   arguments.refuse_if(what, queue_values.problem("", { backoff = opts.backoff }, true))
   return opts
 end
@@ -55,7 +50,7 @@ local function new_call(replay, kind, name, opts, f)
   end
   local call = { kind = kind, name = name, f = f, label = name }
   if opts ~= nil then
-    call.step_options = check_options("w:" .. kind, opts, is_last, replay.run.store.node)
+    call.step_options = check_options("w:" .. kind, opts, is_last)
   end
   return call
 end

@@ -38,16 +38,15 @@ function Run:sleep(name, time)
 end
 
 ---@param signals any A name, or a list of names.
----@param node holt.Node
 ---@return string[]
-local function names_of(signals, node)
+local function names_of(signals)
   local list = type(signals) == "table" and signals or { signals }
   for i = 1, math.max(1, #list) do
     checks.name("w:wait", "the name of a signal", list[i])
   end
   options.warn_of_hole("w:wait", signals)
   if list.timeout or list.at then
-    options.ignored("w:wait: options in the list of signals are ignored; pass them as the next argument", node)
+    arguments.refuse("w:wait", "the list of signals holds options; pass them as the next argument")
   end
   return list
 end
@@ -58,12 +57,12 @@ end
 ---@return string|nil signal
 ---@return any value
 function Run:wait(name, signals, opts)
-  local replay = history.enter(self, "wait")
+  history.enter(self, "wait")
   local has_only_fields = type(signals) == "table" and next(signals) ~= nil and signals[1] == nil
   if has_only_fields and opts == nil then
     signals, opts = nil, signals --[[@as any]]
   end
-  local list = names_of(signals == nil and name or signals, replay.run.store.node)
+  local list = names_of(signals == nil and name or signals)
   opts = options.check("w:wait", opts, WAIT_RULES)
   if opts.at and opts.timeout then
     arguments.refuse("w:wait", "give either the option 'timeout' or 'at', not both")
