@@ -7,8 +7,7 @@ local tables = require("holt.util.tables")
 
 local M = {}
 
----A hold keeps a cluster below this version. Specs lower it to get a cluster that an earlier upgrade has left held.
-M.barred_version = core.constants.limit.version
+local NEWEST_VERSION = core.constants.limit.version -- A hold keeps a cluster below it.
 
 M.RULES = {
   name = { "string" },
@@ -100,7 +99,7 @@ function M.for_core(settings)
   end
   local advertise = settings.advertise
   local own = { address = type(advertise) == "table" and advertise[1] or advertise or "", directory = settings.data }
-  own.barred_version = settings.hold_version and M.barred_version or nil
+  own.barred_version = settings.hold_version and NEWEST_VERSION or nil
   return setmetatable(own, { __index = given })
 end
 

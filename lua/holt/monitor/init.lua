@@ -43,7 +43,7 @@ function M.unready(node)
   elseif cluster then
     return cluster.state ~= "member" and (cluster.problem or "this node is not a member yet")
       or not cluster.quorum and "no leader with a majority is known"
-      or not core.cluster_has_state(node) and "this member is catching up"
+      or not core.cluster_has_state(node) and (cluster.problem or "this member is catching up")
       or nil
   end
   local _, err = node:ready(0)

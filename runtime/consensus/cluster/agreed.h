@@ -47,11 +47,14 @@ void holt__laggards_on_unneeded(struct holt_cluster *c, const struct holt__neigh
 void holt__version_init(struct holt_cluster *c);
 void holt__version_free(struct holt_cluster *c);
 void holt__version_tick(struct holt_cluster *c);
+void holt__version_turn(struct holt_cluster *c);
+/* If this member serves nobody because of the cluster's version, say so and what to do, and return true. */
+bool holt__version_problem(const struct holt_cluster *c, char *out, size_t cap);
 /* The founders of a cluster are chosen anew: holt__version_note follows for each. */
 void holt__version_reset(struct holt_cluster *c);
 /* A neighbour has told its version and its hold. A founder may come back with an older program. */
 void holt__version_note(struct holt_cluster *c, const struct holt__neighbour *next);
-/* The version that a hold keeps the cluster from; 0: this node knows of no hold. */
+/* The version that a hold keeps the cluster from; 0: this node knows of no hold, or of a void one. */
 uint8_t holt__version_barred(const struct holt_cluster *c);
 /* The present version if a hold has barred it before, else 0. */
 uint8_t holt__version_lifted(const struct holt_cluster *c);

@@ -46,6 +46,7 @@ struct holt_cluster_config holt_cluster_defaults(void) {
                                       .heartbeat_ms = 50,
                                       .can_lead = true,
                                       .is_voter = true,
+                                      .served_version = HOLT_CLUSTER_SERVED_VERSION,
                                       .client_timeout_ms = 30000,
                                       .snapshot_bytes = 64 << 20,
                                       .tail_bytes = HOLT_RAFT_TAIL_BYTES,
@@ -301,6 +302,7 @@ static void turn(struct holt_cluster *c) {
     holt__snapshot_turn(c);
     if (holt_raft_driver_has_work(&c->driver)) holt_raft_driver_turn(&c->driver, holt__cluster_now(c));
   }
+  holt__version_turn(c);
   holt__history_turn(c);
   holt__requests_turn(c);
   holt__clock_turn(c);

@@ -29,6 +29,8 @@ struct holt_cluster;
 #define HOLT_CLUSTER_ENTRY_MAX (7u << 20)
 
 enum { HOLT_CLUSTER_SNAPSHOT_ENTRIES = 100000 };
+/* Earlier versions of the shared objects are replayed, and never served. See version.c. */
+enum { HOLT_CLUSTER_SERVED_VERSION = 8 };
 
 struct holt_cluster_config {
   const char *name;      /* of the cluster; nodes of other names are no concern of ours; copied */
@@ -41,6 +43,7 @@ struct holt_cluster_config {
   bool can_lead, is_voter;
   bool may_be_one_off;    /* its settings do not show that it is meant to last, see membership/one_off.c */
   uint8_t barred_version; /* keep the cluster below it until holt_cluster_lift_hold; 0: no hold */
+  uint8_t served_version; /* HOLT_CLUSTER_SERVED_VERSION. Tests lower it to get a version that can be held. */
   bool is_client;         /* node/ then calls holt_client_new; `name` may be "": whichever cluster it meets */
   bool has_slow_heartbeat; /* A client is idle also while it waits for work. */
   uint64_t
@@ -184,8 +187,8 @@ void holt_cluster_applied(struct holt_cluster *cluster, struct holt_cluster_requ
 /* Wait until this node has the state, see holt_cluster_has_state. */
 void holt_cluster_await_state(struct holt_cluster *cluster, struct holt_cluster_request *request,
                               uint64_t timeout_ms);
-/* Wait until a leader is known that has committed in its term, and this node is a member. A node that was
- * removed keeps waiting, because it rejoins. */
+/* Wait until this node is a member, a leader is known that has committed in its term, and the cluster has a
+ * version that is served. A node that was removed keeps waiting, because it rejoins. */
 void holt_cluster_ready(struct holt_cluster *cluster, struct holt_cluster_request *request,
                         uint64_t timeout_ms);
 /* Wait for the operation `number` that ended in HOLT_EUNKNOWN: code 0 with its answer; HOLT_EUNKNOWN again at
@@ -244,9 +247,10 @@ uint64_t holt_cluster_clock_ms(struct holt_cluster *cluster);
 /* The cluster's time of day, read just now. Returned: valid as long as the cluster object. */
 const struct holt_day_clock *holt_cluster_day_clock(struct holt_cluster *cluster);
 
-/* Whether all members support operations of this version (struct holt_op_shape): 0; HOLT_EAGAIN: they will in
- * a moment; HOLT_EVERSION: the error names a member that does not, or the hold and how to lift it. Every
- * feature that needs a version asks here, and passes the error on. */
+/* Whether operations of this version (struct holt_op_shape) may be submitted: 0, which it always is up to
+ * HOLT_CLUSTER_SERVED_VERSION; HOLT_EAGAIN: the members agree on it in a moment; HOLT_EVERSION: the error
+ * names a member that does not support it, or the hold and how to lift it. A feature that needs a later
+ * version asks here, and passes the error on. */
 int holt_cluster_knows(struct holt_cluster *cluster, uint8_t version, struct holt_err *err);
 /* Ask the leader to agree on the newest version in spite of a hold. The request can be lost: repeat it until
  * the status has that version. HOLT_EAGAIN: no state yet; HOLT_EVERSION: a member is older, or not linked;
@@ -263,7 +267,7 @@ const struct holt_object *holt_cluster_describe(struct holt_cluster *cluster, co
 /* Whether the objects can be read: under its present id this node has applied everything that its leader knew
  * to be committed. It stays true without a leader. It is also true when a start found a state, and no leader
  * for two election time-outs. False while a node joins or rejoins, or has left: then a missing object means
- * nothing. At a client: whether a member serves it. */
+ * nothing. It is also false below HOLT_CLUSTER_SERVED_VERSION. At a client: whether a member serves it. */
 bool holt_cluster_has_state(const struct holt_cluster *cluster);
 /* Whether this node had the state in this process, lost its membership, and does not have the state again
  * yet. The changes that it applies meanwhile are old: listeners do not get them. */

@@ -18,7 +18,7 @@ void holt__history_free(struct holt_cluster *c) {
 static bool needs_mark(const struct holt_cluster *c) {
   if (c->state != STATE_MEMBER || !holt_cluster_is_leader(c)) return false;
   if (c->machine.applied_term == c->term && holt_cluster_mark(c) != 0) return false;
-  if (holt__version_coming(c) < HOLT__MARKS_VERSION) return false;
+  if (holt__version_coming(c) < c->config.served_version) return false;
   bool is_in_flight = c->history->term == c->term && c->machine.applied < c->history->index;
   return !is_in_flight;
 }

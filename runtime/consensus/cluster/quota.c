@@ -145,7 +145,6 @@ static uint64_t propose(struct holt_cluster *c, uint8_t whose, uint64_t max_byte
 static void agree(struct holt_cluster *c) {
   if (!holt_cluster_is_leader(c)) c->quota->index = 0;
   if (!holt_cluster_is_leader(c) || !holt_cluster_is_ready(c) || c->machine.applied < c->quota->index) return;
-  if (holt_collections_version(c->machine.collections) < 3) return;
   uint64_t bytes = holt__quota_of_voters(c);
   if (bytes != c->machine.voters_bytes) c->quota->index = propose(c, HOLT__QUOTA_OF_VOTERS, bytes);
 }
@@ -153,9 +152,10 @@ static void agree(struct holt_cluster *c) {
 int holt_cluster_set_quota(struct holt_cluster *c, uint64_t max_bytes, struct holt_err *err) {
   HOLT_ASSERT(max_bytes <= HOLT_CLUSTER_QUOTA_MAX);
   if (!holt_cluster_is_leader(c) && holt__rights_check_own(c, err) != 0) return HOLT_EDENIED;
-  int rc = holt_cluster_knows(c, 3, err);
-  if (rc == 0 && c->raft) propose(c, HOLT__QUOTA_SET, max_bytes);
-  return rc;
+  if (!c->raft || !holt_cluster_has_state(c))
+    return holt_err_set(err, HOLT_EAGAIN, "this node does not have the cluster's state yet");
+  propose(c, HOLT__QUOTA_SET, max_bytes);
+  return 0;
 }
 
 /* --- This member's writes ------------------------------------------------------------------------------ */

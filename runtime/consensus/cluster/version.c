@@ -1,10 +1,23 @@
 /* version.c - the version that all members support.
  *
- * - Each hello has the newest version that a node supports; without that field it is version 1.
+ * Versions below HOLT_CLUSTER_SERVED_VERSION are replayed, and never served. Old data has such a version, and
+ * each new log begins at version 1.
+ *
+ * - A leader below the served version proposes it at once. It ignores absent members, since one dead member
+ *   must not stop the cluster. A hold that bars this version is void.
+ * - Until a member has applied it, the member votes and takes entries. But it is not ready, does not have the
+ *   state, and keeps its operations and reads waiting. That is the only gate: no feature asks for a version
+ * up to the served one.
+ * - A leader of the previous release obeys a hold and waits for absent members, so the gate can stay shut.
+ *   The member then says why, and what to do.
+ *
+ * Later versions are negotiated.
+ *
+ * - Each hello has the newest version that a node supports.
  * - The leader is linked to all members, and all support a later version than the log has: it proposes that
  *   version. From that entry on, commands and snapshots of it may be written.
  * - The first members of a cluster know each other's versions. For one of them that is not linked, the
- * version that all of them support counts: a new cluster does not depend on a member that dies at once.
+ *   version that all of them support counts: a new cluster does not depend on a member that dies at once.
  * - A node that does not support the log's version would compute another state: it is not admitted.
  *   If it is a member already, peers/outdated.c keeps it out.
  *
@@ -16,11 +29,14 @@
  *   that entry on the hold has no effect, whichever node still tells of it.
  * - A new cluster under a hold agrees on the version of the previous release.
  */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/log.h"
 #include "consensus/cluster/agreed.h"
 #include "consensus/cluster/storage/storage.h"
+
+enum { GATE_WARNING_MS = 10000 }; /* An upgrade that goes well keeps the gate shut for less time. */
 
 struct holt__version {
   uint8_t of_founders; /* the version that all founders support, by their hellos; 0: unknown */
@@ -28,6 +44,8 @@ struct holt__version {
   uint8_t proposed;    /* that version */
   uint64_t asked_ms;
   bool is_hold_told;
+  uint64_t gated_ms; /* since when the gate keeps this member from serving; 0: it does not */
+  struct holt_log_limit gate_warning;
 };
 
 static uint8_t agreed(const struct holt_cluster *c) {
@@ -44,8 +62,13 @@ void holt__version_free(struct holt_cluster *c) {
 
 /* --- The hold ------------------------------------------------------------------------------------------ */
 
+static bool is_void(const struct holt_cluster *c, uint8_t barred) {
+  return barred != 0 && barred <= c->config.served_version;
+}
+
 uint8_t holt__version_barred(const struct holt_cluster *c) {
-  return c->config.barred_version != 0 ? c->config.barred_version : c->identity.barred_version;
+  uint8_t barred = c->config.barred_version != 0 ? c->config.barred_version : c->identity.barred_version;
+  return is_void(c, barred) ? 0 : barred;
 }
 
 uint8_t holt__version_lifted(const struct holt_cluster *c) {
@@ -59,7 +82,7 @@ static bool is_held(const struct holt_cluster *c) {
 static void keep_hold(struct holt_cluster *c, uint8_t barred) {
   struct holt_err err;
   if (barred > HOLT_COLLECTIONS_VERSION) return; /* This program keeps the cluster below it anyway. */
-  if (barred <= c->identity.barred_version || barred <= agreed(c)) return;
+  if (is_void(c, barred) || barred <= c->identity.barred_version || barred <= agreed(c)) return;
   c->identity.barred_version = barred;
   if (holt__disk_save_identity(c, &err) != 0) holt_cluster_tell_error(c, HOLT_CLUSTER_DISK_ERROR, &err);
 }
@@ -91,8 +114,8 @@ static void keep_lift(struct holt_cluster *c) {
 /* An operator who forgets a hold lacks the new features, so each start says it once. One who sets it
  * too late counts on a downgrade that is impossible. The flag may stay after a lift. */
 static void tell_hold(struct holt_cluster *c) {
-  if (c->version->is_hold_told || holt__version_barred(c) == 0) return;
-  if (!holt_cluster_is_ready(c) || !holt_cluster_has_state(c) || agreed(c) == 1) return;
+  if (c->version->is_hold_told || (c->config.barred_version == 0 && !is_held(c))) return;
+  if (!holt_cluster_is_ready(c) || !holt_cluster_has_state(c)) return;
   c->version->is_hold_told = true;
   if (is_held(c)) {
     c->identity.was_held = true; /* It is saved with the layout of the new version. */
@@ -106,6 +129,61 @@ static void tell_hold(struct holt_cluster *c) {
         "downgrade needs a backup from before the upgrade, unless the older release has that version too",
         c->node_name, agreed(c));
   }
+}
+
+static bool knows_void_hold(const struct holt_cluster *c) {
+  HOLT__EACH_NEIGHBOUR(c, next) {
+    if (is_fellow(c, next) && is_void(c, next->barred_version)) return true;
+  }
+  return is_void(c, c->config.barred_version) || is_void(c, c->identity.barred_version);
+}
+
+/* The operator has set the hold in order to go back, and must learn that this is impossible now. */
+static void drop_void_hold(struct holt_cluster *c) {
+  if (c->version->is_hold_told || !knows_void_hold(c)) return;
+  uint8_t held = holt__outdated_version_of_log(c);
+  bool is_new_cluster = held == 1;
+  if (is_new_cluster || held >= c->config.served_version) return;
+  c->version->is_hold_told = true;
+  c->identity.was_held = true; /* It is saved with the layout of the new version. */
+  holt_log(HOLT_LOG_WARN,
+           "%s: the hold at version %u is dropped, because this holt serves no version below %u; to go back "
+           "to a release without version %u, restore a backup from before the upgrade",
+           c->node_name, held, c->config.served_version, c->config.served_version);
+}
+
+/* --- The gate ------------------------------------------------------------------------------------------ */
+
+/* A member that still joins or replays its log has an old version only in passing. So has a new cluster
+ * before its first leader. */
+static bool is_gated(const struct holt_cluster *c) {
+  if (holt__cluster_has_served_version(c) || c->state != STATE_MEMBER || !c->is_joined) return false;
+  if (c->machine.applied < c->driver.apply_to) return false;
+  return agreed(c) > 1 || (c->leader != 0 && holt__cluster_is_current(c));
+}
+
+bool holt__version_problem(const struct holt_cluster *c, char *out, size_t cap) {
+  if (!is_gated(c)) return false;
+  snprintf(out, cap,
+           "the cluster has version %u, and this member serves nobody before version %u; a leader of this "
+           "release raises the version at once; if an older holt leads, run `holt member lift-hold` at "
+           "another member",
+           agreed(c), c->config.served_version);
+  return true;
+}
+
+static void warn_of_gate(struct holt_cluster *c) {
+  struct holt__version *version = c->version;
+  uint64_t now = holt__cluster_now(c);
+  char problem[256];
+  if (!holt__version_problem(c, problem, sizeof problem)) {
+    version->gated_ms = 0;
+    return;
+  }
+  if (version->gated_ms == 0) version->gated_ms = now;
+  if (now < version->gated_ms + GATE_WARNING_MS || !holt_log_limit_admits(&version->gate_warning, now))
+    return;
+  holt_log(HOLT_LOG_WARN, "%s: %s", c->node_name, problem);
 }
 
 /* --- What the members support -------------------------------------------------------------------------- */
@@ -148,26 +226,42 @@ static struct support known_by_all(struct holt_cluster *c) {
 /* The version to which the cluster rises by itself. */
 static uint8_t goal(struct holt_cluster *c) {
   uint8_t version = known_by_all(c).version;
-  if (!is_held(c)) return version;
-  uint8_t held = agreed(c) > 1 ? agreed(c) : (uint8_t)(holt__version_barred(c) - 1);
-  return version < held ? version : held;
+  if (is_held(c)) {
+    uint8_t held = agreed(c) > 1 ? agreed(c) : (uint8_t)(holt__version_barred(c) - 1);
+    if (held < version) version = held;
+  }
+  return version > c->config.served_version ? version : c->config.served_version;
 }
 
 /* --- Rising -------------------------------------------------------------------------------------------- */
 
 static void propose(struct holt_cluster *c, uint8_t version) {
   uint64_t now = holt__cluster_now(c);
-  if (version <= agreed(c)) return;
+  if (version <= holt__catch_up_version(c)) return;
   if (c->version->asked_ms != 0 && now < c->version->asked_ms + holt__cluster_repeat_ms(c)) return;
+  if (!holt__cluster_has_served_version(c)) drop_void_hold(c);
   c->version->asked_ms = now;
   c->version->proposed = version;
   uint8_t data[10] = {HOLT__ENTRY_VERSION, version};
   holt_put_u64(data + 2, holt__quota_of_voters(c));
-  c->version->index = holt__cluster_propose(c, data, version >= 3 ? sizeof data : 2);
+  c->version->index = holt__cluster_propose(c, data, sizeof data);
 }
 
 static bool leads(const struct holt_cluster *c) {
   return c->raft && c->state == STATE_MEMBER && holt_cluster_is_leader(c);
+}
+
+static void rise(struct holt_cluster *c) {
+  if (agreed(c) == HOLT_COLLECTIONS_VERSION) return;
+  if (is_held(c) && c->machine.applied_term != c->term) return; /* The log may have the held version yet. */
+  propose(c, goal(c));
+}
+
+/* Every caller waits for the served version, so its proposal does not wait for a tick. */
+void holt__version_turn(struct holt_cluster *c) {
+  if (holt__cluster_has_served_version(c) || !leads(c)) return;
+  keep_all_holds(c);
+  rise(c);
 }
 
 void holt__version_tick(struct holt_cluster *c) {
@@ -175,13 +269,11 @@ void holt__version_tick(struct holt_cluster *c) {
   keep_all_holds(c);
   if (agreed(c) == HOLT_COLLECTIONS_VERSION) keep_lift(c);
   tell_hold(c);
-  if (!leads(c)) {
+  warn_of_gate(c);
+  if (leads(c))
+    rise(c);
+  else
     c->version->index = 0;
-    return;
-  }
-  if (agreed(c) == HOLT_COLLECTIONS_VERSION) return;
-  if (is_held(c) && c->machine.applied_term != c->term) return; /* The log may have the held version yet. */
-  propose(c, goal(c));
 }
 
 static void lift(struct holt_cluster *c) {
@@ -229,7 +321,7 @@ bool holt__version_is_settled(struct holt_cluster *c) {
 }
 
 void holt__version_status(struct holt_cluster *c, struct holt_cluster_status *out) {
-  if (!holt_cluster_has_state(c)) return;
+  if (!holt_cluster_has_state(c) && !is_gated(c)) return;
   out->version = agreed(c);
   out->is_version_held = is_held(c);
   for (uint32_t i = 0; i < out->member_count; i++) {
@@ -249,8 +341,8 @@ int holt__version_check_joiner(struct holt_cluster *c, const struct holt__neighb
   /* An entry of this leader, or perhaps of its predecessor, is not applied yet. */
   bool is_rising = holt__version_is_rising(c) || !holt__cluster_is_current(c);
   if (joiner && joiner->version >= HOLT_COLLECTIONS_VERSION) return 0;
-  if (is_rising || (!joiner && version > 1)) return HOLT_EBUSY;
-  if (!joiner || joiner->version >= version) return 0;
+  if (!joiner || is_rising || !holt__cluster_has_served_version(c)) return HOLT_EBUSY;
+  if (joiner->version >= version) return 0;
   return holt_err_set(
       err, HOLT_EVERSION,
       "the cluster uses version %u of shared objects, node '%s' knows version %u; update its holt", version,
@@ -258,7 +350,7 @@ int holt__version_check_joiner(struct holt_cluster *c, const struct holt__neighb
 }
 
 int holt__version_knows(struct holt_cluster *c, uint8_t version, struct holt_err *err) {
-  if (agreed(c) >= version) return 0;
+  if (version <= c->config.served_version || version <= agreed(c)) return 0;
   if (!c->raft) return holt_err_set(err, HOLT_EAGAIN, "this node is in no cluster yet");
   if (!holt_cluster_has_state(c)) /* the log that it has not applied may hold the agreement */
     return holt_err_set(err, HOLT_EAGAIN, "this node does not have the cluster's state yet");

@@ -23,7 +23,7 @@ bool holt__catch_up_is_done(const struct holt_cluster *c) {
 }
 
 void holt__catch_up_finish(struct holt_cluster *c) {
-  if (!c->raft || holt__catch_up_is_done(c)) return;
+  if (!c->raft || holt__catch_up_is_done(c) || !holt__cluster_has_served_version(c)) return;
   c->catch_up->settled_as = c->self;
   holt__report_state(c);
 }

@@ -116,6 +116,8 @@ void holt__cluster_move(struct holt_cluster *c, enum holt__state to);
 const char *holt__state_name(enum holt__state state);
 /* Whether an entry of the present term is applied, and a leader has told how far the log is committed. */
 bool holt__cluster_is_current(const struct holt_cluster *c);
+/* Whether this member has applied a version that it serves. This is the gate of version.c. */
+bool holt__cluster_has_served_version(const struct holt_cluster *c);
 
 /* --- step.c -------------------------------------------------------------------------------------------- */
 

@@ -55,9 +55,13 @@ bool holt__cluster_is_current(const struct holt_cluster *c) {
   return c->machine.applied_term == c->term && c->driver.apply_to >= c->current_from;
 }
 
+bool holt__cluster_has_served_version(const struct holt_cluster *c) {
+  return holt_collections_version(c->machine.collections) >= c->config.served_version;
+}
+
 bool holt_cluster_is_ready(const struct holt_cluster *c) {
   if (!c->raft || c->state != STATE_MEMBER || c->leader == 0 || !c->is_joined) return false;
-  return holt__cluster_is_current(c);
+  return holt__cluster_is_current(c) && holt__cluster_has_served_version(c);
 }
 
 struct holt_collections *holt_cluster_collections(struct holt_cluster *c) {

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "consensus/cluster/agreed.h"
 #include "consensus/cluster/formation/formation_impl.h"
 #include "consensus/cluster/membership/membership.h"
 #include "consensus/cluster/storage/storage.h"
@@ -233,6 +234,7 @@ void holt__diagnose(struct holt_cluster *c, char *out, size_t cap) {
   if (is_bare && say_set(c, out, cap)) return;
   if (!is_bare && say_lost(c, out, cap)) return;
   if (holt__diagnose_distance(c, out, cap)) return;
+  if (holt__version_problem(c, out, cap)) return;
   if (c->is_joined && !holt__join_is_change_refused(c)) return;
   if (holt__join_refusal(c)[0])
     snprintf(out, cap, "%s", holt__join_refusal(c));

@@ -28,6 +28,10 @@ static uint8_t version_of_log(const struct holt_cluster *c, struct holt__log_sca
   return scan->version > committed ? scan->version : committed;
 }
 
+uint8_t holt__outdated_version_of_log(const struct holt_cluster *c) {
+  return version_of_log(c, &(struct holt__log_scan){0});
+}
+
 static bool is_outdated(const struct holt_cluster *c, struct holt__neighbour *next) {
   if (!c->raft || next->version == 0 || next->version >= HOLT_COLLECTIONS_VERSION) return false;
   return next->version < version_of_log(c, &next->log_scan);

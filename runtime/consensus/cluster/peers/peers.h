@@ -172,6 +172,8 @@ bool holt__outdated_allow_receive(const struct holt_cluster *c, struct holt__nei
 /* HOLT_EVERSION, with a sentence: the neighbour is a member that is kept out. */
 int holt__outdated_check(const struct holt_cluster *c, struct holt__neighbour *next, struct holt_err *err);
 void holt__outdated_tick(struct holt_cluster *c);
+/* The newest version in this member's log, committed or not. It reads all entries that are not applied. */
+uint8_t holt__outdated_version_of_log(const struct holt_cluster *c);
 
 /* --- lane.c -------------------------------------------------------------------------------------------- */
 

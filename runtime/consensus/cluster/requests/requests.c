@@ -97,8 +97,8 @@ void holt__requests_turn(struct holt_cluster *c) {
   holt__claims_turn(c);
   holt_cluster_answer_waiting(c);
   if (c->state == STATE_LEFT) refuse_left(c);
+  if (holt__requests_have_leader(c)) holt__session_ask_label(c);
   if (!holt__requests_may_send(c)) return;
-  holt__session_ask_label(c);
   if (!holt_list_is_empty(&c->requests->unsent)) {
     if (!c->requests->is_session_open)
       holt__session_ask(c);

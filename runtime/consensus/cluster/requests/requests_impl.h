@@ -105,7 +105,9 @@ struct holt__requests {
 /* --- waiting.c ----------------------------------------------------------------------------------------- */
 
 void holt__request_begin(struct holt_cluster *c, struct holt_cluster_request *request, uint64_t timeout_ms);
-/* Whether there is a leader to which this member can send requests. */
+/* Whether there is a leader to which this member can send proposals. */
+bool holt__requests_have_leader(const struct holt_cluster *c);
+/* Whether operations and reads may go to it too: they wait for a version that is served. */
 bool holt__requests_may_send(const struct holt_cluster *c);
 
 /* --- outbox.c ------------------------------------------------------------------------------------------ */

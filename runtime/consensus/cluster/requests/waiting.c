@@ -7,8 +7,12 @@ void holt__request_begin(struct holt_cluster *c, struct holt_cluster_request *re
   request->number = 0;
 }
 
-bool holt__requests_may_send(const struct holt_cluster *c) {
+bool holt__requests_have_leader(const struct holt_cluster *c) {
   return c->raft && c->state == STATE_MEMBER && c->leader != 0;
+}
+
+bool holt__requests_may_send(const struct holt_cluster *c) {
+  return holt__requests_have_leader(c) && holt__cluster_has_served_version(c);
 }
 
 void holt_cluster_request_end(struct holt_cluster_request *request, int code, struct holt_buf answer,

@@ -27,6 +27,13 @@ static void say_health(const struct holt_cluster_status *status, char *out, size
            holt_health_reason(worst->diagnosis));
 }
 
+/* Append why a member serves nobody, if the cluster's version is the cause. */
+static void say_version(const struct holt_cluster_status *status, char *out, size_t cap) {
+  if (status->version == 0 || status->version >= HOLT_CLUSTER_SERVED_VERSION) return;
+  size_t len = strlen(out);
+  snprintf(out + len, cap - len, "; %s", status->problem);
+}
+
 /* Write what to do about members that are not linked. No link is possible without a valid certificate. */
 static void say_remedy(lua_State *L, struct lua_node *node, char *out, size_t cap) {
   const struct holt_identity *identity = holt_node_identity(node->node);
@@ -65,6 +72,7 @@ static bool say_more(lua_State *L, struct lua_node *node, struct holt_cluster *c
     is_first = false;
   }
   if (!is_first && len < cap) say_remedy(L, node, out + len, cap - len);
+  say_version(status, out, cap);
   if (strcmp(status->disk, "full") != 0) say_health(status, out, cap);
   free(status);
   return is_unserved;

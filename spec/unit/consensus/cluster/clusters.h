@@ -20,6 +20,7 @@ struct station {
   uint32_t members;
   bool follows; /* never leads */
   bool holds_version;
+  uint8_t served_version; /* 0: as usual. With a lower one it acts as the previous release does. */
   uint8_t priority;
   int wiped;       /* how often: then its folder is another one */
   bool is_durable; /* as it was started */
@@ -105,6 +106,7 @@ static inline void start(struct room *room, int i, uint32_t members) {
   config.cluster.can_lead = !s->follows;
   config.cluster.priority = s->priority;
   config.cluster.barred_version = s->holds_version ? HOLT_COLLECTIONS_VERSION : 0;
+  if (s->served_version) config.cluster.served_version = s->served_version;
   config.cluster.segment_bytes = room->segment_bytes;
   config.cluster.keep_entries = room->keep_entries;
   if (room->tail_bytes) config.cluster.tail_bytes = room->tail_bytes;
