@@ -11,7 +11,7 @@ local FIRST_PIECE = 4096
 local QUICK = 1 -- Pieces grow while one takes less than so many seconds, so that a slow link does not run into the time-out.
 local ANSWER_MAX = 64 * 1024 * 1024
 local HINTS = {
-  unsupported = "%s takes no remote commands: it runs an older holt, or is stopping; restart it with this release and --admin NAME",
+  unsupported = "%s takes no remote commands, because it is stopping; try again when it has restarted",
   unreachable = "no link leads to %s now; a node in between with rules needs 'call _holt.admin.*' and 'serve _holt.admin.*'",
   timeout = "%s has not answered in time; if it is busy, holt tasks on its machine shows what it runs",
 }

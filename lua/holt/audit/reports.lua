@@ -26,7 +26,7 @@ local function texts_of(entry)
 end
 
 -- The command waits for the line, so that it is written before the link ends; but not for a member that has just failed to answer.
--- The outcome of the command stands in any case, and a member of release 0.4 refuses the report.
+-- The outcome of the command stands in any case.
 ---@param node holt.Node
 ---@param entry holt.audit.Entry
 local function report(node, entry)
@@ -49,7 +49,7 @@ function M.origin(node)
       report(node, entry)
     end
   end
-  function origin.report_start(entry) -- It precedes the write on the link. A member of release 0.5 ignores it.
+  function origin.report_start(entry) -- It precedes the write on the link.
     if has_member() then
       ask.notify(node, "audit.start", texts_of(entry))
     end

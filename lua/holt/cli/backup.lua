@@ -49,18 +49,8 @@ local function unpack_names(names64)
   return lists.matches(transfer.must(core.from_base64(names64)), "[^\n]+")
 end
 
-local function ask_of_journals(carrier, action)
-  local ok, result = pcall(carrier.ask, carrier, action, {})
-  if ok then
-    return result
-  elseif type(result) == "table" and result.code == "invalid" then -- A node of 0.4.0 says so to an operator, or if it has no cluster.
-    transfer.fail("this node runs an older holt, which cannot back up its journals; restart it with this release")
-  end
-  error(result, 0)
-end
-
 local function accept_lost(carrier)
-  for _, name in ipairs(unpack_names(ask_of_journals(carrier, "accept_lost").names64)) do
+  for _, name in ipairs(unpack_names(carrier:ask("accept_lost", {}).names64)) do
     term.say("backup: the missing entries of the journal '%s' are recorded as lost; later backups do not report them", name)
   end
 end
@@ -70,7 +60,7 @@ local function run_with_journals(carrier, path, accepts_lost)
   if accepts_lost then
     accept_lost(carrier)
   end
-  local copies = ask_of_journals(carrier, "copy_all")
+  local copies = carrier:ask("copy_all", {})
   local objects, journals = copies.objects, copies.journals
   local head = { node = copies.node, time = math.floor(core.wall()), has_objects = objects ~= nil }
   head.journals = journals and unpack_names(journals.names64)

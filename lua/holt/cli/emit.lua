@@ -67,7 +67,7 @@ function verb.run(values, arguments)
   -- A client node must ask its member whether anyone listens, so a timeout below a second skips that check.
   local has_time = (values.timeout or asking.TIMEOUT) >= 1
   local answer, exit = verb.send(values, { op = "emit", subject = arguments[1], args = list, check_listeners = has_time })
-  local findings = type(answer) == "table" and answer or {} -- Nodes up to 0.7 answer `true`.
+  local findings = type(answer) == "table" and answer or {} -- Without the check, the answer is `true`.
   if findings.is_denied then
     term.say("warning: the node's certificate does not allow 'emit %s', so its TLS peers drop the event", arguments[1])
   elseif findings.is_unheard then

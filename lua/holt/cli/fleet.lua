@@ -51,7 +51,7 @@ local function print_summary(fleet)
   term.print(("%d client%s: %s"):format(fleet.count, fleet.count == 1 and "" or "s", table.concat(counts, ", ")))
   for i = 1, math.min(#fleet.versions, VERSIONS_MAX) do
     local version = fleet.versions[i]
-    local release = version.release and "holt " .. text(version.release) or "no report (holt 0.4 sends none)"
+    local release = version.release and "holt " .. text(version.release) or "no report"
     rows[i] = { "", tostring(version.count), text(version.script), text(version.digest), release }
   end
   print_columns(rows)

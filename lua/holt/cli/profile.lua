@@ -36,8 +36,6 @@ local function ask(client, values, request)
   if not has_answered then
     local hint = err.code == "timeout" and "; holt tasks shows what it runs, and --timeout waits longer" or ""
     term.stop(asking.exit_of(err), "no answer: %s%s [%s]", asking.silence(err), hint, err.code)
-  elseif err.message:find("^there is no op") then
-    term.stop(1, "this node runs an older holt, which does not support profiling: restart it with this release")
   end
   return term.stop(asking.exit_of(err), "%s", tostring(err))
 end

@@ -47,7 +47,7 @@ local function connect(up)
   end
   local client = control.connect(up.socket)
   if not client then
-    return unusable(("takes no requests, as before holt 0.8; run `holt down %s`, and start it again"):format(up.topology))
+    return unusable(("takes no requests; run `holt down %s`, and start it again"):format(up.topology))
   end
   local answer, err = client:request({ op = "nodes" }, asking.TIMEOUT)
   if not answer then

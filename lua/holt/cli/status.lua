@@ -120,7 +120,7 @@ local function print_cluster(status)
     )
   )
   term.print(("log      commit %d, applied %d, %d bytes"):format(status.commit, status.applied, cluster.log_bytes))
-  if cluster.state_bytes then -- an older node has no quota
+  if cluster.state_bytes then -- Only a member knows the quota.
     term.print("state    " .. verb.quota_line(cluster))
   end
   if cluster.version then

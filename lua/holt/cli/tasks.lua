@@ -148,8 +148,6 @@ local function ask(values)
   client:close()
   if not err then
     return answer
-  elseif has_answered and err.message:find("^there is no op") then
-    term.stop(1, "this node runs an older holt, which cannot list its tasks: restart it with this release")
   elseif has_answered then
     term.stop(asking.EXIT[err.code] or 1, "%s", tostring(err))
   end

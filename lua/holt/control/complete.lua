@@ -117,9 +117,7 @@ local function quoted_words(node, object, method, partial, quote)
     local kind = KINDS[method]
     local prefix = kind == "semaphore" and "lock:" .. partial or partial
     for _, shared in ipairs(core.cluster_objects(node, nil, false, kinds.number(kind), prefix, WORDS_MAX) or {}) do
-      if shared.kind == kind then -- A member of release 0.3 gives all objects.
-        offer(shared.kind == "semaphore" and shared.name:match("^lock:(.+)") or shared.name)
-      end
+      offer(kind == "semaphore" and shared.name:match("^lock:(.+)") or shared.name)
     end
   end
   return { words = list_of(found), length = #partial }

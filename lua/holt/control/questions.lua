@@ -1,5 +1,5 @@
---- The code that commands send as `eval`, which every release answers. A node knows it by its exact text, and so can tell it from an
--- operator's own code, which is audited.
+--- The code that commands send as `eval`. A node knows it by its exact text, and so can tell it from an operator's own code, which is
+-- audited. The commands of the previous release send the same texts, so neither these nor the modules that they name may change.
 -- @module holt.control.questions
 local lists = require("holt.util.lists")
 
@@ -18,7 +18,7 @@ M.UNREADY = [[(function(unready)
   return false
 end)(require("holt.monitor").unready)]]
 
--- The topology file of a node. One of release 0.1 knows it only under `holt up`.
+-- The topology file of a node.
 M.TOPOLOGY_OF = [[(function(file)
   return file == nil and os.getenv("HOLT_UP_FILE") or file
 end)(require("holt.cli.run").topology_file)]]

@@ -6,7 +6,6 @@ local listed = require("holt.objects.listed")
 
 local M = { MAP = "holt.clients", CLIENT = "client/", DUPLICATE = "duplicate/" }
 
-M.VERSION = 6 -- A member whose release lacks this version of the shared objects does not record its clients.
 M.EXPIRY_NOTICE = 14 * 86400 -- Seconds before its end in which a certificate is shown. The rule HoltClientCertificateEnds agrees.
 M.TAKEN = "the fleet is not recorded, because a script uses the name 'holt.clients'; give that object another name"
 M.KEYED_CHANGES = { insert = true, update = true, remove = true, expire = true } -- Any other change may concern all entries.

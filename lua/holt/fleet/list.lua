@@ -2,7 +2,6 @@
 -- @module holt.fleet.list
 local arguments = require("holt.util.arguments")
 local cluster = require("holt.cluster")
-local cluster_version = require("holt.cluster.version")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local layout = require("holt.fleet.layout")
@@ -209,11 +208,6 @@ local function warnings_of(node, map)
     table.insert(list, "new clients are not listed while the cluster's state is near its quota; see: holt explain full")
   elseif room.left(status, must(map:size())) <= 0 then
     table.insert(list, ("the list is at its limit of %d clients, so new ones may be missing; raise the quota"):format(room.limit(status)))
-  end
-  for _, member in ipairs(status.members) do
-    if cluster_version.member_lacks(member, layout.VERSION) then
-      table.insert(list, ("member '%s' runs an older holt, so its clients are missing or shown as away"):format(member.name))
-    end
   end
   return list
 end

@@ -9,7 +9,6 @@
 -- - A script uses the name of the map: the member warns once, and writes nothing until that object has gone.
 -- @module holt.fleet.recorder
 local backoff = require("holt.util.backoff")
-local cluster_version = require("holt.cluster.version")
 local core = require("holt.core")
 local duplicates = require("holt.fleet.duplicates")
 local errors = require("holt.errors")
@@ -203,8 +202,8 @@ local function new_round(self, cluster)
     local member = members[name]
     if cluster.role ~= "leader" then
       return nil
-    elseif not member or cluster_version.member_lacks(member, layout.VERSION) then
-      return now -- An older release leaves its links in the records for ever.
+    elseif not member then
+      return now
     elseif not member.linked then
       return now - math.floor(member.last_heard or 0)
     end

@@ -94,8 +94,7 @@ function M.line(journal)
     line = ("%s; waits for a majority: %s"):format(line, journal.majority_problem)
   end
   for _, stall in ipairs(journal.stalls or {}) do
-    local backlog = stall.backlog and (" (backlog %d)"):format(stall.backlog) -- A node of 0.4.0 does not tell it.
-    line = ("%s; STALLED%s: %s"):format(line, backlog or "", stall.message)
+    line = ("%s; STALLED (backlog %d): %s"):format(line, stall.backlog, stall.message)
   end
   return line .. (journal.problem and "; NOT WRITABLE: " .. journal.problem or "")
 end

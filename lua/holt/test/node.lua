@@ -7,7 +7,6 @@ local data = require("holt.test.data")
 local folder = require("holt.test.folder")
 local incidents = require("holt.test.incidents")
 local json = require("holt.json")
-local jsonable = require("holt.util.jsonable")
 local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
 local options = require("holt.util.options")
@@ -235,13 +234,12 @@ function Node:request(request, timeout)
   return answer
 end
 
--- This code calls the function in a parcel. It also runs in a node of 0.6.0, which lacks `describe_error`, for specs of an upgrade.
+-- This code calls the function in a parcel.
 local CALL_PARCEL = [[
   local core = require("holt.core")
   local parcel = require("holt.test.sim.parcel")
   local prompt = require("holt.script.prompt")
-  local describe = parcel.describe_error or require("holt.errors").text
-  return core.to_base64(parcel.to_spec(xpcall(prompt.call, describe, parcel.open(core.from_base64(%q), _ENV))))
+  return core.to_base64(parcel.to_spec(xpcall(prompt.call, parcel.describe_error, parcel.open(core.from_base64(%q), _ENV))))
 ]]
 
 -- Return the results of a protected call, or fail at the line of the spec.
@@ -283,8 +281,7 @@ end
 function Node:emit(subject, ...)
   local bytes, problem = core.msgpack_encode(...)
   if bytes then
-    local args = jsonable.shallow(jsonable.list(select("#", ...), ...)) -- For a node of an older release.
-    problem = select(2, self:request({ op = "emit", subject = subject, packed = core.to_base64(bytes), args = args }))
+    problem = select(2, self:request({ op = "emit", subject = subject, packed = core.to_base64(bytes) }))
   end
   if problem then
     waiting.fail(("emit %s from node %s: %s"):format(subject, self.name, problem))
@@ -301,11 +298,11 @@ function Node:status(opts)
   return list and list[1], problem
 end
 
----See holt.test.Place. A node of an older release has no records.
+---See holt.test.Place.
 ---@private
 ---@return holt.HandlerFigures[]
 function Node:handler_records()
-  local code = "package.loaded['holt.script.records'] and require('holt.script.records').list(node) or {}"
+  local code = "require('holt.script.records').list(node)"
   local list = self:request(at_own_node(self, code), waiting.scaled(2))
   return list and list[1] or {}
 end

@@ -253,8 +253,8 @@ local function open_doors(plan)
   return doors, by_key
 end
 
--- What a node dials in the spec; a node of an older release does not map addresses itself. The exact spelling comes first, because
--- two nodes may share a key, as those at 127.0.0.1:7001 and [::1]:7001 do.
+-- What a node dials in the spec. The exact spelling comes first, because two nodes may share a key, as those at 127.0.0.1:7001 and
+-- [::1]:7001 do.
 local function doors_dialled(one, plan, doors, by_key)
   local list = {}
   for i, address in ipairs(planned.of(one, "connect")) do

@@ -1,6 +1,6 @@
 --- How a launcher hands a node its part of the plan, so that the node need not evaluate the file to the same result.
 --
--- The variable HOLT_PLAN holds a Lua table as text. A node of an earlier release ignores it.
+-- The variable HOLT_PLAN holds a Lua table as text.
 -- Options that cannot be written as text stay behind, and the node takes them from the topology file.
 -- @module holt.topology.handover
 local lists = require("holt.util.lists")

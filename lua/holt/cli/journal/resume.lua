@@ -36,7 +36,7 @@ local OPEN = 0 -- the end of a span whose run was killed
 ---@field lines fun(is_midway: boolean): holt.ImportLines The lines from the file's present place on.
 ---@field entry_of fun(line: string|false): string|false|nil, any, string? The name, the bytes and the key of a line's entry.
 
--- A note is a line of these numbers, then its spans. Notes of older programs end after head_sum.
+-- A note is a line of these numbers, then its spans. A stored note may end after head_sum.
 local FIELDS = { "lines", "position", "bytes", "sum", "head", "head_sum", "missed", "complete" }
 
 ---@class holt.Resume

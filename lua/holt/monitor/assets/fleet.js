@@ -25,7 +25,7 @@ function clientCells(client) {
 
 /** @param {Figures} version */
 function versionLine({ count, script, digest, release }) {
-  if (!release) return make("li", {}, `${count} × no report, as from holt 0.4`);
+  if (!release) return make("li", {}, `${count} × no report`);
   return make("li", {}, `${count} × ${script ?? "no script"} `, make("code", {}, digest ?? ""), `, holt ${release}`);
 }
 

@@ -39,7 +39,7 @@ local function note(rows, name, answer, problem)
   if digest then
     rows[name] = { name = name, digest = digest }
   elseif not (rows[name] and rows[name].digest) then
-    rows[name] = { name = name, problem = problem or "it runs no script, or an older holt" }
+    rows[name] = { name = name, problem = problem or "it runs no script" }
   end
 end
 

@@ -594,8 +594,6 @@ function M.question(client, values, request, changes)
   client:close()
   if answer ~= nil or not err then
     return answer
-  elseif has_answered and (err.message:find("^there is no method") or err.message:find("^there is no op ")) then
-    return nil, ("%s; this node runs an older holt: restart it with this release"):format(tostring(err)), 1
   elseif has_answered then
     local message = tostring(err):gsub("err:outcome%(timeout%) waits for the answer", "check before you try again")
     return nil, message, exit_of_answer(err)

@@ -141,16 +141,12 @@ end
 ---@return holt.Node|nil
 ---@return holt.Error[]? failures
 local function link_plainly(settings, deadline)
-  local all, addresses, name = {}, settings.connect, settings.name
+  local all, addresses = {}, settings.connect
   settings.client = nil
   for i, address in ipairs(addresses) do
     local share = core.now() + (deadline - core.now()) / (#addresses - i + 1)
-    settings.connect, settings.name = { address }, name
+    settings.connect = { address }
     local node, failures = link(settings, share)
-    if failures and has_code(failures, "wrong_name") then -- a node of release 0.1 takes only the certificate's own name
-      settings.name = nil
-      node, failures = link(settings, share)
-    end
     if not failures then
       return node
     end
@@ -338,7 +334,7 @@ function M.client(values, addresses, is_for_subjects)
   local deadline = core.now() + seconds
   settings.client, settings.drain_timeout = true, math.max(seconds, GOODBYE)
   local node, failures = link(settings, is_for_subjects and deadline - seconds / 2 or deadline, is_for_subjects)
-  if failures and is_for_subjects and has_code(failures, "unsupported", "wrong_name", "denied", "no_quorum", "timeout") then
+  if failures and is_for_subjects and has_code(failures, "unsupported", "denied", "no_quorum", "timeout") then
     node, failures = link_plainly(settings, deadline)
   end
   if not node then

@@ -47,11 +47,7 @@ function Session:ask(method, request, timeout)
   elseif answer.ok then
     return answer.value
   end
-  local err = core.mark_err(answer.error)
-  if err.code == "invalid" and err.message:find("^there is no op") then
-    err.message = "this node runs an older holt, which has no sessions; restart it with this release"
-  end
-  return nil, err
+  return nil, core.mark_err(answer.error)
 end
 
 -- What code at a prompt takes for a global is often a local of the script.

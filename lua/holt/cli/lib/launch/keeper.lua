@@ -118,7 +118,7 @@ end
 
 -- Look until the script of a ready node has started, or until the deadline. False if the node ends or falls silent before.
 local function wait_started(child, status, deadline)
-  while status and status.started == false and core.now() < deadline do -- Release 0.4 lacks the field.
+  while status and not status.started and core.now() < deadline do
     core.sleep(LOOK)
     status = await_status(child)
   end
@@ -145,7 +145,7 @@ local function follow_top_level(self, child)
   local delay = LOOK
   while self.child == child and child.is_running do
     local status = self:status()
-    if status and status.start_finished ~= false then
+    if status and status.start_finished then
       return
     end
     core.sleep(delay)

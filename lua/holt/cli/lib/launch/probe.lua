@@ -15,7 +15,7 @@ local TIMEOUT = 2 -- seconds
 ---@field cluster? table
 ---@field members? table[]
 ---@field peers table[]
----@field start_finished? boolean Nodes of 0.8 and earlier lack it.
+---@field start_finished boolean
 ---@field unready string|false Why the check of /ready fails.
 
 ---@param path? string Of a control socket.

@@ -4,7 +4,7 @@
 --   unless it is stopping already: a service manager may have signalled all processes, and a second signal would end the node at once.
 -- - When all have finished their work, they run their hooks and give back their jobs and locks.
 -- - When all have done that, they may exit.
--- - A node that cannot pause, such as one of an older release, stops at its own pace. The others wait for its exit.
+-- - A node that cannot be asked to pause stops at its own pace. The others wait for its exit.
 -- - A node that does not answer is waited for until its `drain_timeout` is over.
 -- @module holt.cli.lib.launch.together
 local control = require("holt.control")

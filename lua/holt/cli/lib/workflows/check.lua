@@ -46,9 +46,7 @@ local function reader(client, values)
     rawset(_G, "node", nil)
     local answer, err = asking.request(client, values, { op = "eval", code = code })
     rawset(_G, "node", scripts_node)
-    if err and err.message:find("'holt.workflow.audit' not found", 1, true) then
-      term.stop(1, "this node runs an older holt, which cannot export its runs; give --connect with the address of a member")
-    elseif err then
+    if err then
       term.stop(asking.EXIT[err.code] or 1, "the runs cannot be read: %s", tostring(err))
     end
     return store.unpack((base64.decode(answer[1])))

@@ -220,8 +220,6 @@ local function advice(run)
     return "The run " .. words .. (command and "; " .. command or "")
   elseif hold then
     return "The run is held: " .. text(hold.text) .. hold_remedy(run, hold)
-  elseif not run.priority then
-    return "This node runs an older holt, which does not report what blocks a run."
   end
   return "A worker is executing the run. If it has died, another continues when the lease has expired."
 end
