@@ -42,7 +42,7 @@ describe("holt queue", function()
   it("lists the jobs of one tenant in pages", function()
     local at = "--control=" .. node.control
     node:eval("for i = 1, 2 do assert(mail:put(i, { id = 'a' .. i, tenant = 'acme' })) end return true")
-    local _, first, advice = queue("jobs", "mail", "--tenant=acme", "--count=1", at)
+    local _, first, advice = queue("jobs", "mail", "--tenant=acme", "--limit=1", at)
     assert.equal("a1  ready  attempts 0  tenant acme  1", first)
     assert.same({ 0, "a2  ready  attempts 0  tenant acme  2", "" },
       { queue("jobs", "mail", "--tenant=acme", "--after", advice:match("%S+$"), at) })
@@ -155,7 +155,7 @@ describe("holt queue", function()
       .. '3  delayed for %d+ s  attempts 0  "late"\n4  ready  attempts 0  "plain"$', select(2, queue("jobs", "mail", at)))
     assert.same({ 0, 'm1  dead in mail.dead  attempts 1  key k  {"to":1}  from mail  no such street', "" },
       { queue("jobs", "mail", "--state=dead", at) })
-    assert.matches("^holt: there are more jobs; for the next page add: %-%-after %S+$", select(3, queue("jobs", "mail", "--count=2", at)))
+    assert.matches("^holt: there are more jobs; for the next page add: %-%-after %S+$", select(3, queue("jobs", "mail", "--limit=2", at)))
     assert.equal(2, (queue("jobs", "mail", "--state=late", at)))
     assert.matches('^id        m3\nnumber    2\nstate     waiting\n.*\nbody      {"to":3}$', select(2, queue("get", "mail", "m3", at)))
     assert.same({ 0, "", "" }, { queue("promote", "mail", "3", at) })

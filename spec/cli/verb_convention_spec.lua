@@ -7,11 +7,11 @@ local lists = require("holt.util.lists")
 local tables = require("holt.util.tables")
 local test = require("holt.test")
 
--- For each thing: its spellings, and the words by which the help of a flag shows that it is about this thing.
+-- For each thing: the name of its flag, and the words by which the help of a flag shows that it is about this thing.
 local THINGS = {
-  { "limit", "count", "lines", help = { "^maximum number of .* to print", "at most COUNT", "after COUNT" } },
-  { "data", "db", help = { "^data directory" } },
-  { "cluster", "cluster-name", help = { "cluster's name", "any other cluster" } },
+  { "limit", help = { "^maximum number of .* to print", "at most COUNT", "after COUNT" } },
+  { "data", help = { "^data directory" } },
+  { "cluster", help = { "cluster's name", "any other cluster" } },
 }
 
 local function is_about(flag, thing)
@@ -45,20 +45,25 @@ describe("every verb", function()
     assert.matches("further options belong to a subcommand: list, put", program:output("stderr"), 1, true)
   end)
 
+  it("names --limit when it gets --count", function()
+    local _, problem = args.parse(require("holt.cli.watch"), { "stock", "--count", "1" })
+    assert.matches("unknown option --count, did you mean --limit?", problem, 1, true)
+  end)
+
   for _, thing in ipairs(THINGS) do
-    it(("takes --%s and its other spellings, if it has a flag for that"):format(thing[1]), function()
+    it(("takes --%s, if it has a flag for that"):format(thing[1]), function()
       local count = 0
       for _, entry in ipairs(cli.entries()) do
         local verb = tables.merged(entry.verb, { arguments = { min = 0, max = 0 } })
         for _, flag in ipairs(args.shown_flags(verb)) do
-          for _, name in ipairs(is_about(flag, thing) and thing or {}) do
-            local values = assert(args.parse(verb, { "--" .. name, "7" }))
+          if is_about(flag, thing) then
+            local values = assert(args.parse(verb, { "--" .. thing[1], "7" }))
             assert.equal("7", tostring(values[args.key(flag)]), entry.words)
             count = count + 1
           end
         end
       end
-      assert.is_true(count > 3 * #thing)
+      assert.is_true(count > 3)
     end)
   end
 end)
@@ -107,7 +112,7 @@ describe("the shell", function()
     local backup, folder = test.folder() .. "/backup", test.folder() .. "/restored"
     assert.equal(0, test.holt("backup", backup, "--control", node.control):wait())
     assert.equal(2, test.holt("restore", backup, folder, "--data", folder):wait())
-    local restore = test.holt("restore", backup, "--data", folder, "--cluster-name", "other")
+    local restore = test.holt("restore", backup, "--data", folder, "--cluster", "other")
     assert.equal(0, restore:wait())
     assert.matches("operators made after the backup.*audit log", restore:output())
     test.holt("recover", "--data", folder):wait_output("cluster 'other'")

@@ -32,7 +32,7 @@ describe("a journal's replica of the previous release", function()
     local upgraded = start(NEW, "old")
     assert.same({ 7, 17, 27 }, upgraded:eval("return numbers('order-7')"))
     upgraded:stop()
-    local back = assert(require("holt").process.run({ OLD, "journal", "stats", "--db", nodes.folder() .. "/old", "--name", "orders" }))
+    local back = assert(require("holt").process.run({ OLD, "journal", "stats", "--data", nodes.folder() .. "/old", "--name", "orders" }))
     assert.is_true(back.ok, back.stderr)
   end)
 

@@ -42,7 +42,7 @@ end
 
 local function fill(count)
   nodes.write("in.ndjson", cli.hellos(1, count))
-  local text, code = shell("</dev/null", "import", "in.ndjson", "--db", "db", "--schema", schema())
+  local text, code = shell("</dev/null", "import", "in.ndjson", "--data", "db", "--schema", schema())
   assert.same({ "holt: " .. count .. " written, 0 refused, 0 skipped\nexit 0\n", 0 }, { text, code })
 end
 

@@ -203,7 +203,8 @@ describe("a cursor at a damaged entry", function()
     fill(a, 60, b)
     b:stop()
     damage("b", 30)
-    local program = nodes.holt({ input = true, "journal", "--name", "events", "--db", nodes.folder() .. "/b", "--no-repl", "--from-scratch",
+    local program = nodes.holt({ input = true, "journal", "--name", "events", "--data", nodes.folder() .. "/b", "--no-repl",
+      "--from-scratch",
       "--connect", a:address() })
     program:wait_output("entry number 00060")
     program.process.stdin:close()

@@ -105,7 +105,7 @@ describe("a journal's disk", function()
   it("is compacted by the shell when no process has it, and says who must do it otherwise #slow", function()
     local a = start()
     a:eval("write(2000)")
-    local program = nodes.holt("journal", "compact", "--db", folder(), "--name", "events")
+    local program = nodes.holt("journal", "compact", "--data", folder(), "--name", "events")
     assert.same(1, (program:wait()))
     assert.matches("in use", program:output("stderr"))
     assert.matches("log:compact%(%)", program:output("stderr"))
@@ -115,14 +115,14 @@ describe("a journal's disk", function()
     a:wait_for("log:stats().entries <= 164")
     a:stop()
     local function stats(...)
-      local told = nodes.holt("journal", "stats", "--db", folder(), "--name", "events", ...)
+      local told = nodes.holt("journal", "stats", "--data", folder(), "--name", "events", ...)
       assert.same(0, (told:wait()))
       return told:output("stdout")
     end
     local before = bytes_on_disk()
     assert.is_true(tonumber(stats("--json"):match('"bytes_free":(%d+)')) > before / 2)
     assert.matches("bytes    %d+ on the disk, %d+ of them free: `holt journal compact` gives these back\n", stats())
-    program = nodes.holt("journal", "compact", "--db", folder(), "--name", "events")
+    program = nodes.holt("journal", "compact", "--data", folder(), "--name", "events")
     assert.same(0, (program:wait()))
     assert.matches("%d+ bytes given back", program:output("stdout"))
     assert.is_true(bytes_on_disk() < before / 5)
@@ -348,7 +348,7 @@ describe("holt journal on a full disk", function()
   it("refuses in words to begin one there", function()
     local text = with_room("1m", [[
       dd if=/dev/zero of="$DATA/filler" bs=1k 2>/dev/null
-      "$HOLT" journal a.proto --db "$DATA/new" </dev/null; echo "exit $?"]])
+      "$HOLT" journal a.proto --data "$DATA/new" </dev/null; echo "exit $?"]])
     if text then
       assert.matches("^holt: cannot open the store in '[^']*': no space left on the disk\nexit 1\n$", text)
     end
@@ -361,10 +361,10 @@ describe("holt journal on a full disk", function()
     end
     nodes.write("in.ndjson", table.concat(lines, "\n") .. "\n")
     local text = with_room(seeds.sample_of("3m", "1500k"), [[
-      "$HOLT" journal import in.ndjson --db "$DATA/db" --schema a.proto; echo "exit $?"
+      "$HOLT" journal import in.ndjson --data "$DATA/db" --schema a.proto; echo "exit $?"
       mount --options-mode ignore -o remount,size=64m "$DATA"
-      "$HOLT" journal import in.ndjson --db "$DATA/db"; echo "exit $?"
-      "$HOLT" journal export --db "$DATA/db" | sed 's/.*"n":\([0-9]*\),.*/\1/' > numbers]])
+      "$HOLT" journal import in.ndjson --data "$DATA/db"; echo "exit $?"
+      "$HOLT" journal export --data "$DATA/db" | sed 's/.*"n":\([0-9]*\),.*/\1/' > numbers]])
     if not text then
       return
     end

@@ -87,7 +87,7 @@ describe("holt journal import", function()
     local file <close> = assert(io.open(nodes.folder() .. "/in.json", "wb"))
     file:write(bytes)
     file:close()
-    local _, talk, code = cli.run("", "import", nodes.folder() .. "/in.json", "--db", db, ...)
+    local _, talk, code = cli.run("", "import", nodes.folder() .. "/in.json", "--data", db, ...)
     return talk, code
   end
 
@@ -102,7 +102,7 @@ describe("holt journal import", function()
     }) do
       local db = cli.db("d" .. i)
       assert.same({ "holt: 2 written, 0 refused, 0 skipped", 0 }, { import(bytes, db, "--schema", schema) })
-      local out = cli.run("", "export", "--db", db)
+      local out = cli.run("", "export", "--data", db)
       plain = plain or out
       assert.same(plain, out)
     end
@@ -141,16 +141,16 @@ describe("holt journal import", function()
     local payload = '"payload":{"d":{"$number":"-inf"},"id":0,"raw":{"$hex":"ff00"},"sku":"a","tags":["$hex"]}'
     for i, verb in ipairs({ { "export" }, { "tail", "--meta" }, { "--no-repl", "--from-scratch" } }) do
       local words = table.move(verb, 1, #verb, 1, {})
-      table.insert(words, "--db")
+      table.insert(words, "--data")
       table.insert(words, db)
       local printed = cli.run("", table.unpack(words))
       assert.matches('"name":"EventPeer"', printed)
       local copy, piped = cli.db("copy" .. i), cli.db("piped" .. i)
       assert.same({ "holt: 1 written, 0 refused, 1 skipped", 0 }, { import(printed, copy, "--schema", schema) })
-      local _, talk, code = cli.run(printed, "--no-repl", "--db", piped, "--schema", schema)
+      local _, talk, code = cli.run(printed, "--no-repl", "--data", piped, "--schema", schema)
       assert.same({ "", 0 }, { talk, code })
       for _, other in ipairs({ copy, piped }) do
-        assert.truthy(cli.run("", "export", "--db", other):find(payload, 1, true))
+        assert.truthy(cli.run("", "export", "--data", other):find(payload, 1, true))
       end
     end
   end)
@@ -173,13 +173,13 @@ describe("holt journal, used roughly,", function()
         log = assert(node:journal("journal", {}))
         assert(log:emit("A", "bytes"))]] }):stop()
       nodes.write("in.ndjson", cli.hellos(1, 3))
-      local text, code = shell("", "import", "in.ndjson", "--db", "db")
+      local text, code = shell("", "import", "in.ndjson", "--data", "db")
       assert.same(2, code)
       assert.same(1, select(2, text:gsub("Missing schema", "")))
     end)
 
     it("does not take a folder for an empty file", function()
-      local text, code = shell("", "import", ".", "--db", "db", "--schema", schema())
+      local text, code = shell("", "import", ".", "--data", "db", "--schema", schema())
       assert.same({ "holt: cannot read .: Is a directory\nexit 1\n", 1 }, { text, code })
     end)
   end)

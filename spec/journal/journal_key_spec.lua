@@ -245,7 +245,7 @@ describe("the index of keys", function()
     end
     for kills = 1, math.huge do
       assert.is_truthy(run("strace", "-o/dev/null", "-etrace=fdatasync", "-einject=fdatasync:signal=KILL:when=" .. kills,
-        nodes.executable, "journal", "stats", "--db", data("a"), "--name", "orders").signal)
+        nodes.executable, "journal", "stats", "--data", data("a"), "--name", "orders").signal)
       if indexed() > 0 then
         break
       end
@@ -265,7 +265,7 @@ describe("the index of keys", function()
       if trace.problem() then
         return pending(trace.problem())
       end
-      local stats, kills = { nodes.executable, "journal", "stats", "--db", data("a"), "--name", "orders" }, 0
+      local stats, kills = { nodes.executable, "journal", "stats", "--data", data("a"), "--name", "orders" }, 0
       local stride = seeds.sample_of(1, 2) -- In a short run one format is killed at the odd syncs, and the next at the even ones.
       repeat
         assert(run("sh", "-c", 'rm -rf "$0"; mkdir "$0"; tar -xJf "spec/formats/$1.tar.xz" -C "$0"', data("a"), tostring(format)).ok)
@@ -293,43 +293,43 @@ describe("holt journal", function()
 
   it("imports, shows and selects keys", function()
     nodes.write("in.ndjson", table.concat(LINES))
-    assert.matches("4 written", shell.shell("", "import", "in.ndjson", "--db", "db", "--codec", "json"), 1, true)
-    assert.equal(table.concat(LINES) .. "exit 0\n", (shell.shell("", "export", "--db", "db")))
-    assert.equal(LINES[1] .. LINES[4] .. "exit 0\n", (shell.shell("", "export", "--db", "db", "--key", "order-17")))
-    assert.equal(LINES[4] .. "exit 0\n", (shell.shell("", "tail", "--db", "db", "--key", "order-17", "-n", "1")))
+    assert.matches("4 written", shell.shell("", "import", "in.ndjson", "--data", "db", "--codec", "json"), 1, true)
+    assert.equal(table.concat(LINES) .. "exit 0\n", (shell.shell("", "export", "--data", "db")))
+    assert.equal(LINES[1] .. LINES[4] .. "exit 0\n", (shell.shell("", "export", "--data", "db", "--key", "order-17")))
+    assert.equal(LINES[4] .. "exit 0\n", (shell.shell("", "tail", "--data", "db", "--key", "order-17", "-n", "1")))
     assert.matches('^[^\n]* B key "order%-17" 2\n[^\n]* A key "order%-17" 1\nexit 0',
-      (shell.shell("", "log", "--db", "db", "--key", "order-17")))
-    assert.equal(2, select(2, shell.shell("", "export", "--db", "db", "--key", "")))
+      (shell.shell("", "log", "--data", "db", "--key", "order-17")))
+    assert.equal(2, select(2, shell.shell("", "export", "--data", "db", "--key", "")))
   end)
 
   it("continues an import that wrote its lines without their keys", function()
     nodes.write("old.ndjson", LINES[2] .. LINES[2])
     nodes.write("in.ndjson", LINES[1] .. LINES[3] .. LINES[4])
-    shell.shell("", "import", "old.ndjson", "--db", "db", "--codec", "json")
-    shell.shell("", "import", "in.ndjson", "--db", "db", "--continue")
-    assert.equal(LINES[2] .. LINES[2] .. LINES[4] .. "exit 0\n", (shell.shell("", "export", "--db", "db")))
+    shell.shell("", "import", "old.ndjson", "--data", "db", "--codec", "json")
+    shell.shell("", "import", "in.ndjson", "--data", "db", "--continue")
+    assert.equal(LINES[2] .. LINES[2] .. LINES[4] .. "exit 0\n", (shell.shell("", "export", "--data", "db")))
   end)
 
   it("takes a whole number as its text, warns of an unknown field, and refuses a bad key with --strict", function()
     nodes.write("in.ndjson", '{"name":"A","payload":1,"key":17}\n{"name":"A","payload":1,"Key":"k"}\n{"name":"A","key":1.5}\n' .. LINES[1])
     for db, words in pairs({ a = { "", "import", "in.ndjson" }, b = { "<in.ndjson" } }) do
-      table.move({ "--db", db, "--codec", "json", "--strict" }, 1, 5, #words + 1, words)
+      table.move({ "--data", db, "--codec", "json", "--strict" }, 1, 5, #words + 1, words)
       assert.matches('line 2: warning: the field "Key" is ignored.*line 3: "key" is neither a text.*exit 5',
         (shell.shell(table.unpack(words))))
-      assert.equal('{"name":"A","payload":1,"key":"17"}\n' .. LINES[2] .. "exit 0\n", (shell.shell("", "export", "--db", db)))
+      assert.equal('{"name":"A","payload":1,"key":"17"}\n' .. LINES[2] .. "exit 0\n", (shell.shell("", "export", "--data", db)))
     end
   end)
 
   it("refuses a second --key, and says how to read a running node", function()
-    assert.matches("%-%-key is given twice.*exit 2", (shell.shell("", "export", "--db", "db", "--key", "a", "--key", "b")))
+    assert.matches("%-%-key is given twice.*exit 2", (shell.shell("", "export", "--data", "db", "--key", "a", "--key", "b")))
     assert.matches("need %-%-follow.*exit 2", (shell.shell("", "tail", "--connect", ":1")))
     start("a")
-    assert.matches("%-%-connect ADDRESS %-%-follow.*sqlite3", (shell.shell("", "tail", "--db", "a", "--name", "orders")))
+    assert.matches("%-%-connect ADDRESS %-%-follow.*sqlite3", (shell.shell("", "tail", "--data", "a", "--name", "orders")))
   end)
 
   it("takes keys from standard input, and warns of a field that is none", function()
     nodes.write("in.ndjson", LINES[1] .. '{"name":"A","payload":1,"key":""}\n')
-    assert.matches('line 2: warning: "key" is left out', shell.shell("<in.ndjson", "--db", "db", "--codec", "json"), 1, true)
-    assert.equal(LINES[1] .. LINES[2] .. "exit 0\n", (shell.shell("", "export", "--db", "db")))
+    assert.matches('line 2: warning: "key" is left out', shell.shell("<in.ndjson", "--data", "db", "--codec", "json"), 1, true)
+    assert.equal(LINES[1] .. LINES[2] .. "exit 0\n", (shell.shell("", "export", "--data", "db")))
   end)
 end)

@@ -18,19 +18,19 @@ end
 
 local function import(list, ...)
   local path = nodes.write("in.ndjson", type(list) == "string" and list or table.concat(list, "\n") .. "\n")
-  local _, talk, code = cli.run("", "import", path, "--db", cli.db(), "--codec", "json", ...)
+  local _, talk, code = cli.run("", "import", path, "--data", cli.db(), "--codec", "json", ...)
   return code, talk
 end
 
 local function piped(list, ...)
-  local _, talk, code = cli.run(table.concat(list, "\n") .. "\n", "import", "-", "--db", cli.db(), "--codec", "json", ...)
+  local _, talk, code = cli.run(table.concat(list, "\n") .. "\n", "import", "-", "--data", cli.db(), "--codec", "json", ...)
   return code, talk
 end
 
 -- Each of the numbers 1 to `count` is in the journal so many times, and no other.
 local function assert_each(count, times)
   local found, wanted = {}, {}
-  for text in cli.run("", "export", "--db", cli.db()):gmatch("[^\n]+") do
+  for text in cli.run("", "export", "--data", cli.db()):gmatch("[^\n]+") do
     local n = json.decode(text).payload.n
     found[n] = (found[n] or 0) + 1
   end

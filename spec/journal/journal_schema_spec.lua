@@ -160,7 +160,7 @@ describe("a journal opened with another schema", function()
 
   local function check(text, ...)
     local path = nodes.write("new.proto", text)
-    local program = nodes.holt("journal", "check", path, "--db", folder(), "--name", "shop", ...)
+    local program = nodes.holt("journal", "check", path, "--data", folder(), "--name", "shop", ...)
     return (program:wait()), program:output()
   end
 
@@ -189,7 +189,7 @@ describe("a journal opened with another schema", function()
     assert.is_true((a:eval("return open()")))
     assert.same("apple", a:eval("for e in log:read {} do return e.payload.sku end"))
     a:stop()
-    local program = nodes.holt("journal", nodes.write("other.proto", OTHER), "--db", folder(), "--name", "shop")
+    local program = nodes.holt("journal", nodes.write("other.proto", OTHER), "--data", folder(), "--name", "shop")
     assert.same(5, (program:wait()))
     assert.matches("was int32, and is string.*holt journal check other.proto", program:output("stderr"))
   end)

@@ -149,7 +149,7 @@ describe("the journal of an older release that was killed", function()
 
   local function verify(...)
     local words = { ... }
-    table.move({ nodes.executable, "journal", "verify", "--db", data(), "--name", "orders" }, 1, 7, #words + 1, words)
+    table.move({ nodes.executable, "journal", "verify", "--data", data(), "--name", "orders" }, 1, 7, #words + 1, words)
     return run(table.unpack(words))
   end
 

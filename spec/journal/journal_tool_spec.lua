@@ -35,15 +35,15 @@ describe("holt journal", function()
   describe("with --strict", function()
     it("ends at the first line that the schema refuses: nothing behind it is written", function()
       local input = '{"name":"Hello","payload":{"from":7}}\n' .. hellos(2, 3)
-      local out, talk, code = run(input, schema(), "--db", db(), "--strict")
+      local out, talk, code = run(input, schema(), "--data", db(), "--strict")
       assert.same({ "", 5 }, { out, code })
       assert.matches("line 1: .*from", talk)
-      assert.same("", (run("", "--db", db(), "--from-scratch")))
+      assert.same("", (run("", "--data", db(), "--from-scratch")))
     end)
 
     it("and at one that is too large", function()
       local input = hellos(1, 1) .. json.encode({ name = "Hello", payload = { from = ("x"):rep(1100000) } }) .. "\n" .. hellos(3, 3)
-      local out, talk, code = run(input, schema(), "--db", db(), "--strict")
+      local out, talk, code = run(input, schema(), "--data", db(), "--strict")
       assert.same({ { 1 }, 5 }, { counts(out), code })
       assert.matches("line 2: ", talk)
     end)
@@ -61,7 +61,7 @@ describe("holt journal", function()
 
   it("refuses a line of more bytes than any entry has, and reads on", function()
     local path = nodes.write("long", hellos(1, 1) .. ("x"):rep(9 * 1024 * 1024) .. "\n" .. hellos(3, 3))
-    local out, talk, code = run("", "import", path, "--db", db(), "--schema", schema())
+    local out, talk, code = run("", "import", path, "--data", db(), "--schema", schema())
     assert.same({ "", 5 }, { out, code })
     assert.matches("line 2: longer than 8 MiB", talk)
     assert.matches("2 written, 1 refused", talk)
@@ -77,11 +77,11 @@ describe("holt journal", function()
         '{"name":"Blob","payload":{"data":{"$hex":"00ff41"},"more":["text",{"$hex":"fffe"}]}}',
         '{"name":"Blob","payload":{"data":"text","more":[]}}',
       }, "\n")
-      local out, talk = run(input, schema(), "--db", db())
+      local out, talk = run(input, schema(), "--data", db())
       assert.same("", talk)
       assert.same(input, out)
       assert.is_truthy(utf8.len(out))
-      local _, complaint = run('{"name":"Blob","payload":{"data":{"$hex":"0g"}}}\n', schema(), "--db", db())
+      local _, complaint = run('{"name":"Blob","payload":{"data":{"$hex":"0g"}}}\n', schema(), "--data", db())
       assert.matches("line 1: .*pairs of hexadecimal digits", complaint)
     end)
 
@@ -91,7 +91,7 @@ describe("holt journal", function()
         '{"name":"B","payload":[{"$$$hex":1}]}',
         '{"name":"C","payload":{"$hex":"4142","b":1}}',
       }, "\n")
-      local out = run(input, "--codec", "json", "--db", db())
+      local out = run(input, "--codec", "json", "--data", db())
       assert.same(input, out)
       local program = nodes.start({
         name = "reader",
@@ -105,8 +105,8 @@ describe("holt journal", function()
     it("with their keys in order, each time the same", function()
       local payload = { zoo = 1, apple = 2, middle = { y = 1, x = { 2, 3 } }, ["10"] = 4, empty = json.array(), none = {} }
       local line = '{"name":"A","payload":{"10":4,"apple":2,"empty":[],"middle":{"x":[2,3],"y":1},"none":{},"zoo":1}}'
-      assert.same(line, (run(json.encode({ name = "A", payload = payload }) .. "\n", "--codec", "json", "--db", db())))
-      assert.same(line, (run("", "export", "--db", db())))
+      assert.same(line, (run(json.encode({ name = "A", payload = payload }) .. "\n", "--codec", "json", "--data", db())))
+      assert.same(line, (run("", "export", "--data", db())))
     end)
   end)
 
@@ -115,7 +115,7 @@ describe("holt journal", function()
 
     -- Begin to import, and kill it once so many entries are there. Returns how many it has written, unless that is all.
     local function import_until(path, some)
-      local import = nodes.holt("journal", "import", path, "--db", db(), "--schema", schema())
+      local import = nodes.holt("journal", "import", path, "--data", db(), "--schema", schema())
       nodes.wait_until(function()
         local file = io.open(db() .. "/journal/journal.db", "rb")
         local text = file and file:read("a") or ""
@@ -125,7 +125,7 @@ describe("holt journal", function()
         return text:find(("entry number %05d"):format(some), 1, true)
       end)
       import:kill()
-      local written = #counts((run("", "export", "--db", db())))
+      local written = #counts((run("", "export", "--data", db())))
       if written == TOTAL then -- on a busy machine the kill may come too late
         assert(os.execute(("rm -r '%s'"):format(db())))
         return nil
@@ -141,10 +141,10 @@ describe("holt journal", function()
       local path = nodes.write("big.ndjson", hellos(1, TOTAL))
       local written = import_partly(path)
       assert.is_true(written >= 2500)
-      local _, talk, code = run("", "import", nodes.folder() .. "/../" .. path:match("^/tmp/(.*)"), "--db", db(), "--schema", schema())
+      local _, talk, code = run("", "import", nodes.folder() .. "/../" .. path:match("^/tmp/(.*)"), "--data", db(), "--schema", schema())
       assert.same(0, code)
       assert.matches(("%d written"):format(TOTAL - written), talk)
-      local list = counts((run("", "export", "--db", db())))
+      local list = counts((run("", "export", "--data", db())))
       assert.same(TOTAL, #list)
       for i, count in ipairs(list) do
         if count ~= i then
@@ -157,7 +157,7 @@ describe("holt journal", function()
       local path = nodes.write("big.ndjson", hellos(1, TOTAL))
       import_partly(path)
       nodes.write("big.ndjson", hellos(50001, 50500))
-      local _, talk, code = run("", "import", path, "--db", db(), "--schema", schema())
+      local _, talk, code = run("", "import", path, "--data", db(), "--schema", schema())
       assert.same(0, code)
       assert.matches("500 written, 0 refused, 0 skipped\n?$", talk)
     end)
@@ -165,33 +165,33 @@ describe("holt journal", function()
 
   describe("where an entry is damaged", function()
     before_each(function()
-      run(hellos(1, 60), schema(), "--db", db())
+      run(hellos(1, 60), schema(), "--data", db())
       damage(30)
     end)
 
     it("log prints the others, and names it in its place", function()
-      local out, talk, code = run("", "log", "--db", db(), "--lines", "60")
+      local out, talk, code = run("", "log", "--data", db(), "--limit", "60")
       assert.same({ "", 1 }, { talk, code })
       local _, count = out:gsub("entry number", "")
       assert.same(59, count)
       assert.matches("00031[^\n]*\n[^\n]*damaged[^\n]*\n[^\n]*00029", out)
-      out, _, code = run("", "log", "--graph", "--db", db(), "--lines", "5")
+      out, _, code = run("", "log", "--graph", "--data", db(), "--limit", "5")
       assert.same({ 0, 5 }, { code, select(2, out:gsub("entry number", "")) })
     end)
 
     it("tail prints the others", function()
-      local out, talk, code = run("", "tail", "--db", db(), "--lines", "160")
+      local out, talk, code = run("", "tail", "--data", db(), "--limit", "160")
       assert.same({ 59, 1 }, { #counts(out), code })
       assert.matches("is damaged", talk)
     end)
   end)
 
   it("log --graph gives each author a column, and names what it had seen of others", function()
-    local a = nodes.holt({ input = true, "journal", schema(), "--no-repl", "--node", "ada", "--db", db("a"), "--listen", "127.0.0.1:0" })
+    local a = nodes.holt({ input = true, "journal", schema(), "--no-repl", "--node", "ada", "--data", db("a"), "--listen", "127.0.0.1:0" })
     local address = a:wait_output("listening on (%S+)")
     a.process.stdin:write(hellos(1, 1))
     a:wait_output("00001")
-    local b = nodes.holt({ input = true, "journal", schema(), "--no-repl", "--node", "bob", "--from-scratch", "--db", db(),
+    local b = nodes.holt({ input = true, "journal", schema(), "--no-repl", "--node", "bob", "--from-scratch", "--data", db(),
       "--connect", address })
     b:wait_output("00001")
     b.process.stdin:write(hellos(2, 2))
@@ -203,7 +203,7 @@ describe("holt journal", function()
     b:stop()
     a.process.stdin:close()
     a:stop()
-    local out = run("", "log", "--graph", "--db", db())
+    local out = run("", "log", "--graph", "--data", db())
     local lines = {}
     for line in out:gmatch("[^\n]+") do
       if line:find("Hello") then
@@ -250,12 +250,12 @@ describe("holt journal", function()
   end)
 
   it("tells mistakes without places in its own code", function()
-    run(hellos(1, 1), schema(), "--db", db())
+    run(hellos(1, 1), schema(), "--data", db())
     for _, words in ipairs({
       { "--codec", "protobuf" },
       { "--codec", "json", "--name", "a/b" },
-      { "export", "--db", db(), "--from", "abc" },
-      { "tail", "--db", db(), "--name", ("x"):rep(256) },
+      { "export", "--data", db(), "--from", "abc" },
+      { "tail", "--data", db(), "--name", ("x"):rep(256) },
     }) do
       local _, talk, code = run("", table.unpack(words))
       assert.is_true(code == 1 or code == 2)
@@ -264,40 +264,40 @@ describe("holt journal", function()
   end)
 
   it("remembers schema or codec: another kind in its place is refused, and nothing is written", function()
-    run(hellos(1, 1), schema(), "--db", db())
-    local _, talk, code = run(hellos(2, 2), "--codec", "json", "--db", db())
+    run(hellos(1, 1), schema(), "--data", db())
+    local _, talk, code = run(hellos(2, 2), "--codec", "json", "--data", db())
     assert.same(1, code)
     assert.matches("has a schema: it cannot be opened with the codec 'json'", talk)
     assert.matches("holt journal export", talk)
-    assert.same({ 1 }, counts((run("", "--db", db(), "--from-scratch"))))
-    run('{"name":"Hello","payload":{"count":1}}\n', "--codec", "json", "--db", db("other"))
+    assert.same({ 1 }, counts((run("", "--data", db(), "--from-scratch"))))
+    run('{"name":"Hello","payload":{"count":1}}\n', "--codec", "json", "--data", db("other"))
     for _, words in ipairs({ { "--codec", "msgpack" }, { "--schema", schema() } }) do
-      words[#words + 1], words[#words + 2] = "--db", db("other")
+      words[#words + 1], words[#words + 2] = "--data", db("other")
       _, talk, code = run(hellos(2, 2), table.unpack(words))
       assert.same(1, code)
       assert.matches("has the codec 'json'", talk)
     end
-    assert.same({ 1 }, counts((run("", "--db", db("other"), "--from-scratch"))))
-    run("", schema(), "--db", db("third")) -- no entry yet: a mistake can be mended
-    run('{"name":"Hello","payload":{"count":"text"}}\n', "--codec", "json", "--db", db("third"))
-    assert.same({ "text" }, counts((run("", "--db", db("third"), "--from-scratch"))))
+    assert.same({ 1 }, counts((run("", "--data", db("other"), "--from-scratch"))))
+    run("", schema(), "--data", db("third")) -- no entry yet: a mistake can be mended
+    run('{"name":"Hello","payload":{"count":"text"}}\n', "--codec", "json", "--data", db("third"))
+    assert.same({ "text" }, counts((run("", "--data", db("third"), "--from-scratch"))))
   end)
 
   it("names the journals of the folder when there is none of the wanted name", function()
-    run(hellos(1, 1), schema(), "--db", db(), "--name", "shop")
-    run(hellos(1, 1), schema(), "--db", db(), "--name", "bank")
+    run(hellos(1, 1), schema(), "--data", db(), "--name", "shop")
+    run(hellos(1, 1), schema(), "--data", db(), "--name", "bank")
     for _, verb in ipairs({ "export", "stats", "verify", "log", "tail" }) do
-      local out, talk, code = run("", verb, "--db", db())
+      local out, talk, code = run("", verb, "--data", db())
       assert.same({ "", 1 }, { out, code })
       assert.matches("no journal 'journal'; there are: bank, shop", talk)
     end
-    assert.same({ 1 }, counts((run("", "export", "--db", db(), "--name", "bank"))))
+    assert.same({ 1 }, counts((run("", "export", "--data", db(), "--name", "bank"))))
   end)
 
   it("says what to do when another process has the folder", function()
-    local a = nodes.holt({ input = true, "journal", "--codec", "json", "--db", db(), "--listen", "127.0.0.1:0" })
+    local a = nodes.holt({ input = true, "journal", "--codec", "json", "--data", db(), "--listen", "127.0.0.1:0" })
     a:wait_output("listening on")
-    local _, talk, code = run("", "export", "--db", db())
+    local _, talk, code = run("", "export", "--data", db())
     assert.same(1, code)
     assert.matches("in use by another process; stop that process, or give another folder; or look at a copy of the folder", talk)
     a.process.stdin:close()
@@ -306,7 +306,7 @@ describe("holt journal", function()
 
   describe("at a terminal", function()
     local function open_prompt()
-      local a = nodes.holt({ terminal = true, "journal", schema(), "--db", db() })
+      local a = nodes.holt({ terminal = true, "journal", schema(), "--data", db() })
       a.process.stdin:write("print('rea' .. 'dy')\r")
       a:wait_output("ready")
       return a

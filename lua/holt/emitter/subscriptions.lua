@@ -305,7 +305,7 @@ end
 
 -- Give the next read the time-out among these options.
 local function limit(self, method, opts)
-  local timeout = arguments.timeout_option("subscriptions:" .. method, opts, self.emitter.node)
+  local timeout = arguments.trailing_timeout("subscriptions:" .. method, opts)
   if timeout then
     return object.prepare(self.emitter, method, { timeout = timeout })
   end

@@ -265,7 +265,7 @@ end
 ---needs room beside the old one meanwhile. Reading goes on, emits wait. How many bytes; or nil and an error: nothing was
 ---changed (`disk_full`: no room for the new file).
 function Log:compact(opts)
-  return timed.call("log:compact", arguments.timeout_option("log:compact", opts, self.node), core.journal_compact, self[1])
+  return timed.call("log:compact", arguments.trailing_timeout("log:compact", opts), core.journal_compact, self[1])
 end
 
 ---Wait until the journal is open and live.
@@ -294,7 +294,7 @@ end
 
 ---Take nothing more, wait until what was emitted is answered, close. False when it was closed already.
 function Log:close(opts)
-  local timeout = arguments.timeout_option("log:close", opts, self.node)
+  local timeout = arguments.trailing_timeout("log:close", opts)
   if self.closed then
     return false
   end

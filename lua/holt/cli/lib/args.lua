@@ -39,19 +39,8 @@ function M.shown_flags(verb)
   return lists.filter(verb.flags, function(flag) return not flag.is_hidden end)
 end
 
----Further spellings of flags, each with the name that the manual teaches. A verb with such a flag accepts all its spellings.
----@type table<string, string>
-M.SYNONYMS = { count = "limit", lines = "limit", db = "data", ["cluster-name"] = "cluster" }
-
-local function usual_name(name)
-  return M.SYNONYMS[name] or name
-end
-
 local function find(verb, name, is_short)
-  if is_short then
-    return (lists.find_by(verb.flags, 2, name))
-  end
-  return lists.filter(verb.flags, function(flag) return usual_name(flag[1]) == usual_name(name) end)[1]
+  return (lists.find_by(verb.flags, is_short and 2 or 1, name))
 end
 
 ---The key of a flag's value.
@@ -63,7 +52,7 @@ end
 
 local SHORT_NAME = 3 -- letters; two edits turn such a name into almost any other
 
--- Whether `near` resembles `name` only because that is short. The synonyms of `options.nearest` are longer, so they pass.
+-- Whether `near` resembles `name` only because that is short. The foreign names of `options.nearest` are longer, so they pass.
 ---@param name string
 ---@param near string
 ---@return boolean
