@@ -185,7 +185,8 @@ end
 ---@return holt.Error? err
 function M.first_of(self, key, opts)
   arguments.expect("queue:first_of", key, "string")
-  local number, err = object.read_tolerantly(self, "first_of", opts, core.queue_first_of_key, self.node, self.name, key)
+  opts = options.trailing("queue:first_of", opts)
+  local number, err = object.read(self, "first_of", opts, core.queue_first_of_key, self.node, self.name, key)
   return number or nil, err
 end
 
@@ -195,7 +196,8 @@ end
 ---@return holt.Error? err
 function M.remembers(self, id, opts)
   arguments.expect("queue:remembers", id, "string")
-  local left_ms, err = object.read_tolerantly(self, "remembers", opts, core.queue_remembers, self.node, self.name, id)
+  opts = options.trailing("queue:remembers", opts)
+  local left_ms, err = object.read(self, "remembers", opts, core.queue_remembers, self.node, self.name, id)
   return M.seconds(left_ms), err
 end
 

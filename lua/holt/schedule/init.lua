@@ -602,9 +602,6 @@ local function zone_of(name, level)
   return offset_of or error("node:every: option 'zone': " .. problem, level + 1)
 end
 
-local ZONE_OF_INTERVAL = "option 'zone' has no effect on an interval, which counts from 1970 in UTC; "
-  .. "give a cron expression such as \"0 0 * * *\""
-
 -- Warn about what is valid but probably not meant.
 local function warn_of_slips(self, given, is_twice, level)
   local function warn(text)
@@ -623,9 +620,6 @@ local function warn_of_slips(self, given, is_twice, level)
   if self.missed ~= "skip" and not self.map then
     warn("outside a cluster, option 'missed' does not cover the time that the node is stopped; to catch up after a restart, "
       .. "use a one-member cluster with a data directory")
-  end
-  if given.interval and self.offset_of then
-    warn(ZONE_OF_INTERVAL)
   end
 end
 
@@ -709,7 +703,8 @@ function M.new(node, text, given, f, level)
   local due = due_of(text, given, level)
   local offset_of = zone_of(given.zone, level)
   if given.interval and offset_of then
-    options.refuse_ignored("node:every: " .. ZONE_OF_INTERVAL, node)
+    arguments.refuse("node:every", "option 'zone' has no effect on an interval, which counts from 1970 in UTC; "
+      .. 'give a cron expression such as "0 0 * * *"')
   end
   local has_cluster = node.cluster_settings.has_cluster
   local id = given.id

@@ -469,12 +469,6 @@ function M.take_none(functions, prefix, names)
   end
 end
 
----Raise at the script's line.
----@param text string
-function M.refuse_ignored(text)
-  error(text, M.script_level())
-end
-
 ---Make these methods of a class refuse a call with a dot. Those without parameters also warn of options.
 ---@param class table The metatable of its objects.
 ---@param word string What messages call an object.

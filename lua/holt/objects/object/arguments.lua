@@ -157,14 +157,6 @@ function M.read(self, method, opts, read, ...)
   return read(...)
 end
 
----As `read`, for a method that only warns of wrong options.
-function M.read_tolerantly(self, method, opts, read, ...)
-  if opts ~= nil then
-    opts = options.trailing(self.kind .. ":" .. method, opts)
-  end
-  return M.read(self, method, opts, read, ...)
-end
-
 ---As `prepare`, for an iterator, which raises.
 function M.must_prepare(self, method, opts, level)
   must(M.prepare(self, method, opts, 1 + (level or 0)))
