@@ -31,7 +31,10 @@ A write can also fail with `busy`, `full`, `fenced`, `too_large` and others: see
 
   errors = [[
 A call that fails returns nil and [an error table](holt.md#error), whose `message` names the cause. A wrong argument or option raises an
-error instead, at the line of the call. `holt explain CODE` prints the advice below.]],
+error instead, at the line of the call. `holt explain CODE` prints the advice below.
+
+An option that a call would ignore is wrong, too. A surplus argument at most gets a warning, because functions such as `gsub` and `assert`
+return extra values. A table of options for a call that takes none counts as a surplus argument.]],
 
   statuses = [[
 ## Statuses of errors

@@ -204,8 +204,7 @@ describe("a cursor at a damaged entry", function()
     b:stop()
     damage("b", 30)
     local program = nodes.holt({ input = true, "journal", "--name", "events", "--data", nodes.folder() .. "/b", "--no-repl",
-      "--from-scratch",
-      "--connect", a:address() })
+      "--from-scratch", "--connect", a:address() })
     program:wait_output("entry number 00060")
     program.process.stdin:close()
     program:stop()

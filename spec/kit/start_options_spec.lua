@@ -9,13 +9,13 @@ describe("test.start", function()
     assert.equal(7, a:eval("node:status().limits.peers.max"))
   end)
 
-  it("warns of an unknown field", function()
+  it("refuses an unknown field", function()
     local path = test.write("typo_spec.lua", [[
       local test = require "holt.test"
       it("starts", function() test.start { name = "a", flag = {} } end)
     ]])
-    local run = test.program { test.executable, "test", path, env = { HOLT_LOG = "warn" } }
-    assert.equal(0, run:wait())
-    assert.matches("typo_spec.lua:2: test.start: .*unknown option 'flag', did you mean 'flags'", run:output())
+    local run = test.program { test.executable, "test", path }
+    assert.equal(1, run:wait())
+    assert.matches("typo_spec.lua:2: test.start: unknown option 'flag', did you mean 'flags'", run:output())
   end)
 end)

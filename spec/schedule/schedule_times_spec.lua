@@ -278,7 +278,6 @@ describe("a schedule", function()
       node:every("@daily", { id = "twice" }, print)
       node:every("@hourly", { id = "twice" }, print)
       node:every("*/90 * * * *", { id = "step" }, print)
-      node:every({ id = "zoned", interval = 86400, zone = "Asia/Tokyo" }, print)
       print("end of the script")]] })
     member:wait_output("end of the script")
     member.process:kill("HUP")
@@ -287,7 +286,7 @@ describe("a schedule", function()
     for line, id in member:output():gmatch("%.lua:(%d+): schedule '(%a+)'") do
       warned[#warned + 1] = line .. " " .. id
     end
-    assert.same({ "6 twice", "7 step", "8 zoned", "6 twice", "7 step", "8 zoned" }, warned)
+    assert.same({ "6 twice", "7 step", "6 twice", "7 step" }, warned)
   end)
 
   it("outside a cluster warns of `missed`, and runs no due time twice across a slow reload", function()

@@ -672,7 +672,6 @@ function Owner:is_held() end
 ---@field initial? table<string, any> Fields that are inserted once in the life of the record: a removed field stays removed.
 ---@field with_old? boolean As for a map.
 ---@field request_timeout? number Default: the node's.
----@field max_batch_bytes? integer Has no effect, which a warning or an error says: each call of a record is one atomic write.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
 
 ---A table with named fields, the same on all members.

@@ -10,7 +10,7 @@
 ---@field tenant? string The job's owner, 1 to 255 bytes. Within a priority, tenants take turns.
 ---@field reply? string Gets `{ queue, id, state, result, error }` when the job ends. Its codec is MessagePack.
 ---@field delay? number Seconds until the job is due.
----@field at? number Run the job at this time of day, as `node:time()` gives it. Ignored with `delay`.
+---@field at? number Run the job at this time of day, as `node:time()` gives it. Not together with `delay`.
 ---@field number? integer Its number in its queue.
 ---@field state? string At the export. An import derives it from the rest.
 ---@field attempts? integer So far.

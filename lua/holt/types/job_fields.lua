@@ -57,7 +57,7 @@
 ---@field reply? holt.Queue|string Gets `{ queue, id, state, result, error }` when the job ends. Its codec is MessagePack.
 ---@field remember? number Seconds for which the id is remembered. Default: the option of the queue.
 ---@field delay? number Seconds until the job is due.
----@field at? number Run the job at this time of day, as `node:time()` gives it. Ignored with `delay`.
+---@field at? number Run the job at this time of day, as `node:time()` gives it. Not together with `delay`.
 ---@field expires? number Seconds from the put after which no attempt begins. The job has then failed.
 ---@field expires_at? number Instead of `expires`: that time of day, as `node:time()` gives it.
 
