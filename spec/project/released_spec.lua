@@ -9,9 +9,9 @@ local COPY = [[
   unset LD_PRELOAD
   cd "$1" && eval "$3" && exec scripts/check released --no-build "$4"]]
 
--- A program in which `holt call` prints nothing. The README of the release shows what that command prints.
+-- A program in which `holt call` fails. The README of the release uses that command.
 local BREAK_CALL = [[
-  printf '#!/bin/sh\n[ "$1" = call ] || exec "%s" "$@"\n' "$HOLT_PROGRAM" >holt
+  printf '#!/bin/sh\n[ "$1" != call ] && exec "%s" "$@"\n' "$HOLT_PROGRAM" >holt
   chmod +x holt && HOLT_PROGRAM=$PWD/holt
 ]]
 local STEP = "1. Read the answer elsewhere. <!-- breaks: README.md works as it stands -->"
