@@ -112,8 +112,6 @@ function M.trailing_timeout(what, given)
   return options.check_trailing(what, given, WAIT_RULES).timeout
 end
 
-M.timeout_option = M.trailing_timeout
-
 ---Check that the file of an option can be read now. Raises at the script's line.
 ---@param what string
 ---@param name string The option.
