@@ -35,6 +35,11 @@ function M.member(name, options)
   return node
 end
 
+---Open a client of the member that listens at office.sock.
+function M.client(name, data)
+  return M.open(name, { data = data, connect = "office.sock", cluster = { name = "shop", client = true } })
+end
+
 function M.await(what, condition)
   local deadline = os.time() + 60
   while not condition() do
