@@ -196,7 +196,6 @@ void holt_fleet_start(struct holt_fleet_node *n, uint64_t pause_max_ms) {
   int rc = holt_node_new(n->env, &config, &ops, n, &n->node, NULL);
   if (rc == 0 && n->role == HOLT_FLEET_MEMBER) rc = holt_node_listen(n->node, ":7000", NULL, NULL);
   HOLT_ASSERT(rc == 0);
-  if (holt_bus_sim_lacks_repair) holt_overlay_act_as(holt_node_overlay(n->node), HOLT_ERA_TREES);
   n->life = holt_ledger_start(&fleet->ledger, n->index, n->name, holt_node_boot(n->node));
   n->state = HOLT_FLEET_STARTING;
   n->sequence = n->heard = 0;

@@ -111,7 +111,7 @@ bool holt__bsim_are_ways_whole(const struct holt_bus_sim_config *config) {
 bool holt__bsim_are_gaps_exact(const struct member *m) {
   const struct holt_bus_sim_config *config = m->run->config;
   if (m->is_probed && config->selective) return false; /* it may have subscribed during an outage */
-  return !config->selective || !(config->old_nodes || config->restarts);
+  return !config->selective || !(config->small_frames || config->restarts);
 }
 
 /* On a graph without loops there is one way for everything: events come in the order they were emitted, and
@@ -288,13 +288,9 @@ static struct holt_node_config settings(const struct member *m) {
                     : config->errors ? HOLT_OVERFLOW_ERROR
                                      : HOLT_OVERFLOW_DROP_OLDEST;
   if (config->traced && (config->seed + m->index) % 3 == 0) c.link.frame_max = SMALL_FRAME;
+  if (config->small_frames && draw(m, 1) % 3 == 0) c.link.frame_max = HOLT_GRAPH_FRAME_MIN / 2;
   c.insecure = true;
   return c;
-}
-
-/* By its boot: a restart may be an upgrade, or the way back. */
-static bool is_old(const struct member *m) {
-  return m->run->config->old_nodes && draw(m, m->boot) % 3 == 0;
 }
 
 static void check_step(void *arg) {
@@ -302,8 +298,6 @@ static void check_step(void *arg) {
   const char *broken = m->node != NULL ? holt_bus_sim_check(m->node, m->steps++) : NULL;
   if (broken != NULL) holt_bus_sim_fail(m->run->result, "at %s, this does not hold: %s", m->name, broken);
 }
-
-bool holt_bus_sim_lacks_repair;
 
 void holt__bsim_start(struct run *run, unsigned index) {
   struct member *m = &run->members[index];
@@ -321,12 +315,6 @@ void holt__bsim_start(struct run *run, unsigned index) {
   }
   m->boot = holt_node_boot(m->node);
   m->is_probed = false;
-  if (is_old(m) && m->run->config->seed % 2 == 0)
-    holt_overlay_act_as(holt_node_overlay(m->node), HOLT_ERA_ROUTES);
-  else if (is_old(m))
-    holt_overlay_act_as(holt_node_overlay(m->node), HOLT_ERA_INTEREST);
-  else if (holt_bus_sim_lacks_repair || (run->config->seed % 5 == 0 && index % 2 == 0))
-    holt_overlay_act_as(holt_node_overlay(m->node), HOLT_ERA_TREES);
   for (size_t i = 0; i < TOPICS; i++)
     if (listens(m, i))
       holt_events_subscribe(holt_node_events(m->node), topics[i].pattern, strlen(topics[i].pattern), on_event,

@@ -50,7 +50,7 @@ static void on_flushed(void *is_done, int status) {
 static bool sends_unwanted_events(struct run *run) {
   enum { RESTART_WAIT_MS = 120000 };
   if (emit_probes(run, "probe.late") == 0) return false;
-  if (!run->config->restarts || run->config->old_nodes) return true;
+  if (!run->config->restarts || run->config->small_frames) return true;
   holt_sim_run(run->sim, RESTART_WAIT_MS);
   return emit_probes(run, "probe.late") > 0;
 }
@@ -59,7 +59,7 @@ void holt__bsim_probe(struct run *run) {
   emit_probes(run, "probe.early");
   for (unsigned i = 0; i < run->config->nodes; i++)
     if (run->members[i].is_probed) check_probes(&run->members[i], "during the faults");
-  if (sends_unwanted_events(run) && !run->config->old_nodes)
+  if (sends_unwanted_events(run) && !run->config->small_frames)
     holt_bus_sim_fail(run->result, "an event without a listener was sent");
   struct member *m = &run->members[holt_rand_below(&run->rand, run->config->nodes)];
   const struct edge *e = &run->edges[holt_rand_below(&run->rand, run->edge_count)];
@@ -78,7 +78,7 @@ void holt__bsim_probe(struct run *run) {
   holt_sim_run(run->sim, QUIET_MS); /* a tree that has failed rests */
   uint64_t crossed = emit_probes(run, "probe.late");
   check_probes(m, "long ago");
-  if (crossed > (uint64_t)m->probes * (run->config->nodes - 1) && !run->config->old_nodes)
+  if (crossed > (uint64_t)m->probes * (run->config->nodes - 1) && !run->config->small_frames)
     holt_bus_sim_fail(run->result, "%u events for one listener crossed %llu links", m->probes,
                       (unsigned long long)crossed);
 }

@@ -142,7 +142,7 @@ struct holt_bus_sim_config holt_bus_sim_draw(uint64_t seed) {
   config.crossed_dials = holt_rand_below(&r, 2) == 0;
   config.many_dials = holt_rand_below(&r, 3) == 0;
   config.selective = holt_rand_below(&r, 4) != 0;
-  config.old_nodes = holt_rand_below(&r, 3) == 0;
+  config.small_frames = holt_rand_below(&r, 3) == 0;
   config.throttled = holt_spec_is_throttled(seed);
   return config;
 }
@@ -167,7 +167,7 @@ void holt_bus_sim_describe(const struct holt_bus_sim_config *c, char out[300]) {
            c->partitions ? ", partitions" : "", c->pauses ? ", pauses" : "", c->restarts ? ", restarts" : "",
            c->slow_handlers ? ", slow handlers" : "", c->steady ? ", steady handlers" : "",
            c->many_dials ? ", many dials" : "", c->crossed_dials ? ", crossed dials" : "",
-           c->selective ? ", selective" : "", c->old_nodes ? ", old nodes" : "",
+           c->selective ? ", selective" : "", c->small_frames ? ", small frames" : "",
            c->throttled ? ", throttled" : "", c->traced ? ", traced" : "");
 }
 

@@ -32,7 +32,7 @@ struct holt_bus_sim_config {
   bool crossed_dials; /* both ends dial each other */
   bool many_dials;    /* each dials the other at three addresses at once */
   bool selective;     /* nodes listen to some of the subjects; else to all */
-  bool old_nodes;     /* some know nothing of interest, or of trees */
+  bool small_frames;  /* some nodes take no summaries, and so get every event */
   bool throttled;     /* links and uplinks have limited bandwidth */
   bool traced;    /* events have trace contexts, some of which are too large for the frames of some nodes */
   unsigned flaps; /* so many links more are reset at each step of the faults */
@@ -77,8 +77,5 @@ void holt_bus_sim_fail(struct holt_bus_sim_result *result, const char *format, .
     __attribute__((format(printf, 2, 3)));
 /* The settings as one line, for a failing run. */
 void holt_bus_sim_describe(const struct holt_bus_sim_config *config, char out[300]);
-
-/* While it is set, nodes start without repair, which would hide seeded bugs. */
-extern bool holt_bus_sim_lacks_repair;
 
 #endif /* HOLT_SPEC_BUS_SIM_H */

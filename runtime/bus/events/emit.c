@@ -51,8 +51,7 @@ static inline int find_room(struct holt_events_link *el, struct holt_buf subject
 
 static int emit_to_graph(struct holt_events *events, const struct holt_wire_event *wire, size_t size,
                          bool has_turn, struct holt_link **stalled, struct holt_err *err) {
-  if (holt_graph_branches(events->graph)->suits_tree && !holt__tree_is_off(events) &&
-      events->overlay->era <= HOLT_ERA_TREES) {
+  if (holt_graph_branches(events->graph)->suits_tree && !holt__tree_is_off(events)) {
     holt_overlay_hurry_interest(events->overlay);
     int rc = holt__tree_emit(events, wire, has_turn, err);
     if (rc != HOLT_ENOTFOUND) return rc;

@@ -76,8 +76,6 @@ static void on_down(struct holt_events_link *el) {
     holt__exchange_flush(events); /* Another leaf may have to keep the checkpoints. */
   } else {
     holt_events_credit(el->edge, UINT64_MAX);
-    /* The remote sends its events again through another node. An older node learns so which were here. */
-    if (holt_overlay_is_closed(events->overlay)) holt__unsent_tell_all(events);
   }
   holt__flush_link_lost(el);
 }
@@ -107,7 +105,6 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     holt__start_review(events);
     if (edge->is_neighbour && holt__start_is_blind(events)) holt__former_mark_blind(el);
     holt__flush_link_ready(el);
-    if (edge->is_neighbour) holt__withdrawal_link_synced(el);
     holt__resumption_review(events);
     break;
   case HOLT_EDGE_RESYNC:

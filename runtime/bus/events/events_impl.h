@@ -75,7 +75,7 @@ void holt__parting_hear(struct holt_events_link *from, struct holt_reader in);
 void holt__flush_init(struct holt_events *events);
 void holt__flush_close(struct holt_events *events);
 void holt__flush_hear(struct holt_events_link *el, enum holt_gossip_kind kind, struct holt_reader *in);
-/* The partner has turned out to be OLD, or is SYNCED. */
+/* The partner is SYNCED. */
 void holt__flush_link_ready(struct holt_events_link *el);
 /* No answer can be expected over this link. */
 void holt__flush_link_lost(struct holt_events_link *el);

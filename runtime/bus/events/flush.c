@@ -2,7 +2,7 @@
  *
  * - A node that is asked for the first time asks its other neighbours, and answers when they all have. Asked
  *   again meanwhile, it answers at once.
- * - A link is asked once its adverts are exchanged. An older holt is not asked: it gets and sends everything.
+ * - A link is asked once its adverts are exchanged.
  * - A gateway asks its listeners in a roll call. A sparse node waits until it has a neighbour.
  * - A wave may ask the nodes that are starting to keep all events. Their adverts for that precede the answer.
  * - A link breaks before its answer: the wave is incomplete, and the node that began it begins another. */
@@ -14,7 +14,7 @@
 
 enum { WAVES_MAX = 4096, RETRY_MS = 20 };
 
-/* The last byte of FLUSH. An older holt reads both as a plain one. */
+/* The last byte of FLUSH. */
 enum { ASK_PLAIN = 1, ASK_TO_KEEP = 2 };
 
 struct holt_wave {
@@ -65,8 +65,6 @@ static void end_if_answered(struct holt_events *events, struct holt_wave *wave) 
 static void ask(struct holt_wave *wave, struct holt_events_link *el) {
   if (el->edge->neighbour.state == HOLT_SYNC_SYNCED)
     send_wave(el, HOLT_GOSSIP_FLUSH, wave->id, wave->asks_to_keep ? ASK_TO_KEEP : ASK_PLAIN);
-  else if (el->edge->neighbour.state == HOLT_SYNC_OLD)
-    holt_map_remove(&wave->awaited, (uintptr_t)el);
   else
     holt_map_set(&wave->unasked, (uintptr_t)el, el);
 }

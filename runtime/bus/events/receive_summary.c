@@ -53,12 +53,13 @@ static void enter_summary(struct holt_events_link *from, const struct holt_summa
   struct holt_events *events = from->events;
   const struct holt_wire_range *range = &summary->range;
   struct holt_origin *origin = holt__origin_over(from, range->boot, holt_buf_text(range->origin));
+  bool may_repair = from->edge->is_neighbour && holt__can_repair(events);
   struct holt_report report = {.kind = summary->has_drops ? HOLT_REPORT_DROPPED : HOLT_REPORT_PASSED,
                                .from = range->from,
                                .to = range->to,
                                .slot = from->slot,
                                .lost_max = UINT64_MAX,
-                               .may_repair = from->can_repair};
+                               .may_repair = may_repair && !HOLT_HAS_BUG(HOLT_BUS_BUG_NO_REPAIR)};
   ptrdiff_t at = summary->audience == NULL
                      ? -1
                      : holt_set_find(&summary->audience->ids, holt_graph_self(events->graph)->id);
@@ -100,7 +101,7 @@ static bool misses_all(const struct holt_events_link *from, const struct holt_su
   if (!holt__has_listened(events) && !holt__start_is_blind(events)) return false;
   bool has_only_moved = events->life.has_lost_link && own->widened <= events->life.first_loss_change;
   enum holt_restart start = holt_graph_compare_boots(events->graph, own);
-  if (start == HOLT_RESTART_UNKNOWN && has_only_moved && from->can_repair) return false;
+  if (start == HOLT_RESTART_UNKNOWN && has_only_moved) return false;
   return start == HOLT_RESTART_WIDER || (start == HOLT_RESTART_UNKNOWN && summary->is_backlog &&
                                          holt_set_find(&summary->audience->ids, own->id) >= 0);
 }
@@ -160,8 +161,8 @@ static bool is_passed_over_by_gateway(const struct holt_events_link *from,
   return vertex == NULL || vertex->lsa[HOLT_LSA_INTEREST].version == 0;
 }
 
-/* LAST and WITHHELD are bare ranges, as is DROPPED for an older holt. A LAST may only repeat what the
- * neighbour had from this node, so it does not make the link a carrier of the origin. */
+/* LAST and WITHHELD are bare ranges, as is the DROPPED of a client. A LAST may only repeat what the neighbour
+ * had from this node, so it does not make the link a carrier of the origin. */
 static void on_range(void *arg, const struct holt_summary *summary) {
   const struct hearing *h = arg;
   struct holt_events *events = h->from->events;
@@ -177,7 +178,7 @@ static void on_range(void *arg, const struct holt_summary *summary) {
                           range->to);
   else if (h->type == HOLT_WIRE_WITHHELD)
     enter_summary(h->from, &(struct holt_summary){.range = *range, .is_withheld = true});
-  else if (events->overlay->era != HOLT_ERA_ROUTES && h->from->edge->is_neighbour)
+  else if (h->from->edge->is_neighbour)
     revise_summary(h->from, summary);
   else if (summary->has_drops)
     enter_summary(h->from, &(struct holt_summary){.range = *range, .has_drops = true});

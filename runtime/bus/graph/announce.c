@@ -10,9 +10,9 @@
  * Routes:
  * - A change is sent soon: BURST ROUTEs at once, then SPACING_MS apart (MinLSInterval of OSPF).
  * - The services of clients lie in annexes: vertices whose only neighbour is this node, like the pseudonodes
- *   of IS-IS (RFC 5311). So every release finds the way, and a change sends one small ROUTE.
- * - An unfit node lists a link to an annex that does not exist. Earlier releases pass that link on, and
- *   find no way over it. The mark is no service, because the node's rules may let it serve nothing. */
+ *   of IS-IS (RFC 5311). So the usual search finds the way, and a change sends one small ROUTE.
+ * - An unfit node lists a link to an annex that does not exist. No way leads over that link. The mark is no
+ *   service, because the node's rules may let it serve nothing. */
 #include "bus/graph/graph_impl.h"
 
 enum {
@@ -50,7 +50,8 @@ static struct holt_set link_changes(const struct holt_graph *graph) {
   bool has_any = graph->kind[HOLT_LSA_INTEREST].is_full;
   HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
     bool is_known = holt__neighbour_is_known(graph, neighbour);
-    if (HOLT_HAS_BUG(HOLT_BUS_BUG_IGNORE_OLD_NODES) && neighbour->state == HOLT_SYNC_OLD) continue;
+    if (HOLT_HAS_BUG(HOLT_BUS_BUG_IGNORE_SMALL_FRAMES) && neighbour->last.frame_max < HOLT_GRAPH_FRAME_MIN)
+      continue;
     if (is_known && holt_graph_is_idle(graph, neighbour)) continue;
     if (is_known && links.count + 2 < HOLT_WIRE_NEIGHBOURS_MAX) {
       holt_set_append(&links, neighbour->last.boot);
@@ -154,7 +155,7 @@ static bool announces_all(const struct holt_vertex *vertex) {
 /* The keys that this node announces whatever its subscriptions are. */
 static struct holt_set standing_keys(const struct holt_graph *graph) {
   struct holt_set keys = {0};
-  if (graph->era == HOLT_ERA_REPAIR) holt_set_append(&keys, HOLT_KEY_REPAIRS);
+  holt_set_append(&keys, HOLT_KEY_REPAIRS);
   if (graph->own.limits & HOLT_LIMITS_EVENTS) holt_set_append(&keys, HOLT_LIMITS_EVENTS);
   if (graph->own.limits & HOLT_LIMITS_CALLS) holt_set_append(&keys, HOLT_LIMITS_CALLS);
   append_all(&keys, &graph->own.inherited);

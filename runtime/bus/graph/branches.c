@@ -236,7 +236,7 @@ bool holt_graph_is_missing(struct holt_graph *graph, uint32_t id) {
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     if (vertex->id != id) continue;
     if (vertex->is_local) return false;
-    if (holt_graph_can_repair(vertex) && was_neighbour(graph, vertex)) return true;
+    if (was_neighbour(graph, vertex)) return true;
     if (vertex->way[HOLT_VIEW_BRANCHES].hops > 0) is_in_branch = true;
     if (vertex->is_remembered) is_remembered = true;
   }

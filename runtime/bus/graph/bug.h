@@ -3,7 +3,8 @@
 #define HOLT_GRAPH_BUG_H
 
 enum holt_bus_bug {
-  HOLT_BUS_BUG_IGNORE_OLD_NODES = 1,
+  HOLT_BUS_BUG_NO_REPAIR, /* It comes with each of the others, whose losses a repair would hide. */
+  HOLT_BUS_BUG_IGNORE_SMALL_FRAMES,
   HOLT_BUS_BUG_FORGET_ABSENT,
   HOLT_BUS_BUG_NO_CATCH_UP,
   HOLT_BUS_BUG_NO_SUMMARY,
@@ -32,8 +33,8 @@ enum holt_bus_bug {
 };
 
 #ifdef HOLT_BUS_BUGS
-extern int holt_bus_bug;
-#define HOLT_HAS_BUG(name) (holt_bus_bug == (name))
+extern unsigned holt_bus_bugs; /* a bit for each */
+#define HOLT_HAS_BUG(name) ((holt_bus_bugs >> (name)&1) != 0)
 #else
 #define HOLT_HAS_BUG(name) 0
 #endif

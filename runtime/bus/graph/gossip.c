@@ -7,7 +7,6 @@
  *
  * Failures:
  * - A message was dropped, or a delta does not fit the version here: the exchange begins again.
- * - KNOWN comes without a HELLO before it: the neighbour is an older holt, which knows no interest.
  * - An LSA exceeds the bound: it is refused, and the exchange begins again when a quarter of the room is
  *   free. While interest is missing, this node sends and attracts every event.
  * - A neighbour's certificate limits its rights: the neighbour speaks only for itself, and the services and
@@ -20,25 +19,21 @@ enum {
   FORMER_MS = 10000,
   LSA_COST = 1024, /* besides the bytes of a ROUTE, or … */
   ITEM_COST = 80,  /* … so much for each key and link of an interest */
+  RANGE = 16,      /* the lowest and the highest boot of a KNOWN */
   PAIR = 16,       /* boot and version */
   HELLO_MAX = 2 + 16000 * PAIR,
   KNOWN_MAX = 64 * 1024,
 };
 
 enum hello { HELLO_FIRST, HELLO_AGAIN, HELLO_ANSWER };
+enum { KNOWS_TREES = 1 }; /* Release 0.9.0 builds no tree over a link whose SYNCED lacks this byte. */
 
 static void move(struct holt_graph *graph, struct holt_neighbour *neighbour, enum holt_sync to) {
-  static const bool allowed[4][4] = {
-      /*                     NEW   OLD    GREETED SYNCED */
-      [HOLT_SYNC_NEW] = /**/ {true, true, true, false},
-      [HOLT_SYNC_OLD] = /**/ {true, false, true, false},
-      [HOLT_SYNC_GREETED] = {true, false, true, true},
-      [HOLT_SYNC_SYNCED] = {true, false, true, true},
-  };
-  HOLT_ASSERT(allowed[neighbour->state][to] || graph->is_client); /* a client exchanges nothing */
+  bool skips_hello = neighbour->state == HOLT_SYNC_NEW && to == HOLT_SYNC_SYNCED;
+  HOLT_ASSERT(!skips_hello || graph->is_client); /* a client exchanges nothing */
   holt__reshape(graph);
   neighbour->state = to;
-  if (to == HOLT_SYNC_OLD || to == HOLT_SYNC_SYNCED) graph->ops->on_sync(graph->arg, neighbour, true);
+  if (to == HOLT_SYNC_SYNCED) graph->ops->on_sync(graph->arg, neighbour, true);
 }
 
 /* --- The exchange --------------------------------------------------------------------------------- */
@@ -75,12 +70,10 @@ static void send_versions(struct holt_graph *graph, struct holt_neighbour *to, e
   holt_map_free(&versions);
 }
 
-/* Earlier releases send a long KNOWN in parts, each for a range of boots. */
 static void send_newer(struct holt_graph *graph, struct holt_neighbour *to, enum holt_lsa_kind kind,
                        struct holt_reader *in) {
-  uint64_t lowest = kind == HOLT_LSA_ROUTE ? holt_read_u64(in) : 0;
-  uint64_t highest = kind == HOLT_LSA_ROUTE ? holt_read_u64(in) : UINT64_MAX;
   struct holt_map pairs = {0};
+  if (kind == HOLT_LSA_ROUTE) holt_read_bytes(in, RANGE); /* It always covers all boots. */
   if (in->failed) return;
   for (; holt_reader_left(in) >= PAIR; in->at += PAIR)
     holt_map_set(&pairs, holt_get_u64(in->at), (void *)in->at);
@@ -89,7 +82,7 @@ static void send_newer(struct holt_graph *graph, struct holt_neighbour *to, enum
     struct holt_lsa *lsa = &vertex->lsa[kind];
     const uint8_t *pair = holt_map_get(&pairs, vertex->boot);
     uint64_t version = pair != NULL ? holt_get_u64(pair + 8) : 0;
-    if (vertex->boot < lowest || vertex->boot > highest || version >= lsa->version) continue;
+    if (version >= lsa->version) continue;
     if (version == 0 && lsa->is_stray)
       lsa->is_withheld = graph->has_withheld = true;
     else
@@ -110,7 +103,8 @@ static void greet(struct holt_graph *graph, struct holt_neighbour *neighbour) {
 }
 
 static void on_hello(struct holt_graph *graph, struct holt_neighbour *from, struct holt_reader *in) {
-  uint8_t hello = holt_read_u8(in), synced[] = {HOLT_LSA_SYNCED, graph->era <= HOLT_ERA_TREES};
+  uint8_t hello = holt_read_u8(in);
+  uint8_t synced[] = {HOLT_LSA_SYNCED, KNOWS_TREES};
   if (in->failed) return;
   if (hello == HELLO_AGAIN || (hello == HELLO_FIRST && from->state >= HOLT_SYNC_GREETED)) {
     graph->ops->on_sync(graph->arg, from, false);
@@ -133,7 +127,6 @@ static void catch_up(struct holt_graph *graph, struct holt_neighbour *neighbour)
  */
 bool holt_graph_has_exchanged(const struct holt_graph *graph, const struct holt_neighbour *neighbour) {
   const struct holt_vertex *vertex = holt__vertex_with(graph, neighbour->last.boot, HOLT_LSA_ROUTE);
-  if (neighbour->state == HOLT_SYNC_OLD) return true;
   if (neighbour->state != HOLT_SYNC_SYNCED || vertex == NULL) return false;
   return holt__lsa_lists(vertex, HOLT_LSA_INTEREST, graph->self->boot) ||
          holt__lsa_lists(vertex, HOLT_LSA_ROUTE, graph->self->boot);
@@ -206,7 +199,7 @@ void holt_graph_link_up(struct holt_graph *graph, struct holt_neighbour *neighbo
   }
   if (!handshake->emits_all) graph->has_limited = true;
   holt__bypasses_review(graph);
-  if (graph->era != HOLT_ERA_ROUTES) exchange_interest(graph, neighbour, is_new);
+  exchange_interest(graph, neighbour, is_new);
   send_versions(graph, neighbour, HOLT_LSA_ROUTE, HELLO_FIRST);
   holt__announce_route_in(graph, UP_MS);
 }
@@ -385,9 +378,7 @@ static void on_gossip(struct holt_graph *graph, struct holt_neighbour *from, str
   if (kind == HOLT_LSA_HELLO) on_hello(graph, from, in);
   if (from->state < HOLT_SYNC_GREETED) return; /* the message was meant for an earlier boot */
   if (kind == HOLT_LSA_ADVERT) on_lsa(graph, from, HOLT_LSA_INTEREST, in, body);
-  if (kind != HOLT_LSA_SYNCED) return;
-  from->knows_trees = holt_read_u8(in) == 1;
-  move(graph, from, HOLT_SYNC_SYNCED);
+  if (kind == HOLT_LSA_SYNCED) move(graph, from, HOLT_SYNC_SYNCED);
 }
 
 void holt_graph_hear(struct holt_graph *graph, struct holt_neighbour *from, enum holt_graph_message type,
@@ -400,11 +391,10 @@ void holt_graph_hear(struct holt_graph *graph, struct holt_neighbour *from, enum
     on_lsa(graph, from, HOLT_LSA_ROUTE, &in, body);
     break;
   case HOLT_GRAPH_KNOWN:
-    if (from->state == HOLT_SYNC_NEW) move(graph, from, HOLT_SYNC_OLD);
     if (from->is_up) send_newer(graph, from, HOLT_LSA_ROUTE, &in);
     break;
   case HOLT_GRAPH_GOSSIP:
-    if (graph->era != HOLT_ERA_ROUTES) on_gossip(graph, from, &in, body);
+    on_gossip(graph, from, &in, body);
     break;
   }
 }

@@ -21,11 +21,6 @@ struct holt_graph *holt_graph_new(uint64_t boot, const char *name, uint32_t fram
   return graph;
 }
 
-void holt_graph_act_as(struct holt_graph *graph, enum holt_era era) {
-  graph->era = era;
-  if (era != HOLT_ERA_REPAIR) holt_set_free(&graph->own.toggled);
-}
-
 void holt_graph_free(struct holt_graph *graph) {
   HOLT_ASSERT(graph->neighbour_count == 0);
   HOLT_ASSERT(graph->hidden.count == 0);
@@ -104,7 +99,8 @@ const char *holt_graph_check(const struct holt_graph *graph) {
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     const char *fault = check_vertex(graph, vertex);
     if (fault != NULL) return fault;
-    if (!vertex->is_local) keys += vertex->keys.count - holt_graph_can_repair(vertex);
+    bool has_unindexed_key = holt_set_find(&vertex->keys, HOLT_KEY_REPAIRS) >= 0;
+    if (!vertex->is_local) keys += vertex->keys.count - has_unindexed_key;
     for (int kind = 0; kind < HOLT_LSA_KINDS; kind++) cost[kind] += vertex->lsa[kind].cost;
   }
   for (int kind = 0; kind < HOLT_LSA_KINDS; kind++)

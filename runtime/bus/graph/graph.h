@@ -105,9 +105,10 @@ struct holt_vertex {
 /* What the certificate of a node limits. The node announces these numbers as keys, which match no subject. */
 enum holt_limits { HOLT_LIMITS_EVENTS = 1, HOLT_LIMITS_CALLS = 2 };
 bool holt_graph_has_limit(const struct holt_vertex *vertex, enum holt_limits limit);
-/* A node that keeps checkpoints by name and repairs events announces this key, which matches no subject. */
+/* Every node announces this key, which matches no subject. Release 0.9.0 repairs no event without it. */
 enum { HOLT_KEY_REPAIRS = 0 };
-bool holt_graph_can_repair(const struct holt_vertex *vertex);
+/* Whether its interest has arrived. An annex has none. */
+bool holt_graph_has_advert(const struct holt_vertex *vertex);
 /* Whether the node announces any subscription. */
 bool holt_graph_has_interest(const struct holt_vertex *vertex);
 
@@ -124,9 +125,9 @@ bool holt_audience_is_equal(const struct holt_audience *a, const struct holt_aud
 
 /* --- Neighbours ----------------------------------------------------------------------------------- */
 
-/*  NEW ──HELLO──> GREETED ──SYNCED──> SYNCED      another boot: back to NEW
- *   └──KNOWN──> OLD (knows no interest)           a message was lost: back to GREETED */
-enum holt_sync { HOLT_SYNC_NEW, HOLT_SYNC_OLD, HOLT_SYNC_GREETED, HOLT_SYNC_SYNCED };
+/*  NEW ──HELLO──> GREETED ──SYNCED──> SYNCED
+ *  Another boot leads back to NEW, and a lost message back to GREETED. */
+enum holt_sync { HOLT_SYNC_NEW, HOLT_SYNC_GREETED, HOLT_SYNC_SYNCED };
 
 /* What the handshake of a connection has established. */
 struct holt_handshake {
@@ -144,7 +145,7 @@ struct holt_neighbour {
   struct holt_list node;
   enum holt_sync state;
   struct holt_handshake last;
-  bool is_up, knows_trees;
+  bool is_up;
   bool is_silent;    /* see holt_graph_set_silent */
   bool is_bypassed;  /* see limited.c */
   bool splits_group; /* This was reported for its present boot: see hidden.c. */
@@ -176,8 +177,7 @@ struct holt_graph_ops {
   /* The branches and the ways of a tree are about to change; they are valid until this returns. */
   void (*on_reshape)(void *arg);
   void (*on_routes)(void *arg); /* routes may have changed */
-  /* The exchange of interest has ended, in state OLD or SYNCED; else it begins again, as messages were lost.
-   */
+  /* The exchange of interest has ended; else it begins again, as messages were lost. */
   void (*on_sync)(void *arg, struct holt_neighbour *neighbour, bool has_ended);
   /* Whether a node of this graph may yet answer on a link that has not been up. */
   bool (*is_expected)(void *arg, const struct holt_neighbour *neighbour);
@@ -207,9 +207,6 @@ void holt_graph_free(struct holt_graph *graph);
 void holt_graph_tick(struct holt_graph *graph, uint64_t now_ms);
 /* NULL, or the invariant that is broken. It changes nothing, and takes time by the size of the graph. */
 const char *holt_graph_check(const struct holt_graph *graph);
-/* For simulations of an upgrade, before the first link: behave as an earlier release. The newest is first. */
-enum holt_era { HOLT_ERA_REPAIR, HOLT_ERA_TREES, HOLT_ERA_INTEREST, HOLT_ERA_ROUTES };
-void holt_graph_act_as(struct holt_graph *graph, enum holt_era era);
 
 void holt_graph_add(struct holt_graph *graph, struct holt_neighbour *neighbour, uint64_t now_ms);
 void holt_graph_remove(struct holt_graph *graph, struct holt_neighbour *neighbour, uint64_t now_ms);
@@ -259,8 +256,7 @@ void holt_graph_disinherit(struct holt_graph *graph, uint64_t now_ms);
 
 /* While this node awaits the neighbours of its former boots, it attracts the events that they listened to. */
 void holt_graph_await(struct holt_graph *graph, bool is_awaiting, uint64_t now_ms);
-/* Whether the node of this id was a neighbour of a former boot of this node, or is known only through one. A
- * neighbour of an older release counts only in the second case, since it would repeat events. */
+/* Whether the node of this id was a neighbour of a former boot of this node, or is known only through one. */
 bool holt_graph_is_missing(struct holt_graph *graph, uint32_t id);
 /* Whether all those neighbours are known, and are among the nodes with these ids. */
 bool holt_graph_are_neighbours_back(const struct holt_graph *graph, const struct holt_set *ids);
@@ -387,7 +383,7 @@ struct holt_reach {
 /* Set way[HOLT_VIEW_TREE] of all vertices, after holt_graph_branches. The result is valid until on_reshape
  * returns. */
 struct holt_reach holt_graph_span(struct holt_graph *graph);
-/* Whether the neighbour can be the origin or a listener of a tree: the link is up, and it knows trees. */
+/* Whether the neighbour can be the origin or a listener of a tree: the link is up and SYNCED. */
 bool holt_graph_joins_trees(const struct holt_neighbour *neighbour);
 /* Whether it can also be a relay: it may emit and hear everything. */
 bool holt_graph_carries_trees(const struct holt_neighbour *neighbour);

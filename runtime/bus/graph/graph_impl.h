@@ -54,7 +54,6 @@ struct holt_graph {
   void *arg;
   uint32_t frame_max;
   bool is_client;
-  enum holt_era era;
   enum holt_phase phase;
   uint64_t now_ms; /* as it was told last */
   uint64_t due_ms[HOLT_DUES], timer_ms;

@@ -2,8 +2,8 @@
  *
  * Such a neighbour speaks only for itself, so the interest of other nodes cannot arrive through it. That does
  * no harm while it is *bypassed*: each node that it is connected to is also in reach through nodes without
- * limits. Otherwise it wants every event. A neighbour of an older release announces no limits, and so other
- * nodes may take it for such a path. It never counts as bypassed. */
+ * limits. Otherwise it wants every event. Until a neighbour has announced its limits, other nodes may take it
+ * for such a path, so it does not count as bypassed. */
 #include "bus/graph/graph_impl.h"
 
 /* The neighbour's vertex, if it has announced its limits. */

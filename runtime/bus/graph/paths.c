@@ -13,7 +13,7 @@ static bool relays_all(const struct holt_neighbour *neighbour, enum holt_limits 
 }
 
 bool holt_graph_joins_trees(const struct holt_neighbour *neighbour) {
-  return neighbour->is_up && neighbour->state == HOLT_SYNC_SYNCED && neighbour->knows_trees;
+  return neighbour->is_up && neighbour->state == HOLT_SYNC_SYNCED;
 }
 
 bool holt_graph_carries_trees(const struct holt_neighbour *neighbour) {

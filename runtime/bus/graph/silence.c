@@ -2,7 +2,7 @@
  *
  * An offer is silent if the route to it begins at a silent neighbour, or if it stands for clients that are
  * all silent. Their member then announces a *mark*: a service in one of its annexes, whose subject has the
- * hash of the offer. A node of an earlier release passes a mark on like any other service. */
+ * hash of the offer. */
 #include <stdio.h>
 
 #include "bus/graph/graph_impl.h"

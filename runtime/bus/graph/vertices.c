@@ -101,8 +101,8 @@ bool holt__keys_widen(const struct holt_set *keys, const struct holt_set *known)
   return false;
 }
 
-bool holt_graph_can_repair(const struct holt_vertex *vertex) {
-  return vertex->keys.count > 0 && vertex->keys.items[0] == HOLT_KEY_REPAIRS;
+bool holt_graph_has_advert(const struct holt_vertex *vertex) {
+  return vertex->lsa[HOLT_LSA_INTEREST].version != 0;
 }
 
 bool holt_graph_has_interest(const struct holt_vertex *vertex) {

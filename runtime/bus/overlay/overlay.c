@@ -321,7 +321,7 @@ bool holt_overlay_hear(struct holt_edge *from, const struct holt_link_message *m
   struct holt_overlay *overlay = from->overlay;
   bool is_route = message->type == HOLT_WIRE_ROUTE;
   if (!is_route && message->type != HOLT_WIRE_KNOWN) return false;
-  if (overlay->era != HOLT_ERA_ROUTES && is_gossip(message->type, message->body))
+  if (is_gossip(message->type, message->body))
     on_part(overlay, from, message->body);
   else if (from->is_neighbour)
     holt_graph_hear(overlay->graph, &from->neighbour, is_route ? HOLT_GRAPH_ROUTE : HOLT_GRAPH_KNOWN,
@@ -463,11 +463,6 @@ void holt_overlay_attach(struct holt_overlay *overlay, enum holt_layer layer,
   HOLT_ASSERT(ops == NULL || holt_list_is_empty(&overlay->edges));
   overlay->layers[layer].ops = ops;
   overlay->layers[layer].arg = arg;
-}
-
-void holt_overlay_act_as(struct holt_overlay *overlay, enum holt_era era) {
-  overlay->era = era;
-  holt_graph_act_as(overlay->graph, era);
 }
 
 void holt_overlay_set_unfit(struct holt_overlay *overlay, bool is_unfit) {

@@ -110,7 +110,6 @@ struct holt_overlay {
   char name[HOLT_NAME_MAX + 1];
   uint32_t frame_max;
   enum holt_phase phase;
-  enum holt_era era;
   struct holt_list edges;
   size_t neighbour_count;
   const struct holt_rules *rules; /* of this node's certificate; NULL: it has none */
@@ -140,8 +139,6 @@ void holt_overlay_attach(struct holt_overlay *overlay, enum holt_layer layer,
 /* Overlays of one loop share a list, borrowed until they are freed. Each then hears what the others emit from
  * the moment it has subscribed. */
 void holt_overlay_join(struct holt_overlay *overlay, struct holt_list *group);
-/* See holt_graph_act_as. */
-void holt_overlay_act_as(struct holt_overlay *overlay, enum holt_era era);
 /* See holt_graph_set_unfit. */
 void holt_overlay_set_unfit(struct holt_overlay *overlay, bool is_unfit);
 /* These three enter a phase. */

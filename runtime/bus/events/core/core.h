@@ -56,7 +56,6 @@ struct holt_events_link {
   struct holt_link *link;
   uint64_t made_ms;
   uint64_t slot;            /* its bit in holt_origin.carriers */
-  bool can_repair;          /* The remote knows records and repairs. */
   bool was_elsewhere;       /* The remote or its former start was in the graph before this session. */
   bool joins_members;       /* both ends of its last connection were members */
   bool was_absent_at_close; /* it was down when this node began to close */
@@ -113,8 +112,15 @@ static inline bool holt__has_listened(const struct holt_events *events) {
   return events->was_heard || (holt__is_starting(events) && holt_graph_has_former_interest(events->graph));
 }
 
+/* A client has neither checkpoints nor repairs. */
 static inline bool holt__can_repair(const struct holt_events *events) {
-  return !events->gateway.is_sparse && events->overlay->era == HOLT_ERA_REPAIR;
+  return !events->gateway.is_sparse;
+}
+
+/* Whether the advert of the remote's present boot has arrived, over any link. */
+static inline bool holt__is_in_graph(const struct holt_events_link *el) {
+  const struct holt_vertex *vertex = holt_graph_find(el->events->graph, holt_link_boot(el->link));
+  return vertex != NULL && holt_graph_has_advert(vertex);
 }
 
 static inline void holt__start_ticking(struct holt_events *events) {

@@ -1,5 +1,5 @@
-/* summary.c - see summary.h. A message has the ranges with drops first, then a zero boot, at which older
- * nodes stop reading, then the summaries. */
+/* summary.c - see summary.h. A message has either the bare ranges of dropped events, or a zero boot and the
+ * summaries. Release 0.9.0 sends both, and then the summaries replace the ranges. */
 #include "bus/events/core/summary.h"
 
 #include <stdlib.h>
@@ -142,8 +142,7 @@ static bool has_new_audience(const struct holt_summaries *list, size_t i) {
 static size_t size_of(const struct holt_summaries *list, size_t i) {
   const struct holt_summary *s = &list->items[i];
   size_t ids = s->audience != NULL && has_new_audience(list, i) ? s->audience->ids.count : 0;
-  return holt_wire_range_size(&s->range) * (s->has_drops ? 2 : 1) + 3 + ids * ID_BYTES +
-         holt_summary_wanted_count(s) * 8;
+  return holt_wire_range_size(&s->range) + 3 + ids * ID_BYTES + holt_summary_wanted_count(s) * 8;
 }
 
 static void write_summary(struct holt_writer *out, const struct holt_summary *s, bool is_new) {
@@ -159,12 +158,14 @@ void holt_summaries_write(struct holt_summaries *list, size_t len_max, struct ho
   for (; count < list->count && (len += size_of(list, count)) <= len_max; count++)
     has_audience = has_audience || list->items[count].audience != NULL;
   if (count == 0 && list->count > 0) count = 1; /* its bare range may fit; if not, the missing numbers tell */
-  for (size_t i = 0; i < count; i++)
-    if (list->items[i].has_drops && holt_wire_range_size(&list->items[i].range) <= len_max)
-      holt_wire_range_write(out, &list->items[i].range);
   if (has_audience) holt_write_u64(out, 0);
-  for (size_t i = 0; has_audience && i < count; i++)
-    write_summary(out, &list->items[i], has_new_audience(list, i));
+  for (size_t i = 0; i < count; i++) {
+    const struct holt_summary *s = &list->items[i];
+    if (has_audience)
+      write_summary(out, s, has_new_audience(list, i));
+    else if (s->has_drops && holt_wire_range_size(&s->range) <= len_max)
+      holt_wire_range_write(out, &s->range);
+  }
   remove_first(list, count);
   if (list->count == 0 && list->cap > 4) holt_summaries_free(list);
 }

@@ -51,7 +51,7 @@ void holt_summaries_write(struct holt_summaries *list, size_t len_max, struct ho
 /* Those of a DROPPED message, up to the first malformed one; each is borrowed within the callback. */
 void holt_summaries_read(struct holt_buf body, void (*each)(void *arg, const struct holt_summary *summary),
                          void *arg);
-/* Say in a DROPPED message that it was made before its link came up. Older nodes do not read that. */
+/* Say in a DROPPED message that it was made before its link came up. */
 void holt_summaries_flag_backlog(uint8_t *body, size_t len);
 
 #endif /* HOLT_EVENTS_CORE_SUMMARY_H */

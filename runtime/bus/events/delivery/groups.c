@@ -4,8 +4,8 @@
  * - A member announces its group and pattern (graph/graph.h), and hears every event of the pattern.
  * - The origin chooses one member of each group that it knows, and writes its choices into the event. A
  * choice names the node, not its boot: the next start gets what was kept for it.
- * - An event has no choice for a group if its origin knew no member, or if it has passed an older node. Each
- * member then chooses by the same rule; they agree while they know the same members.
+ * - An event has no choice for a group if its origin knew no member. Each member then chooses by the same
+ * rule; they agree while they know the same members.
  * - The graph chooses among nodes, this file among the subscriptions of one node. */
 #include "base/assert.h"
 #include "base/rand.h"

@@ -200,11 +200,15 @@ static void end(struct holt_repair *repair) {
   free(repair);
 }
 
+static bool repairs_events(const struct holt_events *events) {
+  return holt__can_repair(events) && !HOLT_HAS_BUG(HOLT_BUS_BUG_NO_REPAIR);
+}
+
 /* It may free the repair. */
 static void review(struct holt_repair *repair, bool is_urgent) {
   struct holt_events *events = repair->events;
   /* A former start may have shown a hole since that event was held. */
-  if (holds_first_event(repair) && holt__can_repair(events)) begin_all(events, repair->origin);
+  if (holds_first_event(repair) && repairs_events(events)) begin_all(events, repair->origin);
   release(repair, is_urgent); /* These events precede the gaps that the next line may report. */
   holt__origin_give_up(events->origins, repair->origin, holt__requests_exhausted_to(repair));
   release(repair, is_urgent);
@@ -229,7 +233,7 @@ static void review_all(void *arg) {
 HOLT_NOINLINE bool holt__repair_hold(struct holt_events *events, struct holt_origin *origin,
                                      struct holt_delivery *e) {
   if (origin->repair == NULL || holt_list_is_empty(&origin->repair->held)) {
-    if (!holt__can_repair(events)) return false;
+    if (!repairs_events(events)) return false;
     if (origin->delivered == 0) begin_all(events, origin);
     if (origin->hole_count > 0) holt__claims_prepare(events, origin);
     bool is_next = holt__first_claimed(events, origin, 0) > e->event.sequence;
@@ -245,7 +249,7 @@ HOLT_NOINLINE bool holt__repair_hold(struct holt_events *events, struct holt_ori
 }
 
 void holt__repairs_tick(struct holt_events *events) {
-  if (holt__can_repair(events)) begin_all(events, NULL);
+  if (repairs_events(events)) begin_all(events, NULL);
 }
 
 /* --- Messages ---------------------------------------------------------------------------------------- */

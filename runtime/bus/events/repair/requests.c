@@ -1,6 +1,6 @@
 /* requests.c - which holders a repair asks, and when.
  *
- * - Only a node that can repair is asked, and only over such nodes. So nothing waits for an older release.
+ * - A node is asked only if its advert has arrived, and those of all nodes on the route to it.
  * - The origin is asked first. A relay has only the events that somebody wanted, so its history may reach
  *   further back.
  * - One request is open for each holder. The first answer is small, and each further one may be larger, as in
@@ -19,7 +19,7 @@ enum {
 bool holt__may_find_holder(const struct holt_events *events) {
   HOLT_LIST_EACH(&events->links, node, next) {
     const struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
-    if (el->can_repair && holt_link_is_up(el->link)) return true;
+    if (holt_link_is_up(el->link)) return true;
   }
   return false;
 }
@@ -27,7 +27,7 @@ bool holt__may_find_holder(const struct holt_events *events) {
 static bool can_ask(const struct holt_vertex *holder) {
   if (holder == NULL || holder->way[HOLT_VIEW_ROUTES].hops == 0) return false;
   for (const struct holt_vertex *hop = holder; hop != NULL; hop = hop->way[HOLT_VIEW_ROUTES].before)
-    if (!holt_graph_can_repair(hop)) return false;
+    if (!holt_graph_has_advert(hop)) return false;
   return true;
 }
 
@@ -98,7 +98,7 @@ static bool expects_further_holder(const struct holt_repair *repair) {
   if (repair->holder_count == 0) return true;
   if (holt_graph_route(events->graph, repair->origin->boot) != NULL) return false;
   if (now_ms < events->life.last_link_ms + ROUTES_MS) return true;
-  if (origin == NULL || !holt_graph_can_repair(origin)) return false;
+  if (origin == NULL || !holt_graph_has_advert(origin)) return false;
   return now_ms < repair->began_ms + ROUTES_MS ||
          lacks_own_events(repair, UINT64_MAX); /* It may be moving. */
 }

@@ -147,7 +147,7 @@ void holt__restart_review(struct holt_events *events) {
 
 static bool may_begin(const struct holt_events *events) {
   if (events->send->restart.state != HOLT_WAIT_NONE || events->gateway.is_sparse) return false;
-  if (events->overlay->era > HOLT_ERA_TREES || holt_overlay_is_closed(events->overlay)) return false;
+  if (holt_overlay_is_closed(events->overlay)) return false;
   return holt_env_now_ms(events->env) < after_start(events, WAIT_MS);
 }
 

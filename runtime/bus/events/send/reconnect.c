@@ -236,7 +236,7 @@ static void discard_copies(struct holt_events_link *el) {
 static bool is_reached_elsewhere(const struct holt_events_link *el) {
   struct holt_graph *graph = el->events->graph;
   for (const struct holt_vertex *other = NULL; (other = holt_graph_next(graph, other)) != NULL;) {
-    if (other->way[HOLT_VIEW_ROUTES].hops == 0 || !holt_graph_can_repair(other)) continue;
+    if (other->way[HOLT_VIEW_ROUTES].hops == 0 || !holt_graph_has_advert(other)) continue;
     if (strcmp(other->name, holt_link_name(el->link)) == 0) return true;
     bool is_next_hub = other->way[HOLT_VIEW_ROUTES].hops == 1;
     if (is_next_hub && holt_set_find(&other->lsa[HOLT_LSA_INTEREST].links, el->edge->boot) >= 0) return true;
@@ -248,7 +248,7 @@ void holt__backlog_review(struct holt_events *events) {
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
     if (el->send->is_redundant || !holt_link_is_replaced(el->link)) continue;
-    el->send->is_redundant = el->can_repair && is_reached_elsewhere(el);
+    el->send->is_redundant = is_reached_elsewhere(el);
     if (el->send->is_redundant) holt_link_note_redundant(el->link);
   }
 }
@@ -257,7 +257,7 @@ void holt__backlog_link_up(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   size_t count;
   if (recall_missed(el)) holt_link_notice(el->link);
-  if (el->send->is_redundant && el->can_repair) discard_copies(el);
+  if (el->send->is_redundant && holt__is_in_graph(el)) discard_copies(el);
   el->send->is_redundant = false;
   note_evicted(el);
   holt_set_free(&el->send->backlog.widened);

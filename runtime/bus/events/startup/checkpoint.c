@@ -10,7 +10,7 @@
  *   start was still blind (previous_boot.c).
  * - If all members stop, no neighbour is left, and clients send events again (shutdown.c). So a member also
  *   saves the numbers of clients in its data directory.
- * - A node that dies leaves no checkpoint, and an older neighbour keeps none: events may be handled twice. */
+ * - A node that dies leaves no checkpoint: events may be handled twice. */
 #include <stdlib.h>
 
 #include "base/bounds.h"
@@ -90,7 +90,7 @@ void holt__checkpoint_leave(struct holt_events *events) {
   bool has_census = events->startup->census.counts.count > 0 || events->startup->census.has_heard;
   bool has_news = events->was_heard && (holt__origins_count(events->origins) > 0 || has_census);
   bool has_mark = events->startup->former.was_blind || events->startup->former.has_left_mark;
-  if (!holt__leaves_checkpoints(events)) return;
+  if (!holt__can_repair(events)) return;
   if (!has_news && !leaves_blind(events) && !has_mark) return; /* A mark has to be replaced. */
   holt_write_u8(&body, HOLT_GOSSIP_KEEP);
   holt__entries_write(events, &body);
@@ -158,8 +158,7 @@ bool holt_events_may_forget(const struct holt_events *events) {
 }
 
 void holt__checkpoint_greet(struct holt_events_link *el) {
-  if (el->startup->checkpoint.len > 0 && !holt_link_is_resumed(el->link) &&
-      !HOLT_HAS_BUG(HOLT_BUS_BUG_NO_CHECKPOINT))
+  if (el->startup->checkpoint.len > 0 && !holt_link_is_resumed(el->link))
     holt_edge_gossip(el->edge, holt_buf(el->startup->checkpoint.data, el->startup->checkpoint.len));
 }
 
@@ -182,6 +181,6 @@ void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind 
     if (boot == from->events->boot || !holt_edge_may_speak_of(from->edge, boot)) continue;
     struct holt_origin *origin = holt_events_origin(from->events, boot, holt_buf_text(""));
     holt__resumption_note_handled(from->events, origin, handled);
-    holt__origin_inherit(origin, arrived, handled);
+    if (!HOLT_HAS_BUG(HOLT_BUS_BUG_NO_CHECKPOINT)) holt__origin_inherit(origin, arrived, handled);
   }
 }

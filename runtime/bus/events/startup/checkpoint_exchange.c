@@ -17,9 +17,9 @@
  *
  * Failures:
  * - A link is down or has no room: it gets the records later, in their order.
- * - A neighbour of release 0.8 acknowledges no batch: it gets one in each tick, and only as much as it keeps.
  */
 #include "base/bounds.h"
+#include "base/log.h"
 #include "bus/events/send/send.h"
 #include "bus/events/startup/startup_impl.h"
 #include "net/link/outage.h"
@@ -34,11 +34,9 @@ enum {
   BATCH_BYTES_MAX = 1024 * 1024,
   PROMPT_MS = 250, /* A batch should take no more than this beyond the shortest round trip. */
   AHEAD_BYTES_MAX = 32 * 1024,
-  BATCH_BYTES_0_8 = 32 * 1024,
-  STORE_BYTES_0_8 = 1024 * 1024,
 };
 
-/* The flags of a DIGEST. Release 0.8 sends none. */
+/* The flags of a DIGEST. Release 0.9.0 sends no batches to a node without the first. */
 enum { TAKES_BATCHES = 1, HAS_KEPT_LINK = 2, IS_LEAF = 4 };
 
 static struct holt_events_link *link_at(const struct holt_list *node) {
@@ -114,10 +112,10 @@ static void send_batch(struct holt_events_link *to) {
   struct holt_batch *batch = &exchange->batch;
   if (!exchange->has_digest || !holt_link_is_up(to->link) || batch->is_in_flight) return;
   size_t bytes = send_records(to, batch->bytes_max);
-  bool gets_last_numbers = exchange->takes_batches && exchange->is_keeper && exchange->has_checkpoints;
+  bool gets_last_numbers = exchange->is_keeper && exchange->has_checkpoints;
   if (gets_last_numbers && bytes < batch->bytes_max)
     bytes += holt__last_catch_up(to, batch->bytes_max - bytes);
-  if (bytes > 0 && exchange->takes_batches) {
+  if (bytes > 0) {
     batch->is_in_flight = true;
     batch->is_full = bytes >= batch->bytes_max;
     batch->sent_ms = holt_env_now_ms(to->events->env);
@@ -175,24 +173,11 @@ void holt__exchange_pass_ahead(struct holt_events *events, uint64_t id) {
 
 /* --- Keepers ----------------------------------------------------------------------------------------- */
 
-/* The serial of the oldest record from which on the checkpoints have at most so many bytes. */
-static uint64_t oldest_within(const struct holt_record_store *store, size_t bytes_max) {
-  size_t bytes = store->bytes;
-  HOLT_LIST_EACH(&store->records, node, next) {
-    if (bytes <= bytes_max) return holt__record_at(node)->serial;
-    bytes -= holt__record_at(node)->checkpoint.len;
-  }
-  return 1;
-}
-
 static void make_keeper(struct holt_events_link *el) {
   struct holt_exchange *exchange = &el->startup->exchange;
-  uint64_t from = exchange->lacks_from;
-  if (!exchange->takes_batches)
-    from = holt_max(from, oldest_within(&el->events->startup->store, STORE_BYTES_0_8));
   exchange->is_keeper = true;
+  exchange->sent = holt_min(exchange->sent, exchange->lacks_from - 1);
   exchange->lacks_from = UINT64_MAX;
-  exchange->sent = holt_min(exchange->sent, from - 1);
 }
 
 /* A leaf stays a keeper until its link breaks. That spares copies to ever new leaves. */
@@ -306,8 +291,7 @@ void holt__exchange_greet(struct holt_events_link *el) {
   }
   const struct holt_record *own = holt__store_find(events, holt__id_of(el));
   const struct holt_vertex *vertex = holt_graph_find(events->graph, holt_link_boot(el->link));
-  el->can_repair = vertex != NULL && holt_graph_can_repair(vertex);
-  el->was_elsewhere = el->can_repair || (own != NULL && own->checkpoint.len > 0);
+  el->was_elsewhere = holt__is_in_graph(el) || (own != NULL && own->checkpoint.len > 0);
   bool is_dialled = holt_link_is_given(el->link);
   bool is_known_hub = is_dialled || is_hub(el);
   el->startup->exchange = (struct holt_exchange){.sent = events->startup->store.serial,
@@ -325,16 +309,23 @@ void holt__exchange_greet(struct holt_events_link *el) {
     if (holt__record_at(node) != own) send_ahead(el, holt__record_at(node));
 }
 
+/* The handshake cannot tell release 0.8 from a later one, but its DIGEST has no flags. */
+static void warn_of_unsupported(const struct holt_events_link *el) {
+  holt_log(HOLT_LOG_WARN,
+           "%s: peer '%s' runs a release before 0.9.0, which is not supported, so events may be lost or "
+           "repeated; upgrade it (docs/run/upgrade.md)",
+           el->events->overlay->name, holt_link_name(el->link));
+}
+
 void holt__exchange_hear_digest(struct holt_events_link *from, struct holt_reader in) {
   struct holt_exchange *exchange = &from->startup->exchange;
   uint64_t digest = holt_read_u64(&in);
   uint8_t flags = holt_read_u8(&in);
-  from->can_repair = true;
   if (!exchange->has_digest) {
+    if (in.failed) warn_of_unsupported(from);
     exchange->has_digest = true;
-    exchange->takes_batches = (flags & TAKES_BATCHES) != 0;
     exchange->has_kept_link = (flags & HAS_KEPT_LINK) != 0;
-    exchange->batch.bytes_max = exchange->takes_batches ? BATCH_BYTES_MIN : BATCH_BYTES_0_8;
+    exchange->batch.bytes_max = BATCH_BYTES_MIN;
     if (digest != 0) exchange->has_checkpoints = true;
     if (digest != holt__store_digest(from->events)) exchange->lacks_from = 1;
   }

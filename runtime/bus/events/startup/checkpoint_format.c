@@ -7,7 +7,7 @@
  * - The *handled spans* are the numbers of these events. It ignores them if a buffer brings them again.
  *
  * A checkpoint is *complete* if it has room for all this, and the script has acted on what it was told
- * (resumption.c). That mark and the spans have the shape of floors, in which release 0.8 finds nothing new.
+ * (resumption.c). That mark and the spans lie in the block of the floors.
  */
 #include "bus/events/startup/startup_impl.h"
 

@@ -81,8 +81,8 @@ void holt__checkpoint_write(struct holt_events *events, struct holt_writer *out)
 
 /* --- Continuing -------------------------------------------------------------------------------------- */
 
-/* An entry without a number expects its origin from the first event on. Release 0.8 also writes such entries
- * for origins of which it knows nothing. */
+/* An entry without a number expects its origin from the first event on. A checkpoint without a mark also has
+ * such entries for origins of which its writer knew nothing. */
 static void continue_origins(struct holt_events_link *from, const struct holt_checkpoint *checkpoint) {
   struct holt_events *events = from->events;
   struct holt_reader entries = holt_reader(checkpoint->entries);
@@ -134,7 +134,8 @@ enum holt_checkpoint_state holt__checkpoint_continue(struct holt_events_link *fr
   continue_origins(from, &checkpoint);
   holt_set_free(&life->former_keys);
   life->former_keys = keys;
-  if (events->startup->start != NULL) holt_graph_inherit_keys(events->graph, &keys);
+  if (holt__is_starting(events) && !HOLT_HAS_BUG(HOLT_BUS_BUG_NO_INHERITANCE))
+    holt_graph_inherit_keys(events->graph, &keys);
   if (is_too_late(events)) return HOLT_CHECKPOINT_NONE;
   return checkpoint.is_complete ? HOLT_CHECKPOINT_COMPLETE : HOLT_CHECKPOINT_INCOMPLETE;
 }

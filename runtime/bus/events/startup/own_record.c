@@ -104,7 +104,7 @@ void holt__own_record_leave(struct holt_events *events) {
 }
 
 static bool is_keeper(const struct holt_events_link *el) {
-  return el->can_repair && holt_link_is_up(el->link) && !holt__has_rules(el);
+  return holt_link_is_up(el->link) && !holt__has_rules(el);
 }
 
 static bool has_keeper(const struct holt_events *events) {
@@ -127,7 +127,7 @@ static void prolong_wait(struct holt_events *events) {
 bool holt_events_hand_over(struct holt_events *events, uint64_t until_ms) {
   struct holt_own_record *own = &events->startup->own;
   uint64_t now_ms = holt_env_now_ms(events->env);
-  if (!has_keeper(events)) return false;
+  if (!holt__can_repair(events) || !has_keeper(events)) return false;
   if (own->confirm_by_ms == 0) {
     own->wait_ms = now_ms;
     own->confirm_by_ms = now_ms + CONFIRM_MS;

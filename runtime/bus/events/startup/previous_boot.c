@@ -29,7 +29,7 @@ void holt__former_review(struct holt_events *events) {
 /* The neighbour replaces its checkpoint by one that has nothing but the mark, or nothing at all. */
 static void send_mark(struct holt_events_link *el, bool is_blind) {
   struct holt_writer body = {0};
-  if (!holt__leaves_checkpoints(el->events) || !holt_link_may_all(el->link, HOLT_MAY_HEAR)) return;
+  if (!holt__can_repair(el->events) || !holt_link_may_all(el->link, HOLT_MAY_HEAR)) return;
   holt_write_u8(&body, HOLT_GOSSIP_KEEP);
   if (is_blind) {
     holt_write_u64(&body, HOLT_CENSUS_BOOT);

@@ -111,14 +111,14 @@ static bool has_link_in_setup(const struct holt_events *events) {
 }
 
 /* After a crash, a neighbour that has kept the link resends the unacknowledged events, so that is no reason
- * to warn. A neighbour of an older release does not say whether it has. */
+ * to warn. Its digest says whether it has. */
 static bool may_have_missed_events(const struct holt_events *events) {
   bool has_new_link = false;
   if (!holt_graph_has_former_interest(events->graph)) return false;
   HOLT_LIST_EACH(&events->links, node, next) {
     const struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
     if (!holt_link_is_up(el->link)) continue;
-    if (!el->startup->exchange.takes_batches || el->startup->exchange.has_kept_link) return false;
+    if (!el->startup->exchange.has_digest || el->startup->exchange.has_kept_link) return false;
     has_new_link = true;
   }
   return has_new_link;

@@ -72,7 +72,6 @@ bool holt__saves_checkpoint(const struct holt_events *events);
 void holt__own_record_leave(struct holt_events *events);
 /* The link is up, and has sent nothing yet. */
 void holt__exchange_greet(struct holt_events_link *el);
-void holt__withdrawal_link_synced(struct holt_events_link *el);
 /* Gossip has arrived from a neighbour. Kinds that do not concern records are ignored. */
 void holt__exchange_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader in);
 /* Send each link the next records that it lacks. */

@@ -87,7 +87,6 @@ struct holt_batch {
 struct holt_exchange {
   /* The neighbour's digest tells these. It gets no batch before that. */
   bool has_digest;
-  bool takes_batches; /* It runs release 0.9 or later. */
   bool is_leaf;
   bool has_kept_link;     /* It still had the link of an earlier session with this node's name. */
   bool takes_us_for_leaf; /* The last digest of this node has said so. */
@@ -153,15 +152,11 @@ void holt__former_forget(struct holt_events *events);
 
 /* --- checkpoint.c ------------------------------------------------------------------------------------ */
 
-enum { HOLT_CENSUS_BOOT = 0 };   /* No node has this boot, so such an entry is harmless to an older one. */
+enum { HOLT_CENSUS_BOOT = 0 };   /* No node has this boot. */
 enum { HOLT_BLIND_PATTERN = 0 }; /* This entry of the census marks the checkpoint of a blind start. */
 
 /* Append the census, and the entries of the origins that were used last. */
 void holt__entries_write(struct holt_events *events, struct holt_writer *body);
-
-static inline bool holt__leaves_checkpoints(const struct holt_events *events) {
-  return !events->gateway.is_sparse && events->overlay->era != HOLT_ERA_ROUTES;
-}
 
 /* --- checkpoint_format.c. All bytes are borrowed. ---------------------------------------------------- */
 
@@ -186,7 +181,7 @@ void holt__entry_write(struct holt_writer *out, struct holt_entry entry);
 struct holt_checkpoint {
   struct holt_buf keys, floors, spans, entries;
   uint64_t unheard_ms; /* For so long before its close, the writer may have missed the unlisted origins. */
-  bool has_mark;       /* The writer runs release 0.9 or later. */
+  bool has_mark;       /* False: release 0.8 has written it, and a hub of 0.9.0 still held it. */
   bool is_complete;
 };
 

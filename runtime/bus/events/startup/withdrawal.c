@@ -57,21 +57,16 @@ void holt__withdrawal_announce(struct holt_events *events, uint64_t id) {
 
 /* --- Checkpoints that are used up ----------------------------------------------------------------------- */
 
-/* The generation between the two is left to the copy that is marked as incomplete. */
-static struct holt_record record_after(const struct holt_events *events, const struct holt_record *former) {
-  return (struct holt_record){.id = former->id,
-                              .generation = former->generation + 2,
-                              .boot = events->boot,
-                              .stored_ms = holt_env_now_ms(events->env),
-                              .checkpoint = holt_buf_text("")};
-}
-
-/* It goes outside the batches, since a handler is about to run, and may end the process. */
+/* It goes outside the batches, since a handler is about to run, and may end the process. The generation
+ * between the two records is left to the copy that is marked as incomplete. */
 void holt__own_record_withdraw(struct holt_events *events, uint64_t generation, bool is_continued) {
-  struct holt_record former = {.id = holt_graph_id(events->overlay->name), .generation = generation};
-  struct holt_record record = record_after(events, &former);
-  record.is_continued = is_continued;
-  record.withdrawn_wall_ms = holt__wall_ms(events);
+  struct holt_record record = {.id = holt_graph_id(events->overlay->name),
+                               .generation = generation + 2,
+                               .boot = events->boot,
+                               .is_continued = is_continued,
+                               .stored_ms = holt_env_now_ms(events->env),
+                               .withdrawn_wall_ms = holt__wall_ms(events),
+                               .checkpoint = holt_buf_text("")};
   holt__store_put(events, &record);
   holt__record_send_to_all(events, &record);
 }
@@ -84,24 +79,13 @@ void holt__own_record_use_up(struct holt_events *events) {
   holt__own_record_withdraw(events, own->borrowed_generation, true);
 }
 
-/* A start of release 0.7 or older takes nothing, so its neighbour withdraws the checkpoint. */
-void holt__withdrawal_link_synced(struct holt_events_link *el) {
-  const struct holt_record *known = holt__store_find(el->events, holt__id_of(el));
-  if (el->can_repair || known == NULL || known->checkpoint.len == 0) return;
-  struct holt_record withdrawn = record_after(el->events, known);
-  withdrawn.boot = el->edge->boot;
-  holt__store_put(el->events, &withdrawn);
-  holt__exchange_flush(el->events);
-  holt__withdrawal_announce(el->events, withdrawn.id);
-}
-
 /* --- Checkpoints that are no longer complete --------------------------------------------------------- */
 
-/* Replace the record by a marked copy, and flood that. False: its checkpoint was not complete. */
-static bool mark_incomplete(struct holt_events *events, const struct holt_record *known) {
+/* If its checkpoint is complete, replace the record by a marked copy, and flood that. */
+static void mark_incomplete(struct holt_events *events, const struct holt_record *known) {
   struct holt_writer copy = {0};
   struct holt_record record = *known;
-  if (!holt__checkpoint_copy_as_incomplete(known->checkpoint, &copy)) return false;
+  if (!holt__checkpoint_copy_as_incomplete(known->checkpoint, &copy)) return;
   record.generation++;
   record.source = 0;
   record.checkpoint = holt_buf(copy.data, copy.len);
@@ -109,7 +93,6 @@ static bool mark_incomplete(struct holt_events *events, const struct holt_record
   holt_writer_free(&copy);
   holt__exchange_flush(events);
   holt__withdrawal_announce(events, record.id);
-  return true;
 }
 
 /* Any neighbour may send an OUTDATED, because a false one only makes a listener reload its state. */
@@ -147,25 +130,15 @@ static void send_unresumed(const struct holt_events_link *to, uint64_t id, uint6
   uint8_t body[17] = {HOLT_GOSSIP_UNRESUMED};
   holt_put_u64(body + 1, id);
   holt_put_u64(body + 9, boot);
-  if (to->startup->exchange.takes_batches) holt_edge_gossip(to->edge, holt_buf(body, sizeof body));
+  holt_edge_gossip(to->edge, holt_buf(body, sizeof body));
 }
 
-static void tell_unresumed(struct holt_events *events) {
-  HOLT_LIST_EACH(&events->links, node, next) {
-    const struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
-    send_unresumed(el, holt_graph_id(events->overlay->name), events->boot);
-  }
-}
-
-/* A hub of release 0.8 does not know UNRESUMED, but passes on the marked copy. */
 void holt__own_record_disown(struct holt_events *events) {
   uint64_t id = holt_graph_id(events->overlay->name);
   const struct holt_record *known = holt__store_find(events, id);
-  if (events->startup->own.is_borrowing && known != NULL && mark_incomplete(events, known)) {
-    const struct holt_record *marked = holt__store_find(events, id);
-    if (marked != NULL) holt__record_send_to_all(events, marked);
-  }
-  tell_unresumed(events);
+  if (events->startup->own.is_borrowing && known != NULL) mark_incomplete(events, known);
+  HOLT_LIST_EACH(&events->links, node, next)
+    send_unresumed(HOLT_CONTAINER(node, struct holt_events_link, node), id, events->boot);
 }
 
 /* False: this start has been noted before. */

@@ -97,24 +97,6 @@ static bool has_held_since_stop(const struct holt_events *events, const struct h
   return record->age_ms <= HOLT_HOLE_MS;
 }
 
-/* A hub of release 0.7 or older tells nobody that a start has run there, but the graph shows it. */
-static bool has_run_at_older_hub(const struct holt_events_link *to, const struct holt_record *record) {
-  struct holt_graph *graph = to->events->graph;
-  uint64_t stop_ms =
-      holt_sub_or_zero(holt_env_now_ms(to->events->env), holt__record_age_ms(to->events, record));
-  for (const struct holt_vertex *hub = NULL; (hub = holt_graph_next(graph, hub)) != NULL;) {
-    const struct holt_set *links = &hub->lsa[HOLT_LSA_INTEREST].links;
-    if (holt_graph_can_repair(hub)) continue;
-    for (size_t i = 0; i < links->count; i++) {
-      const struct holt_vertex *start = holt_graph_find(graph, links->items[i]);
-      if (start == NULL || start->id != (uint32_t)record->id || start->boot == record->boot) continue;
-      bool is_returning = start->boot == holt_link_boot(to->link);
-      if (!is_returning && start->lsa[HOLT_LSA_INTEREST].first_ms >= stop_ms) return true;
-    }
-  }
-  return false;
-}
-
 static bool may_lead_to_publishers(const struct holt_events_link *el) {
   return el->edge->boot != 0 && !el->startup->exchange.is_leaf && !holt_link_has_parted(el->link);
 }
@@ -164,7 +146,7 @@ void holt__witness_lend(struct holt_events_link *to, const struct holt_record *r
   struct holt_checkpoint checkpoint;
   struct holt_writer testimony = {0};
   to->startup->lent_boot = record->boot;
-  if (!has_held_since_stop(to->events, record) || has_run_at_older_hub(to, record)) return;
+  if (!has_held_since_stop(to->events, record)) return;
   if (!holt__checkpoint_parse(record->checkpoint, &checkpoint) || !checkpoint.is_complete) return;
   bool knows_all = write_testimony(to, record, &checkpoint, &testimony);
   if (knows_all && record->checkpoint.len + testimony.len <= HOLT_RECORD_BYTES_MAX)

@@ -176,6 +176,7 @@ static void on_graft(struct holt_events *events, struct holt_events_link *from, 
   const struct holt_neighbour *parent = &from->edge->neighbour;
   bool is_allowed =
       tree.boot == parent->last.boot ? holt_graph_joins_trees(parent) : holt_graph_carries_trees(parent);
+  if (events->gateway.is_sparse) is_allowed = false; /* A client is in no tree. */
   if (graft == NULL && is_allowed) graft = graft_new(events, from, tree);
   if (graft == NULL || graft->parent != from)
     holt__cut_send(from, tree);
@@ -187,12 +188,6 @@ static void on_graft(struct holt_events *events, struct holt_events_link *from, 
 
 static bool may(const struct holt_events_link *el, enum holt_right right, struct holt_buf subject) {
   return holt_link_may(el->link, right, (const char *)subject.data, subject.len);
-}
-
-/* A node that announces its limits is recent enough. */
-static bool knows_placeholders(const struct holt_events_link *el) {
-  const struct holt_vertex *vertex = holt_graph_find(el->events->graph, el->edge->boot);
-  return vertex != NULL && holt_graph_has_limit(vertex, HOLT_LIMITS_EVENTS);
 }
 
 static void send_placeholder(struct holt_events_link *el, const struct holt_wire_event *wire) {
@@ -217,12 +212,11 @@ static void pass_on(struct holt_events_link *el, struct holt_delivery *e,
     send_placeholder(el, wire);
 }
 
-static bool can_pass_on(const struct holt_graft *graft, uint64_t mask, struct holt_buf subject, size_t len) {
+static bool can_pass_on(const struct holt_graft *graft, uint64_t mask, size_t len) {
   for (size_t i = 0; i < graft->limbs.count; i++) {
     const struct holt_events_link *el = graft->limbs.items[i].el;
     if ((graft->limbs.items[i].mask & mask) == 0) continue;
     if (len > el->edge->frame_max || holt_link_is_stalled(el->link, HOLT_LANE_BUS)) return false;
-    if (!may(el, HOLT_MAY_HEAR, subject) && !knows_placeholders(el)) return false;
   }
   return true;
 }
@@ -232,7 +226,7 @@ static HOLT_NOINLINE void miss_earlier(struct holt_events *events, const struct 
                                        struct holt_origin *origin) {
   const struct holt_vertex *vertex = holt_graph_find(events->graph, origin->boot);
   uint64_t flooded = graft->tree.first - 1;
-  if (!graft->parent->can_repair || vertex == NULL || !holt_graph_can_repair(vertex)) return;
+  if (vertex == NULL || !holt_graph_has_advert(vertex)) return;
   if (holt_origin_latest(origin) < flooded)
     holt__origin_advance(events->origins, origin, flooded + 1, flooded, holt_env_now_ms(events->env));
 }
@@ -275,7 +269,7 @@ static bool on_event(struct holt_events_link *from, const struct holt_link_messa
   if (!may(from, HOLT_MAY_EMIT, wire.subject)) return cut(events, graft); /* the flood reports the breach */
   if (mask == 0) return on_placeholder(events, graft, &wire);
   if (message->age_ms > events->buffer_timeout_ms || wire.hops == UINT8_MAX ||
-      !can_pass_on(graft, mask, wire.subject, message->body.len))
+      !can_pass_on(graft, mask, message->body.len))
     return cut(events, graft);
   struct holt_delivery *e = holt__delivery_new(events, from->edge, message, &wire);
   if (e == NULL) return cut(events, graft);

@@ -147,7 +147,7 @@ static bool is_tree_message(void *arg, const struct holt_msg *msg) {
 }
 
 void holt__tree_link_down(struct holt_events_link *el) {
-  if (el->edge->neighbour.knows_trees) holt_link_withhold(el->link, is_tree_message, NULL);
+  holt_link_withhold(el->link, is_tree_message, NULL);
   holt__grafts_link_down(el);
   holt__tree_end(el->events);
 }

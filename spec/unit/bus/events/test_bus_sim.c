@@ -5,12 +5,7 @@
 #include "bus/graph/bug.h"
 #include "sim/bus_sim.h"
 
-int holt_bus_bug;
-
-static void seed_bug(int bug) {
-  holt_bus_bug = bug;
-  holt_bus_sim_lacks_repair = bug != 0;
-}
+unsigned holt_bus_bugs;
 
 static unsigned seeds(void) {
   return (unsigned)cheap_seeds_or(3000, 20);
@@ -67,7 +62,7 @@ static void every_seed_keeps_them_with_trace_contexts(void **state) {
   }
 }
 
-enum kind { ORDERLY, FAULTS, DEATH, SLOW_STARTS, SLOW_STARTS_UNDER_FAULTS };
+enum kind { GRAPH, ORDERLY, FAULTS, DEATH, SLOW_STARTS, SLOW_STARTS_UNDER_FAULTS };
 
 static void run_fleet(uint64_t seed, enum kind kind, struct holt_bus_sim_result *result) {
   if (kind == DEATH)
@@ -189,8 +184,6 @@ static void two_hundred_nodes_with_flapping_links_converge(void **state) {
  * If a change of the bus gives that seed another run, the search goes on and prints the next one. */
 static unsigned first_seed_for(int bug) {
   switch (bug) {
-  case HOLT_BUS_BUG_IGNORE_OLD_NODES:
-    return 74;
   case HOLT_BUS_BUG_TREE_NEVER:
     return 2;
   case HOLT_BUS_BUG_ACCEPT_TWICE:
@@ -206,37 +199,48 @@ static unsigned first_seed_for(int bug) {
   }
 }
 
-enum { SEARCH_SEEDS = 1000 };
+static enum kind kind_for(int bug) {
+  if (bug < HOLT_BUS_BUG_ACCEPT_TWICE) return GRAPH;
+  if (bug >= HOLT_BUS_BUG_KEEP_NOTHING) return SLOW_STARTS;
+  if (bug == HOLT_BUS_BUG_NO_ORPHANS) return DEATH;
+  return bug == HOLT_BUS_BUG_NO_DOUBT ? FAULTS : ORDERLY;
+}
+
+static struct holt_bus_sim_result run_without_repair(uint64_t seed, enum kind kind, unsigned bugs) {
+  struct holt_bus_sim_config config = holt_bus_sim_draw(seed);
+  struct holt_bus_sim_result result;
+  holt_bus_bugs = bugs | 1u << HOLT_BUS_BUG_NO_REPAIR;
+  if (kind == GRAPH)
+    holt_bus_sim_run(&config, &result);
+  else
+    run_fleet(seed, kind, &result);
+  holt_bus_bugs = 0;
+  return result;
+}
+
+/* A seed counts only if it passes without the bug, since the lack of repair may fail it too. */
+static void find_bug(int bug) {
+  enum { SEARCH_SEEDS = 1000 };
+  for (unsigned seed = first_seed_for(bug); seed < first_seed_for(bug) + SEARCH_SEEDS; seed++) {
+    struct holt_bus_sim_result result = run_without_repair(seed, kind_for(bug), 1u << bug);
+    if (result.is_ok || !run_without_repair(seed, kind_for(bug), 0).is_ok) continue;
+    printf("bug %d, seed %u: %s\n", bug, seed, result.what);
+    return;
+  }
+  fail_msg("bug %d is not noticed", bug);
+}
 
 static void every_seeded_bug_of_interest_is_noticed(void **state) {
   (void)state;
-  for (int bug = 1; bug < HOLT_BUS_BUG_ACCEPT_TWICE; bug += (int)sample_step(7)) {
-    struct holt_bus_sim_result result = {.is_ok = true};
-    unsigned seed = first_seed_for(bug) - 1, last = seed + SEARCH_SEEDS;
-    seed_bug(bug);
-    while (result.is_ok && seed < last) {
-      struct holt_bus_sim_config config = holt_bus_sim_draw(++seed);
-      holt_bus_sim_run(&config, &result);
-    }
-    seed_bug(0);
-    if (result.is_ok) fail_msg("bug %d is not noticed", bug);
-    printf("bug %d, seed %u: %s\n", bug, seed, result.what);
-  }
+  for (int bug = HOLT_BUS_BUG_NO_REPAIR + 1; bug < HOLT_BUS_BUG_ACCEPT_TWICE; bug += (int)sample_step(7))
+    find_bug(bug);
 }
 
 static void every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
   (void)state;
   for (int bug = HOLT_BUS_BUG_ACCEPT_TWICE; bug < HOLT_BUS_BUG_END; bug += (int)sample_step(9)) {
-    struct holt_bus_sim_result result = {.is_ok = true};
-    unsigned seed = first_seed_for(bug) - 1, last = seed + SEARCH_SEEDS;
     if (bug == HOLT_BUS_BUG_CLOSE_EARLY && seeds() < 100) continue; /* one seed in hundreds shows it */
-    seed_bug(bug);
-    enum kind kind = bug == HOLT_BUS_BUG_NO_ORPHANS ? DEATH : bug == HOLT_BUS_BUG_NO_DOUBT ? FAULTS : ORDERLY;
-    if (bug >= HOLT_BUS_BUG_KEEP_NOTHING) kind = SLOW_STARTS;
-    while (result.is_ok && seed < last) run_fleet(++seed, kind, &result);
-    seed_bug(0);
-    if (result.is_ok) fail_msg("bug %d is not noticed", bug);
-    printf("bug %d, seed %u: %s\n", bug, seed, result.what);
+    find_bug(bug);
   }
 }
 

@@ -5,7 +5,6 @@
 #include "bus/events/tree/tree_impl.h"
 #include "bus/graph/graph_impl.h"
 #include "env/sim.h"
-#include "net/link/remote/remote_impl.h"
 #include "node/node.h"
 #include "unit.h"
 
@@ -20,7 +19,7 @@ static void on_event(void *arg, struct holt_event *event) {
   holt_event_done(event);
 }
 
-static void start(unsigned count, bool is_mesh, bool is_old) {
+static void start(unsigned count, bool is_mesh) {
   static const struct holt_node_ops ops = {0};
   struct holt_peer *peer;
   char text[32];
@@ -31,7 +30,6 @@ static void start(unsigned count, bool is_mesh, bool is_old) {
     config.link.name = text;
     config.insecure = true;
     assert_int_equal(holt_node_new(holt_sim_host(room, text), &config, &ops, NULL, &nodes[i], NULL), 0);
-    if (is_old) holt_overlay_act_as(holt_node_overlay(nodes[i]), HOLT_ERA_ROUTES);
     assert_int_equal(holt_node_listen(nodes[i], ":7000", NULL, NULL), 0);
     for (unsigned k = 0; k < i; k++) {
       snprintf(text, sizeof text, "n%u:7000", k);
@@ -65,7 +63,7 @@ static void fifty_nodes_with_a_thousand_subjects_take_under_5_mb_each(void **sta
   (void)state;
   unsigned count = sample_of(NODES, 16);
   for (int is_mesh = 0; is_mesh < 2; is_mesh++) {
-    start(count, is_mesh, false);
+    start(count, is_mesh);
     size_t before = heap_bytes();
     subscribe_thousand_each(count);
     size_t each = (heap_bytes() - before) / count;
@@ -76,34 +74,28 @@ static void fifty_nodes_with_a_thousand_subjects_take_under_5_mb_each(void **sta
   }
 }
 
-/* Messages of the call lane, which has routes and adverts, that all nodes get while a link flaps. */
-static uint64_t call_lane_messages(unsigned node_count) {
+static uint64_t changes_at_all(unsigned node_count, enum holt_lsa_kind kind) {
   uint64_t count = 0;
-  for (unsigned i = 0; i < node_count; i++) {
-    struct holt_links *links = holt_node_links(nodes[i]);
-    for (struct holt_link *l = holt_links_first(links); l != NULL; l = holt_links_next(links, l))
-      count += holt__resend_position(l->resend).received[HOLT_LANE_CALL];
-  }
+  for (unsigned i = 0; i < node_count; i++)
+    count += holt_graph_changes(holt_node_overlay(nodes[i])->graph, kind);
   return count;
 }
 
-static void a_link_that_flaps_costs_no_more_than_without_interest(void **state) {
+static void a_link_that_flaps_changes_routes_and_no_advert(void **state) {
   (void)state;
-  uint64_t costs[2];
   unsigned count = sample_of(NODES, 16);
-  for (int is_old = 0; is_old < 2; is_old++) {
-    start(count, false, is_old);
-    subscribe_thousand_each(count);
-    uint64_t before = call_lane_messages(count);
-    for (int i = 0; i < 20; i++) {
-      holt_sim_break(room, "n3", "n4");
-      holt_sim_cut(room, "n3", "n4", i % 2 == 0);
-      holt_sim_run(room, 3000);
-    }
-    costs[is_old] = call_lane_messages(count) - before;
-    stop(count);
+  start(count, false);
+  subscribe_thousand_each(count);
+  uint64_t routes = changes_at_all(count, HOLT_LSA_ROUTE);
+  uint64_t adverts = changes_at_all(count, HOLT_LSA_INTEREST);
+  for (int i = 0; i < 20; i++) {
+    holt_sim_break(room, "n3", "n4");
+    holt_sim_cut(room, "n3", "n4", i % 2 == 0);
+    holt_sim_run(room, 3000);
   }
-  assert_in_range(costs[0], 1, costs[1]);
+  assert_true(changes_at_all(count, HOLT_LSA_ROUTE) > routes);
+  assert_int_equal(changes_at_all(count, HOLT_LSA_INTEREST), adverts);
+  stop(count);
 }
 
 static struct holt_buf draw_words(char *room_for_it, const char *letters) {
@@ -184,7 +176,7 @@ static void damage(struct holt_writer *bytes) {
 
 static void damaged_adverts_and_summaries_leave_a_node_working(void **state) {
   (void)state;
-  start(3, false, false);
+  start(3, false);
   holt_rand_seed(&dice, 2);
   struct holt_events *bus = holt_node_events(nodes[0]), *other = holt_node_events(nodes[1]);
   struct holt_events_link *bl = HOLT_CONTAINER(bus->links.next, struct holt_events_link, node);
@@ -244,7 +236,7 @@ static struct holt_writer tree_head(uint8_t kind, uint64_t boot, uint64_t first)
 
 static void damaged_messages_of_trees_leave_a_node_working(void **state) {
   (void)state;
-  start(3, true, false);
+  start(3, true);
   holt_rand_seed(&dice, 3);
   struct holt_events *bus = holt_node_events(nodes[0]), *relay = holt_node_events(nodes[1]),
                      *far = holt_node_events(nodes[2]);
@@ -289,7 +281,7 @@ static void an_event_crosses_each_link_of_the_shortest_ways_once(void **state) {
   (void)state;
   for (int is_mesh = 0; is_mesh < 2; is_mesh++) {
     static const unsigned listeners[] = {3, 5, 18};
-    start(20, is_mesh, false);
+    start(20, is_mesh);
     for (size_t i = 0; i < 3; i++)
       holt_events_subscribe(holt_node_events(nodes[listeners[i]]), "x", 1, on_event, NULL);
     holt_sim_run(room, 1000);
@@ -314,7 +306,7 @@ int main(void) {
       cmocka_unit_test(damaged_messages_of_trees_leave_a_node_working),
       cmocka_unit_test(an_event_crosses_each_link_of_the_shortest_ways_once),
       cmocka_unit_test(fifty_nodes_with_a_thousand_subjects_take_under_5_mb_each),
-      cmocka_unit_test(a_link_that_flaps_costs_no_more_than_without_interest),
+      cmocka_unit_test(a_link_that_flaps_changes_routes_and_no_advert),
   };
   return cmocka_run_group_tests(tests, NULL, NULL);
 }

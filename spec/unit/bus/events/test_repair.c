@@ -20,7 +20,7 @@ static void on_event(void *arg, struct holt_event *event) {
   holt_event_done(event);
 }
 
-static struct holt_node *start(const char *name, enum holt_era era) {
+static struct holt_node *start(const char *name) {
   static const struct holt_node_ops ops = {0};
   struct holt_node_config config = holt_node_defaults();
   struct holt_node *node;
@@ -28,7 +28,6 @@ static struct holt_node *start(const char *name, enum holt_era era) {
   config.link.name = name;
   config.insecure = true;
   assert_int_equal(holt_node_new(holt_sim_host(room, name), &config, &ops, NULL, &node, NULL), 0);
-  holt_overlay_act_as(holt_node_overlay(node), era);
   holt_events_subscribe(holt_node_events(node), "x", 1, on_event, NULL);
   if (strcmp(name, "hub") == 0)
     assert_int_equal(holt_node_listen(node, ":7000", NULL, NULL), 0);
@@ -38,10 +37,10 @@ static struct holt_node *start(const char *name, enum holt_era era) {
   return node;
 }
 
-static void start_pair(enum holt_era era) {
+static void start_pair(void) {
   room = holt_sim_new(&(struct holt_sim_config){.seed = 1, .delay_min_us = 100});
-  hub = start("hub", era);
-  leaf = start("leaf", era);
+  hub = start("hub");
+  leaf = start("leaf");
   handled_count = 0;
   holt_rand_seed(&dice, first_seed());
   holt_sim_run(room, 3000);
@@ -181,7 +180,7 @@ static struct holt_writer damaged(struct holt_writer body) {
 static void damaged_records_requests_and_answers_leave_a_node_working(void **state) {
   (void)state;
   struct holt_writer checkpoint = {0};
-  start_pair(HOLT_ERA_REPAIR);
+  start_pair();
   emit(leaf);
   holt_sim_run(room, 10);
   struct holt_origin *holed = holt_events_origin(holt_node_events(hub), STRANGER, holt_buf_text("far"));
@@ -221,7 +220,7 @@ static void damaged_records_requests_and_answers_leave_a_node_working(void **sta
 
 static void an_answer_counts_once_and_only_with_the_token_of_its_request(void **state) {
   (void)state;
-  start_pair(HOLT_ERA_REPAIR);
+  start_pair();
   uint64_t token = open_repair(STRANGER);
   holt_sim_cut(room, "leaf", "hub", true);
   send_to_leaf(answer(token + 1, STRANGER, false));
@@ -236,7 +235,7 @@ static void an_answer_counts_once_and_only_with_the_token_of_its_request(void **
 
 static void at_most_1_mib_waits_for_a_repair(void **state) {
   (void)state;
-  start_pair(HOLT_ERA_REPAIR);
+  start_pair();
   holt__link_at(edge_of(hub))->repair->requests =
       (struct holt_quota){UINT64_MAX, 1000000}; /* It answers none. */
   open_repair(STRANGER);
@@ -249,18 +248,6 @@ static void at_most_1_mib_waits_for_a_repair(void **state) {
   stop_pair();
 }
 
-static void nothing_waits_for_a_neighbour_of_an_older_release(void **state) {
-  (void)state;
-  start_pair(HOLT_ERA_TREES);
-  holt_node_free(leaf);
-  leaf = start("new", HOLT_ERA_REPAIR);
-  holt_peer_close(holt_links_first_peer(holt_node_links(hub)));
-  holt_sim_run(room, 10);
-  assert_int_equal(open_repair(STRANGER), 0);
-  assert_int_equal(handled_count, 2);
-  stop_pair();
-}
-
 static uint64_t bytes_of_answers(unsigned request_count) {
   uint64_t before = holt_sim_bytes(room, "leaf", "hub");
   for (unsigned i = 0; i < request_count; i++) send_to_leaf(request(1, 1));
@@ -270,7 +257,7 @@ static uint64_t bytes_of_answers(unsigned request_count) {
 
 static void a_storm_of_requests_is_answered_only_in_part(void **state) {
   (void)state;
-  start_pair(HOLT_ERA_REPAIR);
+  start_pair();
   emit(leaf);
   uint64_t usual = bytes_of_answers(1000);
   assert_true(usual > 1000 * (uint64_t)HOLT_WIRE_HEADER);
@@ -281,7 +268,7 @@ static void a_storm_of_requests_is_answered_only_in_part(void **state) {
 static void the_store_is_bounded_in_records_and_bytes(void **state) {
   (void)state;
   static const uint8_t large[100 * 1024];
-  start_pair(HOLT_ERA_REPAIR);
+  start_pair();
   const struct holt_record_store *store = &holt_node_events(leaf)->startup->store;
   for (uint64_t id = 1; id <= 5000; id++) send_to_leaf(record(id, 1, holt_buf(large, 8)));
   holt_sim_run(room, 1000);
@@ -296,7 +283,7 @@ static void the_store_is_bounded_in_records_and_bytes(void **state) {
 
 static void the_history_of_an_idle_node_expires(void **state) {
   (void)state;
-  start_pair(HOLT_ERA_REPAIR);
+  start_pair();
   emit(leaf);
   holt_sim_run(room, 890000);
   assert_int_equal(holt_links_horizon_ms(holt_node_links(leaf)), 0);
@@ -313,21 +300,25 @@ struct reconnect_cost {
   uint64_t resumed, anew;
 };
 
-static struct reconnect_cost cost_of_reconnects(enum holt_era era) {
+static struct reconnect_cost cost_of_reconnects(bool has_checkpoints) {
   struct reconnect_cost cost;
   struct holt_peer *peer;
   unsigned count = sample_of(NAMES, 100);
   char name[16];
-  start_pair(era);
+  start_pair();
   for (unsigned i = 0; i < count; i++) {
     snprintf(name, sizeof name, "n%u", i);
-    struct holt_node *node = start(name, era);
+    struct holt_node *node = start(name);
     holt_node_close(node);
     holt_sim_run(room, 100);
     holt_node_free(node);
   }
   holt_sim_run(room, 10000);
-  assert_int_equal(holt_node_events(leaf)->startup->store.by_id.count, era == HOLT_ERA_REPAIR ? count : 0);
+  assert_int_equal(holt_node_events(leaf)->startup->store.by_id.count, count);
+  if (!has_checkpoints) {
+    holt__store_free(&holt_node_events(hub)->startup->store);
+    holt__store_free(&holt_node_events(leaf)->startup->store);
+  }
   uint64_t before = link_bytes();
   holt_sim_break(room, "hub", "leaf");
   holt_sim_run(room, 3000);
@@ -344,8 +335,8 @@ static struct reconnect_cost cost_of_reconnects(enum holt_era era) {
 
 static void checkpoints_that_agree_add_at_most_5_percent_to_a_reconnect(void **state) {
   (void)state;
-  struct reconnect_cost without = cost_of_reconnects(HOLT_ERA_TREES);
-  struct reconnect_cost with = cost_of_reconnects(HOLT_ERA_REPAIR);
+  struct reconnect_cost without = cost_of_reconnects(false);
+  struct reconnect_cost with = cost_of_reconnects(true);
   assert_in_range(with.resumed, 1, without.resumed * 105 / 100);
   assert_in_range(with.anew, 1, without.anew * 105 / 100);
 }
@@ -355,7 +346,6 @@ int main(void) {
       cmocka_unit_test(damaged_records_requests_and_answers_leave_a_node_working),
       cmocka_unit_test(an_answer_counts_once_and_only_with_the_token_of_its_request),
       cmocka_unit_test(at_most_1_mib_waits_for_a_repair),
-      cmocka_unit_test(nothing_waits_for_a_neighbour_of_an_older_release),
       cmocka_unit_test(a_storm_of_requests_is_answered_only_in_part),
       cmocka_unit_test(the_store_is_bounded_in_records_and_bytes),
       cmocka_unit_test(the_history_of_an_idle_node_expires),

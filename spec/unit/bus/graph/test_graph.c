@@ -258,14 +258,20 @@ static void flushes_and_sweeps_leave_exactly_the_open_subscriptions(void **state
   }
 }
 
-static void a_branch_with_an_older_node_wants_everything(void **state) {
+static void a_branch_with_a_link_of_small_frames_wants_everything(void **state) {
   (void)state;
-  holt_graph_act_as(hosts[3].graph, HOLT_ERA_ROUTES);
-  holt_graph_serve(hosts[3].graph, holt_buf_text("old"));
   link_up("01 02 23");
-  assert_int_equal(hosts[2].links[3].state, HOLT_SYNC_OLD);
+  assert_int_equal(links_for("any"), 0);
+  struct holt_handshake small = hosts[2].links[3].last;
+  small.frame_max = HOLT_GRAPH_FRAME_MIN - 1;
+  remove_link(2, 3);
+  remove_link(3, 2);
+  holt_graph_add(hosts[2].graph, &hosts[2].links[3], now_ms);
+  holt_graph_link_up(hosts[2].graph, &hosts[2].links[3], &small, now_ms);
+  open_end(3, 2, true);
+  run(3000);
+  assert_int_equal(hosts[2].links[3].state, HOLT_SYNC_SYNCED);
   assert_int_equal(links_for("any"), 1 << 2);
-  assert_int_equal(nearest("old", 0, 0), boot_of(3));
 }
 
 static void an_absent_node_keeps_its_events_and_loses_its_calls(void **state) {
@@ -362,17 +368,15 @@ a_limited_neighbour_relays_calls_only_as_a_last_resort_and_serves_no_more_than_i
   assert_int_equal(nearest("open", 0, 0), boot_of(1));
 }
 
-static void a_tree_avoids_links_that_are_down_and_nodes_that_know_no_trees(void **state) {
+static void a_tree_avoids_links_that_are_down(void **state) {
   (void)state;
-  holt_graph_act_as(hosts[5].graph, HOLT_ERA_INTEREST);
-  link_up("01 12 03 34 42 05 52");
+  link_up("01 12 03 34 42");
   cut(1, 2);
   holt_graph_branches(hosts[0].graph);
   free(holt_graph_span(hosts[0].graph).all);
   const struct holt_way *way = &holt_graph_find(hosts[0].graph, boot_of(2))->way[HOLT_VIEW_TREE];
   assert_int_equal(way->hops, 3);
   assert_ptr_equal(way->first, &hosts[0].links[3]);
-  assert_null(holt_graph_find(hosts[0].graph, boot_of(5))->way[HOLT_VIEW_TREE].first);
 }
 
 static void the_services_of_clients_are_a_hop_behind_their_member_until_it_closes(void **state) {
@@ -503,7 +507,7 @@ int main(void) {
       T(an_event_takes_every_link_into_a_branch_that_wants_it),
       T(a_flush_reads_no_subscription_that_goes_on),
       T(flushes_and_sweeps_leave_exactly_the_open_subscriptions),
-      T(a_branch_with_an_older_node_wants_everything),
+      T(a_branch_with_a_link_of_small_frames_wants_everything),
       T(an_absent_node_keeps_its_events_and_loses_its_calls),
       T(a_node_that_no_link_leads_to_is_forgotten_after_a_minute),
       T(a_newcomer_hears_of_a_stray_only_when_the_stray_is_back),
@@ -511,7 +515,7 @@ int main(void) {
       T(calls_take_turns_among_the_nearest_servers),
       T(a_silent_server_is_called_only_if_no_server_is_heard),
       T(a_limited_neighbour_relays_calls_only_as_a_last_resort_and_serves_no_more_than_it_may),
-      T(a_tree_avoids_links_that_are_down_and_nodes_that_know_no_trees),
+      T(a_tree_avoids_links_that_are_down),
       T(the_services_of_clients_are_a_hop_behind_their_member_until_it_closes),
       T(origin_and_members_choose_the_same_member_by_weight),
       T(a_group_travels_as_a_subject),
