@@ -105,6 +105,62 @@ describe("where something else than a node answers", function()
   end
 end)
 
+describe("a node of holt 0.7.0", function()
+  -- The first frame of `holt run --name old`, recorded from that release.
+  local HELLO = "\x3b\x00\x00\x00\x01\x00\x00\x00\x71\x00\x00\x00holt\x01\x00\x8f\xd1\xdd\x4c\x66\x42\x25\xba\z
+    \x7d\xf5\x18\x23\x8f\xf8\x69\x7b\x65\xfe\x75\x45\xa7\x2f\x92\x75\x00\x00\x00\x00\x00\x00\x00\x00\z
+    \x60\xea\x00\x00\x00\x00\x80\x00\x00\x00\x40\x00\x03old\x04holt"
+  local REFUSE = 3
+  local WORDS = "'new' needs holt 0.9 or later, and 'old' runs 0.7 or earlier; upgrade it"
+
+  -- Dials as the old node did, and returns the type, the code and the message of the answer.
+  local function dial(address)
+    local stream = assert(core.connect(address, 30))
+    assert(stream:write(HELLO))
+    local answer = {}
+    for bytes in function() return stream:read(4096) end do
+      table.insert(answer, bytes)
+    end
+    stream:close()
+    local kind, code, message = string.unpack("<xxxxBxxxxxxxs1s1", table.concat(answer))
+    return kind, code, message
+  end
+
+  for what, secret in pairs({ ["without a secret"] = false, ["with a secret"] = ("s"):rep(32) }) do
+    it("is told why it is refused by a node " .. what .. ", which reports that once", function()
+      local node = holt.node { name = "new", listen = "127.0.0.1:0", secret = secret or nil }
+      finally(function() node:close() end)
+      local reports = {}
+      node.events:on("error", function(err)
+        table.insert(reports, err)
+      end)
+      for _ = 1, 5 do
+        local kind, code, message = dial(node:status().listen[1])
+        assert.same({ REFUSE, "wrong_version" }, { kind, code })
+        assert.matches(WORDS, message, 1, true)
+      end
+      assert.equal(1, #reports)
+      assert.equal("wrong_version", reports[1].code)
+      assert.matches(WORDS, reports[1].message, 1, true)
+      assert.same({}, node:status().peers)
+    end)
+  end
+
+  it("is refused by a node that dials it again and again, and logs that once", function()
+    local address, close = server(HELLO)
+    finally(close)
+    local new = nodes.start { name = "new", flags = { "--backoff-max=0.1" } }
+    new:eval(([[
+      codes = {}
+      node:connect(%q):on("backoff", function(_, _, err) table.insert(codes, err.code) end)
+    ]]):format(address))
+    new:wait_for("#codes >= 3")
+    assert.same({ "wrong_version", "wrong_version", "wrong_version" }, new:eval("table.move(codes, 1, 3, 1, {})"))
+    assert.matches(WORDS, new:eval("node:status().peers[1].problem"), 1, true)
+    assert.equal(1, count(new:output(), "runs 0%.7 or earlier"))
+  end)
+end)
+
 describe("an address", function()
   it("that is too long for a cluster to store is refused", function()
     local given = { advertise = ("x"):rep(130) .. ":1", cluster = { members = 1 } }

@@ -6,6 +6,7 @@ local M = {}
 
 local HELLO, RESUME, PING, START, EVENT = 1, 2, 4, 8, 16
 local BUS = 3
+local REQUIRED_FEATURES = 0xf1
 local made = 0
 
 ---A frame as bytes.
@@ -14,7 +15,8 @@ local made = 0
 ---@param body string
 ---@return string
 function M.frame(kind, lane, body)
-  return string.pack("<I4BBBBI4", #body, kind, 0, lane, 0, 0) .. body
+  local features = kind == HELLO and REQUIRED_FEATURES or 0
+  return string.pack("<I4BBBBI4", #body, kind, 0, lane, 0, features) .. body
 end
 
 ---What a node says to be taken; each call is another node.

@@ -172,10 +172,7 @@ static bool on_state(struct holt_client *c, struct holt_reader *in) {
 static bool on_welcome(struct holt_client *c, struct holt_reader *in) {
   bool has_session = holt_read_u8(in) != 0,
        is_other = c->cluster_id != 0 && c->cluster_id != c->view.cluster_id;
-  if (holt_reader_left(in) > 0) { /* A member of 0.3 sends no name. */
-    holt_read_text8(in, c->told_name);
-    holt_link_force_adapt(c->channel.link);
-  }
+  holt_read_text8(in, c->told_name);
   uint8_t history = holt_reader_left(in) > 0 ? holt_read_u8(in) : HOLT_HISTORY_SAME;
   if (in->failed || c->state != HOLT__WAITING || c->view.cluster_id == 0) return false;
   if (is_other) change_cluster(c, c->view.cluster_id);

@@ -313,8 +313,6 @@ void holt_link_near_host(const struct holt_link *link, char host[64]);
 bool holt_link_is_resumed(const struct holt_link *link);
 /* Largest body that the remote accepts; 0 while it is absent. */
 uint32_t holt_link_frame_max(const struct holt_link *link);
-/* Whether the remote is up and knows trace contexts. If not, the link removes them from events and calls. */
-bool holt_link_takes_contexts(const struct holt_link *link);
 /* For the bus: one pointer of its own on each link. */
 void holt_link_set_data(struct holt_link *link, void *data);
 void *holt_link_data(const struct holt_link *link);
@@ -356,10 +354,8 @@ void holt_link_pulse(struct holt_link *link, struct holt_buf body, uint64_t vali
  * is written than keeps the queues on the way at about `target_ms`. */
 void holt_link_use_pieces(struct holt_link *link, uint32_t target_ms);
 /* As holt_link_use_pieces, for a path that may be very narrow. Posts then wait their turn, too. A client's
- * connection begins so. It does nothing between two members, or if the remote is of release 0.4 or older. */
+ * connection begins so. It does nothing between two members. */
 void holt_link_adapt(struct holt_link *link);
-/* The same for a remote of release 0.4, which takes pieces although its hello does not say so. */
-void holt_link_force_adapt(struct holt_link *link);
 /* How many bytes the next message of a journal's backlog should have, at the measured speed of the link.
  * SIZE_MAX: it is not measured. 0: enough waits already, and on_room follows. */
 size_t holt_link_portion(struct holt_link *link);

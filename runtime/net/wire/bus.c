@@ -8,7 +8,7 @@
 /* boot 8, sequence 8, hops 1, codec 1, length of origin 1, length of subject 1; then origin, subject,
  * payload. With HAS_EXTRAS in the length of the origin, the number of choices (1) and the choices precede the
  * payload. With HAS_CONTEXT in that number, the context follows them. Flags travel as a first choice for the
- * group 0, which an older node ignores and passes on. */
+ * group 0. */
 #define EVENT_FIXED 20
 #define HAS_EXTRAS  0x80
 #define HAS_CONTEXT 0x80

@@ -43,7 +43,7 @@ enum holt_wire_type {
   HOLT_WIRE_START = 8,
   HOLT_WIRE_CHALLENGE = 9,
   HOLT_WIRE_PROOF = 10,
-  HOLT_WIRE_MARK = 11, /* this one and the next two: only where the cluster's hello allows pieces */
+  HOLT_WIRE_MARK = 11, /* For this one and the next, see link/connection/flight.h. */
   HOLT_WIRE_ECHO = 12,
   HOLT_WIRE_FORGET = 13, /* It ends the effect of a CALL_KEEP. */
   /* any lane but control: the next bytes of a frame of that lane */
@@ -65,7 +65,7 @@ enum holt_wire_type {
   HOLT_WIRE_CALL = 33,
   HOLT_WIRE_REPLY = 34,
   HOLT_WIRE_KNOWN = 35,
-  HOLT_WIRE_CALL_KEEP = 36, /* These two need HOLT_WIRE_KEEPS_PAYLOADS: see link/connection/payloads.c. */
+  HOLT_WIRE_CALL_KEEP = 36, /* For these two, see link/connection/payloads.c. */
   HOLT_WIRE_CALL_SAME = 37,
   /* raft lane: never numbered, never kept */
   HOLT_WIRE_RAFT = 64,
@@ -97,7 +97,7 @@ static inline uint8_t holt_frame_lane(const uint8_t header[HOLT_WIRE_HEADER]) {
 int holt_frame_read(const uint8_t header[HOLT_WIRE_HEADER], uint32_t len_max, struct holt_frame *out,
                     struct holt_err *err);
 
-/* What its sender understands beyond version 1, as bits in the place of the age of a HELLO's frame. */
+/* What a node says of itself, as bits in the place of the age of a HELLO's frame. */
 #define HOLT_WIRE_TAKES_CHOICES  1u
 #define HOLT_WIRE_TAKES_CLIENTS  2u /* it is a member of a cluster */
 #define HOLT_WIRE_IS_CLIENT      4u
@@ -108,8 +108,14 @@ int holt_frame_read(const uint8_t header[HOLT_WIRE_HEADER], uint32_t len_max, st
 #define HOLT_WIRE_HAS_EXTENSIONS 128u
 #define HOLT_WIRE_TAG_SHIFT      8 /* the bits from here on stand for the cluster of a member */
 
-/* Extensions are further features. If both HELLOs have HOLT_WIRE_HAS_EXTENSIONS, they are the bits in the
- * place of the age of a RESUME's frame. A node ignores the bits that it does not know. */
+/* Every HELLO has these bits, and one that lacks any of them is refused. They must be sent, because 0.9.0
+ * does without each feature whose bit is missing. */
+#define HOLT_WIRE_REQUIRED_FEATURES                                                                          \
+  (HOLT_WIRE_TAKES_CHOICES | HOLT_WIRE_TAKES_PIECES | HOLT_WIRE_TAKES_CONTEXTS | HOLT_WIRE_KEEPS_PAYLOADS |  \
+   HOLT_WIRE_HAS_EXTENSIONS)
+
+/* Extensions are further features: the bits in the place of the age of a RESUME's frame. A node ignores the
+ * bits that it does not know. */
 #define HOLT_WIRE_TAKES_LARGE_RAFT 1u /* This member's raft lane takes at least HOLT_WIRE_FRAME_MAX. */
 
 /* First message of each side. */

@@ -46,12 +46,12 @@ static struct holt_party *find_client(const struct holt_broker *broker, uint64_t
 static void tell_handover(struct holt_broker *broker, const struct holt_party *only, uint64_t boot,
                           const struct holt_msg *msg) {
   uint64_t age_ms = holt_env_now_ms(broker->env) - msg->born_ms;
-  struct holt_msg *bare = holt_msg_bare_len(msg) < msg->len ? holt_msg_bare_copy(msg) : NULL;
+  bool drops_context = msg->len > EVENT_BYTES_MAX && holt_msg_bare_len(msg) < msg->len;
+  struct holt_msg *bare = drops_context ? holt_msg_bare_copy(msg) : NULL;
+  const struct holt_msg *told = bare != NULL ? bare : msg;
   HOLT_LIST_EACH(&broker->peers, node, next) {
     const struct holt_party *party = HOLT_CONTAINER(node, struct holt_party, node);
     if (only != NULL && party != only) continue;
-    bool takes_context = holt_link_takes_contexts(party->link) && msg->len <= EVENT_BYTES_MAX;
-    const struct holt_msg *told = bare == NULL || takes_context ? msg : bare;
     holt__tell(broker, party, HOLT_GOSSIP_HANDOVER, boot, age_ms, holt_buf(told->data, told->len));
   }
   holt_msg_release(bare);

@@ -6,8 +6,8 @@
  * window (flight.h) is full. So it does not pile up in the socket, where nothing can pass it.
  * - After holt_link_adapt the same holds with an adaptive flight. Posts are then bulk too, and journals take
  *   turns of their own, so that neither a long run nor a large answer holds up a call.
- * - The path slows down at once, or the remote takes no pieces: bulk does pile up. The pulse between its
- * steps then shows the remote that the sender is still there.
+ * - The path slows down at once: bulk does pile up. The pulse between its steps then shows the remote that
+ *   the sender is still there.
  * - The connection ends: posts are lost, and a numbered message is sent again from its beginning. */
 #include "base/assert.h"
 #include "base/bounds.h"
@@ -128,9 +128,8 @@ static void put_message(struct holt_conn *conn, enum holt_lane lane, struct holt
   put_piece(bulk, cut, holt_buf(header, sizeof header), out);
 }
 
-/* A member of 0.4.0 joins the pieces of one numbered frame at a time. */
 static bool has_journal_side(const struct holt_conn *conn) {
-  return conn->bulk.flight.is_adaptive && conn->greeting.takes_pieces;
+  return conn->bulk.flight.is_adaptive;
 }
 
 /* These two fill `out` until it has `limit` bytes. False: the side had less to send. */
@@ -328,13 +327,9 @@ void holt__conn_use_pieces(struct holt_conn *conn, uint32_t target_ms) {
   holt__flight_init(&conn->bulk.flight, target_ms);
 }
 
-void holt__conn_force_adapt(struct holt_conn *conn) {
-  if (conn->bulk.is_cutting) return;
-  conn->bulk.is_cutting = true;
-  holt__flight_init_adaptive(&conn->bulk.flight);
-}
-
 void holt__conn_adapt(struct holt_conn *conn) {
   bool is_of_members = conn->links->config.takes_clients && conn->greeting.takes_clients;
-  if (conn->greeting.takes_pieces && !is_of_members) holt__conn_force_adapt(conn);
+  if (is_of_members || conn->bulk.is_cutting) return;
+  conn->bulk.is_cutting = true;
+  holt__flight_init_adaptive(&conn->bulk.flight);
 }

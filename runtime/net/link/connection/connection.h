@@ -15,8 +15,7 @@ struct holt_conn;
 struct holt_greeting {
   struct holt_hello hello;
   uint32_t tag; /* See failover.h. */
-  bool takes_choices, takes_contexts, takes_pieces, takes_clients, keeps_payloads, is_client, falls_back;
-  bool has_extensions;
+  bool takes_clients, is_client, falls_back;
 };
 
 /* How a connection has ended. All is borrowed. */
@@ -132,7 +131,6 @@ bool holt__conn_has_backlog(const struct holt_conn *conn);
 void holt__conn_pulse(struct holt_conn *conn, struct holt_buf body, uint64_t valid_ms);
 void holt__conn_use_pieces(struct holt_conn *conn, uint32_t target_ms);
 void holt__conn_adapt(struct holt_conn *conn);
-void holt__conn_force_adapt(struct holt_conn *conn);
 size_t holt__conn_portion(struct holt_conn *conn);
 void holt__conn_hold(struct holt_conn *conn, bool is_held);
 void holt__conn_pause_bus(struct holt_conn *conn, bool is_paused);

@@ -26,7 +26,7 @@ void holt__payloads_shorten(struct holt_conn *conn, const struct holt_msg *call,
                             struct holt_writer *out) {
   struct holt_msg *payload = call->shared;
   /* A client passes no calls on, so it gets each payload once anyway. */
-  if (!conn->greeting.keeps_payloads || conn->greeting.is_client) return;
+  if (conn->greeting.is_client) return;
   if (payload == conn->payloads.sent) {
     frame->type = HOLT_WIRE_CALL_SAME;
     frame->len -= payload->len;

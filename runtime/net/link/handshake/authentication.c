@@ -3,7 +3,7 @@
  * - The dialling side says hello. The listener answers hello and challenge, and decides nothing yet.
  * - The dialling side sends its proof. The listener checks it, sends its own and goes on as without a secret.
  * - The dialling side checks that proof and goes on.
- * - A side without a secret, another secret, an older release: refused, with a sentence that says which. */
+ * - A side without a secret, or with another one: refused, with a sentence that says which. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -104,8 +104,7 @@ void holt__auth_on_proof(struct holt__handshake *handshake, struct holt_buf body
 }
 
 void holt__auth_unproven(const struct holt__handshake *handshake, struct holt_err *err) {
-  static const char why[] =
-      "it has none, or its release of holt knows no secrets; give both the same " HOW_TO;
+  static const char why[] = "it has none; give both the same " HOW_TO;
   if (handshake->peer != NULL)
     holt_err_set(err, HOLT_ESECRET, "node '%s' has a secret, and node '%s' does not ask for it: %s",
                  handshake->links->config.name, handshake->greeting->hello.name, why);

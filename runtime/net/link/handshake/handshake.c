@@ -69,8 +69,6 @@ static void on_refuse(struct holt__handshake *handshake, struct holt_buf body) {
     int code = holt_err_from_word(reason.word);
     holt_err_set(&err, code == 0 ? HOLT_EREFUSED : code, "refused: %s", reason.text);
   }
-  if (handshake->state == HANDSHAKE_AUTHENTICATING && handshake->peer == NULL && err.code == HOLT_EPROTOCOL)
-    holt__auth_unproven(handshake, &err); /* an older release does not know the challenge */
   if (err.code == HOLT_EDUPLICATE) holt__handshake_on_duplicate(handshake);
   holt__conn_close(handshake->conn, &err, false);
 }

@@ -58,7 +58,7 @@ void holt__handshake_refuse(struct holt__handshake *handshake, const struct holt
 /* hello.c */
 /* Send this side's hello. `body` gets its bytes, which the caller frees. */
 void holt__handshake_send_hello(struct holt__handshake *handshake, struct holt_writer *body);
-/* Read the other side's hello, and give it to the connection. */
+/* Read the other side's hello, and give it to the connection. HOLT_EVERSION: its release is too old. */
 int holt__handshake_receive_hello(struct holt__handshake *handshake, uint32_t features, struct holt_buf body,
                                   struct holt_err *err);
 /* The extensions that this side announces, once it has the other side's hello. */

@@ -15,8 +15,7 @@ void holt_links_fall_back(struct holt_links *links) {
 }
 
 static uint32_t features_of(const struct holt_links *links) {
-  uint32_t features = HOLT_WIRE_TAKES_CHOICES | HOLT_WIRE_TAKES_PIECES | HOLT_WIRE_TAKES_CONTEXTS;
-  features |= HOLT_WIRE_KEEPS_PAYLOADS | HOLT_WIRE_HAS_EXTENSIONS;
+  uint32_t features = HOLT_WIRE_REQUIRED_FEATURES;
   features |= links->handshakes->tag << HOLT_WIRE_TAG_SHIFT;
   if (links->config.takes_clients) features |= HOLT_WIRE_TAKES_CLIENTS;
   if (links->config.is_client) features |= HOLT_WIRE_IS_CLIENT;
@@ -26,7 +25,6 @@ static uint32_t features_of(const struct holt_links *links) {
 
 uint32_t holt__handshake_extensions(const struct holt__handshake *handshake) {
   const struct holt_greeting *greeting = handshake->greeting;
-  if (!greeting->has_extensions) return 0;
   bool joins_members = handshake->links->config.takes_clients && greeting->takes_clients;
   return joins_members && !greeting->is_client ? HOLT_WIRE_TAKES_LARGE_RAFT : 0;
 }
@@ -60,11 +58,11 @@ int holt__handshake_receive_hello(struct holt__handshake *handshake, uint32_t fe
   struct holt_greeting greeting = {.tag = features >> HOLT_WIRE_TAG_SHIFT};
   int rc = holt_hello_read(body, &greeting.hello, err);
   if (rc != 0) return rc;
-  greeting.takes_choices = (features & HOLT_WIRE_TAKES_CHOICES) != 0;
-  greeting.takes_contexts = greeting.takes_choices && (features & HOLT_WIRE_TAKES_CONTEXTS) != 0;
-  greeting.takes_pieces = (features & HOLT_WIRE_TAKES_PIECES) != 0;
-  greeting.keeps_payloads = (features & HOLT_WIRE_KEEPS_PAYLOADS) != 0;
-  greeting.has_extensions = (features & HOLT_WIRE_HAS_EXTENSIONS) != 0;
+  if ((features & HOLT_WIRE_REQUIRED_FEATURES) != HOLT_WIRE_REQUIRED_FEATURES)
+    return holt_err_set(err, HOLT_EVERSION,
+                        "'%s' needs holt 0.9 or later, and '%s' runs 0.7 or earlier; upgrade it, after "
+                        "stopping all old nodes",
+                        handshake->links->config.name, greeting.hello.name);
   greeting.takes_clients = (features & HOLT_WIRE_TAKES_CLIENTS) != 0;
   greeting.is_client = handshake->peer == NULL && (features & HOLT_WIRE_IS_CLIENT) != 0;
   greeting.falls_back = greeting.is_client && (features & HOLT_WIRE_FALLS_BACK) != 0;
@@ -103,8 +101,7 @@ int holt__handshake_check_hello(const struct holt__handshake *handshake, struct 
       (handshake->greeting->is_client && !config->takes_clients))
     return holt_err_set(
         err, HOLT_EUNSUPPORTED,
-        "node '%s' takes no clients: it is in no cluster, or runs a holt before 0.2; connect the "
-        "client '%s' to a member",
+        "node '%s' takes no clients: it is in no cluster; connect the client '%s' to a member",
         config->is_client ? hello->name : config->name, config->is_client ? config->name : hello->name);
   if (handshake->greeting->is_client) return holt__clients_check(handshake->links, hello->name, err);
   if (handshake->peer != NULL || has_place(handshake->links, hello->name)) return 0;

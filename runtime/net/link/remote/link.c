@@ -126,10 +126,6 @@ uint32_t holt_link_frame_max(const struct holt_link *link) {
   return holt_link_is_up(link) ? holt__conn_greeting(link->conn)->hello.frame_max : 0;
 }
 
-bool holt_link_takes_contexts(const struct holt_link *link) {
-  return holt_link_is_up(link) && holt__conn_greeting(link->conn)->takes_contexts;
-}
-
 bool holt_link_is_to_member(const struct holt_link *link) {
   return holt_link_is_up(link) && holt__conn_greeting(link->conn)->takes_clients;
 }

@@ -39,10 +39,6 @@ void holt_link_adapt(struct holt_link *link) {
   if (holt_link_is_up(link)) holt__conn_adapt(link->conn);
 }
 
-void holt_link_force_adapt(struct holt_link *link) {
-  if (holt_link_is_up(link)) holt__conn_force_adapt(link->conn);
-}
-
 size_t holt_link_portion(struct holt_link *link) {
   return holt_link_is_up(link) ? holt__conn_portion(link->conn) : SIZE_MAX;
 }

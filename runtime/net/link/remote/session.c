@@ -96,8 +96,7 @@ void holt__link_up(struct holt_link *link, uint64_t number, const struct holt_re
   links->remotes->has_moved = false;
   note_joined(link);
   if (link->state != HOLT_LINK_DOOMED) holt__link_move(link, HOLT_LINK_UP);
-  link->is_resumed = holt__resend_connect(link->resend, &greeting->hello, greeting->takes_choices,
-                                          greeting->takes_contexts, resume);
+  link->is_resumed = holt__resend_connect(link->resend, &greeting->hello, resume);
   if (!link->is_resumed) {
     start_session(link);
   } else if (holt__resend_resume(link->resend, resume, link->name, &err) != 0) {

@@ -1,6 +1,5 @@
 /* queue.c - messages go into a resend buffer, and are taken from it to be written. */
 #include "base/cold.h"
-#include "base/mem.h"
 #include "net/link/resend/resend_impl.h"
 
 #define NOTICE_MAX (16 * 1024) /* bytes in one notice; the next tells the rest */
@@ -137,41 +136,11 @@ static HOLT_COLD struct holt_msg *resend_next(struct holt__resend *resend, enum 
   return holt__lane_out_may_write(out, again->len, resend->window) ? again : NULL;
 }
 
-/* For an older node, a copy without choices takes the place of `msg`, the next message to write. */
-static struct holt_msg *without_choices(struct holt_lane_out *out, struct holt_msg *msg) {
-  struct holt_wire_event event;
-  if (msg->type != HOLT_WIRE_EVENT || holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0)
-    return msg;
-  if (event.choices.len == 0 && event.flags == 0) return msg;
-  event.flags = 0;
-  event.choices.len = 0;
-  size_t len = holt_wire_event_size(&event);
-  struct holt_msg *copy = holt_realloc(NULL, sizeof *copy + len);
-  *copy = (struct holt_msg){.refs = 1,
-                            .type = HOLT_WIRE_EVENT,
-                            .born_ms = msg->born_ms,
-                            .tag = {msg->tag[0], msg->tag[1]},
-                            .len = (uint32_t)len};
-  holt_wire_event_write(copy->data, &event);
-  holt_msg_release(holt__ring_swap(&out->unacked, out->written, copy));
-  return copy;
-}
-
-/* The next message to write, in the form that an older node knows. Only at this point is it certain which
- * boot of the remote gets it. */
-static HOLT_NOINLINE struct holt_msg *downgrade(const struct holt__resend *resend,
-                                                struct holt_lane_out *out) {
-  (void)strip_context(&out->unacked, out->written);
-  struct holt_msg *msg = holt__ring_at(&out->unacked, out->written);
-  return resend->takes_choices ? msg : without_choices(out, msg);
-}
-
 struct holt_msg *holt__resend_next(struct holt__resend *resend, enum holt_lane lane) {
   struct holt_lane_out *out = &resend->out[lane];
   struct holt_msg *msg =
       out->written == out->unacked.count ? number_next(resend, lane) : resend_next(resend, lane);
   if (msg == NULL) return NULL;
-  if (!resend->takes_contexts) msg = downgrade(resend, out);
   holt__lane_out_write(out, msg);
   return msg;
 }

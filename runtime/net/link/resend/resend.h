@@ -98,8 +98,8 @@ void holt__resend_withhold(struct holt__resend *resend,
 struct holt_resume holt__resend_position(const struct holt__resend *resend);
 /* A handshake has ended with this hello and resume of the remote. Returns whether the remote knows this
  * side's session: then holt__resend_resume has to follow, else holt__resend_restart. */
-bool holt__resend_connect(struct holt__resend *resend, const struct holt_hello *hello, bool takes_choices,
-                          bool takes_contexts, const struct holt_resume *resume);
+bool holt__resend_connect(struct holt__resend *resend, const struct holt_hello *hello,
+                          const struct holt_resume *resume);
 /* Go on behind what the remote `name` has received. HOLT_EPROTOCOL when that cannot be. */
 int holt__resend_resume(struct holt__resend *resend, const struct holt_resume *resume, const char *name,
                         struct holt_err *err);

@@ -11,8 +11,6 @@ struct holt__resend {
   void *arg;
   uint64_t window;
   uint32_t frame_max;   /* The largest body that the remote takes; UINT32_MAX without a connection. */
-  bool takes_choices;   /* As its hello has said. */
-  bool takes_contexts;  /* The same. It implies takes_choices. */
   uint64_t out_session; /* Of this side's numbers; 0 if there is none that the remote could know. */
   uint64_t in_session;  /* Of the remote's numbers, as its START has said. */
   struct holt_lane_out out[HOLT_LANE_COUNT];

@@ -15,13 +15,11 @@ void holt__resend_on_start(struct holt__resend *resend, uint64_t session) {
   for (size_t i = 0; i < HOLT_NUMBERED_COUNT; i++) holt__lane_in_restart(&resend->in[HOLT_NUMBERED[i]]);
 }
 
-bool holt__resend_connect(struct holt__resend *resend, const struct holt_hello *hello, bool takes_choices,
-                          bool takes_contexts, const struct holt_resume *resume) {
+bool holt__resend_connect(struct holt__resend *resend, const struct holt_hello *hello,
+                          const struct holt_resume *resume) {
   uint64_t own_window = resend->links->config.window_bytes;
   resend->window = own_window < hello->window ? own_window : hello->window;
   resend->frame_max = hello->frame_max;
-  resend->takes_choices = takes_choices;
-  resend->takes_contexts = takes_contexts;
   resend->earlier_count = resend->earlier_bytes = 0;
   if (resend->in_session == 0 || resume->own != resend->in_session)
     holt__resend_on_start(resend, 0); /* START follows */

@@ -142,6 +142,7 @@ static void another_channel_is_named_before_the_secret(void **state) {
 static void say(struct stranger *s, enum holt_wire_type type, const void *data, size_t len) {
   uint8_t header[HOLT_WIRE_HEADER];
   struct holt_frame frame = {.len = (uint32_t)len, .type = (uint8_t)type, .lane = HOLT_LANE_CONTROL};
+  if (type == HOLT_WIRE_HELLO) frame.age_ms = HOLT_WIRE_REQUIRED_FEATURES;
   holt_frame_write(header, &frame);
   holt_stream_write(s->stream, header, sizeof header);
   if (len > 0) holt_stream_write(s->stream, data, len);
@@ -296,24 +297,6 @@ static void a_resume_in_place_of_the_proof_is_refused(void **state) {
   holt_writer_free(&hello);
 }
 
-/* What a release says that does not know the challenge. */
-static void an_older_release_is_named(void **state) {
-  (void)state;
-  start_with(&n0, "n0", &one);
-  struct holt_writer hello = hello_of("old", 6), body = {0};
-  struct holt_reason reason = {.word = "protocol", .text = "a message of unknown type 9 came in lane 0"};
-  struct stranger s;
-  call_on(&s, &hello);
-  holt_reason_write(&body, &reason);
-  say(&s, HOLT_WIRE_REFUSE, body.data, body.len);
-  holt_sim_run(room, 100);
-  assert_int_equal(n0.refusal.code, HOLT_ESECRET);
-  assert_non_null(strstr(n0.refusal.message, "its release of holt knows no secrets"));
-  hang_up(&s);
-  holt_writer_free(&body);
-  holt_writer_free(&hello);
-}
-
 /* --- A cluster that anyone may join --------------------------------------------------------------- */
 
 static unsigned warnings;
@@ -362,7 +345,6 @@ int main(void) {
       IN_ROOM(who_has_not_proven_the_secret_disturbs_no_link),
       IN_ROOM(a_proof_that_is_sent_back_proves_nothing),
       IN_ROOM(a_resume_in_place_of_the_proof_is_refused),
-      IN_ROOM(an_older_release_is_named),
       IN_ROOM(a_cluster_without_a_secret_is_warned_of_once_outside_this_machine),
   };
   return cmocka_run_group_tests(tests, make_keys, NULL);

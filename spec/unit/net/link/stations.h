@@ -210,6 +210,7 @@ static __attribute__((unused)) void open_x(struct holt_env *env, int i) {
 static __attribute__((unused)) void put_x(int i, uint8_t type, uint8_t lane, const void *body, size_t len) {
   uint8_t *out = malloc(HOLT_WIRE_HEADER + len);
   struct holt_frame frame = {.len = (uint32_t)len, .type = type, .lane = lane};
+  if (type == HOLT_WIRE_HELLO) frame.age_ms = HOLT_WIRE_REQUIRED_FEATURES;
   holt_frame_write(out, &frame);
   if (len > 0) memcpy(out + HOLT_WIRE_HEADER, body, len);
   (void)holt_stream_write(xs[i].stream, out, HOLT_WIRE_HEADER + len);

@@ -699,7 +699,10 @@ static size_t hello_frame(uint8_t out[512], uint16_t version) {
                              .channel = "holt"};
   struct holt_writer body = {0};
   holt_hello_write(&body, &hello);
-  struct holt_frame frame = {.len = (uint32_t)body.len, .type = HOLT_WIRE_HELLO, .lane = HOLT_LANE_CONTROL};
+  struct holt_frame frame = {.len = (uint32_t)body.len,
+                             .type = HOLT_WIRE_HELLO,
+                             .lane = HOLT_LANE_CONTROL,
+                             .age_ms = HOLT_WIRE_REQUIRED_FEATURES};
   holt_frame_write(out, &frame);
   memcpy(out + HOLT_WIRE_HEADER, body.data, body.len);
   size_t len = HOLT_WIRE_HEADER + body.len;
