@@ -16,7 +16,7 @@ local function check_objects(node)
   assert.equal(43, (node:counter("hits"):add()))
 end
 
-local function check_jobs(node, stored)
+local function check_jobs(node, stored, second_body)
   local mail = node:queue("mail")
   assert.is_false((mail:put("again", { id = "m2" })))
   assert.equal("delayed", mail:get("m3").state)
@@ -26,7 +26,7 @@ local function check_jobs(node, stored)
   assert(urgent:ack())
   assert(first:ack())
   local second = assert(mail:reserve())
-  assert.equal("second", second.body)
+  assert.same({ "m2", second_body }, { second.id, second.body })
   assert(second:ack())
 
   local letter = assert(node:queue("mail.dead"):reserve())
@@ -66,10 +66,10 @@ local function numbers(log, opts)
 end
 
 formats.each("transfers", "what release %s has carried away", function(stored)
-  local function check_shop(data)
+  local function check_shop(data, second_body)
     local node <close> = stored:member("keeper", { data = data })
     check_objects(node)
-    check_jobs(node, stored)
+    check_jobs(node, stored, second_body or "second")
     if stored:since("0.3") then
       check_runs(node)
     end
@@ -93,7 +93,7 @@ formats.each("transfers", "what release %s has carried away", function(stored)
     member:wait_for("node:ready(1)")
     carry.must(carry.on(member, "import", stored:path("objects.ndjson"), "--strict"))
     assert.equal(0, member:stop())
-    check_shop(data)
+    check_shop(data, stored:since("0.2") and "second" or 0) -- Release 0.1 exports 0 as the body of a job that is not ready.
   end)
 
   it("is imported from the export of a journal", function()
