@@ -219,6 +219,11 @@ describe("a link", function()
 end)
 
 describe("the origin of a link", function()
+  it("is not taken from an address with leading zeros, which some read as octal", function()
+    assert.equal("10.0.0.1:5", links.origin("10.0.0.1:5", "192.0.2.010", { "10.0.0.0/8" }))
+    assert.matches("without leading zeros", links.problem({ trusted_proxies = { "010.0.0.0/8" } }))
+  end)
+
   it("is the last address of X-Forwarded-For that no trusted proxy has", function()
     local trusted = { "10.0.0.0/8" }
     assert.equal("192.0.2.1:0", links.origin("10.0.0.1:5", "198.51.100.1, 192.0.2.1, 10.0.0.2", trusted))

@@ -122,7 +122,8 @@ end
 function M.problem(settings, node, node_settings)
   for _, network in ipairs(settings.trusted_proxies or {}) do
     if type(network) ~= "string" or not ip.parse_network(network) then
-      return ("option 'trusted_proxies' must list IP addresses or networks such as 10.0.0.0/8, got %q"):format(tostring(network))
+      return ("option 'trusted_proxies' must list IP addresses or networks such as 10.0.0.0/8, without leading zeros, got %q")
+        :format(tostring(network))
     end
   end
   if not tostring(settings.links):find("^/[%w_.~/-]*$") then

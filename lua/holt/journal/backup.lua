@@ -17,6 +17,7 @@ local must = require("holt.util.must")
 local pending = require("holt.journal.pending")
 local quota = require("holt.cluster.quota")
 local registry = require("holt.objects.registry")
+local unescape = require("holt.connector.url").unescape
 
 local M = {}
 
@@ -82,7 +83,7 @@ end
 local function journal_of(node, key, author)
   local escaped = key:match("^([^/#]+)/")
   if escaped then
-    local name = escaped:gsub("%%(%x%x)", function(code) return string.char(tonumber(code, 16)) end)
+    local name = unescape(escaped)
     return node.journals_open[name], name
   end
   for _, log in pairs(node.journals_open) do

@@ -141,21 +141,14 @@ end
 
 --- Days --------------------------------------------------------------------------------------------------------------
 
--- Days since 1970 as year, month, day (Howard Hinnant, "chrono-compatible low-level date algorithms").
+---@param days integer Since 1970.
+---@return osdate
 local function date_of(days)
-  local z = days + 719468
-  local era = z // 146097
-  local of_era = z - era * 146097
-  local year = (of_era - of_era // 1460 + of_era // 36524 - of_era // 146096) // 365
-  local of_year = of_era - (365 * year + year // 4 - year // 100)
-  local month = (5 * of_year + 2) // 153
-  local day = of_year - (153 * month + 2) // 5 + 1
-  month = month < 10 and month + 3 or month - 9
-  return year + era * 400 + (month <= 2 and 1 or 0), month, day
+  return os.date("!*t", days * DAY + DAY // 2) --[[@as osdate]] -- At noon, the leap seconds that some zones count change no date.
 end
 
 local function is_day(due, days, day)
-  local _, _, later = date_of(days + 32 - day) -- a day early in the next month
+  local later = date_of(days + 32 - day).day -- a day early in the next month
   local left, weekday = 32 - later - day, (days + 4) % 7
   local by_month = due.sets[3][day] or due.sets[3][-1 - left]
   local by_week = due.sets[5][weekday] or (left < 7 and due.sets[5][-1 - weekday])
@@ -229,11 +222,11 @@ function M.next(due, after, offset_of)
   local days = (after + offset_of(after)) // DAY - 1
   local last, first = days + YEARS * 366, nil
   while days <= last do
-    local _, month, day = date_of(days)
-    if not due.sets[4][month] then
-      days = days + math.max(1, 28 - day) -- into the next month, or near to it
+    local date = date_of(days)
+    if not due.sets[4][date.month] then
+      days = days + math.max(1, 28 - date.day) -- into the next month, or near to it
     else
-      if is_day(due, days, day) then
+      if is_day(due, days, date.day) then
         local before, behind = offset_of((days - 1) * DAY), offset_of((days + 2) * DAY)
         local found
         if before == behind then

@@ -71,6 +71,10 @@ function core.to_base64(bytes) end
 ---@return string|nil bytes nil: the text is not base64.
 function core.from_base64(text) end
 
+---@param text string
+---@return string|nil bytes The 4 of IPv4 or the 16 of IPv6; nil: `inet_pton` refuses the text.
+function core.ip_bytes(text) end
+
 ---@param bytes string
 ---@return string
 function core.to_hex(bytes) end

@@ -30,6 +30,7 @@ local show = require("holt.util.show")
 local spans = require("holt.workflow.spans")
 local tables = require("holt.util.tables")
 local trace = require("holt.trace")
+local unescape = require("holt.connector.url").unescape
 
 local M = {}
 
@@ -165,7 +166,7 @@ end
 ---@return string|nil name Of its step.
 function M.parent_of(branch_id)
   local id, escaped = branch_id:match("^[^/]+/(.+)/([^/#~]+)[#~%d]*$")
-  return id, id and escaped:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end)
+  return id, id and unescape(escaped)
 end
 
 ---@param id string

@@ -1,6 +1,7 @@
-/* encoding.c - base64 on OpenSSL, hex on libsodium, and the text of a UUID. */
+/* encoding.c - base64 on OpenSSL, hex on libsodium, the text of a UUID, and the bytes of an IP address. */
 #include "scripting/binding/script/encoding.h"
 
+#include <arpa/inet.h>
 #include <openssl/evp.h>
 #include <sodium.h>
 #include <string.h>
@@ -82,9 +83,24 @@ static int l_uuid_text(lua_State *L) {
   return 1;
 }
 
+/* ip_bytes(text) -> the 4 bytes of IPv4 or the 16 of IPv6 | nothing */
+static int l_ip_bytes(lua_State *L) {
+  size_t len;
+  const char *text = luaL_checklstring(L, 1, &len);
+  bool is_v6 = strchr(text, ':') != NULL;
+  struct in6_addr address;
+  if (strlen(text) != len || inet_pton(is_v6 ? AF_INET6 : AF_INET, text, &address) != 1) return 0;
+  lua_pushlstring(L, (const char *)&address, is_v6 ? sizeof(struct in6_addr) : sizeof(struct in_addr));
+  return 1;
+}
+
 void holt__binding_encoding(lua_State *L) {
-  static const luaL_Reg functions[] = {{"to_base64", l_to_base64}, {"from_base64", l_from_base64},
-                                       {"to_hex", l_to_hex},       {"from_hex", l_from_hex},
-                                       {"uuid_text", l_uuid_text}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"to_base64", l_to_base64},
+                                       {"from_base64", l_from_base64},
+                                       {"to_hex", l_to_hex},
+                                       {"from_hex", l_from_hex},
+                                       {"uuid_text", l_uuid_text},
+                                       {"ip_bytes", l_ip_bytes},
+                                       {NULL, NULL}};
   luaL_setfuncs(L, functions, 0);
 }

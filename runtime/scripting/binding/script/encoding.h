@@ -6,7 +6,7 @@
 
 /* Push the base64 of `bytes` (borrowed). May raise. */
 void holt__push_base64(lua_State *L, struct holt_buf bytes);
-/* Set to_base64, from_base64, to_hex and from_hex on the table on top of the stack. */
+/* Set the functions of encoding.c on the table on top of the stack. */
 void holt__binding_encoding(lua_State *L);
 
 #endif /* HOLT_BINDING_ENCODING_H */
