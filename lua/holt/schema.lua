@@ -187,7 +187,6 @@ end
 
 --- Reading ---------------------------------------------------------------------------------------------------------
 
--- Add a file to the schema, in any encoding that holt.util.text reads.
 local function add(handle, name, text)
   local decoded, err = texts.decode(text, name)
   if not decoded then

@@ -121,16 +121,25 @@ describe("holt import", function()
     local lines = { QUEUE, '{"item":"a","priority":5,"group":"k","id":"7"}', '{"item64":"xAH/","group":"k"}', '{"item":1,"delay":999.500}' }
     for _, text in ipairs({
       table.concat(lines, "\n"),
-      "\xEF\xBB\xBF" .. table.concat(lines, "\r\n\r\n") .. "\r\n\x1A",
+      "\xEF\xBB\xBF" .. table.concat(lines, "\r\n\r\n") .. "\r\n",
       "[" .. table.concat(lines, ",") .. "]",
       (table.concat(lines, "\n"):gsub("[{,]", "%0\n  ")),
-      "\xFF\xFE" .. table.concat(lines, "\r\n"):gsub(".", "%0\0"),
     }) do
       must(import(a, { text }, "--strict"))
       assert.is_true(a:eval([[
         local first = assert(node:queue("q"):reserve())
         return first.body == "a" and first.id == "7" and node:queue("q"):size() == 0 and first:ack() and node:queue("q"):pop() == "\255"]]))
     end
+  end)
+
+  it("refuses a file that is not UTF-8, and imports nothing of it", function()
+    local a = start("a")
+    for text, line in pairs({ [QUEUE .. '\n{"item":"\xE4pfel"}'] = 2, [(QUEUE .. '\n{"item":1}'):gsub(".", "%0\0")] = 1 }) do
+      local code, _, said = import(a, { text })
+      assert.equal(1, code)
+      assert.matches(("line %d: it is not UTF%%-8 text; .*iconv"):format(line), said)
+    end
+    assert.equal(0, a:eval("node:queue('q'):size()"))
   end)
 
   it("gets values of the codec json as text, whatever the order of their fields", function()

@@ -452,6 +452,11 @@ describe("a file of tokens", function()
     end
   end)
 
+  it("is refused if it is not UTF-8", function()
+    assert.matches("^line 2 is not UTF%-8 text.*iconv", select(2, tokens.parse("\n# Z\xFCrich\n")))
+    assert.matches("^line 1 is not UTF%-8 text.*iconv", select(2, tokens.parse((TOKENS:gsub(".", "%0\0")))))
+  end)
+
   it("is parsed or refused, whatever its bytes #slow", function()
     math.randomseed(1)
     for _ = 1, 3000 do

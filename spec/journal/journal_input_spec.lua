@@ -8,14 +8,6 @@ local nodes = require("holt.test")
 local sh = require("spec.helper.journal_shell")
 local wide = require("holt.util.wide")
 
-local function utf16(text, unit, mark)
-  local parts = { mark }
-  for _, code in utf8.codes(text) do
-    parts[#parts + 1] = string.pack(unit, code)
-  end
-  return table.concat(parts)
-end
-
 -- The lines of a text that comes in pieces of this many bytes: "number:text" each.
 local function read(text, size)
   local at, list = 1, {}
@@ -25,7 +17,7 @@ local function read(text, size)
     return part ~= "" and part or nil
   end
   local ok, err = pcall(function()
-    for number, line in input.lines(piece, "in.json") do
+    for number, line in input.lines(piece) do
       list[#list + 1] = number .. ":" .. (line and line:gsub("%s+", " ") or "long")
     end
   end)
@@ -40,8 +32,6 @@ describe("the input of holt journal", function()
       ['\xEF\xBB\xBF[{"a":"]}\\""},\n {"b":[{}]}\n]\n'] = { '1:{"a":"]}\\""}', '2:{"b":[{}]}' },
       ['[\r\n  {\r\n "a": 1\r\n},7,"x,",\r\n[{"b":2}]]'] = { '2:{ "a": 1 }', "4:7", '4:"x,"', '5:{"b":2}' },
       ['{\n  "a": "\\\\"\n}\n{\n  "b": 2\n}\n'] = { '1:{ "a": "\\\\" }', '4:{ "b": 2 }' },
-      [utf16('{"a":"ä"}\n{"b":1}', "<I2", "\xFF\xFE")] = { '1:{"a":"ä"}', '2:{"b":1}' },
-      [utf16('[{"a":1},\n{"b":1}]', ">I2", "\xFE\xFF")] = { '1:{"a":1}', '2:{"b":1}' },
       ["[]"] = {},
       [""] = {},
     }) do
@@ -51,11 +41,10 @@ describe("the input of holt journal", function()
     end
   end)
 
-  it("tells an array that is cut off, and UTF-16 that cannot be read", function()
+  it("tells an array that is cut off", function()
     local list, problem = read('[{"a":1},\n{"a":2},\n', 1000)
     assert.same({ '1:{"a":1}', '2:{"a":2}' }, list)
     assert.same("the array that begins in line 1 has no end: the input is cut off in line 3", problem)
-    assert.matches("^in.json is .*UTF%-16", select(2, read(utf16('{"a":1}', "<I2"), 1000)))
   end)
 
   it("holds no item that is longer than any may be", function()
@@ -98,7 +87,6 @@ describe("holt journal import", function()
       ITEMS:format("\n") .. "\n",
       "\xEF\xBB\xBF" .. ITEMS:format("\r\n"),
       "[\r\n" .. ITEMS:format(",\r\n") .. "\r\n]",
-      utf16(ITEMS:format("\n"), "<I2", "\xFF\xFE"),
     }) do
       local db = cli.db("d" .. i)
       assert.same({ "holt: 2 written, 0 refused, 0 skipped", 0 }, { import(bytes, db, "--schema", schema) })
@@ -125,7 +113,10 @@ describe("holt journal import", function()
     assert.matches("line 1: the lines end in CR alone.*\nholt: 0 written, 1 refused", talk)
     talk, code = import('{"name":"A","payload":"\xE4pfel"}\n{"name":"A","payload":{"$number":5}}', cli.db("json"))
     assert.same(5, code)
-    assert.matches("line 1: this is not UTF%-8 text; save it as UTF%-8, or write bytes as .*\nholt: 1 written, 1 refused", talk)
+    assert.matches("line 1: this is not UTF%-8 text; .*iconv.*, or write bytes as .*\nholt: 1 written, 1 refused", talk)
+    talk, code = import((ITEMS:format("\n"):gsub(".", "%0\0")), cli.db("wide"), "--schema", nodes.write("sold.proto", PROTO))
+    assert.same(5, code)
+    assert.matches("line 1: this is not UTF%-8 text; .*iconv.*\nholt: 0 written, 2 refused", talk)
   end)
 
   it("takes what every verb of holt journal prints #slow", function()

@@ -415,7 +415,10 @@ describe("a NATS client's login", function()
         ["a rule before the JWT"] = "--------\nThe user of the shop.\nKeep it\n" .. JWT_BLOCK .. SEED_BLOCK,
         ["a rule before the seed"] = JWT_BLOCK .. "--------\nKeep it\nsecret\n" .. SEED_BLOCK,
       }
-      for name, save in pairs(saved) do
+      for _, name in ipairs({ "CR", "blank lines" }) do
+        texts[name] = saved.refused[name](JWT_BLOCK .. SEED_BLOCK)
+      end
+      for name, save in pairs(saved.readable) do
         texts[name] = save(JWT_BLOCK .. SEED_BLOCK)
       end
       for name, text in pairs(texts) do

@@ -180,10 +180,11 @@ describe("json from an editor", function()
     assert.equal("json: Expected value but found invalid token at character 2", select(2, json.decode("[x]")).message)
   end)
 
-  it("may begin with a byte-order mark, or be UTF-16", function()
+  it("may begin with a byte-order mark, and is refused in another encoding", function()
     assert.same({ 1 }, json.decode("\xEF\xBB\xBF[1]\r\n"))
-    assert.same({ 1 }, json.decode("\xFF\xFE[\0001\0]\0"))
-    assert.matches("UTF%-16 without a byte%-order mark", select(2, json.decode("[\0001\0]\0")).message)
+    for _, mark in ipairs({ "", "\xFF\xFE" }) do
+      assert.matches("not UTF%-8 text.*iconv", select(2, json.decode(mark .. "[\0001\0]\0")).message)
+    end
   end)
 end)
 

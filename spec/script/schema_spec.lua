@@ -147,12 +147,11 @@ describe("a schema", function()
     end
     local text = 'syntax = "proto3";\r\nimport "b.proto";\r\nmessage A { B b = 1; }\r\n'
     local other = 'syntax = "proto3"; message B { int32 n = 1; }'
-    for _, mark in ipairs({ "", "\xEF\xBB\xBF", "\xFF\xFE" }) do
-      local save = mark == "\xFF\xFE" and utf16 or tostring
-      local schema = assert(holt.schema(mark .. save(text), { files = { ["b.proto"] = mark .. save(other) } }))
+    for _, mark in ipairs({ "", "\xEF\xBB\xBF" }) do
+      local schema = assert(holt.schema(mark .. text, { files = { ["b.proto"] = mark .. other } }))
       assert.same({ b = { n = 1 } }, schema.messages.A.decode(schema.messages.A.encode({ b = { n = 1 } })))
     end
-    refused("schema", "b.proto is ", holt.schema(text, { files = { ["b.proto"] = utf16(other) } }))
+    refused("schema", "b.proto: line 1 is not UTF", holt.schema(text, { files = { ["b.proto"] = utf16(other) } }))
   end)
 
   it("tells misuse at the caller's line, by the name of what was called", function()

@@ -2,10 +2,6 @@ local files = require("spec.helper.files")
 local nodes = require("holt.test")
 
 describe("the files of a script", function()
-  local function utf16(ascii)
-    return "\xFF\xFE" .. ascii:gsub(".", "%0\0")
-  end
-
   local function run(...)
     local program = nodes.holt("run", ...)
     local code = program:wait()
@@ -16,8 +12,6 @@ describe("the files of a script", function()
     for name, bytes in pairs {
       ["shebang.lua"] = "#!/usr/bin/env -S holt run\nerror('here')\n",
       ["marked.lua"] = "\xEF\xBB\xBF\r\nerror('here')\r\n",
-      ["wide.lua"] = utf16("#!holt\r\nerror('here')\r\n"),
-      ["dos file.lua"] = "\nerror('here')\26",
     } do
       local path = nodes.folder() .. "/" .. name
       files.write(path, bytes)
@@ -25,11 +19,18 @@ describe("the files of a script", function()
     end
   end)
 
+  it("are refused if they are not UTF-8, and so are their modules", function()
+    local path = nodes.write("latin.lua", "print('runs')\n-- gr\xF6\xDFer\n")
+    local problem = path .. ": line 2 is not UTF-8 text; convert it with: iconv -f ENCODING -t UTF-8"
+    assert.same({ 2, "holt: " .. problem }, { run(path) })
+    assert.matches(problem, select(2, run(nodes.write("main.lua", "require('latin')"))), 1, true)
+  end)
+
   it("find modules beside them, also through a link and in folders with spaces and signs", function()
     local home, bin = nodes.folder() .. "/a shop; open?", nodes.folder() .. "/bin"
     assert(os.execute(("mkdir -p '%s/shop' '%s'; ln -s '%s/main.lua' '%s/shop'"):format(home, bin, home, bin)))
     files.write(home .. "/shop/init.lua", "\xEF\xBB\xBFreturn { name = 'shop' }")
-    files.write(home .. "/price.lua", utf16("return 7"))
+    files.write(home .. "/price.lua", "return 7")
     files.write(home .. "/main.lua", "print(require('shop').name, (require('price')))")
     assert.same({ 0, "shop\t7" }, { run(home .. "/main.lua") })
     assert.same({ 0, "shop\t7" }, { run(bin .. "/shop") })

@@ -2,48 +2,30 @@ local files = require("spec.helper.files")
 local nodes = require("holt.test")
 local text = require("holt.util.text")
 
-local function utf16(format, words)
-  local units = {}
-  for _, code in utf8.codes(words) do
-    if code >= 0x10000 then
-      units[#units + 1] = format:pack(0xD800 + (code - 0x10000 >> 10))
-      units[#units + 1] = format:pack(0xDC00 + (code - 0x10000 & 0x3FF))
-    else
-      units[#units + 1] = format:pack(code)
-    end
-  end
-  return table.concat(units)
-end
-
 describe("text from an editor or a shell", function()
-  local WORDS = "größer\r\n€ 🦦\n" .. ("x"):rep(500)
+  local WORDS = "größer\r\n€ 🦦\n"
 
-  it("is the same in UTF-8, with a byte-order mark, and in UTF-16", function()
-    for name, bytes in pairs {
-      plain = WORDS,
-      marked = "\xEF\xBB\xBF" .. WORDS,
-      little = "\xFF\xFE" .. utf16("<I2", WORDS),
-      big = "\xFE\xFF" .. utf16(">I2", WORDS),
-      dos = WORDS .. "\26",
-    } do
-      assert.equal(WORDS, text.decode(bytes, "a.txt"), name)
-    end
+  it("is the same with and without a byte-order mark", function()
+    assert.equal(WORDS, text.decode(WORDS, "a.txt"))
+    assert.equal(WORDS, text.decode("\u{FEFF}" .. WORDS, "a.txt"))
     assert.equal("", text.decode("", "a.txt"))
-    assert.equal("", text.decode("\xFF\xFE", "a.txt"))
+    assert.equal("", text.decode("\u{FEFF}", "a.txt"))
   end)
 
-  it("names the file and the encoding when it cannot be read", function()
-    for encoding, bytes in pairs {
-      ["UTF-16 without a byte-order mark"] = utf16("<I2", "print"),
-      ["UTF-32"] = "\xFF\xFE\0\0p\0\0\0",
-      ["UTF-16 that is cut short or damaged"] = "\xFF\xFE" .. utf16("<I2", "print"):sub(1, -2),
+  it("is refused in any other encoding, with the file, the line and the advice", function()
+    for bytes, line in pairs {
+      ["one\r\ntwo\n-- gr\xF6\xDFer\n"] = 3, -- Latin-1
+      ["one\n\xE2\x82"] = 2, -- a character that is cut short
+      ["one\n\0\n\xF6"] = 2,
+      ["\xFF\xFEp\0\n\0"] = 1, -- UTF-16
+      ["p\0\n\0"] = 1, -- UTF-16 without a mark, in both byte orders
+      ["\0p\0\n"] = 1,
+      ["\xFF\xFE\0\0p\0\0\0"] = 1, -- UTF-32
     } do
       local none, err = text.decode(bytes, "a.txt")
-      assert.same({ nil, "codec", "a.txt is text in " .. encoding .. ", which cannot be read; save it as UTF-8" },
-        { none, err.code, err.message })
+      local message = ("a.txt: line %d is not UTF-8 text; convert it with: iconv -f ENCODING -t UTF-8"):format(line)
+      assert.same({ nil, "codec", message }, { none, err.code, err.message })
     end
-    local _, err = text.decode("\xFF\xFE\x3D\xD8p\0", "a.txt") -- half of a pair
-    assert.matches("damaged", err.message)
   end)
 
   it("keeps the lines of Lua where they are when the first one is for the shell", function()
@@ -58,7 +40,7 @@ describe("text from an editor or a shell", function()
   end)
 
   it("is left alone when luac has compiled it", function()
-    local compiled = string.dump(function() return 7 end) .. "\26"
+    local compiled = string.dump(function() return 7 end)
     assert.equal(compiled, text.decode_lua(compiled, "a.luac"))
     assert.equal(compiled, text.decode_lua("#!holt\n" .. compiled, "a.luac"))
   end)

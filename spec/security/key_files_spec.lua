@@ -144,7 +144,19 @@ describe("a revocation list", function()
     assert_refused_by((start("office", office_keys)))
   end)
 
-  for text, words in pairs({ [""] = "is empty", ["\n"] = "is empty", ["0\130\1\9"] = "is no revocation list in PEM" }) do
+  it("stops a start if OpenSSL would miss its list", function()
+    local good = files.read(list)
+    for text, words in pairs({
+      ["# lists\n\u{FEFF}" .. good] = "line 2 has %-+BEGIN beside other characters",
+      [good:gsub(".", "%0\0")] = "line 1 is not UTF%-8 .* iconv",
+      ["0\130\1\9"] = "line 1 is not UTF%-8 .* convert DER",
+    }) do
+      replace(list, text)
+      assert.error_matches(function() holt.node({ keys = office_keys }) end, "revoked%.crl: " .. words)
+    end
+  end)
+
+  for text, words in pairs({ [""] = "is empty", ["\n"] = "is empty", ["<html>"] = "is no revocation list in PEM" }) do
     it(("is warned of, and stops no start or renewal, if it begins as %d bytes without a list"):format(#text), function()
       replace(list, text)
       local office = start("office", office_keys)

@@ -37,6 +37,22 @@ describe("a shared secret", function()
     assert.matches("secret", problem_of(start("d", SECRET, a)))
   end)
 
+  it("may be any bytes in a file, and is warned of if they may be text in a wider encoding", function()
+    local to_hex = require("holt").hex.encode
+    local bytes = "\xFF\xFE" .. SECRET:gsub(".", "%0\0")
+    local a = start("a", nil, nil, { flags = { "--secret-file", nodes.write("secret", bytes) } })
+    start("b", nil, a, { script = ("node = require('holt').node { secret = require('holt').hex.decode(%q) }"):format(to_hex(bytes)) })
+    a:wait_links(1)
+    a:wait_output("the secret in the file %S+ has a zero byte, so it is not UTF%-8 text")
+  end)
+
+  it("may have bytes that are not UTF-8 as an option of the test kit", function()
+    local bytes = "\xE41" .. SECRET
+    local a = start("a", bytes)
+    start("b", nil, a, { options = { secret = bytes } })
+    a:wait_links(1)
+  end)
+
   it("warns of an empty variable, and not of the line end of a file", function()
     start("a", ""):wait_output("HOLT_SECRET is empty")
     local b = start("b", nil, nil, { flags = { "--secret-file", nodes.write("secret", SECRET .. "\r\n") } })

@@ -24,6 +24,7 @@ local scope = require("holt.script.scope")
 local show = require("holt.util.show")
 local tokens = require("holt.api.tokens")
 local wide = require("holt.util.wide")
+local without_mark = require("holt.util.text").without_mark
 
 local BRACE = ("{"):byte()
 local PREFACE_BYTES = 16 * 1024 -- A longer answer may take long on a slow link.
@@ -103,7 +104,7 @@ local function read_body(request)
   end
   local lossy = wide.problem(request.body)
   local body = lossy and error(lossy, 0) or request:json()
-  local is_object = type(body) == "table" and (request.body:byte() == BRACE or request.body:find("^[%s\xEF\xBB\xBF]*{"))
+  local is_object = type(body) == "table" and (request.body:byte() == BRACE or without_mark(request.body):find("^%s*{"))
   if not is_object then
     refuse(400, "invalid", "the body is a JSON object, in UTF-8")
   end

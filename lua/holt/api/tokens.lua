@@ -8,6 +8,7 @@
 local core = require("holt.core")
 local crypto = require("holt.crypto")
 local paths = require("holt.util.paths")
+local texts = require("holt.util.text")
 
 local M = {}
 
@@ -29,13 +30,12 @@ local FAULTY_RULE = "a rule is allow or deny, then emit, hear, call, read, write
 ---@return table<string, holt.api.Token>|nil tokens By the digest of each.
 ---@return string? problem
 function M.parse(text)
-  if text:find("\0", 1, true) then
-    return nil, "it has zero bytes, as text in UTF-16 does; save it as UTF-8"
-  end
   local tokens, number = {}, 0
-  for line in (text:gsub("^\xEF\xBB\xBF", ""):gsub("\r\n?", "\n") .. "\n"):gmatch("([^\n]*)\n") do
+  for line in (texts.without_mark(text):gsub("\r\n?", "\n") .. "\n"):gmatch("([^\n]*)\n") do
     number = number + 1
-    if line:find("^%s*[^#%s]") then
+    if texts.first_invalid(line) then
+      return nil, ("line %d is %s"):format(number, texts.NOT_UTF8)
+    elseif line:find("^%s*[^#%s]") then
       local name, secret, rest = line:match("^%s*(%S+)%s+([%w._~+/=-]+)%f[%s\0](.*)$")
       local digest, written = crypto.sha256(secret or ""), (rest or ""):gsub("%s+", " "):gsub(" $", "")
       local rules = core.rules_read(written)

@@ -135,7 +135,7 @@ function Import:read(file, path)
       term.say("import: warning: line %d: %s", number, doubt)
     end
   end)
-  for at, text in input.lines(input.pieces(file, path), path, LONGEST) do
+  for at, text in input.lines(input.pieces(file, path), LONGEST) do
     number = at
     local items, problem, begun = reader:take(text)
     if begun then

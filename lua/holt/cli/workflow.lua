@@ -52,7 +52,7 @@ end
 local function read_value(request, field, values)
   local text = request[field]
   if not text or values.text or not utf8.len(text) then
-    local may_be_json = text and text:find("^[%s\xFE\xFF]*[{[]") -- UTF-16 begins with these two bytes.
+    local may_be_json = text and text:find("^%W*[{[]")
     if may_be_json and not values.text then
       term.say("the %s looks like JSON but is not UTF-8, so the run gets it as a string; convert it with iconv, or give --text", field)
     end

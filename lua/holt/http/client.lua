@@ -332,12 +332,10 @@ local function settings_of(url, method, body, body_type, opts, span)
     SUPPRESS_CONNECT_HEADERS = 1,
     TCP_KEEPALIVE = 1,
     PROXY = opts.proxy,
-    CAINFO_BLOB = pem.mended(opts.authority),
     CAINFO = opts.authority or tls.system_authorities(),
     PROXY_CAINFO = tls.system_authorities(),
     CA_CACHE_TIMEOUT = opts.authority and math.floor(link_tls.interval) or SYSTEM_CACHED,
     CAPATH = false, -- with a folder, libcurl reads all authorities again for each connection
-    SSLCERT_BLOB = pem.mended(opts.keys),
     SSLCERT = opts.keys,
   }
 end
@@ -349,7 +347,6 @@ end
 local function set_tls(settings, given)
   local terms = assert(tls.terms(WHAT, given, "localhost")) -- libcurl judges the host
   settings.CAINFO, settings.SSLCERT = terms.trusted, terms.keys
-  settings.CAINFO_BLOB, settings.SSLCERT_BLOB = pem.mended(terms.authority), pem.mended(terms.keys)
   settings.CA_CACHE_TIMEOUT = terms.authority and math.floor(link_tls.interval) or SYSTEM_CACHED
   if not terms.verifies then
     settings.SSL_VERIFYPEER, settings.SSL_VERIFYHOST = 0, 0
@@ -434,6 +431,11 @@ function M.request(url, opts)
     return fail(call, "bad_address", "a URL begins with http:// or https:// and has no spaces; holt.http.escape encodes its parts")
   elseif given_tls and not url:lower():find("^https:") then
     return fail(call, "no_tls", "the option 'tls' asks for TLS, but this URL has none")
+  end
+  local key_files = given_tls or opts
+  local refusal = pem.problem(key_files.authority, key_files.keys)
+  if refusal then
+    return fail(call, refusal.code, refusal.message)
   end
   local given_url = url
   url = syntax.ascii_url(opts.query and with_query(url, opts.query) or url)

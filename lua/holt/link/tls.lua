@@ -3,13 +3,12 @@
 -- A file `revoked.crl` in the same folder is read too. The keys may also be a folder: see holt.util.tls_secret.
 -- @module holt.link.tls
 local core = require("holt.core")
-local decode = require("holt.util.text").decode
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local log_limit = require("holt.script.log_limit")
 local paths = require("holt.util.paths")
+local pem = require("holt.util.pem")
 local revocations = require("holt.link.revocations")
-local tidy = require("holt.util.pem").tidy
 local tls_secret = require("holt.util.tls_secret")
 
 local M = {}
@@ -39,11 +38,23 @@ local function list_path(path)
   return (folder or "") .. "revoked.crl"
 end
 
----OpenSSL passes over a part that follows a byte order mark, and would so miss a list.
----@param bytes string
----@return string
-local function as_text(bytes)
-  return tidy(decode(bytes, "") or bytes)
+---The text of the file of revocations; empty if there is no such file.
+---@param path string A file or a folder of keys.
+---@return string|nil
+---@return holt.Error? err
+local function read_list(path)
+  local bytes, problem, number = paths.read(list_path(path))
+  if not bytes and number == 2 then
+    return ""
+  elseif not bytes then
+    local advice = paths.owner_advice(number)
+    return errors.fail("io", "cannot read the list of revoked certificates: " .. table.concat({ problem, advice }, "; "))
+  end
+  local list, err = pem.decode(bytes, list_path(path))
+  if err and err.code == "codec" then
+    return errors.fail(err.code, err.message .. "; convert DER with: openssl crl -inform DER -in FILE")
+  end
+  return list, err
 end
 
 ---The text of a file or folder of keys, with the revocation list.
@@ -54,23 +65,25 @@ function M.read(path)
   if tls_secret.is_folder(path) then
     return tls_secret.read(path)
   end
-  local text, why, number = paths.read(path)
-  if not text then
+  local bytes, why, number = paths.read(path)
+  if not bytes then
     local code = number == 2 and "not_found" or number == 13 and "permission" or "io"
     local advice = paths.owner_advice(number) or "give the path of the node's PEM file"
     return errors.fail(code, ("cannot read the keys: %s; %s"):format(why, advice))
   end
-  local list, problem, problem_number = paths.read(list_path(path))
-  if not list and problem_number ~= 2 then
-    local advice = paths.owner_advice(problem_number)
-    return errors.fail("io", "cannot read the list of revoked certificates: " .. table.concat({ problem, advice }, "; "))
+  local text, err = pem.decode(bytes, path)
+  if not text then
+    return nil, err
   end
-  list = as_text(list or "")
+  local list, problem = read_list(path)
+  if not list then
+    return nil, problem
+  end
   local _, damage = core.keys_read(list)
   if damage and damage.code == "corrupt" then
     return errors.fail(damage.code, ("%s: %s; copy the list there again"):format(list_path(path), damage.message))
   end
-  return as_text(text) .. "\n" .. list
+  return text .. "\n" .. list
 end
 
 ---What is wrong with the settings for TLS, or nil.
@@ -196,17 +209,21 @@ local function content_of_list(path)
   local bytes = not core.is_simulated and paths.read(list_path(path))
   if not bytes then
     return "missing"
-  elseif revocations.has_list(as_text(bytes)) then
-    return "list"
   end
-  return as_text(bytes):find("%S") and "other" or "empty"
+  local text = pem.decode(bytes, path)
+  if text and revocations.has_list(text) then
+    return "list"
+  elseif text and not text:find("%S") then
+    return "empty"
+  end
+  return "other"
 end
 
 ---@param path string
 local function warn_of_list(path)
   local content = content_of_list(path)
   if content == "other" then
-    core.log("warn", ("%s is no revocation list in PEM format, so it revokes nothing; convert DER with: openssl crl -inform DER -in FILE")
+    core.log("warn", ("%s is no revocation list in PEM format, so it revokes nothing; copy the certificate authority's list there")
       :format(list_path(path)))
   elseif content == "empty" then
     core.log("warn", ("%s is empty, so it adds no revocations; if a node was ever revoked, copy the certificate authority's list there")
@@ -250,7 +267,7 @@ end
 ---@param path string
 local function take_list(node, path)
   local files = files_of[node]
-  local keys = revocations.update(files.in_force, as_text(paths.read(list_path(path)) or ""))
+  local keys = revocations.update(files.in_force, read_list(path) or "")
   if keys and core.node_renew_keys(node, keys) then
     files.in_force = keys
     core.log("info", ("%s: the node keeps its former certificate, and applies the revocation list %s"):format(node.name, list_path(path)))

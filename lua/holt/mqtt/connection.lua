@@ -123,6 +123,7 @@ end
 function Connection:log_in(host, is_wanted)
   local given, tls = self.settings, self.settings.terms or {}
   local password, unread = settings.password(given.password)
+  unread = unread or pem.problem(tls.authority, tls.keys)
   if unread then
     return nil, self:error(unread.code, unread.message)
   elseif not self.poller then
@@ -133,11 +134,10 @@ function Connection:log_in(host, is_wanted)
     end
   end
   local deadline = core.now() + given.timeout
-  local copies <close> = pem.copies()
   self.handle:open(setmetatable({
     host = host, port = given.port, id = self.id, version = given.version == "3.1.1" and 4 or 5, keepalive = given.keepalive,
-    user = given.user, password = password, tls_name = tls.name, authority = copies:path_of(tls.authority),
-    keys = copies:path_of(tls.keys), verify = tls.verifies, bundle = tls.trusted,
+    user = given.user, password = password, tls_name = tls.name, authority = tls.authority,
+    keys = tls.keys, verify = tls.verifies, bundle = tls.trusted,
   }, { __index = self.own }))
   while is_wanted() do
     self.handle:write()

@@ -150,12 +150,15 @@ function M.session(config, server, address, inbox)
     end
   end
   local user, terms = config.user or server.user, server.tls or { name = server.host ~= address and server.host or nil }
+  err = pem.problem(terms.authority, terms.keys)
+  if err then
+    return nil, err
+  end
   return {
     url = "nats://" .. url.address(address, server.port), address = address, port = tostring(server.port), inbox = inbox,
     name = escape(config.name), jwt = signer and signer.jwt, seed = signer and signer.seed,
     user = secret and escape(user), password = user and escape(secret), token = not (user and secret) and escape(user or secret),
     is_tls = server.tls ~= nil, server_name = terms.name, authority = terms.trusted, keys = terms.keys,
-    authority_pem = pem.mended(terms.authority), keys_pem = pem.mended(terms.keys),
     is_unverified = terms.verifies == false, has_echo = config.echo, timeout_ms = math.ceil(config.timeout * 1000),
   }
 end

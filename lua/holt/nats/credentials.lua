@@ -37,7 +37,6 @@ function M.read(path)
   if not text then
     return errors.fail("permission", "cannot read the credentials: " .. assert(err).message)
   end
-  text = text:gsub("\xEF\xBB\xBF", "")
   local found = {}
   for _, block in ipairs(blocks_of(text)) do
     if block:find(SEED) then -- Such a block is never sent to the server.

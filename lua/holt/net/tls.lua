@@ -75,10 +75,13 @@ function M.read_all(paths)
   local texts = {}
   for i, path in ipairs(paths) do
     local text, err = read_text(path)
+    if text then
+      text, err = pem.decode(text, path)
+    end
     if not text then
       return nil, err
     end
-    texts[i] = pem.tidy(text)
+    texts[i] = text
   end
   return texts[1] and table.concat(texts, "\n")
 end

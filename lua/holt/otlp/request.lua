@@ -9,7 +9,9 @@ local client = require("holt.http.client")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local paths = require("holt.util.paths")
+local pem = require("holt.util.pem")
 local secret = require("holt.util.secret")
 local show = require("holt.util.show")
 local syntax = require("holt.http.syntax")
@@ -157,7 +159,8 @@ local function open_keys(settings)
   end
   local texts = {}
   for i, path in ipairs({ settings.certificate, settings.key }) do
-    texts[i] = paths.read(path) or error(("cannot read %s, which OTEL_EXPORTER_OTLP_CLIENT_* names"):format(path), 0)
+    local bytes = paths.read(path) or error(("cannot read %s, which OTEL_EXPORTER_OTLP_CLIENT_* names"):format(path), 0)
+    texts[i] = must(pem.decode(bytes, path))
   end
   return assert(core.memory_file(table.concat(texts, "\n")))
 end

@@ -62,17 +62,15 @@ end
 ---@return holt.Error? err
 local function log_in(target, host, address)
   local password, err = settings.password(target.password)
+  local given = target.keywords
+  err = err or pem.problem(given.sslrootcert, given.sslcert, given.sslcrl) -- `sslkey` may be DER, and libpq reports a key that it misses.
   if err then
     return nil, err
   end
   local keywords, values = {}, {}
   local own = { host = address ~= "" and target.tls_name or host.host, hostaddr = address:match(".+"), port = host.port,
     password = password, target_session_attrs = connections.ROLES[host.wanted] and "any" or host.wanted }
-  local copies <close> = pem.copies()
-  for _, keyword in ipairs({ "sslrootcert", "sslcert", "sslkey", "sslcrl" }) do
-    own[keyword] = copies:path_of(target.keywords[keyword])
-  end
-  for _, source in ipairs({ target.keywords, own }) do
+  for _, source in ipairs({ given, own }) do
     for keyword, value in pairs(source) do
       if source == own or not (own[keyword] or keyword == "hostaddr") then
         keywords[#keywords + 1], values[#values + 1] = keyword, value

@@ -135,7 +135,7 @@ local function find_compiled(name, loader, data)
 end
 
 local function note_compiled(name, path)
-  local source = text.read_lua(path)
+  local source = text.read_lua(path) or paths.read(path) -- The script's own searcher may take any encoding.
   if source then
     digest.add_module(name, source)
     if M.on_compiled then

@@ -80,7 +80,9 @@ function M.file_text(plan)
       rows[i].listen = false
     end
   end
-  return ("return { script = 'none', base_port = 1, nodes = %s }"):format(literal.of(rows, "nodes"))
+  -- The file must be UTF-8, and an option such as `secret` may have any bytes.
+  local nodes = literal.of(rows, "nodes"):gsub("[\128-\255]", function(byte) return "\\" .. byte:byte() end)
+  return ("return { script = 'none', base_port = 1, nodes = %s }"):format(nodes)
 end
 
 ---What the launcher of this process has handed over for the node of this name; nil if nothing.

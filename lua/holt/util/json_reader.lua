@@ -26,21 +26,14 @@ end
 ---@return any value nil on failure; null is holt.null.
 ---@return holt.Error? err `codec`
 function M.decode(text, keeps_lists)
-  local first, second = text:byte(1, 2)
-  if first and (first > 0x7F or second == 0 or text:byte(-1) == 0x1A) then -- not JSON, or with an editor's encoding marks
-    local decoded, err = texts.decode(text, "json: this")
-    if not decoded then
-      return nil, err
-    end
-    text = decoded
-  end
   parse = parse or M.parser(core.constants.limit.depth)
   if not parse then
     return errors.fail("codec", "json: holt.json needs the package lua-cjson: run scripts/setup, or `apt-get install lua-cjson`")
   end
-  local value, problem = core.json_decode(parse, text, keeps_lists)
+  local value, problem = core.json_decode(parse, texts.without_mark(text), keeps_lists)
   if problem then
-    return errors.fail("codec", "json: " .. tostring(problem))
+    local cause = texts.first_invalid(text) and "; this is " .. texts.NOT_UTF8 or ""
+    return errors.fail("codec", "json: " .. tostring(problem) .. cause)
   end
   return value
 end

@@ -1,96 +1,80 @@
---- Files of PEM as editors save them. OpenSSL skips a block behind a byte-order mark, and cannot read UTF-16, CR as a line end, or
--- blank lines in a block. So every such file is tidied before OpenSSL sees it.
+--- Refuses the files of PEM in which OpenSSL would miss a block. It takes a BEGIN line that has other bytes on it for a comment, and
+-- libpq ignores a revocation list that it cannot parse. Either would let a revoked certificate pass without a word.
 -- @module holt.util.pem
-local core = require("holt.core")
-local decode = require("holt.util.text").decode
+local errors = require("holt.errors")
+local texts = require("holt.util.text")
 
 local M = {}
 
-local BLOCK = "%-%-%-%-%-BEGIN [%w ]+%-%-%-%-%-[^\0]-%-%-%-%-%-END "
-local KNOWN_MAX = 64 -- files
+local BEGIN_LINE = "^%-%-%-%-%-BEGIN [^-]+%-%-%-%-%-%s*$"
+local COMMENT_LINE = "^#[^\r]*\r?$"
+local HIDDEN = "has -----BEGIN beside other characters, so OpenSSL would skip that block; "
+  .. "put it on a line of its own, without a byte-order mark, and end the lines with LF or CR LF"
+local BLANK = "is blank, so OpenSSL cannot read the block around it; remove that line"
 
----@param block string
----@return string
-local function without_blank_lines(block)
-  block = block:gsub("\n%s*\n", "\n")
-  return (block:gsub("\nDEK%-Info:[^\n]*\n", "%0\n")) -- A blank line ends the headers of an encrypted key.
-end
-
----The text with LF as its line end, without byte-order marks, and without blank lines in its blocks. Files that were joined are parted.
 ---@param text string
----@return string
-function M.tidy(text)
-  text = text:gsub("\xEF\xBB\xBF", ""):gsub("\r+\n?", "\n")
-  text = text:gsub("(%-%-%-%-%-)(%-%-%-%-%-BEGIN )", "%1\n%2")
-  return (text:gsub(BLOCK, without_blank_lines))
-end
-
-local known, known_count = {}, 0 ---@type table<string, { bytes: string, text?: string }>, integer The last read of each file.
-
----@param path string
----@return string|nil bytes Nil for a pipe too, which only the library may empty.
-local function peek(path)
-  local file <close> = io.open(path, "rb")
-  if file and file:seek("set") then
-    return file:read("a")
+---@return integer|nil number Of the first faulty line.
+---@return string? problem
+local function find_fault(text)
+  local number = 0
+  local is_in_block = false
+  local previous = ""
+  for line in text:gmatch("([^\n]*)\n?") do
+    number = number + 1
+    local ends_headers = previous:find(":", 1, true) -- An encrypted key has headers, and a blank line after them.
+    if line:find(BEGIN_LINE) then
+      is_in_block = true
+    elseif line:find("-----BEGIN ", 1, true) and not line:find(COMMENT_LINE) then
+      return number, HIDDEN
+    elseif line:find("-----END ", 1, true) then
+      is_in_block = false
+    elseif is_in_block and not ends_headers and not line:find("%S") then
+      return number, BLANK
+    end
+    previous = line
   end
   return nil
 end
 
+---The text of a file of PEM, without its byte-order mark, so that it can be joined with others.
 ---@param bytes string
----@return string|nil text Nil if OpenSSL reads the bytes as they are, or could not read the tidy text either.
-local function mend(bytes)
-  local text = M.tidy(decode(bytes, "") or bytes)
-  if text == bytes:gsub("\r\n", "\n") or not text:find("-----BEGIN ", 1, true) then
-    return nil
-  end
-  return core.keys_read(text) and text
-end
-
----The text to give to a library in place of a file of PEM that it cannot read.
----@param path? string
----@return string|nil text Nil: give it the file. So an error of the library names a file that cannot be mended.
-function M.mended(path)
-  local bytes = path and peek(path)
-  if not path or not bytes then
-    return nil
-  end
-  if not known[path] or known[path].bytes ~= bytes then
-    if known_count >= KNOWN_MAX then
-      known, known_count = {}, 0
-    end
-    known[path], known_count = { bytes = bytes, text = mend(bytes) }, known_count + 1
-  end
-  return known[path].text
-end
-
----Mended files in memory, for a library that takes only paths. They last until this is closed.
----@class holt.PemCopies
----@field package files file*[]
-local Copies = {}
-Copies.__index = Copies
-
----@param path? string
----@return string|nil path That of a copy if the file needs one.
-function Copies:path_of(path)
-  local text = M.mended(path)
+---@param path string For the message.
+---@return string|nil text
+---@return holt.Error? err codec: it is not UTF-8; invalid
+function M.decode(bytes, path)
+  local text, err = texts.decode(bytes, path)
   if not text then
-    return path
+    return nil, err
   end
-  local file, its_path = core.memory_file(text)
-  table.insert(self.files, file)
-  return file and its_path or path
+  local number, problem = find_fault(text)
+  if number then
+    return errors.fail("invalid", ("%s: line %d %s"):format(path, number, problem))
+  end
+  return text
 end
 
-function Copies:__close()
-  for _, file in ipairs(self.files) do
-    file:close()
-  end
-end
+-- The bytes that have passed, by path. An HTTP client names its bundle of authorities in each request.
+local passed = setmetatable({}, { __mode = "v" }) ---@type table<string, { bytes: string }>
 
----@return holt.PemCopies
-function M.copies()
-  return setmetatable({ files = {} }, Copies)
+---Check files before a library gets their paths. One that cannot be read is left to the library, and so is a pipe, which only the
+---library may empty.
+---@param ... string|nil Paths.
+---@return holt.Error|nil err See `decode`.
+function M.problem(...)
+  for i = 1, select("#", ...) do
+    local path = select(i, ...)
+    local file <close> = path and io.open(path, "rb")
+    local bytes = file and file:seek("set") and file:read("a")
+    local known = passed[path]
+    if bytes and not (known and known.bytes == bytes) then
+      local _, err = M.decode(bytes, path)
+      if err then
+        return err
+      end
+      passed[path] = { bytes = bytes }
+    end
+  end
+  return nil
 end
 
 return M

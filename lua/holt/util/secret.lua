@@ -5,6 +5,7 @@
 local core = require("holt.core")
 local paths = require("holt.util.paths")
 local tables = require("holt.util.tables")
+local without_mark = require("holt.util.text").without_mark
 
 local M = {}
 
@@ -14,14 +15,11 @@ local RANK = { script = 1, file = 2, environment = 3, flags = 4 }
 
 local STRAY = {
   { "^\xEF\xBB\xBF", "begins with a byte-order mark" },
-  { "^\xFF\xFE", "begins with the byte-order mark of UTF-16" },
-  { "^\xFE\xFF", "begins with the byte-order mark of UTF-16" },
-  { "^.?[^\0]\0[^\0]\0[^\0]\0", "is text in UTF-16" },
+  { "\0", "has a zero byte, so it is not UTF-8 text" },
   { "^[\r\n]", "begins with a line end" },
   { "[\r\n]$", "ends with a line end" },
   { "^[ \t]", "begins with a space" },
   { "[ \t]$", "ends with a space" },
-  { "\x1A$", "ends with a Ctrl-Z" },
 }
 
 ---A token without a byte-order mark, and without the spaces and line ends around it, which an HTTP header cannot carry. One that has
@@ -29,8 +27,9 @@ local STRAY = {
 ---@param text string
 ---@return string
 function M.bare_token(text)
-  local first = text:find("%S", text:find("^\xEF\xBB\xBF") and 4 or 1)
-  return first and text:match("^.*%S", first) or text
+  local plain = without_mark(text)
+  local first = plain:find("%S")
+  return first and plain:match("^.*%S", first) or text
 end
 
 ---@class holt.SecretKind

@@ -1,7 +1,6 @@
 --- Keys as a folder with the files of a TLS secret: tls.crt, tls.key and ca.crt, and perhaps revoked.crl.
 -- @module holt.util.tls_secret
 local core = require("holt.core")
-local decode = require("holt.util.text").decode
 local errors = require("holt.errors")
 local paths = require("holt.util.paths")
 local pem = require("holt.util.pem")
@@ -37,7 +36,7 @@ local function read_file(folder, file)
     local advice = paths.owner_advice(number) or "a folder of keys has tls.crt, tls.key and ca.crt"
     return errors.fail(code, ("cannot read the keys: %s; %s"):format(why, advice))
   end
-  local text, err = decode(bytes, path)
+  local text, err = pem.decode(bytes, path)
   if not text then
     return nil, err
   elseif file.is_optional and not text:find("%S") then
@@ -45,7 +44,6 @@ local function read_file(folder, file)
   elseif not text:find(file.label .. "-----", 1, true) then
     return errors.fail("invalid", ("%s must hold %s, as PEM text (-----BEGIN …)"):format(path, file.holds))
   end
-  text = pem.tidy(text)
   local _, damage = core.keys_read(text)
   if damage then
     return errors.fail(damage.code, ("%s: %s"):format(path, damage.message))

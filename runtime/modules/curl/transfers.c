@@ -337,12 +337,6 @@ static CURLcode set_option(lua_State *L, struct transfer *t) {
     lua_pop(L, 1);
     return curl_easy_setopt(t->handle, option->id, *list);
   }
-  if (option->type == CURLOT_BLOB) {
-    if (lua_type(L, -1) != LUA_TSTRING) return CURLE_BAD_FUNCTION_ARGUMENT;
-    struct curl_blob blob = {
-        .data = (void *)lua_tostring(L, -1), .len = lua_rawlen(L, -1), .flags = CURL_BLOB_COPY};
-    return curl_easy_setopt(t->handle, option->id, &blob);
-  }
   if (option->type == CURLOT_STRING) return curl_easy_setopt(t->handle, option->id, lua_tostring(L, -1));
   if (option->type == CURLOT_OFF_T)
     return curl_easy_setopt(t->handle, option->id, (curl_off_t)lua_tointeger(L, -1));

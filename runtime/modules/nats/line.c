@@ -219,9 +219,9 @@ static int l_cut(lua_State *L) {
 
 /* line:open(settings) -> true | nil, code, text */
 static int l_open(lua_State *L) {
-  static const char *const names[HOLT_NATS_TEXTS] = {
-      "url", "address", "port",      "inbox", "name",          "user",     "password",   "token",
-      "jwt", "seed",    "authority", "keys",  "authority_pem", "keys_pem", "server_name"};
+  static const char *const names[HOLT_NATS_TEXTS] = {"url",       "address",  "port",       "inbox", "name",
+                                                     "user",      "password", "token",      "jwt",   "seed",
+                                                     "authority", "keys",     "server_name"};
   struct holt_nats_settings settings;
   luaL_checktype(L, 2, LUA_TTABLE);
   luaL_checkstack(L, HOLT_NATS_TEXTS + 7, NULL);

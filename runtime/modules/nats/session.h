@@ -20,8 +20,6 @@ enum holt_nats_text {
   HOLT_NATS_SEED,      /* it signs the server's nonce; both or none of these two */
   HOLT_NATS_AUTHORITY, /* a file, as the next one */
   HOLT_NATS_KEYS,
-  HOLT_NATS_AUTHORITY_PEM, /* in place of what that file holds, as the next one */
-  HOLT_NATS_KEYS_PEM,
   HOLT_NATS_SERVER_NAME, /* in the certificate, if it is not the address */
   HOLT_NATS_TEXTS
 };

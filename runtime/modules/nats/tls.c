@@ -19,8 +19,6 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "base/memory_file.h"
-
 #define LACKS_OPTIONAL_TLS (NATS_VERSION_NUMBER < 0x030a00)
 
 struct login {
@@ -83,23 +81,6 @@ static natsStatus trust_only(natsOptions *options, const char *authority) {
   return natsOptions_LoadCATrustedCertificates(options, authority);
 }
 
-static natsStatus show_keys(natsOptions *options, const char *keys) {
-  return natsOptions_LoadCertificatesChain(options, keys, keys);
-}
-
-typedef natsStatus (*load_cb)(natsOptions *options, const char *path);
-
-/* Load `pem` if there is one, else the file. */
-static natsStatus load(natsOptions *options, const char *path, const char *pem, load_cb cb) {
-  if (pem == NULL) return cb(options, path);
-  char copy_path[HOLT_MEMORY_FILE_PATH_BYTES];
-  FILE *copy = holt_memory_file(holt_buf(pem, strlen(pem)), copy_path);
-  if (copy == NULL) return NATS_SYS_ERROR;
-  natsStatus status = cb(options, copy_path);
-  (void)fclose(copy);
-  return status;
-}
-
 natsStatus holt__nats_configure_tls(natsOptions *options, const struct holt_nats_settings *settings) {
   const char *authority = settings->texts[HOLT_NATS_AUTHORITY], *keys = settings->texts[HOLT_NATS_KEYS];
   pthread_once(&once, watch_contexts);
@@ -107,10 +88,8 @@ natsStatus holt__nats_configure_tls(natsOptions *options, const struct holt_nats
   if (status == NATS_OK)
     status = natsOptions_SetExpectedHostname(options, settings->texts[HOLT_NATS_SERVER_NAME]);
   if (status == NATS_OK) status = natsOptions_SkipServerVerification(options, settings->is_unverified);
-  if (status == NATS_OK && authority != NULL)
-    status = load(options, authority, settings->texts[HOLT_NATS_AUTHORITY_PEM], trust_only);
-  if (status == NATS_OK && keys != NULL)
-    status = load(options, keys, settings->texts[HOLT_NATS_KEYS_PEM], show_keys);
+  if (status == NATS_OK && authority != NULL) status = trust_only(options, authority);
+  if (status == NATS_OK && keys != NULL) status = natsOptions_LoadCertificatesChain(options, keys, keys);
   return status;
 }
 

@@ -189,7 +189,7 @@ M.ROWS = {
   { "pem_forms", "reads files of PEM as editors save them", function(column)
     local files = certificates.get()
     local server = column.start({ tls = files, wants_certificate = true })
-    for name, save in pairs(saved) do
+    for name, save in pairs(saved.readable) do
       local tls = { authority = private(name .. ".crt", save(holt.file.read(files.other_authority) .. holt.file.read(files.authority))),
         keys = private(name .. ".pem", save(holt.file.read(files.client_keys))) }
       local result, err = column.use(M.client(column, server, { tls = tls }))
@@ -202,10 +202,13 @@ M.ROWS = {
     local server = column.start({ tls = files, wants_certificate = true })
     for _, option in ipairs({ "authority", "keys" }) do
       local tls = { authority = files.authority, keys = files.client_keys }
-      tls[option] = private("damaged.pem", "-----BEGIN CERTIFICATE-----\r\r?\r-----END CERTIFICATE-----\r")
-      local result, err = column.use(M.client(column, server, { tls = tls, timeout = waiting.scaled(1) }))
-      assert.is_nil(result)
-      assert.matches(tls[option], err.message, 1, true)
+      local hidden = saved.refused["byte-order marks"](holt.file.read(tls[option]))
+      for text, words in pairs({ ["-----BEGIN CERTIFICATE-----\n?\n-----END CERTIFICATE-----\n"] = "", [hidden] = ": line 2 has" }) do
+        tls[option] = private("damaged.pem", text)
+        local result, err = column.use(M.client(column, server, { tls = tls, timeout = waiting.scaled(1) }))
+        assert.is_nil(result)
+        assert.matches(tls[option] .. words, err.message, 1, true)
+      end
     end
   end },
 

@@ -69,7 +69,7 @@ function Import:read(read, path, file, values)
   local next_line = self.resume:open({
     file = file,
     lines = function(is_midway)
-      return is_midway and lines.split(read) or input.lines(read, path)
+      return is_midway and lines.split(read) or input.lines(read)
     end,
     entry_of = function(line)
       return writers.entry_of(self.log, line)

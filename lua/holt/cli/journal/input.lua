@@ -1,12 +1,10 @@
---- Reads the input of holt journal and holt import as lines of JSON. It also accepts an array,
--- objects that are spread over lines, and UTF-16.
+--- Reads the input of holt journal and holt import as lines of JSON. It also accepts an array, and
+-- objects that are spread over lines.
 --
 -- - Lines are the usual case. The input is split at line ends, so that a broken line does not affect the others.
 -- - Text that begins with [, or with { alone on its line, is split by its brackets: each item of an array counts as a line.
--- - UTF-16 is read to its end before the first line is returned.
 local errors = require("holt.errors")
 local lines = require("holt.cli.journal.lines")
-local must = require("holt.util.must")
 local text = require("holt.util.text")
 
 local M = {}
@@ -133,7 +131,7 @@ end
 -- Read enough to recognise the format.
 local function read_first(read)
   local first = ""
-  while #first < 4 or (not first:find("%S") and #first < 65536) do
+  while #first < 4 or (text.is_blank(first) and #first < 65536) do
     local piece = read()
     if not piece then
       break
@@ -141,17 +139,6 @@ local function read_first(read)
     first = first .. piece
   end
   return first
-end
-
--- UTF-16 as UTF-8, all of it; nil: it is UTF-8 already.
-local function decode(first, read, what)
-  local mark, parts = first:sub(1, 2), { first }
-  local is_wide = mark == "\xFF\xFE" or mark == "\xFE\xFF"
-  for piece in is_wide and read or function() end do
-    parts[#parts + 1] = piece
-  end
-  local decoded = must(text.decode(table.concat(parts), what))
-  return is_wide and decoded or nil
 end
 
 ---A function that returns a file in pieces, then nil. It raises error tables.
@@ -168,25 +155,16 @@ end
 ---The lines of an input that `read` returns in pieces, then nil: each with its number, its text (false: too long) and its length
 ---in bytes, or 0 if reading cannot resume in the middle of the input. It raises error tables.
 ---@param read fun(): string|nil
----@param what string Where it is from, for messages.
 ---@param longest? number Bytes of a line; lines.LONGEST by default.
 ---@return fun(): integer|nil, string|false|nil, integer|nil
-function M.lines(read, what, longest)
+function M.lines(read, longest)
   local first = read_first(read)
-  local decoded = decode(first, read, what)
-  local plain = (decoded or first):gsub("^\xEF\xBB\xBF", "")
+  local plain = text.without_mark(first)
   local begin = plain:match("^%s*([^\r\n]*)")
   if begin:find("^%[") or begin:find("^{%s*$") then
     return cut(again(plain, read), longest or lines.LONGEST)
   end
-  local next_line = lines.split(again(decoded or first, read), longest)
-  if not decoded then
-    return next_line
-  end
-  return function()
-    local number, line = next_line()
-    return number, line, number and 0
-  end
+  return lines.split(again(first, read), longest)
 end
 
 return M

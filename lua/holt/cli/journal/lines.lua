@@ -11,6 +11,7 @@ local json_keys = require("holt.util.json_keys")
 local json_reader = require("holt.util.json_reader")
 local must = require("holt.util.must")
 local term = require("holt.cli.lib.term")
+local texts = require("holt.util.text")
 local wide = require("holt.util.wide")
 
 local M = {}
@@ -242,8 +243,8 @@ local function key_in(value, place)
 end
 
 local function parse(line, has_schema, place)
-  if not has_schema and not utf8.len(line) then
-    fail('this is not UTF-8 text; save it as UTF-8, or write bytes as {"$hex": "00ff"}')
+  if texts.first_invalid(line) then
+    fail(('this is %s, or write bytes as {"$hex": "00ff"}'):format(texts.NOT_UTF8))
   end
   local value, err = json.decode(line)
   if value == nil then
@@ -284,9 +285,7 @@ function M.parse(line, has_schema, place)
     local text = "longer than %d MiB, more than any entry can be; a line must end in LF or CR LF"
     return nil, errors.new("too_large", text:format(M.LONGEST // (1024 * 1024)))
   end
-  if line:sub(1, 3) == "\xEF\xBB\xBF" then -- also in the middle, where a second file was appended
-    line = line:sub(4)
-  end
+  line = texts.without_mark(line) -- Any line may be the first of a file that was appended.
   local ok, name, payload, key = pcall(parse, line, has_schema, place)
   if ok then
     return name, payload, key

@@ -28,12 +28,12 @@ local function lines_of_input()
     return source.lines(function()
       core.sleep(0)
       return io.stdin:read(PIECE)
-    end, "standard input")
+    end)
   end
   local stream = must(core.stdio(0))
   return source.lines(function()
     return (stream:read())
-  end, "standard input")
+  end)
 end
 
 -- Emit every line; returns when all are answered. `input.failure` becomes the exit code, if a line ends the input.

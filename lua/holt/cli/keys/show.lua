@@ -5,6 +5,7 @@ local index = require("holt.cli.keys.index")
 local json = require("holt.json")
 local lists = require("holt.util.lists")
 local paths = require("holt.util.paths")
+local pem = require("holt.util.pem")
 local term = require("holt.cli.lib.term")
 local tls_secret = require("holt.util.tls_secret")
 local transfer = require("holt.cli.lib.transfer")
@@ -167,7 +168,7 @@ return {
     local text, why = paths.read(word)
     local is_file = ENDINGS[word:match("%.(%l+)$")]
     if text and (is_file or text:find("-----BEGIN ", 1, true)) then
-      return show_file(word, text, values)
+      return show_file(word, transfer.must(pem.decode(text, word)), values)
     elseif is_file then
       transfer.fail("%s", why)
     end

@@ -46,7 +46,7 @@ end
 ---@param path string
 ---@return string
 local function current_version(path)
-  return sources.version(path, text.read_lua(path) or "")
+  return sources.version(path, text.read_lua(path) or paths.read(path) or "")
 end
 
 ---@private

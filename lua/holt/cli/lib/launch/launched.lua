@@ -5,7 +5,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local files = require("holt.file")
 local questions = require("holt.control.questions")
-local read = require("holt.util.text").read
+local read = require("holt.util.paths").read
 local lists = require("holt.util.lists")
 
 local M = {}

@@ -305,14 +305,12 @@ end
 function Reader:parse(text)
   if not text then
     wrong("it is longer than any entry can be; a line must end in LF or CR LF")
-  elseif not utf8.len(text) then
-    self.warn("it is not UTF-8 text; save the file as UTF-8, and give other bytes as base64")
+  elseif texts.first_invalid(text) then
+    wrong("it is %s, or give bytes as base64", texts.NOT_UTF8)
   end
   ---@cast text string
-  if text:byte(1) == 0xEF then -- a byte-order mark, also in the middle, where a second file was appended
-    text = text:gsub("^\xEF\xBB\xBF", "")
-  end
-  local line, err = json.decode(text:byte(-1) == 0x1A and text:sub(1, -2) or text)
+  text = texts.without_mark(text) -- Any line may be the first of a file that was appended.
+  local line, err = json.decode(text)
   err = err or wide.problem(text)
   if err then
     wrong("%s", json_reader.ending_problem(text) or err.message)
