@@ -58,5 +58,5 @@ if writer.since("0.5") then
   writer.run(writer.program, "backup", "out/journals.backup", "--journals", "--control", "./control")
 end
 node:close()
-local data_flag = writer.since("0.2") and "--data" or "--db"
+local data_flag = writer.since("0.9") and "--data" or "--db"
 writer.save("out/sales.ndjson", writer.run(writer.program, "journal", "export", data_flag, "data", "--name", "sales", "--meta"))
