@@ -162,7 +162,7 @@ for _, library in ipairs { ASYNCIO, NODE } do
   describe(library.name .. ": the dead letter #slow", function()
     lazy_setup(function()
       prepare()
-      serve(library, { "failing_list", "failing_nested", "outlasting", "lazy", "declines", "gives_up", "rambles", "older" })
+      serve(library, { "failing_list", "failing_nested", "outlasting", "lazy", "declines", "gives_up", "rambles", "limited" })
     end)
 
     it("of work that a handler returns in a list has the error of that work", function()
@@ -187,8 +187,8 @@ for _, library in ipairs { ASYNCIO, NODE } do
       end
     end)
 
-    it("keeps its error at a member that refuses the traceback", function()
-      local letter = letter_of("older")
+    it("keeps its error at a member that finds the traceback too large", function()
+      local letter = letter_of("limited")
       assert.same({ declined }, { letter.error, letter.traceback })
     end)
   end)
@@ -436,7 +436,7 @@ describe("with OpenTelemetry, #slow", function()
     assert.is_nil(holt.json.encode(report.requests):find("traceparent"))
   end)
 
-  row("puts a job once if the answer is lost and the repeat reaches a member that takes no context", "repeated", function(report)
+  row("puts a job once if the answer is lost and the repeat reaches a member with a lower limit", "repeated", function(report)
     local first, forms = report.requests[1], {}
     for i, request in ipairs(report.requests) do
       assert.equal(first.key, request.key)

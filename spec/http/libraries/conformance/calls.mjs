@@ -71,7 +71,7 @@ const HANDLERS = {
   failing_nested: () => [[declines()]],
   lazy: (job) => [job].values().map?.(HANDLERS.plain) ?? generator(job), // Iterators have `map` from Node 22 on.
   declines,
-  older: declines,
+  limited: declines,
   gives_up: (job) => declines().catch((error) => job.fail(error)),
   rambles,
   plain: (job) => job.body * 2,

@@ -157,7 +157,7 @@ def rambles(job):
 
 HANDLERS = {
     "outlasting": outlasting,
-    "list": tasks, "failing_list": failing_tasks, "declines": declines, "older": declines, "gives_up": gives_up, "rambles": rambles,
+    "list": tasks, "failing_list": failing_tasks, "declines": declines, "limited": declines, "gives_up": gives_up, "rambles": rambles,
     "failing_nested": lambda job: [[ThreadPoolExecutor().submit(asyncio.run, declines(job))]], "lazy": lambda job: map(plain, [job]),
     "plain": plain, "async": coroutine, "wrapped": lambda job: coroutine(job), "partial": functools.partial(coroutine, factor=2),
     "method": Service().__call__, "object": Service(), "awaitable": Awaitable, "nested": nested, "rejects": lambda job: rejects(job),

@@ -13,7 +13,7 @@ web:before(function(request)
   if request.path == "/v1/counters/refused_once" and polls[request.path] == 1 then
     return 503, { code = "busy", error = "try again" }
   end
-  if request.path == "/v1/queues/older/nack" and request.body:find('"traceback"', 1, true) then
+  if request.path == "/v1/queues/limited/nack" and request.body:find('"traceback"', 1, true) then
     return 413, { code = "too_large", error = "the body is too large" }
   end
 end)
