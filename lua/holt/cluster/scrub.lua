@@ -7,12 +7,10 @@ local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local membership = require("holt.cluster.membership")
 local options = require("holt.util.options")
-local versions = require("holt.cluster.version")
 
 local M = {}
 
 local RULES = { timeout = { "seconds" } }
-local VERSION = 6 -- of the shared objects, the first with scrubs
 local ASK_AGAIN = 0.5 -- seconds until a proposal is repeated that was lost, or came too early
 
 ---@param node holt.Node
@@ -28,8 +26,6 @@ local function hindrance(member)
   local name = member.name or member.id
   if not member.linked then
     return name .. " is not connected"
-  elseif versions.member_lacks(member, VERSION) then
-    return name .. " runs an older holt"
   elseif member.health ~= "healthy" then
     return ("%s is %s (%s)"):format(name, member.health, member.health_reason)
   end

@@ -17,7 +17,7 @@ struct holt_cluster_quota {
 struct holt_cluster_quota holt_cluster_quota(const struct holt_cluster *cluster);
 
 /* Propose a quota in place of that of the voters; 0: return to theirs. Nothing answers: look at
- * holt_cluster_quota, and ask again. Errors: HOLT_EDENIED, and those of holt_cluster_knows. */
+ * holt_cluster_quota, and ask again. Errors: HOLT_EDENIED; HOLT_EAGAIN: no state yet. */
 int holt_cluster_set_quota(struct holt_cluster *cluster, uint64_t max_bytes, struct holt_err *err);
 
 /* Call before holt_cluster_submit. `command` (borrowed) is changed if it may use the reserve. False: the log

@@ -9,8 +9,6 @@ int holt_cluster_scrub(struct holt_cluster *c, struct holt_err *err) {
   if (!c->raft || !holt_cluster_has_state(c))
     return holt_err_set(err, HOLT_EAGAIN, "this node does not have the cluster's state yet");
   if (holt__rights_check_own(c, err) != 0) return HOLT_EDENIED;
-  int rc = holt_cluster_knows(c, HOLT__SCRUB_VERSION, err);
-  if (rc != 0) return rc;
   if (holt_collections_is_finalizing(c->machine.collections))
     return holt_err_set(err, HOLT_EAGAIN, "the cluster is still removing the jobs of a purge");
   holt__cluster_propose(c, entry, sizeof entry);

@@ -10,7 +10,6 @@
 
 /* Propose a scrub. The proposal can be lost: repeat it until holt_cluster_scrub_index has risen.
  * Errors: HOLT_EAGAIN   this node has no state yet, or the state still has items of a cleared object;
- *         HOLT_EVERSION see holt_cluster_knows;
  *         HOLT_EDENIED  the certificate of this node does not allow it. */
 int holt_cluster_scrub(struct holt_cluster *cluster, struct holt_err *err);
 /* The index of the last scrub that this member has applied; 0: none. */

@@ -3,13 +3,7 @@
 #include "consensus/cluster/checkup.h"
 #include "consensus/cluster/peers/peers.h"
 
-enum { FIRST_VERSION = 3 }; /* of shared objects that has the sessions of clients */
-
 int holt__serving_check(struct holt_cluster *c, struct holt_err *err) {
-  if (holt_cluster_knows(c, FIRST_VERSION, err) != 0) {
-    holt_err_prefix(err, "clients need version %d of shared objects", FIRST_VERSION);
-    return err->code;
-  }
   if (!holt__rights_are_own_limited(c)) return 0;
   return holt_err_set(err, HOLT_EDENIED, "the rules of its certificate do not let it write every object");
 }

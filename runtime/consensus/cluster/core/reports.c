@@ -9,9 +9,10 @@ enum { WAITING_FIRST_MS = 10000, WAITING_EVERY_MS = 60000 }; /* HOLT_CLUSTER_WAI
 
 /* What holt_cluster_watch_status compares. */
 struct summary {
-  int knows[HOLT_COLLECTIONS_VERSION]; /* the answer for each version, from version 1 on */
   uint64_t quota_bytes, set_bytes;
   int health;
+  int knows_newest; /* the answer of holt_cluster_knows */
+  uint8_t version;
   bool has_state, has_time, is_closing;
 };
 
@@ -175,21 +176,21 @@ void holt__report_commit(struct holt_cluster *c) {
 
 static struct summary summarize(struct holt_cluster *c) {
   const struct holt_cluster_backend *backend = c->backend;
-  struct summary now = {.quota_bytes = holt_collections_quota(c->machine.collections).max_bytes,
-                        .set_bytes = c->machine.set_bytes,
-                        .health = (int)backend->health(c).health,
-                        .has_state = backend->has_state(c),
-                        .has_time = backend->day_clock(c)->present.state != HOLT_TIME_UNKNOWN,
-                        .is_closing = c->closing_ms != 0};
-  for (int i = 0; i < HOLT_COLLECTIONS_VERSION; i++) now.knows[i] = backend->knows(c, (uint8_t)(i + 1), NULL);
-  return now;
+  return (struct summary){.quota_bytes = holt_collections_quota(c->machine.collections).max_bytes,
+                          .set_bytes = c->machine.set_bytes,
+                          .health = (int)backend->health(c).health,
+                          .knows_newest = backend->knows(c, HOLT_COLLECTIONS_VERSION, NULL),
+                          .version = holt_collections_version(c->machine.collections),
+                          .has_state = backend->has_state(c),
+                          .has_time = backend->day_clock(c)->present.state != HOLT_TIME_UNKNOWN,
+                          .is_closing = c->closing_ms != 0};
 }
 
 static bool is_same(const struct summary *a, const struct summary *b) {
   if (a->health != b->health || a->has_time != b->has_time || a->is_closing != b->is_closing) return false;
   if (a->has_state != b->has_state) return false;
   if (a->quota_bytes != b->quota_bytes || a->set_bytes != b->set_bytes) return false;
-  return memcmp(a->knows, b->knows, sizeof a->knows) == 0;
+  return a->version == b->version && a->knows_newest == b->knows_newest;
 }
 
 void holt__report_status(struct holt_cluster *c) {

@@ -10,13 +10,13 @@
  *   node has applied that index: its caller then sees why, and does not spin.
  * - The leader has applied less than the sender: it cannot judge, and proposes every claim.
  * - The receiver does not lead, or cannot propose now: DECLINED has the index 0, and outbox.c proposes the
- *   operations. It also does so when a message is lost or the leader changes, and before version 3. */
+ *   operations. It also does so when a message is lost or the leader changes. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "consensus/cluster/requests/requests_impl.h"
 
-enum { CLAIMS_MAX = 256, CLAIMS_BYTES = 32 << 10, FIRST_VERSION = 3 }; /* the limits of one message */
+enum { CLAIMS_MAX = 256, CLAIMS_BYTES = 32 << 10 }; /* the limits of one message */
 
 /* A claim that this leader has proposed. */
 struct accepted {
@@ -215,7 +215,6 @@ static void end_declined(struct holt_cluster *c) {
 
 static bool may_claim(struct holt_cluster *c) {
   return holt_cluster_is_ready(c) && c->requests->is_session_open &&
-         holt_collections_version(c->machine.collections) >= FIRST_VERSION &&
          (c->leader == c->self || holt__neighbour_by_id(c, c->leader));
 }
 

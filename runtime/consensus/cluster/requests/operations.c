@@ -94,8 +94,7 @@ int holt_cluster_check_room(const struct holt_cluster *c, struct holt_buf comman
 
 void holt__op_fit_contexts(struct holt_cluster *c, uint64_t seq, size_t head_len) {
   struct holt__op *op = holt_map_get(&c->requests->op_by_seq, seq);
-  bool fits = op->len <= c->config.entry_bytes_max;
-  if (fits && holt_cluster_knows(c, HOLT_CONTEXT_VERSION, &(struct holt_err){0}) == 0) return;
+  if (op->len <= c->config.entry_bytes_max) return;
   op->len = head_len + holt_command_drop_contexts(op->command + head_len, op->len - head_len);
 }
 

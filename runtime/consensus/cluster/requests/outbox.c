@@ -149,7 +149,7 @@ static enum holt_command_class class_of(struct holt__op *op) {
 
 /* Give a command that pops the present time of day. False: that is unknown, so it cannot go yet. */
 static bool set_time(struct holt_cluster *c, struct holt__op *op) {
-  if (holt_collections_version(c->machine.collections) < HOLT_COMMAND_TIME_VERSION) return true;
+  if (c->raft == NULL) return true; /* A client leaves it to its member. */
   if (class_of(op) != HOLT_COMMAND_POP) return true;
   struct holt_buf command = holt__entry_command(holt_buf(op->command, op->len));
   struct holt_time_of_day time = holt_day_clock_read(holt_cluster_day_clock(c));
@@ -165,18 +165,10 @@ static bool set_time(struct holt_cluster *c, struct holt__op *op) {
   return true;
 }
 
-/* Older cluster versions cannot omit old values. A member also clears that flag for its clients. */
-static void fit_to_version(const struct holt_cluster *c, struct holt__op *op) {
-  if (!c->raft || holt_collections_version(c->machine.collections) >= HOLT_OMIT_OLD_VERSION) return;
-  size_t len = holt__entry_command(holt_buf(op->command, op->len)).len;
-  holt_command_set_omit_old(op->command + op->len - len, len, false);
-}
-
 static void note_sent(struct holt_cluster *c, struct holt__op *op, uint64_t now) {
   HOLT_ASSERT(op->place == OP_HERE);
   HOLT_ASSERT(!op->is_answered);
   holt_list_remove(&op->queue);
-  fit_to_version(c, op);
   c->requests->outbox.bytes += op->len;
   op->answer_bytes = expect_answer(c, op);
   c->requests->outbox.answer_bytes += op->answer_bytes;
@@ -242,7 +234,7 @@ static bool propose_run(struct holt_cluster *c) {
                                   .count = count,
                                   .tag = first << TAG_SEQ_SHIFT | count << TAG_COUNT_SHIFT};
   struct holt_writer room = {0};
-  if (shareable > 1 && holt_collections_version(c->machine.collections) >= HOLT__SHARED_VERSION)
+  if (shareable > 1)
     event.count = holt__entries_share(entries, keys, count, c->config.entry_bytes_max, &room);
   holt__cluster_step(c, &event);
   holt_writer_free(&room);

@@ -38,8 +38,8 @@ bool holt__requests_are_idle(const struct holt_cluster *c);
  * while no proposal is open, and its answer is not kept. Returns its number. */
 uint64_t holt__op_relay(struct holt_cluster *c, struct holt_cluster_request *request, struct holt_buf head,
                         struct holt_buf rest, enum holt_command_class class, uint64_t timeout_ms);
-/* Drop the contexts of the new operation `seq` if the cluster does not know contexts, or if they make its
- * entry too large. Its command follows `head_len` bytes. */
+/* Drop the contexts of the new operation `seq` if they make its entry too large. Its command follows
+ * `head_len` bytes. */
 void holt__op_fit_contexts(struct holt_cluster *c, uint64_t seq, size_t head_len);
 
 /* Whether an operation that was just submitted can go as a claim; and let it go so. */

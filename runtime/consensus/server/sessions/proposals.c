@@ -197,12 +197,10 @@ static bool check_name(void *arg, struct holt_buf name) {
   return false;
 }
 
-/* A client does not know the cluster's version. Below FIRST_CHECKED it expects the log's answer "invalid". */
+/* A client does not know the cluster's version. */
 static int check_version(struct holt_cluster *cluster, struct holt_buf command, struct holt_err *err) {
-  enum { FIRST_CHECKED = 6 };
   if (holt_collections_version(holt_cluster_collections(cluster)) == HOLT_COLLECTIONS_VERSION) return 0;
-  uint8_t version = holt_command_version(HOLT_CLUSTER_MODEL, command);
-  return version < FIRST_CHECKED ? 0 : holt_cluster_knows(cluster, version, err);
+  return holt_cluster_knows(cluster, holt_command_version(HOLT_CLUSTER_MODEL, command), err);
 }
 
 static int check_command(struct check *check, struct holt_cluster_op *op) {

@@ -53,9 +53,8 @@ static int read_args(lua_State *L, lua_Integer at, const struct lua_object *obje
   return 0;
 }
 
-/* Write the operations at 6 after the objects at 4. `version`: the first cluster version that supports them
- * all. */
-static int write_ops(lua_State *L, struct holt_command *command, uint8_t *version, struct holt_err *err) {
+/* Write the operations at 6 after the objects at 4. */
+static int write_ops(lua_State *L, struct holt_command *command, struct holt_err *err) {
   for (lua_Integer i = 1, n = (lua_Integer)lua_rawlen(L, 6); i <= n; i += 5) {
     lua_Integer place = list_integer(L, 6, i), op = list_integer(L, 6, i + 1);
     lua_rawgeti(L, 4, place);
@@ -64,8 +63,6 @@ static int write_ops(lua_State *L, struct holt_command *command, uint8_t *versio
     const struct holt_op_shape *shape =
         op > 0 && op < HOLT_OPS ? holt_op_shape(HOLT_CLUSTER_MODEL, object->kind, (uint8_t)op) : NULL;
     if (shape == NULL) return holt_err_set(err, HOLT_EINVAL, "not an operation of this kind");
-    if (shape->version > *version) *version = shape->version;
-    if (holt_kind_version(object->kind) > *version) *version = holt_kind_version(object->kind);
     struct holt_op_args args;
     int rc = read_args(L, i, object, shape, &args, err);
     if (rc != 0) return rc;
@@ -86,8 +83,7 @@ static void add_contexts(lua_State *L, const struct holt_command *command) {
  * -> true, { done, … }, { bytes or false, … }, revision
  * | false, number of the condition that failed | nil, err. Conditions: { place of the box, type,
  * key, value, revision, … }, operations: { place of the box, op, key, value, expected or { number, …, text, …
- * }, … }, bytes or false. The revision is that of the command's entry. Before version 4 it is nil if the
- * answer comes from an older member, or is a repeat from the session. */
+ * }, … }, bytes or false. The revision is that of the command's entry. */
 static int l_command(lua_State *L) {
   struct lua_node *node = holt__node_of(L, 1);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
@@ -119,25 +115,17 @@ static int l_command(lua_State *L) {
     lua_pop(L, 1);
     if (holt__object_room(node, object, &err) != 0) return holt__call_refuse(L, node, &err);
   }
-  uint8_t version = 1;
   for (lua_Integer i = 1, n = (lua_Integer)lua_rawlen(L, 5); i <= n; i += 5) {
     lua_Integer type = list_integer(L, 5, i + 1);
     luaL_argcheck(L, type > 0 && type < HOLT_CONDITIONS, 5, "internal error: unknown condition");
     holt_command_condition(&command, (uint8_t)(list_integer(L, 5, i) - 1), (uint8_t)type,
                            list_bytes(L, 5, i + 2), list_bytes(L, 5, i + 3),
                            (uint64_t)list_integer(L, 5, i + 4));
-    uint8_t needed = holt_condition_version((uint8_t)type);
-    if (needed > version) version = needed;
   }
-  if (write_ops(L, &command, &version, &err) != 0) return holt_lua_fail(L, &err);
+  if (write_ops(L, &command, &err) != 0) return holt_lua_fail(L, &err);
   holt_command_end(&command);
   holt_command_set_omit_old(command.out->data, command.out->len, omits_old);
   add_contexts(L, &command);
-  struct holt_cluster *cluster = version > 1 ? holt__open_cluster(node, NULL) : NULL;
-  if (cluster != NULL && holt_cluster_knows(cluster, version, &err) != 0) {
-    holt_err_prefix(&err, "%s '%s'", holt_kind_name(only->kind), only->name);
-    return holt__call_refuse(L, node, &err);
-  }
   if (boxes != 1) only = NULL;
   if (only != NULL) { /* messages name it */
     lua_rawgeti(L, 4, 1);

@@ -241,7 +241,7 @@ static int l_object_jobs(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
   push_figures(L, queue, cluster, !lua_toboolean(L, 3));
   if (there != NULL && lua_toboolean(L, 3)) set_dead(L, there, holt_cluster_collections(cluster));
-  if (holt_collections_version(holt_cluster_collections(cluster)) >= 4) set_settings(L, queue);
+  set_settings(L, queue);
   lua_newtable(L);
   struct holt_cursor cursor;
   struct holt_job_info job;
@@ -451,10 +451,6 @@ static int l_queue_has_declaration(lua_State *L) {
   uint64_t now_ms;
   struct holt_err err;
   if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
-  if (holt_collections_version(holt_cluster_collections(holt__open_cluster(holt__node_of(L, 1), NULL))) < 5) {
-    holt_err_set(&err, HOLT_EVERSION, "a member runs an older holt; update that member");
-    return holt_lua_fail(L, &err);
-  }
   lua_pushboolean(L, queue != NULL && holt_queue_has_declaration(queue, &asked));
   return 1;
 }

@@ -101,7 +101,7 @@ static int l_map_turn(lua_State *L) {
   return 3;
 }
 
-/* cluster_knows(node, version) -> true: the cluster has agreed on that version | nil, err */
+/* cluster_knows(node, version) -> true | nil, err: see holt_cluster_knows */
 static int l_cluster_knows(lua_State *L) {
   struct lua_node *node = holt__node_of(L, 1);
   lua_Integer version = luaL_checkinteger(L, 2);
@@ -277,19 +277,14 @@ static int l_object_past(lua_State *L) {
   return 2;
 }
 
-/* object_marks(box) -> how many keys `initial` has named | false: the cluster's version has no marks | nil,
- * err
- */
+/* object_marks(box) -> how many keys `initial` has named | nil, err */
 static int l_object_marks(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   struct holt_object *there;
   struct holt_err err;
   if (holt__object_find(object, &there, &err) != 0)
     return fail_or_wait(L, object, &err, l_object_marks, "object_marks", 1);
-  if (holt_collections_version(holt_cluster_collections(holt__open_cluster(object->node, NULL))) < 3)
-    lua_pushboolean(L, 0);
-  else
-    lua_pushinteger(L, there != NULL ? (lua_Integer)there->sides[HOLT_SIDE_INITIAL].count : 0);
+  lua_pushinteger(L, there != NULL ? (lua_Integer)there->sides[HOLT_SIDE_INITIAL].count : 0);
   return 1;
 }
 

@@ -11,7 +11,7 @@
 #include "scripting/binding/binding.h"
 #include "scripting/binding/objects/call.h"
 
-enum { RECALL_LOOK_MS = 20, JOBS_VERSION = 2, RECALL_VERSION = 4 };
+enum { RECALL_LOOK_MS = 20 };
 #define FOR_EVER_MS ((uint64_t)1 << 50)
 
 /* The reserve has its answer, and its task has not run. */
@@ -49,7 +49,6 @@ static bool is_recalled_with(struct cluster_call *other, const struct cluster_ca
 /* The reserve is committed, and this member has yet to apply it. Other reserves may share its entry. */
 static void recall(struct cluster_call *call, struct holt_cluster *cluster,
                    const struct holt_raft_entry *entry) {
-  if (holt_cluster_knows(cluster, RECALL_VERSION, &(struct holt_err){0}) != 0) return;
   struct holt_op_args args = {.numbers = {entry->index, entry->stamp_ms + call->lease_ms}};
   struct holt_lease_source queue = holt__lease_source(call->object);
   holt_lease_submit(cluster, &queue, NULL, HOLT_OP_UNRESERVE, &args, call->lease_ms);
@@ -159,17 +158,6 @@ static const struct holt_op_shape *check_ack(lua_State *L, const struct lua_obje
   return shape;
 }
 
-/* Whether the cluster has this version, and room for the objects. 0, or a code with a sentence. */
-static int admit(struct holt_cluster *cluster, const struct lua_object *queue, const struct lua_object *dead,
-                 uint8_t version, struct holt_err *err) {
-  int rc = holt__object_room(queue->node, queue, err);
-  if (rc == 0 && dead != NULL) rc = holt__object_room(queue->node, dead, err);
-  if (rc != 0) return rc;
-  rc = holt_cluster_knows(cluster, version, err);
-  if (rc != 0) holt_err_prefix(err, "queue '%s'", queue->name);
-  return rc;
-}
-
 /* queue_reserve(box, terms, timeout, recall_after | false, box of dead letters | nil,
  * [op, value, number, …, text, …])
  * -> the bytes of the answer, nil, is_recalled | nil, err.
@@ -194,8 +182,8 @@ static int l_queue_reserve(lua_State *L) {
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL || (ack == NULL && holt__may_claim(queue, &may_claim, &err) != 0))
     return holt__call_refuse(L, node, &err);
-  if (admit(cluster, queue, dead, ack != NULL ? ack->version : JOBS_VERSION, &err) != 0)
-    return holt__call_refuse(L, node, &err);
+  if (holt__object_room(node, queue, &err) != 0) return holt__call_refuse(L, node, &err);
+  if (dead != NULL && holt__object_room(node, dead, &err) != 0) return holt__call_refuse(L, node, &err);
   reserve.numbers[5] = holt_cluster_self(cluster);
 
   struct holt_command command;

@@ -133,15 +133,11 @@ static int l_version(lua_State *L) {
   return 1;
 }
 
-/* 0, or with a sentence why the cluster cannot take the command. */
-static int check_cluster(struct lua_node *node, const struct draft *draft, struct holt_err *err) {
+/* 0, or with a sentence why the cluster has no room for an object of the command. */
+static int check_room(struct lua_node *node, const struct draft *draft, struct holt_err *err) {
   for (size_t i = 0; i < draft->object_count; i++)
     if (holt__object_room(node, draft->objects[i].handle, err) != 0) return err->code;
-  struct holt_cluster *cluster = draft->version > 1 ? holt__open_cluster(node, NULL) : NULL;
-  if (cluster == NULL || holt_cluster_knows(cluster, draft->version, err) == 0) return 0;
-  const struct lua_object *first = draft->objects[0].handle;
-  holt_err_prefix(err, "%s '%s'", holt_kind_name(first->kind), first->name);
-  return err->code;
+  return 0;
 }
 
 /* The time until the deadline at `index`, which is by the clock of core.now. */
@@ -170,7 +166,7 @@ static int l_submit(lua_State *L) {
   struct lua_node *node = only != NULL ? only->node : holt__node_of(L, 2);
   lua_insert(L, 1); /* call.h wants the box or the node there. */
   struct holt_err err;
-  if (check_cluster(node, draft, &err) != 0) return holt__call_refuse(L, node, &err);
+  if (check_room(node, draft, &err) != 0) return holt__call_refuse(L, node, &err);
   node->scratch.command.len = 0;
   if (holt__draft_write(draft, &node->scratch.command, &err) != 0) return holt_lua_fail(L, &err);
   return holt__call_submit(L, node, only, timeout_ms, self->has_receipts ? SHAPE_ANSWER : SHAPE_COMMIT,
