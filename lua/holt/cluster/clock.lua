@@ -10,7 +10,7 @@ local M = {}
 ---The start of 2020. A clock that shows an earlier time is certainly wrong.
 M.EARLIEST = 1577836800
 
----"unknown": the node has not reached its cluster yet. "partial": some members run a release that does not report its clock.
+---"unknown": the node has not reached its cluster yet. "partial": it has the time from a member of 0.9.0 that is starting.
 ---@alias holt.TimeState "unknown"|"partial"|"agreed"
 
 ---Seconds since 1970, without waiting. While the state is "unknown" this is the node's own clock.

@@ -12,7 +12,7 @@ M.LEVELS = { healthy = 0, slow = 1, stalled = 2, failed = 3 }
 ---Whether the member is stalled or has failed. It is false outside a cluster.
 M.is_unfit = core.cluster_is_unfit
 
----The health as a sentence; nil for a healthy member, and in the status of an older release.
+---The health as a sentence; nil for a healthy member.
 ---@param cluster table The cluster's part of a status.
 ---@return string|nil
 function M.describe(cluster)

@@ -38,7 +38,6 @@ void holt__history_turn(struct holt_cluster *c);
 void holt__laggards_init(struct holt_cluster *c);
 void holt__laggards_free(struct holt_cluster *c);
 void holt__laggards_applied(struct holt_cluster *c, const struct holt_raft_entry *entry);
-void holt__laggards_tick(struct holt_cluster *c);
 void holt__laggards_on_unneeded(struct holt_cluster *c, const struct holt__neighbour *from,
                                 struct holt_reader *in);
 

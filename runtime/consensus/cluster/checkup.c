@@ -135,7 +135,7 @@ static void report(struct holt_cluster *c) {
   k->reports_left--;
   k->reported_ms = holt__cluster_now(c);
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (!holt__neighbour_is_ours(c, next) || next->version < HOLT__HEALTH_VERSION) continue;
+    if (!holt__neighbour_is_ours(c, next)) continue;
     struct holt_writer body = {0};
     holt_write_u8(&body, HOLT__HEALTH);
     holt_diagnosis_write(&body, k->meter.state);
@@ -175,8 +175,7 @@ static uint32_t own_sync_for_raft(const struct holt_cluster *c) {
   return sync_ms > c->config.election_ms / 3 ? sync_ms : 0;
 }
 
-/* A member that is not linked must not count as the healthier one. Nor must a member of 0.3, which cannot
- * lead with a slow disk, and does not say whether it has one. */
+/* A member that is not linked must not count as the healthier one. */
 static void tell_raft(struct holt_cluster *c) {
   bool has_sick = is_any_sick(c);
   bool has_report = has_sick || own_sync_for_raft(c) > 0;
@@ -189,8 +188,6 @@ static void tell_raft(struct holt_cluster *c) {
     if (event.id == c->self) {
       event.health = health_for_raft(c);
       event.sync_ms = own_sync_for_raft(c);
-    } else if (next && next->version < HOLT__HEALTH_VERSION) {
-      event.health = has_sick ? HOLT_SLOW : HOLT_HEALTHY;
     } else if (next) {
       event.health = next->diagnosis.health;
       event.sync_ms = next->sync_ms;

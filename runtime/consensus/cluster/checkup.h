@@ -4,8 +4,6 @@
 
 #include "consensus/cluster/peers/peers.h"
 
-enum { HOLT__HEALTH_VERSION = 5 }; /* The first version with the messages HEALTH and RECALL. */
-
 void holt__checkup_init(struct holt_cluster *c);
 void holt__checkup_free(struct holt_cluster *c);
 void holt__checkup_tick(struct holt_cluster *c);
@@ -14,7 +12,7 @@ void holt__checkup_on_report(struct holt_cluster *c, struct holt__neighbour *fro
 
 /* A member's holt_cluster_health. */
 struct holt_diagnosis holt__checkup_own(const struct holt_cluster *c);
-/* The health of any member. One that is not linked, or has an older version, counts as healthy. */
+/* The health of any member. One that is not linked counts as healthy. */
 struct holt_diagnosis holt__checkup_of(struct holt_cluster *c, uint64_t id);
 /* Whether clients and jobs are better off at another member. */
 bool holt__checkup_is_ailing(struct holt_cluster *c);

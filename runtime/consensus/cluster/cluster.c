@@ -262,12 +262,10 @@ static void on_deadline(void *arg) {
 static void tick(struct holt_cluster *c) {
   holt__recovery_tick(c);
   holt__formation_tick(c);
-  if (!is_overdue(c)) holt__lane_tick(c);
   holt__membership_tick(c);
   holt__outbox_tick(c);
   holt__version_tick(c);
   holt__history_turn(c);
-  holt__laggards_tick(c);
   holt__outdated_tick(c);
   holt__time_tick(c);
   holt__clock_tick(c);

@@ -1,18 +1,19 @@
 /* hello.c - writes and reads hellos.
  *
  * The head: cluster, name, address text8; id, cluster id, pledge u64; round, wanted u32; state, flags,
- * priority u8. The rest, of which an older node leaves out the end:
+ * priority u8. The rest:
  * - the sender's neighbours, so that all members find each other: a count u8, then name and address of each;
- * - the version that it supports u8 (default 1);
- * - whether the rules of the receiver's certificate keep the receiver from voting u8 (default 0);
- * - the size of the state that it allows u64 (default 0);
- * - its load u32, see holt__serving_load (default 0);
- * - the version that a hold keeps the cluster from u8, see version.c (default 0);
- * - the index of the last scrub that it has finished u64, see scrub.h (default 0);
- * - the barred version again u8, see write_tail;
- * - the version to which the lift of a hold has led u8 (default 0);
- * - the flags of stopping.c u8 (default 0);
- * - the further messages that it takes u8 (default 0). */
+ * - the newest version that it supports u8;
+ * - whether the rules of the receiver's certificate keep the receiver from voting u8;
+ * - the size of the state that it allows u64;
+ * - its load u32, see holt__serving_load;
+ * - an unused byte;
+ * - the index of the last scrub that it has finished u64, see scrub.h;
+ * - the version that a hold keeps the cluster from u8, see version.c;
+ * - the version to which the lift of a hold has led u8;
+ * - the flags of stopping.c u8;
+ * - the further messages that it takes u8.
+ * A later release may append fields. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +25,8 @@
 #include "consensus/cluster/storage/storage.h"
 
 enum { HELLO_EVERY_MS = 500, NEIGHBOURS_TOLD = 32 };
-enum { TAKES_UNNEEDED = 1 };
+/* Every member takes both. A member of 0.9.0 sends neither pieces nor UNNEEDED without these flags. */
+enum { TAKES_PIECES = 8, TAKES_UNNEEDED = 1 };
 
 struct holt__hello {
   uint64_t due_ms;
@@ -46,7 +48,7 @@ uint8_t holt__hello_flags(const struct holt_cluster *c) {
 }
 
 static uint8_t all_flags(struct holt_cluster *c, const struct holt__neighbour *to) {
-  uint8_t flags = holt__hello_flags(c) | HOLT__TAKES_PIECES;
+  uint8_t flags = holt__hello_flags(c) | TAKES_PIECES;
   if (c->closing_ms) flags |= HOLT__IS_CLOSING;
   if (c->state == STATE_EMPTY && to->awaits_search) flags |= HOLT__IS_SEARCHING;
   return (uint8_t)(flags | holt__purpose_of_link(c, to) << HOLT__PURPOSE_SHIFT);
@@ -88,17 +90,6 @@ static struct holt_writer new_head(struct holt_cluster *c, const struct holt__ne
   return body;
 }
 
-/* A hold that bars a later version than HOLT__FIRST_BARRED_MAX has a second field, behind the scrub. */
-static void write_tail(struct holt_cluster *c, uint8_t stop_flags, struct holt_writer *body) {
-  uint8_t barred = holt__version_barred(c);
-  holt_write_u8(body, barred > HOLT__FIRST_BARRED_MAX ? HOLT__FIRST_BARRED_MAX : barred);
-  holt_write_u64(body, holt__scrubber_done(c));
-  holt_write_u8(body, barred);
-  holt_write_u8(body, holt__version_lifted(c));
-  holt_write_u8(body, stop_flags);
-  holt_write_u8(body, TAKES_UNNEEDED);
-}
-
 void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
   struct holt_writer body = new_head(c, to);
   uint64_t head_hash = holt_hash_bytes(0, body.data, body.len);
@@ -107,9 +98,14 @@ void holt__hello_send(struct holt_cluster *c, struct holt__neighbour *to) {
   holt_write_u8(&body, !holt__rights_are_full(to));
   holt_write_u64(&body, holt__quota_own_bytes(c));
   holt_write_u32(&body, holt__serving_load(c));
-  write_tail(c, holt__stopping_flags(c, to), &body);
+  holt_write_u8(&body, 0);
+  holt_write_u64(&body, holt__scrubber_done(c));
+  holt_write_u8(&body, holt__version_barred(c));
+  holt_write_u8(&body, holt__version_lifted(c));
+  holt_write_u8(&body, holt__stopping_flags(c, to));
+  holt_write_u8(&body, TAKES_UNNEEDED);
   int rc = holt_link_post(to->link, HOLT_WIRE_CLUSTER, holt_buf(body.data, body.len));
-  if (holt__neighbour_check_post(to, body.len, rc)) to->head_hash = head_hash;
+  if (rc == 0) to->head_hash = head_hash;
   holt_writer_free(&body);
 }
 
@@ -168,7 +164,7 @@ bool holt__hello_read_head(struct holt_cluster *c, struct holt__neighbour *next,
   next->is_searching = flags & HOLT__IS_SEARCHING;
   next->purpose = flags >> HOLT__PURPOSE_SHIFT & HOLT__PURPOSE_MASK;
   next->has_hello = true;
-  if (holt__neighbour_is_ours(c, next) && flags & HOLT__TAKES_PIECES) holt__lane_use_pieces(c, next);
+  if (holt__neighbour_is_ours(c, next)) holt__lane_use_pieces(c, next);
   return true;
 }
 
@@ -179,16 +175,15 @@ void holt__hello_read_rest(struct holt_cluster *c, struct holt__neighbour *next,
     holt_read_text8(in, address);
     if (!in->failed && shares_neighbours(c, next)) holt__neighbour_meet(c, name, address);
   }
-  next->version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 1;
-  next->bars_us = holt_reader_left(in) > 0 && holt_read_u8(in) != 0;
-  next->state_bytes_max = holt_reader_left(in) >= 8 ? holt_read_u64(in) : 0;
-  next->load = holt_reader_left(in) >= 4 ? holt_read_u32(in) : 0;
-  next->barred_version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 0;
-  uint64_t scrubbed = holt_reader_left(in) >= 8 ? holt_read_u64(in) : 0;
-  if (holt_reader_left(in) > 0) next->barred_version = holt_read_u8(in);
-  next->lifted_version = holt_reader_left(in) > 0 ? holt_read_u8(in) : 0;
-  uint8_t stop_flags = holt_reader_left(in) > 0 ? holt_read_u8(in) : 0;
-  next->takes_unneeded = holt_reader_left(in) > 0 && (holt_read_u8(in) & TAKES_UNNEEDED) != 0;
+  next->version = holt_read_u8(in);
+  next->bars_us = holt_read_u8(in) != 0;
+  next->state_bytes_max = holt_read_u64(in);
+  next->load = holt_read_u32(in);
+  (void)holt_read_u8(in);
+  uint64_t scrubbed = holt_read_u64(in);
+  next->barred_version = holt_read_u8(in);
+  next->lifted_version = holt_read_u8(in);
+  uint8_t stop_flags = holt_read_u8(in);
   holt__version_note(c, next);
   if (holt__stopping_hear(c, next, stop_flags)) holt__hello_send(c, next);
   bool has_scrubbed = scrubbed != next->scrubbed;

@@ -4,7 +4,7 @@
 
 #include "consensus/cluster/peers/peers.h"
 
-enum { HOLT__CAN_LEAD = 1, HOLT__IS_VOTER = 2, HOLT__IS_CLOSING = 4, HOLT__TAKES_PIECES = 8 };
+enum { HOLT__CAN_LEAD = 1, HOLT__IS_VOTER = 2, HOLT__IS_CLOSING = 4 };
 enum { HOLT__PURPOSE_SHIFT = 4, HOLT__PURPOSE_MASK = 7 }; /* Three bits hold an enum holt__purpose. */
 enum { HOLT__IS_SEARCHING = 128 };                        /* See formation/search.c. */
 

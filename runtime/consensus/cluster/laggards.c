@@ -7,8 +7,7 @@
  * - It sends one after each eighth of `tail_bytes` that it applies. So a stale index alone never makes a
  *   follower keep more than its tail, and an idle cluster sends nothing.
  * - A lost message is replaced by the next one.
- * - A follower's own snapshot drops the kept entries, and forgets the index.
- * - A leader of release 0.8 sends none, so its followers forget the index too. */
+ * - A follower's own snapshot drops the kept entries, and forgets the index. */
 #include <stdlib.h>
 
 #include "consensus/cluster/agreed.h"
@@ -31,8 +30,7 @@ static void tell_followers(struct holt_cluster *c) {
   uint64_t index = holt_raft_last_unneeded(c->raft);
   holt_raft_retain_after(c->raft, index); /* This member may be a follower soon. */
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (next->cluster_id == c->cluster_id && next->takes_unneeded)
-      holt__neighbour_post_id(next, HOLT__UNNEEDED, index);
+    if (next->cluster_id == c->cluster_id) holt__neighbour_post_id(next, HOLT__UNNEEDED, index);
   }
 }
 
@@ -42,12 +40,6 @@ void holt__laggards_applied(struct holt_cluster *c, const struct holt_raft_entry
   if (c->laggards->untold_bytes < c->config.tail_bytes / MESSAGES_PER_TAIL) return;
   c->laggards->untold_bytes = 0;
   tell_followers(c);
-}
-
-void holt__laggards_tick(struct holt_cluster *c) {
-  if (c->raft == NULL || c->leader == 0 || c->leader == c->self) return;
-  const struct holt__neighbour *leader = holt__neighbour_by_id(c, c->leader);
-  if (leader != NULL && !leader->takes_unneeded) holt_raft_retain_after(c->raft, UINT64_MAX);
 }
 
 void holt__laggards_on_unneeded(struct holt_cluster *c, const struct holt__neighbour *from,

@@ -7,8 +7,7 @@
  * - Otherwise it stays while a node drains. Signals that are sent together do not arrive together, so a
  *   node that still runs has a moment to announce its own stop.
  * - A member closes while its client drains: that client has an election timeout to reach another member.
- * - Its handlers take no more events, and these pile up: it goes, or their sender would stall.
- * - A node of release 0.6 or older sends no flags, so it never counts as draining. */
+ * - Its handlers take no more events, and these pile up: it goes, or their sender would stall. */
 #include <stdlib.h>
 
 #include "consensus/cluster/stopping.h"

@@ -133,7 +133,7 @@ void holt__raft_on_append(struct holt_raft *r, const struct holt_raft_message *m
 }
 
 void holt__raft_on_heartbeat(struct holt_raft *r, const struct holt_raft_message *m) {
-  if ((m->flags & HOLT_RAFT_ACKED) && m->commit > holt__raft_log_last(r)) {
+  if (m->commit > holt__raft_log_last(r) && !HOLT__RAFT_SENDS_WHOLE_COMMIT) {
     holt__raft_outdated(r);
     return;
   }

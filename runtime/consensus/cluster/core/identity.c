@@ -56,11 +56,6 @@ static uint8_t flags_of(const struct holt__identity *identity) {
   return flags;
 }
 
-static void write_hold(uint8_t barred, struct holt_writer *out) {
-  if (barred > HOLT__FIRST_BARRED_MAX) holt_write_u8(out, HOLT__FIRST_BARRED_MAX);
-  if (barred != 0) holt_write_u8(out, barred);
-}
-
 int holt__identity_write(struct holt_dir *dir, const struct holt__identity *identity, uint64_t id,
                          struct holt_err *err) {
   HOLT_ASSERT(id != 0);
@@ -76,7 +71,7 @@ int holt__identity_write(struct holt_dir *dir, const struct holt__identity *iden
   holt_write_text8(&bytes, identity->owner);
   holt_write_u32(&bytes, identity->voided_count);
   for (uint32_t i = 0; i < identity->voided_count; i++) holt_write_u64(&bytes, identity->voided_sets[i]);
-  write_hold(identity->barred_version, &bytes);
+  if (identity->barred_version != 0) holt_write_u8(&bytes, identity->barred_version);
   holt_write_u32(&bytes, holt_crc32c(0, bytes.data, bytes.len));
   int rc = holt_dir_replace(dir, "identity", holt_buf(bytes.data, bytes.len), err);
   holt_writer_free(&bytes);
@@ -164,7 +159,8 @@ static int parse(struct holt__identity *identity, uint64_t *id, const char *path
   for (uint32_t i = 0; i < identity->voided_count && !in.failed; i++)
     identity->voided_sets[i] = holt_read_u64(&in);
   if (holt_reader_left(&in) > 4) identity->barred_version = holt_read_u8(&in);
-  if (holt_reader_left(&in) > 4) identity->barred_version = holt_read_u8(&in); /* See write_hold. */
+  /* In the files of 0.6.0 to 0.9.0, a barred version above 6 follows a byte 6. */
+  if (holt_reader_left(&in) > 4) identity->barred_version = holt_read_u8(&in);
   return in.failed || *id == 0 ? holt_err_set(err, HOLT_ECORRUPT, "%s/identity is damaged", path) : 0;
 }
 

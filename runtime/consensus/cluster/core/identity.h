@@ -9,10 +9,6 @@
 
 enum { HOLT__VOIDED_SETS = 32 };
 
-/* Release 0.5 mishandles a hold that bars a version above its own: it ignores one in a hello, and cannot lift
- * one in its identity. So the field that it reads names at most this version, and a later field the rest. */
-enum { HOLT__FIRST_BARRED_MAX = 6 };
-
 /* A promise to begin a cluster with one set of nodes, and with no other. See formation/bootstrap.c. */
 struct holt__pledge {
   uint64_t set; /* the hash of `conf` and `round`; 0: no pledge */

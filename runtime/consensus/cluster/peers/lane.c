@@ -6,14 +6,7 @@
  *   heartbeat that has passed something.
  * - The last heartbeat, or the last answer to one, is the link's pulse, which it repeats between large
  *   messages. Raft allows copies of any message.
- * - An older member sends a large message whole, and no pulse. While such a message arrives, its last
- *   heartbeat or answer is repeated here.
- * - The link is down or full, or memory is short: the message is lost, and its sender repeats it.
- * - A message exceeds frame_max, which limits this lane only towards an older member: no retry can succeed,
- *   so a warning names the option. */
-#include <string.h>
-
-#include "base/log.h"
+ * - The link is down or full, or memory is short: the message is lost, and its sender repeats it. */
 #include "consensus/cluster/peers/peers.h"
 #include "net/link/failover.h"
 
@@ -43,19 +36,7 @@ static bool waits_its_turn(uint8_t type) {
 
 void holt__lane_use_pieces(struct holt_cluster *c, struct holt__neighbour *next) {
   uint64_t queued_ms = c->config.election_ms / 8;
-  next->takes_pieces = true;
   holt_link_use_pieces(next->link, queued_ms < QUEUED_MIN_MS ? QUEUED_MIN_MS : (uint32_t)queued_ms);
-}
-
-static void warn_of_size(struct holt_cluster *c, struct holt__neighbour *to) {
-  size_t len = to->oversized_bytes;
-  to->oversized_bytes = 0;
-  if (!holt__neighbour_is_ours(c, to)) return;
-  if (!holt_log_limit_admits(&to->size_warning, holt__cluster_now(c))) return;
-  holt_log(HOLT_LOG_WARN,
-           "%s: cannot send a cluster message of %zu bytes to '%s', because frame_max limits their link to "
-           "%zu bytes; upgrade that member, or raise frame_max to 8 MiB on both",
-           c->node_name, len, to->name, holt_link_post_max(to->link));
 }
 
 void holt__lane_send(void *arg, const struct holt_raft_message *message, struct holt_buf bytes) {
@@ -65,11 +46,10 @@ void holt__lane_send(void *arg, const struct holt_raft_message *message, struct 
   if (waits_its_turn(message->type)) {
     /* News of a commit goes with the next write of the caller that waited for it. */
     bool may_wait = message->type == HOLT_RAFT_APPEND && message->count == 0 && !holt_env_is_held(c->env);
-    int rc = (may_wait ? holt_link_post_with_next : holt_link_post_in_turn)(to->link, bytes);
-    holt__neighbour_check_post(to, bytes.len, rc);
+    (may_wait ? holt_link_post_with_next : holt_link_post_in_turn)(to->link, bytes);
     return;
   }
-  holt__neighbour_check_post(to, bytes.len, holt_link_post(to->link, HOLT_WIRE_RAFT, bytes));
+  holt_link_post(to->link, HOLT_WIRE_RAFT, bytes);
   if (message->type == HOLT_RAFT_HEARTBEAT) {
     holt_link_pulse(to->link, bytes, 2 * c->config.heartbeat_ms);
     if (holt_link_has_backlog(to->link)) to->is_overtaken = true;
@@ -78,12 +58,7 @@ void holt__lane_send(void *arg, const struct holt_raft_message *message, struct 
   }
 }
 
-static void note_pulse(struct holt_cluster *c, struct holt__neighbour *from, struct holt_buf bytes) {
-  if (!from->takes_pieces && bytes.len <= sizeof from->pulse) {
-    memcpy(from->pulse, bytes.data, bytes.len);
-    from->pulse_len = (uint8_t)bytes.len;
-    from->pulse_ms = holt__cluster_now(c);
-  }
+static void note_pulse(struct holt_cluster *c, struct holt__neighbour *from) {
   if (!from->is_overtaken) return;
   from->is_overtaken = false;
   struct holt_raft_event event = {.type = HOLT_RAFT_EV_OVERTAKEN, .id = from->id};
@@ -96,19 +71,8 @@ void holt__lane_receive(struct holt_cluster *c, struct holt_link *link, struct h
   struct holt__neighbour *from = holt__neighbour_by_link(c, link);
   if (from && bytes.len > 0) {
     if (!holt__outdated_allow_receive(c, from, bytes.data[0])) return;
-    if (is_pulse(bytes.data[0])) note_pulse(c, from, bytes);
+    if (is_pulse(bytes.data[0])) note_pulse(c, from);
   }
   holt_raft_driver_receive(&c->driver, bytes, holt__cluster_now(c));
   holt__cluster_after(c);
-}
-
-void holt__lane_tick(struct holt_cluster *c) {
-  HOLT__EACH_NEIGHBOUR(c, next) {
-    if (next->oversized_bytes != 0) warn_of_size(c, next);
-    if (next->pulse_len == 0) continue;
-    if (!holt_link_is_post_arriving(next->link, next->pulse_ms + c->config.heartbeat_ms)) continue;
-    uint8_t pulse[sizeof next->pulse];
-    memcpy(pulse, next->pulse, next->pulse_len);
-    holt__lane_receive(c, next->link, holt_buf(pulse, next->pulse_len));
-  }
 }

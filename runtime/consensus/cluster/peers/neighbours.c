@@ -125,14 +125,8 @@ void holt__neighbour_meet(struct holt_cluster *c, const char *name, const char *
 
 /* --- Sending ------------------------------------------------------------------------------------------- */
 
-bool holt__neighbour_check_post(struct holt__neighbour *to, size_t len, int rc) {
-  if (rc == HOLT_ETOOLARGE) to->oversized_bytes = len;
-  return rc == 0;
-}
-
 void holt__neighbour_post(struct holt__neighbour *to, struct holt_writer *body) {
-  int rc = holt_link_post(to->link, HOLT_WIRE_CLUSTER, holt_buf(body->data, body->len));
-  holt__neighbour_check_post(to, body->len, rc);
+  holt_link_post(to->link, HOLT_WIRE_CLUSTER, holt_buf(body->data, body->len));
   holt_writer_free(body);
 }
 

@@ -29,8 +29,7 @@ enum {
 
 /* Why a member is linked to a node outside its cluster. Hellos carry these numbers. */
 enum holt__purpose {
-  HOLT__PURPOSE_UNTOLD, /* The sender runs holt 0.4.0 or older. */
-  HOLT__PURPOSE_NONE,
+  HOLT__PURPOSE_NONE = 1,
   HOLT__PURPOSE_CONNECT,    /* The sender's `connect` leads to the receiver. */
   HOLT__PURPOSE_YOUR_NAME,  /* The cluster has a member of the receiver's name. */
   HOLT__PURPOSE_OTHER_NAME, /* The dial was meant for a node of another name. */
@@ -57,8 +56,8 @@ struct holt__neighbour {
   uint8_t version;          /* that the neighbour supports, see version.c */
   uint8_t barred_version;   /* by a hold that it knows of; 0: none */
   uint8_t lifted_version;   /* to which the lift of a hold has led, as far as it knows; 0: none */
-  uint64_t state_bytes_max; /* that it allows, see quota.c; 0: it does not say */
-  uint32_t load;            /* see holt__serving_load; also 0 if it does not say */
+  uint64_t state_bytes_max; /* that it allows, see quota.c */
+  uint32_t load;            /* see holt__serving_load */
   uint64_t scrubbed;        /* see holt__scrubber_done */
   bool is_searching;        /* it is empty, and may still find a cluster at its seeds */
   bool awaits_search;       /* our hellos tell it the same of this node */
@@ -77,19 +76,11 @@ struct holt__neighbour {
   bool is_logged_as_outdated, is_refused_as_outdated;
   /* stopping.c */
   uint8_t stop_flags;
-  /* laggards.c */
-  bool takes_unneeded;
   /* checkup.c */
   struct holt_diagnosis diagnosis;
   uint32_t sync_ms;
   /* lane.c */
-  bool takes_pieces;
-  bool is_overtaken;             /* a heartbeat has passed other messages to it; the core is not told yet */
-  uint8_t pulse[HOLT_PULSE_MAX]; /* if it takes no pieces: its last heartbeat, or answer to one */
-  uint8_t pulse_len;
-  uint64_t pulse_ms;
-  size_t oversized_bytes; /* A message of this size was too large for the link since the last tick; or 0. */
-  struct holt_log_limit size_warning;
+  bool is_overtaken; /* a heartbeat has passed other messages to it; the core is not told yet */
 };
 
 /* --- neighbours.c -------------------------------------------------------------------------------------- */
@@ -118,8 +109,6 @@ uint64_t holt__neighbour_away_since(const struct holt_cluster *c, uint64_t id);
 /* Dial a node that another node has named, unless it is linked. */
 void holt__neighbour_meet(struct holt_cluster *c, const char *name, const char *address);
 
-/* Handle the result of a post of `len` bytes to the neighbour. Returns whether the link has taken it. */
-bool holt__neighbour_check_post(struct holt__neighbour *to, size_t len, int rc);
 /* Messages may be lost. `body` is taken. */
 void holt__neighbour_post(struct holt__neighbour *to, struct holt_writer *body);
 void holt__neighbour_post_id(struct holt__neighbour *to, uint8_t kind, uint64_t id);
@@ -183,9 +172,8 @@ void holt__lane_receive(struct holt_cluster *c, struct holt_link *link, struct h
 /* The most bytes of entries, commands or snapshots that may be in flight, apart from the last message. */
 uint64_t holt__lane_window_max(const struct holt_cluster *c);
 void holt__lane_set_windows(const struct holt_cluster *c, struct holt_raft_options *options);
-/* The neighbour's hello allows that. */
+/* Call this for a neighbour that is ours. */
 void holt__lane_use_pieces(struct holt_cluster *c, struct holt__neighbour *next);
-void holt__lane_tick(struct holt_cluster *c);
 
 /* --- failover.c ---------------------------------------------------------------------------------------- */
 

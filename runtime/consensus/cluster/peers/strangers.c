@@ -5,9 +5,7 @@
  * - The dialled node then takes all members of that cluster for strangers. They are not "ours", so it does
  *   not join them, wait for them, give way to them, or name them to its neighbours.
  * - Both ends drop this once the node is invited: its `connect` leads to a member, a member's `connect` leads
- *   to it, or the cluster has a member of its name.
- * - A member of holt 0.4.0 or older does not say why it has dialled. Its dial counts as a mistake only at a
- *   node that is set to begin a cluster alone, while the member's cluster began with several nodes. */
+ *   to it, or the cluster has a member of its name. */
 #include <stdio.h>
 
 #include "base/log.h"
@@ -32,11 +30,6 @@ enum holt__purpose holt__purpose_of_link(struct holt_cluster *c, const struct ho
 static bool invites(const struct holt__neighbour *member) {
   if (member->purpose == HOLT__PURPOSE_CONNECT || member->purpose == HOLT__PURPOSE_YOUR_NAME) return true;
   return holt_link_is_given(member->link);
-}
-
-static bool seeks_another(const struct holt_cluster *c, const struct holt__neighbour *member) {
-  if (member->purpose == HOLT__PURPOSE_UNTOLD) return c->config.members == 1 && member->wanted > 1;
-  return member->purpose == HOLT__PURPOSE_OTHER_NAME;
 }
 
 static void note_given(void *has_given, const struct holt_seed *seed) {
@@ -69,7 +62,7 @@ static bool is_stranger(struct holt_cluster *c, const struct holt__neighbour *ne
   HOLT__EACH_NEIGHBOUR(c, member) {
     if (member->cluster_id != next->cluster_id) continue;
     if (invites(member)) return false;
-    if (member->is_stranger || seeks_another(c, member)) is_mistake = true;
+    if (member->is_stranger || member->purpose == HOLT__PURPOSE_OTHER_NAME) is_mistake = true;
   }
   return is_mistake;
 }

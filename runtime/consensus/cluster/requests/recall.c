@@ -40,7 +40,7 @@ static bool is_overdue(struct holt_cluster *c, const struct holt__op *op) {
 
 static void ask(struct holt_cluster *c, const struct holt__op *op) {
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (next->cluster_id != c->cluster_id || next->version < HOLT__HEALTH_VERSION) continue;
+    if (next->cluster_id != c->cluster_id) continue;
     if (next->diagnosis.health >= HOLT_STALLED) continue;
     struct holt_writer body = begin_message(ASK, c->requests->client, op->seq);
     holt__neighbour_post(next, &body);

@@ -5,16 +5,14 @@
  *   such a leader takes the median itself, so an election changes nothing.
  * - A voter is absent: it counts as showing the cluster's time so far. So a minority never moves that time.
  * - A member starts: it takes the time of another member. If none has one, it waits for all linked voters,
- *   which must be a majority.
- * - A voter runs release 0.3 or earlier: its clock is left out. If it leads, a member that reaches no
- *   majority takes its own clock, as that release does. */
+ *   which must be a majority. */
 #include "consensus/cluster/time/agreement.h"
 
 #include <stdlib.h>
 
 #include "base/log.h"
 
-enum { FIRST_VERSION = 5, PERIOD_MS = 10000 };
+enum { PERIOD_MS = 10000 };
 enum { JUMP_MS = 10000 }; /* A smaller change of the time may be an error of measurement on a slow link. */
 
 struct holt__time {
@@ -26,7 +24,7 @@ struct holt__time {
 struct ballot {
   int64_t origins_ms[HOLT_RAFT_MEMBERS_MAX];
   uint32_t count;
-  uint32_t absent, unanswered, old;
+  uint32_t absent, unanswered;
 };
 
 void holt__time_init(struct holt_cluster *c) {
@@ -50,16 +48,14 @@ static void add_voter(struct holt_cluster *c, struct ballot *ballot, uint64_t id
     ballot->origins_ms[ballot->count++] = c->time->clock.present.own_origin_ms;
   else if (!next)
     ballot->absent++;
-  else if (next->version < FIRST_VERSION)
-    ballot->old++;
   else if (!next->clock.is_measured)
     ballot->unanswered++;
   else
     ballot->origins_ms[ballot->count++] = origin_of(c, next);
 }
 
-/* False: too few voters have answered. */
-static bool take_median(struct holt_cluster *c) {
+/* The time stays as it is while too few voters have answered. */
+static void take_median(struct holt_cluster *c) {
   const struct holt_clock_report *present = &c->time->clock.present;
   const struct holt_raft_conf *conf = holt_raft_conf(c->raft);
   struct ballot ballot = {0};
@@ -68,17 +64,14 @@ static bool take_median(struct holt_cluster *c) {
     if (role != HOLT_RAFT_LEARNER && role != HOLT_RAFT_DEMOTED) add_voter(c, &ballot, conf->members[i].id);
   }
   const int64_t *previous_ms = present->state == HOLT_TIME_UNKNOWN ? NULL : &present->cluster_origin_ms;
-  if (ballot.count + ballot.old <= ballot.absent + ballot.unanswered) return false;
-  if (!previous_ms && ballot.unanswered > 0) return false;
+  if (ballot.count <= ballot.absent + ballot.unanswered) return;
+  if (!previous_ms && ballot.unanswered > 0) return;
   for (uint32_t i = 0; previous_ms && i < ballot.absent + ballot.unanswered; i++)
     ballot.origins_ms[ballot.count++] = *previous_ms;
   HOLT_ASSERT(ballot.count <= conf->count);
-  if (ballot.count == 0) ballot.origins_ms[ballot.count++] = present->own_origin_ms;
-  bool do_all_report = holt_collections_version(c->machine.collections) >= FIRST_VERSION;
   holt_day_clock_set(&c->time->clock,
                      holt_clock_median(ballot.origins_ms, ballot.count, previous_ms, present->now_ms),
-                     do_all_report ? HOLT_TIME_AGREED : HOLT_TIME_PARTIAL);
-  return true;
+                     HOLT_TIME_AGREED);
 }
 
 static void take_from_any_voter(struct holt_cluster *c) {
@@ -97,9 +90,7 @@ const struct holt_day_clock *holt__time_clock(struct holt_cluster *c) {
   const struct holt__neighbour *leader = holt__neighbour_by_id(c, c->leader);
   if (leader && holt_day_clock_follow(clock, &leader->clock)) return clock;
   if (clock->present.state == HOLT_TIME_UNKNOWN) take_from_any_voter(c);
-  bool has_old_leader = leader && leader->version < FIRST_VERSION;
-  if (!take_median(c) && has_old_leader)
-    holt_day_clock_set(clock, clock->present.own_origin_ms, HOLT_TIME_PARTIAL);
+  take_median(c);
   return clock;
 }
 
@@ -140,7 +131,7 @@ void holt__time_tick(struct holt_cluster *c) {
   bool is_news = holt_clock_report_renew(&c->time->told, present);
   holt_day_clock_watch(&c->time->clock, c->node_name);
   HOLT__EACH_NEIGHBOUR(c, next) {
-    if (next->version < FIRST_VERSION || !holt__neighbour_is_ours(c, next)) continue;
+    if (!holt__neighbour_is_ours(c, next)) continue;
     if (is_news) send_report(next, present);
     if (holt_remote_clock_poll(&next->clock, present->now_ms, PERIOD_MS))
       holt__neighbour_post_id(next, HOLT__ASK_TIME, (uint64_t)present->now_ms);

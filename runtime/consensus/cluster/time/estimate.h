@@ -14,7 +14,7 @@ enum { HOLT_CLOCK_TOLERANCE_MS = 50 };
 /* How well a node knows the cluster's time of day. Reports carry these numbers. */
 enum holt_time_state {
   HOLT_TIME_UNKNOWN, /* it has not heard enough voters yet */
-  HOLT_TIME_PARTIAL, /* some members run a release that does not report its clock */
+  HOLT_TIME_PARTIAL, /* a member of 0.9.0 reports this before it has applied version 5 */
   HOLT_TIME_AGREED
 };
 

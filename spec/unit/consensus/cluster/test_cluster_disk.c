@@ -310,6 +310,9 @@ static void a_file_that_cannot_be_read_keeps_a_member_from_starting_and_changes_
         refused++;
       }
       holt_sim_disk_fail(disk, 0, 0, 0, 0);
+      /* The start that succeeded has removed an old snapshot, which the next crash must not bring back. */
+      const struct holt_file_op sync = {.type = HOLT_FILE_SYNC_DIR};
+      assert_int_equal(holt_sim_disk_run(disk, &sync, 1, NULL), 0);
     }
   }
   assert_true(refused >= 12); /* identity, snapshot and its foot, log */
