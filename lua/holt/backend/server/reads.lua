@@ -85,7 +85,7 @@ local LISTS = {
     return lists.filter(must(core.cluster_objects(asker.node, name)), function(found)
       local is_wanted = found.name == name
       if not name then
-        is_wanted = listed.is_listed(asker.node, found) -- A client of 0.4 would list the map of the fleet.
+        is_wanted = listed.is_listed(asker.node, found) -- This spares the client its own look into the fleet's map.
       end
       return is_wanted and asker:may_read(found.name, true)
     end)
@@ -156,7 +156,7 @@ local function stamp(asker, at, present, is_alone, _, reader, text, key, ...)
   local revision = revision_of(target, key)
   local is_old = at == present or (revision > 0 and revision <= at)
   is_old = is_old or (revision == 0 and is_alone and key and was_absent(target, key, at, present))
-  if is_ordered_loop and next({ ... }) then -- An older member ignores the range, and compares the object's revision.
+  if is_ordered_loop and next({ ... }) then
     return must(encode(text, key, revision, must(core.range_now(target.ordered, ...)), ...)), is_old
   end
   return must(encode(text, key, revision)), is_old

@@ -119,10 +119,10 @@ end
 ---@param since integer
 ---@param prefix? string
 ---@param seconds number
----@param wants_destroys? boolean An offline copy asks for them, unless it is of release 0.5.
+---@param wants_destroys? boolean An offline copy asks for them.
 ---@return any[]|false list
 ---@return integer upto
----@return boolean? has_destroys
+---@return boolean? has_destroys Without it, a copy at a client of 0.9.0 asks after each clear whether the map is destroyed.
 function M.later.poll(asker, text, since, prefix, seconds, wants_destroys)
   assert(math.type(since) == "integer" and (prefix == nil or type(prefix) == "string"), "not a revision and a prefix")
   local target, present = targets.of(asker, text), must(core.cluster_revision(asker.node))

@@ -5,7 +5,6 @@
 -- decide, so a draft may hold anything: a transfer that was cut off, the rest of a damaged file, or another cluster's map.
 -- @module holt.backend.client.copy.compare
 local ask = require("holt.backend.client.ask")
-local core = require("holt.core")
 local defer = require("holt.util.defer")
 local entries = require("holt.objects.entries")
 local errors = require("holt.errors")
@@ -103,27 +102,6 @@ local function walk(draft, question, id, revision)
   until not last
 end
 
----A member of an older release cannot compare, and sends all entries as for a loop.
----@param copy holt.Copy
----@param draft holt.CopyDraft
----@param question holt.CopyQuestion
----@param id integer
----@return integer revision
-local function fetch_all(copy, draft, question, id)
-  local read = must(core.msgpack_encode("object_pairs", copy.target.text, true, copy.prefix))
-  local revision, page, is_last = select(4, must(core.msgpack_decode(question("reads.one", id, read))))
-  entries.free(draft.entries)
-  draft.entries, draft.since, draft.reached = copy:empty(), 0, nil
-  must(draft.entries:apply(page --[[@as string]]))
-  local pages = 0
-  while not is_last do
-    page, is_last = select(2, still_held(question("views.page", id, pages, "entries", 128 << 10)))
-    must(draft.entries:apply(page))
-    pages = pages + 1
-  end
-  return revision
-end
-
 ---It raises the error of a question; the draft keeps what has arrived.
 ---@param copy holt.Copy
 ---@param draft holt.CopyDraft
@@ -133,12 +111,7 @@ return function(copy, draft, question)
   last_id = last_id - 1
   local id = last_id
   local _ <close> = defer(function() ask.notify(copy.node, "views.close", id) end)
-  local is_open, result = pcall(question, "copies.open", id, copy.target.text, copy.prefix)
-  if is_open then
-    walk(draft, question, id, result)
-    return result
-  elseif result.code == "wrong_version" then
-    return fetch_all(copy, draft, question, id)
-  end
-  error(result, 0)
+  local revision = question("copies.open", id, copy.target.text, copy.prefix)
+  walk(draft, question, id, revision)
+  return revision
 end

@@ -28,7 +28,7 @@ local DAMAGE = { end_of_stream = true, not_found = true, too_large = true }
 ---@field cluster string The id of the cluster that the revision belongs to.
 ---@field mark? integer The mark of a leader, by which a member can tell whether its history has the revision.
 ---@field boot? integer Names the process of the member that has sent the revision.
----@field is_durable? boolean That member has a data directory. Release 0.5 does not store this.
+---@field is_durable? boolean That member has a data directory. A copy that 0.5 has stored lacks this.
 ---@field stamp holt.CopyStamp
 
 ---@class holt.CopyHead: holt.CopyState

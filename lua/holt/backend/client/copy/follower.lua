@@ -2,7 +2,7 @@
 --
 -- - Load the copy, and wait for contact. A barrier makes sure that the member does not lag behind the copy.
 -- - The member judges the mark of the copy. Unless that shows that the copy is of the cluster's history, compare the entries.
--- - There are no marks before version 6 of the shared objects. A copy is then trusted only by the process that has sent it.
+-- - A copy without a mark that the member knows is trusted only by the process that has sent it.
 -- - Poll for changes, as a watch does. If they are gone or cost far more, compare the entries.
 -- - Each step builds a new tree and stores it. Only then do reads and listeners see it.
 -- - Contact ends, or a step fails: the copy stays as it is, and the task begins again.
@@ -19,7 +19,6 @@ local replay = require("holt.backend.client.copy.replay")
 
 local FIELDS = 5 -- of a change in a list of core.object_past: type, key, old, new, revision
 local POLL, WAIT_MAX, RETRY_MAX = 600, 3600, 60 -- seconds
-local OLD_POLL = 60 -- A member of an older release reports an import only at the end of a poll.
 local TOLD_MAX, TOLD_BYTES = 10000, 4 << 20 -- Listeners get `resync` in place of a larger difference.
 local ORIGIN_DIGITS = 8 -- A restore keeps this many digits of a cluster's id: see holt_cluster_ids_are_related.
 -- After these errors the stored copy is replaced, and after `io` if a member can send another. Otherwise it is loaded again.
@@ -94,7 +93,7 @@ local function state_of(copy, cluster, revision, confirmed)
     is_durable = copy.is_member_durable, stamp = copy.age:stamp(confirmed) }
 end
 
----A member of release 0.5 lists only the clear of a map that is destroyed, and a comparison shows neither.
+---A comparison does not tell a map that is destroyed from one that is empty.
 ---@param copy holt.Copy
 ---@return boolean
 local function is_destroyed(copy)
@@ -107,8 +106,6 @@ end
 ---@param confirmed? number When these were all changes that there are.
 local function step_by_changes(copy, step, confirmed)
   local page, is_cleared = replay.page_of(step.list, copy.revision)
-  local may_hide_destroy = is_cleared and not step.has_destroys
-  local has_ended = may_hide_destroy and is_destroyed(copy)
   local tree = is_cleared and copy:empty() or copy.entries:share()
   local unused <close> = defer(entries.free, tree)
   must(tree:apply(page))
@@ -117,9 +114,6 @@ local function step_by_changes(copy, step, confirmed)
   copy:store(state, tree, is_cleared and entries.difference(copy.entries, tree) or function() return table.remove(pages) end)
   unused:dismiss()
   copy:publish(state, tree, { from = copy.revision, upto = step.upto, list = step.list })
-  if has_ended then
-    copy:tell("destroy")
-  end
 end
 
 ---Bring the draft to the member's present revision.
@@ -218,8 +212,8 @@ end
 local function poll(copy)
   local is_idle = not copy:is_behind() and copy.age.is_following
   local seen, began = copy.tracker:seen(), core.now()
-  local seconds = is_idle and copy.poll_seconds or 0
-  local list, upto, has_destroys = question(copy, is_idle, "watches.poll", copy.target.text, copy.revision, copy.prefix, seconds, true)
+  local seconds = is_idle and POLL or 0
+  local list, upto = question(copy, is_idle, "watches.poll", copy.target.text, copy.revision, copy.prefix, seconds, true)
   copy.age:freeze()
   if list == nil then
     return
@@ -228,7 +222,7 @@ local function poll(copy)
   end
   local is_complete = #list == 0 or upto >= seen
   local confirmed = is_idle and core.now() - copy.age:get() or began
-  local step = { from = copy.revision, upto = upto, list = list, has_destroys = has_destroys }
+  local step = { from = copy.revision, upto = upto, list = list }
   step_by_changes(copy, step, is_complete and confirmed or nil)
   if is_complete then
     copy.age:confirm(confirmed)
@@ -238,7 +232,7 @@ end
 
 ---@param copy holt.Copy
 ---@param cluster string
----@param verdict? holt.CopyVerdict The member's. One of an earlier release has none.
+---@param verdict? holt.CopyVerdict The member's. It has none for a copy of another cluster.
 ---@return holt.CopyVerdict
 local function judge(copy, cluster, verdict)
   local _, boot = copy.tracker:mark()
@@ -261,7 +255,7 @@ local function is_protected(copy)
     return option
   end
   local is_durable = copy.is_durable
-  if is_durable == nil then -- Release 0.5 has stored the copy. The new cluster is probably set up like the former one.
+  if is_durable == nil then -- A copy that 0.5 has stored lacks it. The new cluster is probably set up like the former one.
     is_durable = copy.tracker:is_durable()
   end
   return is_durable
@@ -289,16 +283,11 @@ local function follow(copy, pauses)
   refuse_foreign(copy, cluster)
   local since = cluster == copy.cluster and copy.revision or nil
   local limits = { keys = TOLD_MAX, bytes = TOLD_BYTES }
-  local can_compare, answer, verdict =
-    pcall(question, copy, false, "copies.is_cheaper", copy.target.text, since, copy.prefix, limits, copy.mark)
-  if not can_compare and answer.code ~= "wrong_version" then
-    error(answer, 0)
-  end
-  copy.poll_seconds = can_compare and POLL or OLD_POLL
+  local is_cheaper, verdict = question(copy, false, "copies.is_cheaper", copy.target.text, since, copy.prefix, limits, copy.mark)
   copy:rebase_writes()
   verdict = judge(copy, cluster, verdict)
-  if verdict == "other" or answer == true then
-    step_by_comparing(copy, cluster, verdict, answer == true and "intact" or "unknown")
+  if verdict == "other" or is_cheaper then
+    step_by_comparing(copy, cluster, verdict, is_cheaper and "intact" or "unknown")
   elseif verdict == "unknown" then
     step_by_verifying(copy)
   elseif copy.draft then

@@ -16,7 +16,6 @@ local WAIT_MAX = 3600
 ---@field from integer
 ---@field upto integer
 ---@field list any[]
----@field has_destroys? boolean The list has each `destroy`. A member of release 0.5 leaves them out.
 ---@field is_net? boolean The list has only the difference between the two revisions.
 ---@field bytes? integer
 

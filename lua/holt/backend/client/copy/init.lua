@@ -50,7 +50,6 @@ local open = setmetatable({}, { __mode = "k" })
 ---@field tracker holt.Tracker
 ---@field wake holt.Gate For the follower.
 ---@field loaded holt.Gate Open once the disk was read.
----@field poll_seconds? number
 ---@field is_in_step boolean
 ---@field is_closed? boolean
 ---@field package has_earlier_writes? boolean The client may have written the map before it opened the copy.

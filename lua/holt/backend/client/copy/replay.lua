@@ -34,7 +34,7 @@ end
 function M.fetch(copy, revision, question)
   local steps, since = {}, copy.revision
   while since < revision do
-    local list, upto, has_destroys = question("watches.poll", copy.target.text, since, copy.prefix, 0, true)
+    local list, upto = question("watches.poll", copy.target.text, since, copy.prefix, 0, true)
     if not list or upto <= since then
       return nil
     end
@@ -43,7 +43,7 @@ function M.fetch(copy, revision, question)
       length = length - FIELDS
     end
     list = table.move(list, 1, length, 1, {})
-    steps[#steps + 1] = { from = since, upto = math.min(upto, revision), list = list, has_destroys = has_destroys }
+    steps[#steps + 1] = { from = since, upto = math.min(upto, revision), list = list }
     since = upto
   end
   return steps
