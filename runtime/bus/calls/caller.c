@@ -425,7 +425,7 @@ static bool try_next(struct holt_call *call, const struct holt_wire_reply *refus
     return true;
   }
   if (way.edge == NULL) {
-    if (way.is_gone && (call->relayed == NULL || call->relayed->takes_gone)) {
+    if (way.is_gone && (call->relayed == NULL || !call->relayed->is_for_annex)) {
       fail_gone(call);
       return true;
     }

@@ -181,8 +181,8 @@ enum holt_route_state holt_calls_route_state(struct holt_calls *calls, struct ho
   if (nearest.is_silent) return HOLT_ROUTE_SILENT;
   struct holt_way way = nearest.server->way[HOLT_VIEW_ROUTES];
   if (way.hops == 1) return HOLT_ROUTE_HEARD;
-  if (way.hops > 2 || !holt_graph_is_annex(nearest.server)) return HOLT_ROUTE_UNKNOWN;
-  return calls->gateway.marks_silence(holt_edge_of(way.first)) ? HOLT_ROUTE_HEARD : HOLT_ROUTE_UNKNOWN;
+  /* A neighbouring member announces the silence of its clients. */
+  return way.hops == 2 && holt_graph_is_annex(nearest.server) ? HOLT_ROUTE_HEARD : HOLT_ROUTE_UNKNOWN;
 }
 
 bool holt_calls_are_bound(const struct holt_edge *edge) {

@@ -127,7 +127,7 @@ enum holt_route_state {
   HOLT_ROUTE_HEARD,
   HOLT_ROUTE_SILENT,
   HOLT_ROUTE_NONE,
-  HOLT_ROUTE_UNKNOWN /* Its silence would not be known here: it is too far away, or its member is too old. */
+  HOLT_ROUTE_UNKNOWN /* Its silence would not be known here: it is too far away. */
 };
 
 /* Ways that the graph does not know. Each function may be NULL. */
@@ -136,8 +136,6 @@ struct holt_calls_gateway {
   void (*choose)(void *arg, const struct holt_attempt *attempt, struct holt_call_way *way);
   /* The state of its own responders for the subject. */
   enum holt_route_state (*route_state)(void *arg, struct holt_buf subject);
-  /* Whether the member at this edge announces the silence of its clients. */
-  bool (*marks_silence)(const struct holt_edge *member);
   /* The link towards a boot to which no route leads, or NULL. */
   struct holt_link *(*link_to)(void *arg, uint64_t boot);
   /* NULL, or why `choose` has no way for the subject, and since when. */
@@ -157,7 +155,6 @@ struct holt_relayed {
   char name[HOLT_NAME_MAX + 1];
   size_t bytes;      /* its memory; holt_calls_relay adds that of the call */
   bool is_for_annex; /* only the ways of the gateway count */
-  bool takes_gone;   /* The caller ends a patient call when it is told that the responder is gone. */
   void (*on_end)(struct holt_relayed *relayed);
 };
 /* `relayed` is borrowed until its on_end. `shared` (retained) has the bytes of the payload, which the caller

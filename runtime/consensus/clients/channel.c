@@ -176,7 +176,7 @@ bool holt_channel_read_view(struct holt_cluster_view *view, struct holt_reader *
     member->can_lead = holt_read_u8(in) != 0;
     member->is_linked = holt_read_u8(in) != 0;
   }
-  if (holt_reader_left(in) >= 4) view->loyalty_ms = holt_read_u32(in);
+  view->loyalty_ms = holt_read_u32(in);
   while (!in->failed && holt_reader_left(in) > 0) {
     uint8_t place = holt_read_u8(in);
     if (place >= view->count) break; /* Fields of a later release follow. */

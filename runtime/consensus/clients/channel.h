@@ -48,21 +48,10 @@ enum {
   HOLT__M_REFERRAL,
   HOLT__M_RUN
 };
-enum {
-  HOLT__CAN_MOVE = 1,
-  HOLT__TAKES_TIME = 2,
-  HOLT__KEEPS_MARK = 4,
-  HOLT__TAKES_REFERRAL = 8,
-  HOLT__TAKES_RUNS = 16,
-  HOLT__KNOWS_BOUNDS = 32
-}; /* of HELLO */
-enum {
-  HOLT__TAKES_CONTEXTS = 1,
-  HOLT__SHARES = 2,
-  HOLT__TAKES_DRAINING = 4,
-  HOLT__TAKES_LOOKUPS = 8,
-  HOLT__OMITS_OLD = 16
-};                                                   /* of FEATURES */
+/* The flags that a client sends in HELLO, and a member in FEATURES. Only 0.9.0 reads them: it does without
+ * each feature whose flag is missing. docs/internals/clients.md names them. */
+enum { HOLT__CLIENT_FEATURES = 0x3f, HOLT__MEMBER_FEATURES = 0x1f };
+enum { HOLT__TAKES_RUNS = 16, HOLT__KNOWS_BOUNDS = 32 };
 enum { HOLT__IS_CLAIM = 1, HOLT__MAY_SHARE = 2 };    /* of OPERATION */
 enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };       /* of CHANGE */
 enum { HOLT__LIVE = 1, HOLT__BEHIND, HOLT__MISSED }; /* of FOLLOWING */

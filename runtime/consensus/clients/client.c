@@ -169,6 +169,11 @@ static bool on_state(struct holt_client *c, struct holt_reader *in) {
   return true;
 }
 
+static void tell_stop_phase(struct holt_client *c) {
+  if (c->state != HOLT__SERVED) return;
+  holt_write_u8(holt__to_member(c, HOLT__C_DRAINING), c->stop_phase == HOLT_STOP_DRAINING);
+}
+
 static bool on_welcome(struct holt_client *c, struct holt_reader *in) {
   bool has_session = holt_read_u8(in) != 0,
        is_other = c->cluster_id != 0 && c->cluster_id != c->view.cluster_id;
@@ -190,6 +195,7 @@ static bool on_welcome(struct holt_client *c, struct holt_reader *in) {
   holt__leased_runs_drop(c);
   c->was_active = true;
   enter(c, HOLT__SERVED);
+  if (c->stop_phase == HOLT_STOP_DRAINING) tell_stop_phase(c);
   return true;
 }
 
@@ -225,17 +231,6 @@ static bool on_advice(struct holt_client *c, uint8_t kind, struct holt_reader *i
   return true;
 }
 
-static void tell_stop_phase(struct holt_client *c) {
-  if (c->state != HOLT__SERVED || !(c->member_features & HOLT__TAKES_DRAINING)) return;
-  holt_write_u8(holt__to_member(c, HOLT__C_DRAINING), c->stop_phase == HOLT_STOP_DRAINING);
-}
-
-static bool on_features(struct holt_client *c, struct holt_reader *in) {
-  c->member_features = holt_read_u8(in);
-  if (c->stop_phase == HOLT_STOP_DRAINING) tell_stop_phase(c);
-  return true;
-}
-
 static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   struct holt_client *c = arg;
   if (c->state == HOLT__LEAVING) return false;
@@ -249,7 +244,6 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   if (kind == HOLT__M_MARK) return holt__history_record(c, in);
   if (kind == HOLT__M_RELEASED) c->released = holt_read_u64(in);
   if (kind == HOLT__M_MOVE || kind == HOLT__M_REFERRAL) return on_advice(c, kind, in);
-  if (kind == HOLT__M_FEATURES) return on_features(c, in);
   if (kind == HOLT__M_RUN) return holt__leased_runs_record(c, in);
   return holt__writes_record(c, kind, in);
 }
@@ -286,8 +280,7 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
   holt_write_u64(out, c->cluster_id);
   holt_write_u64(out, c->seen);
   holt_write_u64(out, c->session);
-  holt_write_u8(out, HOLT__CAN_MOVE | HOLT__TAKES_TIME | HOLT__KEEPS_MARK | HOLT__TAKES_REFERRAL |
-                         HOLT__TAKES_RUNS | HOLT__KNOWS_BOUNDS);
+  holt_write_u8(out, HOLT__CLIENT_FEATURES);
   holt__client_clock_greet(c, out);
   holt__history_greet(c, out);
 }

@@ -78,9 +78,8 @@ struct holt_client {
   bool is_marked;        /* That mark also vouches for the next batch of this connection. */
   uint32_t era;
   /* writes.c */
-  uint64_t session;        /* 0: none */
-  bool is_opening;         /* this member was asked for one */
-  uint8_t member_features; /* From FEATURES, which a member of 0.4 does not send. */
+  uint64_t session; /* 0: none */
+  bool is_opening;  /* this member was asked for one */
   enum holt_stop_phase stop_phase;
   uint64_t paused_ms;       /* no operation is sent until then */
   uint32_t pauses;          /* in a row, without an answer between them */

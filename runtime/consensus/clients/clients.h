@@ -50,8 +50,6 @@ void holt_client_attach(struct holt_client *client, void (*on_missed)(void *arg,
  * End it early with holt_cluster_cancel. */
 void holt_client_ask(struct holt_client *client, struct holt_cluster_request *request,
                      struct holt_buf question, uint64_t timeout_ms, uint64_t slack_ms, bool is_passive);
-/* Whether its latest member has said that it answers lookups (lookup.h). */
-bool holt_client_may_look_up(const struct holt_client *client);
 /* A question without a reply, for the present member alone: without one it is dropped. */
 void holt_client_notify(struct holt_client *client, struct holt_buf question);
 /* An item whose value is the entries (runs/open_run.h) that came with the lease of this fence, or NULL. The
@@ -79,13 +77,9 @@ void holt_client_count_lease(struct holt_client *client, bool is_held);
 
 /* The body of a WANT: a subscription of a client, or a topic of a member. */
 enum { HOLT_WANT_GROUP = 1, HOLT_WANT_LEAVING = 2 };
-/* The flags of RESET say what its sender knows. */
-enum {
-  HOLT_RESET_RELEASES = 1, /* RELEASED */
-  HOLT_RESET_ARRIVALS = 2, /* of a member: ARRIVED */
-  HOLT_RESET_GONE = 4,     /* of a client: see `takes_gone` of struct holt_relayed */
-  HOLT_RESET_MARKS = 8,    /* of a member: it marks the offers of silent clients */
-};
+/* The flags that a client and a member send in RESET. Only 0.9.0 reads them: it does without each feature
+ * whose flag is missing. docs/internals/protocol.md names them. */
+enum { HOLT_RESET_OF_CLIENT = 1 | 4, HOLT_RESET_OF_MEMBER = 1 | 2 | 8 };
 struct holt_want_order {
   uint64_t number, age_ms, group;
   uint8_t flags;

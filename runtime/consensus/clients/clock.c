@@ -2,8 +2,7 @@
  *
  * - HELLO asks for the time, so the answer is there before WELCOME. The member reports each later change.
  * - The client asks again every few minutes, because monotonic clocks drift apart.
- * - No member serves the client: the time runs on.
- * - A member of release 0.3 or earlier does not answer: the client uses its own clock. */
+ * - No member serves the client: the time runs on. */
 #include "consensus/clients/client_impl.h"
 #include "net/link/failover.h"
 
@@ -11,11 +10,7 @@ enum { PERIOD_MS = 300000 };
 
 static void update(struct holt_client *c) {
   if (holt_day_clock_look(&c->clock, c->env)) c->member_clock.ask_at_ms = 0; /* It may have slept. */
-  if (!holt__is_served(c)) return;
-  if (c->member_clock.is_measured)
-    holt_day_clock_follow(&c->clock, &c->member_clock);
-  else
-    holt_day_clock_set(&c->clock, c->clock.present.own_origin_ms, HOLT_TIME_PARTIAL);
+  if (holt__is_served(c) && c->member_clock.is_measured) holt_day_clock_follow(&c->clock, &c->member_clock);
 }
 
 void holt__client_clock_greet(struct holt_client *c, struct holt_writer *hello) {

@@ -1,7 +1,7 @@
 /* lookup.h - the question for the entries under some keys of one object, and its reply. server/ uses it too.
  *
- * A lookup is MessagePack like each question, since a move may bring it to a member that does not know it:
- * the name "reads.get", and one bin 32. That holds the kind u8, the name text8, the options and each key.
+ * A lookup is MessagePack like each question, since the member's Lua may get it: the name "reads.get", and
+ * one bin 32. That holds the kind u8, the name text8, the options and each key.
  * The reply is HOLT_LOOKUP_ANSWERED, and for each key a revision u64 (0: no entry) and a value. Options, keys
  * and values have their length u32 in front. Any other first byte declines: the client then uses the
  * general reads, which also report all errors. */

@@ -40,10 +40,6 @@ void holt_client_ask(struct holt_client *c, struct holt_cluster_request *request
   holt_cluster_stir(c->end.cluster);
 }
 
-bool holt_client_may_look_up(const struct holt_client *c) {
-  return c->member_features & HOLT__TAKES_LOOKUPS;
-}
-
 static void send(struct holt_client *c, uint64_t tag, struct holt_buf bytes) {
   struct holt_writer *out = holt__to_member(c, HOLT__C_ASK);
   holt_write_u64(out, tag);

@@ -458,7 +458,7 @@ static void greet(struct holt_uplink *uplink, struct holt_edge *edge) {
   uplink->up_ms = holt_env_now_ms(uplink->env);
   uplink->told = 0;
   holt_events_keep_origins(uplink->events, uplink->up_ms + HOLT_RECENT_MS);
-  holt_edge_say(uplink->edge, HOLT_GOSSIP_RESET, HOLT_RESET_RELEASES | HOLT_RESET_GONE);
+  holt_edge_say(uplink->edge, HOLT_GOSSIP_RESET, HOLT_RESET_OF_CLIENT);
   tell_new(uplink);
   resume(uplink);
   uplink->former = holt_link_boot(edge->link);

@@ -27,7 +27,6 @@ void holt__writes_renew(struct holt_client *c) {
 
 void holt__writes_welcome(struct holt_client *c, bool has_session) {
   c->is_opening = false;
-  c->member_features = 0;
   c->paused_ms = c->pauses = 0;
   if (!has_session && c->session != 0) holt__writes_renew(c);
   holt_cluster_reach(c->end.cluster);
@@ -58,14 +57,6 @@ static bool on_session(struct holt_client *c, uint64_t session, int code, struct
 
 /* --- Sending ------------------------------------------------------------------------------------------- */
 
-static void write_command(const struct holt_client *c, struct holt_writer *out, struct holt_buf command) {
-  size_t at = out->len;
-  holt_write_bytes(out, command.data, command.len);
-  if (!(c->member_features & HOLT__OMITS_OLD)) holt_command_set_omit_old(out->data + at, command.len, false);
-  if (c->member_features & HOLT__TAKES_CONTEXTS) return;
-  out->len = at + holt_command_drop_contexts(out->data + at, command.len);
-}
-
 static void send_ops(struct holt_client *c) {
   for (struct holt_cluster_op op = {0}; holt_cluster_take_op(c->end.cluster, &op);) {
     holt__trackers_sent(c, &op);
@@ -74,9 +65,8 @@ static void send_ops(struct holt_client *c) {
     holt_write_u64(out, op.seq);
     holt_write_u64(out, op.low);
     holt_write_u32(out, op.timeout_ms);
-    bool may_share = op.may_share && (c->member_features & HOLT__SHARES);
-    holt_write_u8(out, (uint8_t)(op.is_claim * HOLT__IS_CLAIM | may_share * HOLT__MAY_SHARE));
-    write_command(c, out, op.command);
+    holt_write_u8(out, (uint8_t)(op.is_claim * HOLT__IS_CLAIM | op.may_share * HOLT__MAY_SHARE));
+    holt_write_bytes(out, op.command.data, op.command.len);
   }
 }
 

@@ -61,8 +61,7 @@ struct client {
   struct holt_list seats;   /* one for each subject that it serves */
   unsigned denials;         /* among its seats */
   enum { STAYING, DRAINING, RELEASED } state;
-  bool has_moved;       /* holt_relay_forget */
-  uint64_t reset_flags; /* of its last RESET; the only field that a neighbour has too */
+  bool has_moved; /* holt_relay_forget */
 };
 
 /* A payload of relayed calls. */
@@ -131,11 +130,6 @@ static enum holt_route_state route_state(void *relay, struct holt_buf subject) {
   const struct pool *pool = find_pool(relay, subject);
   if (pool == NULL) return HOLT_ROUTE_NONE;
   return is_silent(pool) ? HOLT_ROUTE_SILENT : HOLT_ROUTE_HEARD;
-}
-
-static bool marks_silence(const struct holt_edge *member) {
-  const struct client *remote = member->data[HOLT_LAYER_RELAY];
-  return (remote->reset_flags & HOLT_RESET_MARKS) != 0;
 }
 
 /* NULL: the subject cannot be offered. */
@@ -317,7 +311,6 @@ static void on_gossip(void *relay, struct holt_edge *from, enum holt_gossip_kind
                       struct holt_reader in) {
   struct client *client = from->data[HOLT_LAYER_RELAY];
   struct holt_list old;
-  if (kind == HOLT_GOSSIP_RESET) client->reset_flags = holt_read_u64(&in);
   if (kind != HOLT_GOSSIP_SERVICES || !holt_link_is_up(from->link) || client->has_moved) return;
   holt_list_init(&old);
   holt_list_move(&old, &client->seats);
@@ -452,16 +445,14 @@ static void on_request(void *arg, struct holt_edge *from, const struct holt_wire
   if (client != NULL && wire->origin != from->boot) return; /* a client forwards nothing */
   bool is_full = relay->bytes >= BYTES_MAX || (client != NULL && client->bytes >= CLIENT_BYTES_MAX);
   struct relayed *relayed = holt_alloc(sizeof *relayed);
-  *relayed =
-      (struct relayed){.base = {.origin = wire->origin,
-                                .id = wire->id,
-                                .target = wire->target,
-                                .bytes = sizeof *relayed,
-                                .is_for_annex = client == NULL,
-                                .takes_gone = client != NULL && (client->reset_flags & HOLT_RESET_GONE),
-                                .on_end = on_end},
-                       .relay = relay,
-                       .client = client};
+  *relayed = (struct relayed){.base = {.origin = wire->origin,
+                                       .id = wire->id,
+                                       .target = wire->target,
+                                       .bytes = sizeof *relayed,
+                                       .is_for_annex = client == NULL,
+                                       .on_end = on_end},
+                              .relay = relay,
+                              .client = client};
   struct holt_buf name = client != NULL ? holt_buf_text(holt_link_name(from->link)) : wire->name;
   memcpy(relayed->base.name, name.data, name.len);
   struct share *share = relayed->share = share_of(relay, client, wire);
@@ -527,7 +518,6 @@ struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_call
                                               .on_silence = on_silence};
   static const struct holt_calls_gateway gateway = {.choose = choose,
                                                     .route_state = route_state,
-                                                    .marks_silence = marks_silence,
                                                     .link_to = link_to,
                                                     .outage = outage,
                                                     .on_request = on_request};

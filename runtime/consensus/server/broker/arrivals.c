@@ -12,7 +12,7 @@
 
 static void announce(const struct holt_party *client, const struct holt_party *member) {
   uint8_t body[17] = {HOLT_GOSSIP_ARRIVED};
-  if (!member->takes_arrivals || !client->is_live || client->connection <= 1) return;
+  if (!member->has_greeted || !client->is_live || client->connection <= 1) return;
   holt_put_u64(body + 1, holt_link_boot(client->link));
   holt_put_u64(body + 9, client->connection);
   holt_edge_gossip(member->edge, holt_buf(body, sizeof body));
@@ -25,7 +25,7 @@ void holt__arrivals_announce(struct holt_broker *broker, struct holt_party *clie
 
 void holt__arrivals_repeat(struct holt_broker *broker, const struct holt_party *member) {
   uint64_t timeout_ms = holt_links_config(broker->overlay->links)->timeout_ms;
-  if (!member->takes_arrivals) return;
+  if (!member->has_greeted) return;
   HOLT_LIST_EACH(&broker->clients, node, next) {
     const struct holt_party *client = HOLT_CONTAINER(node, struct holt_party, node);
     if (holt_env_now_ms(broker->env) < client->arrived_ms + timeout_ms) announce(client, member);

@@ -81,8 +81,7 @@ static void on_peer(struct holt_broker *broker, struct holt_party *peer, enum ho
     holt__takeover_greet(broker, peer);
     return;
   }
-  peer->has_greeted = peer->releases = false;
-  peer->takes_arrivals = false;
+  peer->has_greeted = false;
   holt__topics_drop(broker, peer, true);
   holt__handover_peer_down(broker, peer);
   HOLT_LIST_EACH(&broker->clients, node, next)

@@ -63,9 +63,7 @@ struct holt_party {
   uint64_t match;        /* the last one that chose it */
   bool is_live;          /* it has said RESUME on this connection */
   uint64_t connection;   /* how many the client has had, this one included */
-  bool has_greeted;      /* of a member: it has said RESET on this connection, … */
-  bool releases;         /* … and that it knows RELEASED; a client says that too */
-  bool takes_arrivals;   /* of a member: it has said that it knows ARRIVED */
+  bool has_greeted;      /* It is a member, and has said RESET on this connection. */
   uint64_t arrived_ms;   /* when the client became live */
   uint64_t roll;         /* the roll call that it has not answered; 0: none */
   struct holt_log_limit subscriptions_warning;

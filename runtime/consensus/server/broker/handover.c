@@ -162,7 +162,7 @@ static void on_moved(struct holt_broker *broker, const struct holt_party *from, 
       if (heir->boot == boot) heir->member = holt_link_boot(from->link);
       is_empty = is_empty && (heir->boot == 0 || heir->member != 0);
     }
-    if (is_empty && from->releases) holt_graph_retire(broker->overlay->graph, topic->pool);
+    if (is_empty && from->has_greeted) holt_graph_retire(broker->overlay->graph, topic->pool);
   }
 }
 

@@ -226,7 +226,7 @@ static void send_parked(struct holt_broker *broker, struct holt_party *party) {
 
 void holt__recent_replay(struct holt_broker *broker, struct holt_party *party, struct holt_reader in) {
   struct replay replay = {.client = holt__catch_up_begin(broker, party, in)};
-  send_parked(broker, party); /* first: to an older client a copy without choices makes them duplicates */
+  send_parked(broker, party);
   gather_all(&replay);
   tell_losses(party, &replay.losses);
   holt_set_sort(&replay.matches);

@@ -7,8 +7,8 @@
  * - Each of them ends its connection with the client, and answers RELEASED with the last event that it has
  *   accepted. A member that closes says so unasked.
  * - When all have answered, the new member accepts the events above these numbers.
- * - A member is lost before its answer, or is of a release that gives none: the new member accepts the events
- *   that it has not seen. If the lost member was the client's, both may choose for these: they are a gap.
+ * - A member is lost before its answer: the new member accepts the events that it has not seen. If the lost
+ *   member was the client's, both may choose for these: they are a gap.
  * - A member that has just started knows no groups of other nodes until its first round trip through the
  *   graph, and cannot choose in them. If groups turn up, the events that it has accepted so far are a gap.
  *
@@ -111,16 +111,6 @@ static void note_possible_loss(struct holt_broker *broker, uint64_t boot, struct
       broker->overlay->name, (int)client.len, (const char *)client.data, cause);
 }
 
-/* An older client does not understand the report, so the member has a gap in its place. */
-static void report_skipped(struct holt_broker *broker, const struct holt_party *client,
-                           const struct holt_wire_event *wire) {
-  if (client->releases)
-    holt_events_report_skipped(client->edge, wire->sequence);
-  else
-    note_possible_loss(broker, wire->boot, wire->origin, 1,
-                       "it has resent them after a restart of this member, which skips them");
-}
-
 static void contest_in_log(struct holt_broker *broker, const struct holt_wire_event *wire) {
   uint64_t position = holt_events_just_logged(broker->events, wire->boot, wire->sequence);
   if (position != 0) holt_events_contest(broker->events, position);
@@ -142,8 +132,8 @@ static bool on_event(struct holt_broker *broker, struct holt_party *client,
   enum holt_seen seen = HOLT_SEEN_DUPLICATE;
   if (!is_from_before) seen = holt_events_see(broker->events, origin, wire.sequence);
   if (is_from_before && wire.sequence > client->sender->acknowledged) {
-    report_skipped(broker, client, &wire);
-    if (client->releases && holt__is_only_member(broker))
+    holt_events_report_skipped(client->edge, wire.sequence);
+    if (holt__is_only_member(broker))
       return holt_events_accept_here(broker->events, client->edge, &message, &wire, origin);
   }
   if (seen != HOLT_SEEN_DUPLICATE) {
@@ -292,13 +282,13 @@ static void send_released(const struct holt_party *to, uint64_t boot, uint64_t c
 
 void holt__tell_released(struct holt_broker *broker, struct holt_party *member, uint64_t boot,
                          uint64_t connection) {
-  if (!member->releases) return;
+  if (!member->has_greeted) return;
   struct holt_origin *origin = holt_events_find_origin(broker->events, boot);
   send_released(member, boot, connection, origin != NULL ? holt__intake_of(origin)->accepted : 0);
 }
 
 static void give_back(struct holt_broker *broker, struct holt_party *client) {
-  if (!client->is_live || !client->releases) return;
+  if (!client->is_live) return;
   uint64_t boot = holt_link_boot(client->link), accepted = client->sender->acknowledged;
   struct holt_origin *origin =
       holt_events_origin(broker->events, boot, holt_buf_text(holt_link_name(client->link)));
@@ -378,7 +368,7 @@ static void admit(struct holt_broker *broker, struct holt_party *party) {
     tell_moved(broker, party);
     HOLT_LIST_EACH(&broker->peers, node, next) {
       struct holt_party *member = HOLT_CONTAINER(node, struct holt_party, node);
-      if (member->releases && holt__may_tell(member) && !HOLT_HAS_BUG(HOLT_BUS_BUG_ACCEPT_TWICE))
+      if (member->has_greeted && holt__may_tell(member) && !HOLT_HAS_BUG(HOLT_BUS_BUG_ACCEPT_TWICE))
         holt_map_set(&takeover->awaited, (uintptr_t)member, member);
     }
   }
@@ -417,8 +407,9 @@ void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, 
   party->sender->acknowledged = holt_read_u64(&in);
   party->sender->offered = holt_read_u64(&in);
   uint64_t now = holt_env_now_ms(broker->env), away_ms = holt_read_u64(&in), former = holt_read_u64(&in);
-  if (in.failed) return;
   struct holt_buf positions = holt_read_bytes(&in, holt_reader_left(&in) / 16 * 16);
+  uint64_t sent = holt_read_u64(&in);
+  if (in.failed) return;
   struct holt_takeover *takeover = party->sender->takeover;
   if (takeover == NULL) { /* else the same session goes on after a cut */
     takeover = party->sender->takeover = holt_alloc(sizeof *takeover);
@@ -426,7 +417,7 @@ void holt__takeover_begin(struct holt_broker *broker, struct holt_party *party, 
   }
   takeover->absent_ms = now > away_ms ? now - away_ms : 0;
   takeover->former = former;
-  takeover->sent = holt_reader_left(&in) == 8 ? holt_read_u64(&in) : party->sender->offered;
+  takeover->sent = sent;
   takeover->positions.len = 0;
   holt_write_bytes(&takeover->positions, positions.data, positions.len);
   holt_list_remove(&party->sender->queued);

@@ -37,7 +37,7 @@ void holt__takeover_answered(struct holt_broker *broker, const struct holt_party
  * answered came from this member. */
 void holt__takeover_answer_handover(struct holt_broker *broker, const struct holt_party *member,
                                     struct holt_party *client);
-/* RELEASED, if the member knows it; `connection` is that of the MOVED, or 0. */
+/* RELEASED, if the member has greeted this one; `connection` is that of the MOVED, or 0. */
 void holt__tell_released(struct holt_broker *broker, struct holt_party *member, uint64_t boot,
                          uint64_t connection);
 /* This member closes: tell the clients by RELEASED which of their events they have to keep. */

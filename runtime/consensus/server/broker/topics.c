@@ -39,7 +39,7 @@ static void set_told(struct holt_broker *broker, struct holt_topic *topic, bool 
 
 void holt__topics_greet(struct holt_broker *broker, struct holt_party *party) {
   if (!holt_link_joins_members(party->link)) return;
-  holt_edge_say(party->edge, HOLT_GOSSIP_RESET, HOLT_RESET_RELEASES | HOLT_RESET_ARRIVALS | HOLT_RESET_MARKS);
+  holt_edge_say(party->edge, HOLT_GOSSIP_RESET, HOLT_RESET_OF_MEMBER);
   HOLT_LIST_EACH(&broker->topics, node, next) {
     const struct holt_topic *topic = HOLT_CONTAINER(node, struct holt_topic, node);
     if (topic->is_told) tell(party, topic);
@@ -257,10 +257,7 @@ void holt__topics_hear(struct holt_broker *broker, struct holt_party *party, enu
   uint64_t linger_ms = party->is_client ? ENDED_MS : 0;
   if (kind == HOLT_GOSSIP_RESET) {
     holt__topics_drop(broker, party, false);
-    party->has_greeted = true;
-    uint64_t flags = holt_read_u64(in);
-    party->releases = (flags & HOLT_RESET_RELEASES) != 0;
-    party->takes_arrivals = !party->is_client && (flags & HOLT_RESET_ARRIVALS) != 0;
+    party->has_greeted = !party->is_client;
   }
   if (kind == HOLT_GOSSIP_WANT) on_want(broker, party, in);
   if (kind == HOLT_GOSSIP_UNWANT)

@@ -43,7 +43,7 @@ static void refer(struct holt_server *s, struct holt__connection *conn) {
   uint32_t load, found = 0;
   uint64_t target = 0;
   const char *journal = NULL;
-  if (!(conn->features & HOLT__TAKES_REFERRAL) || holt_env_now_ms(s->env) < conn->referral_ms) return;
+  if (holt_env_now_ms(s->env) < conn->referral_ms) return;
   for (uint32_t i = 0; i < s->view.count; i++) {
     const struct holt_cluster_member *member = &s->view.members[i];
     if (!holt_cluster_clients_of(s->end.cluster, member->id, &load)) continue;
@@ -73,7 +73,7 @@ void holt__balance(struct holt_server *s) {
   if (s->crowded_periods < PERIODS_LEAST) return;
   for (size_t left = s->by_link.count; left > 0 && count > 0 && !holt_list_is_empty(&s->served); left--) {
     struct holt__connection *conn = next_in_turn(s);
-    if (!(conn->features & HOLT__CAN_MOVE) || !holt__feeds_survive_move(conn)) continue;
+    if (!holt__feeds_survive_move(conn)) continue;
     holt_write_u64(holt__to_client(conn, HOLT__M_MOVE), target);
     count--;
   }

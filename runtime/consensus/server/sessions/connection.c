@@ -71,7 +71,7 @@ bool holt__connection_is_choked(const struct holt__connection *conn) {
 
 /* The mark goes in the batch for whose index it vouches. */
 static void tell_mark(struct holt__connection *conn) {
-  if (conn->state != HOLT__WELCOMED || !(conn->features & HOLT__KEEPS_MARK)) return;
+  if (conn->state != HOLT__WELCOMED) return;
   uint64_t mark = holt_cluster_mark(conn->server->end.cluster);
   if (mark == conn->told_mark) return;
   conn->told_mark = mark;

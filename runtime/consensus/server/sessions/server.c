@@ -41,7 +41,7 @@ static void look_at_cluster(struct holt_server *s) {
 }
 
 static void tell_time(struct holt__connection *conn, const struct holt_clock_report *report) {
-  if (conn->features & HOLT__TAKES_TIME) holt_clock_report_write(holt__to_client(conn, HOLT__M_TIME), report);
+  holt_clock_report_write(holt__to_client(conn, HOLT__M_TIME), report);
 }
 
 /* Tell all clients when a clock has been set. */
@@ -140,18 +140,16 @@ static bool on_hello(struct holt__connection *conn, struct holt_reader *in) {
   conn->cluster_id = holt_read_u64(in);
   conn->seen = holt_read_u64(in);
   conn->session = holt_read_u64(in);
-  if (holt_reader_left(in) > 0) conn->features = holt_read_u8(in);
+  conn->features = holt_read_u8(in);
   if (in->failed) return false;
   if (check_hello(conn, cluster[0] ? cluster : conn->server->name, &err) == 0) {
     look_at_cluster(conn->server);
     holt__connection_enter(conn, HOLT__GREETED);
     tell_state(conn);
     review_soon(conn->server);
-    if ((conn->features & HOLT__TAKES_TIME) && !on_ask_time(conn, in)) return false;
-    if (conn->features & HOLT__KEEPS_MARK) {
-      conn->mark = holt_read_u64(in);
-      conn->marked = holt_read_u64(in);
-    }
+    if (!on_ask_time(conn, in)) return false;
+    conn->mark = holt_read_u64(in);
+    conn->marked = holt_read_u64(in);
     return !in->failed;
   }
   holt__connection_enter(conn, HOLT__DENIED);

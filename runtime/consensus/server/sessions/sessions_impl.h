@@ -2,7 +2,6 @@
 #ifndef HOLT_SERVER_SESSIONS_SESSIONS_IMPL_H
 #define HOLT_SERVER_SESSIONS_SESSIONS_IMPL_H
 
-#include "base/log_limit.h"
 #include "consensus/clients/channel.h"
 #include "consensus/server/sessions/sessions.h"
 
@@ -60,7 +59,6 @@ struct holt_server {
   struct holt_map topics;   /* see feeds.c */
   struct holt_list behind;  /* feeds */
   uint32_t crowded_periods; /* see balance.c */
-  struct holt_log_limit old_client_warning;
   /* expiry.c */
   uint64_t timeout_ms, closes_seen, period_ms;
   struct holt_map silences; /* at the leader: a session -> periods without word of it */

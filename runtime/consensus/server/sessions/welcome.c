@@ -3,10 +3,8 @@
  * - This member has applied the client's index, and knows its mark: WELCOME, also without a leader.
  * - It lacks one of them: it may only lag, so it asks the leader for a barrier.
  * - It still lacks one after the barrier: the cluster has gone back. WELCOME says so, and has no session.
- * - That client is of a release before 0.5, and cannot forget its revisions: it waits, and the log says why.
  * - The client is of another cluster: WELCOME, once this member has a leader. Without one, this member may be
  *   what a recovery has left behind. */
-#include "base/log.h"
 #include "consensus/server/sessions/sessions_impl.h"
 #include "net/link/failover.h"
 
@@ -42,16 +40,6 @@ static enum holt_history judge(const struct holt__connection *conn) {
   return holt_cluster_judge(cluster, conn->mark, conn->marked);
 }
 
-static void warn_of_old_client(const struct holt__connection *conn) {
-  struct holt_server *s = conn->server;
-  if (!holt_log_limit_admits(&s->old_client_warning, holt_env_now_ms(s->env))) return;
-  holt_log(HOLT_LOG_WARN,
-           "%s: the cluster has gone back behind revision %llu, which client '%s' has seen, as after a "
-           "restore; that client runs an older holt, and needs a restart",
-           holt_links_config(s->links)->name, (unsigned long long)conn->seen,
-           holt_link_name(conn->channel.link));
-}
-
 static void welcome(struct holt__connection *conn, enum holt_history history) {
   struct holt_server *s = conn->server;
   if (!holt_cluster_is_session_of(s->end.cluster, conn->session, holt_link_name(conn->channel.link)))
@@ -63,9 +51,7 @@ static void welcome(struct holt__connection *conn, enum holt_history history) {
   holt_write_u8(out, conn->session != 0);
   holt_write_text8(out, s->name);
   if (history != HOLT_HISTORY_SAME) holt_write_u8(out, (uint8_t)history);
-  holt_write_u8(holt__to_client(conn, HOLT__M_FEATURES), HOLT__TAKES_CONTEXTS | HOLT__SHARES |
-                                                             HOLT__TAKES_DRAINING | HOLT__TAKES_LOOKUPS |
-                                                             HOLT__OMITS_OLD);
+  holt_write_u8(holt__to_client(conn, HOLT__M_FEATURES), HOLT__MEMBER_FEATURES);
 }
 
 void holt__welcome_review(struct holt__connection *conn) {
@@ -81,10 +67,8 @@ void holt__welcome_review(struct holt__connection *conn) {
     welcome(conn, history);
   } else if (conn->barrier_state != HOLT__BARRIER_PASSED) {
     ask_leader(conn);
-  } else if (conn->features & HOLT__KEEPS_MARK) {
+  } else {
     conn->session = 0;
     welcome(conn, history);
-  } else {
-    warn_of_old_client(conn);
   }
 }

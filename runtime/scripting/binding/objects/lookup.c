@@ -12,11 +12,10 @@ static void add_u32(luaL_Buffer *question, uint32_t number) {
   luaL_addsize(question, 4);
 }
 
-/* Returns false if the handle is closed, or the client's member takes no lookups. */
+/* Returns false if the handle is closed, or its node is no client. */
 static bool begin_question(lua_State *L, const struct lua_object *object, luaL_Buffer *question) {
   if (object->is_closed || holt__open_cluster(object->node, NULL) == NULL) return false;
-  const struct holt_client *client = holt_node_client(object->node->node);
-  if (client == NULL || !holt_client_may_look_up(client)) return false;
+  if (holt_node_client(object->node->node) == NULL) return false;
   luaL_buffinit(L, question);
   luaL_addlstring(question, HOLT_LOOKUP_PREFIX, HOLT_LOOKUP_PREFIX_BYTES);
   add_u32(question, 0);
