@@ -30,11 +30,9 @@ static uint32_t emit_bytes_max(const struct holt_journal_config *config) {
 }
 
 void holt_journal_configure(struct holt_journal *j, const struct holt_journal_config *config) {
-  bool had_folders = j->options.author_count > 0;
   j->emit_bytes_max = emit_bytes_max(config);
   holt__retention_configure(j, config);
   if (!holt__authors_configure(j, config)) return;
-  if (had_folders && j->options.author_count == 0) holt__exchanges_warn_of_lists(j);
   holt__replicas_restart(j);
   holt__journal_stir(j);
 }

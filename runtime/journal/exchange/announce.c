@@ -9,9 +9,9 @@ enum { OPENINGS_MAX = 64 }; /* The loop loads and verifies so many authors in on
 void holt__exchange_begin(struct holt_journal *j, uint8_t flags) {
   j->exchanges->out.len = 0;
   if (j->options.author_count == 0 || j->options.author_count > HOLT_DAG_TAKES_MAX) flags |= TAKES_ALL;
-  flags |= KNOWS_MAJORITY;
+  if (j->options.is_one_way) flags |= ONE_WAY;
   holt_write_text8(&j->exchanges->out, j->name);
-  holt_write_u8(&j->exchanges->out, flags | SELECTS | TAKES_PROOFS | (j->options.is_one_way ? ONE_WAY : 0));
+  holt_write_u8(&j->exchanges->out, flags | FEATURES);
 }
 
 void holt__exchange_post(struct holt_journal *j, const struct holt__exchange *x) {
@@ -114,7 +114,7 @@ void holt__exchange_tell_all(struct holt_journal *j, struct holt__exchange *x) {
   holt__replica_settle(x->replica, HOLT__OWE_HAVE | HOLT__OWE_QUESTION);
 }
 
-/* A full HAVE without an end voids all that was told before, at a holder of any release. */
+/* A full HAVE without an end voids all that was told before. */
 void holt__exchange_withdraw(struct holt_journal *j, const struct holt__exchange *x) {
   if (!holt__journal_is_running(j) || x->peer->link == NULL) return;
   holt__exchange_begin(j, 0);
@@ -192,7 +192,6 @@ static void tell_folder_proof(struct holt_journal *j, struct holt__exchange *x, 
 
 void holt__exchange_tell_proof(struct holt_journal *j, struct holt__exchange *x, uint32_t number) {
   bool has_proof = holt__author_info(j, number).proof.len > 0;
-  if (!x->takes_proofs) return;
   if (has_proof) holt__author_renew(j, number);
   struct holt__author_info author = holt__author_info(j, number);
   size_t at = (size_t)number * sizeof(uint32_t);

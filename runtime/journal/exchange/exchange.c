@@ -53,10 +53,6 @@ struct holt__replica *holt__exchange_replica(const struct holt__exchange *x) {
   return x->replica;
 }
 
-bool holt__exchange_is_selective(const struct holt__exchange *x) {
-  return x->interest != HOLT_DAG_ALL;
-}
-
 bool holt__exchange_is_allowed(const struct holt_journal *j, struct holt__journal_peer *peer) {
   holt__journal_peer_refresh(peer);
   return holt__has_right(j, peer->identity, HOLT_MAY_FETCH) ||
@@ -78,7 +74,7 @@ void holt__exchange_open(struct holt_journal *j, struct holt__journal_peer *peer
     holt_dag_link_set_interest(link_of(x), x->interest);
     holt_list_push(&j->exchanges->list, &x->node);
   }
-  /* A holder of 0.1.0 that has spoken before we listened answers a full "have" only. */
+  /* The neighbour may have spoken before we listened, and does not answer a further greeting. */
   if (asks && holt__replica_heard(x->replica) == HOLT__HEARD_NOTHING)
     holt__replica_move(x->replica, HOLT__HEARD_GREETING);
   holt__replica_owe(x->replica, asks ? HOLT__OWE_HAVE | HOLT__OWE_QUESTION : HOLT__OWE_HAVE);
@@ -108,17 +104,6 @@ void holt__exchanges_reset(struct holt_journal *j) {
     x->proofs_sent.len = 0;
   }
   holt__replicas_restart(j);
-}
-
-void holt__exchanges_warn_of_lists(const struct holt_journal *j) {
-  HOLT_LIST_EACH(&j->exchanges->list, at, next) {
-    const struct holt__exchange *x = HOLT_CONTAINER(at, struct holt__exchange, node);
-    if (x->takes_proofs || holt__replica_heard(x->replica) != HOLT__HEARD_TIPS) continue;
-    holt_log(HOLT_LOG_WARN,
-             "journal '%s': '%s' runs an older holt, and uses the previous value of 'authors' or 'fetch' "
-             "until it connects again; restart either node",
-             j->name, x->peer->name);
-  }
 }
 
 const struct holt__exchange *holt__exchange_named(const struct holt_journal *j, const char *name) {
@@ -160,11 +145,8 @@ const char *holt_journals_referral_cause(const struct holt_journals *all, const 
 
 /* Any message serves as a greeting. */
 static void take_flags(struct holt__exchange *x, uint8_t flags) {
-  enum holt_dag_interest interest = flags & SELECTS ? HOLT_DAG_KEPT : HOLT_DAG_ALL;
-  x->takes_proofs = flags & TAKES_PROOFS;
-  x->knows_majority = flags & KNOWS_MAJORITY;
   if (flags & TAKES_ALL) holt_dag_link_takes_all(link_of(x));
-  x->interest = (flags & ONE_WAY) || !x->may_fetch ? HOLT_DAG_NAMED : interest;
+  x->interest = (flags & ONE_WAY) || !x->may_fetch ? HOLT_DAG_NAMED : HOLT_DAG_KEPT;
   holt_dag_link_set_interest(link_of(x), x->interest);
   if (holt__replica_heard(x->replica) == HOLT__HEARD_NOTHING)
     holt__replica_move(x->replica, HOLT__HEARD_GREETING);

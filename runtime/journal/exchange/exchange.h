@@ -43,8 +43,6 @@ void holt__exchanges_reset(struct holt_journal *j);
 void holt__exchanges_turn(struct holt_journal *j, bool is_settled);
 /* These tips are durable here now. */
 void holt__exchanges_announce(struct holt_journal *j, const struct holt_dag_ref *refs, size_t count);
-/* Holders of 0.3.0 remember our list of folders until the connection ends. */
-void holt__exchanges_warn_of_lists(const struct holt_journal *j);
 
 /* Whether the peer's present certificate has a right to this journal. */
 bool holt__exchange_is_allowed(const struct holt_journal *j, struct holt__journal_peer *peer);
@@ -62,8 +60,6 @@ const struct holt__exchange *holt__exchange_named(const struct holt_journal *j, 
 /* Whether the author of this chain waits for a majority, so that a member must keep what that lacks. */
 bool holt__exchange_is_owed(struct holt_journal *j, uint32_t chain);
 struct holt__replica *holt__exchange_replica(const struct holt__exchange *x);
-/* Whether authors may be withheld from the neighbour. */
-bool holt__exchange_is_selective(const struct holt__exchange *x);
 /* Call this for each checked run. True: drop the run, because it or an earlier one would give up entries that
  * another neighbour may send. It comes again if it is still lacked after the wait. */
 bool holt__exchange_defers(struct holt_journal *j, struct holt__exchange *x, const struct holt_dag_run *run);

@@ -4,16 +4,16 @@
 
 #include "journal/exchange/exchange.h"
 
-/* Holders of 0.1.0 ignore all flags but the first. */
+/* The flags of a message. */
 enum {
-  ASKS = 1,            /* answer with all that you have */
-  SELECTS = 2,         /* the sender understands greetings and withheld authors */
-  ONE_WAY = 4,         /* the sender takes no entries */
-  WAITS = 8,           /* the last message of a full "have" that has no end yet */
-  TAKES_PROOFS = 16,   /* the sender understands the next flag */
-  PROOF = 32,          /* the message is the key of a chain and its proof: see authors/authors.h */
-  TAKES_ALL = 64,      /* a list of folders that the sender has sent earlier is void */
-  KNOWS_MAJORITY = 128 /* the sender understands the types below */
+  ASKS = 1,       /* answer with all that you have */
+  ONE_WAY = 4,    /* the sender takes no entries */
+  WAITS = 8,      /* the last message of a full "have" that has no end yet */
+  PROOF = 32,     /* the message is the key of a chain and its proof: see authors/authors.h */
+  TAKES_ALL = 64, /* a list of folders that the sender has sent earlier is void */
+  /* Every message has these flags. Only 0.9.0 reads them: it does without withheld authors, proofs and
+   * majorities if the respective flag is missing. */
+  FEATURES = 2 | 16 | 128
 };
 
 /* Types of messages, after those of dag/exchange.h. */
@@ -74,10 +74,10 @@ struct holt__exchange {
   bool owes_greeting;
   bool owes_end;      /* Our last full HAVE had none. */
   bool was_caught_up; /* That is told once a connection. */
-  bool may_fetch, takes_proofs;
+  bool may_fetch;
   struct holt__proof_pass proof_pass;
   struct holt_writer proofs_sent; /* `proof_version` + 1 of each author, 4 bytes each. */
-  bool knows_majority, is_on_disk, owes_question, has_asked;
+  bool is_on_disk, owes_question, has_asked;
   uint64_t begun_ms;                   /* When its last full HAVE came. */
   struct holt_writer question, answer; /* The marks that it waits for, and what it was told of them. */
   struct holt__marks vouched;          /* What it has answered. */

@@ -131,8 +131,7 @@ static bool is_up(const struct holt__exchange *x) {
 
 static void announce_need(struct holt_journal *j, struct holt__exchange *x) {
   x->owes_question = true;
-  if (!j->exchanges->majority.is_required || !x->knows_majority) return;
-  if (holt_link_is_client(x->peer->link)) return;
+  if (!j->exchanges->majority.is_required || holt_link_is_client(x->peer->link)) return;
   holt__exchange_begin(j, 0);
   holt_write_u8(&j->exchanges->out, MAJORITY_QUESTION);
   holt_write_bytes(&j->exchanges->out, holt_signer_public(j->all->directory_key), HOLT_DAG_KEY);
@@ -150,7 +149,7 @@ void holt__majority_require(struct holt_journal *j, bool is_required) {
 void holt__majority_begin(struct holt_journal *j, struct holt__exchange *x) {
   x->begun_ms = now_ms(j);
   announce_need(j, x);
-  if (!x->knows_majority || j->all->directory == NULL) return;
+  if (j->all->directory == NULL) return;
   if (j->options.is_one_way || holt_link_is_client(x->peer->link)) return;
   holt__exchange_begin(j, 0);
   holt_write_u8(&j->exchanges->out, ON_DISK);
@@ -210,7 +209,7 @@ static void forget_reached(struct holt_journal *j, const struct holt__voters *vo
 
 static void ask(struct holt_journal *j, struct holt__exchange *x) {
   const struct holt__marks *awaited = &j->exchanges->majority.awaited;
-  if (!x->owes_question || !x->knows_majority || !is_up(x)) return;
+  if (!x->owes_question || !is_up(x)) return;
   x->owes_question = false;
   holt__exchange_begin(j, 0);
   holt_write_u8(&j->exchanges->out, MAJORITY_QUESTION);
@@ -226,14 +225,11 @@ static void explain_neighbours(const struct holt_journal *j, bool is_waiting, ch
   snprintf(out, 256, "no member that has opened the journal is linked");
   EACH_EXCHANGE(j, x) {
     if (!is_up(x)) continue;
-    if (!x->knows_majority) {
-      snprintf(out, 256, "'%s' runs an older holt, which cannot confirm for a majority", x->peer->name);
-    } else if (is_waiting && x->reason != NULL) {
-      snprintf(out, 256, "%s", x->reason);
-    } else {
+    if (!is_waiting || x->reason == NULL) {
       out[0] = '\0';
       return;
     }
+    snprintf(out, 256, "%s", x->reason);
   }
 }
 

@@ -110,7 +110,6 @@ static const char *excuse(const struct holt_journal *j, const struct holt__voter
   } else {
     if (voters->cluster.list[i].link == NULL) return "is not linked";
     if (x == NULL) return "has not opened the journal";
-    if (!x->knows_majority) return "runs an older holt";
     if (!x->is_on_disk) return "has no data directory";
   }
   return lacks(j, voters, i, author, number) ? "lacks entries" : NULL;

@@ -88,7 +88,7 @@ static void offer(struct holt_journal *j, struct holt__inbound *inbound) {
     holt__inbound_done(inbound); /* It is judged by its link, and comes again with the next one. */
     return;
   }
-  if (j->options.is_one_way && inbound->reason == HOLT_DAG_NONE) { /* a repair, or an opening from 0.1.0 */
+  if (j->options.is_one_way && inbound->reason == HOLT_DAG_NONE) { /* It can only be a repair. */
     holt__damages_look(j, &inbound->run);
     holt__inbound_done(inbound);
     return;
@@ -104,8 +104,7 @@ static void offer(struct holt_journal *j, struct holt__inbound *inbound) {
     if (exchange != NULL && is_supplied) holt__exchange_has_supplied(j, exchange);
   }
   /* The sender may not have heard yet of an author that was withheld from it. */
-  bool is_late =
-      result.reason == HOLT_DAG_BELOW_HORIZON && exchange != NULL && holt__exchange_is_selective(exchange);
+  bool is_late = result.reason == HOLT_DAG_BELOW_HORIZON && exchange != NULL;
   if (result.outcome == HOLT_DAG_REFUSED && is_late) {
     j->counts.duplicates++;
   } else if (result.outcome == HOLT_DAG_REFUSED && result.reason == HOLT_DAG_STORE) {
