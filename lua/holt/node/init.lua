@@ -291,7 +291,6 @@ function M.new(given)
   end)
   local given_to_core = setmetatable({ secret = shared_secret, readers = node.backend.readers }, { __index = settings })
   given_to_core.cluster = cluster_settings.for_core(settings)
-  given_to_core.skips_replaced = true
   if settings.keys then
     local text, unreadable = tls.read(settings.keys)
     if not text then
