@@ -41,10 +41,10 @@ local function catch_up(s)
   assert(s:eval("c1", "return prices:ready(60)"))
 end
 
-local function scenario(name, options, f)
+local function scenario(name, options, f, script)
   it(name, function()
     options.nodes, options.clients, options.seeds = options.nodes or 1, 1, options.seeds or 1
-    options.script = test.write("node.lua", SCRIPT:format(options.nodes))
+    options.script = test.write("node.lua", (script or SCRIPT):format(options.nodes))
     local report = test.sim.run(options, function(s)
       s:ready()
       assert(s:eval("n1", "return prices:set_all(..., { timeout = 100 })", FRUIT))
@@ -338,7 +338,7 @@ describe("an offline copy", function()
     catch_up(s)
     assert.same({ apple = 7, apricot = 8, fig = 9 }, s:eval("c1", "return all()"))
     assert.equal("reset", s:eval("c1", "return watch().type"))
-  end)
+  end, (SCRIPT:gsub("members = %%d", "%0, protect_offline_maps = false")))
 
   scenario("tells its age with any clock", {}, function(s)
     local function copy() return s:eval("c1", "return prices:copy()") end
