@@ -51,7 +51,6 @@ enum {
 /* The flags that a client sends in HELLO, and a member in FEATURES. Only 0.9.0 reads them: it does without
  * each feature whose flag is missing. docs/internals/clients.md names them. */
 enum { HOLT__CLIENT_FEATURES = 0x3f, HOLT__MEMBER_FEATURES = 0x1f };
-enum { HOLT__TAKES_RUNS = 16, HOLT__KNOWS_BOUNDS = 32 };
 enum { HOLT__IS_CLAIM = 1, HOLT__MAY_SHARE = 2 };    /* of OPERATION */
 enum { HOLT__HAS_OLD = 1, HOLT__HAS_NOW = 2 };       /* of CHANGE */
 enum { HOLT__LIVE = 1, HOLT__BEHIND, HOLT__MISSED }; /* of FOLLOWING */

@@ -144,20 +144,13 @@ static void pass_answer(const struct relay *relay, struct holt_buf bytes) {
   bool is_read = holt_answer_read(&answer, bytes) == 0;
   bool is_error = is_read && answer.type == HOLT_ANSWER_ERROR;
   bool is_bounded = is_error && answer.bounded.len > 0;
-  if (is_bounded && !(relay->conn->features & HOLT__KNOWS_BOUNDS)) {
-    /* A worker before 0.8 spends no attempt if the error has the words of the quota. */
-    const char *text = "the cluster's state is full for this queue: " HOLT_BOUND_REFUSAL;
-    if (answer.never_fits) text = HOLT_BATCH_REFUSAL;
-    send_answer(relay->conn, relay->number, HOLT_EQUOTA, true, holt_buf_text(text));
-    return;
-  }
   if (is_error && answer.code == HOLT_EQUOTA && !is_bounded) {
     holt_cluster_refusal(relay->conn->server->end.cluster, &err);
     send_answer(relay->conn, relay->number, err.code, true, holt_buf_text(err.message));
     return;
   }
   if (is_error && !is_bounded) describe(relay->conn, relay->name);
-  bool wants_runs = (relay->conn->features & HOLT__TAKES_RUNS) && holt_workflow_of_queue(relay->name).len > 0;
+  bool wants_runs = holt_workflow_of_queue(relay->name).len > 0;
   if (wants_runs && is_read && answer.type == HOLT_ANSWER_DONE) send_runs(relay, &answer);
   send_answer(relay->conn, relay->number, 0, true, bytes);
 }

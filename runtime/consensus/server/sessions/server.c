@@ -140,7 +140,7 @@ static bool on_hello(struct holt__connection *conn, struct holt_reader *in) {
   conn->cluster_id = holt_read_u64(in);
   conn->seen = holt_read_u64(in);
   conn->session = holt_read_u64(in);
-  conn->features = holt_read_u8(in);
+  (void)holt_read_u8(in); /* HOLT__CLIENT_FEATURES */
   if (in->failed) return false;
   if (check_hello(conn, cluster[0] ? cluster : conn->server->name, &err) == 0) {
     look_at_cluster(conn->server);

@@ -20,7 +20,6 @@ struct holt__connection {
   uint64_t cluster_id, seen, mark, marked; /* as its hello says */
   struct holt_cluster_request barrier;
   enum { HOLT__BARRIER_NONE, HOLT__BARRIER_ASKED, HOLT__BARRIER_PASSED } barrier_state;
-  uint8_t features;
   bool has_asked, has_said_bye;
   bool is_held_up;  /* the last flush has left something */
   bool is_idle;     /* The client wants no INDEX. */
