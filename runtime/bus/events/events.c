@@ -47,7 +47,6 @@ static void remove_link(struct holt_events_link *el) {
   holt__origins_forget_slot(events->origins, el->slot, el->made_ms);
   events->top->slots &= ~el->slot;
   holt_list_remove(&el->node);
-  holt__startup_link_close(el);
 }
 
 static void on_neighbour_up(struct holt_events_link *el) {
@@ -92,7 +91,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     if (!edge->is_neighbour) break;
     holt__tree_end(events);
     if (!holt_link_is_resumed(el->link)) holt__last_reset(el);
-    holt__checkpoint_greet(el);
+    holt__blind_mark_greet(el);
     holt__exchange_greet(el);
     break;
   case HOLT_EDGE_UP:
@@ -103,7 +102,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
   case HOLT_EDGE_SYNCED:
     holt__origins_note_neighbour(events->origins);
     holt__start_review(events);
-    if (edge->is_neighbour && holt__start_is_blind(events)) holt__former_mark_blind(el);
+    if (edge->is_neighbour && holt__start_is_blind(events)) holt__blind_mark_leave(el);
     holt__flush_link_ready(el);
     holt__resumption_review(events);
     break;
@@ -148,8 +147,11 @@ static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind k
   struct holt_events_link *el = holt__link_at(from);
   (void)arg;
   bool is_greeted = from->neighbour.state >= HOLT_SYNC_GREETED; /* else it was meant for an earlier boot */
-  if ((kind == HOLT_GOSSIP_KEEP || kind == HOLT_GOSSIP_CHECKPOINT) && from->is_neighbour)
-    holt__checkpoint_hear(el, kind, &in);
+  if (kind == HOLT_GOSSIP_KEEP && from->is_neighbour) holt__blind_mark_keep(el, in);
+  if (kind == HOLT_GOSSIP_CHECKPOINT && from->is_neighbour) {
+    holt__blind_mark_hear(el->events, in);
+    holt__start_review(el->events);
+  }
   if (kind == HOLT_GOSSIP_GAP && from->is_neighbour) holt__parting_hear(el, in);
   if ((kind == HOLT_GOSSIP_CONFIRM || kind == HOLT_GOSSIP_CUT) && is_greeted) holt__tree_hear(el, kind, in);
   if ((kind == HOLT_GOSSIP_FLUSH && (is_greeted || !from->is_neighbour)) ||
@@ -237,7 +239,7 @@ void holt_events_part(struct holt_events *events, bool may_return) {
   holt__grafts_confirm(events);
   holt__unsent_tell_all(events);
   holt__start_review(events);
-  holt__checkpoint_leave(events);
+  holt__blind_mark_part(events, holt__start_is_blind(events));
   if (!may_return) holt__repairs_report_held(events);
   HOLT_LIST_EACH(&events->links, node, next)
     holt__orphans_give_up(HOLT_CONTAINER(node, struct holt_events_link, node), NULL);

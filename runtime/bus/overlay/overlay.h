@@ -27,7 +27,7 @@ enum holt_gossip_kind {
   HOLT_GOSSIP_MOVED,
   HOLT_GOSSIP_DOUBT,
   HOLT_GOSSIP_RELEASED,
-  HOLT_GOSSIP_KEEP, /* events/startup/checkpoint.c */
+  HOLT_GOSSIP_KEEP, /* events/startup/blind_mark.c */
   HOLT_GOSSIP_CHECKPOINT,
   HOLT_GOSSIP_ARRIVED, /* server/broker/arrivals.c */
   HOLT_GOSSIP_RECORD,  /* events/startup/checkpoint_exchange.c */

@@ -1,15 +1,13 @@
-/* checkpoint.c - a node that closes leaves with its neighbours how far it has come with each origin.
+/* checkpoint.c - the entries of a checkpoint, which say how far a node has come with each origin.
  *
  * In a graph with loops an event comes over several links, and each link keeps its own copy until that copy
  * is acknowledged. So the next start of the node gets copies of events that this start has handled.
  *
- * - The neighbours give the checkpoint to the next start, ahead of the events that they have kept.
- * - A named node also sends it to all hubs, together with its subscriptions (checkpoint_format.c).
- * - That start passes the events up to the checkpoint on, and does not handle them again.
- * - The checkpoint also has the census of the subscriptions (subscription_counts.c), and says whether the
- *   start was still blind (previous_boot.c).
- * - If all members stop, no neighbour is left, and clients send events again (shutdown.c). So a member also
- *   saves the numbers of clients in its data directory.
+ * - That start passes the events up to the entries on, and does not handle them again.
+ * - Further entries count the subscriptions (subscription_counts.c), and say whether the start was still
+ *   blind (blind_mark.c).
+ * - If all members stop, no node is left to keep a checkpoint, and clients send events again (shutdown.c). So
+ *   a member also saves the numbers of clients in its data directory.
  * - A node that dies leaves no checkpoint: events may be handled twice. */
 #include <stdlib.h>
 
@@ -18,6 +16,8 @@
 #include "bus/events/startup/startup_impl.h"
 
 enum { SAVED_ENTRY_BYTES = 16 };
+
+/* --- In a record ------------------------------------------------------------------------------------- */
 
 static void note_unhandled(void *entries, const struct holt_edge *from, const struct holt_msg *msg) {
   uint8_t *at = holt_map_get(entries, msg->tag[0]);
@@ -41,33 +41,12 @@ static void write_census(struct holt_writer *body, const struct holt_census *cen
     write_count(body, pattern, *(uint64_t *)count);
 }
 
-static void hear_count(struct holt_events *events, uint64_t pattern, uint64_t count) {
-  if (pattern == HOLT_BLIND_PATTERN) {
-    events->startup->former.was_blind = true;
-    holt__start_review(events);
-  } else {
-    holt__census_hear(events, pattern, count);
-  }
-}
-
-/* Until adverts are exchanged, a neighbour may still have a checkpoint of the former start to deliver. */
-static bool has_synced_neighbour(const struct holt_events *events) {
-  HOLT_LIST_EACH(&events->links, node, next)
-    if (HOLT_CONTAINER(node, struct holt_events_link, node)->edge->neighbour.state == HOLT_SYNC_SYNCED)
-      return true;
-  return false;
-}
-
-static bool leaves_blind(const struct holt_events *events) {
-  return holt__start_is_blind(events) && (events->startup->former.was_blind || has_synced_neighbour(events));
-}
-
 /* An origin is left out if this node has no number of it, and expects none. */
 void holt__entries_write(struct holt_events *events, struct holt_writer *body) {
   struct holt_map entries = {0};
   size_t count = holt_min(holt__origins_count(events->origins), HOLT_ENTRIES_MAX);
   write_census(body, &events->startup->census);
-  if (leaves_blind(events)) write_count(body, HOLT_BLIND_PATTERN, 0);
+  if (holt__blind_mark_is_due(events, holt__start_is_blind(events))) write_count(body, HOLT_BLIND_PATTERN, 0);
   uint8_t *at = holt_writer_grow(body, count * HOLT_ENTRY_BYTES);
   for (const struct holt_origin *origin = NULL; count-- > 0;) {
     origin = holt_events_next_origin(events, origin);
@@ -85,21 +64,31 @@ void holt__entries_write(struct holt_events *events, struct holt_writer *body) {
   holt_map_free(&entries);
 }
 
-void holt__checkpoint_leave(struct holt_events *events) {
-  struct holt_writer body = {0};
-  bool has_census = events->startup->census.counts.count > 0 || events->startup->census.has_heard;
-  bool has_news = events->was_heard && (holt__origins_count(events->origins) > 0 || has_census);
-  bool has_mark = events->startup->former.was_blind || events->startup->former.has_left_mark;
-  if (!holt__can_repair(events)) return;
-  if (!has_news && !leaves_blind(events) && !has_mark) return; /* A mark has to be replaced. */
-  holt_write_u8(&body, HOLT_GOSSIP_KEEP);
-  holt__entries_write(events, &body);
-  HOLT_LIST_EACH(&events->links, node, next) {
-    struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
-    if (holt_link_may_all(el->link, HOLT_MAY_HEAR)) holt_edge_gossip(el->edge, holt_buf(body.data, body.len));
+static void inherit_count(struct holt_events *events, uint64_t pattern, uint64_t count) {
+  if (pattern == HOLT_BLIND_PATTERN) {
+    holt__former_note_blind(events);
+    holt__start_review(events);
+  } else {
+    holt__census_hear(events, pattern, count);
   }
-  holt_writer_free(&body);
 }
+
+void holt__entries_inherit(struct holt_events_link *from, struct holt_buf entries) {
+  struct holt_events *events = from->events;
+  for (size_t at = 0; at + HOLT_ENTRY_BYTES <= entries.len; at += HOLT_ENTRY_BYTES) {
+    struct holt_entry entry = holt__entry_at(entries.data + at);
+    if (entry.boot == HOLT_CENSUS_BOOT) {
+      inherit_count(events, entry.arrived, entry.handled);
+      continue;
+    }
+    if (entry.boot == events->boot || !holt_edge_may_speak_of(from->edge, entry.boot)) continue;
+    struct holt_origin *origin = holt_events_origin(events, entry.boot, holt_buf_text(""));
+    holt__resumption_note_handled(events, origin, entry.handled);
+    if (!HOLT_HAS_BUG(HOLT_BUS_BUG_NO_CHECKPOINT)) holt__origin_inherit(origin, entry.arrived, entry.handled);
+  }
+}
+
+/* --- In the data directory of a member --------------------------------------------------------------- */
 
 static void lower_to_event(void *handled, const struct holt_msg *msg) {
   uint64_t *number = holt_map_get(handled, msg->tag[0]);
@@ -155,32 +144,4 @@ bool holt_events_may_forget(const struct holt_events *events) {
     if (!events->startup->saves_checkpoint || !el->joins_members) return true;
   }
   return false;
-}
-
-void holt__checkpoint_greet(struct holt_events_link *el) {
-  if (el->startup->checkpoint.len > 0 && !holt_link_is_resumed(el->link))
-    holt_edge_gossip(el->edge, holt_buf(el->startup->checkpoint.data, el->startup->checkpoint.len));
-}
-
-void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind kind,
-                           struct holt_reader *in) {
-  if (kind == HOLT_GOSSIP_KEEP) {
-    struct holt_buf entries = holt_read_bytes(in, holt_reader_left(in));
-    from->startup->checkpoint.len = 0;
-    holt_write_u8(&from->startup->checkpoint, HOLT_GOSSIP_CHECKPOINT);
-    holt_write_bytes(&from->startup->checkpoint, entries.data, entries.len);
-  }
-  while (holt_reader_left(in) >= HOLT_ENTRY_BYTES) {
-    uint64_t boot = holt_read_u64(in);
-    if (boot == HOLT_CENSUS_BOOT) {
-      uint64_t pattern = holt_read_u64(in);
-      hear_count(from->events, pattern, holt_read_u64(in));
-      continue;
-    }
-    uint64_t arrived = holt_read_u64(in), handled = holt_read_u64(in);
-    if (boot == from->events->boot || !holt_edge_may_speak_of(from->edge, boot)) continue;
-    struct holt_origin *origin = holt_events_origin(from->events, boot, holt_buf_text(""));
-    holt__resumption_note_handled(from->events, origin, handled);
-    if (!HOLT_HAS_BUG(HOLT_BUS_BUG_NO_CHECKPOINT)) holt__origin_inherit(origin, arrived, handled);
-  }
 }

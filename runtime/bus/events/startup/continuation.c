@@ -85,8 +85,7 @@ void holt__checkpoint_write(struct holt_events *events, struct holt_writer *out)
  * such entries for origins of which its writer knew nothing. */
 static void continue_origins(struct holt_events_link *from, const struct holt_checkpoint *checkpoint) {
   struct holt_events *events = from->events;
-  struct holt_reader entries = holt_reader(checkpoint->entries);
-  holt__checkpoint_hear(from, HOLT_GOSSIP_CHECKPOINT, &entries);
+  holt__entries_inherit(from, checkpoint->entries);
   for (size_t at = 0; at + HOLT_ENTRY_BYTES <= checkpoint->entries.len; at += HOLT_ENTRY_BYTES) {
     struct holt_origin *origin =
         holt_events_find_origin(events, holt__entry_at(checkpoint->entries.data + at).boot);

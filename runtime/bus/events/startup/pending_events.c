@@ -435,6 +435,7 @@ static void end_start(struct holt_events *events) {
   if (!start->is_over) {
     holt__census_take(events);
     holt__former_forget(events);
+    holt__blind_mark_remove(events);
     holt__own_record_use_up(events);
   }
   start->is_over = true;

@@ -22,7 +22,3 @@ void holt__startup_free(struct holt_events *events) {
 size_t holt__startup_link_bytes(void) {
   return sizeof(struct holt_startup_link);
 }
-
-void holt__startup_link_close(struct holt_events_link *el) {
-  holt_writer_free(&el->startup->checkpoint);
-}

@@ -13,12 +13,13 @@
  *   checkpoint_receiver.c   a record of a checkpoint arrives
  *   own_record.c            a start takes the checkpoint of its name, and a stop leaves one
  *   continuation.c          what a stop writes into it, and how a start continues it
- *   checkpoint.c            what a node that closes leaves with its neighbours
+ *   checkpoint.c            its entries for the origins, and the copy of a member on disk
  *   resumption.c            whether this start has resumed
  *   pending_events.c        events that wait for the first subscriptions
  *   withdrawal.c            a checkpoint is used up, or marked as incomplete
  *   checkpoint_exchange.c   which neighbours get the checkpoints, and how fast
  *   witness.c               what a neighbour adds to a checkpoint
+ *   blind_mark.c            the neighbours remember that a start did not know the former one
  *   checkpoint_store.c      the newest checkpoint of each node name
  *   checkpoint_format.c     the bytes of such a checkpoint
  *   subscription_counts.c   how many subscriptions a start has made for each pattern
@@ -32,7 +33,6 @@ void holt__startup_init(struct holt_events *events);
 void holt__startup_free(struct holt_events *events);
 /* The size of `el->startup`. The caller provides that memory, zeroed. */
 size_t holt__startup_link_bytes(void);
-void holt__startup_link_close(struct holt_events_link *el);
 
 /* --- Events that wait -------------------------------------------------------------------------------- */
 
@@ -46,8 +46,6 @@ void holt__start_link_up(struct holt_events_link *el);
 void holt__start_keep_all(struct holt_events *events);
 /* Whether the node is starting, and keeps all events since it does not know its former start. */
 bool holt__start_is_blind(const struct holt_events *events);
-/* A blind start has exchanged its adverts with this neighbour. */
-void holt__former_mark_blind(struct holt_events_link *el);
 /* A neighbour may have told the node about its former start. */
 void holt__start_review(struct holt_events *events);
 void holt__start_part(struct holt_events *events);
@@ -55,19 +53,23 @@ void holt__start_part(struct holt_events *events);
 void holt__start_each_unclaimed(struct holt_events *events,
                                 void (*each)(void *arg, const struct holt_msg *msg), void *arg);
 
-/* --- Checkpoints at the neighbours ------------------------------------------------------------------- */
+/* --- The mark of a blind start ----------------------------------------------------------------------- */
 
-/* The links are about to close. */
-void holt__checkpoint_leave(struct holt_events *events);
+/* A blind start has exchanged its adverts with this neighbour. */
+void holt__blind_mark_leave(struct holt_events_link *el);
+/* The links are about to close. `is_blind` is holt__start_is_blind. */
+void holt__blind_mark_part(struct holt_events *events, bool is_blind);
+/* `in` is the body of a KEEP. */
+void holt__blind_mark_keep(struct holt_events_link *from, struct holt_reader in);
 /* The link is up, and has sent nothing yet. */
-void holt__checkpoint_greet(struct holt_events_link *el);
-/* KEEP or CHECKPOINT. */
-void holt__checkpoint_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader *in);
+void holt__blind_mark_greet(struct holt_events_link *el);
+/* `in` is the body of a CHECKPOINT. Call holt__start_review afterwards. */
+void holt__blind_mark_hear(struct holt_events *events, struct holt_reader in);
+
+/* --- Checkpoints ------------------------------------------------------------------------------------- */
+
 /* Whether this member also keeps a checkpoint in a data directory. */
 bool holt__saves_checkpoint(const struct holt_events *events);
-
-/* --- Checkpoints at every hub ------------------------------------------------------------------------ */
-
 /* The links are about to close, and all gaps are counted. */
 void holt__own_record_leave(struct holt_events *events);
 /* The link is up, and has sent nothing yet. */

@@ -8,15 +8,13 @@
 struct holt_census {
   struct holt_map counts; /* hash of a pattern -> its number of subscriptions, a uint64_t */
   bool is_taken;          /* the counts are those of this start, and not of the former */
-  bool has_heard;         /* a neighbour has a checkpoint with counts, which the next one has to replace */
 };
 
 /* See previous_boot.c. */
 struct holt_former {
-  bool exists;        /* this member has found its state in its data directory */
-  bool is_told;       /* a neighbour has told the patterns of the former start */
-  bool was_blind;     /* a checkpoint says that these patterns are incomplete */
-  bool has_left_mark; /* this start has told a neighbour that it is blind */
+  bool exists;    /* this member has found its state in its data directory */
+  bool is_told;   /* a neighbour has told the patterns of the former start */
+  bool was_blind; /* a checkpoint or a mark says that these patterns are incomplete */
 };
 
 /* The latest record of a node name: the checkpoint of its clean stop, or that a start has used that up. */
@@ -106,8 +104,8 @@ struct holt_exchange {
 };
 
 struct holt_startup_link {
-  uint64_t kept_before_ms;       /* a starting node keeps the events from before this time */
-  struct holt_writer checkpoint; /* of the remote's last close */
+  uint64_t kept_before_ms; /* a starting node keeps the events from before this time */
+  bool holds_blind_mark;   /* for the next start of the remote */
   struct holt_exchange exchange;
   bool has_relayed;        /* In some session, the remote has sent the record of another node. */
   uint64_t lent_boot;      /* The former start of the remote whose checkpoint it was last sent; 0 if none. */
@@ -120,6 +118,7 @@ struct holt_startup_state {
   struct holt_start *start; /* NULL: the node has started */
   struct holt_census census;
   struct holt_former former;
+  bool has_left_blind_mark; /* with some neighbour */
   struct holt_record_store store;
   bool owes_confirmation;          /* A closing neighbour may wait until the other hubs have its record. */
   uint64_t cut_ms;                 /* When the link to a hub last broke without a goodbye; 0 if none has. */
@@ -147,8 +146,16 @@ void holt__census_free(struct holt_events *events);
 bool holt__former_is_unknown(const struct holt_events *events);
 /* Adverts have arrived, perhaps that of the former start. */
 void holt__former_review(struct holt_events *events);
+void holt__former_note_blind(struct holt_events *events);
 /* The start ends, so the next one needs nothing that the former has left. */
 void holt__former_forget(struct holt_events *events);
+
+/* --- blind_mark.c ------------------------------------------------------------------------------------ */
+
+/* Whether a start that closes now makes the next one blind. `is_blind` is holt__start_is_blind. */
+bool holt__blind_mark_is_due(const struct holt_events *events, bool is_blind);
+/* The start has made all its subscriptions. */
+void holt__blind_mark_remove(struct holt_events *events);
 
 /* --- checkpoint.c ------------------------------------------------------------------------------------ */
 
@@ -157,6 +164,8 @@ enum { HOLT_BLIND_PATTERN = 0 }; /* This entry of the census marks the checkpoin
 
 /* Append the census, and the entries of the origins that were used last. */
 void holt__entries_write(struct holt_events *events, struct holt_writer *body);
+/* This start takes the entries (borrowed) of the former one, as far as the neighbour may speak of them. */
+void holt__entries_inherit(struct holt_events_link *from, struct holt_buf entries);
 
 /* --- checkpoint_format.c. All bytes are borrowed. ---------------------------------------------------- */
 

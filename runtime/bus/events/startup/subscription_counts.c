@@ -47,7 +47,6 @@ static struct holt_map count_present(struct holt_events *events) {
 }
 
 void holt__census_hear(struct holt_events *events, uint64_t pattern, uint64_t count) {
-  events->startup->census.has_heard = true;
   if (!events->startup->census.is_taken) set_count(&events->startup->census.counts, pattern, count);
 }
 
