@@ -9,6 +9,7 @@
 #include "base/mem.h"
 
 enum { CHANGES = 5, DELAY_MAX_MS = 100 };
+enum { ALL_SUBJECTS = (1 << HOLT_FLEET_SUBJECTS) - 1, FIRST_WORKER = 2 };
 enum { SETTLE_MS = 8000, SETTLE_FAULTS_MS = 45000 }; /* until holes, and events for absent clients, expire */
 enum {
   SETTLE_POOLS_MS = 12000
@@ -46,7 +47,7 @@ static void add_group(struct holt_fleet *fleet, unsigned handler) {
   }
 }
 
-static void draw_fleet(struct holt_fleet *fleet) {
+static void draw_cluster(struct holt_fleet *fleet) {
   fleet->members = 3 + draw(fleet, 4) / 3;
   fleet->has_folders = !fleet->ledger.is_orderly || draw(fleet, 2) == 0;
   add_nodes(fleet, HOLT_FLEET_MEMBER, fleet->members);
@@ -54,6 +55,35 @@ static void draw_fleet(struct holt_fleet *fleet) {
   add_nodes(fleet, HOLT_FLEET_PEER, draw(fleet, 3) / 2);
   fleet->nodes[draw(fleet, fleet->count)].emits = true;
   for (unsigned handler = 1 + draw(fleet, 2); handler > 0; handler--) add_group(fleet, handler);
+}
+
+/* The first node emits, and the last one listens. It is no member, which would attract the events of its
+ * former boot anyway while it waits for clients. */
+static void draw_sole_listener(struct holt_fleet *fleet) {
+  fleet->members = 3;
+  fleet->has_folders = true;
+  add_nodes(fleet, HOLT_FLEET_MEMBER, fleet->members);
+  add_nodes(fleet, HOLT_FLEET_PEER, 1);
+  for (unsigned i = 0; i < fleet->count; i++) {
+    fleet->nodes[i].emits = i == 0;
+    fleet->nodes[i].handlers[0].subjects = i == fleet->count - 1 ? ALL_SUBJECTS : 0;
+  }
+}
+
+/* The hub comes first, then the publisher, and then the nodes of the group. */
+static void draw_star(struct holt_fleet *fleet) {
+  fleet->members = 1;
+  fleet->has_folders = true;
+  add_nodes(fleet, HOLT_FLEET_MEMBER, 1);
+  add_nodes(fleet, HOLT_FLEET_PEER, 3 + draw(fleet, 2));
+  for (unsigned i = 0; i < fleet->count; i++) {
+    fleet->nodes[i].emits = i == 1;
+    fleet->nodes[i].handlers[0].subjects = 0;
+    fleet->nodes[i].handlers[1].subjects = i >= FIRST_WORKER ? ALL_SUBJECTS : 0;
+  }
+}
+
+static void draw_delays(struct holt_fleet *fleet) {
   unsigned longest_ms = draw(fleet, 4) == 0 ? 5 : DELAY_MAX_MS;
   for (unsigned a = 0; a < fleet->count; a++) {
     const struct holt_fleet_node *n = &fleet->nodes[a];
@@ -163,14 +193,16 @@ static void await_all(struct holt_fleet *fleet, struct holt_fleet_node *changed)
 
 /* --- Runs ----------------------------------------------------------------------------------------- */
 
-static struct holt_fleet *fleet_new(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result) {
+static struct holt_fleet *fleet_new(uint64_t seed, void (*draw_nodes)(struct holt_fleet *fleet),
+                                    bool has_faults, struct holt_bus_sim_result *result) {
   struct holt_fleet *fleet = holt_alloc(sizeof *fleet);
   *result = (struct holt_bus_sim_result){.is_ok = true};
   fleet->ledger.result = result;
   fleet->ledger.is_orderly = !has_faults;
   fleet->sim = holt_sim_new(&(struct holt_sim_config){.seed = seed, .delay_max_us = 500});
   holt_rand_seed(&fleet->rand, seed ^ 0xf1ee7);
-  draw_fleet(fleet);
+  draw_nodes(fleet);
+  draw_delays(fleet);
   return fleet;
 }
 
@@ -208,18 +240,18 @@ static void run_changes(struct holt_fleet *fleet) {
 }
 
 void holt_bus_sim_run_fleet(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result) {
-  run_changes(fleet_new(seed, has_faults, result));
+  run_changes(fleet_new(seed, draw_cluster, has_faults, result));
 }
 
 void holt_bus_sim_run_slow_starts(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result) {
-  struct holt_fleet *fleet = fleet_new(seed, has_faults, result);
+  struct holt_fleet *fleet = fleet_new(seed, draw_cluster, has_faults, result);
   fleet->has_slow_starts = true;
   run_changes(fleet);
 }
 
 /* The events for a node's own groups are reported when they expire, those for a member's clients sooner. */
 void holt_bus_sim_run_death(uint64_t seed, struct holt_bus_sim_result *result) {
-  struct holt_fleet *fleet = fleet_new(seed, true, result);
+  struct holt_fleet *fleet = fleet_new(seed, draw_cluster, true, result);
   /* The last node is the plain peer, or else a client. */
   struct holt_fleet_node *n =
       &fleet->nodes[draw(fleet, 2) == 0 ? draw(fleet, fleet->members) : fleet->count - 1];
@@ -234,4 +266,36 @@ void holt_bus_sim_run_death(uint64_t seed, struct holt_bus_sim_result *result) {
     holt_sim_break(fleet->sim, n->name, fleet->nodes[i].name);
   holt_sim_run(fleet->sim, draw(fleet, 6000));
   judge_and_free(fleet, is_in_group ? SETTLE_FAULTS_MS : SETTLE_POOLS_MS);
+}
+
+void holt_bus_sim_run_long_start(uint64_t seed, struct holt_bus_sim_result *result) {
+  enum { PAUSE_MAX_MS = 28000 }; /* Its two pauses end within the time for a top level. */
+  struct holt_fleet *fleet = fleet_new(seed, draw_sole_listener, false, result);
+  struct holt_fleet_node *listener = &fleet->nodes[fleet->count - 1];
+  fleet->has_slow_starts = true;
+  begin(fleet);
+  take_down(listener, false);
+  holt_fleet_start(listener, PAUSE_MAX_MS);
+  await_all(fleet, listener);
+  judge_and_free(fleet, SETTLE_MS);
+}
+
+static void cut_off_workers(struct holt_fleet *fleet, bool is_on) {
+  for (unsigned i = FIRST_WORKER; i < fleet->count; i++)
+    set_fault(fleet, FAULT_CUT, fleet->nodes[0].name, fleet->nodes[i].name, is_on);
+}
+
+/* After a minute the publisher chooses no node of the group, and a repair brings no event without a choice.
+ * So only the hub's replay can, and the hub waits for two minutes. */
+void holt_bus_sim_run_absent_group(uint64_t seed, struct holt_bus_sim_result *result) {
+  struct holt_fleet *fleet = fleet_new(seed, draw_star, false, result);
+  struct holt_fleet_node *hub = &fleet->nodes[0];
+  begin(fleet);
+  take_down(hub, false);
+  cut_off_workers(fleet, true);
+  start(hub);
+  holt_sim_run(fleet->sim, 80000 + draw(fleet, 25000));
+  cut_off_workers(fleet, false);
+  holt_sim_run(fleet->sim, SETTLE_MS);
+  judge_and_free(fleet, SETTLE_MS);
 }

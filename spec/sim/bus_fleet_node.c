@@ -147,7 +147,8 @@ static void dial(struct holt_fleet_node *n, unsigned member) {
 }
 
 static unsigned count_neighbours(const struct holt_fleet_node *n) {
-  return n->role == HOLT_FLEET_MEMBER ? n->fleet->members - 1 : n->role == HOLT_FLEET_PEER ? 2 : 1;
+  if (n->role == HOLT_FLEET_MEMBER) return n->fleet->members - 1;
+  return n->role == HOLT_FLEET_PEER && n->fleet->members > 1 ? 2 : 1;
 }
 
 static void check_step(void *arg) {

@@ -72,6 +72,11 @@ void holt_bus_sim_run_fleet(uint64_t seed, bool has_faults, struct holt_bus_sim_
 void holt_bus_sim_run_slow_starts(uint64_t seed, bool has_faults, struct holt_bus_sim_result *result);
 /* Such a fleet, in which one node dies and stays down. No other fault makes gaps that could hide a loss. */
 void holt_bus_sim_run_death(uint64_t seed, struct holt_bus_sim_result *result);
+/* The only listener of a fleet restarts, and its top level outlasts the time for which neighbours honour the
+ * interest of a former boot. */
+void holt_bus_sim_run_long_start(uint64_t seed, struct holt_bus_sim_result *result);
+/* The only hub restarts, and all nodes of a group return to it more than a minute after the publisher. */
+void holt_bus_sim_run_absent_group(uint64_t seed, struct holt_bus_sim_result *result);
 /* Note a broken promise. The first one tells most, and stays. */
 void holt_bus_sim_fail(struct holt_bus_sim_result *result, const char *format, ...)
     __attribute__((format(printf, 2, 3)));

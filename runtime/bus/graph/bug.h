@@ -3,7 +3,7 @@
 #define HOLT_GRAPH_BUG_H
 
 enum holt_bus_bug {
-  HOLT_BUS_BUG_NO_REPAIR, /* It comes with each of the others, whose losses a repair would hide. */
+  HOLT_BUS_BUG_NO_REPAIR, /* It comes with those others whose losses a repair would hide. */
   HOLT_BUS_BUG_IGNORE_SMALL_FRAMES,
   HOLT_BUS_BUG_FORGET_ABSENT,
   HOLT_BUS_BUG_NO_CATCH_UP,
@@ -27,9 +27,9 @@ enum holt_bus_bug {
   HOLT_BUS_BUG_FORGET_CHOICES,
   HOLT_BUS_BUG_NO_DOUBT,
   HOLT_BUS_BUG_NO_ORPHANS,
-  HOLT_BUS_BUG_KEEP_NOTHING, /* from here on it takes slow starts */
+  HOLT_BUS_BUG_KEEP_NOTHING,
   HOLT_BUS_BUG_NO_INHERITANCE,
-  HOLT_BUS_BUG_END
+  HOLT_BUS_BUG_NO_REPLAY /* No repair hides this one, which is the last. */
 };
 
 #ifdef HOLT_BUS_BUGS

@@ -108,6 +108,7 @@ void holt__replay(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   const struct holt_restart_log *log = &events->send->restart.log;
   HOLT_ASSERT(holt_link_is_up(el->link));
+  if (HOLT_HAS_BUG(HOLT_BUS_BUG_NO_REPLAY)) return;
   remove_copies(el);
   struct holt_interest interest = holt_graph_interest_behind(events->graph, &el->edge->neighbour);
   if (el->send->replay.has_restarted)

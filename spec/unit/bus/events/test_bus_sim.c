@@ -62,11 +62,15 @@ static void every_seed_keeps_them_with_trace_contexts(void **state) {
   }
 }
 
-enum kind { GRAPH, ORDERLY, FAULTS, DEATH, SLOW_STARTS, SLOW_STARTS_UNDER_FAULTS };
+enum kind { GRAPH, ORDERLY, FAULTS, DEATH, SLOW_STARTS, SLOW_STARTS_UNDER_FAULTS, LONG_START, ABSENT_GROUP };
 
 static void run_fleet(uint64_t seed, enum kind kind, struct holt_bus_sim_result *result) {
   if (kind == DEATH)
     holt_bus_sim_run_death(seed, result);
+  else if (kind == LONG_START)
+    holt_bus_sim_run_long_start(seed, result);
+  else if (kind == ABSENT_GROUP)
+    holt_bus_sim_run_absent_group(seed, result);
   else if (kind == SLOW_STARTS || kind == SLOW_STARTS_UNDER_FAULTS)
     holt_bus_sim_run_slow_starts(seed, kind == SLOW_STARTS_UNDER_FAULTS, result);
   else
@@ -117,7 +121,8 @@ static void run_fleets(enum kind kind) {
   }
   printf("%u seeds: %llu handled, %llu in gaps\n", count, handled, lost);
   assert_int_equal(failed, 0);
-  if (kind != ORDERLY && kind != SLOW_STARTS && seeds() >= 100) assert_true(lost > 0);
+  bool has_faults = kind == FAULTS || kind == DEATH || kind == SLOW_STARTS_UNDER_FAULTS;
+  if (has_faults && seeds() >= 100) assert_true(lost > 0);
 }
 
 static void every_seed_keeps_all_events_of_a_fleet_through_orderly_changes(void **state) {
@@ -143,6 +148,16 @@ static void every_seed_keeps_all_events_of_a_fleet_through_slow_starts(void **st
 static void every_seed_keeps_or_reports_the_events_of_a_fleet_with_slow_starts_and_faults(void **state) {
   (void)state;
   run_fleets(SLOW_STARTS_UNDER_FAULTS);
+}
+
+static void every_seed_keeps_all_events_of_a_fleet_through_a_long_start_of_its_only_listener(void **state) {
+  (void)state;
+  run_fleets(LONG_START);
+}
+
+static void every_seed_keeps_all_events_of_a_fleet_whose_group_returns_late_to_a_restarted_hub(void **state) {
+  (void)state;
+  run_fleets(ABSENT_GROUP);
 }
 
 /* Rare meetings of faults, beyond the seeds of a usual run. */
@@ -191,9 +206,7 @@ static unsigned first_seed_for(int bug) {
   case HOLT_BUS_BUG_CLOSE_EARLY:
     return 547;
   case HOLT_BUS_BUG_NO_DOUBT:
-    return 12;
-  case HOLT_BUS_BUG_NO_INHERITANCE:
-    return 276;
+    return 38;
   default:
     return 1;
   }
@@ -201,7 +214,8 @@ static unsigned first_seed_for(int bug) {
 
 static enum kind kind_for(int bug) {
   if (bug < HOLT_BUS_BUG_ACCEPT_TWICE) return GRAPH;
-  if (bug >= HOLT_BUS_BUG_KEEP_NOTHING) return SLOW_STARTS;
+  if (bug == HOLT_BUS_BUG_KEEP_NOTHING) return SLOW_STARTS;
+  if (bug == HOLT_BUS_BUG_NO_INHERITANCE) return LONG_START;
   if (bug == HOLT_BUS_BUG_NO_ORPHANS) return DEATH;
   return bug == HOLT_BUS_BUG_NO_DOUBT ? FAULTS : ORDERLY;
 }
@@ -238,10 +252,20 @@ static void every_seeded_bug_of_interest_is_noticed(void **state) {
 
 static void every_seeded_bug_of_stops_and_moves_is_noticed(void **state) {
   (void)state;
-  for (int bug = HOLT_BUS_BUG_ACCEPT_TWICE; bug < HOLT_BUS_BUG_END; bug += (int)sample_step(9)) {
+  for (int bug = HOLT_BUS_BUG_ACCEPT_TWICE; bug < HOLT_BUS_BUG_NO_REPLAY; bug += (int)sample_step(9)) {
     if (bug == HOLT_BUS_BUG_CLOSE_EARLY && seeds() < 100) continue; /* one seed in hundreds shows it */
     find_bug(bug);
   }
+}
+
+static void a_missing_replay_is_noticed_in_spite_of_repairs(void **state) {
+  (void)state;
+  struct holt_bus_sim_result result;
+  holt_bus_bugs = 1u << HOLT_BUS_BUG_NO_REPLAY;
+  run_fleet(1, ABSENT_GROUP, &result);
+  holt_bus_bugs = 0;
+  assert_false(result.is_ok);
+  printf("%s\n", result.what);
 }
 
 static void one_seed_gives_one_run(void **state) {
@@ -271,6 +295,7 @@ int main(void) {
       cmocka_unit_test(one_seed_gives_one_run),
       cmocka_unit_test(every_seeded_bug_of_interest_is_noticed),
       cmocka_unit_test(every_seeded_bug_of_stops_and_moves_is_noticed),
+      cmocka_unit_test(a_missing_replay_is_noticed_in_spite_of_repairs),
       cmocka_unit_test(two_seeds_give_two_runs),
       cmocka_unit_test(rare_seeds_keep_them_too),
       cmocka_unit_test(two_hundred_nodes_with_flapping_links_converge),
@@ -281,6 +306,8 @@ int main(void) {
       cmocka_unit_test(every_seed_keeps_or_reports_the_events_of_a_fleet_whose_node_stays_down),
       cmocka_unit_test(every_seed_keeps_all_events_of_a_fleet_through_slow_starts),
       cmocka_unit_test(every_seed_keeps_or_reports_the_events_of_a_fleet_with_slow_starts_and_faults),
+      cmocka_unit_test(every_seed_keeps_all_events_of_a_fleet_through_a_long_start_of_its_only_listener),
+      cmocka_unit_test(every_seed_keeps_all_events_of_a_fleet_whose_group_returns_late_to_a_restarted_hub),
   };
   cmocka_set_test_filter(getenv("HOLT_ONLY")); /* a pattern; NULL: all */
   return cmocka_run_group_tests(tests, NULL, NULL);
