@@ -63,7 +63,7 @@ describe("node:presence", function()
       s:ready()
       s:run(3)
       assert.is_true(record(s, "c4").online)
-      assert.is_nil(record(s, "c4").boot)
+      assert.equal(s:eval("c4", "node.boot"), record(s, "c4").boot)
     end)
   end)
 

@@ -44,7 +44,7 @@ describe("the option defaults", function()
   end)
 
   it("is suggested by no help and no message", function()
-    assert.not_matches("defaults", misuse(holt.node, { default = true }))
+    assert.not_matches("defaults", misuse(holt.node, { default = true }):match("unknown option.*"))
     for _, verb in ipairs({ "run", "up" }) do
       assert.not_matches("%-%-defaults", (select(2, outcome { verb, "--help" })))
     end

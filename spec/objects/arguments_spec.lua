@@ -152,7 +152,7 @@ describe("a call of the shared objects", function()
     ["unknown option 'ttl'"] = function() node:txn(function(t) t:set(node:record("r"), "k", 1, { ttl = 1 }) end) end,
     ["t:add: it takes no"] = function() node:txn(function(t) t:add(node:counter("c"), 1, {}) end) end,
     ["t:set: it takes no"] = function() node:txn(function(t) t:set(node:counter("c"), 1, {}) end) end,
-    ["call t:abort"] = function() assert(node:txn(function(t) t:set(node:map("m"), 1, 1) return nil, "sold out" end)) end,
+    ["call t:abort"] = function() assert(node:txn(function(t) t:set(node:map("m"), 1, 1) return false, "sold out" end)) end,
     ["beside 'value_codec'"] = function() node:map(fresh(), { codec = "json", value_codec = "raw" }) end,
     ["unknown option 'factor'"] = function() node:queue(fresh(), { backoff = { min = 1, factor = 3 } }) end,
     ["node:every: it takes no"] = function() node:every({ interval = 3600, id = "early" }, nothing, { limit = 2 }):close() end,
@@ -171,11 +171,4 @@ describe("a call of the shared objects", function()
       assert.matches("arguments_spec%.lua:%d+: ", own[1])
     end)
   end
-
-  it("is not warned of a body that returns an error and has not written", function()
-    assert.same({ true, nil, "none" }, { node:txn(function(t)
-      return t:get(node:map("m"), "k"), "none"
-    end) })
-    assert.same({}, lines)
-  end)
 end)

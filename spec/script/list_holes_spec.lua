@@ -24,8 +24,8 @@ describe("a nil in a list", function()
     return assert(plan.of({ script = "n.lua", base_port = 7001, authority = "keys", nodes = nodes }, "file")).nodes
   end
 
-  it("of an option gets one warning, also with the safe defaults, and ends the list", function()
-    local node <close> = holt.node({ defaults = "0.7", transport = "memory", listen = { "first", nil, "third" } })
+  it("of an option gets one warning, and ends the list", function()
+    local node <close> = holt.node({ transport = "memory", listen = { "first", nil, "third" } })
     assert.same({ "first" }, node:status().listen)
     assert.same({ "listen 2" }, holes)
   end)

@@ -100,14 +100,15 @@ describe("the audit log", function()
     return node:output("stderr")
   end
 
-  -- The lines since the last call, without those of the kit's own `eval`.
-  local function lines(keeps_eval)
+  -- The lines since the last call, but of those with the outcome `started` only these: "eval", "changes", or by default none.
+  local function lines(kept_starts)
     local all = lists.matches(log(), '{[^\n]-"level":"info","audit":true[^\n]*')
     local list = {}
     for i = seen + 1, #all - 1 do
       local line = json.decode(all[i])
       line.time, line.level, line.audit, line.message, line.node = nil, nil, nil, nil, nil
-      if keeps_eval or line.operation ~= "eval" then
+      local kind = line.operation == "eval" and "eval" or "changes"
+      if line.outcome ~= "started" or kind == kept_starts then
         list[#list + 1] = line
       end
     end
@@ -293,7 +294,7 @@ describe("the audit log", function()
     test.write("audited.lua", "private(")
     assert.equal(1, (run("reload", "m")))
     local told = {}
-    for i, line in ipairs(lines(true)) do
+    for i, line in ipairs(lines("eval")) do
       assert.same({ user(), "socket" }, { line.actor, line.via })
       told[i] = line.operation .. " " .. line.outcome
     end
@@ -326,7 +327,7 @@ describe("the audit log", function()
       node:wait_output("node_reload done")
       assert.equal(0, (run("reload", "m")))
       local told = {}
-      for i, line in ipairs(lines()) do
+      for i, line in ipairs(lines("changes")) do
         told[i] = line.via .. " " .. line.outcome
       end
       assert.same({ "http started", "http done", "http refused", "client started", "client done", "signal started", "signal done",
@@ -374,7 +375,7 @@ describe("the audit log", function()
     start { format = "text" }
     send("ops", "/workflows/bill/retry", { run = 'x" actor=root]\nholt: audit: forged\0\27[31m' })
     send("ops", "/workflows/bill/signal", { run = ("\1"):rep(900), signal = ('"'):rep(200) }, { ["Holt-Audit"] = "1" })
-    local found = lists.matches(log(), "holt: audit: (workflow_[^\n]*)")
+    local found = lists.matches(log(), "holt: audit: (workflow_%l+ failed [^\n]*)")
     assert.equal('workflow_retry failed [operation=workflow_retry outcome=failed actor="token ops" via=http node=m object=bill '
       .. [[item="x\" actor=root]\\x0aholt: audit: forged\\x00\\x1b[31m" code=invalid]] .. "]", found[1])
     assert.matches('item="[\\x01]+…" signal="[\\"]+…" code=not_found%]$', found[2])

@@ -62,7 +62,7 @@ describe("the body of a transaction", function()
     assert(queue:push(1, 1, 2, 3, 4, 5))
     local workers = run([[local node, queue = ...
       local ways = {
-        function() return node:txn(function() return nil, "no" end) end,
+        function() node:txn(function() return nil, "no" end) end,
         function() node:txn(function(t) t:abort("no") end) end,
         function(job) node:txn(function(t) t:abort("no") end) job:ack() end,
         function() node:txn(function(t) t:abort("no") end) return node:txn(function() end) end,

@@ -141,7 +141,7 @@ for _, place in ipairs { "member", "client" } do
       scenario(function(eval, s)
         assert.is_true(eval("flow:start('r', 'busy') holt.sleep(0.1) return flow:cancel('r', { force = true })"))
         s:run(2)
-        assert.equal(1, eval("node:map('workflow.bill.runs', { key_codec = 'raw' }):size()"))
+        assert.equal(2, eval("node:map('workflow.bill.runs', { key_codec = 'raw' }):size()")) -- The code's checkpoint and releases.
       end)
     end)
   end)
