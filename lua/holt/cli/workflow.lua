@@ -151,10 +151,7 @@ texts.runs = {
     { "limit", key = "count", value = "N", help = "maximum number of runs to print (default: 100)", kind = "integer", min = 1 },
     { "json", help = "print one JSON object per run" },
   },
-  prepare = function(request, values)
-    if is_search(values) or values.state == "ended" then
-      request.method = api.by_name.workflow_runs.new_method
-    end
+  prepare = function(request)
     request.prefix, request.prefix_exact = request.prefix and show.utf8(request.prefix), jsonable.exact(request.prefix)
   end,
   show = function(answer, values, request)
@@ -163,9 +160,7 @@ texts.runs = {
       return exit
     end
     local is_narrowed = is_search(values) or values.tenant or values.after
-    if answer.runs[1] and not answer.cursor and is_narrowed then
-      term.stop(1, "this node or its member runs an older holt, which does not support --tenant or --after; restart it with this release")
-    elseif not answer.runs[1] and is_narrowed then
+    if not answer.runs[1] and is_narrowed then
       term.stop(1, "workflow '%s' has no such run", request.name)
     elseif not answer.runs[1] then
       term.stop(1, "workflow '%s' has no %s", request.name, values.state and values.state .. " run"
@@ -178,8 +173,7 @@ texts.runs = {
       print_lines(runs.list(answer.runs))
     end
     if answer.has_more then
-      local more = answer.cursor and ("--after %s prints the next ones"):format(answer.cursor) or "--limit N prints more"
-      term.say("these are %s%d runs; %s", values.after and "" or "the first ", #answer.runs, more)
+      term.say("these are %s%d runs; --after %s prints the next ones", values.after and "" or "the first ", #answer.runs, answer.cursor)
     end
   end,
 }
@@ -217,9 +211,6 @@ texts.start = {
     AS_OBJECT,
   },
   prepare = function(request, values)
-    if request.key_seed then
-      request.method = api.by_name.workflow_start.new_method
-    end
     request.priority = tonumber(values.priority or "") or values.priority
     return values.at and values.delay and "give only one of --at and --delay" or read_value(request, "input", values) or check(request)
   end,

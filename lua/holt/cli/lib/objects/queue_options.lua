@@ -12,7 +12,7 @@ local VALUES = { seconds = "SECONDS", string = "QUEUE" }
 local FLAGS = {}
 for i, row in ipairs(values.STORED) do
   FLAGS[i] = { row.flag_name or (row.stored:gsub("_", "-")), value = VALUES[row[1]] or "N", help = fields.text(row, "flag"),
-    option = (row.whole or row).name, field = row.whole and row.name, version = row.version }
+    option = (row.whole or row).name, field = row.whole and row.name }
 end
 
 ---@type fun(flag: table, text: string): string|number|false|nil False removes the option, and nil means that the text does not fit.
@@ -27,7 +27,7 @@ end
 ---@param given table The flags.
 ---@return string|nil problem
 local function prepare(request, given)
-  local changes, version = {}, 0
+  local changes = {}
   for _, flag in ipairs(FLAGS) do
     local text = given[flag[1]:gsub("-", "_")]
     if text then
@@ -35,7 +35,6 @@ local function prepare(request, given)
       if value == nil then
         return ("--%s takes a number, or none to remove the option; got '%s'"):format(flag[1], text)
       end
-      version = math.max(version, flag.version)
       local removes_whole = flag.field and not value and values.RULES[flag.option].is_whole
       if flag.field and not removes_whole then
         changes[flag.option] = changes[flag.option] or {}
@@ -47,11 +46,6 @@ local function prepare(request, given)
   end
   if next(changes) then
     request.method, request.options = "queue_configure", changes
-  end
-  if changes.max_jobs ~= nil then
-    request.method = "queue_configure_bound"
-  elseif version > values.FIRST_VERSION then
-    request.method = "queue_configure_more" -- An older node refuses these methods.
   end
   return values.problem(request.name, changes, true)
 end

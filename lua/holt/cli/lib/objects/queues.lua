@@ -35,7 +35,7 @@ local function tenant_problem(_, values)
   return is_wrong and ("--tenant takes a name of 1 to %d bytes"):format(tenants.NAME_MAX) or nil
 end
 
--- A tenant has methods of its own: an older node would ignore the field, and act on the whole queue.
+-- With --tenant, the command sends this method in place of its own.
 ---@param method string
 ---@return fun(request: table, values: table): string|nil
 local function for_tenant(method)
@@ -82,7 +82,6 @@ M.list = {
 
 local PUT_FIELDS, PUT_FLAGS = fields.with(fields.JOB, "flag"), {}
 local VALUES = { seconds = "SECONDS", integer = "N", id = "ID", key = "KEY" } -- By the type of a field, or else by its name.
-local PUT_VERSION = 4 -- A node of this version would ignore the fields of later ones.
 for _, field in ipairs(PUT_FIELDS) do
   PUT_FLAGS[field.flag_place] = { (field.name:gsub("_", "-")), value = VALUES[field[1]] or VALUES[field.name] or "NAME",
     help = fields.text(field, "flag"), kind = field[1] == "seconds" and "seconds" or nil }
@@ -105,9 +104,6 @@ M.put = {
       local value = values[field.name] or field.default
       local is_number = value and field[1] == "integer"
       job[field.name] = is_number and tonumber(value) or value
-      if value and field.version > PUT_VERSION then
-        request.method = verbs.operations["queue put"].new_method
-      end
     end
     if job.at and job.delay then
       return "queue put: give either --delay or --at"
@@ -224,7 +220,6 @@ M.jobs = {
   },
   prepare = function(request, values)
     if values.prefix then
-      request.method = verbs.operations["queue jobs"].new_method
       request.prefix, request.prefix_exact = show.utf8(values.prefix), jsonable.exact(values.prefix)
     end
     return tenant_problem(request, values)
@@ -234,20 +229,14 @@ M.jobs = {
     if exit then
       return exit
     end
-    local is_from_old_node = answer.jobs[1] and not answer.cursor
-    if is_from_old_node and (values.tenant or values.after) then
-      term.stop(1, "the node or its member runs an older holt, which lacks --tenant and --after; update it")
-    end
     for _, job in ipairs(answer.jobs) do
       term.print(values.json and assert(json.encode(job)) or jobs.line(job, jobs.state(job, job.holder), true))
     end
     if #answer.jobs == 0 then
       say_no_job(request.name, values)
       return 1
-    elseif answer.has_more and answer.cursor then
-      term.say("there are more jobs; for the next page add: --after %s", answer.cursor)
     elseif answer.has_more then
-      term.say("these are the first %d jobs; holt export writes all of them", #answer.jobs)
+      term.say("there are more jobs; for the next page add: --after %s", answer.cursor)
     end
   end,
 }
@@ -384,8 +373,7 @@ M.purge = {
   prepare = function(request)
     request.with_workflow = true
   end,
-  show = function(answer, _, request)
-    local purged = type(answer) == "table" and answer or { count = answer } -- An older node gives only the number.
+  show = function(purged, _, request)
     verbs.print_json(purged.count)
     local owner = require("holt.workflow.store").workflow_of(request.name)
     if owner and purged.count > 0 then

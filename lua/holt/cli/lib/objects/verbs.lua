@@ -1,5 +1,5 @@
 --- Makes the verb of an operation from its row: usage, arguments, flags and request. A verb adds only its words and its output.
--- It sends `"op": "object"` and the row's method, which nodes of earlier releases know too.
+-- It sends `"op": "object"` and the row's method.
 -- @module holt.cli.lib.objects.verbs
 local api = require("holt.api")
 local asking = require("holt.cli.lib.ask")
@@ -121,10 +121,6 @@ end
 function M.complete_search(page, field, values, request)
   local items, limit = page[field], request.count or defaults.job_page.limit
   while request.prefix and page.has_more and #items < limit do
-    if not page.cursor then
-      term.say("the node's member runs an older holt, which cannot continue this search; update that member")
-      return 1
-    end
     local further, exit = asking.ask(values, tables.merged(request, { after = page.cursor, count = limit - #items }))
     if not further then
       return exit
