@@ -1,5 +1,5 @@
 --- Open jobs and detached leases of each release: spec/formats/jobs.
--- Tags: sample=2
+-- Tags: sample=3
 local formats = require("spec.helper.formats")
 
 local function replies_of(node, name)

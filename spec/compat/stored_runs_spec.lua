@@ -150,7 +150,7 @@ end)
 
 formats.each("backlog", "a state that release %s has filled with runs", function(stored)
   it("is trimmed and drained #slow", function()
-    local node <close> = stored:member("keeper", { cluster = { name = "shop", members = 1, max_state_bytes = 256 << 10 } })
+    local node <close> = stored:member("keeper", { cluster = { max_state_bytes = 256 << 10 } })
     local charges = 0
     local orders = node:workflow("orders", function(w)
       w:step("charge", function()

@@ -2,6 +2,7 @@
 local busted = require("busted")
 local holt = require("holt")
 local test = require("holt.test")
+local timers = require("spec.helper.timers")
 
 local M = {}
 
@@ -45,7 +46,11 @@ function Stored:member(name, options)
   options.name = name
   options.data = options.data or self:path(name)
   options.request_timeout = 30
-  options.cluster = options.cluster or { name = "shop", members = 1 }
+  options.cluster = options.cluster or {}
+  options.cluster.name = "shop"
+  options.cluster.members = 1
+  options.cluster.election_timeout = timers.quick(0.3)
+  options.cluster.heartbeat = timers.quick(0.03)
   local node = holt.node(options)
   assert(node:ready(30))
   return node
