@@ -51,38 +51,36 @@ local OVERWRITE = [[
 ]]
 local REVISION = "return select(3, node:map('probe'):set('k', 1, { with_revision = true }))"
 
-for _, is_held in ipairs({ false, true }) do
-  describe(is_held and "under a held upgrade" or "at the newest version", function()
-    local script = test.write("old_values.lua", SCRIPT:format("members = 3"))
-    local given = { script = script, nodes = 3, clients = 1, seeds = 1, options = { hold_version = is_held } }
+describe("in a cluster with a client", function()
+  local script = test.write("old_values.lua", SCRIPT:format("members = 3"))
+  local given = { script = script, nodes = 3, clients = 1, seeds = 1 }
 
-    test.sim("with_old = false omits old values from results, but not from refusals and watches", given, function(s)
-      s:ready()
-      expect_writes(s:eval("n1", WRITES))
-      expect_writes(s:eval("c1", WRITES))
-    end)
-
-    test.sim("an idle node sends one empty write after a large answer, and none after a small one", given, function(s)
-      local function idle_entries(name, write)
-        local before = s:eval(name, OVERWRITE:format(write))
-        s:run(1)
-        return s:eval(name, REVISION) - before - 1
-      end
-      s:ready()
-      s:run(20)
-      for _, name in ipairs({ "n1", "c1" }) do
-        assert.equal(1, idle_entries(name, "map:set('k', page)"))
-        for _, lean in ipairs({
-          "map:set('k', page, { with_old = false })",
-          "map:set_all({ k = page }, { with_old = false })",
-          "node:txn(function(t) t:set(map, 'k', page) end)",
-        }) do
-          assert.equal(is_held and 1 or 0, idle_entries(name, lean), lean)
-        end
-      end
-    end)
+  test.sim("with_old = false omits old values from results, but not from refusals and watches", given, function(s)
+    s:ready()
+    expect_writes(s:eval("n1", WRITES))
+    expect_writes(s:eval("c1", WRITES))
   end)
-end
+
+  test.sim("an idle node sends one empty write after a large answer, and none after a small one", given, function(s)
+    local function idle_entries(name, write)
+      local before = s:eval(name, OVERWRITE:format(write))
+      s:run(1)
+      return s:eval(name, REVISION) - before - 1
+    end
+    s:ready()
+    s:run(20)
+    for _, name in ipairs({ "n1", "c1" }) do
+      assert.equal(1, idle_entries(name, "map:set('k', page)"))
+      for _, lean in ipairs({
+        "map:set('k', page, { with_old = false })",
+        "map:set_all({ k = page }, { with_old = false })",
+        "node:txn(function(t) t:set(map, 'k', page) end)",
+      }) do
+        assert.equal(0, idle_entries(name, lean), lean)
+      end
+    end
+  end)
+end)
 
 describe("a recorded history", function()
   local script = test.write("recorded.lua", SCRIPT:format("members = 1"))

@@ -1,10 +1,9 @@
 -- The operations of the API, at a member and at a client, in one process.
 -- Tags: http sample=4
 local api = require("holt.api")
-local backoff = require("holt.util.backoff")
 local cluster = require("spec.helper.cluster")
 local holt = require("holt")
-local once = require("holt.api.once")
+local lists = require("holt.util.lists")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
@@ -271,9 +270,6 @@ for _, place in ipairs { "member", "client" } do
     end)
 
     it("records `duplicates` in the entry of the log that puts the jobs", function()
-      local amend = once.amend
-      finally(function() once.amend = amend end)
-      function once.amend() end -- The member dies after the commit.
       local odd = '"duplicates":['
       local jobs = { { body = 1, id = odd }, { body = 2, id = "a" }, { body = 3 }, { body = 4, id = "b" }, { body = 5, id = odd } }
       local body = require("holt.json").encode({ jobs = jobs })
@@ -282,27 +278,8 @@ for _, place in ipairs { "member", "client" } do
         assert.same({ false, true, false, false, true }, ok("POST", "/queues/q/jobs", body, { ["Idempotency-Key"] = "p" }).duplicates)
       end
       assert.equal(4, node:queue("q"):size())
-    end)
-
-    it("gives `duplicates` to a repeat that comes before the first put has noted them, beside older members", function()
-      local amend, can_note, new_backoff, note = once.amend, once.can_note_refusals, backoff.new, nil
-      finally(function() once.amend, once.can_note_refusals, backoff.new = amend, can_note, new_backoff end)
-      function once.can_note_refusals() return false end
-      function once.amend(call, answer)
-        note = function() amend(call, answer) end
-      end
-      local function put()
-        local body = '{"jobs":[{"body":1,"id":"a"},{"body":2,"id":"b"},{"body":3}]}'
-        return ok("POST", "/queues/q/jobs", body, { ["Idempotency-Key"] = "p" }).duplicates
-      end
-      assert(node:queue("q"):put(1, { id = "a" }))
-      assert.same({ true, false, false }, put())
-      assert.same({ true, true, false }, put()) -- The note never comes.
-      function backoff.new() -- The note comes while the repeat waits.
-        return { sleep = note }
-      end
-      assert.same({ true, false, false }, put())
-      assert.equal(3, node:queue("q"):size())
+      local objects = member:objects()
+      assert.equal(lists.find_by(objects, "name", "q").revision, lists.find_by(objects, "name", "holt.requests").revision)
     end)
 
     it("puts jobs for a time, and says which were duplicates, to a repeat too", function()

@@ -14,8 +14,8 @@ local SCRIPT = [[
   function code(_, err) return err.code end
 ]]
 
-local function simulate(scenario, options)
-  test.sim("leases", { script = test.write("node.lua", SCRIPT), clients = 1, seeds = 1, options = options }, function(s)
+local function simulate(scenario)
+  test.sim("leases", { script = test.write("node.lua", SCRIPT), clients = 1, seeds = 1 }, function(s)
     s:ready()
     scenario(s)
   end)
@@ -124,16 +124,6 @@ for role, writer in pairs({ member = "n1", client = "c1" }) do
         s:run(2)
         assert.is_nil((s:eval(writer, "copy:get('leased')")))
       end)
-    end)
-
-    it("are refused during the hold of an upgrade", function()
-      simulate(function(s)
-        for _, lease in ipairs({ "node", "assert(node:lock('door'))" }) do
-          s:eval(writer, "with = { lease = " .. lease .. " }")
-          assert.equal("wrong_version", s:eval(writer, "code(seats:set('k', 1, with))"))
-          assert.equal("wrong_version", s:eval(writer, "code(node:txn(function(t) t:set(seats, 'k', 1, with) end))"))
-        end
-      end, { hold_version = true })
     end)
   end)
 end

@@ -1,5 +1,6 @@
--- Each history of a queue runs twice: with shared log entries, and in a cluster that is held at a version without them.
+-- Each history of a queue runs twice: with puts that share log entries, and with fenced puts, which have an entry each.
 -- A history is a list of turns. In a turn many callers put at once, and workers end their jobs.
+local lists = require("holt.util.lists")
 local steps = require("spec.model.steps")
 local test = require("holt.test")
 
@@ -10,7 +11,7 @@ local SETTLE = 15 -- Seconds in which a turn ends, also if its answers are lost.
 local SCRIPT = [[
   holt = require "holt"
   node = holt.node { request_timeout = 60, cluster = { members = 3, max_state_bytes = 1 << 20 } }
-  local queue, aside, gates, is_listening
+  local queue, aside, gates, is_listening, fence
   seen = { results = {}, begun = {}, events = {} }
 
   local function work(body, job)
@@ -30,7 +31,8 @@ local SCRIPT = [[
     end
   end
 
-  function begin(workers, backlog)
+  function begin(workers, backlog, is_fenced)
+    fence = is_fenced and 1 or nil
     queue, gates = node:queue("mail", { visibility = 3600 }), {}
     for i = 1, backlog do
       assert(queue:put { name = "old " .. i })
@@ -46,6 +48,10 @@ local SCRIPT = [[
 
   local function put(call)
     seen.results[call.name] = "canceled"
+    if fence then
+      call.options = call.options or {}
+      call.options.fence = fence
+    end
     local done, found = (call.is_aside and aside or queue):put({ name = call.name, text = ("x"):rep(call.size) }, call.options)
     seen.results[call.name] = done == nil and found.code or ("%s %d"):format(done, found)
   end
@@ -137,14 +143,13 @@ end
 
 ---@return table seen
 ---@return integer entries Of the log, for all turns.
-local function play(turns, is_client, is_held)
+local function play(turns, is_client, is_fenced)
   local seen, entries
-  local script = test.write("sharing.lua", 'require("holt.cluster.settings").barred_version = 7 ' .. SCRIPT)
-  local given = { script = script, clients = 1, seeds = 1, options = { hold_version = is_held } }
+  local given = { script = test.write("sharing.lua", SCRIPT), clients = 1, seeds = 1 }
   test.sim("a history", given, function(s)
     s:ready()
     local caller = is_client and "c1" or follower(s)
-    s:eval(caller, "begin(...)", WORKERS, BACKLOG)
+    s:eval(caller, "begin(...)", WORKERS, BACKLOG, is_fenced)
     entries = 0
     for _, turn in ipairs(turns) do
       if turn.fills_quota then
@@ -264,16 +269,16 @@ describe("a history of a queue", function()
     it("has the same results with and without shared entries, at a " .. where, function()
       local kinds = {}
       for seed = FIRST, FIRST + COUNT - 1 do
-        local turns, calls = draw(seed), 0
+        local turns, puts = draw(seed), 0
         for _, turn in ipairs(turns) do
-          calls = calls + #turn.calls
+          puts = puts + #lists.filter(turn.calls, function(call) return not call.is_ack end)
         end
         local alone, single_entries = play(turns, where == "client", true)
         local shared, shared_entries = play(turns, where == "client", false)
         assert.same(alone, shared, "HOLT_SEED=" .. seed)
         assert.is_true(#shared.events > 0)
-        assert.is_true(single_entries > calls + TURNS, "the held cluster has shared entries, or has repeated no command")
-        assert.is_true(shared_entries < single_entries - calls / 2, ("%d entries of %d are left"):format(shared_entries, single_entries))
+        assert.is_true(single_entries > puts + TURNS, "the fenced puts have shared entries")
+        assert.is_true(shared_entries < single_entries - puts / 2, ("%d entries of %d are left"):format(shared_entries, single_entries))
         for _, result in pairs(shared.results) do
           kinds[result:match("^%a+")] = true
         end

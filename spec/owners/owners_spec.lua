@@ -317,11 +317,6 @@ describe("the owners of a map", function()
     assert.same({ "no_responder", false }, { err.code, err.may_have_run })
   end)
 
-  scenario("work while an upgrade is held", { clients = 1, owners = "c1", options = { hold_version = true } }, function(s)
-    assert.equal("wrong_version", s:eval("n1", "select(2, require('holt.core').cluster_knows(node, 8)).code"))
-    assert.equal("c1", s:eval("n1", "rooms:call(1, 0)"))
-  end)
-
   scenario("list keys of any type over several pages", {}, function(s)
     assert.equal(2403, s:eval("n1", function()
       local keys = { [false] = 1, [true] = 1 }

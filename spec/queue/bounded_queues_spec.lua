@@ -222,23 +222,4 @@ describe("the option max_jobs at running nodes", function()
     assert.matches("[full]", select(2, shell(member, "queue", "put", "q", "3")), 1, true)
     assert.same({ 2, 1 }, member:eval("{ #queue, queue:options().max_jobs }"))
   end)
-
-  it("fails the puts of its handle and an import until a hold is lifted #slow", function()
-    local member = test.start({ name = "m", script = SCRIPT, flags = { "--hold-version" } })
-    member:wait_for("queue and queue:ready()")
-    for _, call in ipairs({ "put(1)", "push(1)", "push(1, 2)" }) do
-      assert.equal("wrong_version", member:eval(("select(2, queue:%s).code"):format(call)))
-    end
-    for _, body in ipairs({ "t:put(queue, 1)", "t:push(queue, 1)", "t:pop(queue) t:put(queue, 1, { id = 'a' })" }) do
-      assert.equal("wrong_version", member:eval(("select(2, node:txn(function(t) %s end)).code"):format(body)))
-    end
-    member:eval("assert(node:txn(function(t) t:pop(queue) t:put(node:queue('free'), 1) end))")
-    local file = test.write("bound.jsonl", '{"object":"other","kind":"queue","settings":{"max_jobs":5,"attempts":3}}\n')
-    local code, output = shell(member, "import", file)
-    assert.equal(1, code, output)
-    assert.matches("wrong_version", output)
-    member:eval("assert(node:lift_hold())")
-    member:wait_for("queue:put(1)")
-    member:eval("assert(node:txn(function(t) t:put(queue, 2) end))")
-  end)
 end)

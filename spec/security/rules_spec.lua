@@ -146,7 +146,7 @@ describe("a node whose certificate has rules", function()
   end)
 
   it("is told that it may not lift a hold, set the quota, remove a member or move the lead #slow", function()
-    local hub = start("hub", { cluster = "hold_version = true, cluster = { name = 'shop', members = 1 }" })
+    local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
     local viewer = start("viewer", {
       cluster = ("cluster = { name = 'shop', join = { %q } }"):format(hub:address()),
       rules = { "--allow", "join shop" },

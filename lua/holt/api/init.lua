@@ -38,7 +38,6 @@ local M = {}
 ---@field is_remote? boolean The operators that the option `admin` names may run it over links: see holt.admin.
 ---@field is_polled? boolean An operator repeats it, so only the first of a session is logged at the level info.
 ---@field is_atomic? boolean It writes the record of a repeatable request itself, by `once.commit`.
----@field late_fields? table<string, fun(request: table): any> The fields that `once.amend` adds, each with its value if it never does.
 ---@field is_for_producers? boolean The right `produce` does in place of `rights`.
 ---@field uses_objects? boolean It reads or writes shared objects. This follows from `rights`.
 ---@field has_etag? boolean
@@ -50,8 +49,8 @@ local M = {}
 local COMMON_ERRORS = { "invalid", "denied", "unsupported", "too_large", "no_quorum", "timeout", "unknown", "closed", "busy" }
 local OBJECT_ERRORS = {
   read = { "wrong_kind", "option_conflict", "codec" },
-  write = { "wrong_kind", "option_conflict", "codec", "full", "limit", "disk_full", "wrong_version" },
-  lock = { "full", "limit", "disk_full", "wrong_version" },
+  write = { "wrong_kind", "option_conflict", "codec", "full", "limit", "disk_full" },
+  lock = { "full", "limit", "disk_full" },
 }
 
 local REQUIRED_FIELDS = { "summary", "request", "answer", "rights", "audit", "run" }

@@ -22,10 +22,9 @@ local uuid = require("holt.uuid")
 local M = {}
 
 local REMEMBER = 3600 -- seconds
-local AMEND_WAIT = 1 -- Seconds that a repeat waits for the first request to amend its record.
 local RECORDS = { key_codec = "raw", codec = "raw", ttl = REMEMBER }
 local REPEATED = {} -- raised by `commit`
-local NOTE_REFUSALS, NOTE_VERSION = object.ops("map").note_refusals, 5
+local NOTE_REFUSALS = object.ops("map").note_refusals
 local fail = calls.fail
 local handles = setmetatable({}, { __mode = "k" }) -- Each node's handle of the records.
 
@@ -73,32 +72,6 @@ local function recall(call)
   return outcome.answer
 end
 
----Like `recall`, but waits for the fields that the first request adds after its commit. Only a cluster with older members needs that.
----@param call holt.api.Call
----@param request table
----@return table answer
-local function recall_amended(call, request)
-  local answer = recall(call)
-  local pauses, deadline = backoff.new(), core.now() + AMEND_WAIT
-  for name, fallback in pairs(call.operation.late_fields or {}) do
-    while answer[name] == nil and core.now() < deadline do
-      pauses:sleep(deadline)
-      answer = recall(call)
-    end
-    if answer[name] == nil then
-      answer[name] = fallback(request)
-    end
-  end
-  return answer
-end
-
----Whether the cluster can write into the record which operations of this transaction it has refused.
----@param t any
----@return boolean
-function M.can_note_refusals(t)
-  return txn_objects.version(t) >= NOTE_VERSION
-end
-
 ---@param call holt.api.Call
 ---@param t any
 ---@param answer table
@@ -109,7 +82,6 @@ local function write_record(call, t, answer, field)
   if field then
     local _, offset = assert(bytes:find(('"%s":['):format(field), #call.caller.fingerprint + 1, true))
     local draft, place = txn_objects.enter(t, records, "set", txn_objects.KEYED)
-    txn_objects.want(t, NOTE_VERSION)
     draft:operate(place, NOTE_REFUSALS, nil, "true ", offset, #"false,", #answer[field], key)
   end
 end
@@ -194,15 +166,6 @@ local function settle(node, write)
   end
 end
 
----Replace what a repeat gets: for fields that are known only after the commit.
----@param call holt.api.Call
----@param answer table
-function M.amend(call, answer)
-  settle(call.node, function()
-    return records_of(call):set(call.caller.key, record(call, { answer = answer }), { ttl = call.caller.key_ttl, with_old = false })
-  end)
-end
-
 ---Seconds for which a claim stays if it gets no answer. It outlasts the request, so that no repeat runs beside it.
 ---@param caller holt.api.Caller
 ---@return number
@@ -256,7 +219,7 @@ function M.run(call, request, answer)
   end
   local ok, result = pcall(answer, call, request)
   if result == REPEATED then
-    return recall_amended(call, request)
+    return recall(call)
   end
   local had_no_effect = call.has_left
   if not ok then

@@ -5,7 +5,6 @@ local clock = require("holt.cluster.clock")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local fail = require("holt.api.call").fail
-local job_fields = require("holt.jobs.fields")
 local merging = require("holt.workflow.store.merging")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
@@ -267,7 +266,7 @@ end
 local HOLD_UNTIL_LAST_MS = 10 * 365 * 86400 * 1000
 
 function builders.clear(op, list, _, _, next_number)
-  if op.replace and list.version >= 5 then
+  if op.replace then
     table.move({ 1, op.replace, false, false, { HOLD_UNTIL_LAST_MS, next_number } }, 1, 5, #list + 1, list)
   else
     table.move({ 1, op.clear, false, false, false }, 1, 5, #list + 1, list)
@@ -279,7 +278,7 @@ function builders.pause(op, list, _, _, is_paused)
 end
 
 function builders.settings(_, list, fields)
-  for _, step in ipairs(list.version >= 4 and queue_contents.settings_back(select(2, core.msgpack_decode(fields)), list.version) or {}) do
+  for _, step in ipairs(queue_contents.settings_back((select(2, core.msgpack_decode(fields))))) do
     table.move({ 1, step.op, false, false, step.args }, 1, 5, #list + 1, list)
   end
 end
@@ -290,48 +289,42 @@ end
 
 function builders.create() end -- a command creates the objects that it names
 
--- An operation that came with this version, and that an import into an older cluster does without.
-local function since(version, list, ...)
-  if list.version >= version then
-    table.move({ 1, ... }, 1, 5, #list + 1, list)
-  end
-end
-
 function builders.job(op, list, fields, body)
   local _, job = core.msgpack_decode(fields)
-  local identify, identity = queue_contents.identify(job, HOLD_UNTIL_LAST_MS, list.version)
+  local identify, identity = queue_contents.identify(job, HOLD_UNTIL_LAST_MS)
   if identify then
     table.move({ 1, identify, false, false, identity }, 1, 5, #list + 1, list)
   end
-  local code, args = queue_contents.put_back(job, list.version, list.now)
+  local code, args = queue_contents.put_back(job)
   table.move({ 1, code, false, body, args }, 1, 5, #list + 1, list)
   if job.traceparent then
     list.contexts = list.contexts or {}
     list.contexts[#list // 5] = trace_fields.context_of(job)
   end
-  local reply = queue_contents.reply_back(job, list.version)
+  local reply = queue_contents.reply_back(job)
   if reply then
     table.move({ 1, reply[1], false, false, reply[2] }, 1, 5, #list + 1, list)
   end
   for _, attempt in ipairs(job.history or {}) do
-    since(4, list, op.recall, false, false, queue_contents.recall(attempt, list.now))
+    table.move({ 1, op.recall, false, false, queue_contents.recall(attempt, list.now) }, 1, 5, #list + 1, list)
   end
 end
 
 function builders.result(op, list, fields, value)
-  since(4, list, op.keep, false, value, queue_contents.keep((select(2, core.msgpack_decode(fields)))))
+  local _, kept = core.msgpack_decode(fields)
+  table.move({ 1, op.keep, false, value, queue_contents.keep(kept) }, 1, 5, #list + 1, list)
 end
 
 function builders.remember(op, list, _, _, number, remember, _, id)
-  since(3, list, op.remember, false, false, { number, remember, id })
+  table.move({ 1, op.remember, false, false, { number, remember, id } }, 1, 5, #list + 1, list)
 end
 
 function builders.skip(op, list, _, _, number)
-  since(3, list, op.skip_to, false, false, { number })
+  table.move({ 1, op.skip_to, false, false, { number } }, 1, 5, #list + 1, list)
 end
 
 function builders.initial(op, list, key)
-  since(3, list, op.mark_initial, key, false, false)
+  table.move({ 1, op.mark_initial, key, false, false }, 1, 5, #list + 1, list)
 end
 
 local function unpack_items(bytes)
@@ -346,16 +339,16 @@ end
 
 -- One command with the items from `first` to `last`.
 local function command(step, first, last)
-  local list, ops = { version = step.version, now = clock.now(step.node) }, object.ops(step.kind)
+  local list, ops = { now = clock.now(step.node) }, object.ops(step.kind)
   if step.kind == "queue" then -- This marks the command as an import, which may exceed `max_jobs`.
-    since(8, list, ops.skip_to, false, false, { 0 })
+    table.move({ 1, ops.skip_to, false, false, { 0 } }, 1, 5, #list + 1, list)
   end
   for i = first, last do
     builders[step.items[i][1]](ops, list, table.unpack(step.items[i], 2))
   end
   local is_last = step.steps_left == 0 and last == #step.items
   if is_last and step.kind == "queue" then -- No further job comes back.
-    since(5, list, ops.identify, false, false, { 0, 0, core.constants.job.none, 0, "", "" })
+    table.move({ 1, ops.identify, false, false, { 0, 0, core.constants.job.none, 0, "", "" } }, 1, 5, #list + 1, list)
   end
   return object.submit(step.node, core.now() + step.timeout, false, { step.box }, step.conditions, list, true)
 end
@@ -371,9 +364,6 @@ local function write(step, first, last)
     return last
   elseif ok ~= nil then
     return last
-  elseif err.code == "wrong_version" and step.version >= 5 then -- The shell itself tries the versions before 4, and warns of them.
-    step.version = step.version - 1
-    return write(step, first, last)
   elseif err.code == "too_large" and last > first then
     local middle = (first + last) // 2
     local done, problem = write(step, first, middle)
@@ -388,7 +378,6 @@ end
 local function write_all(node, request, conditions)
   local options = must(core.from_base64(request.options), errors.new("invalid", "the options of the object are not base64"))
   local bytes = must(core.from_base64(request.items), errors.new("invalid", "the entries are not base64"))
-  local version = request.version or job_fields.VERSION
   local step = {
     node = node,
     kind = request.kind,
@@ -396,7 +385,6 @@ local function write_all(node, request, conditions)
     conditions = conditions,
     is_guarded = request.revision ~= nil,
     steps_left = request.steps_left,
-    version = request.has_old_members and 2 or version,
     timeout = request.timeout or node.cluster_settings.request_timeout,
   }
   local finish
@@ -424,11 +412,11 @@ function actions.write(node, request)
 end
 
 ---The same without effect: the command passes every check on its way, and then fails by its condition.
----For a queue that has ever had a job, `replaces` is the number of jobs that it has now. `version`: the newest that this node writes.
----A queue that would be replaced also gets its `revision`.
+---For a queue that has ever had a job, `replaces` is the number of jobs that it has now.
+---A queue that would be replaced also gets its `revision`. Without `version`, a shell of 0.9.0 would leave out parts of its input.
 function actions.try(node, request)
   local answer = write_all(node, request, NEVER)
-  answer.version = job_fields.VERSION
+  answer.version = core.constants.limit.version
   if request.kind == "queue" and not answer.code and not request.merges then
     local found, err = registry.find(node, request.name, true)
     if not err then

@@ -2,7 +2,7 @@
 --
 -- - The whole input is read and checked first. Its operations wait in a spool, in steps of some 128 KiB.
 -- - Then the cluster tries the largest operation of each sort on each object, without effect. That finds an object of another kind or
---   codec, an entry that is too large, and members that are too old.
+--   codec, an entry that is too large, and a missing permission.
 -- - Only then are the steps written; the node splits a step that is too large for one entry of its log. If one fails, the message names
 --   the last line that was imported.
 -- - Entries of maps and records and the number of a counter are set, and a queue is emptied first: a repeated import doubles nothing,
@@ -11,14 +11,11 @@
 local asking = require("holt.cli.lib.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
-local fields = require("holt.jobs.fields")
 local import_runs = require("holt.cli.lib.transfer.import_runs")
 local input = require("holt.cli.journal.input")
 local lists = require("holt.util.lists")
 local no_effect = require("holt.cli.lib.no_effect")
-local object = require("holt.objects.object")
 local passes = require("holt.cli.lib.transfer.import_passes")
-local queue_values = require("holt.jobs.option_values")
 local reading = require("holt.cli.lib.transfer.entries.read")
 local spool = require("holt.cli.lib.transfer.spool")
 local tables = require("holt.util.tables")
@@ -32,21 +29,12 @@ local REACHED_QUEUES = { "reply", "own_dead" } -- A job needs the permission to 
 local TOLD_MAX = 20 -- wrong lines, and warnings
 local IN_USE = "queue '%s' has been in use: the import replaces its jobs (%d now), and jobs of the input that have finished here run again"
 local HALF_DONE = "only a part was imported, and the workflows of the input may be paused; fix the cause, and import again to finish"
-local OLD_SORTS = { set = true, push = true, put = true, count = true, clear = true } -- an older node writes these, and tries none
-local NEW_SORTS = { settings = true, result = true, ["job with history"] = true } -- version 3 does without what they add
--- The fields of jobs and of settings that an older node refuses.
-local FEATURES = fields.with(fields.JOB, "feature")
-for _, option in ipairs(fields.OPTIONS) do
-  if option.version > queue_values.FIRST_VERSION then
-    table.insert(FEATURES, { name = option.name, version = option.version, feature = "option " .. option.name })
-  end
-end
 local NOTHING = passes.NOTHING
 
 ---@class holt.Import
 ---@field spool? holt.Spool The steps; nil if the input is only checked.
 ---@field objects holt.ImportedObject[]
----@field largest table<holt.ImportedObject, table<string, { line: integer, item: string, needs?: table }>> For each sort of operation.
+---@field largest table<holt.ImportedObject, table<string, { line: integer, item: string }>> For each sort of operation.
 ---@field steps_left table<string, integer> The steps in the spool that are not sent yet, by the name of their object.
 ---@field entries integer
 ---@field wrong integer Lines.
@@ -68,31 +56,16 @@ function Import:end_step()
   self.items, self.lines, self.bytes = {}, {}, 0
 end
 
--- A job with a newer field, or with a history, has operations that other jobs lack. So do settings with a newer option.
 ---@param item string
 ---@return string sort
 ---@return table? job
----@return table? newest The row of FEATURES with the highest version that it needs.
 local function sort_of(item)
   local sort, bytes = string.unpack("<s1s4", item)
-  if sort == "pause_tenant" then
-    return sort, nil, lists.find_by(FEATURES, "name", "tenant")
-  elseif sort ~= "job" and sort ~= "settings" then
+  if sort ~= "job" then
     return sort
   end
-  local _, given = core.msgpack_decode(bytes)
-  local job = sort == "job" and given or nil
-  local named = job or given.settings or {}
-  local newest = { version = 0 }
-  for _, field in ipairs(FEATURES) do
-    if named[field.name] and field.version > newest.version then
-      newest = field
-    end
-  end
-  if newest.name then
-    return sort .. " with " .. newest.name, job, newest
-  end
-  return given.history and "job with history" or sort, job
+  local _, job = core.msgpack_decode(bytes)
+  return sort, job
 end
 
 ---@param number integer
@@ -104,7 +77,7 @@ function Import:add(number, item)
   self.items[#self.items + 1], self.lines[#self.lines + 1] = item, string.pack("<i8", number)
   self.bytes = self.bytes + #item
   import_runs.note(self.objects[#self.objects], item)
-  local largest, sort, job, needs = self.largest[self.objects[#self.objects]], sort_of(item)
+  local largest, sort, job = self.largest[self.objects[#self.objects]], sort_of(item)
   for _, field in ipairs(REACHED_QUEUES) do
     local queue = job and job[field]
     if queue and not largest["names " .. queue] then
@@ -112,7 +85,7 @@ function Import:add(number, item)
     end
   end
   if not largest[sort] or #item > #largest[sort].item then
-    largest[sort] = { line = number, item = item, needs = needs }
+    largest[sort] = { line = number, item = item }
   end
 end
 
@@ -184,18 +157,6 @@ end
 
 --- Writing -----------------------------------------------------------------------------------------------------------
 
--- A node of version 3 does not know these sorts. Each item keeps its place, which names its line.
----@param items string
----@return string
-local function without_new(items)
-  local list, at = {}, 1
-  while at <= #items do
-    local sort, _, _, _, _, _, _, after = string.unpack(reading.ITEM, items, at)
-    list[#list + 1], at = NEW_SORTS[sort] and NOTHING or items:sub(at, after - 1), after
-  end
-  return table.concat(list)
-end
-
 ---@param carrier holt.Carrier
 ---@param action "try"|"write"
 ---@param of holt.ImportedObject
@@ -205,9 +166,7 @@ end
 ---@return boolean has_answered
 ---@return table answer Or why there is none: { message, exit, code, is_unsure }.
 local function send(carrier, action, of, items, steps_left, revision)
-  items = of.version and without_new(items) or items
   local request = { name = of.name, kind = of.kind, options = core.to_base64(of.options), items = core.to_base64(items) }
-  request.version, request.has_old_members = of.version, of.version == 2 or nil -- an older node reads the latter
   request.steps_left, request.revision = steps_left or 0, revision
   request.merges = passes.role_of(of) and true
   local ok, answer = pcall(carrier.ask, carrier, action, request)
@@ -254,22 +213,11 @@ end
 -- Stop unless the cluster would take this operation.
 ---@param carrier holt.Carrier
 ---@param of holt.ImportedObject
----@param sample { line: integer, item: string, needs?: table }
+---@param sample { line: integer, item: string }
 ---@return integer? replaces The jobs of a queue that has been in use.
 local function try(carrier, of, sample)
   local ok, answer = send(carrier, "try", of, sample.item)
-  -- For `max_jobs`, falling back to an older format would also drop the queue's other options.
-  local may_go_without = not (sample.needs and sample.needs.name == "max_jobs")
-  while ok and answer.code == "wrong_version" do
-    if of.version == 2 or not may_go_without then
-      break
-    end
-    of.version = (of.version or 4) - 1
-    ok, answer = send(carrier, "try", of, sample.item)
-  end
-  if not ok and answer.code == "unsupported" and OLD_SORTS[string.unpack("s1", sample.item)] then
-    return
-  elseif not ok then
+  if not ok then
     stop(answer.exit, "nothing was changed", "line %d: %s", sample.line, answer.message)
   elseif answer.code then
     stop(asking.EXIT[answer.code] or 1, "nothing was changed", "line %d: %s [%s]", sample.line, answer.message, answer.code)
@@ -277,32 +225,11 @@ local function try(carrier, of, sample)
   return answer.replaces
 end
 
--- An older node would leave out what it does not know without a word, so the shell asks which version the node has.
 ---@param carrier holt.Carrier
----@param of holt.ImportedObject
----@param needs? table A row of FEATURES.
----@param line integer
-local function check_node(carrier, of, needs, line)
-  local ok, answer = send(carrier, "try", of, NOTHING)
-  if not ok then
-    return
-  elseif needs and needs.version > (answer.version or 3) then
-    stop(1, "nothing was changed", "line %d: this node runs an older holt, which has no %s; "
-      .. "update all members [wrong_version]", line, needs.feature)
-  elseif not answer.version then
-    of.version = 3
-  end
-end
-
----@param carrier holt.Carrier
----@param is_strict? boolean
-function Import:try(carrier, is_strict)
+function Import:try(carrier)
   for _, of in ipairs(self.objects) do
     local samples = {}
-    for sort, sample in pairs(self.largest[of]) do
-      if NEW_SORTS[sort] or sample.needs then
-        check_node(carrier, of, sample.needs, sample.line)
-      end
+    for _, sample in pairs(self.largest[of]) do
       samples[#samples + 1] = sample
     end
     tables.sort_by(samples, "line")
@@ -313,11 +240,6 @@ function Import:try(carrier, is_strict)
     if replaces then
       import_runs.check(carrier, of, "nothing was changed")
       term.say("import: warning: " .. IN_USE, of.name, replaces)
-    end
-    if of.version and is_strict then
-      transfer.fail("%s '%s': %s; nothing was changed", of.kind, of.name, object.LOST_IN_VERSION[of.version])
-    elseif of.version then
-      term.say("import: warning: %s '%s': %s", of.kind, of.name, object.LOST_IN_VERSION[of.version])
     end
   end
 end
@@ -388,7 +310,7 @@ function Import:write(carrier)
     end
   end
   for _, of in ipairs(worked) do
-    pcall(carrier.ask, carrier, "find_orphans", { name = of.name }) -- An older node cannot. A worker finds these runs too.
+    pcall(carrier.ask, carrier, "find_orphans", { name = of.name }) -- If this fails, a worker finds these runs.
   end
 end
 
@@ -412,7 +334,7 @@ local function run(values, arguments)
   end
   values.takes_any_member = true
   return transfer.run("import", values, function(carrier)
-    import:try(carrier, values.strict)
+    import:try(carrier)
     import:write(carrier)
     term.say("%s", told)
     return 0

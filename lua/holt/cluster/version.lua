@@ -1,4 +1,4 @@
---- The version that the members have agreed on: describing it, waiting for it, and lifting a hold. See runtime/consensus/cluster/version.c.
+--- The version that the members have agreed on: describing it, and lifting a hold. See runtime/consensus/cluster/version.c.
 -- @module holt.cluster.version
 local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
@@ -10,7 +10,6 @@ local M = {}
 
 local RULES = { timeout = { "seconds" } }
 local ASK_AGAIN = 0.02 -- seconds until a request is repeated that was lost, or came too early
-local NEWEST = core.constants.limit.version
 
 ---Whether a member is known to run a release without that version.
 ---@param member { older_version: integer|nil }
@@ -47,30 +46,6 @@ end
 local function has_newest(node)
   local cluster = core.cluster_status(node) or {}
   return cluster.version ~= nil and cluster.version == cluster.newest_version
-end
-
----The first version on which the members are about to agree, as far as this node knows.
----@param node holt.Node
----@return integer|nil
-local function pending(node)
-  for version = 1, NEWEST do
-    local _, err = core.cluster_knows(node, version)
-    if err and err.code == "again" then
-      return version
-    end
-  end
-end
-
----A command was refused with `again`: wait until it is worth sending it again. A client is not told of versions, so it pauses.
----@param node holt.Node
----@param deadline number
-function M.await_agreement(node, deadline)
-  local awaited = pending(node)
-  if awaited then
-    cluster_status.wait_until(node, function() return pending(node) ~= awaited end, deadline)
-  else
-    core.sleep(ASK_AGAIN)
-  end
 end
 
 ---See node:lift_hold.

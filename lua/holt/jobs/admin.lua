@@ -1,7 +1,5 @@
 --- What an operator does to one job: cancel it, promote it, or retry its dead letter.
 -- @module holt.jobs.admin
-local clock = require("holt.cluster.clock")
-local contents = require("holt.jobs.contents")
 local core = require("holt.core")
 local counts = require("holt.jobs.counts")
 local errors = require("holt.errors")
@@ -11,7 +9,6 @@ local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
-local quota = require("holt.cluster.quota")
 local registry = require("holt.objects.registry")
 
 local M = {}
@@ -125,32 +122,6 @@ local function steer(node, name, op, id, timeout, keeps_id, fence)
   return object.applied(shape, nil, ok, done)
 end
 
--- The retry of a cluster before version 5: cancel the letter and put a new job, unless `name` has changed since `revision`.
----@param node holt.Node
----@param name string
----@param revision integer
----@param letter holt.StoredJob
----@param deadline number
----@param fence? holt.QueueFence
----@return integer|nil count
----@return holt.Error? err
-local function put_anew(node, name, revision, letter, deadline, fence)
-  local _ <close> = quota.use_reserve() -- to the quota, the move looks like a new job
-  local names = { name, letter.from }
-  local job = { priority = letter.priority, key = letter.key, id = letter.id, error = letter.error, traceback = letter.traceback,
-    tenant = letter.tenant }
-  local now = clock.now(node)
-  local put_back, args = contents.put_back(job, 4, now)
-  local ops = { 1, OP.cancel, false, false, { letter.number, "" }, 2, put_back, false, letter.bytes, args }
-  for _, attempt in ipairs(contents.history_of(letter, now) or {}) do
-    table.move({ 2, OP.recall, false, false, contents.recall(attempt, now) }, 1, 5, #ops + 1, ops)
-  end
-  local ok, done = submit(node, deadline, names, { 1, object.IF.unchanged, false, false, revision }, ops, fence)
-  return object.applied(function(_, is_moved)
-    return is_moved and 1 or 0
-  end, nil, ok, done)
-end
-
 -- Move a letter from the queue `name` to its origin in one command. Gives 0 if the queue has changed since `revision`.
 ---@param node holt.Node
 ---@param name string
@@ -164,9 +135,6 @@ local function send_back(node, name, revision, letter, deadline, fence)
   local conditions = { 1, object.IF.unchanged, false, false, revision }
   local ops = { 1, OP.retry_one, false, false, { letter.number, letter.from } }
   local ok, done = submit(node, deadline, { name }, conditions, ops, fence)
-  if ok == nil and done.code == "wrong_version" then
-    return put_anew(node, name, revision, letter, deadline, fence)
-  end
   return object.applied(function(_, is_applied, results)
     return is_applied and results[1] and 1 or 0
   end, nil, ok, done)

@@ -23,8 +23,6 @@ M.NEVER = 1e12
 local PIECE = contents.PIECE
 local AGES_MAX = 10000 -- jobs; beyond that plain items lose their age, so that many still fit into one entry of the log
 local NONE = {}
-local DESCRIBE_VERSION = 6
-local NO_RESULTS = { results = function() end } -- in place of a view: an older member knows no such pages
 
 local ms, seconds, seconds_of = contents.ms, contents.seconds_rule, contents.seconds_of
 
@@ -76,7 +74,7 @@ for _, name in ipairs({ "ttl", "resumes_in", "seconds", "keep", "duration" }) do
   M.RULES[name] = seconds("seconds")
 end
 M.RULES.next, M.RULES.started = M.RULES.number, M.RULES.at
-M.RULES.node = rule_of({ "string", name = "node", version = 1, bytes = 255 })
+M.RULES.node = rule_of({ "string", name = "node", bytes = 255 })
 M.RULES.worker = M.RULES.node
 
 ---@param given any
@@ -226,62 +224,47 @@ end
 
 --- Writing -----------------------------------------------------------------------------------------------------------
 
----The operation by which the next job keeps its number, id, nonce and expiry; nil if the job needs none, or the cluster has none.
----A cluster before version 6 goes without the nonce, and refuses an expiry.
+---The operation by which the next job keeps its number, id, nonce and expiry; nil if the job needs none.
 ---@param job holt.ExportedJob
 ---@param hold_ms integer For how long the replies of the replaced jobs are held back from now on.
----@param version integer Of the shared objects.
 ---@return integer|nil op
 ---@return table? arguments The second counts the jobs, which get consecutive numbers and nonces.
-function M.identify(job, hold_ms, version)
+function M.identify(job, hold_ms)
   local op, none = object.ops("queue"), core.constants.job.none
   local number, origin = job.number or none, job.origin_number or none
   local worker_id, key = job.worker_id or "", job.idempotency_key or ""
-  if job.expires_at or (job.nonce and version >= DESCRIBE_VERSION) then
+  if job.expires_at or job.nonce then
     local expires_ms = job.expires_at and math.max(1, ms(job.expires_at))
     return op.describe, { number, 1, origin, hold_ms, tonumber(job.nonce or "0", 16), expires_ms or 0, worker_id, key }
-  elseif job.number and version >= 5 then
+  elseif job.number then
     return op.identify, { number, 1, origin, hold_ms, worker_id, key }
   end
 end
 
----An operation of `core` without its version, and with its arguments as a list.
+---An operation of `core` with its arguments as a list.
 ---@param op integer
 ---@return integer op
 ---@return table arguments
-function M.listed(_, op, ...)
+function M.listed(op, ...)
   return op, { ... }
 end
 
----The operation that puts a job back, and its arguments. Version 2 has only the options of `put`; before 4 a tenant is refused.
+---The operation that puts a job back, and its arguments.
 ---@param job holt.ExportedJob
----@param version integer Of the shared objects, which the operations keep to.
----@param now number The cluster's time of day.
 ---@return integer op
----@return table|false arguments
-function M.put_back(job, version, now)
-  if version >= 3 or (job.tenant or "") ~= "" then
-    return M.listed(core.put_back_operation(job, ms(job.delay), not job.delay and ms(job.at) or nil, ms(job.age)))
-  end
-  local priority = job.priority or 0
-  local key, id = job.key or "", job.id or ""
-  local delay = ms(job.delay or job.at and job.at - now)
-  local is_unnamed = key == "" and id == ""
-  if is_unnamed and delay == 0 and priority == 0 then
-    return object.ops("queue").push, false
-  end
-  return M.listed(core.put_operation({ priority = priority, key = key, id = not job.from and id }, delay))
+---@return table arguments
+function M.put_back(job)
+  return M.listed(core.put_back_operation(job, ms(job.delay), not job.delay and ms(job.at) or nil, ms(job.age)))
 end
 
----The operation that follows that one if the job has a reply, as { op, arguments }. Before version 4 it is refused.
+---The operation that follows that one if the job has a reply, as { op, arguments }.
 ---@param job holt.ExportedJob
----@param version number Of the cluster.
 ---@return table|nil
-function M.reply_back(job, version)
+function M.reply_back(job)
   local op = object.ops("queue")
   if not job.reply or job.reply == "" then
     return nil
-  elseif not job.own_attempts or version < 5 then
+  elseif not job.own_attempts then
     return { op.reply_to, { job.reply } }
   end
   local has_backoff = job.own_backoff_min and 1 or 0
@@ -322,13 +305,12 @@ end
 
 ---The operations that put them back, each as { op, args }. The options replace all that the queue has.
 ---@param given { settings?: table, resumes_in?: number, declared?: string }
----@param version integer Of the shared objects.
 ---@return table[]
-function M.settings_back(given, version)
+function M.settings_back(given)
   local op = object.ops("queue")
-  local list = given.settings and queue_values.configuration(queue_values.of(given.settings), version) or {}
+  local list = given.settings and queue_values.configuration(queue_values.of(given.settings), true) or {}
   for _, step in ipairs(declarations_back(given.declared)) do
-    list[#list + 1] = step.version <= version and step or nil
+    list[#list + 1] = step
   end
   if given.resumes_in then
     list[#list + 1] = { op = op.pause, args = { 0 } }
@@ -374,11 +356,13 @@ function M.export_jobs(queue, result)
   for list in M.next_ids, view do
     table.move(list, 1, #list, #ids + 1, ids)
   end
-  for list in M.next_results, about.has_results and view or NO_RESULTS do
-    for _, kept in ipairs(list) do
-      kept.value = kept.value and select(2, must(core.msgpack_decode(kept.value)))
+  if about.has_results then
+    for list in M.next_results, view do
+      for _, kept in ipairs(list) do
+        kept.value = kept.value and select(2, must(core.msgpack_decode(kept.value)))
+      end
+      result.results = table.move(list, 1, #list, #(result.results or NONE) + 1, result.results or {})
     end
-    result.results = table.move(list, 1, #list, #(result.results or NONE) + 1, result.results or {})
   end
   for _, job in ipairs(jobs) do
     job.body = object.decoded(queue[1], job.body)
@@ -484,15 +468,14 @@ end
 -- Have the next job of `list` keep its number. Consecutive jobs share one operation, so that many fit into a command.
 ---@param list table[]
 ---@param job holt.ExportedJob
----@param version integer
 ---@param last? { job: holt.ExportedJob, args: table } What this function has returned for the previous job.
 ---@return table|nil
-local function add_identity(list, job, version, last)
+local function add_identity(list, job, last)
   if last and is_consecutive(job, last.job) then
     last.job, last.args[2] = job, last.args[2] + 1
     return last
   end
-  local op, args = M.identify(job, 0, version)
+  local op, args = M.identify(job, 0)
   if not op then
     return nil
   end
@@ -503,45 +486,38 @@ end
 ---The operations that replace a queue's content by an export.
 ---@param queue holt.Queue
 ---@param given table
----@param version integer Of the shared objects, which the operations keep to.
 ---@return table[]
-function M.import_jobs(queue, given, version)
+function M.import_jobs(queue, given)
   local op = object.ops("queue")
-  local list = { version >= 5 and { op = op.replace, args = { 0, given.next or 0 } } or { op = op.clear } }
+  local list = { { op = op.replace, args = { 0, given.next or 0 } } }
   if given.paused ~= nil then
     list[2] = { op = op.pause, args = { given.paused and 1 or 0 } }
   end
-  for _, step in ipairs(version >= 4 and M.settings_back(given, version) or NONE) do
+  for _, step in ipairs(M.settings_back(given)) do
     list[#list + 1] = step
   end
   for _, pause in ipairs(given.paused_tenants or {}) do
     list[#list + 1] = { op = op.pause_tenant, args = { 1, ms(pause.seconds), pause.tenant } }
   end
-  local jobs, expected = chosen_jobs(queue, given), 0
+  local jobs = chosen_jobs(queue, given)
   local identity
   for _, job in ipairs(jobs) do
-    identity = add_identity(list, job, version, identity)
+    identity = add_identity(list, job, identity)
     local code, args = op.push, false ---@type integer, table|false
     if M.needs(job) ~= "push" or (job.age and #jobs <= AGES_MAX) then
-      code, args = M.put_back(job, version, clock.now(queue.node))
-    elseif not identity and (job.number or 0) > expected and version >= 3 then
-      list[#list + 1] = { op = op.skip_to, args = { job.number } }
+      code, args = M.put_back(job)
     end
     local context = trace_fields.context_of(job)
-    list[#list + 1] = { op = code, value = job.body, args = args, also = M.reply_back(job, version), context = context }
-    expected = (job.number or expected) + 1
-    for _, attempt in ipairs(version >= 4 and job.history or NONE) do
+    list[#list + 1] = { op = code, value = job.body, args = args, also = M.reply_back(job), context = context }
+    for _, attempt in ipairs(job.history or NONE) do
       list[#list + 1] = { op = op.recall, args = M.recall(attempt, clock.now(queue.node)) }
     end
-  end
-  if version < 3 then
-    return list
   end
   for _, known in ipairs(given.ids or {}) do
     list[#list + 1] = { op = op.remember, args = { known.number or 0, ms(known.remember or M.REMEMBER), known.id } }
   end
   local raw = object.view(queue, codecs.raw, codecs.raw)
-  for _, kept in ipairs(version >= 4 and given.results or NONE) do
+  for _, kept in ipairs(given.results or NONE) do
     local bytes = kept.value ~= nil and core.msgpack_encode(kept.value) or ""
     list[#list + 1] = { op = op.keep, value = bytes, box = raw, args = M.keep(kept) }
   end

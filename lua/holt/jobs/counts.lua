@@ -192,9 +192,6 @@ end
 ---@return holt.JobCounts|nil
 ---@return holt.Error? err
 local function of_tenant(queue, figures, tenant)
-  if not figures.stamp then
-    return object.fail(queue, "wrong_version", "a member runs an older holt, which has no tenants; update that member")
-  end
   local counts, err = core.queue_tenant(queue.node, queue.name, tenant)
   if not counts then
     return nil, err

@@ -11,13 +11,13 @@ local LIMIT, COUNT_MAX, NUMBER_MAX = core.constants.limit, 1000000000, (1 << 55)
 ---A row is also the rule for its value: it begins with the type, and may have bounds and a default.
 ---@class holt.Field: holt.OptionRule
 ---@field name string
----@field version integer The first version of the cluster that has it.
 ---@field help? string For the annotations and the reference.
 ---@field api? string For the API, if that takes it.
 ---@field flag? string For the command line, if that takes it.
 ---@field stored? string Its name in C, if that differs.
 
 ---@class holt.QueueOption: holt.Field
+---@field version integer The first version of the cluster that has it, which decides its form in the log.
 ---@field number? integer Logs contain it, so it never changes. A table has none, but each of its parts has one.
 ---@field parts? holt.QueueOption[] The fields of a table.
 ---@field is_whole? boolean Its parts are set and removed together.
@@ -78,72 +78,68 @@ M.OPTIONS = {
 ---@field is_name? boolean An import refuses a zero byte in it.
 ---@field is_ascii? boolean Files need no base64 for it.
 ---@field needs? "put"|"put_back" What an import needs for a job that has it. Without this, `push` and an identity carry it.
----@field feature? string What an import says that a node before `version` lacks. Without this, it does without the field.
 ---@field flag_place? integer Of its flag in the help.
 ---@field shown? string `get` shows it, and the API describes it so.
 
 ---In the order of an export.
 ---@type holt.JobField[]
 M.JOB = {
-  { "integer", name = "priority", version = 2, min = -100, max = 100, default = 0, is_option = true, needs = "put",
+  { "integer", name = "priority", min = -100, max = 100, default = 0, is_option = true, needs = "put",
     help = "From -100 to 100; the highest go first.", api = "The highest go first.", shown = "",
     flag_place = 7, flag = "priority from -100 to 100; higher goes first" },
-  { "string", name = "key", version = 2, bytes = LIMIT.job_text, is_name = true, is_option = true, needs = "put",
+  { "string", name = "key", bytes = LIMIT.job_text, is_name = true, is_option = true, needs = "put",
     help = "Jobs of one key run one at a time, in order: a delayed job blocks the later ones.",
     api = "Jobs of one key run one at a time, in order.", shown = "",
     flag_place = 6, flag = "ordering key: jobs with the same key run one at a time, in order" },
-  { "string", name = "id", version = 2, bytes = LIMIT.job_text, is_option = true, needs = "put",
+  { "string", name = "id", bytes = LIMIT.job_text, is_option = true, needs = "put",
     help = "A second job with this id is refused.", api = "A job whose id the queue has, or remembers, is not put again.", flag_place = 1,
     flag = "job id, for deduplication (default: the job's number)", shown = "The id that it was put with, else its number." },
-  { "string", name = "tenant", version = 4, bytes = LIMIT.tenant, is_option = true, needs = "put_back", feature = "tenants",
+  { "string", name = "tenant", bytes = LIMIT.tenant, is_option = true, needs = "put_back",
     help = "The job's owner, 1 to 255 bytes. Within a priority, tenants take turns.", api = "Within a priority, tenants take turns.",
     flag_place = 8, flag = "tenant for fair scheduling: within a priority, tenants take turns", shown = "" },
-  { "string|table", name = "reply", version = 4, bytes = 255, is_name = true, is_option = true, needs = "put_back", feature = "replies",
+  { "string|table", name = "reply", bytes = 255, is_name = true, is_option = true, needs = "put_back",
     help = "Gets `{ queue, id, state, result, error }` when the job ends. Its codec is MessagePack.",
     shown = "The queue that its end is reported to." },
-  { "seconds", name = "remember", version = 2, is_option = true, is_transient = true,
+  { "seconds", name = "remember", is_option = true, is_transient = true,
     help = "Seconds for which the id is remembered. Default: the option of the queue." },
-  { "seconds", name = "delay", stored = "delay_ms", version = 2, is_option = true, needs = "put", help = "Seconds until the job is due.",
+  { "seconds", name = "delay", stored = "delay_ms", is_option = true, needs = "put", help = "Seconds until the job is due.",
     api = "Seconds until it is ready.", flag_place = 2, flag = "make the job ready after this delay",
     shown = "Seconds until it is ready." },
-  { "seconds", name = "at", stored = "at_ms", version = 3, is_time = true, is_option = true, needs = "put_back",
+  { "seconds", name = "at", stored = "at_ms", is_time = true, is_option = true, needs = "put_back",
     help = "Run the job at this time of day, as `node:time()` gives it. Not together with `delay`.", shown = "Seconds since 1970.",
     api = "Instead of `delay`: when it is ready, in seconds since 1970.", flag_place = 3, flag = "make the job ready at this Unix time" },
-  { "integer", name = "number", version = 3, min = 0, max = NUMBER_MAX, shown = "Its number in its queue." },
-  { "string", name = "state", version = 3, bytes = 16, is_ascii = true, help = "At the export. An import derives it from the rest." },
-  { "integer", name = "attempts", version = 3, min = 0, max = 0xFFFFFFFF, needs = "put_back", shown = "So far." },
-  { "seconds", name = "age", stored = "age_ms", version = 3, help = "Seconds since it was first ready.",
+  { "integer", name = "number", min = 0, max = NUMBER_MAX, shown = "Its number in its queue." },
+  { "string", name = "state", bytes = 16, is_ascii = true, help = "At the export. An import derives it from the rest." },
+  { "integer", name = "attempts", min = 0, max = 0xFFFFFFFF, needs = "put_back", shown = "So far." },
+  { "seconds", name = "age", stored = "age_ms", help = "Seconds since it was first ready.",
     shown = "Seconds since it was put." },
-  { "string", name = "from", version = 3, bytes = 255, is_name = true, needs = "put_back",
+  { "string", name = "from", bytes = 255, is_name = true, needs = "put_back",
     shown = "For a dead letter: its original queue." },
-  { "string", name = "error", version = 3, bytes = 65535, needs = "put_back", shown = "Why the last attempt failed." },
-  { "string", name = "traceback", version = 3, bytes = 65535, needs = "put_back", help = "Where it failed.", shown = "" },
-  { "table", name = "history", version = 4, needs = "put_back", help = "Its last attempts." },
-  { "integer", name = "origin_number", version = 5, min = 0, max = NUMBER_MAX,
+  { "string", name = "error", bytes = 65535, needs = "put_back", shown = "Why the last attempt failed." },
+  { "string", name = "traceback", bytes = 65535, needs = "put_back", help = "Where it failed.", shown = "" },
+  { "table", name = "history", needs = "put_back", help = "Its last attempts." },
+  { "integer", name = "origin_number", min = 0, max = NUMBER_MAX,
     shown = "For a dead letter: its number in its original queue." },
-  { "string", name = "worker_id", version = 5, bytes = LIMIT.job_text,
+  { "string", name = "worker_id", bytes = LIMIT.job_text,
     shown = "The id that its workers see, if that differs from `id`." },
-  { "string", name = "idempotency_key", version = 5, bytes = 255, help = "Of the job of a run." },
-  { "integer", name = "own_attempts", version = 5, min = 0, max = 0xFFFFFFFF, help = "The run that owns it allows so many, unless 0." },
-  { "seconds", name = "own_backoff_min", stored = "own_backoff_min_ms", version = 5, help = "The first backoff that this run asks for." },
-  { "seconds", name = "own_backoff_max", stored = "own_backoff_max_ms", version = 5, help = "The longest one." },
-  { "string", name = "own_dead", version = 5, bytes = 255, is_name = true, help = "Takes its dead letter if the queue names no other." },
-  { "seconds", name = "expires", version = 6, is_option = true, is_transient = true,
+  { "string", name = "idempotency_key", bytes = 255, help = "Of the job of a run." },
+  { "integer", name = "own_attempts", min = 0, max = 0xFFFFFFFF, help = "The run that owns it allows so many, unless 0." },
+  { "seconds", name = "own_backoff_min", stored = "own_backoff_min_ms", help = "The first backoff that this run asks for." },
+  { "seconds", name = "own_backoff_max", stored = "own_backoff_max_ms", help = "The longest one." },
+  { "string", name = "own_dead", bytes = 255, is_name = true, help = "Takes its dead letter if the queue names no other." },
+  { "seconds", name = "expires", is_option = true, is_transient = true,
     help = "Seconds from the put after which no attempt begins. The job has then failed.",
     api = "Seconds from now after which it must not begin. It then fails.",
     flag_place = 4, flag = "fail the job unless it starts within this many seconds" },
-  { "seconds", name = "expires_at", stored = "expires_ms", version = 6, is_time = true, is_option = true, needs = "put_back",
-    feature = "jobs that expire", help = "Instead of `expires`: that time of day, as `node:time()` gives it.",
+  { "seconds", name = "expires_at", stored = "expires_ms", is_time = true, is_option = true, needs = "put_back",
+    help = "Instead of `expires`: that time of day, as `node:time()` gives it.",
     api = "Instead of `expires`: that time, in seconds since 1970.", flag = "fail the job unless it starts before this Unix time",
     flag_place = 5, shown = "The time from which it must not begin, in seconds since 1970." },
-  { "string", name = "nonce", version = 6, bytes = 16, is_ascii = true, help = "Its `unique_key` derives from it." },
-  { "string", name = "traceparent", version = 6, bytes = 65535, is_ascii = true, help = "With `tracestate`, the context of its trace.",
+  { "string", name = "nonce", bytes = 16, is_ascii = true, help = "Its `unique_key` derives from it." },
+  { "string", name = "traceparent", bytes = 65535, is_ascii = true, help = "With `tracestate`, the context of its trace.",
     api = "The W3C context that the job stores, instead of the request's. A malformed one is ignored." },
-  { "string", name = "tracestate", version = 6, bytes = 65535, is_ascii = true, api = "Belongs to `traceparent`." },
+  { "string", name = "tracestate", bytes = 65535, is_ascii = true, api = "Belongs to `traceparent`." },
 }
-
----The first version of the cluster that has all of both lists. An import begins with it.
-M.VERSION = math.max(table.unpack(lists.pluck(lists.joined(M.OPTIONS, M.JOB), "version")))
 
 ---The rows that have a value in this column.
 ---@generic T

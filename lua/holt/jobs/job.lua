@@ -271,7 +271,7 @@ local function first_acknowledged(job, _, done)
   return acknowledged(job, done[1])
 end
 
--- A result that is too large does not keep a job from finishing. In a cluster with older members no queue keeps results.
+-- A result that is too large does not keep a job from finishing.
 ---@param job holt.Job
 ---@param result any
 ---@param timeout? number
@@ -284,8 +284,6 @@ local function ack_with(job, result, timeout)
   if not ok and done.code == "too_large" then
     args[3] = without_result(job, "it does not fit into an entry of the log (cluster.max_entry_bytes)")
     ok, done = object.submit(queue.node, deadline, false, { queue[1] }, {}, { 1, OP.finish, false, "", args })
-  elseif not ok and (done.code == "wrong_version" or done.code == "invalid") then
-    return finish(job, "ack", OP.ack, { timeout = timeout }, { job.number, job.fence })
   end
   return note_unknown(job, object.applied(first_acknowledged, job, ok, done))
 end
@@ -445,18 +443,14 @@ local function or_undone(job, ok, err)
   return nil, err
 end
 
----The version of the shared objects that each timed snooze needs.
-M.SNOOZE_VERSIONS = { snooze_at = 4, snooze_within = 5 }
-
 ---The operation that snoozes a job. A snooze without end waits for a time of day: the log keeps time for as long as there is a delay.
 ---@param job holt.Job
 ---@param method string For messages.
 ---@param time any Seconds, or { at = time of day }.
----@param version number Of the shared objects. Version 3 has only a delay, and 4 has no `at_most`.
 ---@return "nack"|"snooze_at"|"snooze_within" operation
 ---@return integer[] numbers
 ---@return string[] texts
-function M.snooze_op(job, method, time, version)
+function M.snooze_op(job, method, time)
   job.reported_failure, job.is_given_up = nil, nil -- A transaction that has not committed may have set them.
   local at
   if type(time) == "table" then
@@ -473,9 +467,9 @@ function M.snooze_op(job, method, time, version)
   end
   local at_most = type(time) == "table" and time.at_most or math.huge
   local is_timed = at and (seconds > 0 or clock.state(job.queue.node) == "unknown")
-  if is_timed and at_most < math.huge and version >= 5 then
+  if is_timed and at_most < math.huge then
     return "snooze_within", { job.number, job.fence, M.ms(at), M.ms(at_most) }, {}
-  elseif is_timed and seconds <= at_most and version >= 4 then
+  elseif is_timed then
     return "snooze_at", { job.number, job.fence, M.ms(at) }, {}
   end
   return "nack", { job.number, job.fence, M.ms(math.min(seconds, at_most)), UNTRIED }, { "", "" }
@@ -487,14 +481,9 @@ end
 ---@return true|nil
 ---@return holt.Error? err
 function Job:snooze(time, opts)
-  local name, numbers, texts = M.snooze_op(self, "job:snooze", time, math.huge)
+  local name, numbers, texts = M.snooze_op(self, "job:snooze", time)
   opts = options.check("job:snooze", opts, WAIT_RULES)
-  local ok, err = finish(self, "snooze", OP[name], opts, numbers, texts)
-  while err and err.code == "wrong_version" and M.SNOOZE_VERSIONS[name] do
-    name, numbers, texts = M.snooze_op(self, "job:snooze", time, M.SNOOZE_VERSIONS[name] - 1)
-    ok, err = finish(self, "snooze", OP[name], opts, numbers, texts)
-  end
-  return or_undone(self, ok, err)
+  return or_undone(self, finish(self, "snooze", OP[name], opts, numbers, texts))
 end
 
 ---Give a job the traceback that its nack or fail stores.

@@ -13,13 +13,10 @@ local NAME_MAX, RATE_MAX = 255, 0xFFFFFFFF
 local TAGGED_VERSION = 8 -- The options from this version on share one operation: see runtime/objects/jobs/format/forms.c.
 local TAGGED_PAGE = 1
 
----The first version of the cluster that stores options.
-M.FIRST_VERSION = 4
-
 ---By the names that the options have in C. Times are milliseconds, and rates are jobs in a thousand seconds. False removes an option.
 ---@alias holt.QueueValues table<string, any>
 
----@alias holt.QueueStep { version: integer, op: integer, args: any[] } An operation, with the first version that has it.
+---@alias holt.QueueStep { op: integer, args: any[] } An operation.
 
 ---@type table<string, holt.QueueOption>
 M.RULES = fields.by_name(fields.OPTIONS)
@@ -164,19 +161,19 @@ function M.options(values)
 end
 
 ---@param steps holt.QueueStep[]
----@param version? integer Nothing is added without it.
-local function add_step(steps, version, op, ...)
-  steps[#steps + 1] = version and { version = version, op = op, args = { ... } }
+---@param op? integer Nothing is added without it.
+local function add_step(steps, op, ...)
+  steps[#steps + 1] = op and { op = op, args = { ... } }
 end
 
 ---The operations that store these values.
 ---@param values holt.QueueValues
----@param version? integer They also remove all other options that this version has.
+---@param removes_others? boolean They also remove all other options.
 ---@return holt.QueueStep[]
-function M.configuration(values, version)
+function M.configuration(values, removes_others)
   local steps = {}
   for _, option in ipairs(IN_COMMANDS) do
-    if values[option.stored] ~= nil or option.version <= (version or 0) then
+    if values[option.stored] ~= nil or removes_others then
       add_step(steps, core.configure_operation(values, option.number))
     end
   end

@@ -3,13 +3,10 @@
 --
 -- - A handle declares the options that it names once in each run of the script, when that run is active and the node is ready. Its first
 --   `put` and `reserve` wait for that. The cluster stores those that have changed in the script (runtime/objects/jobs/format/declared.h).
--- - Before version 5 the cluster cannot tell that, and the handle writes each option that differs from the stored one.
--- - The members have not agreed on version 4, or the state is full: it tries again. It lacks the right: a warning says so.
+-- - The state is full: it tries again. It lacks the right: a warning says so.
 -- - The cluster refuses a reserve whose policy was made of other options than the stored ones. The handle then reads them again.
 -- @module holt.jobs.options
 local core = require("holt.core")
-local errors = require("holt.errors")
-local extensions = require("holt.objects.txn.extensions")
 local fields = require("holt.jobs.fields")
 local initial = require("holt.objects.initial")
 local lists = require("holt.util.lists")
@@ -28,16 +25,15 @@ local ms = require("holt.objects.contents").ms
 local VISIBILITY_MS = values.RULES.visibility.default * 1000
 local HAS_STAMP = math.mininteger -- HOLT_PACE_HAS_STAMP
 local LASTING = { wrong_kind = true, option_conflict = true, denied = true, limit = true } -- trying again does not help
-local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while the cluster is too old or too full
+local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while the cluster is too full
 
 ---@class holt.QueueSettings
 ---@field own holt.QueueValues What the handle names.
 ---@field fallback holt.QueueValues What holds beside `own` while the queue has no stored options.
----@field stamp? integer Of the stored options that the policy was made of; 0: there were none; nil: none were read at version 4.
+---@field stamp? integer Of the stored options that the policy was made of; 0: there were none; nil: they were not read yet.
 ---@field run? holt.Scope The last run of the script for which `own` was stored.
 ---@field stored? holt.QueueValues The stored options that were last read.
 ---@field closing holt.Gate It opens when the handle is closed.
----@field bound_refusal? string Why the cluster's version has no `max_jobs`. The handle adds no job meanwhile.
 ---@field is_storing? boolean A task still tries that.
 ---@field are_lost? boolean The queue has lost its stored `remember`. Each workflow stores one, so its queue was destroyed.
 ---@field has_doubted_export? boolean A warning has said that an export may lack `own`.
@@ -65,8 +61,7 @@ local function make_policy(queue, stored)
     dead = all.dead or (all.attempts and queue.name .. ".dead") or "",
     keep = all.keep and all.keep / 1000,
     interval = values.interval(rate),
-    -- The number `pace` of a reserve. Before version 4 the cluster takes all of it for a rate.
-    rate = (settings.stamp or own_rate == 0) and HAS_STAMP | (settings.stamp or 0) << 32 | own_rate or own_rate,
+    rate = HAS_STAMP | (settings.stamp or 0) << 32 | own_rate, -- The number `pace` of a reserve.
   }
   if queue.policy.dead ~= "" and queue.policy.dead ~= dead_before then
     queue.has_dead = nil
@@ -145,19 +140,20 @@ function M.learn(queue, will_restore)
   return figures
 end
 
----Whether a member runs a release before version 4 of the shared objects. Once the answer is false, it costs nothing.
----@param queue holt.Queue
----@return boolean|nil
----@return any err
-function M.has_old_members(queue)
-  if queue.settings.stamp then
-    return false
-  end
-  local figures, err = M.learn(queue)
-  return figures and not figures.stamp, err
-end
-
 --- Storing ------------------------------------------------------------------------------------------------------------
+
+---@param queue holt.Queue
+---@param steps holt.QueueStep[]
+---@param fence? integer
+---@return table conditions
+---@return table ops
+local function command_of(queue, steps, fence)
+  local conditions, ops = object.fenced(queue, fence)
+  for _, step in ipairs(steps) do
+    table.move({ 1, step.op, false, false, step.args }, 1, 5, #ops + 1, ops)
+  end
+  return conditions, ops
+end
 
 ---@param queue holt.Queue
 ---@param steps holt.QueueStep[]
@@ -166,10 +162,7 @@ end
 ---@return true|nil
 ---@return holt.Error? err
 local function write(queue, steps, deadline, fence)
-  local conditions, ops = object.fenced(queue, fence)
-  for _, step in ipairs(steps) do
-    table.move({ 1, step.op, false, false, step.args }, 1, 5, #ops + 1, ops)
-  end
+  local conditions, ops = command_of(queue, steps, fence)
   if not ops[1] then
     return true
   end
@@ -197,37 +190,24 @@ local function differences(queue, figures)
   return changes
 end
 
+---Declare the options of the handle in one command. Its first operation is left out if it would change nothing.
 ---@param queue holt.Queue
----@param step holt.QueueStep
 ---@return boolean|nil ok
 ---@return any err
-local function submit(queue, step)
-  local ok, err = object.submit(queue.node, core.now() + queue.timeout, false, { queue[1] }, {}, { 1, step.op, false, false, step.args })
-  return ok, not ok and err or nil
-end
-
----Each operation has a command of its own, so that an older cluster stores the options that it knows.
----@param queue holt.Queue
----@param changes holt.QueueValues For a cluster that has no declarations.
----@return boolean|nil ok
----@return holt.Error? err
-local function declare(queue, changes)
+local function declare(queue)
   local node = queue.node
   local steps = values.declaration(queue.settings.own, node.name, (node.backend.holds_state(node)))
-  local ok, err = node.backend.has_declaration(queue, table.unpack(steps[1].args, 2))
-  if not ok and not err then
-    ok, err = submit(queue, steps[1])
+  local is_declared, problem = node.backend.has_declaration(queue, table.unpack(steps[1].args, 2))
+  if problem then
+    return nil, problem
+  elseif is_declared then
+    table.remove(steps, 1)
   end
-  if err and err.code == "wrong_version" then
-    local oldest = lists.filter(values.configuration(changes), function(step) return step.version == values.FIRST_VERSION end)
-    ok, err = write(queue, oldest, core.now() + queue.timeout)
+  if not steps[1] then
+    return true
   end
-  for i = 2, #steps do
-    if ok then
-      ok, err = submit(queue, steps[i])
-    end
-  end
-  return ok, err
+  local ok, err = object.submit(node, core.now() + queue.timeout, false, { queue[1] }, command_of(queue, steps))
+  return ok, not ok and err or nil
 end
 
 ---The cluster checks the permission for the default dead-letter queue only at a reserve, so that a producer can store `attempts`.
@@ -279,11 +259,9 @@ local function store_own(queue)
   local figures, err = M.learn(queue)
   if not figures then
     return nil, err
-  elseif not figures.stamp then
-    return errors.fail("wrong_version", "a member runs an older holt, which stores no options; update that member")
   end
   local changes = differences(queue, figures)
-  ok, err = declare(queue, changes)
+  ok, err = declare(queue)
   local code = err and err.code
   if not next(changes) and (code == "denied" or code == "full") then -- The queue has these options already.
     return true
@@ -313,44 +291,25 @@ function M.abandon(queue)
   end
 end
 
----The error for a transaction that adds a job through a handle whose `max_jobs` the cluster has refused.
----@param draft holt.Draft
----@return holt.Error|nil
-local function refuse_unbounded(draft)
-  local place, queue = draft:next_puts(0, true)
-  while place do
-    if queue.settings and queue.settings.bound_refusal then
-      return errors.new("wrong_version", queue.settings.bound_refusal)
-    end
-    place, queue = draft:next_puts(place, true)
-  end
-end
-
 ---@param queue holt.Queue
 ---@param run holt.Scope
 ---@param release fun()
 local function persist(queue, run, release)
   local _ <close> = quota.use_reserve()
-  local has_warned, needs_store = false, option_needing_store(queue) ~= nil
+  local has_warned = false
   while queue.settings.run == run and not queue.closed and queue.node:is_open() do
     local ok, err = core.cluster_wait(queue.node, "ready", 60)
     if ok then
       ok, err = store_own(queue)
     end
     local code = err and err.code
-    if err and not has_warned and (code == "denied" or code == "full" or code == "wrong_version" and needs_store) then
+    if not has_warned and (code == "denied" or code == "full") then
       has_warned = true
       core.log("warn", ("%s: queue '%s': its options are not stored: %s"):format(queue.node.name, queue.name, tostring(err)))
     end
-    if ok then
-      queue.settings.bound_refusal = nil
-    elseif code == "wrong_version" and queue.settings.own.max_jobs then
-      queue.settings.bound_refusal = tostring(err and err.message)
-      extensions.check_draft = refuse_unbounded
-    end
     if ok or LASTING[code] then
       break
-    elseif code == "wrong_version" or code == "full" then
+    elseif code == "full" then
       release()
     end
     queue.settings.closing:wait(queue.is_beginning and PAUSE or LONG_PAUSE)

@@ -4,7 +4,6 @@ local clock = require("holt.cluster.clock")
 local codecs = require("holt.objects.codecs")
 local contents = require("holt.jobs.contents")
 local core = require("holt.core")
-local errors = require("holt.errors")
 local fields = require("holt.jobs.fields")
 local jobs = require("holt.jobs.job")
 local must = require("holt.util.must")
@@ -27,9 +26,8 @@ local ms = jobs.ms
 local PUT_RULES = tables.merged(fields.by_name(fields.with(fields.JOB, "is_option")), { timeout = { "seconds" }, fence = { "integer" } })
 local WAITING_RULES = tables.merged(PUT_RULES, { wait = { "seconds" } }) -- Only `queue:put` can wait.
 local UNTIL_ROOM = { wait = math.huge }
-local FIRST_VERSION = 2 -- of the cluster that has `put`
 
----@type table<holt.Queue, true> A put has worked with these handles, so all members support it.
+---@type table<holt.Queue, true> A put has worked with these handles, so a later one need not wait for their options to be stored.
 local has_put = setmetatable({}, { __mode = "k" })
 
 -- Warn of a time that is probably not what the script means, once for a handle.
@@ -145,21 +143,19 @@ end
 
 ---@param queue holt.Queue
 ---@param opts table
----@param has_old_members? boolean
 ---@return integer delay_ms
 ---@return integer? at_ms A time of day, in place of the delay.
-local function start_of(queue, opts, has_old_members)
+local function start_of(queue, opts)
   if opts.delay then
     return ms(opts.delay)
   elseif not opts.at then
     return 0
   end
-  local delay = math.max(0, opts.at - clock.now(queue.node))
-  local may_be_ahead = delay > 0 or clock.state(queue.node) == "unknown"
-  if may_be_ahead and not has_old_members then
+  local may_be_ahead = opts.at > clock.now(queue.node) or clock.state(queue.node) == "unknown"
+  if may_be_ahead then
     return 0, ms(opts.at)
   end
-  return ms(delay)
+  return 0
 end
 
 -- The time of day at which the job expires. It waits for the cluster's time, because the clock of this node may be wrong.
@@ -176,12 +172,10 @@ end
 ---The operation for options that are checked.
 ---@param queue holt.Queue
 ---@param opts table
----@param has_old_members? boolean They know no times of day: `at` becomes a delay.
----@return integer version The first that has the operation.
 ---@return integer op
 ---@return any ... Its numbers, then its texts.
-function M.operation(queue, opts, has_old_members)
-  local delay_ms, at_ms = start_of(queue, opts, has_old_members)
+function M.operation(queue, opts)
+  local delay_ms, at_ms = start_of(queue, opts)
   local remember_ms = queue_options.remember_ms(queue, opts.remember)
   return core.put_operation(opts, delay_ms, at_ms, expiry_ms(queue, opts), remember_ms)
 end
@@ -198,14 +192,12 @@ end
 ---@param replies table|nil
 ---@param timeout number|nil
 ---@param fence integer|nil
----@param version integer
 ---@param op integer
 ---@return boolean|nil done
 ---@return any number_or_err
-local function send(self, item, encoded, context, replies, timeout, fence, version, op, ...)
-  local is_supported = version == FIRST_VERSION and has_put[self]
+local function send(self, item, encoded, context, replies, timeout, fence, op, ...)
   local is_alone = not replies and not fence
-  if is_supported and is_alone and not self.closed then
+  if is_alone and not self.closed then
     timeout = timeout or core.cap_timeout(self.timeout)
     local apply = encoded and core.object_apply_encoded or core.object_apply
     return object.applied(numbered, self, apply(self[1], op, timeout, encoded or item, context, ...))
@@ -244,14 +236,7 @@ local function attempt(self, item, encoded, opts, context, replies, timeout)
   if self.is_beginning then
     timeout = queue_options.await(self, timeout)
   end
-  if self.settings.bound_refusal then
-    return errors.fail("wrong_version", self.settings.bound_refusal)
-  end
-  local done, found = send(self, item, encoded, context, replies, timeout, opts.fence, M.operation(self, opts))
-  if done == nil and found.code == "wrong_version" and opts.at then
-    return send(self, item, encoded, context, replies, timeout, opts.fence, M.operation(self, opts, true))
-  end
-  return done, found
+  return send(self, item, encoded, context, replies, timeout, opts.fence, M.operation(self, opts))
 end
 
 ---@type holt.PutSender
@@ -263,7 +248,7 @@ local SENDER = {
   can_share = function(queue, opts)
     if opts.reply or opts.fence then
       return false
-    elseif queue.closed or queue.settings.bound_refusal then
+    elseif queue.closed then
       return false
     end
     local needs_time = opts.at or opts.expires

@@ -62,10 +62,9 @@ end
 
 ---@param ops table
 ---@param put holt.WaitingPut
----@param _ integer The version that has the operation. `object.submit` checks that itself.
 ---@param op integer
 ---@param ... any The numbers of the operation, then its texts.
-local function add_operation(ops, put, _, op, ...)
+local function add_operation(ops, put, op, ...)
   local at = #ops
   ops[at + 1] = 1
   ops[at + 2] = op

@@ -5,7 +5,6 @@ local cluster_status = require("holt.cluster.status")
 local codecs = require("holt.objects.codecs")
 local contents = require("holt.jobs.contents")
 local core = require("holt.core")
-local errors = require("holt.errors")
 local initial = require("holt.objects.initial")
 local jobs = require("holt.jobs.job")
 local lease_watch = require("holt.jobs.lease_watch")
@@ -53,7 +52,7 @@ local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 ---@field splits_pushes boolean It has the option `max_batch_bytes`.
 ---@field is_traced boolean Its puts and attempts have spans while tracing is on.
 ---@field taken integer How many reserves have got jobs.
----@field has_read_results? boolean So all members support results.
+---@field has_read_results? boolean So the handle has waited for the state, and may read the queue.
 ---@field lease_watch? holt.Task|false
 ---@field failure_limit? holt.LogLimit
 local Queue = object.class()
@@ -62,9 +61,6 @@ local after_initial = queue_options.after_initial
 
 local function push_list(self, list)
   local timeout = after_initial(self, core.cap_timeout(self.timeout))
-  if self.settings.bound_refusal then
-    return errors.fail("wrong_version", self.settings.bound_refusal)
-  end
   return object.run(self, list, timeout, nil, false, not self.splits_pushes)
 end
 
@@ -87,9 +83,6 @@ function Queue:push(...)
     local item = ...
     object.check_value(self, "push", item, "item")
     local timeout = after_initial(self, core.cap_timeout(self.timeout))
-    if self.settings.bound_refusal then
-      return errors.fail("wrong_version", self.settings.bound_refusal)
-    end
     local ok, err = write(self[1], OP.push, timeout, nil, item)
     return ok, err
   end
@@ -168,7 +161,6 @@ end
 Queue.internal.export_into = contents.export_jobs
 Queue.internal.check_import = contents.check
 Queue.internal.import_list = contents.import_jobs
-Queue.internal.import_version = require("holt.jobs.fields").VERSION
 
 function Queue.internal.changed(self, type, _, old, new, count, bytes, is_last)
   local events = self.events

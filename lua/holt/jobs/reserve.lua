@@ -8,7 +8,6 @@ local callable = require("holt.util.callable")
 local command = require("holt.jobs.reserve_command")
 local core = require("holt.core")
 local defaults = require("holt.util.defaults")
-local defer = require("holt.util.defer")
 local health = require("holt.cluster.health")
 local jobs = require("holt.jobs.job")
 local object = require("holt.objects.object")
@@ -16,7 +15,6 @@ local option_values = require("holt.jobs.option_values")
 local options = require("holt.util.options")
 local queue_options = require("holt.jobs.options")
 local reservations = require("holt.jobs.reservations")
-local returns = require("holt.jobs.returns")
 local scope = require("holt.script.scope")
 local spans = require("holt.jobs.spans")
 local trace = require("holt.trace")
@@ -25,7 +23,6 @@ local workers = require("holt.jobs.worker")
 local M = {}
 
 local WORKER_MAX = 64 -- bytes of a worker's name
-local OLD_BATCH_BYTES = 512 * 1024 -- of the jobs that `fill_batch` adds; the log keeps an answer of up to 1 MiB
 
 local STORED = option_values.RULES
 local RESERVE_RULES = { wait = { "seconds" }, visibility = STORED.visibility, worker = { "string" }, timeout = { "seconds" } }
@@ -122,42 +119,6 @@ local function lease(queue, request)
   return lease_now(queue, request)
 end
 
---- Batches before version 5 -------------------------------------------------------------------------------------------
-
--- How many of the first `most` ready jobs fit into one answer.
-local function count_ready(queue, most)
-  local counts, ready = core.object_jobs(queue[1], most)
-  if not counts then
-    return 0
-  end
-  local bytes = 0
-  for i, job in ipairs(ready) do
-    bytes = bytes + #job.bytes + #(job.key or "") + #(job.id or "") + #(job.from or "") + #(job.error or "") + #(job.traceback or "")
-    if bytes > OLD_BATCH_BYTES then
-      return math.min(i - 1, counts.available or i)
-    end
-  end
-  return math.min(#ready, counts.available or #ready)
-end
-
----A cluster with older members ignores the count of a reserve. Add to its one job with a command that has a reserve for each further job.
----@param queue holt.Queue
----@param request holt.ReserveRequest
----@param list table[] Of jobs.
-local function fill_batch(queue, request, list)
-  local if_canceled <close> = defer(returns.give_back_all, list)
-  local repeats = count_ready(queue, request.count - 1)
-  if repeats > 0 then
-    local more = { repeats = repeats, visibility = list[1].visibility, timeout = request.timeout, worker = request.worker }
-    local answer = send(queue, more, false)
-    if answer.outcome == "failed" then
-      command.abandon(queue, answer.err)
-    end
-    table.move(answer, 1, #answer, 2, list)
-  end
-  if_canceled:dismiss()
-end
-
 --- The methods --------------------------------------------------------------------------------------------------------
 
 ---@param method string
@@ -208,10 +169,6 @@ function M.reserve_many(self, count, opts)
     return {}
   end
   local list = table.move(leased, 1, #leased, 1, {})
-  local is_single = #list == 1 and not leased.undecodable
-  if count > 1 and is_single and not leased.has_refusal then
-    fill_batch(self, request, list)
-  end
   reservations.add(self, list)
   if trace.is_on and self.is_traced then
     spans.note_batch(self, list)

@@ -249,8 +249,6 @@ function M.stored(queue, method, ids, opts, ...)
     local figures, err = object.read(queue, method, reading, queue_options.read, queue)
     if not figures then
       return nil, err
-    elseif not figures.stamp then
-      return object.fail(queue, "wrong_version", "a member runs an older holt, which keeps no results; update that member")
     end
     queue.has_read_results = true
   end
@@ -357,8 +355,6 @@ local SMALL_BYTES = 4096 -- Sending a result of this size costs less than asking
 function M.is_worth_sending(job, result)
   if job.is_kept then
     return true
-  elseif queue_options.has_old_members(job.queue) ~= false then
-    return false
   end
   local bytes = core.msgpack_encode(result)
   if bytes and #bytes <= SMALL_BYTES then

@@ -17,20 +17,8 @@ local Txn = {}
 local OP, QUEUE, enter, is_job = object.ops("queue"), objects.QUEUE, objects.enter, jobs.is_job
 local NACK_RULES = { delay = { "seconds" }, error = { "any" } }
 local ACK_RULES = { result = { "any" } }
-local PUT_AT_VERSION, RESULT_VERSION, TERMS_VERSION = 3, 4, 5
-local PARK_VERSION, NOT_DEAD_VERSION, NO_JOB_VERSION = 5, 5, 6
 
 --- Jobs that wait -----------------------------------------------------------------------------------------------------
-
----@param t holt.TxnRun
----@param version integer
----@return any ... The operation, and its arguments.
-local function wanting(t, version, ...)
-  if version == PUT_AT_VERSION then
-    objects.want(t, PUT_AT_VERSION)
-  end
-  return ...
-end
 
 ---@param t holt.TxnRun
 function Txn.put(t, handle, item, opts)
@@ -47,8 +35,7 @@ function Txn.put(t, handle, item, opts)
   if replies then
     enter(t, replies, "put", QUEUE)
   end
-  local has_old_members = opts.at and objects.version(t) < PUT_AT_VERSION
-  local receipt = draft:put(place, handle[1], item, wanting(t, puts.operation(handle, opts, has_old_members)))
+  local receipt = draft:put(place, handle[1], item, puts.operation(handle, opts))
   if replies then
     draft:operate(place, OP.reply_to, nil, nil, replies.name)
   end
@@ -90,11 +77,8 @@ end
 ---@param place integer
 ---@param id string|integer
 local function require_not_dead(t, place, id)
-  if objects.version(t) >= NOT_DEAD_VERSION then
-    local number, text = lookup.address(id)
-    objects.want(t, NOT_DEAD_VERSION)
-    t.draft:depend_on(place, object.IF.not_dead, text, number)
-  end
+  local number, text = lookup.address(id)
+  t.draft:depend_on(place, object.IF.not_dead, text, number)
 end
 
 ---@param t holt.TxnRun
@@ -117,15 +101,9 @@ end
 ---@param t any
 ---@param handle table
 ---@param id string
----@return boolean is_required False: a member is too old for this condition.
 local function expect_no_job(t, handle, id)
-  if objects.version(t) < NO_JOB_VERSION then
-    return false
-  end
-  objects.want(t, NO_JOB_VERSION)
   local draft, place = enter(t, handle, "put", QUEUE)
   draft:depend_on(place, object.IF.no_job, id, nil, id)
-  return true
 end
 
 --- Leased jobs --------------------------------------------------------------------------------------------------------
@@ -179,13 +157,7 @@ function Txn.ack(t, job, opts)
   end
   local draft, place = require_lease(t, "ack", job)
   local result = options.check("t:ack", opts, ACK_RULES).result
-  if objects.version(t) < RESULT_VERSION then
-    result = nil
-  end
   local name, value, args = jobs.ack_op(job, result)
-  if name == "finish" then
-    objects.want(t, RESULT_VERSION)
-  end
   draft:operate(place, OP[name], nil, value or nil, table.unpack(args))
   note_end(t, job)
 end
@@ -200,9 +172,7 @@ end
 ---@param t holt.TxnRun
 function Txn.snooze(t, job, time)
   local _, place = require_lease(t, "snooze", job)
-  local name, numbers, texts = jobs.snooze_op(job, "t:snooze", time, objects.version(t))
-  objects.want(t, jobs.SNOOZE_VERSIONS[name] or 0)
-  release(t, place, job, name, numbers, texts)
+  release(t, place, job, jobs.snooze_op(job, "t:snooze", time))
 end
 
 ---@param t holt.TxnRun
@@ -246,41 +216,30 @@ end
 
 --- Jobs with an owner -------------------------------------------------------------------------------------------------
 
----Put a job with terms (runtime/objects/jobs/format/terms.h). While a member is too old for them, it is an ordinary job with a reply.
+---Put a job with terms (runtime/objects/jobs/format/terms.h).
 ---@param t holt.TxnRun
 ---@param handle table
 ---@param item any
 ---@param opts holt.PutOptions With the option `reply`.
 ---@param terms holt.QueueValues Its attempts, back-off and dead letter queue.
 ---@param idempotency_key string
----@return boolean has_terms
 local function put_owned(t, handle, item, opts, terms, idempotency_key)
-  if objects.version(t) < TERMS_VERSION then
-    Txn.put(t, handle, item, opts)
-    return false
-  end
-  objects.want(t, TERMS_VERSION)
   local draft, place = enter(t, handle, "put", QUEUE)
   local replies = assert(puts.check(handle, "t:put", opts))
   enter(t, replies, "put", QUEUE)
-  draft:put(place, handle[1], item, select(2, puts.operation(handle, opts)))
+  draft:put(place, handle[1], item, puts.operation(handle, opts))
   local has_backoff = terms.backoff_min and 1 or 0
   local min, max = terms.backoff_min or 0, terms.backoff_max or 0
   draft:operate(place, OP.own, nil, nil, terms.attempts or 0, has_backoff, min, max, replies.name, terms.dead or "", idempotency_key)
-  return true
 end
 
----As `t:fail`, but from cluster version 5 on the dead letter keeps the job's key: see runtime/objects/jobs/lifecycle/park.h.
+---As `t:fail`, but the dead letter keeps the job's key: see runtime/objects/jobs/lifecycle/park.h.
 ---@param t any
 ---@param job holt.Job
 ---@param why string
 local function park(t, job, why)
-  if objects.version(t) < PARK_VERSION then
-    return t:fail(job, why)
-  end
   local _, place = require_lease(t, "fail", job)
   enter_letters(t, job.queue, jobs.letters_of(job.queue), "fail")
-  objects.want(t, PARK_VERSION)
   release(t, place, job, "park", jobs.fail_args(job, why))
 end
 

@@ -156,9 +156,8 @@ end
 ---@param handle holt.Map|holt.Record
 ---@param given table
 ---@param list table[]
----@param version integer Of the shared objects, which the operations keep to.
 ---@return table[] list
-function M.import_marks(handle, given, list, version)
+function M.import_marks(handle, given, list)
   local op, ttls = object.ops(handle.kind), {}
   for _, pair in ipairs(op.touch and given.ttls or {}) do
     ttls[core.object_encode(handle[1], pair[1], true) or pair] = pair[2]
@@ -169,7 +168,7 @@ function M.import_marks(handle, given, list, version)
       step.also = ttl > 0 and { op.touch, { M.ms(ttl), WRITTEN } } or nil
     end
   end
-  for _, key in ipairs(version >= 3 and given.initial or {}) do
+  for _, key in ipairs(given.initial or {}) do
     list[#list + 1] = { op = op.mark_initial, key = key }
   end
   return list

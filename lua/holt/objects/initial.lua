@@ -1,11 +1,9 @@
 --- The option `initial` of maps, records, counters and queues: it takes effect once in the life of an object.
 --
 -- - The cluster marks each key that `initial` names, and sets none that has a mark.
--- - An object from before version 3 has no marks. A key that the retained changes show in it is only marked.
--- - The members have not agreed on version 3: keys are inserted where they are absent, and marked once they have.
+-- - An object that was stored before version 3 has no marks. A key that the retained changes show in it is only marked.
 -- - A queue needs no mark: the number of its next job is 0 only until its first job, and outlasts a clear and an export.
 -- @module holt.objects.initial
-local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local object = require("holt.objects.object")
 local quota = require("holt.cluster.quota")
@@ -14,7 +12,6 @@ local M = {}
 
 local LASTING = { codec = true, too_large = true, wrong_kind = true, option_conflict = true, denied = true } -- trying again does not help
 local PAUSE = 0.1 -- seconds after a failure
-local VERSION_POLL = 0.5 -- seconds between two checks without a notice: a client is not told of versions, and the handle may be closed
 
 ---@class holt.InitialEntry
 ---@field key any
@@ -87,57 +84,30 @@ end
 
 ---@param self holt.Object
 ---@param entries holt.InitialEntry[]
-local function mark_later(self, entries)
-  local function is_decided()
-    return core.object_marks(self[1]) ~= false
-  end
-  repeat
-    local is_over = cluster_status.wait_until(self.node, is_decided, core.now() + VERSION_POLL)
-  until is_over or not self.node:is_open()
-  local list = {}
-  for i, entry in ipairs(entries) do
-    list[i] = { op = object.ops(self.kind).mark_initial, key = entry.key }
-  end
-  if not self.closed then
-    persist(self, function()
-      return object.run(self, list, self.timeout)
-    end)
-  end
-end
-
----@param self holt.Object
----@param entries holt.InitialEntry[]
 ---@param keys string[] Their keys as bytes.
 ---@return boolean|nil
 ---@return holt.Error? err
 local function set_entries(self, entries, keys)
   local marks, problem = core.object_marks(self[1])
-  if marks == nil then
+  if not marks then
     return nil, problem
   end
   local OP, list = object.ops(self.kind), {}
   local old = {} ---@type table<string, true>|nil
-  if (marks or 0) < #entries then
+  if marks < #entries then
     old, problem = core.object_old_keys(self[1])
   end
   if not old then
     return nil, problem
   end
   for i, entry in ipairs(entries) do
-    if not old[keys[i]] then
-      list[#list + 1] = { op = marks and OP.initial or OP.insert, key = entry.key, value = entry.value, box = entry.box, also = entry.also }
-    elseif marks then
-      list[#list + 1] = { op = OP.mark_initial, key = entry.key }
+    if old[keys[i]] then
+      list[i] = { op = OP.mark_initial, key = entry.key }
+    else
+      list[i] = { op = OP.initial, key = entry.key, value = entry.value, box = entry.box, also = entry.also }
     end
   end
-  local ok, err = true, nil ---@type boolean|nil, holt.Error|nil
-  if list[1] then
-    ok, err = object.run(self, list, self.timeout)
-  end
-  if ok and not marks then
-    core.go_quiet(mark_later, self, entries)
-  end
-  return ok, err
+  return object.run(self, list, self.timeout)
 end
 
 ---Give a map or record its initial entries, once the node is ready. An entry that cannot be encoded is misuse.
@@ -159,7 +129,7 @@ function M.entries(self, entries, level)
     end,
     is_due = function()
       local marks, err = core.object_marks(self[1])
-      return marks == 0, marks == nil and err or nil
+      return marks == 0, err
     end,
   }
   start(self)

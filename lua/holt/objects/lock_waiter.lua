@@ -12,9 +12,6 @@ local wait_queue = require("holt.util.wait_queue")
 
 local M = {}
 
----The version of the shared objects from which waiters have leases.
-M.VERSION = 6
-
 local SPARE = 16 -- Number of active waiters beyond the limit of the semaphore.
 
 ---@class holt.LockWaiters
@@ -26,7 +23,6 @@ Waiters.__index = Waiters
 ---@class holt.LockWaiter
 ---@field ticket integer
 ---@field gate holt.Gate It opens when the waiter may need a lease.
----@field is_leased boolean It has had a lease, so the cluster lets it return.
 ---@field package ends number When its lease ends at the earliest. The loop moves it.
 ---@field package is_over boolean
 ---@field package is_active boolean
@@ -51,15 +47,13 @@ end
 ---@param self holt.LockWaiter
 local function activate(self)
   self.is_active, self.waiters.active = true, self.waiters.active + 1
-  if self.is_leased then
-    start_renewal(self) -- It opens the gate if the lease is over.
-  end
+  start_renewal(self) -- It opens the gate if the lease is over.
 end
 
 ---The cluster has given a lease for a request that was sent at `since`.
 ---@param since number
 function Waiter:begin_lease(since)
-  self.is_leased, self.ends = true, since + self.ttl
+  self.ends = since + self.ttl
   start_renewal(self)
 end
 
@@ -78,14 +72,13 @@ end
 ---@return boolean
 function Waiter:needs_lease()
   local now = core.now()
-  local may_ask = self.is_active or not self.is_leased
-  return may_ask and self.ends <= now and now < self.deadline
+  return self.is_active and self.ends <= now and now < self.deadline
 end
 
----Whether it has nothing to do until it moves up. A waiter that has never had a lease must keep asking for one.
+---Whether it has nothing to do until it moves up.
 ---@return boolean
 function Waiter:is_passive()
-  return self.is_leased and not self.is_active
+  return not self.is_active
 end
 
 ---Wait until it becomes active, or its gate opens.
@@ -124,16 +117,17 @@ end
 
 Waiter.__close = Waiter.close
 
----A waiter without a lease. The caller closes it.
+---A waiter with the lease of a request that was sent at `since`. The caller closes it.
 ---@param box holt.Box
 ---@param ticket integer
 ---@param gate holt.Gate
 ---@param request { ttl: number, limit: integer }
+---@param since number
 ---@param deadline number
 ---@return holt.LockWaiter
-function Waiters:add(box, ticket, gate, request, deadline)
+function Waiters:add(box, ticket, gate, request, since, deadline)
   local waiter = setmetatable({ waiters = self, box = box, ticket = ticket, gate = gate, ttl = request.ttl, deadline = deadline,
-    ends = -math.huge, is_leased = false, is_active = false, is_over = false }, Waiter)
+    ends = since + request.ttl, is_active = false, is_over = false }, Waiter)
   if self.active - SPARE < request.limit then
     activate(waiter)
   else

@@ -13,7 +13,6 @@ local semaphore = require("holt.util.semaphore")
 local M = {}
 
 local OP = object.ops("semaphore")
-local VERSION = 8
 local PREFIX = "holt.lease:" -- No lock of a script has this prefix. A node needs no permission for its own: see cluster/peers/rights.c.
 local TTL = 10 -- seconds
 local RETRY_PAUSE = 0.2 -- seconds
@@ -110,10 +109,6 @@ end
 ---@return holt.Error|nil
 local function acquire(self, deadline)
   local node = self.node
-  local _, refusal = core.cluster_knows(node, VERSION)
-  if refusal and refusal.code == "wrong_version" then
-    return refusal
-  end
   local asked_at = core.now()
   local args = { object.ms(TTL), 0, math.maxinteger, core.cluster_self(node) or 0, node.name }
   local is_held, answer = submit(self, deadline, OP.acquire, args)

@@ -248,12 +248,12 @@ end
 
 Record.internal.check_import = contents.check
 
-function Record.internal.import_list(self, given, version)
+function Record.internal.import_list(self, given)
   local list = {}
   for i, entry in ipairs(given.entries) do
     list[i] = { op = OP.set, key = entry[1], value = entry[2], box = box_of(self, entry[1]) }
   end
-  return contents.import_marks(self, given, list, version)
+  return contents.import_marks(self, given, list)
 end
 
 function Record.internal.decode_change(self, field, first, second)

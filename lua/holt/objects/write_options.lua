@@ -27,7 +27,7 @@ M.OPTIONS = {
   { "boolean", name = "keep_ttl", methods = { "update", "t:set" },
     help = "An existing entry keeps its expiry or lease. `ttl` and `lease` apply only to a new entry." },
   { "boolean", name = "with_revision", methods = { "set", "insert", "remove" }, is_direct = true,
-    help = "Return the write's revision as the third result. It may be nil during an upgrade." },
+    help = "Return the write's revision as the third result." },
   { "boolean", name = "with_old", methods = { "set", "remove" }, is_direct = true,
     help = "With false, the write returns no old value. Default: the handle's." },
 }

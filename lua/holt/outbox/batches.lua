@@ -32,7 +32,7 @@ local ENDED = "row %d: signal '%s' has no effect, because run '%s' of workflow '
 local TAKEN = "row %d: holt.start has no effect, because run '%s' of workflow '%s' exists with another input. Give a new run its own id"
 local REPEATED = "row %d: run '%s' of workflow '%s' may get signal '%s' a second time. The row is older than the last resume, "
   .. "and the run remembers only its latest signals"
-local OF_ROW = lists.set({ "codec", "denied", "invalid", "limit", "option_conflict", "too_large", "wrong_kind", "wrong_version" })
+local OF_ROW = lists.set({ "codec", "denied", "invalid", "limit", "option_conflict", "too_large", "wrong_kind" })
 local ROOM_WAIT = 1 -- Seconds that a row waits at a full queue. Then the relay reports that, and delivers later workflow signals first.
 local OF_SIZE = lists.set({ "contended", "full" }) -- Fewer rows may pass, but these errors say nothing about a row.
 

@@ -159,7 +159,7 @@ function Node:remove_member(name, options) end
 ---@param bytes integer|nil At least 64 KiB; nil restores the default, the smallest `max_state_bytes` of the voters.
 ---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err no_quorum, timeout, wrong_version, denied, closed
+---@return holt.Error? err no_quorum, timeout, denied, closed
 function Node:set_quota(bytes, options) end
 
 ---Lift the hold of `hold_version`: the members agree on the newest version, and the previous release then refuses their data directories.
@@ -176,7 +176,7 @@ function Node:lift_hold(options) end
 ---each member that is away or unhealthy; such a member scrubs as soon as it can. See docs/run/workflows.md.
 ---@param options? holt.ScrubOptions
 ---@return string[]|nil names Of the members.
----@return holt.Error? err no_quorum, timeout, wrong_version, denied, closed
+---@return holt.Error? err no_quorum, timeout, denied, closed
 function Node:scrub(options) end
 
 ---All shared objects: `name`, `kind`, `size`, `bytes`, `state_bytes`, `revision`. A queue's `size` counts all jobs and remembered ids.
@@ -337,7 +337,7 @@ function Shared:off(name, f) end
 ---read an empty object, and the next write creates it again.
 ---@param options? holt.WriteOptions
 ---@return boolean|nil existed
----@return holt.Error? err no_quorum, unknown, timeout, closed, fenced, wrong_kind, wrong_version
+---@return holt.Error? err no_quorum, unknown, timeout, closed, fenced, wrong_kind
 function Shared:destroy(options) end
 
 ---Close this handle; the data stays with the cluster. False if already closed.
@@ -507,7 +507,7 @@ function Map:update_if(key, value, expected, options) end
 ---@param f fun(value: any): any, any
 ---@param options? holt.MapUpdateOptions
 ---@return boolean|nil done
----@return any value The new value, or the error: contended, fenced, wrong_version, no_quorum, unknown, timeout, closed.
+---@return any value The new value, or the error: contended, fenced, no_quorum, unknown, timeout, closed.
 function Map:update(key, f, options) end
 
 ---Remove a key. Returns true and the old value, or false if it was absent.

@@ -42,7 +42,7 @@ function core.cluster_id(node) end
 ---@param node holt.Node
 ---@param name? string Only this object.
 ---@param is_needed? boolean A client that may not read it gets `denied`.
----@param kind? integer Only objects of this kind, in the order of their names. A member of release 0.3 gives its clients all objects.
+---@param kind? integer Only objects of this kind, in the order of their names.
 ---@param prefix? string Of the names; needs `kind`.
 ---@param most? integer Needs `kind`.
 ---@return table[]|nil
@@ -61,7 +61,7 @@ function core.cluster_time(node) end
 ---@param node holt.Node
 ---@param bytes integer
 ---@return true|nil ok
----@return holt.Error? err again, wrong_version, denied, closed
+---@return holt.Error? err again, denied, closed
 function core.cluster_set_quota(node, bytes) end
 
 ---Ask the leader for the newest version in spite of a hold. The request can be lost.
@@ -73,7 +73,7 @@ function core.cluster_lift_hold(node) end
 ---Propose a scrub. The proposal can be lost.
 ---@param node holt.Node
 ---@return true|nil ok
----@return holt.Error? err again, wrong_version, denied, closed
+---@return holt.Error? err again, denied, closed
 function core.cluster_scrub(node) end
 
 ---@param node holt.Node
@@ -378,24 +378,24 @@ function core.object_watch(box, self, f, most, topic) end
 ---@type fun(box: holt.Box, number: integer, fence: integer): boolean
 function core.lease_has_ended(box, number, fence) end
 
----Whether the operation `declare` with these texts would change nothing, at a member. Before version 5 it fails with `wrong_version`.
+---Whether the operation `declare` with these texts would change nothing, at a member.
 ---@type fun(node: holt.Node, name: string, dead: string, numbers: string, declarer: string): boolean|nil, holt.Error?
 function core.queue_has_declaration(node, name, dead, numbers, declarer) end
 
----This function and the next four give a version, an operation and its arguments: see runtime/scripting/binding/objects/job_forms.c.
----@type fun(job: table, delay_ms?: integer, at_ms?: integer, expires_ms?: integer, remember_ms?: integer): integer, integer, ...
+---This function and the next four give an operation and its arguments: see runtime/scripting/binding/objects/job_forms.c.
+---@type fun(job: table, delay_ms?: integer, at_ms?: integer, expires_ms?: integer, remember_ms?: integer): integer, ...
 function core.put_operation(job, delay_ms, at_ms, expires_ms, remember_ms) end
 
----@type fun(job: table, delay_ms: integer, at_ms: integer|nil, age_ms: integer): integer, integer, ...
+---@type fun(job: table, delay_ms: integer, at_ms: integer|nil, age_ms: integer): integer, ...
 function core.put_back_operation(job, delay_ms, at_ms, age_ms) end
 
----@type fun(values: holt.QueueValues, option: integer): integer, integer, ...
+---@type fun(values: holt.QueueValues, option: integer): integer, ...
 function core.configure_operation(values, option) end
 
----@type fun(values: holt.QueueValues, page: integer, node: string, is_member?: boolean): integer?, integer?, ...
+---@type fun(values: holt.QueueValues, page: integer, node: string, is_member?: boolean): integer?, ...
 function core.declare_operation(values, page, node, is_member) end
 
----@type fun(digests: string, page: integer): integer?, integer?, ...
+---@type fun(digests: string, page: integer): integer?, ...
 function core.declare_back_operation(digests, page) end
 
 ---@param box holt.Box
@@ -439,13 +439,6 @@ function core.lock_has_waiter(box, key) end
 ---@return boolean is_queued Whether `ticket` holds the turn, or waits for it.
 function core.map_turn(box, key, ticket) end
 
----Whether the cluster has agreed on a version of the shared objects. A client does not know, and says true.
----@param node holt.Node
----@param version integer
----@return true|nil
----@return holt.Error? err `again` while that is open, or `wrong_version`.
-function core.cluster_knows(node, version) end
-
 ---@param box holt.Box
 ---@return integer|nil revision
 ---@return any value Or the error.
@@ -457,7 +450,7 @@ function core.object_peek(box) end
 ---@return integer|holt.Error revision 0: the object does not exist yet.
 ---@return integer|nil beside The number of further items of the object: for a queue, jobs that are not ready, and ids.
 ---@return integer|nil available Of a queue: its ready jobs, less those that the limits of their tenants hold back.
----@return boolean|nil has_expired Of a queue: its first ready job has expired. A member of 0.4 does not say.
+---@return boolean|nil has_expired Of a queue: its first ready job has expired.
 function core.object_size(box, is_now) end
 
 ---@param box holt.Box
@@ -506,7 +499,7 @@ function core.object_write(box, op, timeout, key, value, expected, with_revision
 ---@return boolean|nil done false: a condition does not hold.
 ---@return any dones Or the number of that condition, or the error.
 ---@return (string|false)[]? bytes
----@return integer? revision Of its entry; before version 4 it may be unknown.
+---@return integer? revision Of its entry.
 function core.command(node, timeout, is_silent, boxes, conditions, operations, omits_old) end
 
 ---One operation without key and conditions, which all members support. If the task is canceled meanwhile, the `cause` of that error
@@ -545,7 +538,7 @@ function core.queue_put(box, op, timeout, value, context) end
 function core.object_claim(box, op, timeout) end
 
 ---What a reserve asks for, as `queue_reserve` takes it.
----@param ... nil|integer|string Visibility, attempts, two back-offs, pace and text; the most jobs; how many such reserves the command has.
+---@param ... nil|integer|string Visibility, attempts, two back-offs, pace and text; the most jobs.
 ---@return string terms
 function core.reserve_terms(...) end
 
@@ -682,7 +675,7 @@ function core.object_number(box, place) end
 function core.object_ttl(box, key) end
 
 ---@param box holt.Box
----@return integer|false|nil count The keys that `initial` has named; false: the cluster's version has no such marks.
+---@return integer|nil count The keys that `initial` has named.
 ---@return holt.Error? err
 function core.object_marks(box) end
 
@@ -737,10 +730,10 @@ function core.object_past(box, since, prefix, wants_destroys) end
 ---@field paused_tenants? { tenant: string, left_ms: integer }[] The first 20.
 ---@field paused_tenant_count? integer
 ---@field lasting? integer Items of its sides that outlast a clear.
----@field stamp? integer Of its stored options; 0: it has none. Only from `object_jobs`, and from version 4 on.
+---@field stamp? integer Of its stored options; 0: it has none. Only from `object_jobs`.
 ---@field settings? holt.QueueValues Those options.
 ---@field letters table<string, integer> The dead letters in it, by their original queue.
----@field dead? integer Its dead letters in all queues. Only from `object_jobs` with `omits_letters`, and not from release 0.3.
+---@field dead? integer Its dead letters in all queues. Only from `object_jobs` with `omits_letters`.
 ---@field outside_letters? integer With a prefix: its dead letters in queues that lack the prefix.
 ---@field failed? { number: integer, id?: string, error?: string }
 

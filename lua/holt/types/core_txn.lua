@@ -173,11 +173,10 @@ function Draft:set_context(context) end
 
 ---The next object after `place` with puts whose context is not decided.
 ---@param place integer
----@param wants_all? boolean Puts with a context count too.
 ---@return integer|nil place
 ---@return any handle
 ---@return integer count Of those puts.
-function Draft:next_puts(place, wants_all) end
+function Draft:next_puts(place) end
 
 ---Decide the context of those puts.
 ---@param place integer
@@ -203,9 +202,6 @@ function Draft:run(t, handler, body) end
 ---@param keys table<string, string>
 ---@return string|nil
 function Draft:find_blind_write(box, keys) end
-
----@return integer version The first cluster version that supports it.
-function Draft:version() end
 
 ---@param node holt.Node
 ---@param deadline number

@@ -44,7 +44,7 @@ function Job:snooze(time, options) end
 ---@param why? any
 ---@param options? { timeout?: number }
 ---@return true|nil ok
----@return holt.Error? err timeout, no_quorum, unknown, closed, wrong_kind, option_conflict, wrong_version
+---@return holt.Error? err timeout, no_quorum, unknown, closed, wrong_kind, option_conflict
 function Job:fail(why, options) end
 
 ---Report a failure: the job is tried again after `delay` seconds, by default those of the queue's `backoff`. After its last attempt it

@@ -94,7 +94,7 @@ function Queue:options(options) end
 ---@param changes holt.QueueChanges
 ---@param options? { timeout?: number, fence?: integer }
 ---@return true|nil ok
----@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version, fenced
+---@return holt.Error? err no_quorum, unknown, timeout, closed, fenced
 function Queue:configure(changes, options) end
 
 ---@class holt.PauseOptions: holt.WriteOptions
@@ -104,13 +104,13 @@ function Queue:configure(changes, options) end
 ---Stop all reserving of jobs until `resume`, or for `seconds`.
 ---@param options? holt.PauseOptions|number A number means `seconds`.
 ---@return true|nil ok
----@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
+---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:pause(options) end
 
 ---End a pause.
 ---@param options? holt.WriteOptions|{ tenant?: string } `tenant` resumes only this tenant.
 ---@return true|nil ok
----@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version
+---@return holt.Error? err no_quorum, unknown, timeout, closed
 function Queue:resume(options) end
 
 ---Put the dead letters that are from this queue, or in it, back into the queues that they came from. `id` selects the one letter that
@@ -170,7 +170,7 @@ function Queue:jobs(options) end
 ---One page of the list that `jobs` gives. Its cost does not depend on earlier pages, or on the jobs of other states and tenants.
 ---@param options? holt.JobPageOptions
 ---@return holt.JobPage|nil page
----@return holt.Error? err invalid, codec, wrong_version, no_quorum, timeout, closed
+---@return holt.Error? err invalid, codec, no_quorum, timeout, closed
 function Queue:page(options) end
 
 ---How many jobs are in each state, the age of the oldest, and the last error. Its cost does not depend on the number of jobs.
@@ -188,7 +188,7 @@ function Queue:counts(options) end
 ---@param id string|integer
 ---@param options? holt.ResultOptions
 ---@return boolean|nil is_done
----@return any result Or the error: timeout, not_found, no_quorum, closed, wrong_version
+---@return any result Or the error: timeout, not_found, no_quorum, closed
 ---@return string? detail
 function Queue:result(id, options) end
 
@@ -204,14 +204,14 @@ function Queue:results(ids, options) end
 ---@param id string|integer
 ---@param options? { keep_origin?: boolean, timeout?: number, fence?: integer } With `keep_origin` the original queue keeps the id.
 ---@return boolean|nil canceled
----@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version, fenced
+---@return holt.Error? err no_quorum, unknown, timeout, closed, fenced
 function Queue:cancel(id, options) end
 
 ---End the delay or backoff of a job; it stays behind earlier jobs of its key. False if there is no such job, or it has no delay.
 ---@param id string|integer
 ---@param options? { timeout?: number, fence?: integer }
 ---@return boolean|nil promoted
----@return holt.Error? err no_quorum, unknown, timeout, closed, wrong_version, fenced
+---@return holt.Error? err no_quorum, unknown, timeout, closed, fenced
 function Queue:promote(id, options) end
 
 ---Run `f` at each such event.

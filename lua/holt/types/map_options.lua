@@ -9,11 +9,11 @@
 ---@field keep_ttl? boolean An existing entry keeps its expiry or lease. `ttl` and `lease` apply only to a new entry.
 
 ---@class holt.MapInsertOptions: holt.MapWriteOptions
----@field with_revision? boolean Return the write's revision as the third result. It may be nil during an upgrade.
+---@field with_revision? boolean Return the write's revision as the third result.
 
 ---@class holt.MapSetOptions: holt.MapInsertOptions
 ---@field with_old? boolean With false, the write returns no old value. Default: the handle's.
 
 ---@class holt.MapRemoveOptions: holt.WriteOptions
----@field with_revision? boolean Return the write's revision as the third result. It may be nil during an upgrade.
+---@field with_revision? boolean Return the write's revision as the third result.
 ---@field with_old? boolean With false, the write returns no old value. Default: the handle's.

@@ -217,7 +217,7 @@ function Workflow:rerun(id, options) end
 ---@param id string
 ---@param options? { timeout?: number }
 ---@return boolean|nil
----@return holt.Error? err locked, contended, no_quorum, unknown, timeout, closed, wrong_version
+---@return holt.Error? err locked, contended, no_quorum, unknown, timeout, closed
 function Workflow:delete(id, options) end
 
 ---Returns true and the run's result, or false and why the run failed or was canceled. Fails with `timeout` if the run does not end within
@@ -243,7 +243,7 @@ function Workflow:runs(options) end
 ---One page of the same list.
 ---@param options? holt.RunPageOptions
 ---@return holt.RunPage|nil
----@return holt.Error? err invalid, no_quorum, timeout, closed, wrong_version
+---@return holt.Error? err invalid, no_quorum, timeout, closed
 function Workflow:page(options) end
 
 ---Stop all workers from taking runs, or those of `tenant`, until `resume` or for `seconds`.

@@ -86,6 +86,5 @@ return {
   wrong_kind = "Choose another name for the object.",
   wrong_name = "Give the node the --name in its certificate, or issue a certificate for its name.",
   wrong_secret = "Both nodes need the same secret: option cluster.secret, --secret-file FILE or HOLT_SECRET.",
-  wrong_version = "Bring both nodes to one version. If a newer holt wrote the data directory, start the newer one. A call on a shared "
-    .. "object works only after all members are upgraded, including offline ones.",
+  wrong_version = "Bring both nodes to one version. If a newer holt wrote the data directory, start the newer one.",
 }

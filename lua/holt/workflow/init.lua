@@ -72,7 +72,6 @@ local WAIT_RULES = { timeout = { "seconds" } }
 ---@field adoption holt.workflow.Adoption Absent in a handle that has no function.
 ---@field wait_review holt.workflow.WaitReview The same.
 ---@field _is_strict? boolean
----@field has_met_old_members? boolean
 ---@field is_closed? boolean
 local Workflow = { kind = "workflow" }
 Workflow.__index = Workflow

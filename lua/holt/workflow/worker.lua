@@ -7,7 +7,6 @@
 -- - A stop, reload or close waits for the worker: it records the step under way, and gives the job back before the next one.
 -- - The run cannot go on: its job becomes a dead letter.
 -- - The cluster does not answer: the worker goes on asking while it has the lease, so an election repeats no step.
--- - A member runs a release without workflows: the run waits, because that cluster could not record every step.
 -- - An outbox holds the workflow: the job is given back, and the workers pause.
 -- @module holt.workflow.worker
 local attempts = require("holt.workflow.engine.steps.attempts")
@@ -34,7 +33,6 @@ local writes = require("holt.workflow.engine.writes")
 
 local M = {}
 
-local UPGRADE = 1 -- seconds between two checks whether all members are upgraded
 local NO_TIME = 0.05 -- seconds for which a node puts a run off while it does not know the cluster's time
 local TOO_LONG = "a run has at most %d steps and %d MiB; split it into children, or start over with w:again"
 local LATEST = { linearizable = true, timeout = 1 }
@@ -97,19 +95,6 @@ local function perform(run, call)
 end
 
 ---@param workflow holt.workflow.Handle
----@param job holt.Job
----@return any ...
-local function await_upgrade(workflow, job)
-  if not workflow.has_met_old_members then
-    workflow.has_met_old_members = true
-    core.log("warn", ("%s: workflow '%s': a member runs an older holt, so runs wait until all members are upgraded")
-      :format(workflow.node.name, workflow.name))
-  end
-  workflow.workers[1]:pause(UPGRADE)
-  return job:give_back()
-end
-
----@param workflow holt.workflow.Handle
 ---@return boolean
 local function is_held_by_outbox(workflow)
   if object.caught(pcall(outbox_hold.witness, workflow.store)) then
@@ -146,12 +131,7 @@ end
 ---@return nil
 ---@return any err
 function M.work(workflow, job)
-  local has_old_members, problem = writes.retrying(job, queue_options.has_old_members, workflow.store.jobs)
-  if problem then
-    return nil, problem
-  elseif has_old_members then
-    return nil, select(2, await_upgrade(workflow, job))
-  elseif workflow.store.jobs.settings.are_lost then -- This lease has bypassed the script's limits.
+  if workflow.store.jobs.settings.are_lost then -- This lease has bypassed the script's limits.
     queue_options.restore(workflow.store.jobs)
     return nil, select(2, writes.give_back(job, 0))
   elseif clock.state(workflow.node) == "unknown" then

@@ -119,7 +119,7 @@ return {
     end,
   },
   object_scrub = {
-    method = "scrub", is_remote = true, rights = {}, errors = { "wrong_version" },
+    method = "scrub", is_remote = true, rights = {},
     audit = "always", uncertain = UNCONFIRMED,
     summary = "Take deleted data off the disks: every member writes a new snapshot, and removes its older log and snapshots.",
     request = schema.object({}), answer = schema.object({ members = schema.list("", schema.text("")) }),

@@ -57,7 +57,6 @@ local function set_parent(t, job)
 end
 
 ---A record has its answer before the commit. So a job without an id gets a UUID, and the commit marks the duplicates in the record.
----With older members they are added afterwards.
 ---@param call holt.api.Call
 ---@param request table
 ---@return table answer
@@ -77,8 +76,7 @@ local function put(call, request)
     end
     duplicates[i] = false
   end
-  local recorded = { ids = ids, duplicates = duplicates }
-  must(once.commit(call, queue, recorded, function(t)
+  must(once.commit(call, queue, { ids = ids, duplicates = duplicates }, function(t)
     local bare = { remember = 0 } -- The jobs that have only a body share these options.
     for i = 1, #given do
       local job, opts = given[i], bare
@@ -96,11 +94,8 @@ local function put(call, request)
         set_parent(t, job)
       end
     end
-    if may_be_duplicate and once.can_note_refusals(t) then
-      recorded.duplicates = duplicates
+    if may_be_duplicate then
       return "duplicates"
-    elseif may_be_duplicate then
-      recorded.duplicates = nil
     end
   end))
   if is_recorded and not may_be_duplicate then -- Each job has the id that was made for it.
@@ -113,21 +108,7 @@ local function put(call, request)
     ids[i], duplicates[i], numbers[i] = receipt.id, receipt.is_duplicate, receipt.number
   end
   call.has_changed_nothing = may_be_duplicate and not lists.find(duplicates, false)
-  if is_recorded and not recorded.duplicates then
-    once.amend(call, { ids = ids, duplicates = duplicates })
-  end
   return { ids = ids, duplicates = duplicates, numbers = has_nameless and numbers or nil }
-end
-
----If the result of the first put is lost, a repeat reports its own: each id had been put before.
----@param request table
----@return boolean[]
-local function duplicates_of_repeat(request)
-  local duplicates = {}
-  for i, job in ipairs(request.jobs) do
-    duplicates[i] = job.id ~= nil
-  end
-  return duplicates
 end
 
 ---Detach a job, and describe it for the answer of a reserve.
@@ -305,7 +286,6 @@ return {
       numbers = schema.list("If a job has no id: the number of each. A later id can take over its digits, never the number.",
         schema.integer("")),
     }, "ids", "duplicates"),
-    late_fields = { duplicates = duplicates_of_repeat },
     run = put,
   },
   job_reserve = {

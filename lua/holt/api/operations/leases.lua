@@ -31,7 +31,7 @@ end
 ---@type table<string, table>
 return {
   job_watch = {
-    route = "POST /v1/queues/{name}/watch", rights = { name = "read" }, errors = { "wrong_version" },
+    route = "POST /v1/queues/{name}/watch", rights = { name = "read" },
     audit = "never",
     summary = "Tell which leases have ended. If none has, `wait` makes it a long poll, which ends when any running job of the queue is "
       .. "canceled or purged. Ack or nack a canceled job when its work has stopped: that frees its key.",

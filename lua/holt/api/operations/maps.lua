@@ -4,7 +4,6 @@ local calls = require("holt.api.call")
 local must = require("holt.util.must")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
-local tables = require("holt.util.tables")
 local txn_entries = require("holt.objects.txn.entries")
 
 local fail = calls.fail
@@ -25,19 +24,6 @@ local CHANGE = schema.object({ type = schema.text("insert, update, remove, expir
 local function revision_of(tag)
   return math.tointeger(tonumber(tag:gsub("^W/", ""):match('^"?(%d+)"?$') or ""))
     or fail("invalid", 'If-Match takes one ETag of this API, such as "17"')
-end
-
----Members before version 4 do not tell a client the revision of its write. The entry tells it, while it has the written value.
----@param call holt.api.Call
----@param map any
----@param request table
----@return integer|nil
-local function read_revision(call, map, request)
-  local is_wanted = request.value ~= nil and not call.caller.is_shell
-  local entry = is_wanted and map:entry(request.key, call:reading(request))
-  if entry and tables.is_same(entry.value, request.value) then
-    return entry.revision
-  end
 end
 
 ---@param call holt.api.Call
@@ -88,7 +74,7 @@ local function write_in_txn(call, map, request)
   elseif err and err.code == "fenced" then
     fail("fenced", "map '%s': %s", map.name, (err.message:gsub("^node:txn: ", "")))
   end
-  return { revision = must(committed, err).revision or read_revision(call, map, request) }
+  return { revision = must(committed, err).revision }
 end
 
 ---Write or remove an entry. A plain write also tells the shell what was there.
@@ -108,7 +94,7 @@ local function write(call, request)
     return { is_done = is_done, old = old }
   end
   local _, old, revision = must(map:set(request.key, request.value, opts))
-  return { revision = revision or read_revision(call, map, request), old = old }
+  return { revision = revision, old = old }
 end
 
 ---Refuse a watch that cannot begin, while the status can still say so.

@@ -47,7 +47,7 @@ end
 ---@type table<string, table>
 return {
   job_results = {
-    route = "POST /v1/queues/{name}/results", rights = { name = "read" }, errors = { "wrong_version" },
+    route = "POST /v1/queues/{name}/results", rights = { name = "read" },
     is_for_producers = true,
     audit = "never",
     summary = "Tell how jobs have ended. With `wait` it is a long poll, which ends as soon as one of them is not pending.",

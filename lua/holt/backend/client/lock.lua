@@ -7,13 +7,8 @@ local M = {}
 
 local PAUSE = 0.1 -- Seconds before a holder asks, so that a briefly held lock costs no question.
 local REFUSAL_PAUSE = 10 -- The least seconds after a refusal, as by an older member. Renewals notice a destroy meanwhile.
-local ASK_AGAIN = 10 -- Seconds for which the answer holds that the cluster gives no leases to waiters.
 
 local serial = 0
-
----What the member of each client has last said about leases for waiters.
----@type table<holt.Node, { cluster: any, has_leases: boolean, ends: number }>
-local answers = setmetatable({}, { __mode = "k" })
 
 ---@class holt.LockPlace
 ---@field has_reply boolean To the last question. An error counts: the write that follows says what is wrong.
@@ -61,24 +56,6 @@ end
 ---@param ticket integer
 function Place:follow(gate, ticket)
   self:ask(gate, "locks.follow", ticket)
-end
-
----Whether the cluster gives leases to waiters. A client must ask, because it does not know the cluster's version.
----@param timeout number
----@return boolean
-function Place:has_leases(timeout)
-  local node = self.door.node
-  local cluster, known = core.cluster_id(node), answers[node]
-  if known and known.cluster == cluster and core.now() < known.ends then
-    return known.has_leases
-  end
-  local has_leases, err = ask.call(node, timeout, "locks.has_leases")
-  if has_leases then
-    answers[node] = { cluster = cluster, has_leases = true, ends = math.huge }
-  elseif not err or err.code == "wrong_version" then
-    answers[node] = { cluster = cluster, has_leases = false, ends = core.now() + ASK_AGAIN }
-  end
-  return has_leases == true
 end
 
 function Place:__close()

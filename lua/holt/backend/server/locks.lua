@@ -1,11 +1,9 @@
 --- Clients wait at their member for a lock. Only the first of them takes a ticket in the log, where it waits among the members
 -- and their first clients. The other side is holt.backend.client.lock.
 -- @module holt.backend.server.locks
-local cluster_status = require("holt.cluster.status")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
-local lock_waiters = require("holt.objects.lock_waiter")
 local wait_queues = require("holt.backend.server.wait_queue")
 
 local M = { now = {}, later = {} }
@@ -145,15 +143,10 @@ function M.later.await_end(asker, name, ticket)
   return true
 end
 
----Whether the cluster gives leases to waiters.
----@param asker holt.Asker
----@return boolean
-function M.later.has_leases(asker)
-  cluster_status.wait_until(asker.node, function()
-    local _, err = core.cluster_knows(asker.node, lock_waiters.VERSION)
-    return not err or err.code ~= "again"
-  end)
-  return core.cluster_knows(asker.node, lock_waiters.VERSION) == true
+---A client of release 0.9.0 asks whether the cluster gives leases to waiters.
+---@return true
+function M.later.has_leases()
+  return true
 end
 
 ---The names of the holders.

@@ -19,13 +19,6 @@ local CLOSED = commands.CLOSED
 local count_listeners = handle.count_listeners
 
 local IMPORT_RULES = { events = { "boolean" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
-local LEFT_OUT = "not all members run this version of holt, so %sstored options, results, histories and the end of a pause are left out"
-
----An import tries the versions 5 and 4 of the shared objects, and then each of these. What it loses there.
-M.LOST_IN_VERSION = {
-  [3] = LEFT_OUT:format(""),
-  [2] = LEFT_OUT:format("numbers, attempts, errors and origins of jobs, ids of finished jobs, the marks of `initial`, "),
-}
 
 ---@class holt.Object
 ---@field name string
@@ -205,18 +198,8 @@ end
 function Object:import(given, opts)
   self.internal.check_import(self, given)
   opts = options.check(self.kind .. ":import", opts, IMPORT_RULES)
-  local ok, err
-  for version = self.internal.import_version or 6, 2, -1 do
-    local list = self.internal.import_list(self, given, version)
-    ok, err = commands.run(self, list, opts.timeout or core.cap_timeout(self.timeout), nil, not opts.events, true, opts.fence)
-    if ok and M.LOST_IN_VERSION[version] then
-      core.log("warn", ("%s '%s': import: %s"):format(self.kind, self.name, M.LOST_IN_VERSION[version]))
-    end
-    if ok or err.code ~= "wrong_version" then
-      break
-    end
-  end
-  return ok, err
+  local list = self.internal.import_list(self, given)
+  return commands.run(self, list, opts.timeout or core.cap_timeout(self.timeout), nil, not opts.events, true, opts.fence)
 end
 
 -- How a script shares a value, by kind.

@@ -9,7 +9,6 @@ local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 local unwrap_timeout = require("holt.util.arguments").unwrap_timeout
-local versions = require("holt.cluster.version")
 
 local M = {}
 
@@ -100,57 +99,16 @@ local function beside(self, name)
 end
 M.beside = beside
 
-local FIRST_NEW_OP = kinds.ops("queue").configure -- of version 4; later operations have higher numbers
-
----@param ops table
----@return boolean
-local function has_new_op(ops)
-  for i = 2, #ops, 5 do
-    if ops[i] >= FIRST_NEW_OP then
-      return true
-    end
-  end
-  return false
-end
-
----The error for the caller of a command that has failed. Nil, after a wait: send it again, for the members are about to agree on a
----version. A client does not know the cluster's version, and its members call an operation that they do not have invalid.
----@param node holt.Node
----@param deadline number
----@param err any
----@param is_new boolean The command needs version 4 or later.
----@return holt.Error|nil
-function M.final_error(node, deadline, err, is_new)
-  if err.code == "invalid" and is_new and not node.backend.holds_state(node) then
-    return errors.new("wrong_version", "a member runs an older holt that does not know this operation; update that member")
-  elseif err.code ~= "again" then
-    return err
-  elseif core.now() >= deadline then
-    return errors.new("no_quorum", err.message .. "; see holt status")
-  end
-  versions.await_agreement(node, deadline)
-end
-
----core.command with a deadline; waits while the members are about to agree on a version that has the operations.
+---core.command with a deadline.
 ---@param node holt.Node
 ---@param deadline number
 ---@param omits_old? boolean The caller ignores the values that the command overwrites or removes.
 ---@return boolean|nil ok False: a condition has failed.
 ---@return any done By operation; or the number of that condition; or the error.
 ---@return any bytes By operation.
----@return integer? revision Of the command's entry. It may be unknown while the cluster has members before version 4.
+---@return integer? revision Of the command's entry.
 function M.submit(node, deadline, is_silent, boxes, conditions, ops, omits_old)
-  while true do
-    local left = math.max(0, deadline - core.now())
-    local ok, done, bytes, revision = core.command(node, left, is_silent, boxes, conditions, ops, omits_old)
-    if ok ~= nil then
-      return ok, done, bytes, revision
-    end
-    local err = M.final_error(node, deadline, done, has_new_op(ops))
-    if err then
-      return nil, err
-    end
-  end
+  return core.command(node, math.max(0, deadline - core.now()), is_silent, boxes, conditions, ops, omits_old)
 end
 
 ---The condition that no newer holder has written, and the operation that stores this holder's fence: the first of a command.
@@ -261,9 +219,6 @@ function M.write_more(self, method, op, opts, args)
   local with_revision = opts.with_revision
   args.omits_old = arguments.omits_old(self, opts)
   return M.change(self, method, op, M.write_options(opts), args, function(done, bytes, revision)
-    if done and args.omits_old then
-      bytes = false -- An older cluster sends the value all the same.
-    end
     if with_revision then
       return done, M.decode(args.box or self[1], bytes), revision
     elseif bytes then

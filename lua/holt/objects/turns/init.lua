@@ -12,7 +12,6 @@ local txn_objects = require("holt.objects.txn.objects")
 local M = {}
 
 local OP = object.ops("map")
-local VERSION = 7
 local LAPSE = core.constants.turn.lapse_ms / 1000 -- seconds
 local SHARE_MAX = 0.05 -- Seconds after which a turn goes to no further update. Each node in the wait queue may take so long.
 local NONE = {}
@@ -48,7 +47,7 @@ end
 local function ask(self, deadline)
   self.key_bytes = self.key_bytes or core.object_encode(self.map[1], self.key, true)
   self.ticket = self.ticket or core.random()
-  if not (self.key_bytes and core.cluster_knows(self.map.node, VERSION)) then
+  if not self.key_bytes then
     self.state = "refused"
     return false
   end

@@ -135,25 +135,13 @@ function M.run(t, draft, state, body, fence)
   elseif state == "writes" and t.results and t.results[1] == false then
     warnings.check_false("node:txn", t._wrapped or body, t.results[2])
   end
-  local refusal = extensions.check_draft and extensions.check_draft(draft)
-  if refusal then
-    return "failed", refusal
-  end
   if t.counters then
     counters.require_room(t, draft)
   end
   if fence then
     draft:fence(nil, fence)
   end
-  while true do
-    local ok, detail, answer = draft:submit(t.node, t.deadline)
-    if ok == nil then
-      detail = object.final_error(t.node, t.deadline, detail, draft:version() >= 4)
-    end
-    if ok or detail then
-      return conclude(t, draft, ok, detail, answer)
-    end
-  end
+  return conclude(t, draft, draft:submit(t.node, t.deadline))
 end
 
 ---@param spans holt.InnerSpan[]|nil

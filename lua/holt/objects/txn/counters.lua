@@ -8,7 +8,6 @@ local objects = require("holt.objects.txn.objects")
 local M = {}
 
 local OP = object.ops("counter")
-local FITS_VERSION = 4 -- Older members cannot check that a sum fits.
 
 ---@class holt.TxnCounter
 ---@field handle table
@@ -87,7 +86,7 @@ function M.add(t, handle, amount)
   counter.addition = counter.addition or t.draft:operate(counter.place, OP.add)
   counter.sum = plus(t, counter, counter.sum or 0, number)
   t.draft:amend(counter.addition, counter.sum)
-  if counter.number or objects.version(t) < FITS_VERSION then
+  if counter.number then
     read(t, counter)
   end
 end
@@ -111,7 +110,6 @@ function M.require_room(t, draft)
   for place, counter in pairs(t.counters) do
     if counter.sum and not counter.number then
       draft:depend_on(place, object.IF.fits, nil, counter.sum)
-      objects.want(t, FITS_VERSION)
     end
   end
 end

@@ -6,10 +6,6 @@ local M = {}
 ---@type table<string, any>
 M.class = {}
 
----An error from it fails the transaction before its draft is sent. It is nil until a layer needs it, so that other commits pay nothing.
----@type (fun(draft: holt.Draft): holt.Error|nil)|nil
-M.check_draft = nil
-
 local acknowledgers = {} ---@type { field: string|integer, module: string }[]
 
 ---The first call of one of these methods replaces it by that of the module.

@@ -29,7 +29,6 @@ local READING = lists.set({ "get", "entry", "insert", "remove", "peek", "pop", "
 ---@field _direct_reads? table<holt.Box, table<string, string>> The script's line for each key that it has read without `t`.
 ---@field _conflict? holt.TxnConflict Why its commit was refused.
 ---@field _turn? holt.UpdateTurn An update waits for it after a conflict.
----@field wanted? integer The highest cluster version that it uses and could do without.
 ---@field sizes? table<integer, integer> By place, the stored sizes of the objects that must not change.
 ---@field expired? table<integer, integer> By place, the number of expired jobs at the front of a queue. The body does not see them.
 ---@field ranges? table<string, true> The ranges that have a condition.
@@ -157,22 +156,6 @@ function M.read_all(t, place, handle)
     t.draft:depend_on(place, object.IF.unchanged, nil, revision)
   end
   return t.sizes[place]
-end
-
----The highest cluster version that this run may use.
----@param t holt.TxnRun
----@return number
-function M.version(t)
-  return t.series.version or math.huge
-end
-
----This run uses a cluster version. If the members refuse it, the body runs again with a lower one.
----@param t holt.TxnRun
----@param version integer
-function M.want(t, version)
-  if version > (t.wanted or 0) then
-    t.wanted = version
-  end
 end
 
 return M

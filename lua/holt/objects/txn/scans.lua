@@ -12,7 +12,6 @@ local ranges = require("holt.objects.range")
 
 local M = {}
 
-local RANGE_VERSION = 5
 local NONE = {}
 
 ---@param t holt.TxnRun
@@ -24,7 +23,6 @@ local function require_range(t, place, read)
   if not t.ranges[id] then
     t.ranges[id] = true
     t.draft:depend_on(place, object.IF.range, read)
-    objects.want(t, RANGE_VERSION)
   end
 end
 
@@ -52,7 +50,7 @@ end
 ---@param values table<string, any>
 ---@return string[] keys
 local function read_stored(t, place, handle, range, written, values)
-  local is_narrow = range and objects.version(t) >= RANGE_VERSION
+  local is_narrow = range ~= nil
   if not is_narrow then
     objects.read_all(t, place, handle)
   end

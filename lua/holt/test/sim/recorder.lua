@@ -359,11 +359,10 @@ local function watch_owned_puts()
   local jobs = require("holt.jobs.txn")
   local put_owned = jobs.put_owned
   function jobs.put_owned(t, queue, item, options, ...)
-    local has_terms = put_owned(t, queue, item, options, ...)
+    put_owned(t, queue, item, options, ...)
     if names[queue] and steps_of[t] then
       table.insert(steps_of[t], parcel.to_spec(names[queue], "put", as_stored(queue, item), id_of(options)))
     end
-    return has_terms
   end
 end
 

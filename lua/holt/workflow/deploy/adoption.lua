@@ -4,7 +4,6 @@
 -- - The code fits: the next free worker moves the letter back and leases its job in one command, so no other code gets the run.
 -- - A pause or a limit refuses that: the job goes back as an ordinary one, and waits there for its turn.
 -- - Other code has then parked it again: the letter stays, and the letters of its tenant are tried with a back-off.
--- - A cluster before version 5 has no such command: the job always goes back as an ordinary one, with the same back-off.
 -- - The run waits for a version that this code has, but does not fit it: a worker takes it once, and parks it with the true reason.
 -- - The replay raises an error, perhaps because the script is still loading its settings: it is repeated at doubling intervals.
 -- @module holt.workflow.deploy.adoption
@@ -26,7 +25,6 @@ local wait_queue = require("holt.util.wait_queue")
 local M = {}
 
 local DELAY_MIN, DELAY_MAX = 0.05, 30 -- seconds
-local OLD_CLUSTER = { wrong_version = true, invalid = true } -- An old member tells its client that the command is invalid.
 local FORGET_AFTER = 600 -- seconds without a fitting letter
 
 ---A list from which items leave in the order in which they came.
@@ -36,7 +34,6 @@ local FORGET_AFTER = 600 -- seconds without a fitting letter
 ---@field id string
 ---@field number integer
 ---@field queue string
----@field delays integer Those of its lane when it came.
 
 ---The fitting letters of one tenant.
 ---@class holt.workflow.Lane
@@ -44,7 +41,6 @@ local FORGET_AFTER = 600 -- seconds without a fitting letter
 ---@field is_limited? boolean The cluster has refused one of its letters, so one worker asks at a time.
 ---@field letters holt.workflow.Fifo
 ---@field backoff holt.Backoff
----@field delays integer How many delays have ended.
 ---@field is_listed? boolean It is in `turns`.
 
 ---@class holt.workflow.Adoption: holt.JobSupplier
@@ -116,7 +112,6 @@ function Adoption:delay(lane, letter, at_least)
   lane.state = "delayed"
   core.go_uncounted(function()
     self.closing:wait(math.max(at_least or 0, lane.backoff:next_delay()))
-    lane.delays = lane.delays + 1
     self:schedule(lane)
   end)
 end
@@ -135,14 +130,12 @@ end
 ---@param answer holt.ReserveAnswer It has no job.
 function Adoption:on_refusal(lane, letter, answer)
   local err = answer.err
-  local is_old_cluster = err and OLD_CLUSTER[err.code]
-  local has_waited = lane.delays > letter.delays
-  if err and not is_old_cluster then
+  if err then
     command.abandon(self.workflow.store.jobs, err)
     self:delay(lane, letter)
-  elseif not err and not answer.is_acknowledged then -- Another worker has taken the letter.
+  elseif not answer.is_acknowledged then -- Another worker has taken the letter.
     return
-  elseif not self.returned[letter.id] or (is_old_cluster and has_waited) then
+  elseif not self.returned[letter.id] then
     self:send_back(lane, letter)
   else
     self:delay(lane, letter, answer.retry_after)
@@ -197,9 +190,9 @@ function Adoption:add(job)
   end
   self.found_at = core.now()
   local tenant = job.tenant or ""
-  local lane = self.lanes[tenant] or { state = "empty", letters = new_fifo(), backoff = backoff.new(DELAY_MIN, DELAY_MAX), delays = 0 }
+  local lane = self.lanes[tenant] or { state = "empty", letters = new_fifo(), backoff = backoff.new(DELAY_MIN, DELAY_MAX) }
   self.lanes[tenant] = lane
-  push(lane.letters, { id = job.id, number = job.number, queue = job.queue, delays = lane.delays })
+  push(lane.letters, { id = job.id, number = job.number, queue = job.queue })
   if lane.state == "empty" then
     self:schedule(lane)
   end

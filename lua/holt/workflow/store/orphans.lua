@@ -26,7 +26,6 @@ local M = {}
 M.ERROR = "its job was removed from the queue; a retry puts it back"
 
 local TXN_RUNS = 8
-local LETTER_VERSION = 4
 local REMINDER = "(search after a purge) " -- The id of a reminder begins so.
 local SEARCH_AGAIN = 20 -- seconds
 local NO_RUN = ("-"):rep(core.constants.limit.job_text) -- Only a child has so long an id, and that has a slash.
@@ -67,9 +66,9 @@ local function put_letter(t, self, id, letters, why, job)
   t:set(self.runs, key, head) -- A revival at the same time has to look again.
   local letter = { id = id, tenant = placement.tenant, key = placement.key, priority = placement.priority, error = why,
     from = self.jobs.name }
-  local op, args = contents.put_back(letter --[[@as any]], LETTER_VERSION, 0)
+  local op, args = contents.put_back(letter --[[@as any]])
   local draft, place = revival.enter_letters(t, self, letters)
-  draft:operate(place, op, nil, must(core.msgpack_encode(head.started)), table.unpack(args --[[@as table]]))
+  draft:operate(place, op, nil, must(core.msgpack_encode(head.started)), table.unpack(args))
 end
 
 -- A run whose time has not come gets its job back at once, because the retry of a dead letter would begin it early.

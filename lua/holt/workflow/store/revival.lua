@@ -9,7 +9,6 @@ local store = require("holt.workflow.store")
 local M = {}
 
 local OP = object.ops("queue")
-local RETRY_VERSION = 5
 
 ---Make a queue with dead letters of the workflow a part of the transaction.
 ---@param t any
@@ -49,13 +48,9 @@ function M.revive(t, self, id)
   if not (job and holder) then
     local at = M.is_early(self, head) and head.begins or nil
     t:put(self.jobs, head.started, store.put_options(id, { tenant = head.tenant, key = head.key, priority = head.priority, at = at }))
-  elseif objects.version(t) >= RETRY_VERSION then
-    local draft, place = M.enter_letters(t, self, holder)
-    objects.want(t, RETRY_VERSION)
-    draft:operate(place, OP.retry_one, nil, nil, job.number, job.from)
   else
-    t:cancel(self.jobs, id)
-    t:put(self.jobs, store.unpack(job.bytes), store.put_options(id, { tenant = job.tenant, key = job.key, priority = job.priority }))
+    local draft, place = M.enter_letters(t, self, holder)
+    draft:operate(place, OP.retry_one, nil, nil, job.number, job.from)
   end
   return true
 end

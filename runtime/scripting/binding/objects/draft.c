@@ -16,7 +16,6 @@ static void empty(struct draft *draft) {
   }
   draft->object_count = draft->condition_count = draft->op_count = draft->indexed_count = 0;
   draft->bytes.len = 0;
-  draft->version = 0;
   draft->has_contexts = false;
 }
 
@@ -51,10 +50,6 @@ struct holt_buf holt__draft_bytes(const struct draft *draft, struct draft_span s
   return holt_buf(draft->bytes.data + span.at, span.len);
 }
 
-static void need_version(struct draft *draft, uint8_t version) {
-  if (version > draft->version) draft->version = version;
-}
-
 /* --- Objects ------------------------------------------------------------------------------------------- */
 
 int holt__draft_find(const struct draft *draft, const struct lua_object *handle) {
@@ -72,7 +67,6 @@ int holt__draft_add(struct draft *draft, struct lua_object *handle) {
   draft->objects = holt_grow(draft->objects, draft->object_count, &draft->object_cap, sizeof *draft->objects);
   draft->objects[draft->object_count] = (struct draft_object){.handle = handle};
   handle->refs++;
-  need_version(draft, holt_kind_version(handle->kind));
   return (int)draft->object_count++;
 }
 
@@ -85,7 +79,6 @@ void holt__draft_require(struct draft *draft, uint8_t object, uint8_t type, stru
       holt_grow(draft->conditions, draft->condition_count, &draft->condition_cap, sizeof *draft->conditions);
   draft->conditions[draft->condition_count++] =
       (struct draft_condition){object, type, holt__draft_keep(draft, bytes), revision};
-  need_version(draft, holt_condition_version(type));
 }
 
 /* Returns whether the key is new. */
@@ -112,7 +105,6 @@ struct draft_op *holt__draft_operate(struct draft *draft, uint8_t object, uint8_
   target->is_written = true;
   if (op == HOLT_OP_CLEAR) target->is_cleared = true;
   if (op == HOLT_OP_POP) target->is_popped = true;
-  need_version(draft, shape->version);
   draft->ops = holt_grow(draft->ops, draft->op_count, &draft->op_cap, sizeof *draft->ops);
   struct draft_op *added = &draft->ops[draft->op_count++];
   *added = (struct draft_op){.shape = shape, .object = object, .id = draft->op_count};

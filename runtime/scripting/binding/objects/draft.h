@@ -44,7 +44,6 @@ struct draft {
   size_t object_count, condition_count, op_count;
   size_t object_cap, condition_cap, op_cap;
   size_t indexed_count; /* Number of operations that the trees `written` reflect. */
-  uint8_t version;      /* The first cluster version that supports all of it. */
   bool has_contexts;
   struct holt_writer bytes;
 };

@@ -1,21 +1,19 @@
 /* job_forms.c - puts and changes of a queue's options, as the operations that jobs/format/forms.h makes of
  * them.
  *
- * Each function returns the first version that has the operation, the operation, its numbers and its texts.
- */
+ * Each function returns the operation, its numbers and its texts. */
 #include "objects/jobs/format/forms.h"
 #include "scripting/binding/base/types.h"
 #include "scripting/binding/objects/object_impl.h"
 
-/* Push an operation of a queue: its version, its number, its numbers and texts. Returns how many. */
+/* Push an operation of a queue: its number, its numbers and texts. Returns how many. */
 static int push_operation(lua_State *L, uint8_t op, const struct holt_op_args *args) {
   const struct holt_op_shape *shape = holt_op_shape(HOLT_CLUSTER_MODEL, HOLT_KIND_QUEUE, op);
   luaL_checkstack(L, 2 * LUA_MINSTACK, NULL);
-  lua_pushinteger(L, shape->version);
   lua_pushinteger(L, op);
   for (int i = 0; i < shape->numbers; i++) lua_pushinteger(L, (lua_Integer)args->numbers[i]);
   for (int i = 0; i < shape->texts; i++) holt__push_buf(L, args->texts[i]);
-  return 2 + shape->numbers + shape->texts;
+  return 1 + shape->numbers + shape->texts;
 }
 
 /* These read a field of the table at 1, which stays on the stack. Any other type is 0, or empty. */

@@ -101,19 +101,6 @@ static int l_map_turn(lua_State *L) {
   return 3;
 }
 
-/* cluster_knows(node, version) -> true | nil, err: see holt_cluster_knows */
-static int l_cluster_knows(lua_State *L) {
-  struct lua_node *node = holt__node_of(L, 1);
-  lua_Integer version = luaL_checkinteger(L, 2);
-  luaL_argcheck(L, version > 0 && version <= HOLT_COLLECTIONS_VERSION, 2, "internal error: unknown version");
-  struct holt_err err;
-  struct holt_cluster *cluster = holt__open_cluster(node, &err);
-  if (cluster == NULL || holt_cluster_knows(cluster, (uint8_t)version, &err) != 0)
-    return holt_lua_fail(L, &err);
-  lua_pushboolean(L, true);
-  return 1;
-}
-
 /* holt_queue_skip_expired at the cluster's time of day, for any object. `there` may be NULL. */
 static uint64_t skip_expired(const struct lua_object *object, const struct holt_object *there, uint64_t most,
                              const struct holt_item **next) {
@@ -642,7 +629,6 @@ void holt__binding_look(lua_State *L) {
                                        {"object_item", l_object_item},
                                        {"lock_has_waiter", l_lock_has_waiter},
                                        {"map_turn", l_map_turn},
-                                       {"cluster_knows", l_cluster_knows},
                                        {"object_peek", l_object_peek},
                                        {"object_expired", l_object_expired},
                                        {"object_size", l_object_size},

@@ -108,8 +108,8 @@ static void watch_for_recall(struct lua_node *node, struct cluster_call *call) {
 /* The arguments of queue_reserve. */
 enum { BOX = 1, TERMS, TIMEOUT, RECALL_AFTER, DEAD_BOX, ACK_OP, ACK_VALUE, ACK_ARGS };
 
-/* The terms of a reserve are a string, which Lua can keep: its numbers, its repeats, and then its text. */
-enum { TERM_NUMBERS = 5, REPEATS_AT = 8 * TERM_NUMBERS, TEXT_AT = REPEATS_AT + 8 };
+/* The terms of a reserve are a string, which Lua can keep: its numbers, and then its text. */
+enum { TERM_NUMBERS = 5, TEXT_AT = 8 * TERM_NUMBERS };
 
 static uint64_t check_count(lua_State *L, int place) {
   lua_Integer count = luaL_optinteger(L, place, 1);
@@ -117,13 +117,12 @@ static uint64_t check_count(lua_State *L, int place) {
   return count < HOLT_RESERVE_COUNT_MAX ? (uint64_t)count : HOLT_RESERVE_COUNT_MAX;
 }
 
-/* reserve_terms(visibility, attempts, backoff_min, backoff_max, pace, text, count, repeats) -> terms */
+/* reserve_terms(visibility, attempts, backoff_min, backoff_max, pace, text, count) -> terms */
 static int l_reserve_terms(lua_State *L) {
-  enum { TEXT = TERM_NUMBERS + 1, COUNT, REPEATS };
-  uint64_t numbers[TERM_NUMBERS + 1];
+  enum { TEXT = TERM_NUMBERS + 1, COUNT };
+  uint64_t numbers[TERM_NUMBERS];
   for (int i = 0; i < TERM_NUMBERS; i++) numbers[i] = (uint64_t)luaL_checkinteger(L, 1 + i);
   numbers[1] |= (check_count(L, COUNT) - 1) << HOLT_RESERVE_MORE_SHIFT | HOLT_RESERVE_KNOWS_KEYS;
-  numbers[TERM_NUMBERS] = check_count(L, REPEATS);
   size_t len;
   const char *text = luaL_checklstring(L, TEXT, &len);
   luaL_Buffer terms;
@@ -134,17 +133,13 @@ static int l_reserve_terms(lua_State *L) {
   return 1;
 }
 
-/* Returns the repeats. */
-static uint64_t check_terms(lua_State *L, struct holt_op_args *args) {
+static void check_terms(lua_State *L, struct holt_op_args *args) {
   size_t len;
   const uint8_t *terms = (const uint8_t *)luaL_checklstring(L, TERMS, &len);
   luaL_argcheck(L, len >= TEXT_AT && len <= TEXT_AT + HOLT_KEY_MAX, TERMS,
                 "internal error: the packed reserve options have the wrong length");
-  memcpy(args->numbers, terms, REPEATS_AT);
+  memcpy(args->numbers, terms, TEXT_AT);
   args->texts[0] = holt_buf(terms + TEXT_AT, len - TEXT_AT);
-  uint64_t repeats;
-  memcpy(&repeats, terms + REPEATS_AT, sizeof repeats);
-  return repeats;
 }
 
 /* NULL: the command acknowledges nothing. */
@@ -171,7 +166,7 @@ static int l_queue_reserve(lua_State *L) {
   uint64_t recall_after_ms = asks_again ? holt_lua_check_seconds(L, RECALL_AFTER) : 0;
   const struct lua_object *dead = lua_toboolean(L, DEAD_BOX) ? holt__check_object(L, DEAD_BOX) : NULL;
   struct holt_op_args reserve = {0}, ack_args = {0};
-  uint64_t repeats = check_terms(L, &reserve);
+  check_terms(L, &reserve);
   const struct holt_op_shape *ack = check_ack(L, queue, &ack_args);
   holt_wait_check_take(L);
   holt_wait_check(L);
@@ -192,7 +187,7 @@ static int l_queue_reserve(lua_State *L) {
   uint8_t number = holt_command_object(&command, queue->kind, queue->name, queue->options);
   if (dead != NULL) holt_command_object(&command, dead->kind, dead->name, dead->options);
   if (ack != NULL) holt_command_op_args(&command, number, ack->op, &ack_args);
-  for (uint64_t i = 0; i < repeats; i++) holt_command_op_args(&command, number, HOLT_OP_RESERVE, &reserve);
+  holt_command_op_args(&command, number, HOLT_OP_RESERVE, &reserve);
   holt_command_end(&command);
 
   bool is_claim = asks_again && may_claim && dead == NULL;

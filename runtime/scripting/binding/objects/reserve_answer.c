@@ -34,16 +34,14 @@ enum name {
   OUTCOME,
   IS_ACKNOWLEDGED,
   IS_OVER,
-  HAS_REFUSAL,
   TRACE_CONTEXT,
   TRACE_ID,
   NAME_COUNT
 };
 static const char *const NAMES[NAME_COUNT] = {
-    "key",        "id",     "from",    "error",           "traceback", "tenant",      "idempotency_key",
-    "unique_key", "number", "fence",   "attempts",        "is_kept",   "body",        "queue",
-    "visibility", "ends",   "outcome", "is_acknowledged", "is_over",   "has_refusal", "trace_context",
-    "trace_id"};
+    "key",        "id",     "from",    "error",           "traceback", "tenant",        "idempotency_key",
+    "unique_key", "number", "fence",   "attempts",        "is_kept",   "body",          "queue",
+    "visibility", "ends",   "outcome", "is_acknowledged", "is_over",   "trace_context", "trace_id"};
 
 static void push_name(lua_State *L, int name) {
   lua_pushvalue(L, lua_upvalueindex(2 + name));
@@ -259,10 +257,7 @@ static int l_reserve_answer(lua_State *L) {
   while (holt_answer_next(&answer, &result) == 0) {
     if (!result.is_done) {
       open_answer(L, 0);
-      if (outcome == NULL)
-        outcome = read_refusal(L, result.value);
-      else
-        set_if_true(L, HAS_REFUSAL, true);
+      if (outcome == NULL) outcome = read_refusal(L, result.value);
       continue;
     }
     outcome = is_recalled ? "recalled" : "leased";

@@ -459,16 +459,15 @@ static int l_set_context(lua_State *L) {
   return 0;
 }
 
-/* next_puts(place, wants_all) -> the next place with puts whose context is not set, its handle, their number
- * | nothing. With `wants_all`, the puts that have a context count too. */
+/* next_puts(place) -> the next place with puts whose context is not set, its handle, their number | nothing
+ */
 static int l_next_puts(lua_State *L) {
   const struct draft *draft = &holt__txn_check(L)->draft;
   lua_Integer after = luaL_checkinteger(L, 2), place = LUA_MAXINTEGER, count = 0;
-  bool wants_all = lua_toboolean(L, 3);
   for (size_t i = 0; i < draft->op_count; i++) {
     lua_Integer own = draft->ops[i].object + 1;
     if (own <= after || own > place || !holt_op_adds_job(draft->ops[i].shape->op)) continue;
-    if (!wants_all && draft->ops[i].is_context_set) continue;
+    if (draft->ops[i].is_context_set) continue;
     count = own == place ? count + 1 : 1;
     place = own;
   }

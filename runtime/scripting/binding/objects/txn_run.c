@@ -127,12 +127,6 @@ static int l_confirm(lua_State *L) {
 
 /* --- The commit ---------------------------------------------------------------------------------------- */
 
-/* version() -> the first cluster version that supports the command */
-static int l_version(lua_State *L) {
-  lua_pushinteger(L, holt__txn_check(L)->draft.version);
-  return 1;
-}
-
 /* 0, or with a sentence why the cluster has no room for an object of the command. */
 static int check_room(struct lua_node *node, const struct draft *draft, struct holt_err *err) {
   for (size_t i = 0; i < draft->object_count; i++)
@@ -229,9 +223,8 @@ void holt__binding_txn(lua_State *L) {
                                        {"txn_confirm", l_confirm},
                                        {"txn_method", holt__l_txn_method},
                                        {NULL, NULL}};
-  static const luaL_Reg methods[] = {
-      {"reset", l_reset},   {"begin", l_begin},   {"run", l_run}, {"version", l_version},
-      {"submit", l_submit}, {"settle", l_settle}, {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"reset", l_reset},   {"begin", l_begin},   {"run", l_run},
+                                     {"submit", l_submit}, {"settle", l_settle}, {NULL, NULL}};
   holt__object_functions(L, functions);
   luaL_newmetatable(L, DRAFT);
   holt_lua_set_finalizer(L, l_gc);

@@ -124,7 +124,7 @@ static int apply(lua_State *L, enum shape result, unsigned flags) {
 
 /* object_apply(box, op, timeout, value, context, number, …, text, …) -> done, bytes or false | nil, err: one
  * operation without key and conditions, for which Lua makes no table. Without numbers and texts, all are 0
- * and empty. The caller knows that all members support it. */
+ * and empty. */
 static int l_object_apply(lua_State *L) {
   return apply(L, SHAPE_BYTES, 0);
 }

@@ -18,10 +18,6 @@ local writes = require("holt.workflow.engine.writes")
 local M = {}
 
 local ID_MAX = core.constants.limit.job_text - 10 -- This leaves room for the suffix of `free_id`.
-local RETRY_ASSUMING = 60 -- seconds after which a client tries again whether the cluster can check an id
-
----@class holt.workflow.Handle
----@field reads_ids_until? number
 
 ---@class holt.workflow.Launch
 ---@field name string Of its record.
@@ -112,7 +108,7 @@ function M.assume_or_choose_id(run, launch)
   end
   local is_client = not node.backend.reads_locally
   local may_check = is_client and not node.backend.only_produces(node, launch.target.name, "write")
-  if may_check and core.now() >= (run.workflow.reads_ids_until or 0) then
+  if may_check then
     launch.is_id_assumed = true
   else
     M.choose_job_ids(run, { launch })
@@ -132,16 +128,13 @@ function M.prepare(run, launch, id)
   return problem
 end
 
--- The conditions for what `choose_job_ids` and `timers.start` would read. It aborts the transaction if the cluster is too old for them.
+-- The conditions for what `choose_job_ids` and `timers.start` would read.
 ---@param t any
 ---@param run holt.workflow.LeasedRun
 ---@param queue holt.Queue
 ---@param record holt.workflow.Record
 local function expect_free_id(t, run, queue, record)
-  if not txn_jobs.expect_no_job(t, queue, record.id) then
-    run.workflow.reads_ids_until = core.now() + RETRY_ASSUMING
-    t:abort("the cluster cannot check the id of a job")
-  end
+  txn_jobs.expect_no_job(t, queue, record.id)
   txn_jobs.expect_no_job(t, store.replies(run.store), record.id)
   if record.timeout then
     txn_jobs.expect_no_job(t, store.replies(run.store), timers.id_of(record))
@@ -159,11 +152,8 @@ local function put_job(t, run, launch, record)
   local opts = store.put_options(record.id, launch.options)
   opts.reply = store.replies(run.store)
   opts.expires = launch.options.expires
-  local has_terms = txn_jobs.put_owned(t, launch.target, launch.input, opts, launch.terms, keys.of_branch(run, launch))
+  txn_jobs.put_owned(t, launch.target, launch.input, opts, launch.terms, keys.of_branch(run, launch))
   spans.put_in(t, spans.parent(run), launch.target, opts)
-  if not has_terms and next(launch.terms) then
-    error(("job '%s': the options 'attempts' and 'backoff' work once all members are upgraded"):format(record.id), 0)
-  end
   if record.timeout then
     timers.start(t, run.store, record, launch.options, launch.is_id_assumed)
   end

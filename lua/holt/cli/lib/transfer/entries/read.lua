@@ -23,7 +23,6 @@ local KEY_MAX = core.constants.limit.key
 ---@field options string
 ---@field codecs holt.EntryCodecs
 ---@field last? string The operation that follows its lines.
----@field version? integer Of the shared objects, if the cluster has refused a newer one.
 
 ---@class holt.EntryReader
 ---@field private warn fun(doubt: string)
