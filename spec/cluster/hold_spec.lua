@@ -1,6 +1,7 @@
 -- The setting of a hold, and the gate before version 8. No version can be held in this release: the rules of a hold are tested in
 -- spec/unit/consensus/cluster/test_cluster_hold.c.
 local json = require("holt.json")
+local releases = require("spec.helper.releases")
 local test = require("holt.test")
 
 local NEWEST = 8
@@ -53,6 +54,37 @@ describe("a hold that bars version 8", function()
     assert.not_matches("holds", shell(0, "member"))
     assert.matches("one argument too many", shell(2, "member", "lift-hold", "n"))
     assert.same({ version = NEWEST }, json.decode(shell(0, "member", "lift-hold", "--json")))
+  end)
+end)
+
+describe("a member beside held members of the previous release", function()
+  releases.previous("serves nobody, says why, and does the calls that have waited once the hold is lifted", function(old, new)
+    local script = 'node = require("holt").node { cluster = { members = 2 } }'
+    local early = ' require("holt").go(function() job = node:queue("mail", { max_jobs = 10 }):put("letter", { timeout = 60 }) end)'
+    local WHY = "has version 7.*`holt member lift%-hold` at another member"
+    test.executable = old
+    local first = test.start({ name = "n1", script = script, flags = { "--hold-version" } })
+    local second = test.start({ name = "n2", script = script, connect = { first } })
+    second:wait_for("node:ready(1)")
+    test.executable = new
+    local member = test.start({ name = "n3", script = script:gsub("members = 2", "%0, can_lead = false") .. early, connect = { first } })
+    local client = test.start({ name = "c", script = script, connect = { member }, listen = false, flags = { "--client" } })
+    member:wait_for("node:status().cluster.version == 7")
+    assert.matches(WHY, member:eval("select(2, node:ready(0.2)).message"))
+    assert.matches(WHY, member:eval("select(2, node:map('stock'):set('apple', 1, { timeout = 0.2 })).message"))
+    assert.matches(WHY, member:eval("select(2, node:map('stock'):get('apple', { timeout = 0.2 })).message"))
+    assert.matches(WHY, member:eval("require('holt.monitor').unready(node)"))
+    local status = member:holt("status")
+    status:wait()
+    assert.matches("\nversion  7 of 8\n", status:output())
+    assert.matches(WHY, status:output())
+    assert.equal(0, member:eval("node:status().cluster.clients"))
+    assert.is_nil(member:eval("job"))
+
+    assert.is_true(first:eval(LIFT))
+    member:wait_for("job ~= nil")
+    assert.same({ NEWEST, false }, member:eval(VERSION))
+    assert.equal("letter", client:eval("node:queue('mail', { max_jobs = 10 }):pop()"))
   end)
 end)
 

@@ -515,7 +515,6 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
                                                       .announce_stop = announce_stop,
                                                       .hand_over = hand_over,
                                                       .has_state = has_state,
-                                                      .admit = holt_cluster_admit_any,
                                                       .knows = holt_cluster_knows_any,
                                                       .describe = describe,
                                                       .day_clock = holt__client_clock,

@@ -24,8 +24,6 @@ uint64_t holt__quota_answer_bytes(const struct holt_cluster *c);
 uint64_t holt__quota_log_bytes_max(const struct holt_cluster *c);
 /* The log has asked for memory in vain. */
 void holt__quota_note_shortage(struct holt_cluster *c);
-/* A member's holt_cluster_admit. */
-bool holt__quota_lets_in(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve);
 
 /* --- history.c ----------------------------------------------------------------------------------------- */
 

@@ -20,7 +20,6 @@ struct holt_cluster_backend {
   void (*announce_stop)(struct holt_cluster *cluster, enum holt_stop_phase phase);
   bool (*hand_over)(struct holt_cluster *cluster);
   bool (*has_state)(const struct holt_cluster *cluster);
-  bool (*admit)(struct holt_cluster *cluster, struct holt_writer *command, bool may_use_reserve);
   int (*knows)(struct holt_cluster *cluster, uint8_t version, struct holt_err *err);
   const struct holt_object *(*describe)(struct holt_cluster *cluster, const char *name);
   const struct holt_day_clock *(*day_clock)(struct holt_cluster *cluster);
@@ -36,10 +35,9 @@ int holt_cluster_new_with(const struct holt_cluster_backend *backend, void *owne
                           void *arg, struct holt_cluster **out, struct holt_err *err);
 void *holt_cluster_owner(const struct holt_cluster *cluster);
 
-/* For the table of a backend that leaves each decision to a member: `is_ready`, `admit`, `knows` and `claim`.
+/* For the table of a backend that leaves each decision to a member: `is_ready`, `knows` and `claim`.
  * Only the first try is a claim: a later try that is declined would hide what an earlier try has taken. */
 bool holt_cluster_has_leader(struct holt_cluster *cluster);
-bool holt_cluster_admit_any(struct holt_cluster *cluster, struct holt_writer *command, bool may_use_reserve);
 int holt_cluster_knows_any(struct holt_cluster *cluster, uint8_t version, struct holt_err *err);
 void holt_cluster_mark_claim(struct holt_cluster *cluster, uint64_t seq);
 

@@ -5,8 +5,6 @@
  * - The leader writes the smallest size that a voter allows into the log. It lowers the quota at once, and
  *   raises it only while it is linked to all voters.
  * - An operator sets a quota: it holds in place of that of the voters, until it is taken back.
- * - A member runs an older holt: the log can have no quota. Each new member then refuses its own writes, by
- *   the state that it has applied.
  * - A snapshot rewrites the whole state, so it waits until the log is as large as the state, or has used up
  *   its share of the memory.
  * - The log gets no more memory: a snapshot shortens it at once. */
@@ -38,7 +36,6 @@ struct holt__quota {
   uint64_t index;        /* of the last quota that this leader has proposed; 0: none */
   uint64_t short_at;     /* the applied index when the log last got no memory; 0: never */
   uint64_t refusals;
-  struct holt_quota own_quota; /* holds while the log has none */
   bool is_told;
 };
 
@@ -170,17 +167,6 @@ struct holt_cluster_quota holt_cluster_quota(const struct holt_cluster *c) {
                                      .source = agreed != 0 ? source : "member"};
 }
 
-bool holt__quota_lets_in(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve) {
-  struct holt_collections *collections = c->machine.collections;
-  if (holt_collections_quota(collections).max_bytes != 0)
-    return holt_cluster_admit_any(c, command, may_use_reserve);
-  if (!holt_cluster_has_state(c)) return true;
-  struct holt_quota now = holt_quota_begin(collections, holt__quota_own_bytes(c));
-  if (c->quota->own_quota.max_bytes == 0 || now.found_bytes == 0) c->quota->own_quota = now;
-  return holt_quota_admits(collections, c->quota->own_quota, holt_buf(command->data, command->len),
-                           may_use_reserve);
-}
-
 struct size_text {
   char text[32];
 };
@@ -197,14 +183,12 @@ static struct size_text size_text(uint64_t bytes) {
 
 int holt_cluster_refusal(struct holt_cluster *c, struct holt_err *err) {
   struct holt_cluster_quota quota = holt_cluster_quota(c);
-  bool is_agreed = holt_collections_quota(c->machine.collections).max_bytes != 0;
   c->quota->refusals++;
   return holt_err_set(err, HOLT_EQUOTA,
                       "the cluster's state is full: it has %s of %s, and this write does not fit; "
-                      "nothing was done; remove entries or let workers finish jobs, or raise %s",
-                      size_text(quota.state_bytes).text, size_text(quota.max_bytes).text,
-                      is_agreed ? "the quota (holt member quota SIZE, or the option cluster.max_state_bytes)"
-                                : "the option cluster.max_state_bytes of this member");
+                      "nothing was done; remove entries or let workers finish jobs, or raise the quota "
+                      "(holt member quota SIZE, or the option cluster.max_state_bytes)",
+                      size_text(quota.state_bytes).text, size_text(quota.max_bytes).text);
 }
 
 static void warn(struct holt_cluster *c) {

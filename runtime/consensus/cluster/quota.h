@@ -10,8 +10,8 @@ struct holt_cluster_quota {
   uint64_t state_bytes, max_bytes;
   uint64_t own_bytes; /* what this member's option or memory allows */
   uint64_t refusals;  /* of this member's writes */
-  /* "voters": the smallest that a voter allows; "set": by holt_cluster_set_quota; "member": the log has none,
-   * and this member checks its own writes */
+  /* "voters": the smallest that a voter allows; "set": by holt_cluster_set_quota; "member": its own
+   * limit, while this member has applied no quota yet */
   const char *source;
 };
 struct holt_cluster_quota holt_cluster_quota(const struct holt_cluster *cluster);
@@ -20,12 +20,9 @@ struct holt_cluster_quota holt_cluster_quota(const struct holt_cluster *cluster)
  * holt_cluster_quota, and ask again. Errors: HOLT_EDENIED; HOLT_EAGAIN: no state yet. */
 int holt_cluster_set_quota(struct holt_cluster *cluster, uint64_t max_bytes, struct holt_err *err);
 
-/* Call before holt_cluster_submit. `command` (borrowed) is changed if it may use the reserve. False: the log
- * has no quota, and this member's own refuses the command. */
-bool holt_cluster_admit(struct holt_cluster *cluster, struct holt_writer *command, bool may_use_reserve);
 /* The bytes of the writes that may be under way at this node: of its own, and again of its clients'. */
 uint64_t holt_cluster_write_bytes_max(const struct holt_cluster *cluster);
-/* Call this before holt_cluster_submit, too. HOLT_EBUSY with a sentence: that much is under way. Small
+/* Call this before holt_cluster_submit. HOLT_EBUSY with a sentence: that much is under way. Small
  * commands always pass, and so do those that record the work on a job. */
 int holt_cluster_check_room(const struct holt_cluster *cluster, struct holt_buf command,
                             struct holt_err *err);

@@ -122,13 +122,20 @@ static void tell_hold(struct holt_cluster *c) {
     holt_log(HOLT_LOG_WARN,
              "%s: the cluster is held at version %u; `holt member lift-hold` completes the upgrade",
              c->node_name, agreed(c));
-  } else if (c->config.barred_version != 0) {
-    holt_log(
-        c->identity.was_held ? HOLT_LOG_INFO : HOLT_LOG_WARN,
-        "%s: --hold-version (HOLT_HOLD_VERSION) has no effect: the cluster has version %u already, so a "
-        "downgrade needs a backup from before the upgrade, unless the older release has that version too",
-        c->node_name, agreed(c));
+    return;
   }
+  enum holt_log_level level = c->identity.was_held ? HOLT_LOG_INFO : HOLT_LOG_WARN;
+  if (is_void(c, c->config.barred_version))
+    holt_log(
+        level,
+        "%s: --hold-version (HOLT_HOLD_VERSION) has no effect: the previous release has version %u too, so "
+        "going back to it needs no hold",
+        c->node_name, agreed(c));
+  else
+    holt_log(level,
+             "%s: --hold-version (HOLT_HOLD_VERSION) has no effect: the cluster has version %u already, so a "
+             "downgrade needs a backup from before the upgrade",
+             c->node_name, agreed(c));
 }
 
 static bool knows_void_hold(const struct holt_cluster *c) {

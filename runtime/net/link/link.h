@@ -361,8 +361,6 @@ void holt_link_adapt(struct holt_link *link);
 size_t holt_link_portion(struct holt_link *link);
 /* Entries of a journal have come over the link: see holt_link_traffic in failover.h. */
 void holt_link_count_entries(struct holt_link *link);
-/* Whether a whole message of Raft has come in part, and bytes of it came after `since_ms`. */
-bool holt_link_is_post_arriving(const struct holt_link *link, uint64_t since_ms);
 /* True while the lane of a present peer holds more than its window; on_room follows when that has gone down,
  * and when it has lasted for a second. */
 bool holt_link_is_choked(struct holt_link *link, enum holt_lane lane);

@@ -194,20 +194,3 @@ bool holt__quota_admits(struct holt__run *run, struct holt__command_view *view) 
   view->rest = ops;
   return is_admitted;
 }
-
-bool holt_quota_admits(struct holt_collections *c, struct holt_quota quota, struct holt_buf command,
-                       bool may_use_reserve) {
-  struct holt__command_view view;
-  if (holt__command_view(&view, c->model, command) != 0 || is_far(c, quota, &view)) return true;
-  struct holt_object *objects[HOLT_COMMAND_OBJECTS_MAX] = {0};
-  for (uint32_t i = 0; i < view.object_count; i++) {
-    char name[256] = "";
-    memcpy(name, view.objects[i].name.data, view.objects[i].name.len);
-    objects[i] = holt_collections_find(c, name);
-    if (objects[i] && objects[i]->kind != view.objects[i].kind) return true; /* it fails for that */
-  }
-  struct holt__condition condition;
-  for (uint32_t i = 0; i < view.condition_count; i++) holt__condition_next(&view, &condition);
-  view.may_use_reserve = may_use_reserve;
-  return admits(c, quota, &view, objects, false);
-}

@@ -25,9 +25,6 @@ void holt_collections_set_quota(struct holt_collections *c, struct holt_quota qu
 
 /* A quota of `max_bytes` that begins in the present state. */
 struct holt_quota holt_quota_begin(const struct holt_collections *c, uint64_t max_bytes);
-/* Whether `quota` admits the command (borrowed) in the present state, apart from its conditions. */
-bool holt_quota_admits(struct holt_collections *c, struct holt_quota quota, struct holt_buf command,
-                       bool may_use_reserve);
 
 /* Let a command that was written to `out` from its beginning use the reserve. It needs version 3 then. */
 void holt_command_use_reserve(struct holt_writer *out);

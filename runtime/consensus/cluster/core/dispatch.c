@@ -19,10 +19,6 @@ bool holt_cluster_has_state(const struct holt_cluster *c) {
   return c->backend->has_state(c);
 }
 
-bool holt_cluster_admit(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve) {
-  return c->backend->admit(c, command, may_use_reserve);
-}
-
 int holt_cluster_knows(struct holt_cluster *c, uint8_t version, struct holt_err *err) {
   return c->backend->knows(c, version, err);
 }
@@ -51,12 +47,6 @@ void *holt_cluster_owner(const struct holt_cluster *c) {
 
 bool holt_cluster_has_leader(struct holt_cluster *c) {
   return c->leader != 0;
-}
-
-bool holt_cluster_admit_any(struct holt_cluster *c, struct holt_writer *command, bool may_use_reserve) {
-  (void)c;
-  if (may_use_reserve) holt_command_use_reserve(command);
-  return true;
 }
 
 int holt_cluster_knows_any(struct holt_cluster *c, uint8_t version, struct holt_err *err) {

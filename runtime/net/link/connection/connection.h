@@ -139,8 +139,6 @@ void holt__conn_pause_bus(struct holt_conn *conn, bool is_paused);
 
 /* Whether a frame has come in part. */
 bool holt__conn_is_in_frame(const struct holt_conn *conn);
-/* As holt_link_is_post_arriving. */
-bool holt__conn_is_post_arriving(const struct holt_conn *conn, uint64_t since_ms);
 
 /* --- keepalive.c --------------------------------------------------------------------------------------- */
 

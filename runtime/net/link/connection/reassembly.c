@@ -60,12 +60,3 @@ int holt__pieces_join(struct holt_conn *conn, struct holt_frame *frame, struct h
 bool holt__conn_is_in_frame(const struct holt_conn *conn) {
   return conn->in.len + holt__bulk_joined(&conn->bulk) > 0;
 }
-
-bool holt__conn_is_post_arriving(const struct holt_conn *conn, uint64_t since_ms) {
-  if (conn->heard_ms <= since_ms) return false;
-  const struct holt_writer *in = &conn->in;
-  struct holt_frame frame;
-  struct holt_err err;
-  if (in->len < HOLT_WIRE_HEADER || holt_frame_read(in->data, UINT32_MAX, &frame, &err) != 0) return false;
-  return frame.type == HOLT_WIRE_RAFT;
-}

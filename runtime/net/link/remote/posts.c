@@ -42,7 +42,3 @@ void holt_link_adapt(struct holt_link *link) {
 size_t holt_link_portion(struct holt_link *link) {
   return holt_link_is_up(link) ? holt__conn_portion(link->conn) : SIZE_MAX;
 }
-
-bool holt_link_is_post_arriving(const struct holt_link *link, uint64_t since_ms) {
-  return holt_link_is_up(link) && holt__conn_is_post_arriving(link->conn, since_ms);
-}

@@ -3,6 +3,7 @@
 #include "scripting/binding/cluster/quota.h"
 
 #include "consensus/cluster/quota.h"
+#include "objects/collections/quota.h"
 #include "scripting/binding/base/types.h"
 
 static const char RESERVE_TASKS = 0; /* its address is the key in the registry of core.reserve_tasks */
@@ -16,8 +17,8 @@ static bool may_use_reserve(lua_State *L) {
   return is_listed;
 }
 
-bool holt__quota_admit(lua_State *L, struct lua_node *node, struct holt_cluster *cluster) {
-  return holt_cluster_admit(cluster, &node->scratch.command, may_use_reserve(L));
+void holt__quota_allow_reserve(lua_State *L, struct lua_node *node) {
+  if (may_use_reserve(L)) holt_command_use_reserve(&node->scratch.command);
 }
 
 void holt__quota_add_status(lua_State *L, const struct holt_cluster *cluster) {

@@ -4,8 +4,8 @@
 
 #include "scripting/binding/base/node.h"
 
-/* holt_cluster_admit for the node's command, which the running task has written. */
-bool holt__quota_admit(lua_State *L, struct lua_node *node, struct holt_cluster *cluster);
+/* Let the node's command use the reserve, if the running task, which has written it, may. */
+void holt__quota_allow_reserve(lua_State *L, struct lua_node *node);
 /* Add the figures of the quota to the table on top. */
 void holt__quota_add_status(lua_State *L, const struct holt_cluster *cluster);
 void holt__binding_quota(lua_State *L);

@@ -403,10 +403,7 @@ struct cluster_call *holt__call_begin(lua_State *L, struct lua_node *node, struc
                                       struct holt_err *err) {
   struct holt_cluster *cluster = holt__open_cluster(node, err);
   if (cluster == NULL) return NULL;
-  if (!holt__quota_admit(L, node, cluster)) {
-    holt__quota_refusal(node, object, err);
-    return NULL;
-  }
+  holt__quota_allow_reserve(L, node);
   struct holt_buf command = holt_buf(node->scratch.command.data, node->scratch.command.len);
   if (holt_cluster_check_room(cluster, command, err) != 0) return NULL;
   struct cluster_call *call = holt__call_new(node, object, "this operation", shape);

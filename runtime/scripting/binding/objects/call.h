@@ -70,8 +70,6 @@ int holt__call_refuse(lua_State *L, struct lua_node *node, const struct holt_err
 
 /* call_error.c. Push nil and the error `code`, with what is known of its cause. */
 int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *blame, int code);
-/* Count a refused write, and describe it. `object`: NULL if the write has several. */
-void holt__quota_refusal(struct lua_node *node, const struct lua_object *object, struct holt_err *err);
 
 /* reserve_answer.c. Add its function, as holt__object_functions does. */
 void holt__binding_reserve_answers(lua_State *L);

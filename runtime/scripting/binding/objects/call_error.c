@@ -86,7 +86,8 @@ static bool is_led(struct holt_cluster *cluster) {
   return has_quorum && holt_cluster_has_state(cluster);
 }
 
-void holt__quota_refusal(struct lua_node *node, const struct lua_object *object, struct holt_err *err) {
+static void describe_quota_refusal(struct lua_node *node, const struct lua_object *object,
+                                   struct holt_err *err) {
   struct holt_cluster *cluster = holt__open_cluster(node, NULL);
   if (cluster != NULL)
     holt_cluster_refusal(cluster, err);
@@ -125,7 +126,7 @@ int holt__call_fail(lua_State *L, struct lua_node *node, const struct blame *bla
   else if ((code == HOLT_EWRONGKIND || code == HOLT_EOPTIONS) && blame->object != NULL)
     holt__object_blame(blame->object, code, &err);
   else if (code == HOLT_EQUOTA)
-    holt__quota_refusal(node, blame->object, &err);
+    describe_quota_refusal(node, blame->object, &err);
   else if (code == HOLT_ENOLEADER && is_unserved)
     holt_err_set(&err, code, "%s: %s", subject, more + strlen("; "));
   else if (has_recovered)
