@@ -31,8 +31,7 @@ local M = {}
 ---@field route? string Method and path.
 ---@field query_route? string A second route, which has the key in the query: a path cannot carry every key.
 ---@field method? string At the control socket, `"op": "object"` with this `method` runs it.
----@field newer_method? string A third name of `method`. A verb sends it with `max_jobs`, so that nodes before 0.8 refuse.
----@field new_method? string A second name of `method`. A verb sends it with a field that older nodes would ignore, so they refuse.
+---@field aliases? string[] Further names of `method`, which the commands of 0.9.0 send.
 ---@field result? string The field of the answer that the method gives. Default: the whole answer.
 ---@field verb? string The words and arguments of the verb that sends the method.
 ---@field is_remote? boolean The operators that the option `admin` names may run it over links: see holt.admin.
@@ -54,8 +53,7 @@ local OBJECT_ERRORS = {
 }
 
 local REQUIRED_FIELDS = { "summary", "request", "answer", "rights", "audit", "run" }
-local NEEDED_WITH = { verb = "method", new_method = "method", newer_method = "new_method", result = "method",
-  query_route = "route", feed = "route" }
+local NEEDED_WITH = { verb = "method", aliases = "method", result = "method", query_route = "route", feed = "route" }
 local AUDIT_RULES = { always = true, manual = true, never = true }
 
 ---@param row table
@@ -116,11 +114,8 @@ for name, operation in pairs(M.by_name) do
   if operation.method then
     M.by_method[operation.method] = operation
   end
-  if operation.newer_method then
-    M.by_method[operation.newer_method] = operation
-  end
-  if operation.new_method then
-    M.by_method[operation.new_method] = operation
+  for _, alias in ipairs(operation.aliases or {}) do
+    M.by_method[alias] = operation
   end
 end
 table.sort(M.list, function(a, b) return a.name < b.name end)

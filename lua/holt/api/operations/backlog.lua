@@ -254,7 +254,7 @@ return {
   job_list = {
     route = "GET /v1/queues/{name}/jobs", method = "queue_jobs", verb = "queue jobs QUEUE", rights = READS, errors = { "not_found" },
     audit = "never",
-    new_method = "queue_jobs_by_prefix",
+    aliases = { "queue_jobs_by_prefix" },
     summary = "List a page of 100 or `count` jobs of a queue, by state, tenant and id. Gives `jobs`, `has_more` and `cursor`.",
     request = schema.object({ name = NAME, count = COUNT, stale = schema.STALE,
       tenant = schema.text("Only the jobs of this tenant.", tenants.NAME_MAX),

@@ -275,7 +275,7 @@ end
 ---@type table<string, table>
 return {
   job_put = {
-    route = "POST /v1/queues/{name}/jobs", method = "queue_put", verb = "queue put QUEUE BODY", new_method = "queue_put_until",
+    route = "POST /v1/queues/{name}/jobs", method = "queue_put", verb = "queue put QUEUE BODY", aliases = { "queue_put_until" },
     rights = { name = "write" }, is_atomic = true,
     is_for_producers = true,
     audit = "manual",

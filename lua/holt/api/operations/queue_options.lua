@@ -88,7 +88,7 @@ return {
   },
   queue_configure = {
     route = "PATCH /v1/queues/{name}/options", method = "queue_configure", rights = { name = "write", dead_letters = "write" },
-    new_method = "queue_configure_more", newer_method = "queue_configure_bound", errors = { "not_found" },
+    aliases = { "queue_configure_more", "queue_configure_bound" }, errors = { "not_found" },
     audit = "always",
     summary = "Change stored options of a queue, all in one step. `false` removes an option, and options that are not named stay.",
     request = schema.object({ name = NAME, options = schema_of(fields.OPTIONS, true) }, "name", "options"),

@@ -395,7 +395,7 @@ return {
   },
   workflow_runs = {
     route = "GET /v1/workflows/{name}/runs", method = "workflow_runs", verb = "workflow runs WORKFLOW", rights = READS,
-    new_method = "workflow_runs_ended",
+    aliases = { "workflow_runs_ended" },
     errors = { "not_found" },
     audit = "never",
     summary = "List a page of 100 or `count` open runs, or runs by state, tenant, id and time. Gives `runs`, `has_more` and `cursor`.",
@@ -429,7 +429,7 @@ return {
   },
   workflow_start = {
     route = "POST /v1/workflows/{name}/runs", method = "workflow_start", verb = "workflow start WORKFLOW RUN [INPUT]", rights = WRITES,
-    new_method = "workflow_start_seeded",
+    aliases = { "workflow_start_seeded" },
     errors = { "contended" }, is_atomic = true,
     is_for_producers = true,
     audit = "manual",
