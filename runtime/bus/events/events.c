@@ -50,13 +50,7 @@ static void remove_link(struct holt_events_link *el) {
 }
 
 static void on_neighbour_up(struct holt_events_link *el) {
-  struct holt_lifeline *life = &el->events->life;
-  life->last_link_ms = holt_env_now_ms(el->events->env);
-  if (!life->has_had_link) {
-    life->has_had_link = true;
-    life->first_link_ms = life->last_link_ms;
-    life->first_dial_ms = el->made_ms;
-  }
+  holt__lifeline_link_up(el);
   el->joins_members = holt_link_joins_members(el->link);
   holt__backlog_link_up(el);
   holt_events_merged(el->edge);
@@ -198,6 +192,7 @@ struct holt_events *holt_events_new(struct holt_overlay *overlay, const struct h
                                  .ops = ops,
                                  .arg = arg};
   events->top = holt_alloc(sizeof *events->top);
+  holt__lifeline_init(events);
   holt__deliveries_init(events);
   events->origins = holt__origins_new(2 * events->buffer_timeout_ms, holt__on_gap, holt__on_unheard, events);
   holt_list_init(&events->links);
@@ -233,7 +228,7 @@ void holt_events_stats(const struct holt_events *events, struct holt_events_stat
 }
 
 void holt_events_part(struct holt_events *events, bool may_return) {
-  events->life.has_parted = true;
+  holt__lifeline_part(events);
   holt__backlog_review(events);
   holt__restart_part(events);
   holt__grafts_confirm(events);
@@ -263,11 +258,11 @@ void holt_events_free(struct holt_events *events) {
   holt__repairs_free(events);
   holt__startup_free(events);
   holt__send_free(events);
-  holt_set_free(&events->life.former_keys);
   holt__deliveries_free(events);
   holt__origins_free(events->origins);
   holt_timer_stop(&events->tick);
   holt__gaps_free(events);
+  holt__lifeline_free(events);
   holt__gates_free(events);
   holt_post_cancel(&events->top->no_peer);
   holt__slow_free(events);

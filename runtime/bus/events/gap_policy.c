@@ -10,7 +10,7 @@ static bool concerns_former_start(const struct holt_events *events, const struct
   if (strcmp(origin->name, events->overlay->name) == 0) return true;
   if (holt__is_starting(events)) return false; /* Its script may be about to subscribe. */
   bool is_leaf = events->overlay->neighbour_count == 1;
-  bool was_in_first_backlog = is_leaf && origin->first_ms < events->life.first_link_ms + HOLT_TICK_MS;
+  bool was_in_first_backlog = is_leaf && holt__came_with_first_link(events, origin->first_ms, HOLT_TICK_MS);
   if (!holt__has_awaited(events) && !was_in_first_backlog) return false;
   return holt_env_now_ms(events->env) < origin->first_ms + 2 * (uint64_t)HOLT_HOLE_MS;
 }

@@ -37,16 +37,10 @@ static bool is_newcomer(const struct holt_events *events, const struct holt_orig
   return holt_env_now_ms(events->env) - since_ms < HOLT_HOLE_MS;
 }
 
-/* A summary may rest on what this start had announced before its checkpoint arrived. */
-static bool may_lack_former_interest(const struct holt_events *events) {
-  if (!events->life.was_continued_late) return false;
-  return holt_env_now_ms(events->env) < events->life.continued_ms + HOLT_HOLE_MS;
-}
-
 /* The summary was on its way when the witness of this start named the origins of the absence. */
 static bool is_first_of_absence(const struct holt_events *events, const struct holt_summary *summary) {
-  if (!events->life.has_resumed || summary->range.from > 1) return false;
-  return holt_env_now_ms(events->env) < events->life.continued_ms + HOLT_HOLE_MS;
+  if (summary->range.from > 1 || holt_events_resumed(events) != HOLT_RESUMED_YES) return false;
+  return holt__inheritance_is_recent(events);
 }
 
 static void enter_summary(struct holt_events_link *from, const struct holt_summary *summary) {
@@ -63,7 +57,7 @@ static void enter_summary(struct holt_events_link *from, const struct holt_summa
   ptrdiff_t at = summary->audience == NULL
                      ? -1
                      : holt_set_find(&summary->audience->ids, holt_graph_self(events->graph)->id);
-  if (!summary->is_backlog && !summary->is_withheld) events->life.has_had_late_summary = true;
+  if (!summary->is_backlog && !summary->is_withheld) holt__inheritance_note_summary(events);
   bool is_own_name = strcmp(origin->name, events->overlay->name) == 0;
   if (at >= 0 || (is_first_of_absence(events, summary) && !is_own_name)) holt__origin_note_audience(origin);
   if (summary->is_withheld) {
@@ -73,7 +67,7 @@ static void enter_summary(struct holt_events_link *from, const struct holt_summa
     if (summary->may_follow) report.slot = 0; /* its numbers stay open */
   } else if (summary->has_drops) {
     if (at >= 0) report.lost_max = summary->wanted[at];
-  } else if (may_lack_former_interest(events)) {
+  } else if (holt__inheritance_may_be_overlooked(events)) {
     report.lost_max = 0;
     report.is_overlooked = true;
   } else if (at >= 0 && range->from > origin->highest &&
@@ -99,9 +93,8 @@ static bool misses_all(const struct holt_events_link *from, const struct holt_su
   holt_overlay_hurry_interest(events->overlay);
   if (!holt_graph_has_interest(own)) return false;
   if (!holt__has_listened(events) && !holt__start_is_blind(events)) return false;
-  bool has_only_moved = events->life.has_lost_link && own->widened <= events->life.first_loss_change;
   enum holt_restart start = holt_graph_compare_boots(events->graph, own);
-  if (start == HOLT_RESTART_UNKNOWN && has_only_moved) return false;
+  if (start == HOLT_RESTART_UNKNOWN && holt__has_only_moved(events)) return false;
   return start == HOLT_RESTART_WIDER || (start == HOLT_RESTART_UNKNOWN && summary->is_backlog &&
                                          holt_set_find(&summary->audience->ids, own->id) >= 0);
 }

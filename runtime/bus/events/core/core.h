@@ -1,10 +1,11 @@
 /* core.h - what all modules of events/ know: the context, the links, the counters and the history of this
  * boot.
  *
- * Owns: the three structs below, which all modules read. Privately: the reports of gaps and of slow
- *   receivers, the trace, and the emitters that wait for room.
+ * Owns: the two structs below, which all modules read. Privately: the history of this boot, the reports of
+ *   gaps and of slow receivers, the trace, and the emitters that wait for room.
  * Uses: origins/.
  *
+ *   lifeline.c           when this boot has had links
  *   gaps.c               reports of lost events
  *   slow_receivers.c     the receivers that hold up events
  *   trace.c              what has recently happened to each event
@@ -25,28 +26,6 @@
 
 #define HOLT_TICK_MS         250
 #define HOLT_TREE_MASK_BYTES 8 /* A TREE_EVENT is an EVENT with these bytes behind it. */
-
-/* The history of this boot. Each module records what it sees. It decides which missed events may be
- * fetched. */
-struct holt_lifeline {
-  bool has_had_link;
-  bool has_lost_link;
-  uint64_t first_loss_change; /* The changes of interest when it first lost a link. */
-  bool is_starting;           /* Events wait for the first subscriptions. */
-  bool has_parted;
-  bool has_had_namesake;       /* Another node of this name has closed while this one ran. */
-  uint64_t former_boot;        /* The start before this one, as far as the records tell. */
-  struct holt_set former_keys; /* The subscriptions in its checkpoint. */
-  uint64_t first_link_ms, last_link_ms;
-  uint64_t first_dial_ms;    /* From then on, own events have waited for the first link. */
-  uint64_t started_ms;       /* When the owner had made its first subscriptions. */
-  bool is_continued;         /* It has taken the checkpoint of the start right before it. */
-  bool has_resumed;          /* A witness has also named the origins of its absence. */
-  bool has_had_late_summary; /* A summary may rest on the adverts of this start, and not of the former. */
-  bool was_continued_late;   /* It had announced its subscriptions by then, without the former ones. */
-  uint64_t continued_ms;     /* When it took that checkpoint. */
-  uint64_t absence_ms;       /* For how long before that it may have missed the events of unknown origins. */
-};
 
 /* What events/ keeps of an edge. */
 struct holt_events_link {
@@ -82,15 +61,16 @@ struct holt_events {
   struct holt_timer tick;
   struct holt_trace *trace; /* NULL: steps are not kept */
   struct holt_events_stats stats;
-  struct holt_lifeline life;
   /* Each of these is private to one module, or to one of its files. */
   struct holt_origins *origins;
+  struct holt_lifeline *life;
   struct holt_gaps *gaps;
   struct holt_slow *slow; /* NULL: no receiver ever was */
   struct holt_gates *gates;
   struct holt_delivery_state *delivery;
   struct holt_send_state *send;
   struct holt_startup_state *startup;
+  struct holt_start *start; /* NULL: no events wait for the first subscriptions */
   struct holt_repairs *repairs;
   struct holt_trees *trees;
   struct holt_top_state *top;
@@ -105,7 +85,7 @@ static inline struct holt_events_link *holt__link_of(const struct holt_neighbour
 }
 
 static inline bool holt__is_starting(const struct holt_events *events) {
-  return events->life.is_starting;
+  return events->start != NULL;
 }
 
 static inline bool holt__has_listened(const struct holt_events *events) {
@@ -133,6 +113,28 @@ struct holt_origin *holt__origin_over(struct holt_events_link *el, uint64_t boot
 /* The bytes of a valid EVENT, or of a TREE_EVENT without its mask; and their fields. Both are borrowed. */
 struct holt_buf holt__event_body(const struct holt_msg *event);
 struct holt_wire_event holt__event_read(const struct holt_msg *event);
+
+/* --- The history of this boot ------------------------------------------------------------------------ */
+
+void holt__lifeline_init(struct holt_events *events);
+void holt__lifeline_free(struct holt_events *events);
+/* These two are for the links to neighbours. */
+void holt__lifeline_link_up(const struct holt_events_link *el);
+void holt__lifeline_link_down(struct holt_events *events);
+/* The links are about to close. */
+void holt__lifeline_part(struct holt_events *events);
+bool holt__has_parted(const struct holt_events *events);
+/* The time since the first link came up; 0 before that. */
+uint64_t holt__linked_for_ms(const struct holt_events *events);
+/* From this time on, own events have waited for the first link. */
+uint64_t holt__first_dial_ms(const struct holt_events *events);
+/* Whether `at_ms` is before the first or the latest link came up, or less than `within_ms` after that. */
+bool holt__came_with_first_link(const struct holt_events *events, uint64_t at_ms, uint64_t within_ms);
+bool holt__came_with_last_link(const struct holt_events *events, uint64_t at_ms, uint64_t within_ms);
+/* Whether this boot has lost a link, or has got one more than `setup_ms` after its first. */
+bool holt__has_relinked(const struct holt_events *events, uint64_t setup_ms);
+/* Whether this boot has lost a link, and has subscribed to nothing new since the first such loss. */
+bool holt__has_only_moved(const struct holt_events *events);
 
 /* --- Reports ----------------------------------------------------------------------------------------- */
 

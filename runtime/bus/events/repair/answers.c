@@ -140,7 +140,7 @@ static int by_number(const void *left, const void *right) {
 /* The events that have waited for the first link were meant for all nodes that were behind it. */
 static uint64_t known_since_ms(const struct holt_events *events, const struct holt_vertex *asker) {
   uint64_t first_ms = asker->lsa[HOLT_LSA_INTEREST].first_ms;
-  return first_ms < events->life.first_link_ms + EXCHANGE_MS ? events->life.first_dial_ms : first_ms;
+  return holt__came_with_first_link(events, first_ms, EXCHANGE_MS) ? holt__first_dial_ms(events) : first_ms;
 }
 
 /* The claim reaches back at least to the time when this holder first knew the asking node. */

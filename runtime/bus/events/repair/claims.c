@@ -4,20 +4,18 @@
  * that are *unsure*. For these the node claims only the events from the time when it knew of the origin's
  * name, or when its former start closed. */
 #include "bus/events/repair/repair_impl.h"
-#include "bus/graph/keys.h"
+#include "bus/events/startup/startup.h"
 
 enum {
   NEWCOMER_MS = 1500,   /* In this time after two nodes have met, each hears the last number of the other. */
-  RETURN_MS = 120000,   /* In this time a restarted node hears of the origins from its absence. */
   NAMESAKES_MAX = 1024, /* So many of the latest origins are searched for a former boot of an origin. */
 };
 
 /* Whether this node has only just met the origin, although none of its own links was down. */
 static bool is_newcomer(const struct holt_events *events, const struct holt_origin *origin) {
-  const struct holt_lifeline *life = &events->life;
-  if (life->is_continued && origin->first_ms < life->continued_ms + RETURN_MS) return false;
-  bool has_relinked = life->has_lost_link || life->last_link_ms > life->first_link_ms + NEWCOMER_MS;
-  if (has_relinked && origin->first_ms < life->last_link_ms + HOLT_HOLE_MS) return false;
+  if (holt__inheritance_may_lack(events, origin)) return false;
+  bool has_relinked = holt__has_relinked(events, NEWCOMER_MS);
+  if (has_relinked && holt__came_with_last_link(events, origin->first_ms, HOLT_HOLE_MS)) return false;
   return origin->first_ms < origin->known_ms + NEWCOMER_MS;
 }
 
@@ -55,24 +53,20 @@ void holt__claims_prepare(const struct holt_events *events, struct holt_origin *
 }
 
 uint64_t holt__claim_age_ms(const struct holt_events *events, const struct holt_origin *origin) {
-  const struct holt_lifeline *life = &events->life;
-  uint64_t now_ms = holt_env_now_ms(events->env);
-  if (life->is_continued && origin->first_ms < life->continued_ms + RETURN_MS)
-    return now_ms - life->continued_ms + life->absence_ms;
-  return now_ms - origin->known_ms;
+  if (holt__inheritance_may_lack(events, origin)) return holt__inheritance_age_ms(events);
+  return holt_env_now_ms(events->env) - origin->known_ms;
 }
 
 /* The subscriptions of a start that continues a checkpoint succeed those of the former start. */
 static bool is_newer(const struct holt_events *events, uint64_t made_ms,
                      const struct holt_repair_item *item) {
-  const struct holt_lifeline *life = &events->life;
-  bool is_of_start = holt__is_starting(events) || made_ms <= holt_max(life->started_ms, life->first_link_ms);
-  if (is_of_start && holt_keys_cover(&life->former_keys, item->wire.subject)) return false;
+  if (holt__start_includes(events, made_ms) && holt__inheritance_covers(events, item->wire.subject))
+    return false;
   return holt_env_now_ms(events->env) - made_ms <= item->age_ms;
 }
 
 bool holt__is_unwanted_history(struct holt_events *events, const struct holt_repair_item *item) {
-  if (!holt__is_starting(events) || !events->life.is_continued) return false;
+  if (!holt__is_starting(events) || !holt__inheritance_is_taken(events)) return false;
   /* This start may claim an event that is newer than itself, or that a former subscription matches. */
   if (!is_newer(events, events->overlay->started_ms, item)) return false;
   return holt__match(events, item->wire.subject)->count == 0 && !holt__is_tapped(events, &item->wire);

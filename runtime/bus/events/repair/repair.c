@@ -223,7 +223,7 @@ static void review(struct holt_repair *repair, bool is_urgent) {
 static void review_all(void *arg) {
   struct holt_events *events = arg;
   struct holt_repairs *repairs = events->repairs;
-  if (events->life.has_parted) return;
+  if (holt__has_parted(events)) return;
   bool may_stall = repairs->held_bytes > 0 && holt_links_hold_up_sender(events->overlay->links);
   HOLT_LIST_EACH(&repairs->all, node, next)
     review(repair_at(node), may_stall || repairs->held_bytes > HOLD_BYTES);

@@ -21,7 +21,7 @@
  *   without this module. A later answer is ignored, since a handler must not get an older value last.
  *
  * Owns: the running repairs and their held events; the latest summaries, from which a relay answers.
- * Uses: origins/, core/, delivery/, send/ and deliver.c.
+ * Uses: origins/, core/, delivery/, send/, startup/ and deliver.c.
  *
  *   repair.c     the repair of one origin, and the events that it holds back
  *   requests.c   which holders are asked, and when

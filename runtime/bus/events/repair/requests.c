@@ -97,7 +97,7 @@ static bool expects_further_holder(const struct holt_repair *repair) {
   uint64_t now_ms = holt_env_now_ms(events->env);
   if (repair->holder_count == 0) return true;
   if (holt_graph_route(events->graph, repair->origin->boot) != NULL) return false;
-  if (now_ms < events->life.last_link_ms + ROUTES_MS) return true;
+  if (holt__came_with_last_link(events, now_ms, ROUTES_MS)) return true;
   if (origin == NULL || !holt_graph_has_advert(origin)) return false;
   return now_ms < repair->began_ms + ROUTES_MS ||
          lacks_own_events(repair, UINT64_MAX); /* It may be moving. */

@@ -217,8 +217,7 @@ void holt__backlog_link_down(struct holt_events_link *el) {
   el->send->backlog.down_ms = holt_env_now_ms(events->env);
   el->send->backlog.down_change = holt_graph_changes(events->graph, HOLT_LSA_INTEREST);
   holt_link_begin_outage(el->link);
-  if (!events->life.has_lost_link) events->life.first_loss_change = el->send->backlog.down_change;
-  events->life.has_lost_link = true;
+  holt__lifeline_link_down(events);
   if (holt_graph_has_groups(events->graph)) holt__start_ticking(events); /* for orphans */
 }
 

@@ -60,7 +60,8 @@ static void on_record(struct holt_events_link *from, struct holt_reader in) {
     is_passing = true;
   }
   if (has_later_start) holt__withdrawal_note_later_start(events, record.id);
-  if (is_for_us && !holt__has_rules(from)) holt__resumption_hear_testimony(from, record.boot, in);
+  bool is_of_former_start = is_for_us && holt__own_record_is_former(events, record.boot);
+  if (is_of_former_start && !holt__has_rules(from)) holt__resumption_hear_testimony(events, in);
   if (record.id != holt__id_of(from) && !is_for_us) from->startup->has_relayed = true;
   if (record.checkpoint.len > 0 && record.id != holt__id_of(from)) exchange->has_checkpoints = true;
   if (record.boot == from->edge->boot) holt__record_confirm(from, record.generation, is_from_writer);

@@ -11,11 +11,8 @@ enum { SPANS_MAX = 1024 };
 
 /* This start may not have heard yet of an origin that has emitted in its last seconds. */
 static uint64_t unheard_for_ms(const struct holt_events *events) {
-  const struct holt_lifeline *life = &events->life;
-  uint64_t now_ms = holt_env_now_ms(events->env);
-  if (life->is_continued && now_ms < life->continued_ms + HOLT_HOLE_MS)
-    return now_ms - life->continued_ms + life->absence_ms;
-  return holt_min(now_ms - life->first_link_ms, HOLT_HOLE_MS);
+  if (holt__inheritance_is_recent(events)) return holt__inheritance_age_ms(events);
+  return holt_min(holt__linked_for_ms(events), HOLT_HOLE_MS);
 }
 
 static void lower_delivered(void *events, const struct holt_edge *from, const struct holt_msg *msg) {
@@ -55,7 +52,7 @@ static void write_floors(struct holt_events *events, bool is_complete, struct ho
  * its clients or its script may listen outside groups. */
 static void write_ungrouped_keys(const struct holt_events *events, struct holt_writer *out) {
   struct holt_set keys = {0};
-  if (events->startup->start != NULL || events->gateway.match != NULL) {
+  if (holt__is_starting(events) || events->gateway.match != NULL) {
     holt_set_write(out, &holt_graph_self(events->graph)->keys, HOLT_SUBJECT_KEY_BYTES);
     return;
   }
@@ -110,14 +107,12 @@ static void continue_origins(struct holt_events_link *from, const struct holt_ch
 /* A neighbour without the checkpoint has been faster. Its summaries may lack the former subscriptions, and
  * its events may be ones that the former start has handled. */
 static bool is_too_late(const struct holt_events *events) {
-  if (events->life.was_continued_late && events->life.has_had_late_summary) return true;
-  return events->startup->resumption.may_have_repeated;
+  return holt__inheritance_was_overlooked(events) || events->startup->resumption.may_have_repeated;
 }
 
 enum holt_checkpoint_state holt__checkpoint_continue(struct holt_events_link *from,
                                                      const struct holt_record *record) {
   struct holt_events *events = from->events;
-  struct holt_lifeline *life = &events->life;
   struct holt_checkpoint checkpoint;
   if (!holt__checkpoint_parse(record->checkpoint, &checkpoint)) return HOLT_CHECKPOINT_NONE;
   struct holt_reader in = holt_reader(checkpoint.keys);
@@ -126,13 +121,9 @@ enum holt_checkpoint_state holt__checkpoint_continue(struct holt_events_link *fr
     holt_set_free(&keys);
     return HOLT_CHECKPOINT_NONE;
   }
-  life->was_continued_late = holt__origins_have_had_neighbour(events->origins);
-  life->is_continued = true;
-  life->continued_ms = holt_env_now_ms(events->env);
-  life->absence_ms = record->age_ms + holt_min(checkpoint.unheard_ms, events->buffer_timeout_ms);
+  uint64_t absence_ms = record->age_ms + holt_min(checkpoint.unheard_ms, events->buffer_timeout_ms);
+  holt__inheritance_take(events, keys, absence_ms);
   continue_origins(from, &checkpoint);
-  holt_set_free(&life->former_keys);
-  life->former_keys = keys;
   if (holt__is_starting(events) && !HOLT_HAS_BUG(HOLT_BUS_BUG_NO_INHERITANCE))
     holt_graph_inherit_keys(events->graph, &keys);
   if (is_too_late(events)) return HOLT_CHECKPOINT_NONE;

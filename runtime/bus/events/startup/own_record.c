@@ -22,18 +22,18 @@ enum {
  * link can be seconds. So every record counts as earlier if it precedes the first adverts. */
 static bool precedes_this_start(const struct holt_events *events, const struct holt_record *record) {
   if (!holt__origins_have_had_neighbour(events->origins)) return true;
-  return record->age_ms + HOLT_TRANSIT_MS >= holt_env_now_ms(events->env) - events->life.first_link_ms;
+  return record->age_ms + HOLT_TRANSIT_MS >= holt__linked_for_ms(events);
 }
 
 void holt__own_record_take(struct holt_events_link *from, const struct holt_record *record) {
   struct holt_events *events = from->events;
   struct holt_own_record *own = &events->startup->own;
-  bool is_known_start = record->boot == events->life.former_boot;
+  bool is_known_start = record->boot == own->former_boot;
   bool is_of_former_start = is_known_start || precedes_this_start(events, record);
   if (is_of_former_start)
-    events->life.former_boot = record->boot;
+    own->former_boot = record->boot;
   else
-    events->life.has_had_namesake = true;
+    own->has_had_namesake = true;
   holt__store_put(events, record);
   if (record->checkpoint.len == 0 || !is_of_former_start) {
     own->is_borrowing = false;
@@ -52,13 +52,18 @@ void holt__own_record_take(struct holt_events_link *from, const struct holt_reco
   if (own->has_begun_work || !holt__is_starting(events)) holt__own_record_use_up(events);
 }
 
+bool holt__own_record_is_former(const struct holt_events *events, uint64_t boot) {
+  return boot == events->startup->own.former_boot;
+}
+
 /* --- The stop ---------------------------------------------------------------------------------------- */
 
 static bool has_namesake(struct holt_events *events) {
-  if (events->life.has_had_namesake) return true;
-  if (holt_env_now_ms(events->env) < events->life.first_link_ms + STALE_ROUTES_MS) return false;
+  const struct holt_own_record *own = &events->startup->own;
+  if (own->has_had_namesake) return true;
+  if (holt__linked_for_ms(events) < STALE_ROUTES_MS) return false;
   for (const struct holt_vertex *other = NULL; (other = holt_graph_next(events->graph, other)) != NULL;) {
-    if (other->boot == events->life.former_boot || other->way[HOLT_VIEW_ROUTES].hops == 0) continue;
+    if (other->boot == own->former_boot || other->way[HOLT_VIEW_ROUTES].hops == 0) continue;
     if (strcmp(other->name, events->overlay->name) == 0) return true;
   }
   return false;
@@ -94,7 +99,7 @@ void holt__own_record_leave(struct holt_events *events) {
                                .boot = events->boot,
                                .stored_ms = holt_env_now_ms(events->env)};
   if (!has_namesake(events)) {
-    record.is_continued = events->life.is_continued;
+    record.is_continued = holt__inheritance_is_taken(events);
     holt__checkpoint_write(events, &checkpoint);
   }
   record.checkpoint = holt_buf(checkpoint.data, checkpoint.len);

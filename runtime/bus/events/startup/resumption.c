@@ -48,7 +48,6 @@ static void give_answer(struct holt_events *events, enum holt_resumed answer) {
   struct holt_resumption *resumption = &events->startup->resumption;
   HOLT_ASSERT(resumption->answer == HOLT_RESUMED_NO_LINK);
   resumption->answer = answer;
-  events->life.has_resumed = answer == HOLT_RESUMED_YES;
   if (answer != HOLT_RESUMED_YES || resumption->was_unanswered) holt__own_record_disown(events);
   holt__resumption_wake(events);
   holt__start_review_overtime(events);
@@ -74,11 +73,9 @@ static bool takes_testimony(const struct holt_events *events) {
   return resumption->answer == HOLT_RESUMED_NO_LINK || resumption->answer == HOLT_RESUMED_YES;
 }
 
-void holt__resumption_hear_testimony(struct holt_events_link *from, uint64_t writer_boot,
-                                     struct holt_reader in) {
-  struct holt_events *events = from->events;
+void holt__resumption_hear_testimony(struct holt_events *events, struct holt_reader in) {
   struct holt_reader items = holt_reader(holt_read_sized(&in));
-  if (in.failed || writer_boot != events->life.former_boot || !takes_testimony(events)) return;
+  if (in.failed || !takes_testimony(events)) return;
   while (holt_reader_left(&items) >= HOLT_TESTIMONY_ITEM_BYTES) {
     uint64_t boot = holt_read_u64(&items);
     uint64_t unheard_to = holt_read_u64(&items);
@@ -138,7 +135,7 @@ void holt__resumption_review(struct holt_events *events) {
     return;
   }
   give_answer(events, REASONS[resumption->checkpoint]);
-  if (!events->life.is_continued && may_have_missed_events(events))
+  if (!holt__inheritance_is_taken(events) && may_have_missed_events(events))
     holt_log(
         HOLT_LOG_WARN,
         "%s: this node has run before, and finds no checkpoint of a clean stop here, so it may have "
@@ -159,5 +156,5 @@ bool holt__resumption_is_settled(const struct holt_events *events) {
   if (!resumption->is_in_top_level) return true;
   if (resumption->answer != HOLT_RESUMED_YES || resumption->was_unanswered) return false;
   if (events->stats.lost > 0 || holt__start_has_untold_losses(events)) return false;
-  return events->life.has_parted || !holt__has_deliveries(events);
+  return holt__has_parted(events) || !holt__has_deliveries(events);
 }

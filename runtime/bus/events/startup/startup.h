@@ -22,6 +22,7 @@
  *   blind_mark.c            the neighbours remember that a start did not know the former one
  *   checkpoint_store.c      the newest checkpoint of each node name
  *   checkpoint_format.c     the bytes of such a checkpoint
+ *   inheritance.c           what this start has taken from a checkpoint, and when
  *   subscription_counts.c   how many subscriptions a start has made for each pattern
  *   previous_boot.c         whether a member knows what its former start listened to */
 #ifndef HOLT_EVENTS_STARTUP_STARTUP_H
@@ -48,6 +49,9 @@ void holt__start_keep_all(struct holt_events *events);
 bool holt__start_is_blind(const struct holt_events *events);
 /* A neighbour may have told the node about its former start. */
 void holt__start_review(struct holt_events *events);
+/* Whether a subscription of this time is one of the first: the startup had not ended, or no link had been up.
+ */
+bool holt__start_includes(const struct holt_events *events, uint64_t at_ms);
 void holt__start_part(struct holt_events *events);
 /* The kept events (borrowed) that no subscription has had, if the node does not know which it expects. */
 void holt__start_each_unclaimed(struct holt_events *events,
@@ -85,6 +89,22 @@ void holt__withdrawal_link_down(struct holt_events_link *el);
  * nodes of its groups were chosen. */
 bool holt__store_rules_out(const struct holt_events *events, const struct holt_vertex *listener,
                            const struct holt_wire_event *wire);
+
+/* --- What this start has inherited ------------------------------------------------------------------- */
+
+/* Whether it has taken the checkpoint of the start right before it; and that within HOLT_HOLE_MS. */
+bool holt__inheritance_is_taken(const struct holt_events *events);
+bool holt__inheritance_is_recent(const struct holt_events *events);
+/* Whether a subscription in that checkpoint covers a valid subject. */
+bool holt__inheritance_covers(const struct holt_events *events, struct holt_buf subject);
+/* Whether this start has heard of the origin so soon after that, that it may have emitted in the absence. */
+bool holt__inheritance_may_lack(const struct holt_events *events, const struct holt_origin *origin);
+/* The time since the absence began. It needs holt__inheritance_is_taken. */
+uint64_t holt__inheritance_age_ms(const struct holt_events *events);
+/* A summary has come that was made while its link was up. */
+void holt__inheritance_note_summary(struct holt_events *events);
+/* Whether a summary that comes now may rest on what this start announced before its checkpoint arrived. */
+bool holt__inheritance_may_be_overlooked(const struct holt_events *events);
 
 /* --- Whether this start has resumed ------------------------------------------------------------------ */
 

@@ -44,7 +44,9 @@ struct holt_record_store {
 
 /* See own_record.c. */
 struct holt_own_record {
-  bool has_begun_work; /* A handler or client has got an event, or the startup has ended. */
+  uint64_t former_boot;  /* The start before this one, as far as the records tell. */
+  bool has_had_namesake; /* Another node of this name has closed while this one ran. */
+  bool has_begun_work;   /* A handler or client has got an event, or the startup has ended. */
   bool is_borrowing;
   uint64_t borrowed_generation;
   /* These describe the record that this node sends when it closes. */
@@ -115,7 +117,8 @@ struct holt_startup_link {
 };
 
 struct holt_startup_state {
-  struct holt_start *start; /* NULL: the node has started */
+  uint64_t started_ms; /* See pending_events.c: when the owner had made its first subscriptions. */
+  struct holt_inheritance *inheritance;
   struct holt_census census;
   struct holt_former former;
   bool has_left_blind_mark; /* with some neighbour */
@@ -129,6 +132,15 @@ struct holt_startup_state {
   void *checkpoint_arg;
   bool saves_checkpoint; /* in a data directory */
 };
+
+/* --- inheritance.c ----------------------------------------------------------------------------------- */
+
+void holt__inheritance_init(struct holt_events *events);
+void holt__inheritance_free(struct holt_events *events);
+/* `keys` (taken) are the former subscriptions. For `absence_ms`, events of unknown origins may be missed. */
+void holt__inheritance_take(struct holt_events *events, struct holt_set keys, uint64_t absence_ms);
+/* Whether a summary has come that may rest on adverts without the former subscriptions. */
+bool holt__inheritance_was_overlooked(const struct holt_events *events);
 
 /* --- subscription_counts.c --------------------------------------------------------------------------- */
 
@@ -261,6 +273,8 @@ bool holt__exchange_has_unsent(const struct holt_events *events);
 
 /* A new record of this node's name has arrived, which another start has written. */
 void holt__own_record_take(struct holt_events_link *from, const struct holt_record *record);
+/* Whether this boot is that of the start before this one, as far as the records tell. */
+bool holt__own_record_is_former(const struct holt_events *events, uint64_t boot);
 void holt__own_record_withdraw(struct holt_events *events, uint64_t generation, bool is_continued);
 /* A handler or client gets an event, or the startup ends. */
 void holt__own_record_use_up(struct holt_events *events);
@@ -294,9 +308,8 @@ void holt__resumption_note_checkpoint(struct holt_events *events, enum holt_chec
 /* A checkpoint says that the former start has had events of the origin up to this number. */
 void holt__resumption_note_handled(struct holt_events *events, const struct holt_origin *origin,
                                    uint64_t number);
-/* `in` stands behind a record of this node's name. */
-void holt__resumption_hear_testimony(struct holt_events_link *from, uint64_t writer_boot,
-                                     struct holt_reader in);
+/* `in` stands behind the record of the former start. */
+void holt__resumption_hear_testimony(struct holt_events *events, struct holt_reader in);
 /* False if the script may still have to reload its state. */
 bool holt__resumption_is_settled(const struct holt_events *events);
 

@@ -92,8 +92,7 @@ void holt__witness_store(struct holt_events_link *from, const struct holt_record
 /* --- The return -------------------------------------------------------------------------------------- */
 
 static bool has_held_since_stop(const struct holt_events *events, const struct holt_record *record) {
-  uint64_t linked_for_ms = holt_env_now_ms(events->env) - events->life.first_link_ms;
-  if (!events->life.has_had_link || linked_for_ms < holt__record_age_ms(events, record)) return false;
+  if (holt__linked_for_ms(events) < holt__record_age_ms(events, record)) return false;
   return record->age_ms <= HOLT_HOLE_MS;
 }
 

@@ -208,7 +208,7 @@ static void damaged_records_requests_and_answers_leave_a_node_working(void **sta
   }
   holt_sim_run(room, 10000);
   assert_true(holt_node_events(leaf)->stats.repaired > 100);
-  assert_true(holt_node_events(leaf)->life.is_continued);
+  assert_true(holt__inheritance_is_taken(holt_node_events(leaf)));
   assert_int_equal(holt_node_events(leaf)->repairs->held_bytes, 0);
   handled_count = 0;
   emit(hub);
