@@ -52,9 +52,9 @@ static void remove_link(struct holt_events_link *el) {
 static void on_neighbour_up(struct holt_events_link *el) {
   holt__lifeline_link_up(el);
   el->joins_members = holt_link_joins_members(el->link);
-  holt__backlog_link_up(el);
+  holt__reconnect_link_up(el);
   holt_events_merged(el->edge);
-  holt__last_link_up(el, holt__tree_flooded(el->events));
+  holt__high_water_marks_link_up(el, holt__tree_flooded(el->events));
   holt__withdrawal_link_up(el);
   holt__start_ticking(el->events);
 }
@@ -63,7 +63,7 @@ static void on_down(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   if (el->edge->is_neighbour) {
     holt__tree_link_down(el);
-    if (!events->gateway.is_sparse) holt__backlog_link_down(el);
+    if (!events->gateway.is_sparse) holt__reconnect_link_down(el);
     holt__witness_link_down(el);
     holt__withdrawal_link_down(el);
     holt__exchange_flush(events); /* Another leaf may have to keep the checkpoints. */
@@ -81,17 +81,17 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     add_link(events, el, edge);
     break;
   case HOLT_EDGE_GREETING:
-    holt__restart_greet(el);
+    holt__peer_wait_greet(el);
     if (!edge->is_neighbour) break;
     holt__tree_end(events);
-    if (!holt_link_is_resumed(el->link)) holt__last_reset(el);
+    if (!holt_link_is_resumed(el->link)) holt__high_water_marks_reset(el);
     holt__blind_mark_greet(el);
     holt__exchange_greet(el);
     break;
   case HOLT_EDGE_UP:
     holt__start_link_up(el);
     if (edge->is_neighbour) on_neighbour_up(el);
-    holt__restart_link_up(el);
+    holt__peer_wait_link_up(el);
     break;
   case HOLT_EDGE_SYNCED:
     holt__origins_note_neighbour(events->origins);
@@ -108,7 +108,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
     break;
   case HOLT_EDGE_LEAVING:
     if (edge->is_neighbour) holt__tree_link_down(el);
-    if (edge->is_neighbour) holt__backlog_drop(el);
+    if (edge->is_neighbour) holt__reconnect_drop(el);
     holt__flush_link_lost(el);
     holt_events_credit(el->edge, UINT64_MAX);
     break;
@@ -122,18 +122,18 @@ static void on_change(void *arg, enum holt_overlay_change change) {
   struct holt_events *events = arg;
   if (change == HOLT_OVERLAY_RESHAPE) {
     holt__tree_end(events);
-    holt__unsent_settle(events); /* with the audiences that were considered */
+    holt__pending_summaries_settle(events); /* with the audiences that were considered */
   } else if (change == HOLT_OVERLAY_ROUTES || change == HOLT_OVERLAY_ANNOUNCED) {
-    holt__restart_review(events);
+    holt__peer_wait_review(events);
   } else if (change == HOLT_OVERLAY_WITHDRAWING) {
     holt__repairs_hurry(events);
   } else if (change == HOLT_OVERLAY_CLOSING) {
     holt__tree_end(events);
-    holt__restart_closing(events);
+    holt__peer_wait_closing(events);
     holt__flush_close(events);
     holt__gates_wake_all(events);
     holt__resumption_wake(events);
-    holt__parting_begin(events);
+    holt__shutdown_begin(events);
   }
 }
 
@@ -146,7 +146,7 @@ static void on_gossip(void *arg, struct holt_edge *from, enum holt_gossip_kind k
     holt__blind_mark_hear(el->events, in);
     holt__start_review(el->events);
   }
-  if (kind == HOLT_GOSSIP_GAP && from->is_neighbour) holt__parting_hear(el, in);
+  if (kind == HOLT_GOSSIP_GAP && from->is_neighbour) holt__shutdown_hear(el, in);
   if ((kind == HOLT_GOSSIP_CONFIRM || kind == HOLT_GOSSIP_CUT) && is_greeted) holt__tree_hear(el, kind, in);
   if ((kind == HOLT_GOSSIP_FLUSH && (is_greeted || !from->is_neighbour)) ||
       (kind == HOLT_GOSSIP_FLUSHED && is_greeted))
@@ -163,10 +163,10 @@ static void on_dropped(void *arg, struct holt_edge *edge, struct holt_msg *msg, 
   (void)was_sent;
   if (msg->type == HOLT_WIRE_EVENT)
     holt__trace_link(events, HOLT_STEP_DROPPED, msg->tag[0], msg->tag[1], el->link);
-  if (edge->is_neighbour) holt__unsent_dropped(el, msg);
-  if (edge->is_neighbour) holt__orphans_give_up(el, msg);
+  if (edge->is_neighbour) holt__pending_summaries_dropped(el, msg);
+  if (edge->is_neighbour) holt__group_losses_give_up(el, msg);
   if (msg->type == HOLT_WIRE_LAST) { /* tell it all again */
-    holt__last_reset(el);
+    holt__high_water_marks_reset(el);
     holt__start_ticking(events);
   }
 }
@@ -229,16 +229,16 @@ void holt_events_stats(const struct holt_events *events, struct holt_events_stat
 
 void holt_events_part(struct holt_events *events, bool may_return) {
   holt__lifeline_part(events);
-  holt__backlog_review(events);
-  holt__restart_part(events);
+  holt__reconnect_review(events);
+  holt__peer_wait_part(events);
   holt__grafts_confirm(events);
-  holt__unsent_tell_all(events);
+  holt__pending_summaries_tell_all(events);
   holt__start_review(events);
   holt__blind_mark_part(events, holt__start_is_blind(events));
   if (!may_return) holt__repairs_report_held(events);
   HOLT_LIST_EACH(&events->links, node, next)
-    holt__orphans_give_up(HOLT_CONTAINER(node, struct holt_events_link, node), NULL);
-  holt__parting_end(events);
+    holt__group_losses_give_up(HOLT_CONTAINER(node, struct holt_events_link, node), NULL);
+  holt__shutdown_end(events);
   holt__start_part(events);
   holt__deliveries_part(events);
   if (may_return) holt__own_record_leave(events);
@@ -249,7 +249,7 @@ void holt_events_part(struct holt_events *events, bool may_return) {
 void holt_events_free(struct holt_events *events) {
   HOLT_ASSERT(holt_list_is_empty(&events->overlay->edges));
   holt__tree_end(events);
-  holt__unsent_settle(events);
+  holt__pending_summaries_settle(events);
   holt_overlay_attach(events->overlay, HOLT_LAYER_EVENTS, NULL, NULL);
   holt__flush_close(events);
   holt_events_roll_ended(events, UINT64_MAX); /* This frees the waves that wait for a roll call. */

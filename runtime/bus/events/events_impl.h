@@ -52,23 +52,23 @@ struct holt_top_state {
 /* --- group_losses.c ---------------------------------------------------------------------------------- */
 
 /* The link gives up this message (borrowed), or with NULL all that it holds. */
-void holt__orphans_give_up(struct holt_events_link *el, const struct holt_msg *msg);
+void holt__group_losses_give_up(struct holt_events_link *el, const struct holt_msg *msg);
 /* Report the events for the pools of dead neighbours. Returns whether a later tick has to look again. */
-bool holt__orphans_watch(struct holt_events *events);
+bool holt__group_losses_watch(struct holt_events *events);
 
 /* --- shutdown.c -------------------------------------------------------------------------------------- */
 
 /* A stopping node has got a duplicate. If it is the origin's own, and a relay's earlier copy is still
  * unhandled, the relay gets its acknowledgement in place of the origin. True: this message is acknowledged
  * later. */
-bool holt__parting_leave_to_origin(struct holt_events *events, struct holt_edge *from, uint64_t number,
-                                   const struct holt_wire_event *wire);
+bool holt__shutdown_leave_to_origin(struct holt_events *events, struct holt_edge *from, uint64_t number,
+                                    const struct holt_wire_event *wire);
 /* The node begins to close. */
-void holt__parting_begin(struct holt_events *events);
+void holt__shutdown_begin(struct holt_events *events);
 /* The links are about to close: report the events of other nodes that are still in their buffers. */
-void holt__parting_end(struct holt_events *events);
+void holt__shutdown_end(struct holt_events *events);
 /* `in` is the body of a GAP. */
-void holt__parting_hear(struct holt_events_link *from, struct holt_reader in);
+void holt__shutdown_hear(struct holt_events_link *from, struct holt_reader in);
 
 /* --- flush.c ----------------------------------------------------------------------------------------- */
 

@@ -27,7 +27,8 @@ static void consider(void *arg, void *listener) {
   const struct holt_way *way = &vertex->way[HOLT_VIEW_BRANCHES];
   if (way->first != &q->el->edge->neighbour || holt_graph_route(q->el->events->graph, vertex->boot) != NULL)
     return;
-  if (way->hops == 1 && holt_link_has_parted(q->el->link) && q->msg->born_ms <= holt__backlog_down_ms(q->el))
+  if (way->hops == 1 && holt_link_has_parted(q->el->link) &&
+      q->msg->born_ms <= holt__reconnect_down_ms(q->el))
     return;
   if (!q->el->joins_members && holt__store_rules_out(q->el->events, vertex, &q->event)) return;
   for (size_t i = 0; i < holt_wire_choice_count(q->event.choices); i++) {
@@ -51,7 +52,7 @@ static bool report(void *arg, const struct holt_msg *msg) {
   return false;
 }
 
-void holt__orphans_give_up(struct holt_events_link *el, const struct holt_msg *msg) {
+void holt__group_losses_give_up(struct holt_events_link *el, const struct holt_msg *msg) {
   struct inquiry q = {.el = el};
   if (holt_link_is_up(el->link) || holt__is_redundant(el)) return;
   if (msg != NULL)
@@ -66,7 +67,7 @@ static bool has_pool(const struct holt_vertex *vertex) {
   return false;
 }
 
-bool holt__orphans_watch(struct holt_events *events) {
+bool holt__group_losses_watch(struct holt_events *events) {
   bool has_any = false;
   if (!holt_graph_has_groups(events->graph) || holt_overlay_is_closed(events->overlay)) return false;
   HOLT_LIST_EACH(&events->links, node, next) {

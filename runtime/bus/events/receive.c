@@ -49,7 +49,7 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
     holt__trace_link(events, HOLT_STEP_DUPLICATE, wire->boot, wire->sequence, from->link);
     events->stats.duplicates++;
     bool is_stopping = events->overlay->phase >= HOLT_PHASE_WITHDRAWN;
-    return is_stopping && holt__parting_leave_to_origin(events, from, message->number, wire);
+    return is_stopping && holt__shutdown_leave_to_origin(events, from, message->number, wire);
   }
   bool is_starting = holt__is_starting(events);
   const struct holt_match *match = holt__match_arrival(events, wire);

@@ -24,7 +24,7 @@ static void pass_on(void *arg, uint64_t from, uint64_t to) {
   struct holt_summary part = *p->summary;
   part.range.from = from;
   part.range.to = to;
-  holt__unsent_pass_on(p->from, &part);
+  holt__pending_summaries_pass_on(p->from, &part);
 }
 
 /* A node that has just come within reach of an origin does not miss what was passed over before. */
@@ -73,7 +73,7 @@ static void enter_summary(struct holt_events_link *from, const struct holt_summa
   } else if (at >= 0 && range->from > origin->highest &&
              holt_graph_is_within(events->graph, &from->edge->neighbour, summary->audience)) {
     holt__origin_advance(events->origins, origin, range->from, range->to, holt_env_now_ms(events->env));
-    holt__unsent_absorb(from, summary);
+    holt__pending_summaries_absorb(from, summary);
     return;
   } else if (at >= 0 || !holt__has_listened(events) || is_newcomer(events, origin)) {
     report.lost_max = 0;
@@ -89,7 +89,7 @@ static void enter_summary(struct holt_events_link *from, const struct holt_summa
 static bool misses_all(const struct holt_events_link *from, const struct holt_summary *summary) {
   struct holt_events *events = from->events;
   const struct holt_vertex *own = holt_graph_self(events->graph);
-  if (holt__backlog_was_down(from)) return holt__backlog_has_widened(from, own->id);
+  if (holt__reconnect_was_down(from)) return holt__reconnect_has_widened(from, own->id);
   holt_overlay_hurry_interest(events->overlay);
   if (!holt_graph_has_interest(own)) return false;
   if (!holt__has_listened(events) && !holt__start_is_blind(events)) return false;
@@ -117,8 +117,9 @@ static void revise_summary(struct holt_events_link *from, const struct holt_summ
   revised.may_follow = is_far && !summary->has_drops && events->overlay->neighbour_count > 1;
   for (size_t i = 0; i < ids->count; i++) {
     wanted[i] = summary->has_drops ? summary->wanted[i] : 0;
-    if (ids->items[i] == holt_graph_self(events->graph)->id ? !revised.is_outdated
-                                                            : !holt__backlog_has_widened(from, ids->items[i]))
+    if (ids->items[i] == holt_graph_self(events->graph)->id
+            ? !revised.is_outdated
+            : !holt__reconnect_has_widened(from, ids->items[i]))
       continue;
     wanted[i] = summary->range.to - summary->range.from + 1;
     revised.wanted = wanted;
@@ -181,7 +182,7 @@ void holt__receive_summaries(struct holt_events_link *from, const struct holt_li
   holt_summaries_read(message->body, on_range, &(struct hearing){from, message->type});
   if (message->type != HOLT_WIRE_WITHHELD) return;
   HOLT_LIST_EACH(&from->events->links, node, next)
-    holt__unsent_tell_withheld(HOLT_CONTAINER(node, struct holt_events_link, node));
+    holt__pending_summaries_tell_withheld(HOLT_CONTAINER(node, struct holt_events_link, node));
 }
 
 HOLT_COLD void holt__receive_forbidden(struct holt_events_link *from, const struct holt_wire_event *wire) {

@@ -152,7 +152,7 @@ static void report(struct holt_events *events, struct loss *loss) {
   holt_set_free(&loss->numbers);
 }
 
-void holt__parting_hear(struct holt_events_link *from, struct holt_reader in) {
+void holt__shutdown_hear(struct holt_events_link *from, struct holt_reader in) {
   struct holt_events *events = from->events;
   struct holt_wire_range range;
   uint64_t count = holt_read_u64(&in);
@@ -252,8 +252,8 @@ void holt_events_cancel_give_back(struct holt_edge *client) {
 /* --- Closing ----------------------------------------------------------------------------------------- */
 
 /* The relay reports no loss of this event, because it trusts the origin to keep it: see is_kept_upstream. */
-HOLT_COLD bool holt__parting_leave_to_origin(struct holt_events *events, struct holt_edge *from,
-                                             uint64_t number, const struct holt_wire_event *wire) {
+HOLT_COLD bool holt__shutdown_leave_to_origin(struct holt_events *events, struct holt_edge *from,
+                                              uint64_t number, const struct holt_wire_event *wire) {
   if (!from->is_neighbour || from->boot != wire->boot) return false;
   struct holt_delivery *e = holt__delivery_find_unhandled(events, wire);
   if (e == NULL || e->from == NULL || e->from == from || e->is_repaired) return false;
@@ -262,7 +262,7 @@ HOLT_COLD bool holt__parting_leave_to_origin(struct holt_events *events, struct 
   return true;
 }
 
-void holt__parting_begin(struct holt_events *events) {
+void holt__shutdown_begin(struct holt_events *events) {
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
     el->was_absent_at_close = !holt_link_is_up(el->link);
@@ -287,7 +287,7 @@ static void add_rest(void *losses, const struct holt_events_link *el, const stru
   add_if_stranded(loss, el, msg);
 }
 
-void holt__parting_end(struct holt_events *events) {
+void holt__shutdown_end(struct holt_events *events) {
   struct holt_map losses = {0}; /* by the boot of the origin */
   uint64_t boot;
   void *loss;

@@ -13,14 +13,14 @@ void holt__tick(void *arg) {
   holt__repairs_tick(events);
   holt__exchange_flush(events);
   holt__resumption_review(events);
-  holt__backlog_review(events);
-  if (holt__orphans_watch(events)) holt__start_ticking(events);
+  holt__reconnect_review(events);
+  if (holt__group_losses_watch(events)) holt__start_ticking(events);
   holt_events_tell_gap(events);
   /* A timer would keep a program alive that has no links, and waits for none. */
   bool has_company = events->overlay->neighbour_count > 0 || events->gateway.match != NULL;
   bool is_crowded =
       has_company && !holt_overlay_is_closed(events->overlay) && holt__origins_prune(events->origins, now);
-  bool is_news = holt__last_tick(events, holt__tree_flooded(events));
+  bool is_news = holt__high_water_marks_tick(events, holt__tree_flooded(events));
   bool has_holes = holt__origins_next_with_holes(events->origins, NULL) != NULL;
   if (has_holes || is_news || is_crowded) holt_timer_start(&events->tick, HOLT_TICK_MS);
 }

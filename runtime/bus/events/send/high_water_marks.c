@@ -15,7 +15,7 @@ static void add_last(struct holt_events_link *el, struct holt_summaries *list, u
   holt_summaries_append(
       list,
       &(struct holt_summary){.range = holt_range_of(boot, holt_buf_text(name), number), .has_drops = true});
-  if (list->count == HOLT_SUMMARIES_MAX) holt__unsent_write(el, list, HOLT_WIRE_LAST);
+  if (list->count == HOLT_SUMMARIES_MAX) holt__pending_summaries_write(el, list, HOLT_WIRE_LAST);
 }
 
 /* Of the origins that have not changed since `change`, a newcomer hears only of those in the graph. */
@@ -39,9 +39,9 @@ static bool lacks_last(const struct holt_events_link *el, uint64_t flooded) {
 
 static void tell_last(struct holt_events_link *el, uint64_t flooded) {
   struct holt_events *events = el->events;
-  holt__unsent_tell_withheld(el);
+  holt__pending_summaries_tell_withheld(el);
   if (!lacks_last(el, flooded) || holt_link_is_stalled(el->link, HOLT_LANE_BUS)) return;
-  holt__unsent_tell(el);
+  holt__pending_summaries_tell(el);
   struct holt_summaries list = {0};
   if (el->send->told_sequence < flooded) add_last(el, &list, events->boot, events->overlay->name, flooded);
   bool is_newcomer = !el->send->backlog.was_down && !el->send->replay.has_returned && !el->was_elsewhere;
@@ -58,22 +58,22 @@ static void tell_last(struct holt_events_link *el, uint64_t flooded) {
   }
   el->send->told_changes = holt__origins_changes(events->origins);
   el->send->told_sequence = flooded;
-  holt__unsent_write(el, &list, HOLT_WIRE_LAST);
+  holt__pending_summaries_write(el, &list, HOLT_WIRE_LAST);
   holt_summaries_free(&list);
 }
 
 /* Tell every link what the last number of each origin is that has changed: it goes behind their events, so
  * that a neighbour notices when the last ones got lost. */
 static void tell_last_to_all(struct holt_events *events, uint64_t flooded) {
-  holt__unsent_settle(events);
+  holt__pending_summaries_settle(events);
   HOLT_LIST_EACH(&events->links, node, next)
     tell_last(HOLT_CONTAINER(node, struct holt_events_link, node), flooded);
   events->send->told_ms = holt_env_now_ms(events->env);
 }
 
-void holt__last_link_up(struct holt_events_link *el, uint64_t flooded) {
+void holt__high_water_marks_link_up(struct holt_events_link *el, uint64_t flooded) {
   if (!el->was_elsewhere || holt_link_is_resumed(el->link)) return;
-  holt__unsent_settle(el->events);
+  holt__pending_summaries_settle(el->events);
   tell_last(el, flooded);
 }
 
@@ -85,14 +85,14 @@ static bool has_news(struct holt_events *events, uint64_t flooded) {
   return false;
 }
 
-bool holt__last_tick(struct holt_events *events, uint64_t flooded) {
+bool holt__high_water_marks_tick(struct holt_events *events, uint64_t flooded) {
   bool is_news = !holt_list_is_empty(&events->send->runs.all) || has_news(events, flooded);
   if (is_news && holt_env_now_ms(events->env) - events->send->told_ms >= LAST_MS)
     tell_last_to_all(events, flooded);
   return is_news;
 }
 
-size_t holt__last_catch_up(struct holt_events_link *el, size_t bytes_max) {
+size_t holt__high_water_marks_catch_up(struct holt_events_link *el, size_t bytes_max) {
   const struct holt_origins *origins = el->events->origins;
   const struct holt_origin *origin = NULL;
   struct holt_summaries list = {0};
@@ -104,12 +104,12 @@ size_t holt__last_catch_up(struct holt_events_link *el, size_t bytes_max) {
     bytes += RANGE_BYTES + strlen(origin->name);
   }
   el->send->spared_changes = origin != NULL ? origin->change : 0;
-  holt__unsent_write(el, &list, HOLT_WIRE_LAST);
+  holt__pending_summaries_write(el, &list, HOLT_WIRE_LAST);
   holt_summaries_free(&list);
   return bytes;
 }
 
-void holt__last_reset(struct holt_events_link *el) {
+void holt__high_water_marks_reset(struct holt_events_link *el) {
   el->send->spared_changes = 0;
   el->send->told_changes = 0;
   el->send->told_sequence = 0;

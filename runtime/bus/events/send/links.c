@@ -8,12 +8,12 @@ void holt__send_init(struct holt_events *events) {
   events->send = holt_alloc(sizeof *events->send);
   holt_list_init(&events->send->missed);
   holt_list_init(&events->send->runs.all);
-  holt__restart_init(events);
+  holt__peer_wait_init(events);
 }
 
 void holt__send_free(struct holt_events *events) {
-  holt__restart_free(events);
-  holt__backlog_free(events);
+  holt__peer_wait_free(events);
+  holt__reconnect_free(events);
   holt_writer_free(&events->send->scratch);
   free(events->send);
 }
@@ -31,7 +31,7 @@ void holt__send_link_init(struct holt_events_link *el) {
 void holt__send_link_close(struct holt_events_link *el) {
   HOLT_ASSERT(holt_list_is_empty(&el->send->blocked));
   holt__gate_close(el->events, &el->send->gate);
-  holt__backlog_link_gone(el);
+  holt__reconnect_link_gone(el);
   holt_summaries_free(&el->send->drops);
   holt_summaries_free(&el->send->passed);
   holt_summaries_free(&el->send->withheld);
@@ -44,7 +44,7 @@ static bool is_withheld(void *arg, const struct holt_msg *msg) {
       holt_wire_event_read(holt_buf(msg->data, msg->len), &event, NULL) != 0 ||
       holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)event.subject.data, event.subject.len))
     return false;
-  holt__unsent_withhold(el, holt_range_of(event.boot, event.origin, event.sequence));
+  holt__pending_summaries_withhold(el, holt_range_of(event.boot, event.origin, event.sequence));
   return true;
 }
 

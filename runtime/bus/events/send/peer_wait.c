@@ -141,7 +141,7 @@ static void review(void *arg) {
   if (next_ms != UINT64_MAX) holt_timer_start(&events->send->restart.timer, next_ms - now_ms);
 }
 
-void holt__restart_review(struct holt_events *events) {
+void holt__peer_wait_review(struct holt_events *events) {
   if (holt_timer_is_active(&events->send->restart.timer)) holt_timer_start(&events->send->restart.timer, 0);
 }
 
@@ -166,7 +166,7 @@ static bool succeeds_missing_node(const struct holt_events_link *el) {
          holt_graph_is_missing(events->graph, id);
 }
 
-void holt__restart_greet(struct holt_events_link *el) {
+void holt__peer_wait_greet(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   if (!holt_link_is_returning(el->link)) {
     if (!succeeds_missing_node(el)) return;
@@ -179,7 +179,7 @@ void holt__restart_greet(struct holt_events_link *el) {
   el->send->replay.is_due = has_news && el->edge->is_neighbour;
 }
 
-void holt__restart_link_up(struct holt_events_link *el) {
+void holt__peer_wait_link_up(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   if (el->send->replay.is_due || holt__is_awaiting(events)) holt_timer_start(&events->send->restart.timer, 0);
   if (!el->edge->is_neighbour) return;
@@ -201,21 +201,21 @@ uint64_t holt__paused_until_ms(const struct holt_events *events) {
 
 /* --- Life -------------------------------------------------------------------------------------------- */
 
-void holt__restart_init(struct holt_events *events) {
+void holt__peer_wait_init(struct holt_events *events) {
   events->send->restart.log.span = (struct holt_log_span){.begin = 1, .end = 1};
   holt_timer_init(&events->send->restart.timer, events->env, review, events);
 }
 
-void holt__restart_closing(struct holt_events *events) {
+void holt__peer_wait_closing(struct holt_events *events) {
   resume_all(events);
 }
 
-void holt__restart_part(struct holt_events *events) {
+void holt__peer_wait_part(struct holt_events *events) {
   if (holt__is_awaiting(events)) end_wait(events);
   holt_timer_stop(&events->send->restart.timer);
 }
 
-void holt__restart_free(struct holt_events *events) {
+void holt__peer_wait_free(struct holt_events *events) {
   holt_timer_stop(&events->send->restart.timer);
   holt__log_free(&events->send->restart.log);
   holt_set_free(&events->send->restart.returned_ids);

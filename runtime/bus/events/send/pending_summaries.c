@@ -15,7 +15,8 @@
 
 enum { MESSAGE_MAX = 16 * 1024, BATCH = 32, IDLE_MAX = 16 };
 
-void holt__unsent_write(struct holt_events_link *el, struct holt_summaries *list, enum holt_wire_type type) {
+void holt__pending_summaries_write(struct holt_events_link *el, struct holt_summaries *list,
+                                   enum holt_wire_type type) {
   struct holt_events *events = el->events;
   size_t len_max =
       el->edge->frame_max != 0 && el->edge->frame_max < MESSAGE_MAX ? el->edge->frame_max : MESSAGE_MAX;
@@ -28,8 +29,8 @@ void holt__unsent_write(struct holt_events_link *el, struct holt_summaries *list
   }
 }
 
-void holt__unsent_tell(struct holt_events_link *el) {
-  holt__unsent_write(el, &el->send->passed, HOLT_WIRE_DROPPED);
+void holt__pending_summaries_tell(struct holt_events_link *el) {
+  holt__pending_summaries_write(el, &el->send->passed, HOLT_WIRE_DROPPED);
 }
 
 /* Many idle absent neighbours would each keep a summary of every origin that is new to them. Beyond a few,
@@ -52,21 +53,21 @@ static void enqueue(struct holt_events_link *el, const struct holt_summary *summ
   holt_summaries_add(&el->send->passed, summary);
   if ((summary->has_drops || el->send->passed.count >= BATCH) && holt_link_is_up(el->link) &&
       !holt_link_is_choked(el->link, HOLT_LANE_BUS))
-    holt__unsent_tell(el);
+    holt__pending_summaries_tell(el);
 }
 
-void holt__unsent_tell_withheld(struct holt_events_link *el) {
-  if (holt_link_is_up(el->link)) holt__unsent_write(el, &el->send->withheld, HOLT_WIRE_WITHHELD);
+void holt__pending_summaries_tell_withheld(struct holt_events_link *el) {
+  if (holt_link_is_up(el->link)) holt__pending_summaries_write(el, &el->send->withheld, HOLT_WIRE_WITHHELD);
 }
 
-void holt__unsent_withhold(struct holt_events_link *el, struct holt_wire_range range) {
-  if (el->send->withheld.count == HOLT_SUMMARIES_MAX) holt__unsent_tell_withheld(el);
+void holt__pending_summaries_withhold(struct holt_events_link *el, struct holt_wire_range range) {
+  if (el->send->withheld.count == HOLT_SUMMARIES_MAX) holt__pending_summaries_tell_withheld(el);
   holt_summaries_add(&el->send->withheld, &(struct holt_summary){.range = range, .has_drops = true});
 }
 
 /* --- Runs ----------------------------------------------------------------------------------------- */
 
-void holt__unsent_except(struct holt_run *run, struct holt_events_link *el, uint64_t from) {
+void holt__pending_summaries_except(struct holt_run *run, struct holt_events_link *el, uint64_t from) {
   uint64_t first = run->accounted[el->edge->neighbour.index] + 1;
   run->accounted[el->edge->neighbour.index] = run->range.to;
   if (first >= from || HOLT_HAS_BUG(HOLT_BUS_BUG_NO_SUMMARY)) return;
@@ -77,9 +78,9 @@ void holt__unsent_except(struct holt_run *run, struct holt_events_link *el, uint
   enqueue(el, &summary);
 }
 
-void holt__unsent_skip(struct holt_run *run, struct holt_events_link *el) {
+void holt__pending_summaries_skip(struct holt_run *run, struct holt_events_link *el) {
   if (run->accounted[el->edge->neighbour.index] == run->range.to) return; /* the event came from there */
-  holt__unsent_except(run, el, run->range.to);
+  holt__pending_summaries_except(run, el, run->range.to);
   struct holt_set ids = {0};
   holt_set_append(&ids, holt_graph_find(el->events->graph, el->edge->neighbour.last.boot)->id);
   struct holt_summary summary = {.range = run->range, .audience = holt_audience_new(ids)};
@@ -91,29 +92,30 @@ void holt__unsent_skip(struct holt_run *run, struct holt_events_link *el) {
 static HOLT_COLD void end_run(struct holt_events *events, struct holt_run *run) {
   if (run == NULL) return;
   HOLT_LIST_EACH(&events->links, node, next)
-    holt__unsent_except(run, HOLT_CONTAINER(node, struct holt_events_link, node), run->range.to + 1);
+    holt__pending_summaries_except(run, HOLT_CONTAINER(node, struct holt_events_link, node),
+                                   run->range.to + 1);
   holt_map_remove(&events->send->runs.by_boot, run->range.boot);
   holt_list_remove(&run->node);
   events->send->runs.latest = NULL;
   free(run);
 }
 
-void holt__unsent_settle(struct holt_events *events) {
+void holt__pending_summaries_settle(struct holt_events *events) {
   HOLT_LIST_EACH(&events->send->runs.all, node, next)
     end_run(events, HOLT_CONTAINER(node, struct holt_run, node));
   holt_map_free(&events->send->runs.by_boot);
 }
 
-void holt__unsent_tell_all(struct holt_events *events) {
-  holt__unsent_settle(events);
+void holt__pending_summaries_tell_all(struct holt_events *events) {
+  holt__pending_summaries_settle(events);
   HOLT_LIST_EACH(&events->links, node, next)
-    holt__unsent_tell(HOLT_CONTAINER(node, struct holt_events_link, node));
+    holt__pending_summaries_tell(HOLT_CONTAINER(node, struct holt_events_link, node));
 }
 
 static HOLT_COLD struct holt_run *run_new(struct holt_events *events, uint64_t boot, struct holt_buf origin,
                                           uint64_t from) {
   size_t links = holt_graph_branches(events->graph)->every.count;
-  if (events->send->runs.by_boot.count == HOLT_SUMMARIES_MAX) holt__unsent_settle(events);
+  if (events->send->runs.by_boot.count == HOLT_SUMMARIES_MAX) holt__pending_summaries_settle(events);
   struct holt_run *run = holt_alloc(sizeof *run + links * sizeof run->accounted[0]);
   run->range = holt_range_of(boot, origin, from);
   for (size_t i = 0; i < links; i++) run->accounted[i] = from - 1;
@@ -122,8 +124,8 @@ static HOLT_COLD struct holt_run *run_new(struct holt_events *events, uint64_t b
   return run;
 }
 
-struct holt_run *holt__unsent_begin(struct holt_events *events, uint64_t boot, struct holt_buf origin,
-                                    uint64_t from, uint64_t to) {
+struct holt_run *holt__pending_summaries_begin(struct holt_events *events, uint64_t boot,
+                                               struct holt_buf origin, uint64_t from, uint64_t to) {
   struct holt_run *run = events->send->runs.latest;
   if (run == NULL || run->range.boot != boot) run = holt_map_get(&events->send->runs.by_boot, boot);
   if (run == NULL || run->range.to + 1 != from) {
@@ -146,7 +148,7 @@ static void keep(void *list, const struct holt_summary *summary) {
   if (summary->has_drops || !HOLT_HAS_BUG(HOLT_BUS_BUG_LOSE_SUMMARY)) holt_summaries_add(list, summary);
 }
 
-void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *msg) {
+void holt__pending_summaries_dropped(struct holt_events_link *el, const struct holt_msg *msg) {
   struct holt_events *events = el->events;
   struct holt_wire_event event;
   uint64_t wanted[HOLT_AUDIENCE_MAX];
@@ -197,7 +199,7 @@ void holt__each_owed(struct holt_events_link *el, void (*each)(void *arg, uint64
 /* --- Passing on ----------------------------------------------------------------------------------- */
 
 /* With the link's own audience where the summary covers it: that is shorter, and joins with others. */
-void holt__unsent_pass_over(struct holt_events_link *el, const struct holt_summary *whole) {
+void holt__pending_summaries_pass_over(struct holt_events_link *el, const struct holt_summary *whole) {
   struct holt_summary part = *whole;
   uint64_t wanted[HOLT_AUDIENCE_MAX], most = part.range.to - part.range.from + 1;
   if (whole->audience != NULL && el->edge->neighbour.audience != NULL &&
@@ -214,7 +216,8 @@ void holt__unsent_pass_over(struct holt_events_link *el, const struct holt_summa
 }
 
 /* What was withheld concerns neighbours from which rules keep events, too; to others it is lost. */
-void holt__unsent_pass_on(const struct holt_events_link *from, const struct holt_summary *summary) {
+void holt__pending_summaries_pass_on(const struct holt_events_link *from,
+                                     const struct holt_summary *summary) {
   struct holt_events *events = from->events;
   const struct holt_targets *every = &holt_graph_branches(events->graph)->every;
   if (!summary->is_withheld && holt__is_awaiting(events)) holt__log_append_summary(events, summary);
@@ -223,17 +226,17 @@ void holt__unsent_pass_on(const struct holt_events_link *from, const struct holt
     struct holt_events_link *el = holt__link_of(every->links[i]);
     if (el == from || holt_link_boot(el->link) == summary->range.boot) continue;
     if (!summary->is_withheld)
-      holt__unsent_pass_over(el, summary);
+      holt__pending_summaries_pass_over(el, summary);
     else if (!holt_link_may_all(el->link, HOLT_MAY_HEAR))
-      holt__unsent_withhold(el, summary->range);
+      holt__pending_summaries_withhold(el, summary->range);
   }
 }
 
-void holt__unsent_absorb(struct holt_events_link *from, const struct holt_summary *summary) {
+void holt__pending_summaries_absorb(struct holt_events_link *from, const struct holt_summary *summary) {
   struct holt_events *events = from->events;
   const struct holt_wire_range *range = &summary->range;
-  struct holt_run *run =
-      holt__unsent_begin(events, range->boot, holt_buf_text(range->origin), range->from, range->to);
-  holt__unsent_except(run, from, range->from);
+  struct holt_run *run = holt__pending_summaries_begin(events, range->boot, holt_buf_text(range->origin),
+                                                       range->from, range->to);
+  holt__pending_summaries_except(run, from, range->from);
   if (holt__is_awaiting(events)) holt__log_append_summary(events, summary);
 }

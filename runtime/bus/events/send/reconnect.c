@@ -27,7 +27,7 @@ static void lift(void *list, const struct holt_summary *summary) {
 
 static void put(struct holt_events_link *el, const struct holt_summary *summary) {
   if (summary->range.from <= summary->range.to) holt_summaries_add(&el->send->passed, summary);
-  if (el->send->passed.count >= BATCH) holt__unsent_tell(el);
+  if (el->send->passed.count >= BATCH) holt__pending_summaries_tell(el);
 }
 
 /* What the summaries from `item` on say of the numbers below this event. One with drops cannot be cut: it has
@@ -70,7 +70,7 @@ static void resend(struct holt_events_link *el, struct holt_msg **msgs, size_t c
         msgs[i]->type == HOLT_WIRE_EVENT ? holt_map_get(&next, msgs[i]->tag[0]) : NULL;
     if (item != NULL)
       holt_map_set(&next, msgs[i]->tag[0], put_before(el, item, all.items + all.count, msgs[i]));
-    holt__unsent_tell(el);
+    holt__pending_summaries_tell(el);
     if (msgs[i]->type == HOLT_WIRE_LAST)
       el->send->told_changes = el->send->told_sequence =
           0; /* it would pass the summaries: the next one tells all */
@@ -79,7 +79,7 @@ static void resend(struct holt_events_link *el, struct holt_msg **msgs, size_t c
     holt_msg_release(msgs[i]);
   }
   for (size_t i = 0; i < all.count; i++) put(el, &all.items[i]);
-  holt__unsent_tell(el);
+  holt__pending_summaries_tell(el);
   holt_summaries_free(&all);
   holt_map_free(&next);
 }
@@ -204,13 +204,13 @@ static void keep_missed(struct holt_events_link *el) {
   if (++events->send->missed_count > MISSED_MAX) evict_missed(events);
 }
 
-void holt__backlog_free(struct holt_events *events) {
+void holt__reconnect_free(struct holt_events *events) {
   HOLT_LIST_EACH(&events->send->missed, node, next) let_go(events, HOLT_CONTAINER(node, struct missed, node));
 }
 
 /* --- Links ---------------------------------------------------------------------------------------- */
 
-void holt__backlog_link_down(struct holt_events_link *el) {
+void holt__reconnect_link_down(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   holt_overlay_hurry_interest(events->overlay);
   el->send->backlog.was_down = true;
@@ -243,7 +243,7 @@ static bool is_reached_elsewhere(const struct holt_events_link *el) {
   return false;
 }
 
-void holt__backlog_review(struct holt_events *events) {
+void holt__reconnect_review(struct holt_events *events) {
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
     if (el->send->is_redundant || !holt_link_is_replaced(el->link)) continue;
@@ -252,7 +252,7 @@ void holt__backlog_review(struct holt_events *events) {
   }
 }
 
-void holt__backlog_link_up(struct holt_events_link *el) {
+void holt__reconnect_link_up(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   size_t count;
   if (recall_missed(el)) holt_link_notice(el->link);
@@ -263,13 +263,13 @@ void holt__backlog_link_up(struct holt_events_link *el) {
   holt_overlay_hurry_interest(events->overlay);
   if (el->send->backlog.was_down)
     el->send->backlog.widened = holt_graph_widened_since(events->graph, el->send->backlog.down_change);
-  if (el->send->backlog.was_down) holt__unsent_settle(events);
-  holt__unsent_tell(el);
+  if (el->send->backlog.was_down) holt__pending_summaries_settle(events);
+  holt__pending_summaries_tell(el);
   struct holt_msg **msgs = holt_link_take_backlog(el->link, &count);
   if (msgs != NULL) resend(el, msgs, count);
   free(msgs);
   make_skipped(el, put);
-  holt__unsent_tell(el);
+  holt__pending_summaries_tell(el);
   holt_link_each_notice(el->link, holt_summaries_flag_backlog);
   el->send->backlog.has_drops = el->send->drops.count > 0;
   holt_summaries_sort(
@@ -278,32 +278,32 @@ void holt__backlog_link_up(struct holt_events_link *el) {
 }
 
 static bool note_dropped(void *el, const struct holt_msg *msg) {
-  if (msg->type == HOLT_WIRE_EVENT) holt__unsent_dropped(el, msg);
+  if (msg->type == HOLT_WIRE_EVENT) holt__pending_summaries_dropped(el, msg);
   return false;
 }
 
 /* Without that report, the node would take the events for lost on their way, and fetch them by a repair. */
-void holt__backlog_drop(struct holt_events_link *el) {
+void holt__reconnect_drop(struct holt_events_link *el) {
   if (holt_overlay_is_closed(el->events->overlay) || el->events->gateway.is_sparse) return;
   holt_link_withhold(el->link, note_dropped, el);
 }
 
-void holt__backlog_link_gone(struct holt_events_link *el) {
+void holt__reconnect_link_gone(struct holt_events_link *el) {
   keep_missed(el);
   holt_audience_release(el->send->backlog.skipped_for);
   holt_link_end_outage(el->link);
   holt_set_free(&el->send->backlog.widened);
 }
 
-bool holt__backlog_was_down(const struct holt_events_link *el) {
+bool holt__reconnect_was_down(const struct holt_events_link *el) {
   return el->send->backlog.was_down;
 }
 
-uint64_t holt__backlog_down_ms(const struct holt_events_link *el) {
+uint64_t holt__reconnect_down_ms(const struct holt_events_link *el) {
   return el->send->backlog.down_ms;
 }
 
-bool holt__backlog_has_widened(const struct holt_events_link *el, uint64_t id) {
+bool holt__reconnect_has_widened(const struct holt_events_link *el, uint64_t id) {
   return holt_set_find(&el->send->backlog.widened, id) >= 0;
 }
 

@@ -37,8 +37,8 @@ static void remove_copies(struct holt_events_link *el) {
     struct holt_msg *event = holt_events_logged_at(events, position);
     if (event != NULL) holt_map_set(&copies.events, key_of(event), event);
   }
-  holt__unsent_settle(events);
-  holt__unsent_tell(el);
+  holt__pending_summaries_settle(events);
+  holt__pending_summaries_tell(el);
   holt_link_withhold(el->link, is_copy, &copies);
   holt_map_free(&copies.events);
   el->send->told_changes = 0;
@@ -49,8 +49,8 @@ static void remove_copies(struct holt_events_link *el) {
 
 static void send_summary(void *arg, const struct holt_summary *summary) {
   struct holt_events_link *el = arg;
-  if (el->send->passed.count == HOLT_SUMMARIES_MAX) holt__unsent_tell(el);
-  holt__unsent_pass_over(el, summary);
+  if (el->send->passed.count == HOLT_SUMMARIES_MAX) holt__pending_summaries_tell(el);
+  holt__pending_summaries_pass_over(el, summary);
 }
 
 static void send_as_lost(struct holt_events_link *el, struct holt_wire_range range) {
@@ -95,7 +95,7 @@ static void send_event(struct holt_events_link *el, const struct holt_interest *
   if (!holt_graph_covers(el->events->graph, interest, wire.subject))
     send_as_unwanted(el, range);
   else if (!holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)wire.subject.data, wire.subject.len))
-    holt__unsent_withhold(el, range);
+    holt__pending_summaries_withhold(el, range);
   else if (!can_carry(el->edge, msg))
     send_as_lost(el, range);
   else if (wire.boot == el->events->boot || !holt_edge_would_refuse(el->edge, wire.subject))
@@ -122,7 +122,7 @@ void holt__replay(struct holt_events_link *el) {
       holt_summaries_read(holt_buf(msg->data, msg->len), send_summary, el);
   }
   holt_set_free(&interest.keys);
-  holt__unsent_tell(el);
-  holt__unsent_tell_withheld(el);
+  holt__pending_summaries_tell(el);
+  holt__pending_summaries_tell_withheld(el);
   holt__start_ticking(events);
 }

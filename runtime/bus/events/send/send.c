@@ -20,7 +20,7 @@ static void trace_unwanted(struct holt_events *events, const struct holt_run *ru
 }
 
 void holt__send(struct holt_events_link *el, struct holt_msg *msg) {
-  if (el->send->passed.count > 0) holt__unsent_tell(el);
+  if (el->send->passed.count > 0) holt__pending_summaries_tell(el);
   holt__trace_link(el->events, HOLT_STEP_FORWARDED, msg->tag[0], msg->tag[1], el->link);
   holt_link_send(el->link, HOLT_LANE_BUS, msg);
 }
@@ -80,7 +80,7 @@ static bool skip(struct holt_events_link *el, struct holt_run *run, const struct
   enum holt_need need = holt__need(el, wire->subject);
   if (need == HOLT_NEED_FULL) return false;
   if (need == HOLT_NEED_SPARE && holt_link_room(el->link, HOLT_LANE_BUS, size) == 0) return false;
-  if (need == HOLT_NEED_SPARE || el->edge->neighbour.audience == NULL) holt__unsent_skip(run, el);
+  if (need == HOLT_NEED_SPARE || el->edge->neighbour.audience == NULL) holt__pending_summaries_skip(run, el);
   return true;
 }
 
@@ -88,23 +88,25 @@ HOLT_COLD void holt__keep_back(struct holt_events_link *el, const struct holt_wi
   struct holt_summary summary = {.range = holt_range_of(wire->boot, wire->origin, wire->sequence)};
   summary.audience =
       holt_graph_uninterested(el->events->graph, &el->edge->neighbour, HOLT_SIDE_BEHIND, wire->subject);
-  if (summary.audience != NULL) holt__unsent_pass_over(el, &summary);
+  if (summary.audience != NULL) holt__pending_summaries_pass_over(el, &summary);
   holt_audience_release(summary.audience);
 }
 
 inline void holt__spread(struct holt_events *events, const struct holt_targets *targets,
                          const struct holt_wire_event *wire, struct holt_msg *msg, struct holt_delivery *e,
                          bool may_drop) {
-  struct holt_run *run = holt__unsent_begin(events, wire->boot, wire->origin, wire->sequence, wire->sequence);
-  if (e != NULL && e->from->is_neighbour) holt__unsent_except(run, holt__link_at(e->from), wire->sequence);
+  struct holt_run *run =
+      holt__pending_summaries_begin(events, wire->boot, wire->origin, wire->sequence, wire->sequence);
+  if (e != NULL && e->from->is_neighbour)
+    holt__pending_summaries_except(run, holt__link_at(e->from), wire->sequence);
   for (size_t i = 0; i < targets->count; i++) {
     struct holt_events_link *el = holt__link_of(targets->links[i]);
     if (targets->links[i]->is_bypassed && skip(el, run, wire, msg->len)) continue;
-    holt__unsent_except(run, el, wire->sequence);
+    holt__pending_summaries_except(run, el, wire->sequence);
     if (e != NULL && (el->edge == e->from || holt_link_boot(el->link) == wire->boot)) continue;
     if (!holt_link_may(el->link, HOLT_MAY_HEAR, (const char *)wire->subject.data, wire->subject.len)) {
       holt__trace_link(events, HOLT_STEP_WITHHELD, wire->boot, wire->sequence, el->link);
-      holt__unsent_withhold(el, holt_range_of(wire->boot, wire->origin, wire->sequence));
+      holt__pending_summaries_withhold(el, holt_range_of(wire->boot, wire->origin, wire->sequence));
     } else if (e == NULL) {
       send_own(el, msg, may_drop);
     } else if (holt_edge_would_refuse(el->edge, wire->subject)) {

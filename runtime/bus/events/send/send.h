@@ -49,34 +49,34 @@ int holt__find_room(struct holt_events_link *el, struct holt_buf subject, size_t
 struct holt_run;
 
 /* These numbers count as passed over on each link that does not get their events. */
-struct holt_run *holt__unsent_begin(struct holt_events *events, uint64_t boot, struct holt_buf origin,
-                                    uint64_t from, uint64_t to);
+struct holt_run *holt__pending_summaries_begin(struct holt_events *events, uint64_t boot,
+                                               struct holt_buf origin, uint64_t from, uint64_t to);
 /* End all runs: what they have passed over becomes summaries. */
-void holt__unsent_settle(struct holt_events *events);
+void holt__pending_summaries_settle(struct holt_events *events);
 /* Settle, and tell all links what was passed over. */
-void holt__unsent_tell_all(struct holt_events *events);
+void holt__pending_summaries_tell_all(struct holt_events *events);
 /* Tell the link what was withheld from it, if it is up. */
-void holt__unsent_tell_withheld(struct holt_events_link *el);
+void holt__pending_summaries_tell_withheld(struct holt_events_link *el);
 /* The link has dropped this message (borrowed). */
-void holt__unsent_dropped(struct holt_events_link *el, const struct holt_msg *msg);
+void holt__pending_summaries_dropped(struct holt_events_link *el, const struct holt_msg *msg);
 /* Visit the events that the neighbour has not acknowledged, and the first of each range of dropped events. */
 void holt__each_owed(struct holt_events_link *el, void (*each)(void *arg, uint64_t boot, uint64_t number),
                      void *arg);
 /* The summary (borrowed) covers all nodes behind this one, so its numbers join a run, and it is not
  * forwarded. */
-void holt__unsent_absorb(struct holt_events_link *from, const struct holt_summary *summary);
+void holt__pending_summaries_absorb(struct holt_events_link *from, const struct holt_summary *summary);
 /* Any other summary (borrowed) goes to the other links. */
-void holt__unsent_pass_on(const struct holt_events_link *from, const struct holt_summary *summary);
+void holt__pending_summaries_pass_on(const struct holt_events_link *from, const struct holt_summary *summary);
 
 /* Neighbours get the last numbers, if that is due. `flooded` is the last own number that flooding has
  * reached. Returns whether a later tick has to look again. */
-bool holt__last_tick(struct holt_events *events, uint64_t flooded);
+bool holt__high_water_marks_tick(struct holt_events *events, uint64_t flooded);
 /* A node that comes from another hub learns what it lacks, ahead of any new event. */
-void holt__last_link_up(struct holt_events_link *el, uint64_t flooded);
+void holt__high_water_marks_link_up(struct holt_events_link *el, uint64_t flooded);
 /* Send a newcomer about `bytes_max` of the last numbers that it was spared. Returns the bytes sent. */
-size_t holt__last_catch_up(struct holt_events_link *el, size_t bytes_max);
+size_t holt__high_water_marks_catch_up(struct holt_events_link *el, size_t bytes_max);
 /* The link is told all last numbers again. */
-void holt__last_reset(struct holt_events_link *el);
+void holt__high_water_marks_reset(struct holt_events_link *el);
 
 /* --- Links and their outages ------------------------------------------------------------------------- */
 
@@ -87,19 +87,19 @@ void holt__send_link_close(struct holt_events_link *el);
 /* As holt_events_progress. */
 void holt__send_progress(struct holt_events_link *el, unsigned hops);
 
-void holt__backlog_link_down(struct holt_events_link *el);
-void holt__backlog_link_up(struct holt_events_link *el);
+void holt__reconnect_link_down(struct holt_events_link *el);
+void holt__reconnect_link_up(struct holt_events_link *el);
 /* The link is about to be freed. Its events count as dropped, which its node is told if it returns. */
-void holt__backlog_drop(struct holt_events_link *el);
+void holt__reconnect_drop(struct holt_events_link *el);
 /* Mark the links that the routes through another hub have made redundant. */
-void holt__backlog_review(struct holt_events *events);
+void holt__reconnect_review(struct holt_events *events);
 /* Whether the link is down, and this node has moved to a hub that is linked with its remote. */
 bool holt__is_redundant(const struct holt_events_link *el);
-bool holt__backlog_was_down(const struct holt_events_link *el);
+bool holt__reconnect_was_down(const struct holt_events_link *el);
 /* When its last outage began. */
-uint64_t holt__backlog_down_ms(const struct holt_events_link *el);
+uint64_t holt__reconnect_down_ms(const struct holt_events_link *el);
 /* Whether the node of this id has subscribed during that outage. */
-bool holt__backlog_has_widened(const struct holt_events_link *el, uint64_t id);
+bool holt__reconnect_has_widened(const struct holt_events_link *el, uint64_t id);
 
 /* --- After a restart of this node -------------------------------------------------------------------- */
 
@@ -113,12 +113,12 @@ void holt__log_append(struct holt_events *events, struct holt_msg *msg, bool was
 /* The event at a position is handed out only now. Returns it as holt_events_logged_at does. */
 struct holt_msg *holt__log_revisit(struct holt_events *events, uint64_t position);
 /* The link is up: these two come before and after the graph learns that. */
-void holt__restart_greet(struct holt_events_link *el);
-void holt__restart_link_up(struct holt_events_link *el);
+void holt__peer_wait_greet(struct holt_events_link *el);
+void holt__peer_wait_link_up(struct holt_events_link *el);
 /* The graph has changed, so a pause or the wait may end. */
-void holt__restart_review(struct holt_events *events);
-void holt__restart_closing(struct holt_events *events);
+void holt__peer_wait_review(struct holt_events *events);
+void holt__peer_wait_closing(struct holt_events *events);
 /* The links are about to close. */
-void holt__restart_part(struct holt_events *events);
+void holt__peer_wait_part(struct holt_events *events);
 
 #endif /* HOLT_EVENTS_SEND_SEND_H */

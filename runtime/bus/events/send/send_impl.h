@@ -52,7 +52,7 @@ struct holt_restart_log {
 enum holt_wait_state { HOLT_WAIT_NONE, HOLT_WAIT_RUNNING, HOLT_WAIT_OVER };
 
 /* See peer_wait.c. */
-struct holt_restart_wait {
+struct holt_peer_wait {
   enum holt_wait_state state;
   struct holt_restart_log log;
   struct holt_set returned_ids; /* of the neighbours that need the log no more */
@@ -87,7 +87,7 @@ struct holt_send_state {
   uint64_t told_ms;        /* when last numbers were told */
   struct holt_list missed; /* see reconnect.c */
   size_t missed_count, missed_ranges;
-  struct holt_restart_wait restart;
+  struct holt_peer_wait restart;
   struct holt_writer scratch;
 };
 
@@ -107,17 +107,18 @@ void holt__log_free(struct holt_restart_log *log);
 /* --- pending_summaries.c ----------------------------------------------------------------------------- */
 
 /* The link gets the events of the run from this number on, so they are not passed over for it. */
-void holt__unsent_except(struct holt_run *run, struct holt_events_link *el, uint64_t from);
+void holt__pending_summaries_except(struct holt_run *run, struct holt_events_link *el, uint64_t from);
 /* The link gets the last number of the run in a summary that speaks for its neighbour alone. */
-void holt__unsent_skip(struct holt_run *run, struct holt_events_link *el);
+void holt__pending_summaries_skip(struct holt_run *run, struct holt_events_link *el);
 /* Empty a list into the buffer of the link, as messages of this type. */
-void holt__unsent_write(struct holt_events_link *el, struct holt_summaries *list, enum holt_wire_type type);
+void holt__pending_summaries_write(struct holt_events_link *el, struct holt_summaries *list,
+                                   enum holt_wire_type type);
 /* Write the link's pending summaries into its buffer. */
-void holt__unsent_tell(struct holt_events_link *el);
+void holt__pending_summaries_tell(struct holt_events_link *el);
 /* The remote may not hear these events: it is told soon that it does not miss them. */
-void holt__unsent_withhold(struct holt_events_link *el, struct holt_wire_range range);
+void holt__pending_summaries_withhold(struct holt_events_link *el, struct holt_wire_range range);
 /* The link gets this summary (copied) before its next event. The branches must be up to date. */
-void holt__unsent_pass_over(struct holt_events_link *el, const struct holt_summary *whole);
+void holt__pending_summaries_pass_over(struct holt_events_link *el, const struct holt_summary *whole);
 
 /* --- send.c, replay.c, peer_wait.c, reconnect.c ------------------------------------------------------ */
 
@@ -127,10 +128,10 @@ void holt__keep_back(struct holt_events_link *el, const struct holt_wire_event *
 /* Send a neighbour its part of the restart log. Its link is up, and has written no event so far. */
 void holt__replay(struct holt_events_link *el);
 
-void holt__restart_init(struct holt_events *events);
-void holt__restart_free(struct holt_events *events);
+void holt__peer_wait_init(struct holt_events *events);
+void holt__peer_wait_free(struct holt_events *events);
 
-void holt__backlog_link_gone(struct holt_events_link *el);
-void holt__backlog_free(struct holt_events *events);
+void holt__reconnect_link_gone(struct holt_events_link *el);
+void holt__reconnect_free(struct holt_events *events);
 
 #endif /* HOLT_EVENTS_SEND_SEND_IMPL_H */

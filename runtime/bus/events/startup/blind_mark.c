@@ -17,14 +17,14 @@ static struct holt_events_link *link_at(const struct holt_list *node) {
 
 static void send_mark(struct holt_events_link *to, enum holt_gossip_kind kind, bool is_blind) {
   uint8_t body[1 + HOLT_ENTRY_BYTES] = {(uint8_t)kind};
-  holt__entry_put(body + 1, (struct holt_entry){.boot = HOLT_CENSUS_BOOT, .arrived = HOLT_BLIND_PATTERN});
+  holt__entry_put(body + 1, (struct holt_entry){.boot = HOLT_COUNT_BOOT, .arrived = HOLT_BLIND_PATTERN});
   holt_edge_gossip(to->edge, holt_buf(body, is_blind ? sizeof body : 1));
 }
 
 static bool has_mark(struct holt_reader in) {
   for (; holt_reader_left(&in) >= HOLT_ENTRY_BYTES; in.at += HOLT_ENTRY_BYTES) {
     struct holt_entry entry = holt__entry_at(in.at);
-    if (entry.boot == HOLT_CENSUS_BOOT && entry.arrived == HOLT_BLIND_PATTERN) return true;
+    if (entry.boot == HOLT_COUNT_BOOT && entry.arrived == HOLT_BLIND_PATTERN) return true;
   }
   return false;
 }
@@ -77,5 +77,5 @@ void holt__blind_mark_greet(struct holt_events_link *el) {
 }
 
 void holt__blind_mark_hear(struct holt_events *events, struct holt_reader in) {
-  if (has_mark(in)) holt__former_note_blind(events);
+  if (has_mark(in)) holt__previous_boot_note_blind(events);
 }

@@ -29,15 +29,15 @@ static void note_unhandled(void *entries, const struct holt_edge *from, const st
 }
 
 static void write_count(struct holt_writer *body, uint64_t pattern, uint64_t count) {
-  holt_write_u64(body, HOLT_CENSUS_BOOT);
+  holt_write_u64(body, HOLT_COUNT_BOOT);
   holt_write_u64(body, pattern);
   holt_write_u64(body, count);
 }
 
-static void write_census(struct holt_writer *body, const struct holt_census *census) {
+static void write_counts(struct holt_writer *body, const struct holt_subscription_counts *subscriptions) {
   uint64_t pattern;
   void *count;
-  for (size_t cursor = 0; holt_map_next(&census->counts, &cursor, &pattern, &count);)
+  for (size_t cursor = 0; holt_map_next(&subscriptions->counts, &cursor, &pattern, &count);)
     write_count(body, pattern, *(uint64_t *)count);
 }
 
@@ -45,7 +45,7 @@ static void write_census(struct holt_writer *body, const struct holt_census *cen
 void holt__entries_write(struct holt_events *events, struct holt_writer *body) {
   struct holt_map entries = {0};
   size_t count = holt_min(holt__origins_count(events->origins), HOLT_ENTRIES_MAX);
-  write_census(body, &events->startup->census);
+  write_counts(body, &events->startup->subscriptions);
   if (holt__blind_mark_is_due(events, holt__start_is_blind(events))) write_count(body, HOLT_BLIND_PATTERN, 0);
   uint8_t *at = holt_writer_grow(body, count * HOLT_ENTRY_BYTES);
   for (const struct holt_origin *origin = NULL; count-- > 0;) {
@@ -66,10 +66,10 @@ void holt__entries_write(struct holt_events *events, struct holt_writer *body) {
 
 static void inherit_count(struct holt_events *events, uint64_t pattern, uint64_t count) {
   if (pattern == HOLT_BLIND_PATTERN) {
-    holt__former_note_blind(events);
+    holt__previous_boot_note_blind(events);
     holt__start_review(events);
   } else {
-    holt__census_hear(events, pattern, count);
+    holt__subscription_counts_hear(events, pattern, count);
   }
 }
 
@@ -77,7 +77,7 @@ void holt__entries_inherit(struct holt_events_link *from, struct holt_buf entrie
   struct holt_events *events = from->events;
   for (size_t at = 0; at + HOLT_ENTRY_BYTES <= entries.len; at += HOLT_ENTRY_BYTES) {
     struct holt_entry entry = holt__entry_at(entries.data + at);
-    if (entry.boot == HOLT_CENSUS_BOOT) {
+    if (entry.boot == HOLT_COUNT_BOOT) {
       inherit_count(events, entry.arrived, entry.handled);
       continue;
     }

@@ -114,7 +114,7 @@ static void send_batch(struct holt_events_link *to) {
   size_t bytes = send_records(to, batch->bytes_max);
   bool gets_last_numbers = exchange->is_keeper && exchange->has_checkpoints;
   if (gets_last_numbers && bytes < batch->bytes_max)
-    bytes += holt__last_catch_up(to, batch->bytes_max - bytes);
+    bytes += holt__high_water_marks_catch_up(to, batch->bytes_max - bytes);
   if (bytes > 0) {
     batch->is_in_flight = true;
     batch->is_full = bytes >= batch->bytes_max;

@@ -110,7 +110,7 @@ static bool is_missed(struct holt_events *events, const struct kept *kept) {
 
 bool holt__start_is_blind(const struct holt_events *events) {
   const struct holt_start *start = events->start;
-  return start != NULL && start->has_top_level && !start->is_over && holt__former_is_unknown(events);
+  return start != NULL && start->has_top_level && !start->is_over && holt__previous_boot_is_unknown(events);
 }
 
 /* Whether a blind member may be about to make the first subscription for the event. */
@@ -404,7 +404,7 @@ void holt__start_link_up(struct holt_events_link *el) {
 }
 
 void holt__start_review(struct holt_events *events) {
-  holt__former_review(events);
+  holt__previous_boot_review(events);
   if (events->start == NULL) return;
   if (events->overlay->phase != HOLT_PHASE_OPEN) return;
   holt_graph_want_all(events->graph, wants_all(events), holt_env_now_ms(events->env));
@@ -432,8 +432,8 @@ static void end_start(struct holt_events *events) {
   catch_up(events);
   if (events->overlay->phase != HOLT_PHASE_OPEN) return; /* the senders keep the rest for the next start */
   if (!start->is_over) {
-    holt__census_take(events);
-    holt__former_forget(events);
+    holt__subscription_counts_take(events);
+    holt__previous_boot_forget(events);
     holt__blind_mark_remove(events);
     holt__own_record_use_up(events);
   }
@@ -502,7 +502,7 @@ static bool is_doubtful(const struct holt_events *events, const struct kept *kep
 
 void holt__start_part(struct holt_events *events) {
   if (events->start == NULL) return;
-  struct holt_set lacking = holt__census_lacking(events);
+  struct holt_set lacking = holt__subscription_counts_lacking(events);
   holt_timer_stop(&events->start->timer);
   HOLT_LIST_EACH(&events->start->kept, node, next) {
     const struct kept *kept = kept_at(node);

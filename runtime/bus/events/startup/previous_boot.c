@@ -12,23 +12,23 @@ void holt_events_note_restart(struct holt_events *events) {
   holt__origins_set_forgotten(events->origins, true);
 }
 
-bool holt__former_is_unknown(const struct holt_events *events) {
-  const struct holt_former *former = &events->startup->former;
+bool holt__previous_boot_is_unknown(const struct holt_events *events) {
+  const struct holt_previous_boot *former = &events->startup->former;
   return former->exists && (former->was_blind || !former->is_told);
 }
 
-void holt__former_review(struct holt_events *events) {
+void holt__previous_boot_review(struct holt_events *events) {
   if (!events->startup->former.exists || events->startup->former.is_told) return;
   enum holt_restart restart = holt_graph_compare_boots(events->graph, holt_graph_self(events->graph));
   events->startup->former.is_told = restart != HOLT_RESTART_UNKNOWN;
   holt__origins_set_forgotten(events->origins, !events->startup->former.is_told);
 }
 
-void holt__former_note_blind(struct holt_events *events) {
+void holt__previous_boot_note_blind(struct holt_events *events) {
   events->startup->former.was_blind = true;
 }
 
-void holt__former_forget(struct holt_events *events) {
+void holt__previous_boot_forget(struct holt_events *events) {
   if (events->startup->on_checkpoint_used != NULL)
     events->startup->on_checkpoint_used(events->startup->checkpoint_arg);
 }

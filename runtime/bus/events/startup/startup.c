@@ -15,7 +15,7 @@ void holt__startup_free(struct holt_events *events) {
   holt__start_free(events);
   holt__resumption_wake(events);
   holt__store_free(&events->startup->store);
-  holt__census_free(events);
+  holt__subscription_counts_free(events);
   holt_map_free(&events->startup->unresumed_boots);
   holt__inheritance_free(events);
   free(events->startup);

@@ -5,13 +5,13 @@
 #include "bus/events/startup/startup.h"
 
 /* See subscription_counts.c. */
-struct holt_census {
+struct holt_subscription_counts {
   struct holt_map counts; /* hash of a pattern -> its number of subscriptions, a uint64_t */
   bool is_taken;          /* the counts are those of this start, and not of the former */
 };
 
 /* See previous_boot.c. */
-struct holt_former {
+struct holt_previous_boot {
   bool exists;    /* this member has found its state in its data directory */
   bool is_told;   /* a neighbour has told the patterns of the former start */
   bool was_blind; /* a checkpoint or a mark says that these patterns are incomplete */
@@ -119,8 +119,8 @@ struct holt_startup_link {
 struct holt_startup_state {
   uint64_t started_ms; /* See pending_events.c: when the owner had made its first subscriptions. */
   struct holt_inheritance *inheritance;
-  struct holt_census census;
-  struct holt_former former;
+  struct holt_subscription_counts subscriptions;
+  struct holt_previous_boot former;
   bool has_left_blind_mark; /* with some neighbour */
   struct holt_record_store store;
   bool owes_confirmation;          /* A closing neighbour may wait until the other hubs have its record. */
@@ -146,21 +146,21 @@ bool holt__inheritance_was_overlooked(const struct holt_events *events);
 
 uint64_t holt__pattern_hash(const struct holt_sub *sub);
 /* A checkpoint says that the former start had `count` subscriptions of this pattern. */
-void holt__census_hear(struct holt_events *events, uint64_t pattern, uint64_t count);
+void holt__subscription_counts_hear(struct holt_events *events, uint64_t pattern, uint64_t count);
 /* The start is over: its subscriptions replace those of the former start. */
-void holt__census_take(struct holt_events *events);
+void holt__subscription_counts_take(struct holt_events *events);
 /* The patterns that have fewer subscriptions than at the former start. Returned: the caller frees the set. */
-struct holt_set holt__census_lacking(struct holt_events *events);
-void holt__census_free(struct holt_events *events);
+struct holt_set holt__subscription_counts_lacking(struct holt_events *events);
+void holt__subscription_counts_free(struct holt_events *events);
 
 /* --- previous_boot.c --------------------------------------------------------------------------------- */
 
-bool holt__former_is_unknown(const struct holt_events *events);
+bool holt__previous_boot_is_unknown(const struct holt_events *events);
 /* Adverts have arrived, perhaps that of the former start. */
-void holt__former_review(struct holt_events *events);
-void holt__former_note_blind(struct holt_events *events);
+void holt__previous_boot_review(struct holt_events *events);
+void holt__previous_boot_note_blind(struct holt_events *events);
 /* The start ends, so the next one needs nothing that the former has left. */
-void holt__former_forget(struct holt_events *events);
+void holt__previous_boot_forget(struct holt_events *events);
 
 /* --- blind_mark.c ------------------------------------------------------------------------------------ */
 
@@ -171,10 +171,10 @@ void holt__blind_mark_remove(struct holt_events *events);
 
 /* --- checkpoint.c ------------------------------------------------------------------------------------ */
 
-enum { HOLT_CENSUS_BOOT = 0 };   /* No node has this boot. */
-enum { HOLT_BLIND_PATTERN = 0 }; /* This entry of the census marks the checkpoint of a blind start. */
+enum { HOLT_COUNT_BOOT = 0 };    /* No node has this boot, so such an entry has a pattern and its count. */
+enum { HOLT_BLIND_PATTERN = 0 }; /* The entry of this pattern marks a blind start. */
 
-/* Append the census, and the entries of the origins that were used last. */
+/* Append the subscription counts, and the entries of the origins that were used last. */
 void holt__entries_write(struct holt_events *events, struct holt_writer *body);
 /* This start takes the entries (borrowed) of the former one, as far as the neighbour may speak of them. */
 void holt__entries_inherit(struct holt_events_link *from, struct holt_buf entries);

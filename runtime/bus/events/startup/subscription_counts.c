@@ -3,9 +3,9 @@
  * Adverts name each pattern once. So they cannot tell a node that closes during its start whether a second
  * subscription of a pattern was yet to come, and misses the events that the first has had (pending_events.c).
  *
- * - When a start ends, the census counts the patterns that have several subscriptions.
- * - The checkpoint takes the census to the next start (checkpoint.c).
- * - A start that does not end passes on the census that it has heard. */
+ * - When a start ends, it counts the subscriptions of each pattern that has several.
+ * - The checkpoint takes the counts to the next start (checkpoint.c).
+ * - A start that does not end passes on the counts that it has heard. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -46,22 +46,24 @@ static struct holt_map count_present(struct holt_events *events) {
   return counts;
 }
 
-void holt__census_hear(struct holt_events *events, uint64_t pattern, uint64_t count) {
-  if (!events->startup->census.is_taken) set_count(&events->startup->census.counts, pattern, count);
+void holt__subscription_counts_hear(struct holt_events *events, uint64_t pattern, uint64_t count) {
+  if (!events->startup->subscriptions.is_taken)
+    set_count(&events->startup->subscriptions.counts, pattern, count);
 }
 
-void holt__census_take(struct holt_events *events) {
-  free_counts(&events->startup->census.counts);
-  events->startup->census.counts = count_present(events);
-  events->startup->census.is_taken = true;
+void holt__subscription_counts_take(struct holt_events *events) {
+  free_counts(&events->startup->subscriptions.counts);
+  events->startup->subscriptions.counts = count_present(events);
+  events->startup->subscriptions.is_taken = true;
 }
 
-struct holt_set holt__census_lacking(struct holt_events *events) {
+struct holt_set holt__subscription_counts_lacking(struct holt_events *events) {
   struct holt_set lacking = {0};
   struct holt_map present = count_present(events);
   uint64_t pattern;
   void *former;
-  for (size_t cursor = 0; holt_map_next(&events->startup->census.counts, &cursor, &pattern, &former);) {
+  for (size_t cursor = 0;
+       holt_map_next(&events->startup->subscriptions.counts, &cursor, &pattern, &former);) {
     const uint64_t *count = holt_map_get(&present, pattern);
     if (count == NULL || *count < *(uint64_t *)former) holt_set_append(&lacking, pattern);
   }
@@ -70,6 +72,6 @@ struct holt_set holt__census_lacking(struct holt_events *events) {
   return lacking;
 }
 
-void holt__census_free(struct holt_events *events) {
-  free_counts(&events->startup->census.counts);
+void holt__subscription_counts_free(struct holt_events *events) {
+  free_counts(&events->startup->subscriptions.counts);
 }

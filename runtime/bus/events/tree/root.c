@@ -92,7 +92,7 @@ static void flood_again(struct holt_events *events, struct holt_msg *kept) {
 }
 
 static void pass_over(struct holt_events *events, uint64_t from, uint64_t to) {
-  if (from <= to) holt__unsent_begin(events, events->boot, events->name, from, to);
+  if (from <= to) holt__pending_summaries_begin(events, events->boot, events->name, from, to);
 }
 
 static void prune(struct holt_events *events, const struct holt_own_tree *tree, bool is_announced) {
@@ -301,7 +301,8 @@ static bool match(struct holt_events *events, struct holt_own_tree *tree, struct
 /* --- Emitting ------------------------------------------------------------------------------------- */
 
 static struct holt_own_tree *begin(struct holt_events *events) {
-  holt__unsent_tell_all(events); /* Otherwise the first event would wait for a repair of these numbers. */
+  holt__pending_summaries_tell_all(
+      events); /* Otherwise the first event would wait for a repair of these numbers. */
   struct holt_own_tree *tree = events->trees->own = holt_alloc(sizeof *tree);
   HOLT_MOVE(MOVES, events->trees->state, HOLT_TREE_BEGUN);
   tree->first = events->sequence + 1;
