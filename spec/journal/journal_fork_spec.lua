@@ -44,8 +44,8 @@ local function wait_in_step(holders)
 end
 
 describe("a journal", function()
-  local function start(name, given)
-    given.name, given.script = name, ("AUTHORS = %s\n"):format(given.authors or "nil") .. SCRIPT
+  local function start(name, given, authors)
+    given.name, given.script = name, ("AUTHORS = %s\n"):format(authors or "nil") .. SCRIPT
     given.flags = given.flags or { "--data", nodes.folder() .. "/" .. name }
     return nodes.start(given)
   end
@@ -219,7 +219,7 @@ describe("a journal", function()
     check_proof(c)
     -- who does not take the author's entries hears nothing of it
     local holders = ("{ %q, %q }"):format(a:eval("return log.id"), b:eval("return log.id"))
-    local d = start("d", { connect = { a }, listen = false, authors = holders })
+    local d = start("d", { connect = { a }, listen = false }, holders)
     a:eval("assert(log:emit('A', 'x', { holders = 2, timeout = 600 }))")
     d:wait_for("count() == 1")
     assert.same({}, d:eval("return forked"))
