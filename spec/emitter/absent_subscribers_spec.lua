@@ -120,7 +120,9 @@ for _, publisher in ipairs { "n1", "c1" } do
         at(s, { "n3" }, "subscribe()")
         s:stop("n3")
         s:eval(publisher, "news = node:emitter('news') " .. earlier)
-        assert_publish(s, publisher, "publish(nil, ('x'):rep(1000000))", unsent("n3"), 2.5, 3)
+        local expected = unsent("n3")
+        expected.may_have_run = publisher == "c1" and what == "a first notify" -- With room, a client hands the call to its member.
+        assert_publish(s, publisher, "publish(nil, ('x'):rep(1000000))", expected, 2.5, 3)
       end)
     end
 
