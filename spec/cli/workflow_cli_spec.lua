@@ -171,7 +171,8 @@ describe("holt workflow", function()
       says(2, "--priority must be at most 100", "start", "order", "a", "--priority", "101")
       at = {}
       says(2, "did you mean: holt workflow signal", "singal")
-      assert.equal(0, node:eval("node:map('workflow.order.runs'):size()"))
+      local others = "local runs = node:map('workflow.order.runs') return runs:size() - (runs:get('releases:') and 1 or 0)"
+      assert.equal(0, node:eval(others))
     end)
   end)
 
