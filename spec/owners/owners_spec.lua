@@ -155,7 +155,7 @@ describe("the owner of a key", function()
     s:go("n1", "rooms:call(1, 1)")
     s:run(0.1)
     s:eval("n1", "for _ = 1, 3 do rooms:remove(1) rooms:set(1, true) end")
-    assert.same({ "n1", 2, 2 }, { s:eval("n1", "rooms:call(1, 0), counts:get(1), starts") })
+    assert.same({ "n1", 1, 2 }, { s:eval("n1", "rooms:call(1, 0), counts:get(1), starts") }) -- The removal fences the first write.
   end)
 
   scenario("does not run a call that has timed out in its queue", { owners = "n1" }, function(s)

@@ -33,7 +33,7 @@ for where, scenario in pairs({ member = flows.at_member, client = flows.at_clien
         assert.is_false(s:eval(at, "flow:start('a/b')"))
         s:run(51)
         assert.equal("not_found", s:eval(at, "select(2, flow:result('a/b')).code"))
-        assert.equal(0, s:eval(at, "node:object('workflow.flow.runs'):size()"))
+        assert.same({ "releases:" }, s:eval(at, "require('holt.util.lists').pluck(flow.store.runs:page().entries, 'key')"))
       end)
     end)
 
