@@ -148,13 +148,9 @@ describe("a call of the shared objects", function()
   end
 
   for words, call in pairs({
-    ["give them to node:txn"] = function() node:txn(function(t) t:put(node:queue("q"), 1, { fence = 1 }) end) end,
-    ["unknown option 'ttl'"] = function() node:txn(function(t) t:set(node:record("r"), "k", 1, { ttl = 1 }) end) end,
     ["t:add: it takes no"] = function() node:txn(function(t) t:add(node:counter("c"), 1, {}) end) end,
     ["t:set: it takes no"] = function() node:txn(function(t) t:set(node:counter("c"), 1, {}) end) end,
     ["call t:abort"] = function() assert(node:txn(function(t) t:set(node:map("m"), 1, 1) return false, "sold out" end)) end,
-    ["beside 'value_codec'"] = function() node:map(fresh(), { codec = "json", value_codec = "raw" }) end,
-    ["unknown option 'factor'"] = function() node:queue(fresh(), { backoff = { min = 1, factor = 3 } }) end,
     ["node:every: it takes no"] = function() node:every({ interval = 3600, id = "early" }, nothing, { limit = 2 }):close() end,
     ["call update_meta"] = function()
       for meta = 1, 2 do node:emitter("e"):subscribe("fire", function() end, { meta = meta }) end
@@ -169,6 +165,17 @@ describe("a call of the shared objects", function()
       end
       assert.equal(1, #own)
       assert.matches("arguments_spec%.lua:%d+: ", own[1])
+    end)
+  end
+
+  for words, call in pairs({
+    ["give them to node:txn"] = function() node:txn(function(t) t:put(node:queue("q"), 1, { fence = 1 }) end) end,
+    ["unknown option 'ttl'"] = function() node:txn(function(t) t:set(node:record("r"), "k", 1, { ttl = 1 }) end) end,
+    ["'codec' or 'value_codec', not both"] = function() node:map(fresh(), { codec = "json", value_codec = "raw" }) end,
+    ["unknown option 'factor'"] = function() node:queue(fresh(), { backoff = { min = 1, factor = 3 } }) end,
+  }) do
+    it("raises, with its line: " .. words, function()
+      assert.matches("arguments_spec%.lua:%d+: .*" .. words, select(2, pcall(call)))
     end)
   end
 end)

@@ -117,10 +117,9 @@ for _, names in ipairs({ { "n1", "c1" }, { "c1", "n1" } }) do
       assert.equal("a b", (play(setup, "news:subscribe('a', print, { meta = 1 }) news:subscribe('b', print, { meta = 0 })")))
     end)
 
-    it("is not used with another number, which gets a warning", function()
-      local notes, log = play("map:on('insert', work, { concurrency = 2 })", "map:set('a', 1) map:set('b', 0)")
-      assert.equal("b a", notes)
-      assert.matches("at most 1", log)
+    it("takes no other number", function()
+      local notes = play("note(select(2, pcall(map.on, map, 'insert', work, { concurrency = 2 })))", "map:set('a', 1)")
+      assert.matches("option 'concurrency' must be at most 1, but it is 2$", notes)
     end)
   end)
 
