@@ -11,14 +11,6 @@ local M = {}
 local RULES = { timeout = { "seconds" } }
 local ASK_AGAIN = 0.02 -- seconds until a request is repeated that was lost, or came too early
 
----Whether a member is known to run a release without that version.
----@param member { older_version: integer|nil }
----@param version integer
----@return boolean
-function M.member_lacks(member, version)
-  return member.older_version ~= nil and member.older_version < version
-end
-
 ---The agreed version, and what keeps it from the newest.
 ---@param cluster { version: integer, newest_version: integer, version_held: boolean } The status of the cluster.
 ---@param members table[]

@@ -10,8 +10,4 @@
 #define HOLT_BUG(n) (HOLT_RAFT_BUG == (n))
 #endif
 
-/* A heartbeat has no commit index beyond what its receiver has acknowledged. That would hide the bugs 8 and
- * 131, so with them it has the leader's whole commit index. */
-#define HOLT__RAFT_SENDS_WHOLE_COMMIT (HOLT_BUG(8) || HOLT_BUG(131))
-
 #endif /* HOLT_RAFT_BUG_H */

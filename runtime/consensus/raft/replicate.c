@@ -142,7 +142,10 @@ void holt__raft_broadcast_heartbeat(struct holt_raft *r) {
   for (size_t i = 0; i < r->progress_count; i++) {
     const struct holt__raft_progress *p = &r->progress[i];
     struct holt_raft_message *m = &holt__raft_out(r, HOLT_RAFT_HEARTBEAT, p->id)->message;
-    m->commit = r->commit > p->match && !HOLT__RAFT_SENDS_WHOLE_COMMIT ? p->match : r->commit;
+    /* A commit index that the receiver has acknowledged would hide the bugs 8 and 131, so they lift that
+     * bound. */
+    bool is_bounded = !HOLT_BUG(8) && !HOLT_BUG(131);
+    m->commit = r->commit > p->match && is_bounded ? p->match : r->commit;
     m->flags = HOLT_RAFT_ACKED;
     m->round = r->round;
     m->epoch = p->since;

@@ -36,9 +36,6 @@ static uint64_t ready_jobs(struct room *room, int i) {
 static void what_is_put_off_comes_in_time_though_idle_leaders_are_restarted(void **state) {
   (void)state;
   struct room *room = room_of_three(4);
-  struct holt_err err;
-  for (int i = 0; i < 100 && holt_cluster_knows(cluster_of(room, 0), 2, &err) != 0; i++)
-    holt_sim_run(room->sim, 100);
   put_later(room, 0, 100000);
   for (int restarts = 0; restarts < 2; restarts++) {
     holt_sim_run(room->sim, 45000);

@@ -303,8 +303,7 @@ static void begin(struct client *c) {
     begin_transfer(c);
   else if (what < 80)
     begin_subscription(c);
-  else if (what < 86 &&
-           holt_collections_version(holt_cluster_collections(cluster_of(run->room, c->station))) >= 3)
+  else if (what < 86)
     begin_life(c);
   else
     begin_read(c);

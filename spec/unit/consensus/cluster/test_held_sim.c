@@ -146,10 +146,6 @@ static void begin(struct worker *w) {
   w->is_busy = true;
 }
 
-static bool knows_version_3(const struct worker *w) {
-  return holt_collections_version(holt_cluster_collections(cluster_of(w->run->room, w->station))) >= 3;
-}
-
 /* With each renewal a holder also writes, under its fence, to a ledger that all share. */
 static void ask(struct worker *w, uint8_t op, uint32_t thing, const struct holt_op_args *args) {
   struct holt_writer out = {0};
@@ -162,7 +158,7 @@ static void ask(struct worker *w, uint8_t op, uint32_t thing, const struct holt_
   uint8_t object = holt_command_object(&c, is_lock ? HOLT_KIND_SEMAPHORE : HOLT_KIND_QUEUE,
                                        is_lock ? LOCK[thing].name : "jobs", holt_buf_text("o"));
   if (!is_lock) holt_command_object(&c, HOLT_KIND_QUEUE, "dead", holt_buf_text("o"));
-  bool is_fenced = (op == HOLT_OP_RENEW || op == HOLT_OP_EXTEND) && w->lease.fence != 0 && knows_version_3(w);
+  bool is_fenced = (op == HOLT_OP_RENEW || op == HOLT_OP_EXTEND) && w->lease.fence != 0;
   uint8_t ledger = is_fenced ? holt_command_object(&c, HOLT_KIND_MAP, "ledger", holt_buf_text("o")) : 0;
   if (is_fenced)
     holt_command_condition(&c, ledger, HOLT_IF_FENCE, holt_buf(NULL, 0), holt_buf(NULL, 0), w->lease.fence);
@@ -274,14 +270,13 @@ static void await_turn(struct worker *w) {
 static void act(struct worker *w) {
   struct run *run = w->run;
   struct lease *l = &w->lease;
-  struct holt_err err;
   const struct station *s = station_of(w);
   if (w->is_busy || !s->node || s->is_paused) return;
   if (w->is_unsure) {
     ask_outcome(w);
     return;
   }
-  if (holt_cluster_knows(cluster_of(run->room, w->station), 2, &err) != 0) return;
+  if (!holt_cluster_has_state(cluster_of(run->room, w->station))) return;
   bool is_over = holt_env_now_ms(s->env) >= l->ends_ms;
   if (l->what == NOTHING) {
     seek(w);
