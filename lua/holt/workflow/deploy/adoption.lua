@@ -273,7 +273,7 @@ function Adoption:run()
     local _, err = pcall(self.follow, self, retries) ---@type boolean, any
     if self.is_closed then
       return
-    elseif not has_warned and not errors.is_transient(err, "closed", "wrong_version") then
+    elseif not has_warned and not errors.is_transient(err, "closed") then
       has_warned = true
       core.log("warn", ("%s: workflow '%s': cannot look for stuck runs that this code can resume: %s")
         :format(node.name, self.workflow.name, err))
