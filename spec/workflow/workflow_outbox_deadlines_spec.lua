@@ -383,7 +383,7 @@ describe("the log of the relay", function()
       s:run(2)
     end
     assert.not_matches("another input", s:output("c1"))
-    for _, id in ipairs { "open", "ended" } do
+    for _, id in ipairs { "open", "ended", "split" } do
       start(id, { timeout = 7 })
       assert.matches(("run '%s' of workflow 'trial' exists with another input"):format(id), s:output("c1"))
     end

@@ -4,6 +4,7 @@
 local errors = require("holt.errors")
 local inboxes = require("holt.workflow.store.inbox")
 local json_reader = require("holt.util.json_reader")
+local layout = require("holt.workflow.store.layout")
 local must = require("holt.util.must")
 local signalling = require("holt.workflow.signalling")
 local spans = require("holt.workflow.spans")
@@ -150,15 +151,19 @@ local function time_of(row)
   return row.at
 end
 
----False if the head lacks the input with which its run was started.
+---False if the run has not kept the input with which it was started.
+---@param t holt.Txn
+---@param runs holt.Map
+---@param id string
 ---@param head holt.workflow.Head
 ---@param input any
 ---@return boolean
-local function has_other_input(head, input)
-  if head.split or head.round or head.trimmed then
+local function has_other_input(t, runs, id, head, input)
+  if head.round or head.trimmed then
     return false
   end
-  return head.input ~= nil and not tables.is_same(store.unpack(head.input), store.unpack((assert(store.pack(input)))))
+  local stored = layout.read_input(t, runs, store.head_key(id), head)
+  return stored ~= nil and not tables.is_same(store.unpack(stored), store.unpack((assert(store.pack(input)))))
 end
 
 ---A row may be relayed without an effect, as is a start whose run exists. A signal is "too_late" if its run has ended, and "expired" if
@@ -195,7 +200,7 @@ function EFFECTS.start(t, row, targets, parent)
   local existing = store.read_head(t, workflow.store, row.run)
   if existing and row.has_started and existing.started < row.dated then
     return "waiting", "an earlier run has this id; the row starts its run when that one has expired, or is deleted"
-  elseif existing and has_other_input(existing, input) then
+  elseif existing and has_other_input(t, workflow.store.runs, row.run, existing, input) then
     return "taken"
   end
   return "relayed"

@@ -90,6 +90,20 @@ function M.join(entries)
   return place
 end
 
+---The packed input of a stored head.
+---@param t holt.Txn
+---@param runs holt.Map
+---@param key string Of the head.
+---@param stored holt.workflow.Head
+---@return string|nil
+function M.read_input(t, runs, key, stored)
+  if not stored.split then
+    return stored.input
+  end
+  local entry = t:get(runs, key .. INPUT)
+  return entry and entry.input
+end
+
 ---Write a split head, and an entry for each signal of its inbox that has none.
 ---@param t holt.Txn
 ---@param runs holt.Map
