@@ -35,15 +35,19 @@ end
 function M.start(given)
   local executable = nodes.executable
   given.env = { ASAN_OPTIONS = "detect_leaks=0" } -- that search traces, too, and there can be one tracer only
-  given.trace = nodes.folder() .. "/" .. given.name .. ".trace"
+  local trace_path = nodes.folder() .. "/" .. given.name .. ".trace"
   local wrapper = nodes.write(given.name .. ".sh", ([[#!/bin/sh
 exec strace -D -f -y -xx -qq -s %d -e trace=%s -e signal=none -o %s %s "$@"
-]]):format(BYTES_MAX, CALLS, given.trace, executable))
+]]):format(BYTES_MAX, CALLS, trace_path, executable))
   os.execute("chmod +x " .. wrapper)
   nodes.executable = wrapper
   local ok, node = pcall(nodes.start, given)
   nodes.executable = executable
-  return ok and node or error(node, 2)
+  if not ok then
+    error(node, 2)
+  end
+  node.trace_path = trace_path
+  return node
 end
 
 -- --- Lines to calls ---------------------------------------------------------------------------------------------
@@ -119,7 +123,7 @@ end
 
 ---The text of a node's trace, once the node has ended.
 function M.text(node)
-  local file <close> = assert(io.open(node.given.trace))
+  local file <close> = assert(io.open(node.trace_path))
   return file:read("a")
 end
 
