@@ -56,7 +56,8 @@ struct holt_events {
   struct holt_events_gateway gateway;
   void *gateway_arg;
   uint64_t sequence;
-  bool was_heard; /* there has been a subscription or a tap, or an event for one of the former start */
+  bool was_heard;   /* there has been a subscription or a tap, or an event for one of the former start */
+  bool is_starting; /* Events wait for the first subscriptions. Only startup/pending_events.c writes it. */
   struct holt_list links; /* of the neighbours */
   struct holt_timer tick;
   struct holt_trace *trace; /* NULL: steps are not kept */
@@ -70,7 +71,6 @@ struct holt_events {
   struct holt_delivery_state *delivery;
   struct holt_send_state *send;
   struct holt_startup_state *startup;
-  struct holt_start *start; /* NULL: no events wait for the first subscriptions */
   struct holt_repairs *repairs;
   struct holt_trees *trees;
   struct holt_top_state *top;
@@ -85,7 +85,7 @@ static inline struct holt_events_link *holt__link_of(const struct holt_neighbour
 }
 
 static inline bool holt__is_starting(const struct holt_events *events) {
-  return events->start != NULL;
+  return events->is_starting;
 }
 
 static inline bool holt__has_listened(const struct holt_events *events) {

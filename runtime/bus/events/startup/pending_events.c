@@ -109,7 +109,7 @@ static bool is_missed(struct holt_events *events, const struct kept *kept) {
 }
 
 bool holt__start_is_blind(const struct holt_events *events) {
-  const struct holt_start *start = events->start;
+  const struct holt_start *start = events->startup->start;
   return start != NULL && start->has_top_level && !start->is_over && holt__previous_boot_is_unknown(events);
 }
 
@@ -134,7 +134,7 @@ static bool awaits_top_level(const struct holt_events *events) {
 
 /* The counts are reported, or dropped for a script that has not asked. */
 static void settle_untold(struct holt_events *events, bool reports) {
-  struct holt_map *untold = &events->start->untold;
+  struct holt_map *untold = &events->startup->start->untold;
   uint64_t boot;
   void *count;
   for (size_t cursor = 0; holt_map_next(untold, &cursor, &boot, &count); free(count)) {
@@ -151,7 +151,7 @@ static bool tells_overtime_losses(const struct holt_events *events) {
 }
 
 static void count_if_missed(struct holt_events *events, const struct holt_delivery *e) {
-  struct holt_map *untold = &events->start->untold;
+  struct holt_map *untold = &events->startup->start->untold;
   struct holt_buf subject = holt_buf(e->event.subject, e->event.subject_len);
   if (!holt__inheritance_covers(events, subject) || is_for_clients(events, subject)) return;
   uint64_t *count = holt_map_get(untold, e->event.boot);
@@ -164,7 +164,7 @@ static void count_if_missed(struct holt_events *events, const struct holt_delive
 }
 
 bool holt__start_has_untold_losses(const struct holt_events *events) {
-  return events->start != NULL && events->start->untold.count > 0;
+  return events->startup->start != NULL && events->startup->start->untold.count > 0;
 }
 
 /* --- Keeping ----------------------------------------------------------------------------------------- */
@@ -205,7 +205,7 @@ static bool is_served(const struct holt_events *events, const struct kept *kept)
 }
 
 static void make_room(struct holt_events *events) {
-  struct holt_start *start = events->start;
+  struct holt_start *start = events->startup->start;
   if (!start->drops_served)
     HOLT_LIST_EACH(&start->kept, node, next)
       if (is_served(events, kept_at(node))) drop(start, kept_at(node));
@@ -231,7 +231,7 @@ static void note_offer(struct kept *kept, const struct holt_match *match) {
 
 /* A sender that lives for one event must not wait for a handler that a member's script may never have had. */
 static bool needs_hold(const struct holt_events *events, const struct kept *kept) {
-  if (events->start->unacknowledged > HOLD_BYTES || !kept->is_expected || kept->patterns.count > 0)
+  if (events->startup->start->unacknowledged > HOLD_BYTES || !kept->is_expected || kept->patterns.count > 0)
     return false;
   struct holt_wire_event wire = holt__event_read(kept->delivery->msg);
   bool is_backlog = kept->delivery->msg->born_ms <= events->overlay->started_ms;
@@ -239,11 +239,11 @@ static bool needs_hold(const struct holt_events *events, const struct kept *kept
 }
 
 static bool wants_all(const struct holt_events *events) {
-  return events->start->keeps_all || holt__start_is_blind(events);
+  return events->startup->start->keeps_all || holt__start_is_blind(events);
 }
 
 void holt__start_keep(struct holt_events *events, struct holt_delivery *e, const struct holt_match *match) {
-  struct holt_start *start = events->start;
+  struct holt_start *start = events->startup->start;
   if (match->count > 0) acknowledge_up_to(start, start->serial);
   if (start->is_in_overtime && match->count == 0) count_if_missed(events, e);
   if (start->is_over) return;
@@ -295,7 +295,7 @@ static void offer(struct holt_events *events, struct kept *kept, struct holt_mat
   const struct holt_match *match = holt__match(events, holt_buf(e->event.subject, e->event.subject_len));
   takers->count = 0;
   for (size_t i = 0; i < match->count; i++) {
-    if (!is_new_to(events->start, kept, match->subs[i])) continue;
+    if (!is_new_to(events->startup->start, kept, match->subs[i])) continue;
     takers->subs = holt_grow(takers->subs, takers->count, &takers->cap, sizeof(struct holt_sub *));
     takers->subs[takers->count++] = match->subs[i];
   }
@@ -305,12 +305,12 @@ static void offer(struct holt_events *events, struct kept *kept, struct holt_mat
   holt__delivery_reopen(e);
   holt__hand_out(events, e, takers);
   holt_event_done(&e->event);
-  acknowledge_up_to(events->start, kept->serial);
+  acknowledge_up_to(events->startup->start, kept->serial);
 }
 
 static void catch_up(void *arg) {
   struct holt_events *events = arg;
-  struct holt_start *start = events->start;
+  struct holt_start *start = events->startup->start;
   struct holt_match takers = {0};
   if (start->offered == holt__subs_made(events)) return;
   /* drop() unlinks what it frees. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
@@ -331,12 +331,12 @@ static void count_unacknowledged(struct holt_start *start, size_t len) {
 
 const struct holt_match *holt__start_arrival(struct holt_events *events, const struct holt_wire_event *wire) {
   catch_up(events);
-  count_unacknowledged(events->start, holt_wire_event_size(wire));
+  count_unacknowledged(events->startup->start, holt_wire_event_size(wire));
   return holt__match(events, wire->subject);
 }
 
 static void on_sub(struct holt_events *events, const struct holt_sub *sub, bool has_ended) {
-  struct holt_start *start = events->start;
+  struct holt_start *start = events->startup->start;
   if (!has_ended) holt_env_post(events->env, &start->catch_up);
   if (!has_ended || sub->number > start->offered || start->serial == 0) return;
   uint64_t *serial = holt_alloc(sizeof *serial);
@@ -347,16 +347,16 @@ static void on_sub(struct holt_events *events, const struct holt_sub *sub, bool 
 /* --- Life -------------------------------------------------------------------------------------------- */
 
 static void set_timer(struct holt_events *events) {
-  uint64_t now = holt_env_now_ms(events->env), deadline_ms = events->start->deadline_ms;
+  uint64_t now = holt_env_now_ms(events->env), deadline_ms = events->startup->start->deadline_ms;
   uint64_t left_ms = deadline_ms > now ? deadline_ms - now : 0;
-  holt_timer_start(&events->start->timer, left_ms < INHERIT_MS ? left_ms : INHERIT_MS);
+  holt_timer_start(&events->startup->start->timer, left_ms < INHERIT_MS ? left_ms : INHERIT_MS);
 }
 
 static void end_start(struct holt_events *events);
 
 static void on_timer(void *arg) {
   struct holt_events *events = arg;
-  if (holt_env_now_ms(events->env) >= events->start->deadline_ms) {
+  if (holt_env_now_ms(events->env) >= events->startup->start->deadline_ms) {
     end_start(events);
     return;
   }
@@ -365,9 +365,10 @@ static void on_timer(void *arg) {
 }
 
 void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, size_t bytes_max) {
-  if (events->start != NULL) return;
+  if (events->startup->start != NULL) return;
   if (events->gateway.is_sparse) return; /* nothing is kept for the next start of a client */
-  struct holt_start *start = events->start = holt_alloc(sizeof *start);
+  struct holt_start *start = events->startup->start = holt_alloc(sizeof *start);
+  events->is_starting = true;
   start->bytes_max = bytes_max;
   start->has_top_level = true;
   events->startup->resumption.is_in_top_level = true;
@@ -381,10 +382,10 @@ void holt_events_begin_start(struct holt_events *events, uint64_t timeout_ms, si
 }
 
 void holt_events_keep_unserved_only(struct holt_events *events) {
-  if (events->start == NULL) return;
-  events->start->has_top_level = false;
+  if (events->startup->start == NULL) return;
+  events->startup->start->has_top_level = false;
   events->startup->resumption.is_in_top_level = false;
-  events->start->drops_served = true;
+  events->startup->start->drops_served = true;
 }
 
 void holt_events_note_return(struct holt_edge *client) {
@@ -395,9 +396,9 @@ void holt__start_link_up(struct holt_events_link *el) {
   struct holt_events *events = el->events;
   el->startup->kept_before_ms = holt_env_now_ms(events->env);
   if (el->edge->is_neighbour) holt__start_review(events); /* This precedes the first advert for the link. */
-  if (events->start == NULL || holt_timer_is_active(&events->start->timer)) return;
-  events->start->linked_ms = holt_env_now_ms(events->env);
-  if (holt_env_now_ms(events->env) >= events->start->deadline_ms)
+  if (events->startup->start == NULL || holt_timer_is_active(&events->startup->start->timer)) return;
+  events->startup->start->linked_ms = holt_env_now_ms(events->env);
+  if (holt_env_now_ms(events->env) >= events->startup->start->deadline_ms)
     end_start(events);
   else
     set_timer(events);
@@ -405,20 +406,20 @@ void holt__start_link_up(struct holt_events_link *el) {
 
 void holt__start_review(struct holt_events *events) {
   holt__previous_boot_review(events);
-  if (events->start == NULL) return;
+  if (events->startup->start == NULL) return;
   if (events->overlay->phase != HOLT_PHASE_OPEN) return;
   holt_graph_want_all(events->graph, wants_all(events), holt_env_now_ms(events->env));
 }
 
 void holt__start_keep_all(struct holt_events *events) {
-  if (events->start == NULL || events->start->is_over) return;
-  if (events->overlay->phase == HOLT_PHASE_OPEN) events->start->keeps_all = true;
+  if (events->startup->start == NULL || events->startup->start->is_over) return;
+  if (events->overlay->phase == HOLT_PHASE_OPEN) events->startup->start->keeps_all = true;
   holt__start_review(events);
 }
 
 static bool awaits_topics(const struct holt_events *events) {
   bool is_member = events->gateway.listens != NULL;
-  return is_member && holt_env_now_ms(events->env) < events->start->linked_ms + TOPICS_MS;
+  return is_member && holt_env_now_ms(events->env) < events->startup->start->linked_ms + TOPICS_MS;
 }
 
 static bool awaits_clients(const struct holt_events *events) {
@@ -427,7 +428,7 @@ static bool awaits_clients(const struct holt_events *events) {
 }
 
 static void end_start(struct holt_events *events) {
-  struct holt_start *start = events->start;
+  struct holt_start *start = events->startup->start;
   if (start == NULL) return;
   catch_up(events);
   if (events->overlay->phase != HOLT_PHASE_OPEN) return; /* the senders keep the rest for the next start */
@@ -468,7 +469,7 @@ static void end_start(struct holt_events *events) {
 }
 
 void holt__start_review_overtime(struct holt_events *events) {
-  if (events->start == NULL || !events->start->is_in_overtime) return;
+  if (events->startup->start == NULL || !events->startup->start->is_in_overtime) return;
   if (tells_overtime_losses(events)) settle_untold(events, true);
   if (!awaits_top_level(events)) end_start(events);
 }
@@ -479,7 +480,7 @@ void holt_events_end_start(struct holt_events *events) {
 }
 
 bool holt__start_includes(const struct holt_events *events, uint64_t at_ms) {
-  if (events->start != NULL || at_ms <= events->startup->started_ms) return true;
+  if (events->startup->start != NULL || at_ms <= events->startup->started_ms) return true;
   return holt_env_now_ms(events->env) - at_ms >= holt__linked_for_ms(events);
 }
 
@@ -495,37 +496,37 @@ static bool is_covered_by_any(const struct kept *kept, const struct holt_set *pa
 
 /* Whether a subscription has had this event, and nobody can tell if another was yet to come. */
 static bool is_doubtful(const struct holt_events *events, const struct kept *kept) {
-  if (events->start->is_over || kept->patterns.count == 0) return false;
+  if (events->startup->start->is_over || kept->patterns.count == 0) return false;
   if (holt__start_is_blind(events)) return kept->is_from_member || kept->is_of_returned_client;
   return kept->is_of_returned_client && !holt_graph_has_former_interest(events->graph);
 }
 
 void holt__start_part(struct holt_events *events) {
-  if (events->start == NULL) return;
+  if (events->startup->start == NULL) return;
   struct holt_set lacking = holt__subscription_counts_lacking(events);
-  holt_timer_stop(&events->start->timer);
-  HOLT_LIST_EACH(&events->start->kept, node, next) {
+  holt_timer_stop(&events->startup->start->timer);
+  HOLT_LIST_EACH(&events->startup->start->kept, node, next) {
     const struct kept *kept = kept_at(node);
     bool lacks_pattern = kept->is_expected && !is_served(events, kept);
     bool lacks_handler = is_covered_by_any(kept, &lacking) || is_doubtful(events, kept);
     bool may_be_missed = lacks_pattern || lacks_handler || may_be_awaited(events, kept);
     if (is_held(kept) || !may_be_missed) continue;
     /* Until the script has started, it may be about to set a handler for an event that clients want too. */
-    if (!events->start->is_over || is_missed(events, kept)) note_gap(events, kept);
+    if (!events->startup->start->is_over || is_missed(events, kept)) note_gap(events, kept);
   }
   holt_set_free(&lacking);
 }
 
 void holt__start_each_unclaimed(struct holt_events *events,
                                 void (*each)(void *arg, const struct holt_msg *msg), void *arg) {
-  if (events->start == NULL || events->start->is_over) return;
+  if (events->startup->start == NULL || events->startup->start->is_over) return;
   if (holt_graph_has_former_interest(events->graph)) return;
-  HOLT_LIST_EACH(&events->start->kept, node, next)
+  HOLT_LIST_EACH(&events->startup->start->kept, node, next)
     if (kept_at(node)->patterns.count == 0) each(arg, kept_at(node)->delivery->msg);
 }
 
 void holt__start_free(struct holt_events *events) {
-  struct holt_start *start = events->start;
+  struct holt_start *start = events->startup->start;
   uint64_t hash;
   void *serial;
   if (start == NULL) return;
@@ -537,6 +538,7 @@ void holt__start_free(struct holt_events *events) {
   holt_post_cancel(&start->catch_up);
   free(start);
   events->startup->started_ms = holt_env_now_ms(events->env);
-  events->start = NULL;
+  events->is_starting = false;
+  events->startup->start = NULL;
   holt__watch_subs(events, NULL);
 }

@@ -117,7 +117,8 @@ struct holt_startup_link {
 };
 
 struct holt_startup_state {
-  uint64_t started_ms; /* See pending_events.c: when the owner had made its first subscriptions. */
+  struct holt_start *start; /* NULL: the node has started */
+  uint64_t started_ms;      /* See pending_events.c: when the owner had made its first subscriptions. */
   struct holt_inheritance *inheritance;
   struct holt_subscription_counts subscriptions;
   struct holt_previous_boot former;
