@@ -289,8 +289,8 @@ describe("a member that lacks only the last write", function()
 end)
 
 describe("a record", function()
-  scenario("is written and read as a whole, whatever max_batch_bytes says", function(s)
-    s:each("record = node:record('prices', { max_batch_bytes = 100 })")
+  scenario("is written and read as a whole, however large it is", function(s)
+    s:each("record = node:record('prices')")
     s:go("n2", [[
       local fields = {}
       for i = 1, 20 do fields["field" .. i] = ("x"):rep(100000) end

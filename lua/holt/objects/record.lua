@@ -18,6 +18,7 @@ local OP, IF = object.ops("record"), object.IF
 local write = core.object_write
 
 local RULES = tables.merged(maps.RULES, { codecs = { "table" }, initial = { "table" }, with_old = { "boolean" } })
+RULES.max_batch_bytes = nil -- Each call of a record is one atomic write.
 local FIELD_RULES = { set = object.OVERWRITE_RULES, insert = object.WRITE_RULES, remove = object.OVERWRITE_RULES }
 local NO_OPTIONS = {}
 local EVENTS = { "insert", "update", "remove", "clear", "resync", "close" }
@@ -271,9 +272,6 @@ object.finish(Record, "record", "kind", { get = true })
 ---Get or create; returns at once.
 function M.new(node, name, given, level)
   given = options.check("node:record", given, RULES)
-  if given.max_batch_bytes then
-    error("node:record: each call of a record is one atomic write; remove the option 'max_batch_bytes'", options.script_level())
-  end
   local known = node.cluster_settings.codecs
   local value = codecs.resolve("node:record", "codec", given.codec, known, level)
   local fields, needs_looking = {}, given.equal ~= nil or not value.canonical
