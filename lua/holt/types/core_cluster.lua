@@ -715,7 +715,7 @@ function core.object_past(box, since, prefix, wants_destroys) end
 ---@field leased integer
 ---@field failing integer
 ---@field failures integer
----@field finished? integer This and the next five: see jobs/index/flow.c. A member of an earlier release gives none.
+---@field finished integer This and the next five: see jobs/index/flow.c.
 ---@field waits integer
 ---@field waited_ms integer
 ---@field runs integer

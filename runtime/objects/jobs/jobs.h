@@ -104,7 +104,7 @@ enum { HOLT_RESERVE_MORE_SHIFT = 32, HOLT_RESERVE_COUNT_MAX = 10000 };
 
 /* End the answer to the last command, behind its revision, with the nonce and the expiry, both u64, of each
  * job in it that has HOLT_JOB_HAS_DETAILS. If the nonce has the bit HOLT_DETAILS_HAVE_CONTEXT, the job's
- * context follows, u16 + bytes. Workers of older releases do not read so far. */
+ * context follows, u16 + bytes. */
 #define HOLT_DETAILS_HAVE_CONTEXT (UINT64_C(1) << 63)
 void holt_queues_add_details(struct holt_collections *c, struct holt_writer *answer);
 

@@ -16,8 +16,7 @@ enum { DELAY_MS = 20000, NAME_BYTES = UINT8_MAX + sizeof ".replies" };
 
 static const char OPEN[] = "open:", ID[] = "(search after a purge) ";
 
-/* The bodies, in MessagePack. A worker of release 0.3 fails on a number, so the job stays for a newer worker.
- * It acknowledges a text, so an upgrade or import alone causes no failures. */
+/* The bodies, in MessagePack. They are part of the replicated state, so they never change. */
 static const uint8_t NUMBER = 0, EMPTY_TEXT = 0xa0;
 
 static const char *name_of(char out[NAME_BYTES], const struct holt__suspect *suspect, const char *suffix) {

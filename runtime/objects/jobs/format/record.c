@@ -188,7 +188,7 @@ struct holt_buf holt__job_ready_key(uint8_t out[HOLT__READY_KEY_MAX], const stru
   return holt_buf(out, len);
 }
 
-/* Clients of release 0.4 refuse a position as long as a key with a nonce. The bytes 0xff sort after the
+/* A position becomes part of a cursor, and leaves out the nonce of a key. The bytes 0xff sort after the
  * nonce, and before the keys of requeued jobs, which are longer. */
 struct holt_buf holt__job_ready_position(uint8_t out[HOLT__READY_KEY_MAX], struct holt_buf key) {
   if (key.len != NONCE_PLACE_BYTES) return key;
