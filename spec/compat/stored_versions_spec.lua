@@ -1,4 +1,5 @@
 --- Clusters that were stored below version 8: spec/formats/held and members.
+local carry = require("spec.helper.carry")
 local formats = require("spec.helper.formats")
 local test = require("holt.test")
 
@@ -47,5 +48,18 @@ formats.each("members", "three members that release %s has left at version 7", f
       assert.equal("letter", member:eval("node:queue('mail'):peek()"))
       assert.equal(3, member:eval("#node:members()"))
     end
+  end)
+
+  it("leave a lone survivor that refuses a local backup in words, and reaches version 8 by a recovery", function()
+    local survivor = start("m1")
+    survivor:wait_for("node:status().cluster.version == 7")
+    local code, _, said = carry.on(survivor, "backup", stored:path("shop.backup"), "--local")
+    assert.equal(1, code)
+    assert.matches("the cluster has version 7, and this member serves nobody before version 8", said, 1, true)
+    assert.equal(0, survivor:stop())
+    carry.must(carry.holt("recover", "--data", stored:path("m1"), "--yes"))
+    survivor:restart()
+    check_version_8(survivor)
+    assert.equal(1, survivor:eval("node:map('stock'):get('m1')"))
   end)
 end)

@@ -51,6 +51,17 @@ static int l_copy_size(lua_State *L) {
   return 1;
 }
 
+/* The member may lack the state for good, so the error has the cause if one is known. */
+static int fail_without_state(lua_State *L, struct holt_cluster *cluster) {
+  struct holt_cluster_status *status = holt_alloc(sizeof *status);
+  struct holt_err err;
+  holt_cluster_status(cluster, status);
+  holt_err_set(&err, HOLT_EAGAIN, "this node does not have the cluster's state yet%s%s",
+               status->problem[0] != '\0' ? "; " : "", status->problem);
+  free(status);
+  return holt_lua_fail(L, &err);
+}
+
 /* cluster_copy(node) -> copy | nil, err */
 static int l_cluster_copy(lua_State *L) {
   struct lua_node *node = holt__node_of(L, 1);
@@ -60,7 +71,7 @@ static int l_cluster_copy(lua_State *L) {
   luaL_setmetatable(L, COPY);
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL) return holt_lua_fail(L, &err);
-  if (!holt_cluster_has_state(cluster)) return holt_lua_fail_code(L, HOLT_EAGAIN);
+  if (!holt_cluster_has_state(cluster)) return fail_without_state(L, cluster);
   copy->copy = holt_cluster_copy_new(cluster, (uint64_t)holt_env_wall_s(holt_script_env(holt_script_of(L))));
   copy->node = holt__node_retain(node);
   return 1;
