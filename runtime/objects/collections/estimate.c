@@ -150,9 +150,10 @@ static void add(struct holt__estimate *e, const struct holt__command_view *view,
     e->adds_data = true;
 }
 
-/* `view` stands before its operations, and is read to its end. `objects`: NULL where one does not exist. */
-static bool admits(struct holt_collections *c, struct holt_quota quota, struct holt__command_view *view,
-                   struct holt_object *const *objects, bool may_overdraw) {
+/* `view` stands before its operations, and is read to its end. */
+static bool admits(const struct holt__run *run, struct holt__command_view *view) {
+  struct holt_collections *c = run->c;
+  struct holt_object *const *objects = run->objects; /* NULL where one does not exist */
   struct holt__estimate e = {.c = c, .version = c->version};
   for (uint32_t i = 0; i < view->object_count; i++) {
     e.targets[i] = (struct holt__target){.object = objects[i], .is_new = !objects[i]};
@@ -167,20 +168,19 @@ static bool admits(struct holt_collections *c, struct holt_quota quota, struct h
   }
   holt_map_free(&e.seen);
   if (e.lacks_room) return false;
-  uint64_t freed = 0, limit = quota.max_bytes;
+  uint64_t freed = 0, limit = c->quota.max_bytes;
   for (uint32_t i = 0; i < view->object_count; i++) freed += freed_bytes(&e.targets[i]);
-  if (view->may_use_reserve || e.has_ack || !e.adds_data) limit = holt__quota_reserve_end(quota);
-  if (may_overdraw && limit < holt__quota_ceiling(c)) limit = holt__quota_ceiling(c);
+  if (view->may_use_reserve || e.has_ack || !e.adds_data) limit = holt__quota_reserve_end(c->quota);
+  if (run->may_overdraw && limit < holt__quota_ceiling(c)) limit = holt__quota_ceiling(c);
   return e.added <= freed || c->bytes + (e.added - freed) <= limit;
 }
 
 /* Most commands are far from the quota, and need no estimate. */
-static bool is_far(const struct holt_collections *c, struct holt_quota quota,
-                   const struct holt__command_view *view) {
+static bool is_far(const struct holt_collections *c, const struct holt__command_view *view) {
   uint64_t most = COPIES_MAX * (uint64_t)(holt_reader_left(&view->rest) + view->contexts.len) +
                   view->op_count * (uint64_t)OP_BYTES_MAX +
                   view->object_count * (uint64_t)(HOLT__OBJECT_BYTES + HOLT_KEY_MAX);
-  return quota.max_bytes == 0 || c->bytes + most <= quota.max_bytes;
+  return c->quota.max_bytes == 0 || c->bytes + most <= c->quota.max_bytes;
 }
 
 /* --- Deciding ------------------------------------------------------------------------------------------ */
@@ -188,9 +188,9 @@ static bool is_far(const struct holt_collections *c, struct holt_quota quota,
 bool holt__quota_admits(struct holt__run *run, struct holt__command_view *view) {
   struct holt_collections *c = run->c;
   if (c->bytes <= c->quota.max_bytes) c->quota.found_bytes = 0;
-  if (is_far(c, c->quota, view)) return true;
+  if (is_far(c, view)) return true;
   struct holt_reader ops = view->rest;
-  bool is_admitted = admits(c, c->quota, view, run->objects, run->may_overdraw);
+  bool is_admitted = admits(run, view);
   view->rest = ops;
   return is_admitted;
 }
