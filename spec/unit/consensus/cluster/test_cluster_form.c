@@ -462,7 +462,7 @@ static void a_member_that_is_back_at_once_is_told_that_it_will_be_let_in(void **
 
 static void the_promise_of_admission_ends_with_the_majority(void **state) {
   (void)state;
-  struct room *room = room_new(5);
+  struct room *room = room_new(4);
   room->stations[0].priority = 10;
   for (int i = 0; i < 2; i++) start(room, i, 2);
   for (int i = 0; i < 2; i++) ready(room, i, 10000);
