@@ -57,8 +57,8 @@ static void draw_cluster(struct holt_fleet *fleet) {
   for (unsigned handler = 1 + draw(fleet, 2); handler > 0; handler--) add_group(fleet, handler);
 }
 
-/* The first node emits, and the last one listens. It is no member, which would attract the events of its
- * former boot anyway while it waits for clients. */
+/* The first node emits, and the last one listens. The listener is no member, because a member attracts the
+ * events of its former boot anyway while it waits for its clients. */
 static void draw_sole_listener(struct holt_fleet *fleet) {
   fleet->members = 3;
   fleet->has_folders = true;
@@ -286,7 +286,8 @@ static void cut_off_workers(struct holt_fleet *fleet, bool is_on) {
 }
 
 /* After a minute the publisher chooses no node of the group, and a repair brings no event without a choice.
- * So only the hub's replay can, and the hub waits for two minutes. */
+ * So only the hub's replay can deliver these events. The nodes return within the two minutes that the hub
+ * waits for them. */
 void holt_bus_sim_run_absent_group(uint64_t seed, struct holt_bus_sim_result *result) {
   struct holt_fleet *fleet = fleet_new(seed, draw_star, false, result);
   struct holt_fleet_node *hub = &fleet->nodes[0];

@@ -117,10 +117,9 @@ static void revise_summary(struct holt_events_link *from, const struct holt_summ
   revised.may_follow = is_far && !summary->has_drops && events->overlay->neighbour_count > 1;
   for (size_t i = 0; i < ids->count; i++) {
     wanted[i] = summary->has_drops ? summary->wanted[i] : 0;
-    if (ids->items[i] == holt_graph_self(events->graph)->id
-            ? !revised.is_outdated
-            : !holt__reconnect_has_widened(from, ids->items[i]))
-      continue;
+    bool is_self = ids->items[i] == holt_graph_self(events->graph)->id;
+    bool may_want_all = is_self ? revised.is_outdated : holt__reconnect_has_widened(from, ids->items[i]);
+    if (!may_want_all) continue;
     wanted[i] = summary->range.to - summary->range.from + 1;
     revised.wanted = wanted;
     revised.has_drops = true;

@@ -3,7 +3,7 @@
 #define HOLT_GRAPH_BUG_H
 
 enum holt_bus_bug {
-  HOLT_BUS_BUG_NO_REPAIR, /* It comes with those others whose losses a repair would hide. */
+  HOLT_BUS_BUG_NO_REPAIR, /* Tests add it to another bug, whose losses a repair would hide. */
   HOLT_BUS_BUG_IGNORE_SMALL_FRAMES,
   HOLT_BUS_BUG_FORGET_ABSENT,
   HOLT_BUS_BUG_NO_CATCH_UP,
@@ -29,11 +29,11 @@ enum holt_bus_bug {
   HOLT_BUS_BUG_NO_ORPHANS,
   HOLT_BUS_BUG_KEEP_NOTHING,
   HOLT_BUS_BUG_NO_INHERITANCE,
-  HOLT_BUS_BUG_NO_REPLAY /* No repair hides this one, which is the last. */
+  HOLT_BUS_BUG_NO_REPLAY /* No repair hides this bug. It stays last: tests count up to it. */
 };
 
 #ifdef HOLT_BUS_BUGS
-extern unsigned holt_bus_bugs; /* a bit for each */
+extern unsigned holt_bus_bugs; /* Bit N switches on the bug with the number N. */
 #define HOLT_HAS_BUG(name) ((holt_bus_bugs >> (name)&1) != 0)
 #else
 #define HOLT_HAS_BUG(name) 0

@@ -107,7 +107,7 @@ enum holt_limits { HOLT_LIMITS_EVENTS = 1, HOLT_LIMITS_CALLS = 2 };
 bool holt_graph_has_limit(const struct holt_vertex *vertex, enum holt_limits limit);
 /* Every node announces this key, which matches no subject. Release 0.9.0 repairs no event without it. */
 enum { HOLT_KEY_REPAIRS = 0 };
-/* Whether its interest has arrived. An annex has none. */
+/* Whether the advert with the subscriptions of the node has arrived. An annex has none. */
 bool holt_graph_has_advert(const struct holt_vertex *vertex);
 /* Whether the node announces any subscription. */
 bool holt_graph_has_interest(const struct holt_vertex *vertex);

@@ -7,7 +7,7 @@
  * - whether the rules of the receiver's certificate keep the receiver from voting u8;
  * - the size of the state that it allows u64;
  * - its load u32, see holt__serving_load;
- * - an unused byte;
+ * - a zero byte, which keeps the later fields where 0.9.0 expects them;
  * - the index of the last scrub that it has finished u64, see scrub.h;
  * - the version that a hold keeps the cluster from u8, see version.c;
  * - the version to which the lift of a hold has led u8;
@@ -25,7 +25,7 @@
 #include "consensus/cluster/storage/storage.h"
 
 enum { HELLO_EVERY_MS = 500, NEIGHBOURS_TOLD = 32 };
-/* Every member takes both. A member of 0.9.0 sends neither pieces nor UNNEEDED without these flags. */
+/* Every hello has these flags, because a member of 0.9.0 sends pieces and UNNEEDED only if it sees them. */
 enum { TAKES_PIECES = 8, TAKES_UNNEEDED = 1 };
 
 struct holt__hello {

@@ -6,8 +6,8 @@
  * - A leader below the served version proposes it at once. It ignores absent members, since one dead member
  *   must not stop the cluster. A hold that bars this version is void.
  * - Until a member has applied it, the member votes and takes entries. But it is not ready, does not have the
- *   state, and keeps its operations and reads waiting. That is the only gate: no feature asks for a version
- * up to the served one.
+ *   state, and keeps its operations and reads waiting. This is the *gate*. Because of it, no feature needs
+ *   to check for a version up to the served one.
  * - A leader of the previous release obeys a hold and waits for absent members, so the gate can stay shut.
  *   The member then says why, and what to do.
  *
@@ -62,6 +62,7 @@ void holt__version_free(struct holt_cluster *c) {
 
 /* --- The hold ------------------------------------------------------------------------------------------ */
 
+/* No member serves below the served version, so a hold cannot keep the cluster there. */
 static bool is_void(const struct holt_cluster *c, uint8_t barred) {
   return barred != 0 && barred <= c->config.served_version;
 }
@@ -146,7 +147,7 @@ static bool knows_void_hold(const struct holt_cluster *c) {
 }
 
 /* The operator has set the hold in order to go back, and must learn that this is impossible now. */
-static void drop_void_hold(struct holt_cluster *c) {
+static void warn_of_dropped_hold(struct holt_cluster *c) {
   if (c->version->is_hold_told || !knows_void_hold(c)) return;
   uint8_t held = holt__outdated_version_of_log(c);
   bool is_new_cluster = held == 1;
@@ -161,8 +162,8 @@ static void drop_void_hold(struct holt_cluster *c) {
 
 /* --- The gate ------------------------------------------------------------------------------------------ */
 
-/* A member that still joins or replays its log has an old version only in passing. So has a new cluster
- * before its first leader. */
+/* Whether the gate is worth a report. It is not while a member still joins or replays its log, or while a
+ * new cluster has no leader yet: the old version is then only temporary. */
 static bool is_gated(const struct holt_cluster *c) {
   if (holt__cluster_has_served_version(c) || c->state != STATE_MEMBER || !c->is_joined) return false;
   if (c->machine.applied < c->driver.apply_to) return false;
@@ -246,7 +247,7 @@ static void propose(struct holt_cluster *c, uint8_t version) {
   uint64_t now = holt__cluster_now(c);
   if (version <= holt__catch_up_version(c)) return;
   if (c->version->asked_ms != 0 && now < c->version->asked_ms + holt__cluster_repeat_ms(c)) return;
-  if (!holt__cluster_has_served_version(c)) drop_void_hold(c);
+  if (!holt__cluster_has_served_version(c)) warn_of_dropped_hold(c);
   c->version->asked_ms = now;
   c->version->proposed = version;
   uint8_t data[10] = {HOLT__ENTRY_VERSION, version};
@@ -264,7 +265,7 @@ static void rise(struct holt_cluster *c) {
   propose(c, goal(c));
 }
 
-/* Every caller waits for the served version, so its proposal does not wait for a tick. */
+/* All reads and writes wait for the served version, so a new leader proposes it before its next tick. */
 void holt__version_turn(struct holt_cluster *c) {
   if (holt__cluster_has_served_version(c) || !leads(c)) return;
   keep_all_holds(c);

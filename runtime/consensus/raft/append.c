@@ -133,7 +133,8 @@ void holt__raft_on_append(struct holt_raft *r, const struct holt_raft_message *m
 }
 
 void holt__raft_on_heartbeat(struct holt_raft *r, const struct holt_raft_message *m) {
-  bool is_acknowledged = !HOLT_BUG(8) && !HOLT_BUG(131); /* up to m->commit, see replicate.c */
+  /* This member has acknowledged everything up to m->commit, unless a seeded bug lifts that bound. */
+  bool is_acknowledged = !HOLT_BUG(8) && !HOLT_BUG(131);
   if (is_acknowledged && m->commit > holt__raft_log_last(r)) {
     holt__raft_outdated(r);
     return;

@@ -126,7 +126,8 @@ enum holt_raft_message_flag {
   HOLT_RAFT_REJECT = 2,   /* refused */
   HOLT_RAFT_EARLY = 2,    /* of a pre-vote: asked before the time-out, see HOLT_RAFT_EV_LEADER_GONE */
   HOLT_RAFT_TRANSFER = 4, /* the leader itself asked for this election */
-  HOLT_RAFT_ACKED = 4, /* of every heartbeat, for 0.9.0: the receiver has acknowledged all up to `commit` */
+  /* Every heartbeat has it. It tells a member of 0.9.0 that it has acknowledged everything up to `commit`. */
+  HOLT_RAFT_ACKED = 4,
 };
 
 struct holt_raft_message {

@@ -142,8 +142,8 @@ void holt__raft_broadcast_heartbeat(struct holt_raft *r) {
   for (size_t i = 0; i < r->progress_count; i++) {
     const struct holt__raft_progress *p = &r->progress[i];
     struct holt_raft_message *m = &holt__raft_out(r, HOLT_RAFT_HEARTBEAT, p->id)->message;
-    /* A commit index that the receiver has acknowledged would hide the bugs 8 and 131, so they lift that
-     * bound. */
+    /* The commit index is bounded by what the receiver has acknowledged. That would hide the seeded bugs 8
+     * and 131, so they lift the bound. */
     bool is_bounded = !HOLT_BUG(8) && !HOLT_BUG(131);
     m->commit = r->commit > p->match && is_bounded ? p->match : r->commit;
     m->flags = HOLT_RAFT_ACKED;

@@ -2,20 +2,21 @@
  *
  * - A client sends each request to its member, which calls under its own boot and the client's name.
  * - The clients that serve one subject are a pool, and take turns. The graph offers the subject to other
- * nodes in an *annex*; they hear only of the first client that comes and the last that goes.
+ *   nodes in an *annex*; they hear only of the first client that comes and the last that goes.
  * - A request for an annex is relayed in the same way, to one of the member's clients.
  * - The member closes: it tells its clients, and stops naming its annexes, so that no further calls come.
- * Calls under way may end. It turns the others away, and their callers wait for the client to move.
+ *   Calls under way may end. It turns the others away, and their callers wait for the client to move.
  * - A client is silent: it gets only the calls that no other responder can take, at any distance. A pool of
- * silent clients is marked in the graph.
+ *   silent clients is marked in the graph.
  * - A client wants to move: it gets only the calls that no other client can take, and is released once no
- * call is under way. Its pools stay for HOLT_MOVE_MS; one without a client turns calls away in the same way.
+ *   call is under way. Its pools stay for HOLT_MOVE_MS; one without a client turns calls away in the same
+ *   way.
  * - Calls of one caller with the same large payload, as an emitter makes them, hold and count it once.
  * - A client may not serve the subject of its emitters: the member offers a *denial* in its place. A call
- * that finds no responder but a denial fails at once. A client can claim any id, so a denial has its name,
- * and holds only if the cluster has that name for the id.
+ *   that finds no responder but a denial fails at once. A client can claim any id, so a denial has its name,
+ *   and holds only if the cluster has that name for the id.
  * - A member may not serve such a subject, its own or a client's: its neighbours see that in its certificate,
- * and fail the call in the same way.
+ *   and fail the call in the same way.
  * - Relayed calls take too much memory: a further one is refused with `limit`. */
 #include <stdio.h>
 #include <stdlib.h>

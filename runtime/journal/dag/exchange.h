@@ -77,7 +77,7 @@ void holt_dag_link_free(struct holt_dag_link *link);
 
 /* Which authors the other is told of unasked. The others are *withheld* until it names them in a HAVE. */
 enum holt_dag_interest {
-  HOLT_DAG_ALL,  /* all: a new link, of which nothing has been heard */
+  HOLT_DAG_ALL,  /* every author; this holds until the other has sent a message */
   HOLT_DAG_KEPT, /* authors of which entries are kept here */
   HOLT_DAG_NAMED /* none: it only sends, and lacks nothing */
 };

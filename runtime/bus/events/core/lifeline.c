@@ -11,7 +11,7 @@ struct holt_lifeline {
   uint64_t first_dial_ms;
   uint64_t first_link_ms;
   uint64_t last_link_ms;
-  uint64_t first_loss_change; /* The changes of interest when it first lost a link. */
+  uint64_t first_loss_change; /* How often interest had changed in the graph when it first lost a link. */
 };
 
 void holt__lifeline_init(struct holt_events *events) {

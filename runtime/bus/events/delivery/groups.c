@@ -3,9 +3,9 @@
  * Each event goes to one member of a group of subscriptions, as in a queue group of NATS:
  * - A member announces its group and pattern (graph/graph.h), and hears every event of the pattern.
  * - The origin chooses one member of each group that it knows, and writes its choices into the event. A
- * choice names the node, not its boot: the next start gets what was kept for it.
+ *   choice names the node, not its boot: the next start gets what was kept for it.
  * - An event has no choice for a group if its origin knew no member. Each member then chooses by the same
- * rule; they agree while they know the same members.
+ *   rule; they agree while they know the same members.
  * - The graph chooses among nodes, this file among the subscriptions of one node. */
 #include "base/assert.h"
 #include "base/rand.h"

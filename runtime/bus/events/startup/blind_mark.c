@@ -5,10 +5,10 @@
  *
  * - So a blind start leaves a *mark* with each neighbour as soon as they have met, by KEEP. An empty KEEP
  *   removes the mark.
- * - The neighbour gives the mark to the next start by CHECKPOINT, ahead of the adverts. That start is blind
- * too.
+ * - The neighbour gives the mark to the next start by CHECKPOINT, ahead of the adverts. The mark makes that
+ *   start blind too.
  * - Release 0.9.0 also puts the entries of its checkpoint into these two messages. They are skipped, since
- *   its record has them too. */
+ *   they also arrive as a record (checkpoint_exchange.c). */
 #include "bus/events/startup/startup_impl.h"
 
 static struct holt_events_link *link_at(const struct holt_list *node) {
@@ -61,8 +61,8 @@ bool holt__blind_mark_is_due(const struct holt_events *events, bool is_blind) {
 
 void holt__blind_mark_part(struct holt_events *events, bool is_blind) {
   bool is_due = holt__blind_mark_is_due(events, is_blind);
-  bool is_held = events->startup->former.was_blind || events->startup->has_left_blind_mark;
-  if (is_due || is_held) leave_with_all(events, is_due);
+  bool is_marked = events->startup->former.was_blind || events->startup->has_left_blind_mark;
+  if (is_due || is_marked) leave_with_all(events, is_due);
 }
 
 /* --- The neighbour, and the next start --------------------------------------------------------------- */

@@ -16,8 +16,7 @@
  * - A neighbour whose rules limit events gives and gets only its own checkpoint.
  *
  * Failures:
- * - A link is down or has no room: it gets the records later, in their order.
- */
+ * - A link is down or has no room: it gets the records later, in their order. */
 #include "base/bounds.h"
 #include "base/log.h"
 #include "bus/events/send/send.h"

@@ -12,7 +12,7 @@ enum { RETURN_MS = 120000 }; /* In this time a restarted node hears of the origi
 struct holt_inheritance {
   bool is_taken;
   bool was_taken_late; /* This start had announced its subscriptions by then, without the former ones. */
-  bool has_had_late_summary; /* A summary may rest on the adverts of this start, and not of the former. */
+  bool has_had_late_summary; /* A summary has come that was made while its link was up. */
   uint64_t taken_ms;
   uint64_t absence_ms;  /* For how long before that it may have missed the events of unknown origins. */
   struct holt_set keys; /* The subscriptions in the checkpoint. */

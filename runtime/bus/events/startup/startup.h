@@ -49,8 +49,8 @@ void holt__start_keep_all(struct holt_events *events);
 bool holt__start_is_blind(const struct holt_events *events);
 /* A neighbour may have told the node about its former start. */
 void holt__start_review(struct holt_events *events);
-/* Whether a subscription of this time is one of the first: the startup had not ended, or no link had been up.
- */
+/* Whether a subscription that was made at `at_ms` belongs to the startup: at that time the startup had not
+ * ended, or no link had been up. */
 bool holt__start_includes(const struct holt_events *events, uint64_t at_ms);
 void holt__start_part(struct holt_events *events);
 /* The kept events (borrowed) that no subscription has had, if the node does not know which it expects. */
@@ -92,18 +92,21 @@ bool holt__store_rules_out(const struct holt_events *events, const struct holt_v
 
 /* --- What this start has inherited ------------------------------------------------------------------- */
 
-/* Whether it has taken the checkpoint of the start right before it; and that within HOLT_HOLE_MS. */
+/* Whether this start has taken the checkpoint of the start right before it. */
 bool holt__inheritance_is_taken(const struct holt_events *events);
+/* Whether it has taken that checkpoint less than HOLT_HOLE_MS ago. */
 bool holt__inheritance_is_recent(const struct holt_events *events);
 /* Whether a subscription in that checkpoint covers a valid subject. */
 bool holt__inheritance_covers(const struct holt_events *events, struct holt_buf subject);
-/* Whether this start has heard of the origin so soon after that, that it may have emitted in the absence. */
+/* Whether this start may lack events that the origin has emitted while the node was down. That is so if it
+ * first heard of the origin soon after it took the checkpoint, or earlier. */
 bool holt__inheritance_may_lack(const struct holt_events *events, const struct holt_origin *origin);
-/* The time since the absence began. It needs holt__inheritance_is_taken. */
+/* The time since the former start may have begun to miss events. The checkpoint must have been taken. */
 uint64_t holt__inheritance_age_ms(const struct holt_events *events);
 /* A summary has come that was made while its link was up. */
 void holt__inheritance_note_summary(struct holt_events *events);
-/* Whether a summary that comes now may rest on what this start announced before its checkpoint arrived. */
+/* Whether the sender of a summary that comes now may not have known the former subscriptions, because this
+ * start announced its own before the checkpoint arrived. */
 bool holt__inheritance_may_be_overlooked(const struct holt_events *events);
 
 /* --- Whether this start has resumed ------------------------------------------------------------------ */

@@ -140,7 +140,7 @@ void holt__inheritance_init(struct holt_events *events);
 void holt__inheritance_free(struct holt_events *events);
 /* `keys` (taken) are the former subscriptions. For `absence_ms`, events of unknown origins may be missed. */
 void holt__inheritance_take(struct holt_events *events, struct holt_set keys, uint64_t absence_ms);
-/* Whether a summary has come that may rest on adverts without the former subscriptions. */
+/* Whether a summary has come whose sender may not have known the former subscriptions. */
 bool holt__inheritance_was_overlooked(const struct holt_events *events);
 
 /* --- subscription_counts.c --------------------------------------------------------------------------- */
@@ -203,7 +203,7 @@ void holt__entry_write(struct holt_writer *out, struct holt_entry entry);
 struct holt_checkpoint {
   struct holt_buf keys, floors, spans, entries;
   uint64_t unheard_ms; /* For so long before its close, the writer may have missed the unlisted origins. */
-  bool has_mark;       /* False: release 0.8 has written it, and a hub of 0.9.0 still held it. */
+  bool has_mark;       /* It says whether it is complete. A hub of 0.9.0 may hold one of 0.8 that does not. */
   bool is_complete;
 };
 

@@ -301,8 +301,8 @@ static bool match(struct holt_events *events, struct holt_own_tree *tree, struct
 /* --- Emitting ------------------------------------------------------------------------------------- */
 
 static struct holt_own_tree *begin(struct holt_events *events) {
-  holt__pending_summaries_tell_all(
-      events); /* Otherwise the first event would wait for a repair of these numbers. */
+  /* Otherwise the first event would wait for a repair of the numbers that were passed over. */
+  holt__pending_summaries_tell_all(events);
   struct holt_own_tree *tree = events->trees->own = holt_alloc(sizeof *tree);
   HOLT_MOVE(MOVES, events->trees->state, HOLT_TREE_BEGUN);
   tree->first = events->sequence + 1;

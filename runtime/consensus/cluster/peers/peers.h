@@ -172,7 +172,7 @@ void holt__lane_receive(struct holt_cluster *c, struct holt_link *link, struct h
 /* The most bytes of entries, commands or snapshots that may be in flight, apart from the last message. */
 uint64_t holt__lane_window_max(const struct holt_cluster *c);
 void holt__lane_set_windows(const struct holt_cluster *c, struct holt_raft_options *options);
-/* Call this for a neighbour that is ours. */
+/* Send large messages to the neighbour in pieces. It must pass holt__neighbour_is_ours. */
 void holt__lane_use_pieces(struct holt_cluster *c, struct holt__neighbour *next);
 
 /* --- failover.c ---------------------------------------------------------------------------------------- */

@@ -1,7 +1,7 @@
 /* forms.h - a put, and a change of a queue's options, as structs.
  *
  * Releases have added an operation for each new field, and some numbers in these stand for an absent value.
- * Logs and older members have them, so they never change. Only forms.c knows them. All texts are borrowed. */
+ * Stored logs have them, so they never change. Only forms.c knows them. All texts are borrowed. */
 #ifndef HOLT_JOBS_FORMAT_FORMS_H
 #define HOLT_JOBS_FORMAT_FORMS_H
 

@@ -459,8 +459,7 @@ static int l_set_context(lua_State *L) {
   return 0;
 }
 
-/* next_puts(place) -> the next place with puts whose context is not set, its handle, their number | nothing
- */
+/* next_puts(place) -> the next place with puts that lack a context, its handle, their number | nothing */
 static int l_next_puts(lua_State *L) {
   const struct draft *draft = &holt__txn_check(L)->draft;
   lua_Integer after = luaL_checkinteger(L, 2), place = LUA_MAXINTEGER, count = 0;

@@ -201,8 +201,8 @@ static void a_leader_drops_an_old_hold_although_a_member_is_absent(void **state)
     for (int i = 0; i < 3; i++) kill_one(room, i);
     upgrade(room, 0);
     holt_sim_run(room->sim, 5000);
-    assert_false(
-        holt_cluster_has_state(cluster_of(room, 0))); /* At a served version, it would have it by now. */
+    /* At a served version, a member without a leader would have the state by now. */
+    assert_false(holt_cluster_has_state(cluster_of(room, 0)));
     upgrade(room, 1);
     assert_version(room, NEWEST);
     assert_int_equal(set(room, 0, "after", "2", 10000), 0);
