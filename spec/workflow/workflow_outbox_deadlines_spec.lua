@@ -166,6 +166,18 @@ describe("a wait that an outbox feeds", function()
     assert.same({ "charged", "charged" }, outcomes("second", "third"))
   end)
 
+  for where, worker in pairs { ["a member"] = "n1", ["a client"] = "c2" } do
+    scenario("does not wait for an outbox whose state is destroyed, at " .. where, { worker = worker }, function()
+      start("r", { timeout = 2 })
+      s:stop("c1")
+      s:run(5)
+      assert.same({ "outbox" }, outcomes("r"))
+      s:eval("n1", "assert(node:object('holt.outbox'):destroy())")
+      s:run(30)
+      assert.same({ "charged" }, outcomes("r"))
+    end)
+  end
+
   scenario("asks each of several outboxes", {}, function()
     s:eval("n1", "other = relay('other')")
     start("r", { timeout = 3 })

@@ -1,22 +1,34 @@
---- What a member tells a client about an outbox that feeds its workflow. Only the workers of release 0.9.0 ask.
+--- What a worker may know of an outbox that feeds its workflow. A member answers for a client that may not read the outbox's state.
 -- @module holt.outbox.server
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
+local permission = require("holt.objects.permission")
 local states = require("holt.outbox.state")
 local store = require("holt.workflow.store")
 
 local M = { later = {} }
 
 ---The fence of the last relay. Raises error tables.
----@param asker holt.Asker
+---@param node holt.Node
 ---@param workflow string
 ---@param name string Of the outbox.
----@return integer fence 0 if no relay feeds the workflow.
-function M.later.fence(asker, workflow, name)
-  must(asker:may_read(store.names(workflow).runs, true))
-  local state = must(states.map(asker.node):get(states.key(name), { linearizable = true }))
+---@return integer|nil fence 0 if no relay feeds the workflow. Nil if this node has to ask its member.
+function M.fence(node, workflow, name)
+  if not node.backend.reads_locally and permission.is_in_doubt(node, states.MAP) then
+    return nil
+  end
+  local state = must(states.map(node):get(states.key(name), { linearizable = true }))
   local feeds_it = state and lists.find(state.feeds, workflow)
   return feeds_it and state.fence or 0
+end
+
+---@param asker holt.Asker
+---@param workflow string
+---@param name string
+---@return integer|nil fence
+function M.later.fence(asker, workflow, name)
+  must(asker:may_read(store.names(workflow).runs, true))
+  return M.fence(asker.node, workflow, name)
 end
 
 return M
