@@ -45,10 +45,13 @@ describe("every verb", function()
     assert.matches("further options belong to a subcommand: list, put", program:output("stderr"), 1, true)
   end)
 
-  it("names --limit when it gets --count", function()
-    local _, problem = args.parse(require("holt.cli.watch"), { "stock", "--count", "1" })
-    assert.matches("unknown option --count, did you mean --limit?", problem, 1, true)
-  end)
+  for given, meant in pairs { count = "limit", lines = "limit", db = "data", ["cluster-name"] = "cluster" } do
+    it(("names --%s when it gets --%s"):format(meant, given), function()
+      local verb = require(meant == "data" and "holt.cli.run" or "holt.cli.watch")
+      local _, problem = args.parse(verb, { "stock", "--" .. given, "1" })
+      assert.matches(("unknown option --%s, did you mean --%s?"):format(given, meant), problem, 1, true)
+    end)
+  end
 
   for _, thing in ipairs(THINGS) do
     it(("takes --%s, if it has a flag for that"):format(thing[1]), function()

@@ -35,14 +35,14 @@ function M.distance(a, b)
 end
 
 -- The names that holt has for what other tools call differently. Messages suggest them.
-local FOREIGN_NAMES = { port = "listen", count = "limit", lines = "limit" }
+M.FOREIGN_NAMES = { port = "listen", count = "limit", lines = "limit", db = "data", ["cluster-name"] = "cluster" }
 
 ---The known word that is a synonym of `word` or nearest to it, or nil when none is near enough to be meant.
 ---@param word string
 ---@param known string[]
 ---@return string|nil
 function M.nearest(word, known)
-  local synonym = FOREIGN_NAMES[word]
+  local synonym = M.FOREIGN_NAMES[word]
   if synonym and lists.find(known, synonym) then
     return synonym
   end

@@ -52,11 +52,14 @@ end
 
 local SHORT_NAME = 3 -- letters; two edits turn such a name into almost any other
 
--- Whether `near` resembles `name` only because that is short. The foreign names of `options.nearest` are longer, so they pass.
+-- Whether `near` resembles `name` only because that is short.
 ---@param name string
 ---@param near string
 ---@return boolean
 local function is_near_by_chance(name, near)
+  if options.FOREIGN_NAMES[name] == near then
+    return false
+  end
   return #name <= SHORT_NAME and options.distance(name:lower(), near) > #name // 2
 end
 
