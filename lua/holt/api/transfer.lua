@@ -413,7 +413,8 @@ end
 
 ---The same without effect: the command passes every check on its way, and then fails by its condition.
 ---For a queue that has ever had a job, `replaces` is the number of jobs that it has now.
----A queue that would be replaced also gets its `revision`. Without `version`, a shell of 0.9.0 would leave out parts of its input.
+---A queue that would be replaced also gets its `revision`.
+---`holt import` of 0.9.0 needs `version` in the answer: without it, it takes the node for an old one and omits parts of its input.
 function actions.try(node, request)
   local answer = write_all(node, request, NEVER)
   answer.version = core.constants.limit.version

@@ -335,7 +335,7 @@ function M.service(node, id)
     elseif is_starting then
       early.await_claimed(node)
     end
-    local self = request and inboxes[request[1]] -- `is_gone` of holt.emitter.server calls without a request.
+    local self = request and inboxes[request[1]] -- A member that only tests whether this node is there sends no request.
     if not self or node.emitter_id ~= id and not node.backend.serves_former_ids then
       return false, nil, true
     elseif not request[4] then

@@ -38,7 +38,7 @@ local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
 ---@field internal table
 ---@field inbox holt.Inbox
 ---@field sender holt.EmitterSender
----@field _skips_absent boolean False only for a handle with a time limit that its caller has chosen.
+---@field _skips_absent boolean It is false only if `with_time_limit` has got `seconds`: `publish` then waits so long for absent nodes too.
 ---@field _absence_max number `publish` gives up on a node that has been absent for so many seconds.
 ---@field _time_limit number|false `publish` returns after so many seconds, even while a subscriber of this node runs.
 ---@field _detector holt.AbsenceDetector
@@ -360,7 +360,7 @@ end
 
 ---Get or create; returns at once.
 function M.new(node, name, given, level)
-  return open(node, name, options.check("node:emitter", given, RULES), level, true) -- The tail call keeps `level` right.
+  return open(node, name, options.check("node:emitter", given, RULES), level, true) -- A tail call adds no frame that `level` must count.
 end
 
 ---Open a second handle, whose timeout holds for the subscribers of this node too. The caller closes it.

@@ -52,7 +52,7 @@ local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 ---@field splits_pushes boolean It has the option `max_batch_bytes`.
 ---@field is_traced boolean Its puts and attempts have spans while tracing is on.
 ---@field taken integer How many reserves have got jobs.
----@field has_read_results? boolean So the handle has waited for the state, and may read the queue.
+---@field has_read_results? boolean A read of results has checked the permission and waited for the state. Later ones skip that.
 ---@field lease_watch? holt.Task|false
 ---@field failure_limit? holt.LogLimit
 local Queue = object.class()

@@ -63,7 +63,8 @@ end
 local function log_in(target, host, address)
   local password, err = settings.password(target.password)
   local given = target.keywords
-  err = err or pem.problem(given.sslrootcert, given.sslcert, given.sslcrl) -- `sslkey` may be DER, and libpq reports a key that it misses.
+  -- `sslkey` is not checked: it may be in DER format, and libpq itself fails if it cannot read the key.
+  err = err or pem.problem(given.sslrootcert, given.sslcert, given.sslcrl)
   if err then
     return nil, err
   end

@@ -129,7 +129,8 @@ end
 ---@param due integer
 ---@return holt.Claims
 function M.add(entry, first, due)
-  local spans = spans_of(entry, math.max(0, entry.due)) -- The time has passed `due`, so all before an entry without spans may have run.
+  -- An entry without spans does not tell which times before its `due` have run, so all of them count as claimed.
+  local spans = spans_of(entry, math.max(0, entry.due))
   spans[#spans + 1] = { first, due }
   return entry_of(spans, due)
 end

@@ -144,7 +144,8 @@ end
 ---@param days integer Since 1970.
 ---@return osdate
 local function date_of(days)
-  return os.date("!*t", days * DAY + DAY // 2) --[[@as osdate]] -- At noon, the leap seconds that some zones count change no date.
+  -- In a time zone that counts leap seconds, os.date would place midnight on the day before. So this asks for noon.
+  return os.date("!*t", days * DAY + DAY // 2) --[[@as osdate]]
 end
 
 local function is_day(due, days, day)

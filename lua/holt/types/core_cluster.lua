@@ -753,7 +753,7 @@ function core.object_past(box, since, prefix, wants_destroys) end
 ---@param node holt.Node
 ---@param name string
 ---@param state? string Without it all jobs, in the order of their numbers.
----@param filter? holt.ViewFilter With it `about` is { is_filtered }.
+---@param filter? holt.ViewFilter With it `about` is { is_filtered }, without which a client of 0.9.0 refuses to read pages.
 ---@return holt.QueueView|nil view
 ---@return table|holt.Error|nil about kind, options, is_paused, paused_tenants, next, size.
 function core.queue_view(node, name, state, filter) end

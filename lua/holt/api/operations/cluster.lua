@@ -37,7 +37,8 @@ local AT_MEMBERS = { copy = "a backup", accept_lost = "holt backup --accept-lost
 ---@param action string
 ---@return holt.Node
 local function node_for(call, action)
-  if action == "accept_lost" and not call.node.cluster_settings.has_cluster then -- To 0.9.0, `invalid` means an old node.
+  -- The usual code for a node without a cluster is `invalid`. A command of 0.9.0 would report that as "this node runs an older holt".
+  if action == "accept_lost" and not call.node.cluster_settings.has_cluster then
     fail("unsupported", "%s needs a member, and '%s' is in no cluster; use --journals", AT_MEMBERS[action], call.node.name)
   elseif AT_MEMBERS[action] then
     return member_for(call, AT_MEMBERS[action])

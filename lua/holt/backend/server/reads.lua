@@ -85,7 +85,7 @@ local LISTS = {
     return lists.filter(must(core.cluster_objects(asker.node, name)), function(found)
       local is_wanted = found.name == name
       if not name then
-        is_wanted = listed.is_listed(asker.node, found) -- This spares the client its own look into the fleet's map.
+        is_wanted = listed.is_listed(asker.node, found) -- A client would need a further request to tell the fleet's map from a script's.
       end
       return is_wanted and asker:may_read(found.name, true)
     end)

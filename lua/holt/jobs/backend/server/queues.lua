@@ -19,7 +19,7 @@ local TASKS_MAX = 1000000 -- that one question counts as
 ---@param wanted integer
 ---@param waiting? integer How many tasks of the client wait. Default `wanted`.
 ---@return integer turns
----@return nil err The second result of a request is its error.
+---@return nil err Always nil, because the client takes the second result for an error.
 ---@return number interval Seconds between two of the turns.
 function M.later.wait(asker, name, rate, id, wanted, waiting)
   wait_queues.check_count(rate, POP)

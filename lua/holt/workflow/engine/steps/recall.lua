@@ -304,7 +304,8 @@ local function is_known(replay, call, lease)
   local is_waiting = IS_WAIT[call.kind] and run.records[call.name] -- No code gets past that record without a write.
   if has_begun or is_waiting then
     return true
-  elseif not version_of(lease) then -- Leases of 0.4 and of a full state have no name; a crash alone must not leave a run stuck.
+  elseif not version_of(lease) then
+    -- A lease names no code if it was taken while the state was full, or stored by release 0.4. A crash alone must not leave its run stuck.
     return true
   elseif version_of(lease) == run.workflow.version then
     return has_same_code(lease, run.workflow)
