@@ -34,7 +34,8 @@ A call that fails returns nil and [an error table](holt.md#error), whose `messag
 error instead, at the line of the call. `holt explain CODE` prints the advice below.
 
 An option that a call would ignore is wrong, too. A surplus argument at most gets a warning, because functions such as `gsub` and `assert`
-return extra values. A table of options for a call that takes none counts as a surplus argument.]],
+return extra values. A table of options for a call that takes none counts as a surplus argument. Where a call does take options, any table
+is checked as its options.]],
 
   statuses = [[
 ## Statuses of errors

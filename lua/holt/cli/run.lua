@@ -48,7 +48,7 @@ local verb = {
     { "https-authority", value = "FILE", help = "CA certificates to trust for wss:// servers (default: the system's)" },
     { "client", help = "run as a client of the members given by --connect, regardless of the script's settings" },
     { "join-only", help = "never bootstrap a cluster, regardless of the script's settings; wait for a member and join its cluster" },
-    { "hold-version", help = "put off a new cluster version until holt member lift-hold; 0.10 has none" },
+    { "hold-version", help = "keep the cluster at its version until holt member lift-hold; no effect in 0.10, which adds no version" },
     { "cluster", key = "cluster_name", value = "NAME",
       help = "the cluster's name (default: the name in the script; a client without one uses the cluster that it connects to)" },
     { "advertise", value = "ADDRESS", is_repeatable = true,

@@ -41,7 +41,7 @@ local verb = {
     { "secret-file", value = "FILE", help = "file with the nodes' shared secret (env: HOLT_SECRET)" },
     { "insecure", help = "allow unencrypted listening on addresses that other machines can reach" },
     { "accept-plain", help = "let nodes with keys also link without TLS, while you migrate nodes to TLS" },
-    { "hold-version", help = "put off a new cluster version until holt member lift-hold; 0.10 has none" },
+    { "hold-version", help = "keep the cluster at its version until holt member lift-hold; no effect in 0.10, which adds no version" },
     { "defaults", value = "RELEASE", is_hidden = true, help = "passed on to all nodes, for those that run holt 0.9.0" },
   },
   arguments = { min = 0, max = 1, names = "FILE" },
