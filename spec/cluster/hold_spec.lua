@@ -89,6 +89,17 @@ describe("a member beside held members of the previous release", function()
   end)
 end)
 
+describe("a client of a held member of the previous release", function()
+  releases.previous("says that the bound of a queue is not stored, and stores it once the hold is lifted", function(old)
+    local member = test.start({ name = "n", script = SINGLE, program = old, flags = { "--hold-version" } })
+    local script = SINGLE .. ' mail = node:queue("mail", { max_jobs = 3 })'
+    local client = test.start({ name = "c", script = script, connect = { member }, listen = false, flags = { "--client" } })
+    client:wait_output("queue 'mail': its options are not stored: [^\n]*lift%-hold")
+    assert.is_true(member:eval(LIFT))
+    member:wait_for("node:queue('mail'):options().max_jobs == 3")
+  end)
+end)
+
 describe("a hold", function()
   it("cannot be lifted by a client", function()
     local member = test.start({ name = "n", script = SINGLE })

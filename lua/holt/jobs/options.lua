@@ -3,7 +3,8 @@
 --
 -- - A handle declares the options that it names once in each run of the script, when that run is active and the node is ready. Its first
 --   `put` and `reserve` wait for that. The cluster stores those that have changed in the script (runtime/objects/jobs/format/declared.h).
--- - The state is full: it tries again. It lacks the right: a warning says so.
+-- - The state is full, or the cluster's version lacks an option: a warning says so, and it tries again.
+-- - It lacks the right: a warning says so.
 -- - The cluster refuses a reserve whose policy was made of other options than the stored ones. The handle then reads them again.
 -- @module holt.jobs.options
 local core = require("holt.core")
@@ -25,7 +26,8 @@ local ms = require("holt.objects.contents").ms
 local VISIBILITY_MS = values.RULES.visibility.default * 1000
 local HAS_STAMP = math.mininteger -- HOLT_PACE_HAS_STAMP
 local LASTING = { wrong_kind = true, option_conflict = true, denied = true, limit = true } -- trying again does not help
-local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while the cluster is too full
+local NEEDS_OPERATOR = { full = true, wrong_version = true } -- Trying again helps only after an operator has acted.
+local PAUSE, LONG_PAUSE = 0.2, 2 -- seconds after a failure; while it waits for an operator
 
 ---@class holt.QueueSettings
 ---@field own holt.QueueValues What the handle names.
@@ -303,13 +305,13 @@ local function persist(queue, run, release)
       ok, err = store_own(queue)
     end
     local code = err and err.code
-    if not has_warned and (code == "denied" or code == "full") then
+    if not has_warned and (code == "denied" or NEEDS_OPERATOR[code]) then
       has_warned = true
       core.log("warn", ("%s: queue '%s': its options are not stored: %s"):format(queue.node.name, queue.name, tostring(err)))
     end
     if ok or LASTING[code] then
       break
-    elseif code == "full" then
+    elseif NEEDS_OPERATOR[code] then
       release()
     end
     queue.settings.closing:wait(queue.is_beginning and PAUSE or LONG_PAUSE)
