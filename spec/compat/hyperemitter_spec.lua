@@ -34,6 +34,7 @@ describe("a journal in HyperEmitter's manner", function()
     given.args = { nodes.write("chat.proto", PROTO) }
     if given.data then
       given.flags = { "--data", nodes.folder() .. "/" .. name }
+      given.data = nil
     end
     local node = nodes.start(given)
     node:eval("log:on('Hello', note 'Hello') log:on('Goodbye', note 'Goodbye')")
