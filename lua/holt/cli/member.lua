@@ -105,7 +105,7 @@ return {
     { "holt member remove n3 --node n1", "remove n3; stop it first, because a running node rejoins immediately with a new id" },
     { "holt member transfer n2 --node n1", "make n2 the leader" },
     { "holt member quota 2GiB --node n1", 'let shared objects use 2 GiB of memory; "auto" derives it from the memory of the voters again' },
-    { "holt member lift-hold --node n1", "enable the new features after --hold-version; you can no longer roll back" },
+    { "holt member lift-hold --node n1", "end the hold of an upgrade, so that the cluster takes the newest version" },
     { "holt member scrub --node n1", "make all members rewrite their snapshot and drop their older log; waits up to 60 seconds" },
     { "holt member n1 remove n3 --connect office:7001 --keys ops.keys",
       "send the command to n1 from another machine; NODE requires --connect" },

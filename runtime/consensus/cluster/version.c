@@ -129,9 +129,8 @@ static void tell_hold(struct holt_cluster *c) {
   if (is_void(c, c->config.barred_version))
     holt_log(
         level,
-        "%s: --hold-version (HOLT_HOLD_VERSION) has no effect: the previous release has version %u too, so "
-        "going back to it needs no hold",
-        c->node_name, agreed(c));
+        "%s: --hold-version (HOLT_HOLD_VERSION) has no effect: this release has no new version to hold back",
+        c->node_name);
   else
     holt_log(level,
              "%s: --hold-version (HOLT_HOLD_VERSION) has no effect: the cluster has version %u already, so a "
@@ -173,9 +172,8 @@ static bool is_gated(const struct holt_cluster *c) {
 bool holt__version_problem(const struct holt_cluster *c, char *out, size_t cap) {
   if (!is_gated(c)) return false;
   snprintf(out, cap,
-           "the cluster has version %u, and this member serves nobody before version %u; a leader of this "
-           "release raises the version at once; if an older holt leads, run `holt member lift-hold` at "
-           "another member",
+           "the cluster has version %u, and this member serves nobody before version %u; upgrade the other "
+           "members, or, if members of 0.9.0 hold the version, run `holt member lift-hold` at another member",
            agreed(c), c->config.served_version);
   return true;
 }
