@@ -357,6 +357,7 @@ describe("the fleet", function()
       s:ready()
       local add_expired = "assert(node:map('holt.clients'):set('client/gone', { links = {}, last = { member = 'office' } }))"
       s:eval("office", add_expired)
+      s:run(1) -- The viewer starts its recorder only if it has the map when it joins.
       s:crash("viewer")
       s:restart("viewer")
       s:run(60)

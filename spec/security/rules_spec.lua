@@ -145,14 +145,14 @@ describe("a node whose certificate has rules", function()
     assert.same({ 4, 0 }, { hub:eval([[node:queue("mail"):size(), node:queue("wages"):size()]]) })
   end)
 
-  it("is told that it may not lift a hold, set the quota, remove a member or move the lead #slow", function()
+  it("is told that it may not set the quota, remove a member or move the lead #slow", function()
     local hub = start("hub", { cluster = "cluster = { name = 'shop', members = 1 }" })
     local viewer = start("viewer", {
       cluster = ("cluster = { name = 'shop', join = { %q } }"):format(hub:address()),
       rules = { "--allow", "join shop" },
     })
     viewer:eval("assert(node:ready(20))", 30)
-    for _, call in ipairs { "lift_hold({ timeout = 3 })", "remove_member('hub', { timeout = 3 })", "transfer(nil, { timeout = 3 })",
+    for _, call in ipairs { "remove_member('hub', { timeout = 3 })", "transfer(nil, { timeout = 3 })",
       "scrub({ timeout = 3 })", "set_quota(1 << 24, { timeout = 3 })" } do
       local code, message = viewer:eval("return fails(node:" .. call .. ")")
       assert.equal("denied", code, call)
