@@ -1,30 +1,37 @@
 /* expiry.c - LSAs that no way leads to. Nodes that have come and gone must not burden each newcomer.
  *
- * - An LSA that has been lost for FORGET_MS is forgotten.
+ * - An LSA that has been lost for FORGET_MS is forgotten. An interest counts as lost only without a route.
  * - A *stray* is a lost LSA that is linked with no other lost one, or the interest of an idle neighbour. The
  *   exchange at a link's start leaves strays out. Beyond STRAYS_MAX, a lost stray lasts only STRAY_MS.
  * - An LSA is *withheld* if some node may lack it: the exchange has left it out, or that node may have
  *   forgotten it. A withheld LSA is flooded again when its node is back. */
+#include "base/bounds.h"
 #include "bus/graph/graph_impl.h"
 
 enum { FORGET_MS = 60000, STRAYS_MAX = 64, STRAY_MS = 5000, STRAY_WITHHELD_MS = 1000 };
 
+/* Returns since when the LSA is lost, or 0. No advert lists a node that wants everything, but that node still
+ * sends deltas. Whoever had forgotten its advert would begin an exchange, which causes further deltas. */
+static uint64_t lost_since_ms(const struct holt_vertex *vertex, enum holt_lsa_kind kind) {
+  if (vertex->lsa[kind].lost_ms == 0 || vertex->way[HOLT_VIEW_ROUTES].hops > 0) return 0;
+  return holt_max(vertex->lsa[kind].lost_ms, vertex->lsa[HOLT_LSA_ROUTE].lost_ms);
+}
+
 static bool is_stray(const struct holt_graph *graph, const struct holt_vertex *vertex,
                      enum holt_lsa_kind kind) {
   const struct holt_lsa *lsa = &vertex->lsa[kind];
-  for (size_t i = 0; lsa->lost_ms != 0 && i < lsa->links.count; i++) {
+  if (lost_since_ms(vertex, kind) == 0) return false;
+  for (size_t i = 0; i < lsa->links.count; i++) {
     const struct holt_vertex *other = holt_map_get(&graph->by_boot, lsa->links.items[i]);
-    if (other != NULL && other->lsa[kind].lost_ms != 0 && holt__lsa_lists(other, kind, vertex->boot))
+    if (other != NULL && lost_since_ms(other, kind) != 0 && holt__lsa_lists(other, kind, vertex->boot))
       return false;
   }
-  return lsa->lost_ms != 0;
+  return true;
 }
 
 void holt__strays_mark(struct holt_graph *graph, enum holt_lsa_kind kind) {
-  if (kind == HOLT_LSA_ROUTE)
-    holt__routes_refresh(graph);
-  else
-    holt_graph_branches(graph);
+  holt__routes_refresh(graph);
+  if (kind == HOLT_LSA_INTEREST) holt_graph_branches(graph);
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices)
     vertex->lsa[kind].is_stray = is_stray(graph, vertex, kind);
   HOLT_EACH(struct holt_neighbour, neighbour, &graph->neighbours) {
@@ -38,8 +45,9 @@ void holt__expire(struct holt_graph *graph, enum holt_lsa_kind kind) {
   holt__strays_mark(graph, kind);
   HOLT_EACH(struct holt_vertex, vertex, &graph->vertices) {
     struct holt_lsa *lsa = &vertex->lsa[kind];
-    if (lsa->lost_ms != 0) {
-      uint64_t lost_for_ms = graph->now_ms > lsa->lost_ms ? graph->now_ms - lsa->lost_ms : 0;
+    uint64_t lost_ms = lost_since_ms(vertex, kind);
+    if (lost_ms != 0) {
+      uint64_t lost_for_ms = graph->now_ms > lost_ms ? graph->now_ms - lost_ms : 0;
       if (lost_for_ms >= (lsa->is_stray && ++strays > STRAYS_MAX ? STRAY_MS : FORGET_MS)) {
         holt__lsa_forget(graph, vertex, kind);
         continue;

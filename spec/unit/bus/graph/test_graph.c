@@ -302,6 +302,41 @@ static void a_node_that_no_link_leads_to_is_forgotten_after_a_minute(void **stat
   for (size_t i = 0; i < NODES; i++) assert_int_equal(hosts[i].timer_ms, HOLT_GRAPH_NEVER);
 }
 
+static size_t count_hellos(void) {
+  enum { HELLO = 1 }; /* the first byte of that gossip */
+  size_t count = 0;
+  HOLT_LIST_EACH(&delivered, node, next) {
+    const struct letter *letter = HOLT_CONTAINER(node, struct letter, node);
+    count += letter->type == HOLT_GRAPH_GOSSIP && letter->body[0] == HELLO;
+  }
+  return count;
+}
+
+/* n2 does not list n3 in its advert, since n3 wants everything. So only routes lead to n3. */
+static void the_advert_of_a_node_with_small_frames_lasts_as_long_as_its_route(void **state) {
+  (void)state;
+  struct holt_handshake small = {.boot = boot_of(3),
+                                 .frame_max = HOLT_GRAPH_FRAME_MIN - 1,
+                                 .emits_all = true,
+                                 .hears_all = true,
+                                 .relays_all = true,
+                                 .relays_any = true};
+  holt_graph_add(hosts[2].graph, &hosts[2].links[3], now_ms);
+  holt_graph_link_up(hosts[2].graph, &hosts[2].links[3], &small, now_ms);
+  open_end(3, 2, true);
+  link_up("12");
+  link_up("01");
+  size_t hellos = count_hellos();
+  run(75000);
+  subscribe(3, "a");
+  run(3000);
+  assert_int_equal(count_hellos(), hellos);
+  remove_link(2, 3);
+  remove_link(3, 2);
+  run(75000);
+  assert_null(holt_graph_find(hosts[0].graph, boot_of(3)));
+}
+
 static void a_newcomer_hears_of_a_stray_only_when_the_stray_is_back(void **state) {
   (void)state;
   link_up("12 23");
@@ -510,6 +545,7 @@ int main(void) {
       T(a_branch_with_a_link_of_small_frames_wants_everything),
       T(an_absent_node_keeps_its_events_and_loses_its_calls),
       T(a_node_that_no_link_leads_to_is_forgotten_after_a_minute),
+      T(the_advert_of_a_node_with_small_frames_lasts_as_long_as_its_route),
       T(a_newcomer_hears_of_a_stray_only_when_the_stray_is_back),
       T(a_route_that_does_not_fit_into_known_still_arrives),
       T(calls_take_turns_among_the_nearest_servers),
