@@ -296,12 +296,7 @@ void holt_bus_sim_run_absent_group(uint64_t seed, struct holt_bus_sim_result *re
   cut_off_workers(fleet, true);
   start(hub);
   holt_sim_run(fleet->sim, 80000 + draw(fleet, 25000));
-  /* An event without a choice that arrives while the nodes return may be handled twice, or not at all. */
-  fleet->is_emitting = false;
-  holt_sim_run(fleet->sim, 1000);
   cut_off_workers(fleet, false);
   holt_sim_run(fleet->sim, SETTLE_MS);
-  fleet->is_emitting = true;
-  holt_sim_run(fleet->sim, 1000);
   judge_and_free(fleet, SETTLE_MS);
 }

@@ -5,6 +5,7 @@
  * - An event that is too old counts as dropped on its way.
  * - An event that the neighbour may not emit is ignored. It may come another way. If not, its missing number
  *   tells, unless no node listens to it. */
+#include "base/cold.h"
 #include "bus/events/deliver.h"
 #include "bus/events/events_impl.h"
 #include "bus/events/repair/repair.h"
@@ -41,6 +42,14 @@ enum holt_seen holt_events_see(struct holt_events *events, struct holt_origin *o
   return seen == HOLT_SEEN_REPAIRED ? HOLT_SEEN_DUPLICATE : seen;
 }
 
+static HOLT_COLD void log_and_spread(struct holt_events *events, struct holt_delivery *e,
+                                     const struct holt_wire_event *wire, bool is_heard_here,
+                                     bool is_passed_on) {
+  struct holt_msg *logged = holt__log_arrival(events, e, is_heard_here);
+  if (is_passed_on)
+    holt__spread(events, holt_overlay_match(events->overlay, wire->subject), wire, logged, e, false);
+}
+
 inline bool holt_events_accept(struct holt_events *events, struct holt_edge *from,
                                const struct holt_link_message *message, const struct holt_wire_event *wire,
                                struct holt_origin *origin, enum holt_seen seen) {
@@ -75,9 +84,10 @@ inline bool holt_events_accept(struct holt_events *events, struct holt_edge *fro
   e->event.late = seen != HOLT_SEEN_NEW;
   e->is_repeated = is_repeated;
   if (is_passed_on && wire->choices.len > 0) holt__report_barred(events, from, wire);
-  if (is_passed_on)
+  if (holt__is_awaiting(events))
+    log_and_spread(events, e, wire, match->count > 0 || is_starting, is_passed_on);
+  else if (is_passed_on)
     holt__spread(events, holt_overlay_match(events->overlay, wire->subject), wire, e->msg, e, false);
-  if (holt__is_awaiting(events)) holt__log_append(events, e->msg, match->count > 0 || is_starting);
   if (is_for_us && match != &none && holt__awaits_repair(events, origin, e)) return true;
   if (match != &none)
     holt__deliver(events, e, wire, match, is_tapped ? wire : NULL);

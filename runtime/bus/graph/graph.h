@@ -401,6 +401,11 @@ struct holt_buf holt_graph_choose_among(struct holt_graph *graph, const struct h
                                         uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES],
                                         bool (*is_eligible)(void *arg, const struct holt_offer *membership),
                                         void *arg);
+/* Apply the members' rule to an event that has come from a neighbour. A group without a choice gets one if
+ * its winner has a route over another link. Returns all choices; they lie in `room` or in the event. */
+struct holt_buf holt_graph_vote(struct holt_graph *graph, const struct holt_wire_event *event,
+                                const struct holt_neighbour *from,
+                                uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES]);
 /* Whether an own membership handles the event for its group. */
 bool holt_graph_is_chosen(struct holt_graph *graph, const struct holt_wire_event *event,
                           const struct holt_offer *own);

@@ -22,7 +22,8 @@ struct candidate {
 struct election {
   struct holt_graph *graph;
   const struct holt_wire_event *event;
-  const struct holt_offer *voter; /* the member that chooses for its group; NULL: the origin chooses */
+  const struct holt_offer *voter; /* the member that votes in its group; NULL: all groups are decided */
+  bool is_vote;                   /* The rule is that of the members, not that of the origin. */
   bool is_heard_here;
   bool (*is_eligible)(void *arg, const struct holt_offer *membership); /* NULL: all are */
   void *arg;
@@ -47,8 +48,9 @@ static uint64_t rank_of(const struct election *election, const struct holt_offer
   const struct holt_neighbour *first = vertex->way[HOLT_VIEW_ROUTES].first;
   if (membership->is_retired) return 0;
   if (vertex->is_local && membership->sole == election->event->boot) return 0;
-  if (election->voter != NULL) {
-    if (membership->group != election->voter->group || membership->member == election->origin) return 0;
+  if (election->is_vote) {
+    if (election->voter != NULL && membership->group != election->voter->group) return 0;
+    if (membership->member == election->origin) return 0;
     if (vertex->is_local) return RANK_STAYS; /* also while it leaves: the others may not know that yet */
   } else if (membership->member == election->origin) {
     if (!vertex->is_local || !election->is_heard_here) return 0;
@@ -57,7 +59,7 @@ static uint64_t rank_of(const struct election *election, const struct holt_offer
   }
   if (!vertex->is_local && first == NULL) return vertex->lsa[HOLT_LSA_ROUTE].lost_ms;
   if (membership->is_leaving || (vertex->is_local && graph->phase != HOLT_PHASE_OPEN)) return RANK_LEAVES;
-  if (election->voter != NULL) return RANK_STAYS; /* Members must agree, but see different links. */
+  if (election->is_vote) return RANK_STAYS; /* Members must agree, but see different links. */
   if (holt__is_silent(graph, membership)) return RANK_SILENT;
   if (vertex->is_local && membership->sole_heard == election->event->boot) return RANK_SILENT;
   if (vertex->is_unfit) return RANK_UNFIT;
@@ -161,7 +163,8 @@ bool holt_graph_is_chosen(struct holt_graph *graph, const struct holt_wire_event
       return holt_wire_choice_at(event->choices, i).member == own->member;
   if (graph->is_client) return false; /* its member chooses */
   struct candidate best;
-  struct election election = {.graph = graph, .event = event, .voter = own, .best = &best, .cap = 1};
+  struct election election = {
+      .graph = graph, .event = event, .is_vote = true, .voter = own, .best = &best, .cap = 1};
   elect(&election);
   return election.count == 0 || best.member == own->member;
 }
@@ -208,6 +211,40 @@ static void find_barred(void *arg, struct holt_trie_item *item) {
   if (first == NULL || !is_named(passage->event, membership)) return;
   if (first == passage->from || first->last.boot == passage->event->boot) return; /* It has the event. */
   if (!may_reach(passage->graph, membership->vertex, passage->event->subject)) passage->is_barred = true;
+}
+
+struct relaying {
+  const struct holt_neighbour *from;
+  struct holt_wire_event voted; /* the event with the winner of each group */
+  uint8_t *choices;
+  size_t count;
+};
+
+static void add_winner_ahead(void *arg, struct holt_trie_item *item) {
+  struct relaying *relaying = arg;
+  const struct holt_offer *membership = HOLT_CONTAINER(item, struct holt_offer, item);
+  const struct holt_neighbour *first = membership->vertex->way[HOLT_VIEW_ROUTES].first;
+  if (first == NULL || first == relaying->from || !is_named(&relaying->voted, membership)) return;
+  struct holt_buf choices = holt_buf(relaying->choices, relaying->count * HOLT_WIRE_CHOICE_BYTES);
+  for (size_t i = 0; i < relaying->count; i++)
+    if (holt_wire_choice_at(choices, i).group == membership->group) return;
+  holt_wire_choice_put(relaying->choices, relaying->count++,
+                       (struct holt_wire_choice){membership->group, membership->member});
+}
+
+struct holt_buf holt_graph_vote(struct holt_graph *graph, const struct holt_wire_event *event,
+                                const struct holt_neighbour *from,
+                                uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES]) {
+  uint8_t winners[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
+  struct relaying relaying = {
+      .from = from, .voted = *event, .choices = room, .count = holt_wire_choice_count(event->choices)};
+  relaying.voted.choices =
+      choose((struct election){.graph = graph, .event = event, .is_vote = true}, winners);
+  if (relaying.voted.choices.len == event->choices.len) return event->choices;
+  memcpy(room, winners, event->choices.len);
+  holt_trie_match(&graph->offers[HOLT_OFFER_MEMBERSHIP], (const char *)event->subject.data,
+                  event->subject.len, add_winner_ahead, &relaying);
+  return holt_buf(room, relaying.count * HOLT_WIRE_CHOICE_BYTES);
 }
 
 static bool has_rules_nearby(struct holt_graph *graph) {

@@ -10,7 +10,7 @@
  * - The bus lane of a returning neighbour is paused until the neighbour has told its subscriptions and
  *   groups. Then it gets its part of the log (replay.c).
  * - The wait ends when the former neighbours are back. A member cannot know its former clients, and so waits
- *   for CLIENTS_MS at least.
+ *   for CLIENTS_MS at least. If there are groups, the wait also outlasts the time for the last pause.
  *
  * Failures:
  * - A neighbour does not tell its subscriptions within PAUSE_MS: it gets all that it may hear.
@@ -124,7 +124,11 @@ static uint64_t wait_end_ms(const struct holt_events *events, bool has_paused_li
   bool is_unreachable = holt_list_is_empty(&overlay->edges) && !holt_links_is_listening(overlay->links);
   if (is_unreachable) return 0; /* The timer would keep such a program alive. */
   if (has_paused_links || !are_neighbours_back(events)) return after_start(events, WAIT_MS);
-  return holt_links_is_member(overlay->links) ? after_start(events, CLIENTS_MS) : 0;
+  uint64_t end_ms = holt_links_is_member(overlay->links) ? after_start(events, CLIENTS_MS) : 0;
+  if (!holt_graph_has_groups(events->graph)) return end_ms;
+  /* This node votes for the members of groups until they have heard of the last one that has returned. */
+  uint64_t heard_ms = holt_min(events->send->restart.paused_until_ms, after_start(events, WAIT_MS));
+  return holt_max(end_ms, heard_ms);
 }
 
 static void review(void *arg) {

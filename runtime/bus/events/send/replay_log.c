@@ -3,7 +3,7 @@
  * - The log is no peer: nothing waits for it, and it causes no `dropped`.
  * - It has at most COUNT_MAX entries and BYTES_MAX bytes, and then the oldest entry is evicted.
  * - Of evicted events one range for each origin remains, which a peer that lacks them reports as a gap.
- * - An event without a choice for a group gets one when it is handed on, and keeps it.
+ * - An event without a choice for a group gets one on arrival or when it is handed on, and keeps it.
  * - An evicted event that was chosen for a missing node is a gap here, since that node may never return. */
 #include <stdlib.h>
 
@@ -160,6 +160,24 @@ static bool rewrite(struct holt_restart_log *log, uint64_t position, const struc
   holt_msg_release(entry->msg);
   entry->msg = msg;
   return true;
+}
+
+/* While the members of a group return, their views of it differ. One could leave the event to a second,
+ * whose replay then names the first, and none would handle it. So this node votes once for all members behind
+ * it. Its own members, and those that the event has passed, vote by the same rule. */
+struct holt_msg *holt__log_arrival(struct holt_events *events, const struct holt_delivery *e,
+                                   bool was_heard_here) {
+  struct holt_restart_log *log = &events->send->restart.log;
+  uint64_t position = log->span.end;
+  uint8_t room[CHOICES_BYTES];
+  holt__log_append(events, e->msg, was_heard_here);
+  if (position < log->span.begin) return e->msg; /* It is too large for the log. */
+  if (!e->from->is_neighbour || !holt_graph_has_groups(events->graph)) return e->msg;
+  struct holt_wire_event wire = holt__event_read(e->msg);
+  wire.choices = holt_graph_vote(events->graph, &wire, &e->from->neighbour, room);
+  size_t size = holt_wire_event_size(&wire);
+  if (size > e->msg->len && size <= events->frame_max) (void)rewrite(log, position, &wire);
+  return holt__log_entry(log, position)->msg;
 }
 
 struct handing {

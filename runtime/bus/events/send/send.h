@@ -110,6 +110,10 @@ bool holt__has_awaited(const struct holt_events *events);
 uint64_t holt__paused_until_ms(const struct holt_events *events);
 /* It needs holt__is_awaiting. `msg` is retained. */
 void holt__log_append(struct holt_events *events, struct holt_msg *msg, bool was_heard_here);
+/* The same for an event that has arrived. Returns the copy for the other links, which may have more choices.
+ * It is borrowed until the log changes. */
+struct holt_msg *holt__log_arrival(struct holt_events *events, const struct holt_delivery *e,
+                                   bool was_heard_here);
 /* The event at a position is handed out only now. Returns it as holt_events_logged_at does. */
 struct holt_msg *holt__log_revisit(struct holt_events *events, uint64_t position);
 /* The link is up: these two come before and after the graph learns that. */

@@ -91,6 +91,8 @@ static unsigned run_rare_fleets(enum kind kind) {
       {209, SLOW_STARTS}, /* a member has started before it knows the topics of clients */
       {718, SLOW_STARTS}, /* it stops again before it knows them */
       {848, SLOW_STARTS_UNDER_FAULTS}, /* a client moves to a member that has just started */
+      {50, ABSENT_GROUP},              /* one node of the group knows another whose link is still paused */
+      {308, ABSENT_GROUP},             /* the last node is back, and the others have not heard of it yet */
   };
   unsigned count = 0;
   for (size_t i = 0; i < sizeof rare / sizeof rare[0]; i++) {

@@ -458,6 +458,29 @@ static void origin_and_members_choose_the_same_member_by_weight(void **state) {
   assert_int_equal(counts[0] + counts[1], 4000);
 }
 
+static void a_relay_writes_the_vote_of_the_members_only_for_a_winner_ahead(void **state) {
+  (void)state;
+  struct holt_offer *members[3];
+  unsigned wins[3] = {0};
+  uint8_t room[HOLT_WIRE_CHOICES_MAX * HOLT_WIRE_CHOICE_BYTES];
+  for (size_t i = 0; i < 3; i++)
+    members[i] = holt_graph_join(hosts[i + 1].graph, 7, holt_buf_text("job.*"), false);
+  link_up("01 12 23");
+  holt_graph_set_silent(&hosts[2].links[3], true); /* The members ignore that. */
+  for (uint64_t number = 1; number <= 100; number++) {
+    struct holt_wire_event event = {.boot = boot_of(0),
+                                    .sequence = number,
+                                    .origin = holt_buf_text("n0"),
+                                    .subject = holt_buf_text("job.x")};
+    for (size_t i = 0; i < 3; i++) wins[i] += holt_graph_is_chosen(hosts[i + 1].graph, &event, members[i]);
+    struct holt_buf choices = holt_graph_vote(hosts[2].graph, &event, &hosts[2].links[1], room);
+    bool is_ahead = holt_graph_is_chosen(hosts[3].graph, &event, members[2]);
+    assert_int_equal(holt_wire_choice_count(choices), is_ahead);
+    if (is_ahead) assert_int_equal(holt_wire_choice_at(choices, 0).member, members[2]->member);
+  }
+  for (size_t i = 0; i < 3; i++) assert_in_range(wins[i], 20, 50);
+}
+
 /* The bytes are those of docs/internals/protocol.md. */
 static void a_group_travels_as_a_subject(void **state) {
   (void)state;
@@ -554,6 +577,7 @@ int main(void) {
       T(a_tree_avoids_links_that_are_down),
       T(the_services_of_clients_are_a_hop_behind_their_member_until_it_closes),
       T(origin_and_members_choose_the_same_member_by_weight),
+      T(a_relay_writes_the_vote_of_the_members_only_for_a_winner_ahead),
       T(a_group_travels_as_a_subject),
       T(beyond_the_bound_every_event_is_sent_until_there_is_room_again),
       T(damaged_messages_keep_the_invariant),
