@@ -234,7 +234,7 @@ end)
 
 describe("a member", function()
   it("tells follower at each start, before any other role", function()
-    local a = test.start({ name = "a", data = true, script = [[
+    local a = test.start({ name = "a", flags = { "--data", test.folder() .. "/follower" }, script = [[
       node, told = require("holt").node { cluster = { members = 1 } }, {}
       for _, role in ipairs { "follower", "leader" } do
         node.events:on(role, function() told[#told + 1] = role end)

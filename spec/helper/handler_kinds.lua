@@ -9,7 +9,7 @@
 -- | `passes`  | "copy", "reference", "bytes" or "nothing". |
 -- | `caller`  | "error" if a caller gets the handler's error, "text" if it gets only words for it. |
 -- | `ask`     | Waits for the error of the last call, if `send` does not. |
--- | `joins`   | What the handler raises goes to `send`, and nowhere else. |
+-- | `joins`   | An error that the handler raises or returns goes to `send`, and nowhere else. |
 -- | `raises_text` | A returned error that has no code counts as raised. |
 -- | `calls_max` | How often a failing handler can be called, if not at will. |
 -- | `needs_leader` | It runs only at the leader. |

@@ -277,6 +277,7 @@ describe("a journal on a real disk", function()
       $HOLT run fill.lua
       sqlite3 "$(find card -name journal.db)" "PRAGMA wal_checkpoint(TRUNCATE)" >/dev/null # The write-ahead log holds the reserve.
       cat /dev/zero >card/filler
+      truncate -s -48K card/filler # That is enough to open the store, and too little for its reserve.
       $HOLT run open.lua
       rm card/other
       timeout 20 $HOLT run drop.lua]])

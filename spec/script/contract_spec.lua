@@ -144,6 +144,14 @@ local LINES = {
     end,
   },
   {
+    "gives a returned error to the task that waits for it",
+    function(cell)
+      cell:listen("fails")
+      assert.equal("returned in " .. cell.id, text_of(cell:send()))
+    end,
+    unless = function(kind) return not kind.joins end,
+  },
+  {
     "has a returned error seen, once a minute, and as no error event",
     function(cell, kind)
       local text, count = "returned in " .. cell.id, kind.calls_max or 3
@@ -160,7 +168,7 @@ local LINES = {
       end
       assert.equal(0, cell:state().error_events)
     end,
-    unless = function(kind) return kind.raises_text end,
+    unless = function(kind) return kind.raises_text or kind.joins end,
   },
   {
     "tells its caller that it has run, when it ends with a failed call",
