@@ -236,12 +236,12 @@ function M.shared.emitters(node)
     ["SharedEmitter:has_subscribers"] = plain(emitter, "has_subscribers", "heard", FRESH),
     ["SharedEmitter:publish"] = plain(emitter, "publish", "heard", 1),
     ["SharedEmitter:notify"] = plain(emitter, "notify", "heard", 1),
-    ["Subscriptions:size"] = plain(subscriptions, "size", FRESH),
-    ["Subscriptions:events"] = plain(subscriptions, "events", FRESH),
-    ["Subscriptions:pairs"] = loop(subscriptions, "pairs", FRESH),
-    ["Subscriptions:get"] = plain(subscriptions, "get", "heard", FRESH),
-    ["Subscriptions:has"] = plain(subscriptions, "has", "heard", node.name, FRESH),
-    ["Subscriptions:nodes"] = plain(subscriptions, "nodes", "heard", FRESH),
+    ["Subscriptions:size"] = plain(subscriptions, "size", FOREVER),
+    ["Subscriptions:events"] = plain(subscriptions, "events", FOREVER),
+    ["Subscriptions:pairs"] = loop(subscriptions, "pairs", FOREVER),
+    ["Subscriptions:get"] = plain(subscriptions, "get", "heard", FOREVER),
+    ["Subscriptions:has"] = plain(subscriptions, "has", "heard", node.name, FOREVER),
+    ["Subscriptions:nodes"] = plain(subscriptions, "nodes", "heard", FOREVER),
   }
 end
 

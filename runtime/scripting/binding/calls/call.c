@@ -313,10 +313,9 @@ static int post_all(lua_State *L, struct lua_node *node, struct holt_msg *payloa
                     struct expiry expiry, struct holt_err *err) {
   struct holt_buf subject, context = {0};
   if (lua_type(L, 5) == LUA_TSTRING) context.data = (const uint8_t *)lua_tolstring(L, 5, &context.len);
-  for (lua_Integer place = 1; lua_rawgeti(L, 2, place) != LUA_TNIL; place++) {
+  for (lua_Integer place = 1; lua_rawgeti(L, 2, place) == LUA_TSTRING; place++) {
     subject.data = (const uint8_t *)lua_tolstring(L, -1, &subject.len);
     lua_pop(L, 1);
-    HOLT_ASSERT(subject.data != NULL);
     HOLT_ASSERT(subject.len <= HOLT_SUBJECT_MAX);
     lua_pushvalue(L, 4);
     struct call *call = call_new(node, subject, luaL_ref(L, LUA_REGISTRYINDEX));
