@@ -12,25 +12,22 @@ partial_readers=(spec/http/libraries_spec.lua spec/kit/{kit,sim,sim_changes,sim_
 # These specs check the pages themselves, or the sources and packages of holt. They are Lua patterns.
 SPECS_LEFT_OUT=(
   '^the documentation has ' '^the documentation links ' '^the documentation names ' '^the documentation would fail '
-  'docs/internals/' 'docs/HACKING' '^docs/start/install.md' '^lua/holt/types/'
+  'docs/internals' 'docs/HACKING' '^docs/start/install.md' '^lua/holt/types/'
 )
 
-templates() { git ls-tree -d --name-only "$released" templates/; }
-
-examples() { git ls-tree -r --name-only "$released" examples | grep '_spec\.lua$'; }
+specs_in() { git ls-tree -r --name-only "$released" "$@" | grep '_spec\.lua$'; }
 
 all_programs() {
   printf '%s\n' "${readers[@]}" "${partial_readers[@]}"
-  templates
-  examples
+  specs_in templates examples
 }
 
 # Today's tiers run each example that is unchanged.
 ci_programs() {
   local path
   printf '%s\n' spec/project/{docs,guide,readme}_spec.lua
-  templates
-  for path in $(examples); do
+  specs_in templates
+  for path in $(specs_in examples); do
     git diff --quiet "$released" -- "${path%/*}" || echo "$path"
   done
 }
