@@ -83,7 +83,7 @@ local function choose(carrier, names)
   for i, name in ipairs(names[1] and names or lists.keys(by_name)) do
     if not by_name[name] then
       if utf8.len(name) then -- The list has omitted an object that the node may not read. A request for it alone raises `denied`.
-        carrier:ask("list", { name = name })
+        carrier:ask("list", { name = name, names64 = { core.to_base64(name) } })
       end
       transfer.fail("there is no object '%s'; holt keys lists them", name)
     end
