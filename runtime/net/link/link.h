@@ -311,6 +311,9 @@ const struct holt_identity *holt_link_identity(const struct holt_link *link);
 void holt_link_near_host(const struct holt_link *link, char host[64]);
 /* Whether the remote went on where the last connection ended: what it was sent then it has, or gets. */
 bool holt_link_is_resumed(const struct holt_link *link);
+/* Whether the link is up, and the remote takes the frames and fields that 0.10 has added. The next connection
+ * may lead to another release. */
+bool holt_link_speaks_0_10(const struct holt_link *link);
 /* Largest body that the remote accepts; 0 while it is absent. */
 uint32_t holt_link_frame_max(const struct holt_link *link);
 /* For the bus: one pointer of its own on each link. */

@@ -117,6 +117,7 @@ int holt_frame_read(const uint8_t header[HOLT_WIRE_HEADER], uint32_t len_max, st
 /* Extensions are further features: the bits in the place of the age of a RESUME's frame. A node ignores the
  * bits that it does not know. */
 #define HOLT_WIRE_TAKES_LARGE_RAFT 1u /* This member's raft lane takes at least HOLT_WIRE_FRAME_MAX. */
+#define HOLT_WIRE_SPEAKS_0_10      2u /* This node takes all frames and fields that 0.10 has added. */
 
 /* First message of each side. */
 struct holt_hello {

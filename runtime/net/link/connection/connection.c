@@ -166,6 +166,11 @@ void holt__conn_set_greeting(struct holt_conn *conn, const struct holt_greeting 
 void holt__conn_set_extensions(struct holt_conn *conn, uint32_t extensions) {
   HOLT_ASSERT(conn->state == HOLT_CONN_OPENING);
   conn->has_large_raft = (extensions & HOLT_WIRE_TAKES_LARGE_RAFT) != 0;
+  conn->speaks_0_10 = (extensions & HOLT_WIRE_SPEAKS_0_10) != 0;
+}
+
+bool holt__conn_speaks_0_10(const struct holt_conn *conn) {
+  return conn->speaks_0_10;
 }
 
 void holt__conn_establish(struct holt_conn *conn, struct holt__resend *resend, uint64_t silence_ms,

@@ -76,6 +76,7 @@ void holt__conn_establish(struct holt_conn *conn, struct holt__resend *resend, u
 void holt__conn_forget_dial(struct holt_conn *conn);
 
 bool holt__conn_is_up(const struct holt_conn *conn);
+bool holt__conn_speaks_0_10(const struct holt_conn *conn);
 bool holt__conn_is_dialled(const struct holt_conn *conn);
 bool holt__conn_has_greeting(const struct holt_conn *conn);
 /* All zero before the hello. Valid until the connection is freed. */

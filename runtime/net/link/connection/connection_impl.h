@@ -110,6 +110,7 @@ struct holt_conn {
   struct holt_greeting greeting;
   bool has_greeting, is_dialled;
   bool has_large_raft;               /* Both sides have HOLT_WIRE_TAKES_LARGE_RAFT. */
+  bool speaks_0_10;                  /* Both sides have HOLT_WIRE_SPEAKS_0_10. */
   struct holt_ingress_ticket ticket; /* of one that came in */
 
   struct holt_writer in;      /* a frame that has come in part */

@@ -26,7 +26,9 @@ static uint32_t features_of(const struct holt_links *links) {
 uint32_t holt__handshake_extensions(const struct holt__handshake *handshake) {
   const struct holt_greeting *greeting = handshake->greeting;
   bool joins_members = handshake->links->config.takes_clients && greeting->takes_clients;
-  return joins_members && !greeting->is_client ? HOLT_WIRE_TAKES_LARGE_RAFT : 0;
+  uint32_t extensions = HOLT_WIRE_SPEAKS_0_10;
+  if (joins_members && !greeting->is_client) extensions |= HOLT_WIRE_TAKES_LARGE_RAFT;
+  return extensions;
 }
 
 /* The link that the hello may speak of. A node that has yet to prove the secret learns nothing of it. */

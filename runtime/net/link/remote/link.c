@@ -77,6 +77,10 @@ bool holt_link_is_resumed(const struct holt_link *link) {
   return link->is_resumed;
 }
 
+bool holt_link_speaks_0_10(const struct holt_link *link) {
+  return holt_link_is_up(link) && holt__conn_speaks_0_10(link->conn);
+}
+
 void holt_link_set_data(struct holt_link *link, void *data) {
   link->data = data;
 }
