@@ -153,7 +153,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   holt_server_attach(holt_node_server(member), &ops, holt_node_server(member), UINT64_MAX);
   struct request write, question;
   write_key(node, &write);
-  holt_client_ask(client, prepare(&question), holt_buf_text("?"), 5000, 0, false);
+  holt_client_ask(client, prepare(&question), holt_buf_text("?"),
+                  (struct holt_ask_options){.timeout_ms = 5000});
   holt_sim_run(room, 1); /* Both are sent, and not answered. */
 
   struct holt_reader in = holt_reader(holt_buf(data + 1, size - 1));

@@ -119,6 +119,15 @@ function core.cluster_wait(node, what, timeout, name) end
 ---@return holt.Error? err
 function core.client_ask(node, timeout, bytes, slack, is_passive, box) end
 
+---At a client: ask its member for a read, which is linearizable unless `is_stale`.
+---@param node holt.Node
+---@param timeout number
+---@param bytes string
+---@param is_stale? boolean
+---@return string|nil reply
+---@return holt.Error? err
+function core.client_read(node, timeout, bytes, is_stale) end
+
 ---At a client: the question for the entry under a key. See runtime/consensus/clients/lookup.h.
 ---@param box holt.Box
 ---@param key any

@@ -44,12 +44,18 @@ int holt_client_new(struct holt_env *env, struct holt_links *links, const struct
 void holt_client_attach(struct holt_client *client, void (*on_missed)(void *arg, const char *name),
                         void *arg);
 
+struct holt_ask_options {
+  uint64_t timeout_ms;
+  uint64_t slack_ms;    /* That of a timer (env/env.h). */
+  bool is_passive;      /* The question does not keep the client from being idle. */
+  bool is_linearizable; /* The member first applies all that was acknowledged anywhere before the call. */
+};
 /* Ask the member; `question` is copied, and `answer` of the request is the reply. After a move the next
- * member is asked. Errors: HOLT_ETIMEOUT; HOLT_ENOLEADER: no member served the client at the deadline.
- * `slack_ms` is that of a timer (env/env.h). A passive question does not keep the client from being idle.
- * End it early with holt_cluster_cancel. */
+ * member is asked. End it early with holt_cluster_cancel.
+ * Errors: HOLT_ETIMEOUT; HOLT_ENOLEADER: at the deadline no member served the client, or the member lacked
+ * the leader that a linearizable question needs. */
 void holt_client_ask(struct holt_client *client, struct holt_cluster_request *request,
-                     struct holt_buf question, uint64_t timeout_ms, uint64_t slack_ms, bool is_passive);
+                     struct holt_buf question, struct holt_ask_options options);
 /* A question without a reply, for the present member alone: without one it is dropped. */
 void holt_client_notify(struct holt_client *client, struct holt_buf question);
 /* An item whose value is the entries (runs/open_run.h) that came with the lease of this fence, or NULL. The

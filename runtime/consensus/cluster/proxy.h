@@ -45,6 +45,8 @@ void holt_cluster_count_draining(struct holt_cluster *cluster, bool is_draining)
 bool holt_cluster_is_ready(const struct holt_cluster *cluster);
 uint64_t holt_cluster_id(const struct holt_cluster *cluster); /* 0: none yet */
 uint64_t holt_cluster_applied_index(const struct holt_cluster *cluster);
+/* False if a barrier would pass at once: this member is the only voter, and has applied every commit. */
+bool holt_cluster_needs_barrier(const struct holt_cluster *cluster);
 /* The revision that listeners get for a change that is being applied. They take changes of one revision for
  * one operation, so for a queue the top byte has the number of its part in a shared entry. */
 uint64_t holt_cluster_heard_revision(const struct holt_cluster *cluster, const struct holt_object *object,

@@ -365,6 +365,9 @@ struct holt_raft_status {
 };
 
 void holt_raft_status(const struct holt_raft *raft, struct holt_raft_status *out);
+/* Whether the state at `applied` serves a linearizable read now, without a message: this member is the only
+ * voter, leads, and has applied all that is committed. */
+bool holt_raft_confirms_alone(const struct holt_raft *raft, uint64_t applied);
 /* The time stamp that an entry proposed here would get at `now_ms`, if this member leads. */
 uint64_t holt_raft_stamp_ms(const struct holt_raft *raft, uint64_t now_ms);
 /* The time stamps of this leader omit the time from `limit_ms` until the next call. 0 means no limit, as for

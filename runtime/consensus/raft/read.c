@@ -70,6 +70,14 @@ uint64_t holt__raft_confirmed_round(struct holt_raft *r) {
   return holt__raft_conf_reached(&r->conf, values);
 }
 
+bool holt_raft_confirms_alone(const struct holt_raft *r, uint64_t applied) {
+  if (r->role != HOLT_RAFT_LEADER || !has_committed_in_term(r) || applied < r->commit) return false;
+  if (r->conf.count == 1) return r->conf.members[0].id == r->options.self;
+  uint64_t values[HOLT_RAFT_MEMBERS_MAX] = {0};
+  for (uint32_t i = 0; i < r->conf.count; i++) values[i] = r->conf.members[i].id == r->options.self;
+  return holt__raft_conf_reached(&r->conf, values) == 1;
+}
+
 static void advance_lease(struct holt_raft *r, uint64_t confirmed) {
   if (r->lease_round == 0 || confirmed < r->lease_round) return;
   r->lease_until_ms = r->lease_sent_ms + (uint64_t)r->options.election_ms * 8 / 10;

@@ -72,6 +72,10 @@ uint64_t holt_cluster_id(const struct holt_cluster *c) {
   return c->cluster_id;
 }
 
+bool holt_cluster_needs_barrier(const struct holt_cluster *c) {
+  return c->raft == NULL || !holt_raft_confirms_alone(c->raft, c->machine.applied);
+}
+
 uint64_t holt_cluster_applied_index(const struct holt_cluster *c) {
   return c->machine.applied;
 }

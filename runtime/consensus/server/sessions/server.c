@@ -1,4 +1,4 @@
-/* server.c - the clients of a member: who is served, what they are told of the cluster, and their questions.
+/* server.c - the clients of a member: who is served, and what they are told of the cluster.
  *
  * - A client says HELLO: it gets STATE now and after each change, and WELCOME once this member has the state
  *   and has all that the client has seen (welcome.c).
@@ -72,34 +72,7 @@ static void review_soon(void *server) {
   if (s->is_review_due) holt_cluster_stir(s->end.cluster);
 }
 
-/* --- Questions ----------------------------------------------------------------------------------------- */
-
-static bool on_ask(struct holt__connection *conn, struct holt_reader *in) {
-  struct holt_server *s = conn->server;
-  uint64_t tag = holt_read_u64(in);
-  if (in->failed || holt_map_get(&conn->questions, tag)) return false;
-  if (!s->ops || conn->questions.count >= HOLT_QUESTIONS_MAX) {
-    if (tag != 0) holt__answer(conn, HOLT__M_REPLY, tag, s->ops ? -HOLT_EBUSY : -HOLT_EUNSUPPORTED);
-    return true;
-  }
-  if (tag != 0) holt_map_set(&conn->questions, tag, conn);
-  conn->has_asked = true;
-  s->ops->on_question(s->arg, conn->number, tag, holt_read_rest(in));
-  return true;
-}
-
-static bool on_withdraw(struct holt__connection *conn, struct holt_reader *in) {
-  struct holt_server *s = conn->server;
-  uint64_t tag = holt_read_u64(in);
-  if (holt_map_remove(&conn->questions, tag)) s->ops->on_withdrawn(s->arg, conn->number, tag);
-  return !in->failed;
-}
-
-/* Not to a connection that is cut: a member that has lost the state may have answered from an empty one. */
-void holt_server_reply(struct holt_server *s, uint64_t connection, uint64_t tag, struct holt_buf reply) {
-  struct holt_writer *out = holt__connection_reply(holt_map_get(&s->by_number, connection), tag);
-  if (out != NULL) holt_write_bytes(out, reply.data, reply.len);
-}
+/* --- Connections --------------------------------------------------------------------------------------- */
 
 bool holt_server_is_choked(struct holt_server *s, uint64_t connection) {
   const struct holt__connection *conn = holt_map_get(&s->by_number, connection);
@@ -187,11 +160,11 @@ static bool on_record(void *arg, uint8_t kind, struct holt_reader *in) {
   if (kind == HOLT__C_HELLO) return conn->state == HOLT__NEW && on_hello(conn, in);
   if (conn->state != HOLT__WELCOMED) return false;
   if (kind == HOLT__C_MOVING) return on_moving(conn, in);
-  if (kind == HOLT__C_ASK) return on_ask(conn, in);
+  if (kind == HOLT__C_ASK || kind == HOLT__C_ASK_LINEARIZABLE || kind == HOLT__C_WITHDRAW)
+    return holt__asks_record(conn, kind, in);
   if (kind == HOLT__C_ASK_TIME) return on_ask_time(conn, in);
   if (kind == HOLT__C_IDLE) return on_idle(conn, in);
   if (kind == HOLT__C_DRAINING) return on_draining(conn, in);
-  if (kind == HOLT__C_WITHDRAW) return on_withdraw(conn, in);
   if (kind == HOLT__C_FOLLOW || kind == HOLT__C_UNFOLLOW) return holt__feeds_record(conn, kind, in);
   return holt__proposals_record(conn, kind, in);
 }
@@ -219,11 +192,11 @@ static void link_up(struct holt_clients_end *end, struct holt_link *link) {
 
 static void connection_free(struct holt__connection *conn) {
   holt__welcome_cancel(conn);
+  holt__asks_cancel(conn);
   holt__proposals_cancel(conn);
   holt__feeds_cancel(conn);
   holt_list_remove(&conn->node);
   holt_list_remove(&conn->dirty);
-  holt_map_free(&conn->questions);
   holt_channel_free(&conn->channel);
   free(conn);
 }

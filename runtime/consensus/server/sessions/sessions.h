@@ -4,12 +4,13 @@
  * on it. It may use that cluster, the channel of clients/, the links, and server/relay.h. It never calls
  * broker/. Each file uses only those below it:
  *
- *   server.c      who is served, and questions; the proxy of its cluster
+ *   server.c      who is served; the proxy of its cluster
  *   welcome.c     when a client is served
  *   balance.c     which clients are asked to move
  *   expiry.c      the end of sessions
  *   duplicates.c  two clients of one name
  *   proposals.c   sessions, operations and barriers
+ *   asks.c        questions, and the barriers before them
  *   lookups.c     reads of entries by their keys
  *   feeds.c       changes of objects
  *   connection.c  the states of one connection, and what waits to be sent */

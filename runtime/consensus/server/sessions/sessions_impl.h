@@ -30,7 +30,9 @@ struct holt__connection {
   struct holt_list relays;
   size_t relayed_bytes;
   struct holt_map questions; /* the tags without a reply */
-  struct holt_map feeds;     /* by their topic */
+  struct holt_map held;      /* The questions that wait for a barrier, by their tag. */
+  size_t held_bytes;
+  struct holt_map feeds; /* by their topic */
 };
 
 struct holt_server {
@@ -89,6 +91,9 @@ bool holt__feeds_survive_move(const struct holt__connection *conn);
 void holt__feeds_on_change(void *server, struct holt_object *object, enum holt_change_type type,
                            struct holt_item *old, struct holt_item *now, uint64_t revision);
 void holt__feeds_on_snapshot(void *server, uint64_t applied_before);
+
+bool holt__asks_record(struct holt__connection *conn, uint8_t kind, struct holt_reader *in);
+void holt__asks_cancel(struct holt__connection *conn);
 
 bool holt__proposals_record(struct holt__connection *conn, uint8_t kind, struct holt_reader *in);
 void holt__proposals_cancel(struct holt__connection *conn);

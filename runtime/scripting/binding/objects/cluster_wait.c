@@ -56,16 +56,11 @@ static int l_cluster_wait(lua_State *L) {
   return holt__call_park(L, call);
 }
 
-/* client_ask(node, timeout, bytes, slack?, is_passive?, box?) -> the bytes of the member's reply | nil, err
- */
-static int l_client_ask(lua_State *L) {
+static int ask(lua_State *L, struct holt_ask_options options, struct lua_object *handle) {
   struct lua_node *node = holt__node_of(L, 1);
-  uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
+  options.timeout_ms = holt_lua_check_seconds(L, 2);
   struct holt_buf question;
   question.data = (const uint8_t *)luaL_checklstring(L, 3, &question.len);
-  uint64_t slack_ms = lua_isnoneornil(L, 4) ? 0 : holt_lua_check_seconds(L, 4);
-  bool is_passive = lua_toboolean(L, 5);
-  struct lua_object *handle = lua_isnoneornil(L, 6) ? NULL : holt__check_object(L, 6);
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL) return holt__call_refuse(L, node, &err);
@@ -73,12 +68,27 @@ static int l_client_ask(lua_State *L) {
   if (question.len > HOLT_QUESTION_MAX) return holt_lua_fail_code(L, HOLT_ETOOLARGE);
   holt_wait_check(L);
   struct cluster_call *call = holt__call_new(node, handle, "a read", SHAPE_REPLY);
-  holt_client_ask(holt_node_client(node->node), &call->request, question, timeout_ms, slack_ms, is_passive);
+  holt_client_ask(holt_node_client(node->node), &call->request, question, options);
   return holt__call_park(L, call);
 }
 
+/* client_ask(node, timeout, bytes, slack?, is_passive?, box?) -> the bytes of the member's reply | nil, err
+ */
+static int l_client_ask(lua_State *L) {
+  struct holt_ask_options options = {.slack_ms = lua_isnoneornil(L, 4) ? 0 : holt_lua_check_seconds(L, 4),
+                                     .is_passive = lua_toboolean(L, 5)};
+  return ask(L, options, lua_isnoneornil(L, 6) ? NULL : holt__check_object(L, 6));
+}
+
+/* client_read(node, timeout, bytes, is_stale) -> the same, for a question that is linearizable or stale */
+static int l_client_read(lua_State *L) {
+  return ask(L, (struct holt_ask_options){.is_linearizable = !lua_toboolean(L, 4)}, NULL);
+}
+
 void holt__binding_cluster_waits(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"cluster_wait", l_cluster_wait}, {"client_ask", l_client_ask}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"cluster_wait", l_cluster_wait},
+                                       {"client_ask", l_client_ask},
+                                       {"client_read", l_client_read},
+                                       {NULL, NULL}};
   holt__object_functions(L, functions);
 }
