@@ -11,6 +11,7 @@
 local arguments = require("holt.util.arguments")
 local backoff = require("holt.util.backoff")
 local core = require("holt.core")
+local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
 local log_limit = require("holt.script.log_limit")
 local must = require("holt.util.must")
@@ -177,7 +178,7 @@ function M.open(node, name, opts)
     node.events:on(event, function() compare_soon(self) end)
   end
   for _, event in ipairs(MAP_EVENTS) do
-    map:on(event, on_change)
+    emitter.add_own(map.events, event, on_change)
   end
   on_change()
   return map

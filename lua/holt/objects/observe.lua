@@ -2,6 +2,7 @@
 -- among them.
 -- @module holt.objects.observe
 local core = require("holt.core")
+local emitter = require("holt.script.emitter")
 local errors = require("holt.errors")
 local must = require("holt.util.must")
 local registry = require("holt.objects.registry")
@@ -67,7 +68,7 @@ local function watch_object(node, found, tell)
       tell({ type = "change", change = name, fields = fields }, #fields, ...)
     end
     if name ~= "close" then
-      handle:on(name, handlers[name])
+      emitter.add_own(handle.events, name, handlers[name])
     end
   end
   return function()

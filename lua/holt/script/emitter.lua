@@ -3,9 +3,9 @@
 -- @module holt.script.emitter
 local arguments = require("holt.util.arguments")
 local core = require("holt.core")
-local defer = require("holt.util.defer")
 local indexed_list = require("holt.util.indexed_list")
 local invoke = require("holt.script.invoke")
+local lanes = require("holt.script.lane")
 local lists = require("holt.util.lists")
 local log = require("holt.log")
 local log_limit = require("holt.script.log_limit")
@@ -16,9 +16,12 @@ local spawn = require("holt.script.spawn")
 
 local M = {}
 
+local NONE = {}
 local WEAK_KEYS = { __mode = "k" }
 local SUBJECT = "'%s' of %s" -- It names an event in the log.
-local RULES = { concurrency = { "integer", min = 1, max = 1 } }
+local HELD_UP = "%s: %s: the listener at %s has held up later calls for %d s; "
+  .. "move its long work into holt.go, or give it the option 'concurrency'"
+local RULES = { concurrency = { "integer", min = 1 } }
 local BY_FUNCTION, EMPTY = { field = "f" }, indexed_list.EMPTY
 
 ---@class holt.Emitter
@@ -26,7 +29,8 @@ local BY_FUNCTION, EMPTY = { field = "f" }, indexed_list.EMPTY
 ---@field private retired? table<string, table<function, table<table, true>>> By name and function: the listeners that have left without
 ---`off`. Calls that have yet to begin keep them alive.
 ---@field package log_limit? holt.LogLimit
----@field package serial? { permit: holt.LocalSemaphore, latest: table, is_late?: boolean } For listeners with `concurrency = 1`.
+---@field package lane? holt.Lane The listeners of an emitter with a bound run one at a time.
+---@field is_replaying? boolean The present events are old ones, which only holt's own listeners get.
 ---@field private names string[]
 ---@field private what string
 ---@field node? holt.Node Its close waits for the handlers under way.
@@ -117,30 +121,20 @@ local function backlog_of(listener)
   return (bound.counts[listener.name] or 0) + (listener.waiting or 0)
 end
 
--- The calls of a listener with `concurrency = 1` begin like any other, so the bound counts them. Then they wait for the one permit.
+-- A listener with a `concurrency` above 1 has a lane of its own. All others of the emitter share one.
 ---@param self holt.Emitter
----@param listener table
-local function make_serial(self, listener)
-  local serial = self.serial or { permit = require("holt.util.semaphore").new(1), latest = {} }
-  self.serial = serial
-  listener.waiting = 0
-  function listener.call(...)
-    local own = scope.context() --[[@as holt.Spawned]]
-    if serial.permit:is_free() then -- A stop waits until the queue is empty, also for the events that the bound has held back.
-      serial.is_late = own.is_late
-    end
-    own.is_late = serial.is_late
-    listener.is_due = listener.is_once
-    listener.waiting = listener.waiting + 1
-    local _ <close> = serial.permit:acquire()
-    listener.waiting = listener.waiting - 1
-    listener.is_due = nil
-    local is_cut = own.is_canceled or serial.latest.is_canceled -- No call follows one that a stop has canceled.
-    if not listener.is_off and not is_cut then
-      serial.latest = own
-      invoke.call(...)
-    end
+---@param concurrency integer
+---@return holt.Lane
+local function lane_for(self, concurrency)
+  local function on_hold_up(f, seconds)
+    local place = core.place_of(f)
+    M.log(self, "error", "held up " .. place, HELD_UP:format(self.node.name, self.what, place, seconds))
   end
+  if concurrency > 1 then
+    return lanes.new(concurrency, on_hold_up)
+  end
+  self.lane = self.lane or lanes.new(1, on_hold_up)
+  return self.lane
 end
 
 ---@param self holt.Emitter
@@ -148,13 +142,14 @@ end
 ---@param name string
 ---@param f function
 ---@param opts? any Options, or a surplus argument.
-local function add(self, method, name, f, opts)
+---@param is_own? boolean The listener is holt's own: it gets replayed events too, and waits for no other listener.
+local function add(self, method, name, f, opts, is_own)
   local what, is_once = ("%s:%s"):format(self.what, method), method == "once"
-  local is_serial = false
+  local concurrency
   if not self.bounded then
     options.surplus_options(what, opts)
   elseif opts then
-    is_serial = options.check_trailing(what, opts, RULES).concurrency == 1
+    concurrency = options.check_trailing(what, opts, RULES).concurrency
   end
   check_name(self, method, name)
   f = arguments.handler(what, f)
@@ -164,8 +159,10 @@ local function add(self, method, name, f, opts)
   local listener = { f = f, is_once = is_once, what = "listener", owner = owner, node = self.node, emitter = self, name = name }
   listener.record = records.of_script(self.node, "listener", ("%s %s"):format(self.what, name), f, owner)
   listener.call = invoke.call
-  if is_serial then
-    make_serial(self, listener)
+  listener.is_own = is_own
+  listener.is_patient = concurrency == 1
+  if self.bounded and not is_own then
+    lanes.join(lane_for(self, concurrency or 1), listener)
   end
   records.add_backlog(listener.record, listener, backlog_of)
   records.tie(listener.record, listener, is_listening)
@@ -180,6 +177,22 @@ local function add(self, method, name, f, opts)
   note_change(self, name)
 end
 M.add = add
+
+---Add a listener of holt itself.
+---@param self holt.Emitter
+---@param name string
+---@param f function
+function M.add_own(self, name, f)
+  add(self, "on", name, f, nil, true)
+end
+
+---Whether the script listens to this event.
+---@param self holt.Emitter
+---@param name string
+---@return boolean
+function M.is_heard_by_script(self, name)
+  return lists.any((self.handlers[name] or EMPTY):items(), function(listener) return not listener.is_own end)
+end
 
 ---Give a class the methods `on`, `once` and `off` of the emitter that each of its objects has.
 ---@param class table
@@ -265,10 +278,12 @@ end
 local function take_hearers(self, name)
   local list = self.handlers[name] or EMPTY
   local count, hearers, heard = list.count, list:items(), 0
+  local is_old = self.is_replaying and name ~= "close"
   for i = 1, count do
     local handler = hearers[i]
     hearers[i] = nil
-    if handler.owner.state ~= "preparing" then
+    local is_meant = not is_old or handler.is_own
+    if is_meant and handler.owner.state ~= "preparing" then
       heard = heard + 1
       hearers[heard] = handler
       if handler.is_once then
@@ -368,20 +383,29 @@ local function decode_and_run(bound, handler, decode, ...)
   return bound.run(handler, pcall(decode, ...))
 end
 
+-- Start the first handler of an event with the results of its decoder. Returns all handlers of the event; none if the decoder has failed.
+local function start_first(self, name, is_decoded, ...)
+  if not is_decoded then
+    local text = "%s: an event could not be decoded, so its handlers did not run: %s"
+    M.log(self, "error", "decode", text:format(self.what, core.error_text((...))))
+    return NONE
+  end
+  local hearers = take_hearers(self, name)
+  local handler, bound = hearers[1], self.bounded
+  if handler then
+    bound.running = bound.running + 1
+    core.name_task(core.go(bound.run, handler, true, ...), "task", handler.f)
+  end
+  return hearers
+end
+
 -- Run the handlers of one event, counted. Each gets values of its own from `decode`; all but the first get them in their tasks.
 local function begin(self, name, decode, ...)
-  local bound, values = self.bounded, table.pack(pcall(decode, ...))
-  if not values[1] then
-    local text = "%s: an event could not be decoded, so its handlers did not run: %s"
-    return M.log(self, "error", "decode", text:format(self.what, core.error_text(values[2])))
-  end
-  for i, handler in ipairs(take_hearers(self, name)) do
+  local bound = self.bounded
+  local hearers = start_first(self, name, pcall(decode, ...))
+  for i = 2, #hearers do
     bound.running = bound.running + 1
-    if i == 1 then
-      core.name_task(core.go(bound.run, handler, table.unpack(values, 1, values.n)), "task", handler.f)
-    else
-      core.name_task(core.go(decode_and_run, bound, handler, decode, ...), "task", handler.f)
-    end
+    core.name_task(core.go(decode_and_run, bound, hearers[i], decode, ...), "task", hearers[i].f)
   end
 end
 
@@ -422,10 +446,14 @@ function Emitter:bound(limits)
     bytes = 0,
     missed = 0,
   }
-  local ending = defer(function()
-    bound.running = bound.running - 1
-    go_on(self)
-  end)
+  local ending = setmetatable({}, {
+    __close = function()
+      bound.running = bound.running - 1
+      if bound.missed > 0 or bound.first <= bound.last then
+        go_on(self)
+      end
+    end,
+  })
   function bound.run(handler, is_decoded, ...)
     local _ <close> = ending
     if is_decoded then
@@ -439,7 +467,9 @@ end
 ---@param missed integer|nil nil: nobody knows how many.
 function Emitter:miss(missed)
   local bound = self.bounded
-  if bound.first > bound.last then
+  if self.is_replaying then
+    self:fire("resync", missed)
+  elseif bound.first > bound.last then
     bound.on_missed(missed)
   else
     bound.missed = bound.missed + (missed or 1)
@@ -454,8 +484,12 @@ end
 ---@param ... any
 function Emitter:fire_encoded(bytes, name, decode, ...)
   local bound = self.bounded
-  if not self:has(name) then
+  if not self.handlers[name] then
     return
+  elseif self.is_replaying then
+    if lists.find_by(self.handlers[name]:items(), "is_own", true) then
+      begin(self, name, decode, ...) -- It does not wait for the bound, since the replay would be over by then.
+    end
   elseif bound.missed > 0 then
     bound.missed = bound.missed + 1
   elseif bound.first > bound.last and bound.running < bound.tasks then

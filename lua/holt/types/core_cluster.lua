@@ -381,7 +381,8 @@ function core.object_close(box) end
 ---@param f function|nil
 ---@param most? integer Changes that may wait.
 ---@param topic? "items"|"results"|"leases" Of a queue: "results" tells each job that leaves, "leases" each cancel of a leased job.
-function core.object_watch(box, self, f, most, topic) end
+---@param marks_replay? boolean The types "replay" and "replayed" enclose the changes that a starting member catches up on.
+function core.object_watch(box, self, f, most, topic, marks_replay) end
 
 ---Whether the state of this member lacks that lease of a job. False at a node without the state.
 ---@type fun(box: holt.Box, number: integer, fence: integer): boolean

@@ -80,6 +80,7 @@ static void on_part(void *arg, const struct holt_raft_entry *part) {
 static void io_apply(void *arg, const struct holt_raft_entry *entry) {
   struct holt_cluster *c = arg;
   struct holt__drive *drive = c->drive;
+  holt__catch_up_before_entry(c, entry->index);
   holt_collections_set_replaying(c->machine.collections, holt__catch_up_is_replay(c, entry->index));
   bool is_own = entry->term == drive->led_term;
   holt_collections_on_id_clash(c->machine.collections, is_own ? log_id_clash : NULL, c);

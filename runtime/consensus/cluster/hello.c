@@ -153,6 +153,7 @@ bool holt__hello_read_head(struct holt_cluster *c, struct holt__neighbour *next,
   next->id = id;
   next->cluster_id = cluster_id;
   next->pledge = pledge;
+  if (state == STATE_PLEDGED) holt__catch_up_note_founding(c, pledge);
   next->wanted = wanted;
   next->round = round;
   next->state = state;

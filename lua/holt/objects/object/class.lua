@@ -63,6 +63,7 @@ local function listen(self, method, name, f, opts)
     return nil, err
   end
   emitter.add(self.events, method, name, f, opts)
+  handle.note_listener(self, name)
   return self
 end
 

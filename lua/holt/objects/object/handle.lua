@@ -46,6 +46,13 @@ function M.count_listeners(self, event, count)
   end
 end
 
+---The script adds a listener. One that comes before this member has the state may expect the earlier changes.
+function M.note_listener(self, event)
+  if event ~= "close" and not core.cluster_has_state(self.node) then
+    self.anchor.has_early_listener = true
+  end
+end
+
 -- An emitter's `resync` is about its node's session. That of other kinds is about missed changes of the object.
 ---@param kind string
 ---@return boolean
@@ -107,20 +114,45 @@ local function resync(self, events, missed)
   end
 end
 
+-- Whether listeners of the object's changes hear of missed ones by `resync`.
+local function reports_changes(self)
+  return is_resync_about_changes(self.kind) and lists.find(self.spec.events, "resync") ~= nil
+end
+
+-- Whether the script listens to changes of the handle, but not to `resync`.
+local function lacks_resync(self)
+  if not reports_changes(self) or emitter.is_heard_by_script(self.events, "resync") then
+    return false
+  end
+  for event in pairs(self.listening or {}) do
+    if event ~= "close" and emitter.is_heard_by_script(self.events, event) then
+      return true
+    end
+  end
+  return false
+end
+
 ---The single changes of an outage are not known: warn if the handle has listeners of changes, but none of `resync`.
 ---@param self holt.Object|{ events: holt.Emitter, spec: { events: string[] }, listening?: table<string, integer> }
 function M.warn_of_outage(self)
-  local events = self.events
-  local reports_changes = is_resync_about_changes(self.kind) and lists.find(self.spec.events, "resync")
-  if not reports_changes or events:has("resync") then
-    return
+  if lacks_resync(self) then
+    local text = "%s: %s '%s': its listeners may have missed changes while this node was behind or disconnected; "
+      .. "listen to 'resync', and read the object again there"
+    emitter.log(self.events, "warn", "outage", text:format(self.node.name, self.kind, self.name))
   end
-  for event, count in pairs(self.listening or {}) do
-    if count > 0 and event ~= "close" then
-      local text = "%s: %s '%s': its listeners may have missed changes while this node was behind or disconnected; "
-        .. "listen to 'resync', and read the object again there"
-      return emitter.log(events, "warn", "outage", text:format(self.node.name, self.kind, self.name))
-    end
+end
+
+-- A starting member has caught up, and the script's listeners have got none of the changes so far.
+---@param exists boolean Whether the object exists now.
+local function end_replay(self, exists)
+  local events = self.events
+  events.is_replaying = nil
+  if emitter.is_heard_by_script(events, "resync") then
+    events:miss(nil)
+  elseif exists and self.anchor.has_early_listener and lacks_resync(self) then
+    local text = "%s: %s '%s': its listeners do not get the changes from before this start; "
+      .. "read the object in a listener of 'resync', or call on after ready() if only new changes matter"
+    emitter.log(events, "warn", "replay", text:format(self.node.name, self.kind, self.name))
   end
 end
 
@@ -143,25 +175,49 @@ function M.view(self, key, value)
   return core.object_new(self.node, KINDS[self.kind].number, self.name, self.agreement, key.core, value.core, self.timeout)
 end
 
+-- The changes that are not just passed to the handle's class, by type. See runtime/scripting/binding/objects/change.c.
+local SPECIAL = {}
+
 -- An object that is destroyed has a "clear" first.
-local function changed(anchor, type, ...)
-  local self = anchor[1]
-  if not self then
-    return
-  elseif type == "replaced" and select(4, ...) > 0 then
-    M.warn_of_outage(self)
-  end
-  if type ~= "destroy" then
-    return self.internal.changed(self, type, ...)
-  elseif self.internal.destroyed then
+function SPECIAL.destroy(self)
+  if self.internal.destroyed then
     self.internal.destroyed(self)
   end
   self.events:fire_bounded(0, "destroy")
 end
 
+function SPECIAL.replaced(self, ...)
+  local had_state = select(4, ...) > 0
+  if had_state then
+    M.warn_of_outage(self)
+  end
+  self.internal.changed(self, "replaced", ...)
+end
+
+function SPECIAL.replay(self, _, _, _, had_state)
+  self.events.is_replaying = true
+  if had_state > 0 then
+    self.anchor.has_early_listener = true
+  end
+end
+
+function SPECIAL.replayed(self, _, _, _, exists)
+  end_replay(self, exists > 0)
+end
+
+local function changed(anchor, type, ...)
+  local self = anchor[1]
+  if not self then
+    return
+  elseif SPECIAL[type] then
+    return SPECIAL[type](self, ...)
+  end
+  return self.internal.changed(self, type, ...)
+end
+
 ---Have changes told from now on: internal.changed(self, type, key, old, new, count, bytes, is_last), internal.destroyed(self).
 function M.follow(self)
-  core.object_watch(self.watched, self.anchor, changed, self.events_max)
+  core.object_watch(self.watched, self.anchor, changed, self.events_max, "items", reports_changes(self))
 end
 
 ---Whether a read would wait: at a member for the state, at a client for its member.

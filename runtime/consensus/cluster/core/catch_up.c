@@ -1,6 +1,7 @@
 /* catch_up.c - decides when a member has the cluster's state, so that its objects can be read. */
 #include <stdlib.h>
 
+#include "consensus/cluster/catch_up.h"
 #include "consensus/cluster/core/core.h"
 
 struct holt__catch_up {
@@ -8,10 +9,16 @@ struct holt__catch_up {
   uint64_t settling_as, settle_at; /* that id has the state once that entry is applied */
   uint64_t replay_to;
   uint8_t version_on_disk;
+  uint64_t founded_id;  /* This process has seen the founding of the cluster with this id; 0: of none. */
+  bool has_applied_own; /* It has applied an entry that it proposed, so all later entries are new. */
+  bool is_replaying;    /* See holt_cluster_is_replaying. */
+  void (*replayed_cb)(void *arg);
+  void *replayed_arg;
 };
 
 void holt__catch_up_init(struct holt_cluster *c) {
   c->catch_up = holt_alloc(sizeof *c->catch_up);
+  c->catch_up->is_replaying = true;
 }
 
 void holt__catch_up_free(struct holt_cluster *c) {
@@ -73,4 +80,41 @@ void holt__catch_up_forget_log(struct holt_cluster *c) {
 
 bool holt__catch_up_is_replay(const struct holt_cluster *c, uint64_t index) {
   return index <= c->catch_up->replay_to || !holt__catch_up_is_done(c);
+}
+
+/* --- The replay, which listeners do not get ------------------------------------------------------------ */
+
+bool holt_cluster_is_replaying(const struct holt_cluster *c) {
+  return c->catch_up != NULL && c->catch_up->is_replaying;
+}
+
+void holt_cluster_on_replayed(struct holt_cluster *c, void (*cb)(void *arg), void *arg) {
+  if (c->catch_up == NULL) return;
+  c->catch_up->replayed_cb = cb;
+  c->catch_up->replayed_arg = arg;
+}
+
+void holt__catch_up_end_replay(struct holt_cluster *c) {
+  if (!c->catch_up->is_replaying) return;
+  c->catch_up->is_replaying = false;
+  if (c->catch_up->replayed_cb) c->catch_up->replayed_cb(c->catch_up->replayed_arg);
+}
+
+void holt__catch_up_note_founding(struct holt_cluster *c, uint64_t cluster_id) {
+  if (!c->raft) c->catch_up->founded_id = cluster_id;
+}
+
+void holt__catch_up_note_own_entry(struct holt_cluster *c) {
+  c->catch_up->has_applied_own = true;
+}
+
+/* A member that gets its state without a leader replays a second time, once it learns that the rest of the
+ * log on its disk is committed: its former process may have applied that. */
+void holt__catch_up_before_entry(struct holt_cluster *c, uint64_t index) {
+  struct holt__catch_up *progress = c->catch_up;
+  bool is_new = progress->has_applied_own || progress->founded_id == c->cluster_id;
+  if (is_new || !holt__catch_up_is_replay(c, index))
+    holt__catch_up_end_replay(c);
+  else if (!holt_cluster_is_returning(c))
+    progress->is_replaying = true;
 }

@@ -206,5 +206,13 @@ uint8_t holt__catch_up_version(const struct holt_cluster *c);
 void holt__catch_up_forget_log(struct holt_cluster *c);
 /* Whether the entry at `index` took effect before this node had the state. */
 bool holt__catch_up_is_replay(const struct holt_cluster *c, uint64_t index);
+/* The entry at `index` is applied next: decide on holt_cluster_is_replaying. */
+void holt__catch_up_before_entry(struct holt_cluster *c, uint64_t index);
+/* This node has the state, and has applied the entries that it had to. */
+void holt__catch_up_end_replay(struct holt_cluster *c);
+/* The cluster with this id has not begun yet, so none of its entries is older than this process. */
+void holt__catch_up_note_founding(struct holt_cluster *c, uint64_t cluster_id);
+/* An entry that this process has proposed was applied. */
+void holt__catch_up_note_own_entry(struct holt_cluster *c);
 
 #endif /* HOLT_CLUSTER_CORE_CORE_H */

@@ -221,7 +221,9 @@ static void begin_set(struct holt_cluster *c) {
     const struct holt__neighbour *next = holt__bootstrap_founder(c, i);
     is_whole = is_whole && (is_own_place(c, i) || (next && next->pledge == pledge->set));
   }
-  if (is_whole || has_begun(c)) holt__incarnation_begin(c, pledge->set, conf->count ? conf : NULL);
+  if (!is_whole && !has_begun(c)) return;
+  holt__catch_up_note_founding(c, pledge->set);
+  holt__incarnation_begin(c, pledge->set, conf->count ? conf : NULL);
 }
 
 /* --- Voiding ------------------------------------------------------------------------------------------- */

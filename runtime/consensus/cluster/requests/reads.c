@@ -151,6 +151,7 @@ void holt__reads_answer(struct holt_cluster *c) {
     at = r->reads.next;
   }
   if (!holt_cluster_has_state(c)) return;
+  holt__catch_up_end_replay(c);
   holt_cluster_requests_end(&r->awaiting_state, 0);
   if (c->backend->is_ready(c)) holt_cluster_requests_end(&r->ready, 0);
 }

@@ -56,6 +56,7 @@ void holt__requests_applied(struct holt_cluster *c, const struct holt_raft_entry
   struct holt__requests *r = c->requests;
   if (!r->is_session_open && holt_sessions_has(&c->machine.sessions, r->client)) {
     r->is_session_open = true;
+    holt__catch_up_note_own_entry(c);
     holt_cluster_stir(c);
   }
   if (!applied->is_operation || entry->client != r->client) return;

@@ -5,6 +5,9 @@
  * - Items that a silent command puts into a queue are one change "arrived", which only wakes waiting tasks.
  * - A snapshot that takes the place of the state: what was queued is told first, then "replaced" to each.
  *   Its count is 1, or 0 if it brings the first state of this node.
+ * - A handle with `marks_replay` gets "replay" before the changes that a starting member catches up on. Its
+ * count is 1 if the member has had a state. "replayed" follows them, with a count of 1 if the object exists.
+ * It also comes alone, if the object is older than the handle's first listener.
  * - A node that was removed and rejoins applies old entries again: none of these changes are queued, and
  *   listeners get "replaced" once the node has the state again.
  * - At most object->changes_max changes and BYTES_MAX bytes wait for one handle. At the bound none is queued
@@ -15,6 +18,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/rand.h"
+#include "consensus/cluster/catch_up.h"
 #include "scripting/binding/objects/object_impl.h"
 
 #define BATCH     512        /* changes told between two turns of the loop */
@@ -69,6 +73,18 @@ static void queue_change(struct lua_object *object, const char *type, struct hol
   holt_source_ready(object->node->script, &object->node->source);
 }
 
+static void tell_missed(struct lua_object *object) {
+  if (object->missed > 0) queue_change(object, "resync", NULL, NULL, object->missed, 0);
+  object->missed = 0;
+}
+
+/* Call this before a change is queued while holt_cluster_is_replaying. */
+static void mark_replay(struct lua_object *object, const struct holt_cluster *cluster) {
+  if (!object->marks_replay || object->is_replaying) return;
+  object->is_replaying = true;
+  queue_change(object, "replay", NULL, NULL, holt_cluster_has_state(cluster), 0);
+}
+
 static void push_change(struct lua_object *object, const char *type, struct holt_item *old,
                         struct holt_item *now, uint64_t count, uint64_t revision) {
   size_t bytes = size_of(old) + size_of(now);
@@ -95,6 +111,21 @@ static uint64_t name_hash(const char *name) {
   return holt_hash_bytes(1, name, strlen(name));
 }
 
+static void on_replayed(void *arg) {
+  struct lua_node *node = arg;
+  struct holt_cluster *cluster = node->node != NULL ? holt_node_cluster(node->node) : NULL;
+  if (cluster == NULL) return;
+  HOLT_LIST_EACH(&node->changes->watching, at, next) {
+    struct lua_object *watching = HOLT_CONTAINER(at, struct lua_object, watching);
+    if (!watching->marks_replay) continue;
+    bool exists = holt_collections_find(holt_cluster_collections(cluster), watching->name) != NULL;
+    if (!exists && !watching->is_replaying) continue;
+    tell_missed(watching);
+    queue_change(watching, "replayed", NULL, NULL, exists, 0);
+    watching->is_replaying = false;
+  }
+}
+
 void holt__changes_follow(struct lua_object *object) {
   struct holt_map *by_name = &object->node->changes->by_name;
   uint64_t hash = name_hash(object->name);
@@ -104,6 +135,8 @@ void holt__changes_follow(struct lua_object *object) {
   object->same_name = NULL;
   holt_map_set(by_name, hash, first);
   holt_list_push(&object->node->changes->watching, &object->watching);
+  if (object->marks_replay)
+    holt_cluster_on_replayed(holt_node_cluster(object->node->node), on_replayed, object->node);
 }
 
 void holt__changes_unfollow(struct lua_object *object) {
@@ -132,12 +165,15 @@ static enum object_topic topic_of(enum holt_change_type type) {
 void holt__on_change(void *arg, struct holt_object *object, enum holt_change_type type, struct holt_item *old,
                      struct holt_item *now, uint64_t revision) {
   struct lua_node *node = arg;
-  if (node->node != NULL && holt_cluster_is_returning(holt_node_cluster(node->node))) return;
+  const struct holt_cluster *cluster = node->node != NULL ? holt_node_cluster(node->node) : NULL;
+  if (cluster != NULL && holt_cluster_is_returning(cluster)) return;
+  bool is_replay = cluster != NULL && holt_cluster_is_replaying(cluster);
   struct lua_object *watching = holt_map_get(&node->changes->by_name, name_hash(object->name));
   uint64_t count = object->kind == HOLT_KIND_COUNTER ? object->numbers[0] : object->tree.count;
   for (; watching != NULL; watching = watching->same_name) {
     bool is_wanted = type == HOLT_CHANGE_CLEAR || watching->topic == topic_of(type);
     if (!is_wanted || !means(watching, object)) continue;
+    if (is_replay) mark_replay(watching, cluster);
     if (type != HOLT_CHANGE_INSERT || now != NULL)
       push_change(watching, holt_change_name(type), old, now, count, revision);
     else if (watching->newest == NULL || watching->newest->type != ARRIVED)
@@ -155,7 +191,9 @@ void holt__on_replaced(void *arg) {
   HOLT_LIST_EACH(&node->changes->watching, at, next) {
     struct lua_object *watching = HOLT_CONTAINER(at, struct lua_object, watching);
     holt_collections_watch(collections, watching->name, true);
-    if (!holt_cluster_is_returning(cluster)) push_change(watching, "replaced", NULL, NULL, had_state, 0);
+    if (holt_cluster_is_returning(cluster)) continue;
+    if (holt_cluster_is_replaying(cluster)) mark_replay(watching, cluster);
+    push_change(watching, "replaced", NULL, NULL, had_state, 0);
   }
 }
 
@@ -240,10 +278,7 @@ bool holt__changes_run(struct lua_node *node) {
       holt_log(HOLT_LOG_ERROR, "%s '%s': delivering a change to the script failed: %s",
                holt_kind_name(change->object->kind), change->object->name, err.message);
     struct lua_object *object = change->object;
-    if (object->queued == 1 && object->missed > 0) { /* this was the last of those that wait */
-      queue_change(object, "resync", NULL, NULL, object->missed, 0);
-      object->missed = 0;
-    }
+    if (object->queued == 1) tell_missed(object); /* this was the last of those that wait */
     change_free(change);
   }
   return !holt_list_is_empty(&node->changes->waiting);

@@ -87,13 +87,15 @@ static int l_object_close(lua_State *L) {
   return 0;
 }
 
-/* object_watch(box, self, f | nil, most, topic): f of change.c for each later change; at most so many wait */
+/* object_watch(box, self, f | nil, most, topic, marks_replay): f of change.c for each later change; at most
+ * so many wait */
 static int l_object_watch(lua_State *L) {
   struct lua_object *object = holt__check_object(L, 1);
   lua_Integer most = luaL_optinteger(L, 4, CHANGES_MAX);
   luaL_argcheck(L, most > 0, 4, "the limit of buffered changes must be above 0");
   static const char *const TOPICS[] = {"items", "results", "leases", NULL};
   int topic = luaL_checkoption(L, 5, TOPICS[TOPIC_ITEMS], TOPICS);
+  bool marks_replay = lua_toboolean(L, 6);
   lua_settop(L, 3);
   if (lua_isnil(L, 3)) {
     unwatch(L, object);
@@ -104,6 +106,7 @@ static int l_object_watch(lua_State *L) {
   if (object->watch_ref != LUA_NOREF || cluster == NULL || object->is_closed) return 0;
   object->changes_max = holt_size((uint64_t)most);
   object->topic = (enum object_topic)topic;
+  object->marks_replay = marks_replay && holt_node_client(object->node->node) == NULL;
   object->missed = 0;
   object->watch_ref = luaL_ref(L, LUA_REGISTRYINDEX);
   object->self_ref = luaL_ref(L, LUA_REGISTRYINDEX);

@@ -45,6 +45,8 @@ struct lua_object {
   int watch_ref, self_ref;      /* the Lua function that is told of changes, and its first argument */
   size_t queued, queued_bytes, changes_max; /* changes that wait to be told, see change.c */
   enum object_topic topic;
+  bool marks_replay;         /* It gets the changes "replay" and "replayed". */
+  bool is_replaying;         /* It has got the first of them. */
   size_t missed;             /* left out, to be told by "resync" */
   uint64_t patience_ms;      /* how long a local read waits for the state of this member */
   struct change *newest;     /* the one queued last, while it waits */
