@@ -25,14 +25,48 @@ local tells = tables.merged(peers.tells, cluster_events.tells)
 
 local early_gaps = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, table<string, integer>> Counts by origin.
 
--- A gap from the start of the script waits for the first listener.
-local function fire_gap(node, origin, count)
-  if node.events:fire("gap", origin, count) or not startup.is_starting(node) then
+---@param node holt.Node
+---@param origin string
+---@param count integer
+local function warn_of_gap(node, origin, count)
+  local is_due, left_out = log_limit.is_due(node, "gap of " .. origin)
+  if is_due then
+    local earlier = left_out > 0 and (", after %d gaps that were not logged"):format(left_out) or ""
+    local text = '%s: missed up to %d events of node \'%s\'%s; to refresh what depends on them, listen with node.events:on("gap", f)'
+    core.log("warn", text:format(node.name, count, origin, earlier))
+  end
+end
+
+---@param node holt.Node
+local function warn_after_start(node)
+  startup.wait_for(node)
+  local gaps = early_gaps[node] or {}
+  for _, origin in ipairs(lists.keys(gaps)) do
+    warn_of_gap(node, origin, gaps[origin])
+  end
+end
+
+---A gap from the start of the script waits for the first listener.
+---@param node holt.Node
+---@param origin string
+---@param count integer
+---@param is_heard? boolean Whether a listener of the peer has had it.
+local function fire_gap(node, origin, count, is_heard)
+  if node.events:fire("gap", origin, count) then ---@diagnostic disable-line: invisible
     return
   end
-  local gaps = early_gaps[node] or {}
+  if not startup.is_starting(node) then
+    if not is_heard then
+      warn_of_gap(node, origin, count)
+    end
+    return
+  end
+  if not early_gaps[node] then
+    early_gaps[node] = {}
+    core.go_quiet(warn_after_start, node)
+  end
+  local gaps = early_gaps[node]
   gaps[origin] = (gaps[origin] or 0) + count
-  early_gaps[node] = gaps
 end
 
 ---The number of listeners of one of the node's events has changed.
@@ -56,12 +90,13 @@ function tells.repeated_gap(node, _, told)
 end
 
 function tells.gap(node, _, told)
+  local is_heard = false
   for _, peer in pairs(node[peers.KEY]) do
-    if peer.name == told.name then
-      peer.events:fire("gap", told.number)
+    if peer.name == told.name and peer.events:fire("gap", told.number) then
+      is_heard = true
     end
   end
-  fire_gap(node, told.name, told.number)
+  fire_gap(node, told.name, told.number, is_heard)
 end
 
 -- A server node may have no peers for a long time: one line a minute, with the sum of the events, is enough.

@@ -174,7 +174,7 @@ static void on_dropped(void *arg, struct holt_edge *edge, struct holt_msg *msg, 
 void holt_events_progress(struct holt_edge *edge, unsigned hops) {
   struct holt_events_link *el = holt__link_at(edge);
   if (hops == 0) holt__tree_progress(el);
-  holt__send_progress(el, hops);
+  holt__progress_pass_on(el, hops);
 }
 
 /* --- Life -------------------------------------------------------------------------------------------- */

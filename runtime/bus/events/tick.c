@@ -1,5 +1,5 @@
-/* tick.c - the periodic work: holes close, silent origins are forgotten, and neighbours get the last
- * numbers. */
+/* tick.c - the periodic work: holes close, silent origins are forgotten, neighbours get the last
+ * numbers, and waiting senders get reports of progress. */
 #include "bus/events/events_impl.h"
 #include "bus/events/repair/repair.h"
 #include "bus/events/send/send.h"
@@ -15,6 +15,7 @@ void holt__tick(void *arg) {
   holt__resumption_review(events);
   holt__reconnect_review(events);
   if (holt__group_losses_watch(events)) holt__start_ticking(events);
+  if (holt__progress_tick(events)) holt__start_ticking(events);
   holt_events_tell_gap(events);
   /* A timer would keep a program alive that has no links, and waits for none. */
   bool has_company = events->overlay->neighbour_count > 0 || events->gateway.match != NULL;

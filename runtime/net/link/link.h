@@ -180,7 +180,7 @@ struct holt_links_ops {
   void (*on_merged)(void *arg, struct holt_link *link);
   /* A present peer has acknowledged so many bytes of the bus lane. */
   void (*on_credit)(void *arg, struct holt_link *link, uint64_t bytes);
-  /* Bytes of the bus lane move towards a present peer, or towards a node `hops` links behind it. */
+  /* A present peer, or a node `hops` links behind it, is receiving or handling messages of the bus lane. */
   void (*on_progress)(void *arg, struct holt_link *link, unsigned hops);
   /* holt_link_is_silent has changed, and the link is up. */
   void (*on_silence)(void *arg, struct holt_link *link);
@@ -369,8 +369,15 @@ void holt_link_count_entries(struct holt_link *link);
 bool holt_link_is_choked(struct holt_link *link, enum holt_lane lane);
 /* True once a present peer has given no credit in the lane and reported no progress for a second. */
 bool holt_link_is_stalled(const struct holt_link *link, enum holt_lane lane);
-/* Pass on an on_progress with these `hops` to `link`, whose events wait for the link that has reported it. */
-void holt_link_relay_progress(struct holt_link *link, unsigned hops);
+/* For how long the bus lane has been without credit and without an acknowledgement. 0: it has credit, or it
+ * is stalled. */
+uint64_t holt_link_choked_ms(const struct holt_link *link);
+/* The oldest message that a present peer has sent in the bus lane, and that is not consumed. 0: none. */
+uint64_t holt_link_oldest_open(const struct holt_link *link);
+/* Whether a present peer may be waiting for this node to consume that message. */
+bool holt_link_is_held_up(const struct holt_link *link);
+/* Tell a present peer that its events move, here or `hops` links further on. It gets on_progress. */
+void holt_link_report_progress(struct holt_link *link, unsigned hops);
 /* Drop `msg` for this link instead of sending it: counted, and told to the remote by a notice. */
 void holt_link_drop(struct holt_link *link, enum holt_lane lane, struct holt_msg *msg);
 /* The remote has acknowledged `count` events that are lost all the same. HOLT_PEER_DROPPED reports them to

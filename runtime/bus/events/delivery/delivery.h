@@ -39,6 +39,7 @@ struct holt_delivery {
   struct holt_events *events;               /* NULL after holt_events_free */
   struct holt_list node;                    /* in events->deliveries */
   struct holt_list blocked;                 /* in `blocked` of a link, one link at a time */
+  uint64_t blocked_behind_bytes;            /* the unsent bytes of that link at the time */
   struct holt_graft *graft;                 /* NULL, or the one that confirms it, … */
   struct holt_list open;                    /* … its node there, … */
   void (*confirm)(struct holt_delivery *e); /* … and what tells it that the event is done */

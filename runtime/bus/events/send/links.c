@@ -77,14 +77,6 @@ void holt_events_credit(struct holt_edge *edge, uint64_t bytes) {
   }
 }
 
-/* The links whose events wait for this one must not take this node for stalled. */
-void holt__send_progress(struct holt_events_link *el, unsigned hops) {
-  HOLT_LIST_EACH(&el->send->blocked, node, next) {
-    const struct holt_edge *from = HOLT_CONTAINER(node, struct holt_delivery, blocked)->from;
-    if (from != NULL && from->link != NULL) holt_link_relay_progress(from->link, hops);
-  }
-}
-
 void holt_events_room(struct holt_events *events) {
   HOLT_LIST_EACH(&events->overlay->edges, node, next) {
     struct holt_events_link *el = holt__link_at(HOLT_CONTAINER(node, struct holt_edge, node));

@@ -4,7 +4,7 @@
  * - A neighbour whose rules forbid the subject gets only the number.
  * - An event that this node's own rules forbid it to emit is passed over, if no node there listens to it.
  * - A neighbour with rules that does not listen gets only the events that it may pass on (graph/limited.c).
- * - A link without credit for a second gets nothing passed on, so it cannot hold up a graph with loops. */
+ * - A stalled link gets nothing passed on, so it cannot hold up a graph with loops. */
 #include "base/cold.h"
 #include "bus/events/send/send_impl.h"
 #include "net/link/history.h"
@@ -36,6 +36,19 @@ static void note_slow(const struct holt_events_link *el) {
                     holt_link_is_stalled(el->link, HOLT_LANE_BUS));
 }
 
+/* The event waits for only one choked link. That is the fullest, whose buffer would otherwise grow at the
+ * pace of the others. */
+static HOLT_NOINLINE void block(struct holt_events_link *el, struct holt_delivery *e) {
+  uint64_t bytes = holt_link_pending_bytes(el->link);
+  if (holt_list_is_empty(&e->blocked))
+    e->owed++;
+  else if (bytes <= e->blocked_behind_bytes)
+    return;
+  e->blocked_behind_bytes = bytes;
+  holt_list_remove(&e->blocked);
+  holt_list_push(&el->send->blocked, &e->blocked);
+}
+
 void holt__pass(struct holt_events_link *el, struct holt_delivery *e, struct holt_msg *msg) {
   bool is_choked = holt_link_is_choked(el->link, HOLT_LANE_BUS);
   if (is_choked) note_slow(el);
@@ -45,9 +58,7 @@ void holt__pass(struct holt_events_link *el, struct holt_delivery *e, struct hol
   }
   holt__send(el, msg);
   el->events->stats.forwarded++;
-  if (!is_choked || !holt_list_is_empty(&e->blocked)) return; /* one choked link holds it well enough */
-  e->owed++;
-  holt_list_push(&el->send->blocked, &e->blocked);
+  if (is_choked) block(el, e);
 }
 
 static void send_own(struct holt_events_link *el, struct holt_msg *msg, bool may_drop) {

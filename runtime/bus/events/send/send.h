@@ -12,6 +12,7 @@
  * Uses: origins/, core/ and delivery/.
  *
  *   links.c               creates and frees the state; the flow control of a link
+ *   progress.c            reports that keep a sender waiting for a slow handler
  *   high_water_marks.c    the last number of each origin
  *   reconnect.c           what a link carries after an outage, or after its node was forgotten
  *   peer_wait.c           a restarted node waits for its peers
@@ -85,7 +86,9 @@ size_t holt__send_link_bytes(void);
 void holt__send_link_init(struct holt_events_link *el);
 void holt__send_link_close(struct holt_events_link *el);
 /* As holt_events_progress. */
-void holt__send_progress(struct holt_events_link *el, unsigned hops);
+void holt__progress_pass_on(struct holt_events_link *el, unsigned hops);
+/* Report progress to the peers that this node's handlers hold up. Returns whether another tick is needed. */
+bool holt__progress_tick(struct holt_events *events);
 
 void holt__reconnect_link_down(struct holt_events_link *el);
 void holt__reconnect_link_up(struct holt_events_link *el);

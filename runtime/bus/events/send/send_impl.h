@@ -68,6 +68,14 @@ struct holt_replay {
   uint64_t offered_from; /* It has had its part of the entries from this position on. */
 };
 
+/* What the last tick has found of the events that come from one link. See progress.c. */
+struct holt_intake {
+  uint64_t oldest;      /* holt_link_oldest_open */
+  uint64_t moved_ms;    /* when that has last changed */
+  bool is_held_up;      /* The sender may be waiting, and this node has not taken too long. */
+  bool awaits_handlers; /* The same, and some of its events wait for this node, not for another link. */
+};
+
 struct holt_send_link {
   uint64_t told_changes;          /* last numbers were told up to this change … */
   uint64_t told_sequence;         /* … and of our own events up to this one */
@@ -79,6 +87,7 @@ struct holt_send_link {
   struct holt_summaries withheld; /* of what the rules of the remote's certificate keep from it */
   struct holt_backlog backlog;
   struct holt_replay replay;
+  struct holt_intake intake;
   bool is_redundant; /* It is down, and this node has moved to a hub that is linked with its remote. */
 };
 

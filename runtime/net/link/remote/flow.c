@@ -2,9 +2,10 @@
  *
  * - A lane whose window is full is *choked*. Senders wait for on_room, which follows an acknowledgement.
  * - A lane that has been choked for HOLT_STALLED_MS is *stalled*. Senders go on without it.
- * - The remote reports that bytes move: that time begins anew, as after an acknowledgement.
+ * - The remote reports progress: that time begins anew, as after an acknowledgement.
  * - The remote is absent: `overflow` says whether a sender waits for a full buffer. */
 #include "base/assert.h"
+#include "base/bounds.h"
 #include "base/cold.h"
 #include "net/link/outage.h"
 #include "net/link/remote/remote_impl.h"
@@ -14,6 +15,9 @@
 #define NEWCOMERS_MS 10000
 /* A report of progress ends after so many relays, or it would circle in a loop of nodes that wait. */
 #define PROGRESS_HOPS_MAX 8
+/* A report lasts so much longer for each relay. When the reports end, the link next to their source stalls
+ * first, and the other listeners behind the relays lose nothing. */
+#define PROGRESS_HOP_MS 250
 
 /* --- Stalls -------------------------------------------------------------------------------------------- */
 
@@ -51,6 +55,7 @@ static void choke(struct holt_link *link, enum holt_lane lane) {
   link->waiting |= 1u << lane;
   if (link->choked_since_ms[lane] != 0) return;
   link->choked_since_ms[lane] = holt_env_now_ms(link->links->env) + 1; /* 0 means: not choked */
+  if (lane == HOLT_LANE_BUS) link->bus_choked_ms = holt_env_now_ms(link->links->env);
   if (lane == HOLT_LANE_CALL)
     holt__conn_ping(link->conn); /* the remote processes calls on arrival: ask for the acknowledgement now */
   if (holt_timer_is_active(&link->stall_timer)) return;
@@ -75,6 +80,11 @@ bool holt_link_is_stalled(const struct holt_link *link, enum holt_lane lane) {
   uint64_t since = link->choked_since_ms[lane];
   uint64_t now = holt_env_now_ms(link->links->env);
   return since != 0 && holt_link_is_up(link) && now >= since + link->stall_ms;
+}
+
+uint64_t holt_link_choked_ms(const struct holt_link *link) {
+  if (link->choked_since_ms[HOLT_LANE_BUS] == 0 || holt_link_is_stalled(link, HOLT_LANE_BUS)) return 0;
+  return holt_env_now_ms(link->links->env) - link->bus_choked_ms;
 }
 
 uint64_t holt__link_stalled_bytes(const struct holt_link *link) {
@@ -210,21 +220,30 @@ void holt__link_on_ack(struct holt_link *link, const struct holt_ack *ack) {
 
 void holt__link_on_progress(struct holt_link *link, unsigned lanes, unsigned hops) {
   struct holt_links *links = link->links;
+  uint64_t since_ms = holt_env_now_ms(links->env) + 1 + holt_min(hops, PROGRESS_HOPS_MAX) * PROGRESS_HOP_MS;
   for (size_t i = 0; i < HOLT_NUMBERED_COUNT; i++) {
     enum holt_lane lane = HOLT_NUMBERED[i];
     if ((lanes & 1u << lane) == 0 || link->choked_since_ms[lane] == 0) continue;
-    link->choked_since_ms[lane] = holt_env_now_ms(links->env) + 1;
+    link->choked_since_ms[lane] = holt_max(link->choked_since_ms[lane], since_ms);
     if (!holt_timer_is_active(&link->stall_timer)) holt_timer_start(&link->stall_timer, link->stall_ms + 1);
   }
   if ((lanes & 1u << HOLT_LANE_BUS) == 0 || links->ops->on_progress == NULL) return;
   if (hops < PROGRESS_HOPS_MAX) links->ops->on_progress(links->arg, link, hops);
 }
 
-void holt_link_relay_progress(struct holt_link *link, unsigned hops) {
+void holt_link_report_progress(struct holt_link *link, unsigned hops) {
   uint64_t now = holt_env_now_ms(link->links->env);
-  if (!holt_link_is_up(link) || now < link->relayed_ms + HOLT_PROGRESS_MS / 2) return;
-  link->relayed_ms = now;
-  holt__conn_send_progress(link->conn, 1u << HOLT_LANE_BUS, hops + 1);
+  if (!holt_link_is_up(link) || now < link->reported_ms + HOLT_PROGRESS_MS / 2) return;
+  link->reported_ms = now;
+  holt__conn_send_progress(link->conn, 1u << HOLT_LANE_BUS, hops);
+}
+
+uint64_t holt_link_oldest_open(const struct holt_link *link) {
+  return holt_link_is_up(link) ? holt__resend_oldest_open(link->resend, HOLT_LANE_BUS) : 0;
+}
+
+bool holt_link_is_held_up(const struct holt_link *link) {
+  return holt_link_is_up(link) && holt__resend_may_hold_up(link->resend, HOLT_LANE_BUS);
 }
 
 bool holt__link_has_acknowledged(const struct holt_link *link) {

@@ -10,6 +10,10 @@ uint64_t holt_link_window(const struct holt_link *link) {
   return holt__resend_window(link->resend);
 }
 
+uint64_t holt_link_pending_bytes(const struct holt_link *link) {
+  return holt__resend_pending_bytes(link->resend, HOLT_LANE_BUS);
+}
+
 uint64_t holt_link_lag_ms(struct holt_link *link) {
   return holt__resend_lag_ms(link->resend, HOLT_LANE_BUS);
 }

@@ -52,7 +52,8 @@ struct holt_link {
   unsigned waiting;                          /* a bit for each lane: holt_link_room returned HOLT_EAGAIN */
   uint64_t choked_since_ms[HOLT_LANE_COUNT]; /* 0: the lane has credit */
   uint64_t stall_ms;                         /* after so long without credit it is stalled */
-  uint64_t relayed_ms;                       /* of the last holt_link_relay_progress */
+  uint64_t bus_choked_ms;                    /* when the bus lane was choked; no report changes this */
+  uint64_t reported_ms;                      /* of the last holt_link_report_progress */
   bool has_acknowledged;
 
   /* See drops.c. */

@@ -58,6 +58,18 @@ bool holt__resend_take_ping(struct holt__resend *resend, enum holt_lane lane) {
   return out->has_pinged;
 }
 
+uint64_t holt__resend_oldest_open(const struct holt__resend *resend, enum holt_lane lane) {
+  const struct holt_lane_in *in = &resend->in[lane];
+  return in->done < in->received ? in->done + 1 : 0;
+}
+
+/* A sender that has to wait although it uses little of its window has pinged. */
+bool holt__resend_may_hold_up(const struct holt__resend *resend, enum holt_lane lane) {
+  const struct holt_lane_in *in = &resend->in[lane];
+  if (in->done == in->received) return false;
+  return in->is_ack_awaited || holt__lane_in_cost(in) >= resend->window / HOLT_ACKS_PER_WINDOW;
+}
+
 unsigned holt__resend_idle_lanes(const struct holt__resend *resend) {
   unsigned lanes = 0;
   for (size_t i = 0; i < HOLT_NUMBERED_COUNT; i++) {

@@ -132,6 +132,10 @@ void holt__resend_on_ping(struct holt__resend *resend);
 /* After holt__resend_next has returned NULL: whether the caller is to ping, because a large message waits for
  * an acknowledgement that the remote would send only after its interval. */
 bool holt__resend_take_ping(struct holt__resend *resend, enum holt_lane lane);
+/* The number of the oldest message that has come and is not consumed; 0: there is none. */
+uint64_t holt__resend_oldest_open(const struct holt__resend *resend, enum holt_lane lane);
+/* Whether the remote may be waiting for the acknowledgement of that message. */
+bool holt__resend_may_hold_up(const struct holt__resend *resend, enum holt_lane lane);
 /* A bit for each lane in which all that has come is consumed. */
 unsigned holt__resend_idle_lanes(const struct holt__resend *resend);
 /* Whether an acknowledgement is due in the lane. Then the caller sends `number`. */

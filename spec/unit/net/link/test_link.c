@@ -392,7 +392,7 @@ static void one_message_handled_is_room_enough_to_wake_an_emitter(void **state) 
   n1.held_count = 0;
 }
 
-static void a_peer_without_credit_for_a_second_is_stalled_until_it_takes_something(void **state) {
+static void a_peer_without_credit_or_reports_is_stalled_until_it_takes_something(void **state) {
   (void)state;
   struct holt_node_config config = settings("n0");
   struct holt_err err;
@@ -409,11 +409,13 @@ static void a_peer_without_credit_for_a_second_is_stalled_until_it_takes_somethi
     sent++;
     holt_sim_run(room, 10);
   }
+  holt_sim_run(room, 30000);
+  assert_int_equal(emit_sized(&n0, sent + 1, 1000, NULL), HOLT_EAGAIN); /* n1 has reported progress */
   struct holt_events_waiter waiter = {0};
   woken = 0;
   holt_events_wait(holt_node_events(n0.node), &waiter, on_woken, NULL);
   holt_sim_run(room, 1500);
-  assert_int_equal(woken, 1); /* after a second it goes on without n1 */
+  assert_int_equal(woken, 1); /* a second after the last report it goes on without n1 */
   for (int i = 0; i < 5; i++) {
     assert_int_equal(emit_sized(&n0, ++sent, 1000, &err), HOLT_ESTALLED);
     assert_string_equal(err.node, "n1");
@@ -850,7 +852,7 @@ int main(void) {
       T(a_handler_of_an_old_session_acknowledges_nothing_of_the_new_one),
       T(an_emitter_waits_for_credit_and_is_woken_by_it),
       T(one_message_handled_is_room_enough_to_wake_an_emitter),
-      T(a_peer_without_credit_for_a_second_is_stalled_until_it_takes_something),
+      T(a_peer_without_credit_or_reports_is_stalled_until_it_takes_something),
       T(an_emitter_may_wait_for_an_absent_peer),
       T(an_absent_peer_may_also_mean_an_error),
       T(an_emitter_stops_waiting_for_a_peer_at_whose_address_another_node_answers),
