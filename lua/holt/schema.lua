@@ -296,6 +296,7 @@ end
 local function is_text(source)
   return source:find("[\n;{]") ~= nil or source == ""
 end
+M.is_text = is_text
 
 ---Read a schema.
 ---@param source string A .proto text, or the name of a file; imports are looked for in its folder, then in those above.

@@ -82,6 +82,7 @@ local function settle(name, command)
   config.set_layer("flags", flags)
   config.set_layer("file", launcher)
   config.set_own_cluster(row and row.own_cluster)
+  config.set_default_data(row and row.default_data)
   local problem, values, origins = problem_with({})
   local given, lacks_keys = {}, not values.keys and tls.problem(values)
   if lacks_keys then
@@ -145,7 +146,7 @@ end
 ---@return string[]
 local function list_of(node, name)
   local value = value_of(node, name)
-  return type(value) == "table" and value or { value }
+  return type(value) == "table" and value or { value or nil }
 end
 
 local CLAIMS = { -- what two nodes of one machine cannot both have, and what to do then

@@ -44,6 +44,7 @@ local function be_node(values)
     listen = values.listen,
     connect = values.connect,
     backoff_max = 0.5,
+    data = false,
     cluster = { name = "demo", members = #NAMES },
   }
   local map = node:map("numbers") -- the last number of each subject, alike on every member

@@ -48,6 +48,7 @@ local verb = {
     { "https-authority", value = "FILE", help = "CA certificates to trust for wss:// servers (default: the system's)" },
     { "client", help = "run as a client of the members given by --connect, regardless of the script's settings" },
     { "join-only", help = "never bootstrap a cluster, regardless of the script's settings; wait for a member and join its cluster" },
+    { "begin-alone", help = "with members = 1 and an empty data directory: bootstrap a cluster even if no node answers at a seed" },
     { "hold-version", help = "keep the cluster at its version until holt member lift-hold; no effect in 0.10, which adds no version" },
     { "cluster", key = "cluster_name", value = "NAME",
       help = "the cluster's name (default: the name in the script; a client without one uses the cluster that it connects to)" },
@@ -94,7 +95,8 @@ local verb = {
       help = "warn when a handler blocks the event loop for this long; 0 disables the warning (default: 0.1)" },
     { "drain-timeout", value = "SECONDS", kind = "seconds",
       help = "how long a graceful shutdown waits for jobs, handlers and peers (default: 5)" },
-    { "data", value = "FOLDER", help = "data directory for the cluster's log and snapshots (default: none; they are kept in memory)" },
+    { "data", value = "FOLDER",
+      help = "data directory, or false to keep the state in memory (default for a member of the topology FILE.lua: data/FILE/NAME)" },
     { "http", value = "ADDRESS",
       help = "serve the dashboard, /metrics, /health, /live, /ready and /status on this address; implies --trace" },
     { "http-keys", value = "FILE", help = "serve HTTPS on the --http port with this certificate and key, instead of those of --keys" },
@@ -351,6 +353,7 @@ function verb.run(values, arguments, rest)
   if row then
     rest = require("holt.cli.lib.launch.own_row").apply(row, values.topology, path, rest)
     config.set_own_cluster(row.own_cluster)
+    config.set_default_data(row.default_data)
   end
   local source, err = text.read_lua(path)
   if not source then

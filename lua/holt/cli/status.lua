@@ -3,6 +3,7 @@ local asking = require("holt.cli.lib.ask")
 local clock = require("holt.cluster.clock")
 local backlog = require("holt.jobs.counts")
 local copies = require("holt.monitor.copies")
+local data = require("holt.node.data")
 local duplicates = require("holt.fleet.duplicates")
 local handlers = require("holt.monitor.handlers")
 local jobs = require("holt.cli.lib.terminal.jobs")
@@ -277,6 +278,10 @@ local function print_status(status)
   end
   if status.script and status.start_finished == false then
     term.print("start    not finished: the script's top level has neither returned nor called holt.started()")
+  end
+  local place = data.describe(status)
+  if place then
+    term.print("data     " .. place)
   end
   if status.data_deleted then
     term.print("data     DELETED: before this node stops, save its objects and journals with holt backup FILE --local --journals")

@@ -3,6 +3,7 @@ local advice = require("holt.cli.lib.launch.advice")
 local children = require("holt.cli.lib.launch.children")
 local config = require("holt.node.config")
 local core = require("holt.core")
+local data = require("holt.node.data")
 local edits = require("holt.cli.lib.launch.edits")
 local follow = require("holt.cli.lib.launch.follow")
 local handover = require("holt.topology.handover")
@@ -13,6 +14,7 @@ local lists = require("holt.util.lists")
 local merged = require("holt.util.tables").merged
 local options = require("holt.util.options")
 local provide = require("holt.cli.keys.provide")
+local readiness = require("holt.cli.lib.launch.readiness")
 local restart_server = require("holt.cli.lib.launch.rolling.server")
 local signals = require("holt.cli.lib.launch.signals")
 local term = require("holt.cli.lib.term")
@@ -41,6 +43,7 @@ local verb = {
     { "secret-file", value = "FILE", help = "file with the nodes' shared secret (env: HOLT_SECRET)" },
     { "insecure", help = "allow unencrypted listening on addresses that other machines can reach" },
     { "accept-plain", help = "let nodes with keys also link without TLS, while you migrate nodes to TLS" },
+    { "begin-alone", help = "with members = 1 and an empty data directory: bootstrap a cluster even if no node answers at a seed" },
     { "hold-version", help = "keep the cluster at its version until holt member lift-hold; no effect in 0.10, which adds no version" },
     { "defaults", value = "RELEASE", is_hidden = true, help = "passed on to all nodes, for those that run holt 0.9.0" },
   },
@@ -48,7 +51,7 @@ local verb = {
 }
 
 -- The flags that each node gets.
-local PASSED = { "log-level", "log-format", "secret-file", "insecure", "accept-plain", "hold-version", "defaults" }
+local PASSED = { "log-level", "log-format", "secret-file", "insecure", "accept-plain", "begin-alone", "hold-version", "defaults" }
 
 local function passed_flags(values)
   local flags = {}
@@ -113,7 +116,8 @@ end
 ---The nodes of the file to start. It stops the verb if the file is wrong.
 ---@param file string
 ---@param only? string[]
----@return table[]
+---@return table[] nodes
+---@return string[] names Of all nodes in the file.
 function verb.chosen(file, only)
   local plan, err = topology.load(file)
   if not plan then
@@ -133,15 +137,18 @@ function verb.chosen(file, only)
       if not script then
         term.stop(2, "%s: the script of node '%s' cannot be read: %s; script paths are relative to the topology file", file, node.name, why)
       end
-      local warning = advice.misplaced_data(node, file)
-      if warning then
-        term.say("warning: %s", warning)
+      local misplaced = advice.misplaced_data(node) or advice.misplaced_authority(node)
+      if misplaced then
+        term.stop(2, "%s: %s", file, misplaced)
       end
       list[#list + 1] = node
     end
   end
   local clash = topology.clash(list)
-  return clash and term.stop(2, "%s: %s", file, clash) or list
+  if clash then
+    term.stop(2, "%s: %s", file, clash)
+  end
+  return list, known
 end
 
 -- How nodes are shown: a label in the node's colour and the text; or a JSON object a line.
@@ -240,7 +247,7 @@ function verb.run(values, arguments)
   end
   local file = arguments[1] or "topology.lua"
   local version = edits.version(file)
-  local list = verb.chosen(file, values.only)
+  local list, names = verb.chosen(file, values.only)
   provide_keys(list)
   local group, display, keepers, tasks = children.new(), new_display(list), {}, {}
   local is_told = false
@@ -274,10 +281,13 @@ function verb.run(values, arguments)
   function host.tell(kept, kind, text)
     display.talk(kept, kind == "bad" and "error" or "info", display.paint("red", text))
   end
-  function host.on_ready(kept)
+  local clusters = readiness.new(host, names)
+  function host.on_ready(kept, status)
+    local state = data.describe(status)
     local place = kept.node.listen[1] and " at " .. table.concat(kept.node.listen, ", ") or ", does not listen"
     display.talk(kept, "info", display.paint("green", kept.count > 0 and "ready again" or "ready")
-      .. (kept.node.is_client and ", as a client" or place))
+      .. (kept.node.is_client and ", as a client" or place) .. (state and "; data: " .. state or ""))
+    clusters:on_ready()
     local ready = 0
     for _, other in ipairs(keepers) do
       ready = ready + ((other == kept or other.has_been_ready) and 1 or 0)

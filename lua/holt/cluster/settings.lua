@@ -12,6 +12,7 @@ local NEWEST_VERSION = core.constants.limit.version -- A hold keeps a cluster be
 M.RULES = {
   name = { "string" },
   members = { "integer", min = 1, max = 16 },
+  begin_alone = { "boolean" },
   client = { "boolean" },
   client_timeout = { "seconds", min = 0.1 },
   slow_heartbeat = { "boolean" },
@@ -28,7 +29,7 @@ M.RULES = {
   secret = { "string", is_hidden = true },
 }
 local OF_MEMBERS = { "members", "can_lead", "voter", "priority", "snapshot_threshold", "max_entry_bytes", "max_state_bytes",
-  "client_timeout" }
+  "client_timeout", "begin_alone" }
 local HEARTBEAT = 0.05
 
 local LISTEN_FROM = { flags = "the flag --listen", environment = "the variable HOLT_LISTEN", file = "'listen' of the topology file" }
@@ -60,10 +61,32 @@ function M.problem(given, listens, origins)
   end
 end
 
----Merge the settings `client`, `join_only` and `cluster_name`, which a flag or a variable can give, into the option `cluster`. A client by
----this way drops the options of members, so that one script serves as both.
+---The message for something that has state, at a node that has not said where to keep it.
+---@param what string
+---@return string
+function M.data_problem(what)
+  local text = '%s needs a place for its state: give the node a data directory (data = "DIRECTORY", --data, HOLT_DATA), '
+    .. "or data = false to keep the state in memory, where a stop loses it"
+  return text:format(what)
+end
+
+---The message of an error that a node has met in opening its files, with the mends if the data directory cannot be written.
+---@param err holt.Error
+---@return string
+function M.advise(err)
+  if err.code == "permission" or err.message:find("^cannot open the folder") then
+    return err.message .. ". Set `data` to a directory that the node can write, or data = false to keep the state in memory"
+  end
+  return err.message
+end
+
+---Merge the settings `client`, `join_only`, `begin_alone` and `cluster_name`, which a flag or a variable can give, into the option
+---`cluster`. A client by this way drops the options of members, so that one script serves as both.
 ---@param settings table Changed; the script's table `cluster` is not.
 function M.merge(settings)
+  if settings.begin_alone ~= nil and M.is_member(settings) then
+    settings.cluster = tables.merged(settings.cluster, { begin_alone = settings.begin_alone })
+  end
   if settings.join_only and settings.cluster then
     settings.cluster = tables.merged({ join = {} }, settings.cluster)
     settings.cluster.members = nil
@@ -82,6 +105,12 @@ function M.merge(settings)
   settings.cluster = merged
 end
 
+---@param settings table Merged.
+---@return boolean
+function M.is_member(settings)
+  return settings.cluster ~= nil and not settings.cluster.client
+end
+
 ---A client does not listen.
 ---@param settings table Merged.
 ---@return boolean
@@ -98,7 +127,7 @@ function M.for_core(settings)
     return nil
   end
   local advertise = settings.advertise
-  local own = { address = type(advertise) == "table" and advertise[1] or advertise or "", directory = settings.data }
+  local own = { address = type(advertise) == "table" and advertise[1] or advertise or "", directory = settings.data or nil }
   own.barred_version = settings.hold_version and NEWEST_VERSION or nil
   return setmetatable(own, { __index = given })
 end
@@ -117,8 +146,8 @@ function M.attach(node, settings)
     stays_learner = settings.cluster ~= nil and settings.cluster.voter == false,
     protects_offline_maps = settings.cluster and settings.cluster.protect_offline_maps, -- If absent, the kind of cluster decides.
     name = settings.cluster and settings.cluster.name or "default",
-    data = settings.data,
-    is_durable = settings.data ~= nil and not (settings.cluster and settings.cluster.client),
+    data = settings.data or nil,
+    is_durable = type(settings.data) == "string" and not (settings.cluster and settings.cluster.client),
     voter = settings.cluster and settings.cluster.voter,
     heartbeat = settings.cluster and settings.cluster.heartbeat or HEARTBEAT,
   }

@@ -4,6 +4,7 @@
 local arguments = require("holt.util.arguments")
 local authors = require("holt.journal.authors")
 local closing = require("holt.util.closing")
+local cluster_settings = require("holt.cluster.settings")
 local core = require("holt.core")
 local emitter = require("holt.script.emitter")
 local equal_by = require("holt.util.equal_by")
@@ -390,6 +391,7 @@ function M.open(node, name, given, addresses)
     return require("holt.journal.reopen")(log, given, addresses)
   end
   if not box then
+    err.message = cluster_settings.advise(assert(err))
     return nil, err
   end
   log = setmetatable({

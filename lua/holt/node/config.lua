@@ -61,10 +61,11 @@ M.rules = {
   cluster = { "table" },
   client = { "boolean" },
   join_only = { "boolean" },
+  begin_alone = { "boolean" },
   hold_version = { "boolean" },
   cluster_name = { "string" },
   secret = { "string", is_hidden = true },
-  data = { "string" },
+  data = { "string|false", example = 'data = "data/n1"' },
   api = { "boolean" },
   api_tokens = { "string" },
   http = { "string", example = 'http = ":8080"' },
@@ -88,6 +89,7 @@ M.rules = {
 local order = { "flags", "environment", "file" }
 local layers = {}
 local own_cluster = nil
+local default_data = nil
 local is_taken = false
 
 ---Set what one place says: "flags" or "file". Unknown options and wrong types raise.
@@ -105,6 +107,18 @@ end
 ---@param cluster? table
 function M.set_own_cluster(cluster)
   own_cluster = cluster
+end
+
+---Set the data directory that the node of a topology file gets if it is a member without `data`.
+---@param directory? string
+function M.set_default_data(directory)
+  default_data = directory
+end
+
+---That directory, until a node has taken the layers.
+---@return string|nil
+function M.default_data()
+  return not is_taken and default_data or nil
 end
 
 -- The text of a HOLT_* variable as a value of its option.
@@ -140,7 +154,7 @@ function M.as_variables(values)
         return nil, name
       end
       value = table.concat(value, ",")
-    elseif type(value) == "boolean" then
+    elseif type(value) == "boolean" and name ~= "data" then
       value = value and "1" or "0"
     end
     variables["HOLT_" .. name:upper()] = tostring(value)
@@ -168,6 +182,13 @@ local function from_environment()
   return values
 end
 
+-- A flag or a variable can give false only as a text, and a script or a topology may pass that text on.
+---@param value? string|false
+---@return string|false|nil
+local function data_of(value)
+  return value ~= "false" and value
+end
+
 ---Merge all layers over what the script says, until a node has taken them.
 ---@param script table<string, any>
 ---@return table<string, any> values
@@ -177,7 +198,7 @@ function M.resolve(script)
   for name, value in pairs(script) do
     values[name], origins[name] = value, "script"
   end
-  values.data = under_test.data(values.data)
+  values.data = under_test.data(data_of(values.data))
   if is_taken then
     return values, origins
   end
@@ -187,6 +208,7 @@ function M.resolve(script)
       values[name], origins[name] = value, order[i]
     end
   end
+  values.data = data_of(values.data)
   if origins.connect == "flags" then -- Only now is the transport known.
     values.connect = urls.split(values.connect, values)
   end
@@ -204,6 +226,7 @@ end
 ---Forget all layers, and that a node has taken them: for tests.
 function M.reset()
   layers, own_cluster, is_taken = {}, nil, false
+  default_data = nil
 end
 
 return M

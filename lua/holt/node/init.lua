@@ -7,6 +7,7 @@ local cluster_settings = require("holt.cluster.settings")
 local codec = require("holt.codec")
 local config = require("holt.node.config")
 local core = require("holt.core")
+local data = require("holt.node.data")
 local defaults = require("holt.util.defaults")
 local drain = require("holt.script.drain")
 local emitter = require("holt.script.emitter")
@@ -58,6 +59,7 @@ local MSGPACK = core.constants.codec.msgpack
 ---@field locks? table<table, any> The leases of the locks that it holds.
 ---@field own_rules? holt.Rules Those of its certificate.
 ---@field _started_at number By the clock of `core.now`.
+---@field _is_data_new? boolean This start is the first to use its data directory.
 ---@field is_tidy? boolean It has withdrawn what an earlier start left in the shared objects.
 local Node = {}
 Node.__index = Node
@@ -68,6 +70,9 @@ end
 
 ---A journal of this node, got or made: durable, signed events that every holder ends up with.
 function Node:journal(name, opts)
+  if self.cluster_settings.needs_data then
+    error("node:journal: " .. cluster_settings.data_problem("a journal"), options.script_level())
+  end
   return require("holt.journal").open(self, name, opts, links.advertised(self))
 end
 
@@ -166,9 +171,7 @@ end
 
 -- What is wrong with settings that have the right types, or nil.
 local function settings_problem(settings, origins)
-  if settings.data == "" then
-    return "option 'data' is an empty text: name a directory, or leave it out to keep data in memory"
-  elseif settings.name == "" then
+  if settings.name == "" then
     return "option 'name' is an empty text: name the node, or leave it out for a random one"
   end
   for _, option in ipairs({ "name", "channel", "data" }) do
@@ -196,7 +199,7 @@ local function settings_problem(settings, origins)
     or tls.problem(settings)
     or admin.problem(list_of(settings.admin), settings.keys ~= nil)
     or settings.cluster and cluster_settings.problem(settings.cluster, #list_of(settings.listen) > 0, origins)
-    or nil
+    or data.problem(settings)
 end
 
 -- The options `trace` and `http`.
@@ -242,6 +245,7 @@ function M.settle(given)
   local settings, origins = config.resolve(given)
   cluster_settings.merge(settings)
   under_test.decline_address(settings, origins, given)
+  data.apply_default(settings, origins)
   return settings, origins, settings_problem(settings, origins)
 end
 
@@ -284,6 +288,8 @@ function M.new(given)
   node[peers.KEY], node[peers.GIVEN_UP], node[fields.ADDRESSES], node[fields.LISTENERS] = {}, {}, {}, {}
   node[peers.CHANGED], node[fields.LINK_PORTS] = wait_queue.new(), {}
   cluster.attach(node, settings)
+  node.cluster_settings.needs_data = data.is_undecided(settings)
+  node._is_data_new = data.is_new(settings)
   node.journals_open = {}
   node._started_at = core.now()
   node.events = emitter.new("node.events", events.NODE_EVENTS, function(name, count)
@@ -307,11 +313,12 @@ function M.new(given)
   end
   local box, err = core.node_new(given_to_core, node, events.dispatch)
   if not box then
-    error(("holt.node: %s"):format(err.message), 2)
+    error("holt.node: " .. cluster_settings.advise(err), 2)
   end
   node[1] = box
   tables.assign(node, core.node_identity(node))
   node.events.source = node
+  data.log_place(node)
   if settings.schema then
     require("holt.node.schema").attach(node, plan.customs)
   end

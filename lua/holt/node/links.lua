@@ -31,7 +31,7 @@ function M.watch_keys(node)
   local is_wanted = has_keys and (is_listening or #core.node_peers(node) > 0)
   if is_wanted and not node[fields.KEYS_WATCH] then
     local settings = node[fields.SETTINGS]
-    node[fields.KEYS_WATCH] = tls.watch(node, settings.keys, node[fields.KEYS], settings.data)
+    node[fields.KEYS_WATCH] = tls.watch(node, settings.keys, node[fields.KEYS], node.cluster_settings.data)
   elseif not is_wanted and node[fields.KEYS_WATCH] then
     node[fields.KEYS_WATCH]:cancel()
     node[fields.KEYS_WATCH] = nil

@@ -134,6 +134,8 @@ function Node:status()
     handlers = codec.array(records),
     handler_count = handler_count,
     drain_timeout = drain.timeout_of(self),
+    data = self[fields.SETTINGS].data,
+    data_is_new = self._is_data_new,
     data_deleted = self._is_data_deleted or self._lacks_member_file,
     certificate = tls.certificate(self),
     copies = codec.array(copies.of(self)),

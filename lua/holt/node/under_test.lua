@@ -14,6 +14,15 @@ local M = {}
 ---@type string|nil
 M.inherited_data = nil
 
+---Set in the process of a spec, and in a simulated node. Other processes of a spec have HOLT_TEST_MEMORY=1.
+M.is_in_spec = false
+
+---Whether this is a node of a spec, which stays in memory unless it has `data`.
+---@return boolean
+function M.allows_memory()
+  return M.is_in_spec or os.getenv("HOLT_TEST_MEMORY") == "1"
+end
+
 -- HOLT_TEST_KEEP has one folder a line. With a closing slash, the folders inside it count too.
 local function is_kept(path)
   local absolute = path
@@ -41,7 +50,10 @@ end
 ---@param path any
 ---@return boolean
 function M.may_be_real(path)
-  return type(path) == "string" and path:find("^[^\0]+$") ~= nil and not paths.is_temporary(path)
+  if type(path) ~= "string" or path == "false" then
+    return false
+  end
+  return path:find("^[^\0]+$") ~= nil and not paths.is_temporary(path)
 end
 
 ---The data folder to use for one that a script or a topology names. Outside a spec it is the same.

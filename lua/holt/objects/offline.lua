@@ -2,6 +2,7 @@
 -- `whole` reads the cluster's map, and `nearby` the offline copy. A member has no copy, so there both read its own state.
 -- @module holt.objects.offline
 local arguments = require("holt.util.arguments")
+local cluster_settings = require("holt.cluster.settings")
 local core = require("holt.core")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
@@ -224,6 +225,9 @@ end
 ---@param self table
 ---@param prefix? string
 function M.adopt(self, prefix)
+  if self.node.cluster_settings.needs_data then
+    error("node:map: " .. cluster_settings.data_problem("an offline map"), options.script_level())
+  end
   ranges.new(self, "node:map", { prefix = prefix })
   local base = getmetatable(self)
   local function inner()

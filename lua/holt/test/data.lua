@@ -38,7 +38,7 @@ end
 ---@return string|nil
 function M.substitute(node, env, is_from_table)
   local path = (node.env.HOLT_DATA or "") ~= "" and tostring(node.env.HOLT_DATA) or node.options.data
-  if not path or path == "" then
+  if not path or path == "" or path == "false" then
     return nil
   elseif not places[path] then
     serial = serial + 1

@@ -339,6 +339,7 @@ end
 function M.quicken()
   local holt = require("holt")
   local new = holt.node
+  under_test.is_in_spec = true
   under_test.inherited_data = os.getenv("HOLT_DATA")
   under_test.addresses = program.addresses
   function holt.node(given)

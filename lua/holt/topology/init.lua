@@ -13,7 +13,7 @@ local tables = require("holt.util.tables")
 local M = tables.merged(shapes, { clash = addresses.clash, call_with = file.call_with })
 
 local WARNINGS_MAX = 10
-local NODE_READS = { "options", "own_cluster", "listen", "connect", "is_client", "origins" }
+local NODE_READS = { "options", "own_cluster", "listen", "connect", "is_client", "origins", "as_written" }
 
 local is_told = {} ---@type table<string, true>
 

@@ -9,6 +9,7 @@ local merged = require("holt.util.tables").merged
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
 local rows = require("holt.topology.rows")
+local schemas = require("holt.schema")
 local secret = require("holt.util.secret")
 local urls = require("holt.link.urls")
 
@@ -29,6 +30,7 @@ M.REACHES_ITSELF = "reaches itself at" -- These words mark a warning that does n
 ---@field restart "always"|"on-failure"|"never"
 ---@field grant? holt.TopologyGrant
 ---@field origins table<string, "node"|"file">
+---@field as_written { data?: string|false, authority?: string } These paths before they were resolved against the file's folder.
 
 ---@class holt.Plan
 ---@field path string
@@ -76,11 +78,32 @@ local function problems(given, rules)
   return options.problems(given, rules, "topology")
 end
 
+local PATH_OPTIONS = { "data", "keys", "http_keys", "https_authority", "api_tokens", "schema" }
+
+---@param path string
+---@return string folder With its closing slash; "" for the working directory.
+local function folder_of(path)
+  return path:match("^(.*/)[^/]*$") or ""
+end
+
+-- An empty path stays as it is, so that it is refused.
 local function beside(folder, path)
-  if path:sub(1, 1) == "/" or folder == "" then
+  if not path or path == "" or path:sub(1, 1) == "/" then
     return path
   end
   return folder .. path
+end
+
+---@param option string
+---@param value any
+---@return boolean
+local function is_path(option, value)
+  if type(value) ~= "string" then
+    return false
+  elseif option == "schema" then
+    return not schemas.is_text(value)
+  end
+  return option ~= "data" or value ~= "false"
 end
 
 -- Whether a row's `cluster` says all about the node's cluster, and so takes nothing from the file's.
@@ -212,7 +235,13 @@ local function node_of(file, row, number, port_count, folder)
   if problem then
     return nil, ("options of node '%s': %s"):format(row.name, problem)
   end
-  local grant, refusal = grants.of(file.authority, row, given)
+  local as_written = { data = given.data, authority = file.authority }
+  for _, option in ipairs(PATH_OPTIONS) do
+    if is_path(option, given[option]) then
+      given[option] = beside(folder, given[option])
+    end
+  end
+  local grant, refusal = grants.of(beside(folder, file.authority), row, given)
   if refusal then
     return nil, ("node '%s': %s"):format(row.name, refusal)
   elseif grant then
@@ -230,6 +259,7 @@ local function node_of(file, row, number, port_count, folder)
     own_cluster = own_cluster,
     grant = grant,
     origins = origins_of(file, row),
+    as_written = as_written,
     restart = row.restart or file.restart or "never",
   }
 end
@@ -355,7 +385,7 @@ local function fill(plan, file)
   if not items then
     return wrong
   end
-  local folder = plan.path:match("^(.*/)[^/]*$") or ""
+  local folder = folder_of(plan.path)
   local listeners, port_count = {}, 0
   local rules_of = {} -- by the name of the certificate
   for i, row in ipairs(items) do
@@ -395,7 +425,7 @@ end
 
 ---Check what a topology file returned, and fill in what it leaves open.
 ---@param file any
----@param path string For messages; scripts are looked for beside it.
+---@param path string For messages; the paths in the file are relative to it.
 ---@return holt.Plan|nil
 ---@return holt.Error?
 function M.of(file, path)
@@ -417,6 +447,22 @@ function M.node(plan, name)
     return errors.fail("not_found", ("%s has no node '%s'; there are: %s"):format(plan.path, name, known))
   end
   return plan.by_name[name]
+end
+
+---The folder for the data directories of those members that have no `data`.
+---@param path string Of the topology file.
+---@return string
+function M.data_folder(path)
+  local stem = path:match("[^/]*$"):gsub("%.lua$", "")
+  return folder_of(path) .. "data/" .. stem
+end
+
+---The data directory of a node, if it is a member and has no `data`. Only its script may know that.
+---@param path string Of the topology file.
+---@param name string
+---@return string
+function M.default_data(path, name)
+  return M.data_folder(path) .. "/" .. name
 end
 
 ---All that the plan says about a node, as options of holt.node.

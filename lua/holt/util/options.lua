@@ -120,6 +120,9 @@ function checks.callable(v)
   return type(v) == "function" or metatable ~= nil and rawget(metatable, "__call") ~= nil
 end
 M.is_callable = checks.callable
+checks["false"] = function(v)
+  return v == false
+end
 function checks.any()
   return true
 end
@@ -144,6 +147,7 @@ local words = {
   number = "a number",
   string = "a string",
   boolean = "true or false",
+  ["false"] = "false",
   table = "a table",
 }
 

@@ -42,6 +42,7 @@ struct holt_cluster_config {
   uint64_t election_ms, heartbeat_ms;
   bool can_lead, is_voter;
   bool may_be_one_off;    /* its settings do not show that it is meant to last, see membership/one_off.c */
+  bool may_begin_alone;   /* even if no node answers at a seed, see formation/search.c */
   uint8_t barred_version; /* keep the cluster below it until holt_cluster_lift_hold; 0: no hold */
   uint8_t served_version; /* HOLT_CLUSTER_SERVED_VERSION. Tests lower it to get a version that can be held. */
   bool is_client;         /* node/ then calls holt_client_new; `name` may be "": whichever cluster it meets */

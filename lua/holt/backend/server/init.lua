@@ -162,7 +162,7 @@ end
 ---@return boolean
 local function follows_log(node)
   if node._keeps_log_while_closing == nil then
-    local has_data = (node:settings().data or {}).value ~= nil
+    local has_data = node.cluster_settings.data ~= nil
     local has_others = lists.any(assert(core.cluster_status(node)).members, function(member) return not member.self end)
     node._keeps_log_while_closing = has_data or not has_others
   end

@@ -28,7 +28,7 @@ local function new_member(values)
     channel = "holt-bench",
     listen = "127.0.0.1:0",
     connect = values.connect,
-    data = values.directory,
+    data = values.directory or false,
     request_timeout = 30,
     cluster = { name = "bench", members = 3 },
   }

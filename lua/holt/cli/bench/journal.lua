@@ -21,7 +21,7 @@ local function open(values)
     name = "bench-" .. values.role,
     channel = "holt-bench",
     listen = values.role == "writer" and "127.0.0.1:0" or nil,
-    data = values.directory,
+    data = values.directory or false,
   })
   return node, assert(node:journal("bench", { codec = "raw", announce = false, redial = false }))
 end

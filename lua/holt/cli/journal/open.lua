@@ -131,7 +131,7 @@ local function begin(values, is_old)
   values.connect = values.connect and addresses(urls.split(values.connect, (config.resolve({}))))
   local made = node.new({
     name = values.node,
-    data = values.db,
+    data = values.db or false,
     listen = addresses(values.listen),
     advertise = values.advertise,
     insecure = values.insecure,
@@ -197,6 +197,9 @@ end
 ---@param hints table<string, string>|nil
 ---@return holt.Log
 function M.open(values, is_old, hints)
+  if values.db == "false" then
+    values.db = nil
+  end
   if is_old and not values.db then
     term.stop(2, "which journal? Give --data FOLDER")
   elseif values.db == "" then

@@ -5,6 +5,7 @@
 -- - A valid file is replaced only if the topology gives the node other rules.
 -- @module holt.cli.keys.topology
 local addresses = require("holt.topology.addresses")
+local advice = require("holt.cli.lib.launch.advice")
 local core = require("holt.core")
 local file_of = require("holt.link.grants").file_of
 local folder = require("holt.cli.keys.folder")
@@ -189,6 +190,10 @@ return function(values, arguments)
     term.stop(2, "keys issue: --topology takes names, hosts and rules from the file; give only --dir and --days with it")
   end
   local plan = transfer.must(topology.load(values.topology))
+  local misplaced = not values.dir and advice.misplaced_authority(plan.nodes[1])
+  if misplaced then
+    term.stop(2, "%s: %s", values.topology, misplaced)
+  end
   local first_grant = plan.nodes[1].grant
   local planned_path = first_grant and first_grant.folder
   local path = values.dir or planned_path or folder.DEFAULT

@@ -64,9 +64,10 @@ local function watch_nodes(plan)
   local on_new, resolve = nodes.on_new, config.resolve
   config.set_layer("flags", plan.options)
   config.set_own_cluster(plan.own_cluster)
+  require("holt.node.under_test").is_in_spec = true
   function config.resolve(given)
     local settings, origins = resolve(given)
-    if plan.data and not first_node then
+    if plan.data and not first_node and settings.data ~= false then
       settings.data, origins.data = plan.data, "flags"
     elseif plan.is_real and settings.data and settings.data:find(plan.folder:match("^.*/"), 1, true) ~= 1 then -- outside the spec's folder
       settings.data = ("%s.other/%s"):format(plan.folder, settings.data:gsub("%.%.", "__"))

@@ -4,6 +4,9 @@
  * - A seed is untried, silent or refusing, or a linked member has not named its cluster yet: wait.
  * - No node is at a seed: wait for ABSENT_MS, counted from the arrival of the newest node of this cluster.
  *   The seed may be a node outside the cluster that stays away for days, so the wait ends, with a warning.
+ * - That wait has no end for a node with members = 1 and a data directory, unless it may begin alone. It
+ * needs no other founder, and its directory would keep a second cluster for good. A node without a directory
+ * is empty at every start, so it could never start while its seed is away.
  * - The hello says whether this search goes on, and the empty neighbours wait for it. A wait for a neighbour
  *   is not passed on, so there is no cycle; the neighbour's neighbours are seeds by hearsay instead. */
 #include <stdio.h>
@@ -91,6 +94,10 @@ static struct survey survey_seeds(struct holt_cluster *c) {
   return survey;
 }
 
+static bool needs_all_seeds(const struct holt_cluster *c) {
+  return c->config.members == 1 && c->dir != NULL && !c->config.may_begin_alone;
+}
+
 static bool waits_for_seed(struct holt_cluster *c, char reason[HOLT__REASON_BYTES]) {
   if (!c->search->has_seeds) {
     snprintf(reason, HOLT__REASON_BYTES, "this node has only just started");
@@ -99,7 +106,12 @@ static bool waits_for_seed(struct holt_cluster *c, char reason[HOLT__REASON_BYTE
   struct survey survey = survey_seeds(c);
   bool is_early = holt__cluster_now(c) < c->search->deadline_ms;
   memcpy(reason, survey.unclear, HOLT__REASON_BYTES);
-  if (reason[0] == '\0' && is_early) memcpy(reason, survey.absent, HOLT__REASON_BYTES);
+  if (reason[0] != '\0' || survey.absent[0] == '\0') return reason[0] != '\0';
+  if (needs_all_seeds(c))
+    snprintf(reason, HOLT__REASON_BYTES, "%.140s; start it, or set cluster.begin_alone (--begin-alone)",
+             survey.absent);
+  else if (is_early)
+    memcpy(reason, survey.absent, HOLT__REASON_BYTES);
   return reason[0] != '\0';
 }
 

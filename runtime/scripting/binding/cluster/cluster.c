@@ -40,6 +40,7 @@ void holt__cluster_config(lua_State *L, struct holt_node_config *node) {
   config->can_lead = holt__option_bool(L, -1, "can_lead", config->can_lead);
   config->is_voter = holt__option_bool(L, -1, "voter", config->is_voter);
   config->may_be_one_off = !holt__option_bool(L, -1, "voter", false);
+  config->may_begin_alone = holt__option_bool(L, -1, "begin_alone", false);
   config->priority = (uint8_t)holt__option_integer(L, -1, "priority", config->priority);
   config->snapshot_entries = holt__option_integer(L, -1, "snapshot_threshold", config->snapshot_entries);
   config->state_bytes_max = holt__option_integer(L, -1, "max_state_bytes", config->state_bytes_max);

@@ -46,7 +46,7 @@ static void read_options(lua_State *L, struct holt_node_config *config) {
   static const char *const routings[] = {"tree", "flood", NULL};
   config->floods = lua_getfield(L, 1, "routing") != LUA_TNIL && luaL_checkoption(L, -1, NULL, routings) == 1;
   lua_pop(L, 1);
-  const char *data = field_text(L, "data", NULL);
+  const char *data = lua_getfield(L, 1, "data") == LUA_TSTRING ? lua_tostring(L, -1) : NULL;
   config->data = data;
   if (data != NULL) config->journal = lua_pushfstring(L, "%s/journal", data); /* stays on the stack */
   link->name = field_text(L, "name", "");

@@ -2,6 +2,7 @@
 -- `follower` moves it, `files` stores it, and `readers` and `history` answer from it.
 -- @module holt.backend.client.copy
 local ages = require("holt.backend.client.copy.age")
+local cluster_settings = require("holt.cluster.settings")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local entries = require("holt.objects.entries")
@@ -297,7 +298,7 @@ end
 ---@param err holt.Error
 function Copy:fail(err)
   if not self.problem or self.problem.code ~= err.code then
-    self:log("warn", err.message)
+    self:log("warn", cluster_settings.advise(err))
   end
   self.problem = err
   self:notify()
@@ -356,8 +357,8 @@ local function new(handle, id)
   self.age, self.history = ages.new(node, self.tracker), histories.new(self)
   if node.cluster_settings.data then
     self.files = files.new(self, node.cluster_settings.data)
-  else
-    self:log("warn", "it is kept in memory only, and lost at a restart; give the node a data directory (--data)")
+  elseif not node:settings().data then -- A one-off script has not chosen that.
+    self:log("warn", "it is kept in memory only, and lost at a restart; give the node a data directory (--data), or data = false")
   end
   self.task = core.go_uncounted(follower, self)
   return self

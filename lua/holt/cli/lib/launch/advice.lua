@@ -1,21 +1,42 @@
 --- What `holt up`, `holt run --topology` and `holt config` say of a node whose files are not where its plan expects them.
 -- @module holt.cli.lib.launch.advice
 local core = require("holt.core")
+local data = require("holt.node.data")
 local paths = require("holt.util.paths")
 
 local M = {}
 
----A warning if the node would start empty, although its data directory is beside the topology file; otherwise nil.
+local MISPLACED = "%s is %s, since paths are relative to the topology file, but %s in the working directory has %s; "
+  .. "move that there, or write an absolute path"
+
+---@param written string
+---@param planned string
+---@return boolean
+local function is_another_folder(written, planned)
+  return core.real_path(written) ~= core.real_path(planned)
+end
+
+---Why a node must not start: the path of its `data`, taken from the working directory, leads to other data. Otherwise nil.
 ---@param node holt.PlannedNode
----@param file string
 ---@return string|nil
-function M.misplaced_data(node, file)
-  local folder, data = file:match("^(.*/)[^/]*$"), node.env.HOLT_DATA or node.options.data
-  if not folder or type(data) ~= "string" or not data:find("^[^/]") then
+function M.misplaced_data(node)
+  local written, planned = node.as_written.data, node.options.data
+  if not written or node.env.HOLT_DATA or os.getenv("HOLT_DATA") then
     return nil
-  elseif not core.real_path(data) and core.real_path(folder .. data) then
-    return ("node '%s' starts with a new data directory %s, although %s exists; to use that one, start holt in %s"):format(node.name, data,
-      folder .. data, folder)
+  elseif is_another_folder(written, planned) and data.has_state(written) then
+    return MISPLACED:format(("the data directory of node '%s'"):format(node.name), planned, written, "data")
+  end
+end
+
+---The same for the file's `authority`, where holt would make a second certificate authority.
+---@param node holt.PlannedNode
+---@return string|nil
+function M.misplaced_authority(node)
+  local written = node.as_written.authority
+  if not (written and node.grant) then
+    return nil
+  elseif is_another_folder(written, node.grant.folder) and paths.exists(written .. "/authority.pem") then
+    return MISPLACED:format("`authority`", node.grant.folder, written, "a certificate authority")
   end
 end
 

@@ -35,6 +35,7 @@ local SIGNALS = {
 }
 
 ---@class holt.Keeper
+---@field host holt.KeeperHost
 ---@field name string
 ---@field node table From the topology.
 ---@field version? integer Of the topology file that `node` is from.
@@ -70,7 +71,7 @@ Keeper.__index = Keeper
 ---@field on_line fun(child: table, line: string, which: string): integer The number of the line, among those of all nodes.
 ---@field last_lines fun(keeper: holt.Keeper, lines: { text: string, number: integer }[]) Shows what it said before it ended.
 ---@field tell fun(keeper: holt.Keeper, kind: "good"|"bad"|"note", text: string)
----@field on_ready fun(keeper: holt.Keeper)
+---@field on_ready fun(keeper: holt.Keeper, status: table)
 ---@field unawaited_files table<string, true> By `Keeper:files_id`: scripts that did not finish their start within a restart's timeout.
 ---@field is_watching boolean A node that ended for good may be renewed.
 
@@ -168,7 +169,7 @@ local function follow_start(self, child)
   core.go_quiet(follow_top_level, self, child)
   local is_well = child.is_running or has_ended_well(child)
   if is_well and not self.host.group.is_stopping then
-    self.host.on_ready(self)
+    self.host.on_ready(self, status)
     self.has_been_ready = true
   end
 end

@@ -27,6 +27,7 @@ local M = {}
 ---@field node? holt.PlannedNode Only if the node has no launcher.
 ---@field missing? table<string, string> The variables of its `env` that the process lacks.
 ---@field baseline? holt.PlanBaseline
+---@field default_data? string Its data directory, if it is a member and has no `data`.
 
 ---@param value any
 ---@param why any
@@ -96,22 +97,28 @@ end
 ---@return holt.OwnRow
 function M.read(path, name)
   local handed = handover.received(name)
-  if not handed then
-    return path and evaluate(path, name) or { settings = {} }
-  elseif path then
+  local row = handed and { settings = handed.settings, own_cluster = handed.own_cluster, baseline = handed.baseline }
+  if not path then
+    return row or { settings = {} }
+  elseif handed then
     add_unsent(handed, path)
   end
-  return { settings = handed.settings, own_cluster = handed.own_cluster, baseline = handed.baseline }
+  row = row or evaluate(path, name)
+  row.default_data = plans.default_data(path, row.settings.name)
+  return row
 end
 
 ---@param node holt.PlannedNode
 ---@param path string
 ---@param script string
-local function warn_of(node, path, script)
-  local misplaced = not is_overridden("--data", "HOLT_DATA") and advice.misplaced_data(node, path)
+local function check_files(node, path, script)
+  local misplaced = not is_overridden("--data", "HOLT_DATA") and advice.misplaced_data(node)
+  if misplaced then
+    term.stop(2, "%s: %s", path, misplaced)
+  end
   local missing = not is_overridden("--keys", "HOLT_KEYS") and advice.missing_keys(node, path)
-  for _, warning in ipairs(lists.joined({ misplaced or nil }, { missing or nil })) do
-    core.log("warn", warning)
+  if missing then
+    core.log("warn", missing)
   end
   local planned = core.real_path(node.script)
   if planned and planned ~= core.real_path(script) then
@@ -140,7 +147,7 @@ end
 function M.apply(row, path, script, rest)
   local node, args = row.node, nil
   if node then
-    warn_of(node, assert(path), script)
+    check_files(node, assert(path), script)
     if not lists.find(arg, "--") then
       args = node.args
     end

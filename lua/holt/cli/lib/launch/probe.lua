@@ -12,6 +12,7 @@ local TIMEOUT = 2 -- seconds
 ---The result of `node:status()`, with one more field.
 ---@class holt.ProbedStatus
 ---@field name string
+---@field data? string|false
 ---@field cluster? table
 ---@field members? table[]
 ---@field peers table[]

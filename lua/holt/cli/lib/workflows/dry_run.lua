@@ -18,7 +18,7 @@ local FREE_PORT = "127.0.0.1:0"
 ---@param given table
 ---@return table
 local function isolated(given)
-  return { name = given.name, codecs = given.codecs, handler_warning = 0, cluster = { members = 1 } }
+  return { name = given.name, codecs = given.codecs, handler_warning = 0, data = false, cluster = { members = 1 } }
 end
 
 local function divert_sockets()

@@ -2,6 +2,7 @@
 -- @module holt.cli.lib.launch.rolling.quorum
 local lists = require("holt.util.lists")
 local paths = require("holt.util.paths")
+local plans = require("holt.topology.plan")
 local probe = require("holt.cli.lib.launch.probe")
 
 local M = {}
@@ -50,15 +51,20 @@ local function is_in_wrong_cluster(keeper, status)
 end
 
 ---@param node holt.PlannedNode
----@return string|nil
-local function data_of(node)
-  return node.env.HOLT_DATA or node.options.data
+---@param file string
+---@return string|false
+local function data_of(node, file)
+  local data = node.env.HOLT_DATA or node.options.data
+  if data == nil then
+    return plans.default_data(file, node.name)
+  end
+  return data
 end
 
----@param directory? string
+---@param directory? string|false
 ---@return boolean
 local function has_identity(directory)
-  return directory ~= nil and paths.exists(directory .. "/identity")
+  return type(directory) == "string" and paths.exists(directory .. "/identity")
 end
 
 -- Whether a member's next process finds no data, because its directory was emptied or the edited topology names another.
@@ -68,8 +74,10 @@ local function leaves_its_data(step)
   local keeper = step.keeper
   if not (keeper and keeper.cluster and step.node) then
     return false
-  elseif data_of(step.node) ~= data_of(keeper.node) then
-    return not has_identity(data_of(step.node))
+  end
+  local planned = data_of(step.node, keeper.host.file)
+  if planned ~= data_of(keeper.node, keeper.host.file) then
+    return not has_identity(planned)
   end
   return keeper.data ~= nil and not has_identity(keeper.data)
 end
