@@ -20,8 +20,8 @@ local COMMON = {
 
 ---@type holt.MapOptionsClass[]
 local CLASSES = {
-  { name = "MapWriteOptions", rows = write_options.of("update_if") },
-  { name = "MapUpdateOptions", rows = write_options.of("update") },
+  { name = "MapWriteOptions", rows = write_options.of("t:insert", "remove_if") },
+  { name = "MapUpdateOptions", rows = write_options.of("update", "update_if") },
   { name = "MapInsertOptions", rows = write_options.of("insert") },
   { name = "MapSetOptions", rows = write_options.of("set") },
   { name = "MapRemoveOptions", rows = write_options.of("remove") },

@@ -26,6 +26,7 @@ local LEFT_OUT = {
   ["map/leases"] = "it writes at a member and at a client",
   ["map/leases_under_strain"] = HAS_CLIENTS,
   ["map/remote_map_leader"] = "it is about the leader, which runs the store",
+  ["map/update_expiry"] = HAS_CLIENTS,
   ["map/update_turns"] = HAS_CLIENTS,
   ["map/write_options"] = "it is about the path that a write takes before it is sent",
   ["objects/c_costs"] = HAS_NODES,

@@ -43,6 +43,46 @@ describe("a client of the previous release", function()
   end)
 end)
 
+describe("an update of an entry that expires", function()
+  -- For each method and expiry: whether the write has returned, the value, and whether the entry is left without its lease.
+  local UPDATES = [[
+    local map, lock, seen = node:map("m"), assert(node:lock("l")), {}
+    local writes = { update = { function() return 2 end }, update_if = { 2, 1 } }
+    for method, arguments in pairs(writes) do
+      for expiry, opts in pairs { ttl = { ttl = 600 }, lease = { lease = lock }, none = {} } do
+        local key = method .. " " .. expiry
+        assert(map:set(key, 1, opts))
+        seen[key] = { (pcall(map[method], map, key, table.unpack(arguments))) }
+      end
+    end
+    assert(map:set("last", 1, { lease = lock }))
+    lock:close()
+    repeat require("holt").sleep(0.02) until not map:get("last")
+    for key, result in pairs(seen) do
+      result[2] = map:get(key)
+    end
+    return seen]]
+
+  local function expected(with_ttl)
+    local WRITTEN = { true, 2 }
+    return { ["update ttl"] = with_ttl, ["update lease"] = WRITTEN, ["update none"] = WRITTEN,
+      ["update_if ttl"] = with_ttl, ["update_if lease"] = WRITTEN, ["update_if none"] = WRITTEN }
+  end
+
+  releases.previous("removes the expiry at a client of the previous release", function(old, new)
+    assert.same(expected({ true, 2 }), start_client(old, start_member(new)):eval(UPDATES, 40))
+  end)
+
+  releases.previous("raises for a TTL at a member of the previous release, which reports no lease", function(old, new)
+    local client = start_client(new, start_member(old))
+    assert.same(expected({ false, 1 }), client:eval(UPDATES, 40))
+    assert.same({ true, { false, 3 }, true }, client:eval([[
+      local map, KEEP = node:map("m"), { keep_ttl = true }
+      return { map:update_if("update_if ttl", 3, 1, KEEP), { map:update_if("update_if ttl", 4, 1, KEEP) }, map:ttl_of("update_if ttl") > 0 }
+    ]]))
+  end)
+end)
+
 describe("an export and an import", function()
   for _, shell_release in ipairs({ "previous", "present" }) do
     releases.previous(("by the %s shell at a node of the other release keep a queue's options and tenants"):format(shell_release),

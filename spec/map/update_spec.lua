@@ -133,7 +133,7 @@ describe("an update", function()
     local plain, sessions = node:map("plain"), node:map("sessions", { ttl = 600 })
     assert(plain:update("k", plus_one, { ttl = 600 }) and sessions:update("k", plus_one))
     assert.is_true(plain:ttl_of("k") > 0 and sessions:ttl_of("k") > 0)
-    assert(plain:update("k", plus_one) and sessions:update("k", plus_one, { ttl = 0 }))
+    assert(plain:update("k", plus_one, { ttl = 0 }) and sessions:update("k", plus_one, { ttl = 0 }))
     assert.same({}, { plain:ttl_of("k"), (sessions:ttl_of("k")) })
   end)
 

@@ -22,6 +22,8 @@ describe("an option of a map's write", function()
   local function samples_of(row, node)
     if row.name == "lease" then
       return { node }
+    elseif row.name == "ttl" then
+      return { 600, 0 }
     end
     return assert(SAMPLES[row[1]], "add a sample for the option " .. row.name)
   end
@@ -57,9 +59,13 @@ describe("an option of a map's write", function()
     it(("keeps %s on its fast path only if its row says so, also when it is inherited"):format(write.method), function()
       each_sample(write, function(map, row, value)
         local opts = { [row.name] = value }
+        local is_fast = row[write.column] or false
+        if write.column == "is_plain" and opts.ttl then
+          is_fast = opts.ttl == 0
+        end
         for _, given in ipairs({ opts, setmetatable({}, { __index = opts }) }) do
           local _, passed = try(map, write, given)
-          assert.same({ [row.name] = row[write.column] or false }, { [row.name] = passed == nil })
+          assert.same({ [row.name] = is_fast }, { [row.name] = passed == nil })
         end
       end)
     end)

@@ -70,6 +70,13 @@ function M.with_contents(handle, f)
   return f(handle)
 end
 
+---Whether an entry that the running transaction or `with_keys` has just read has a TTL or a lease. It costs no round trip, except at
+---a member of 0.9.0. That member does not report leases, so its answer is "no_ttl" in place of "none".
+---@type fun(box: holt.Box, key: any): "expires"|"none"|"no_ttl"|nil, holt.Error?
+function M.expiry_of(box, key)
+  return core.map_lasting_revision(box, key) == 0 and "expires" or "none"
+end
+
 ---Raise if a handle does not fit its object.
 ---@param box holt.Box
 function M.check(box)

@@ -9,6 +9,8 @@ local arguments = require("holt.util.arguments")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
 local errors = require("holt.errors")
+local expiry = require("holt.objects.expiry")
+local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local semaphore = require("holt.util.semaphore")
@@ -19,6 +21,7 @@ local SLICE = 0.25 -- seconds
 local PAUSE_MIN = 0.02 -- seconds
 local PAUSE_FACTOR = 4 -- times the duration of an update here: another node needs several trips to the leader.
 local NO_TTL = { ttl = 0 }
+local HAS_EXPIRY = {} -- It aborts the transaction, so that the update raises outside of it, at the script's line.
 
 local turns -- The module is loaded by the first update of a map.
 
@@ -186,6 +189,7 @@ function M.in_txn(map, key, update, updates)
   turns = turns or require("holt.objects.turns")
   local turn <close> = updates.shared_turn and inherit_turn(updates) or turns.new(map, key)
   local is_kept, has_written
+  local rule = expiry.rule_of(map, update)
   local function body(t)
     t._turn = turn
     local present = or_abort(t, pcall(t.get, t, map, key))
@@ -198,11 +202,17 @@ function M.in_txn(map, key, update, updates)
       updates.shared_turn = turn:share(updates.count - 1) and turn or nil
     end
     has_written = wish == "set"
+    local entry_rule = present ~= nil and rule or "replace"
+    if wish == "set" and entry_rule == "refuse" then
+      entry_rule = or_abort(t, pcall(must, expiry.rule_of_entry(map, key)))
+    end
     if wish == "fail" then
       t:abort(value)
+    elseif wish == "set" and entry_rule == "refuse" then
+      t:abort(HAS_EXPIRY)
     elseif wish == "set" and update.lease then
       or_abort(t, pcall(t.set, t, map, key, value, { lease = update.lease, keep_ttl = update.keep_ttl }))
-    elseif wish == "set" and update.keep_ttl and present ~= nil then
+    elseif wish == "set" and entry_rule == "keep" then
       or_abort(t, pcall(t.set, t, map, key, value, NO_TTL))
       t.draft:keep_ttl()
     elseif wish == "set" then
@@ -223,6 +233,8 @@ function M.in_txn(map, key, update, updates)
   end
   if ok and is_kept then
     return false
+  elseif rawequal(value, HAS_EXPIRY) then
+    expiry.refuse(update.what, map)
   elseif not ok and errors.is_own(value) then
     value.message = value.message:gsub("^node:txn", update.what)
   end

@@ -11,7 +11,8 @@ local M = {}
 ---@field name string
 ---@field methods string[] The methods of a map that take it. Those of a transaction begin with "t:".
 ---@field is_direct? boolean `set`, `insert` and `remove` obey it when they call `core.object_write`.
----@field is_plain? boolean `update_if` and `remove_if` obey it when they let the state machine compare the values.
+---@field is_plain? boolean `update_if` and `remove_if` obey it when they let the state machine compare the values. They do so only
+---for a write without a TTL.
 ---@field annotation? string Its type in the annotations, if that differs.
 ---@field help? string For the annotations and the reference.
 
@@ -21,10 +22,10 @@ M.OPTIONS = {
     is_direct = true, is_plain = true, help = "Seconds." },
   { "integer", name = "fence", min = 1, methods = { "set", "insert", "remove", "update", "update_if", "remove_if" } },
   { "seconds", name = "ttl", methods = { "set", "insert", "update", "update_if", "t:set", "t:insert" }, is_direct = true,
-    help = "Seconds until the entry expires; 0: never." },
+    is_plain = true, help = "Seconds until the entry expires; 0: never." },
   { "table", name = "lease", methods = { "set", "insert", "update", "update_if", "t:set", "t:insert" }, annotation = "holt.Lock|holt.Node",
     help = "Instead of `ttl`: the entry expires when this hold of a lock ends, or with this node." },
-  { "boolean", name = "keep_ttl", methods = { "update", "t:set" },
+  { "boolean", name = "keep_ttl", methods = { "update", "update_if", "t:set" }, is_plain = true,
     help = "An existing entry keeps its expiry or lease. `ttl` and `lease` apply only to a new entry." },
   { "boolean", name = "with_revision", methods = { "set", "insert", "remove" }, is_direct = true,
     help = "Return the write's revision as the third result." },

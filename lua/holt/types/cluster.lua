@@ -493,16 +493,18 @@ function Map:set(key, value, options) end
 function Map:insert(key, value, options) end
 
 ---Set a key whose value is `expected`. Returns true, or false and the current value.
+---Raises if the entry has a TTL or a lease, and neither the options nor the handle's `ttl` say what becomes of it.
 ---@param key any
 ---@param value any
 ---@param expected any
----@param options? holt.MapWriteOptions
+---@param options? holt.MapUpdateOptions
 ---@return boolean|nil done
 ---@return any found Or the error: no_quorum, unknown, timeout, closed.
 function Map:update_if(key, value, expected, options) end
 
 ---Replace a value by what `f` returns for it, atomically. `f` gets nil for an absent key, and removes the entry by returning nil.
 ---If it returns nothing, or `nil, err`, the entry stays, and the call returns false, or that error. `f` may run again, and must not wait.
+---Raises if the entry has a TTL or a lease, and neither the options nor the handle's `ttl` say what becomes of it.
 ---@param key any
 ---@param f fun(value: any): any, any
 ---@param options? holt.MapUpdateOptions

@@ -20,6 +20,12 @@ function core.txn_method(name, method, job_class, remember_ms) end
 ---@param box holt.Box
 function core.txn_confirm(box) end
 
+---The revision of a map's entry that has no TTL and no lease. It never waits.
+---@param box holt.Box
+---@param key any
+---@return integer revision 0 if the entry expires or does not exist, and at a node without the state.
+function core.map_lasting_revision(box, key) end
+
 ---The value of the condition that a range still has the entries which were read.
 ---@param box holt.Box
 ---@param prefix string|nil

@@ -462,6 +462,8 @@ uint64_t holt_object_size(const struct holt_object *object);
 uint64_t holt_object_bytes(const struct holt_object *object);
 /* When the entry under a key of a map expires, by the log's time stamps; 0: never, or there is no entry. */
 uint64_t holt_object_ends_ms(const struct holt_object *object, struct holt_buf key);
+/* Whether the entry under a key of a map has such a time, or a lease. */
+bool holt_object_expires(const struct holt_object *object, struct holt_buf key);
 /* The first item of a queue, borrowed until the next command; NULL when it is empty. */
 struct holt_item *holt_object_peek(const struct holt_object *object);
 /* Equal on members that have applied the same commands. */

@@ -29,10 +29,6 @@ static uint64_t expiry_bytes(struct holt_buf key) {
   return 2 * (HOLT__ITEM_BYTES + key.len + 8); /* the time and the deadline, or the two items of a lease */
 }
 
-static bool expires(const struct holt_object *object, struct holt_buf key) {
-  return holt_object_ends_ms(object, key) != 0 || holt_tree_get(&object->sides[HOLT_SIDE_LEASED], key);
-}
-
 /* Whether an operation on an entry is done, when it finds `there`. */
 static bool is_done(const struct holt__op *op, const struct holt_object *object,
                     const struct holt_item *there) {
@@ -60,7 +56,7 @@ static uint64_t change_entry(struct holt__estimate *e, struct holt__target *targ
   if (is_known && !is_done(op, object, there)) return 0;
   target->freed += holt__item_bytes(there);
   bool clears_expiry = there && op->op != HOLT_OP_UPDATE_VALUE;
-  if (clears_expiry && expires(object, op->key)) target->freed += expiry_bytes(op->key);
+  if (clears_expiry && holt_object_expires(object, op->key)) target->freed += expiry_bytes(op->key);
   if (op->op == HOLT_OP_REMOVE || op->op == HOLT_OP_REMOVE_IF) return 0;
   e->follows_write = true;
   return HOLT__ITEM_BYTES + op->key.len + op->value.len;
@@ -70,7 +66,7 @@ static uint64_t touch(const struct holt__target *target, const struct holt__op *
   const struct holt_object *object = target->object;
   if (op->numbers[0] == 0) return 0;
   if (op->numbers[1] & HOLT_TOUCH_WRITTEN) return follows_write ? expiry_bytes(op->key) : 0;
-  bool is_lasting = object && holt_tree_get(&object->tree, op->key) && !expires(object, op->key);
+  bool is_lasting = object && holt_tree_get(&object->tree, op->key) && !holt_object_expires(object, op->key);
   return is_lasting || follows_write ? expiry_bytes(op->key) : 0;
 }
 

@@ -24,6 +24,10 @@ uint64_t holt_object_ends_ms(const struct holt_object *object, struct holt_buf k
   return ends ? holt_get_u64(holt_item_value(ends).data) : 0;
 }
 
+bool holt_object_expires(const struct holt_object *object, struct holt_buf key) {
+  return holt_object_ends_ms(object, key) != 0 || holt_tree_get(&object->sides[HOLT_SIDE_LEASED], key);
+}
+
 static void last(struct holt__run *run, struct holt_object *object, struct holt_buf key) {
   if (object->sides[HOLT_SIDE_LEASED].count > 0) holt__lease_detach(run, object, key);
   if (object->sides[ENDS].count == 0) return;

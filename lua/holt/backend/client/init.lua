@@ -35,6 +35,7 @@ return {
   get_all = reads.get_all,
   with_views = reads.with_views,
   with_contents = reads.with_contents,
+  expiry_of = reads.expiry_of,
   check = reads.check,
   open_copy = function(map, box)
     return require("holt.backend.client.copy").open(map, box)

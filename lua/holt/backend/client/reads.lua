@@ -128,6 +128,33 @@ function M.object_ttl(box, key)
 end
 
 ---@param box holt.Box
+---@param key any
+---@return "expires"|"none"|"no_ttl"|nil
+---@return holt.Error? err
+function M.expiry_of(box, key)
+  local target = targets.of(box)
+  local bytes = assert(core.object_encode(box, key, true))
+  local item = read_of(target, "object_item", bytes)
+  local reply, err = assert(snapshots.of(target.node)).replies[item], nil
+  if not reply then -- The transaction has read the entry from a copy of the whole map.
+    reply, err = snapshots.read(target, item)
+  end
+  if not reply then
+    return nil, err
+  end
+  local _, _, _, expires = results(reply)
+  if expires ~= nil then
+    return expires and "expires" or "none"
+  end
+  -- This read has no stamp, because a stamp would make the transaction depend on the whole map.
+  local ttl, problem = results(snapshots.ask(target, "reads.one", 0, read_of(target, "object_ttl", bytes)))
+  if ttl == nil then
+    return nil, problem
+  end
+  return ttl and "expires" or "no_ttl"
+end
+
+---@param box holt.Box
 ---@param since? integer
 ---@param prefix? string
 ---@return any ...

@@ -28,10 +28,8 @@ local READERS = {
   queue_view = views.opener("queue_view"),
   object_item = function(_, _, target, key)
     local revision, value = core.object_item(target.box, key)
-    if core.map_turn(target.box, key) then
-      return revision, value, true -- An update of the client must queue.
-    end
-    return revision, value
+    local is_turn_out = core.map_turn(target.box, key) ~= false -- An update of the client must queue.
+    return revision, value, is_turn_out, revision and core.map_lasting_revision(target.box, key) == 0
   end,
   object_past = function(_, _, target, since, prefix)
     return watches.past(target, since, prefix)

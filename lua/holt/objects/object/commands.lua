@@ -344,8 +344,9 @@ end
 
 ---update_if and remove_if where bytes cannot be compared: look, compare here, propose "if still at that revision".
 ---`false` never comes from a replica that is not confirmed.
----@param op "set"|"remove"
----@param more? { fence?: integer, also?: table, equal?: function } As in M.change; `equal` replaces that of the handle.
+---@param op "set"|"remove"|fun(): string A function chooses the operation once the expected value has been found.
+---@param more? { fence?: integer, also?: table, equal?: function, read?: function } As in M.change. `equal` replaces that of the
+---handle, and `read` replaces `core.object_item`.
 function M.compare_and(self, box, op, key, value, expected, timeout, more)
   local deadline = core.now() + timeout
   local equal = self.equal or codecs.same
@@ -357,13 +358,14 @@ function M.compare_and(self, box, op, key, value, expected, timeout, more)
     return nil, value_bytes
   end
   local fence = more and more.fence
+  local read = more and more.read or core.object_item
   repeat
     local left = math.max(0, deadline - core.now())
     local ok, err = core.cluster_wait(self.node, "barrier", left)
     if not ok then
       return nil, err
     end
-    local revision, found = core.object_item(box, key)
+    local revision, found = read(box, key)
     if not revision and found then
       return nil, found
     elseif not revision then
@@ -373,7 +375,8 @@ function M.compare_and(self, box, op, key, value, expected, timeout, more)
     end
     left = math.max(0, deadline - core.now())
     local conditions = { 1, kinds.IF.revision, key_bytes, false, revision }
-    local ops = { 1, kinds.ops(self.kind)[op], key_bytes, value_bytes, false }
+    local name = type(op) == "function" and op() or op
+    local ops = { 1, kinds.ops(self.kind)[name], key_bytes, value_bytes, false }
     if more then
       local also = more.also
       table.move(also and { 1, also[1], key_bytes, false, also[2] } or {}, 1, 5, 6, ops)

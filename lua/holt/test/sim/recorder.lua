@@ -63,6 +63,16 @@ local function without_old(done, found, ...)
   return done
 end
 
+---The option of a write that lets its entry expire, which the checkers do not know.
+---@param options table
+---@return "ttl"|"lease"|nil
+local function expiry_option(options)
+  if options.ttl and options.ttl ~= 0 then
+    return "ttl"
+  end
+  return options.lease and "lease" or nil
+end
+
 local function record(handle, name, method)
   local own = handle[method]
   handle[method] = own and function(self, ...)
@@ -70,8 +80,8 @@ local function record(handle, name, method)
     options = type(options) == "table" and options or {}
     if method == "get" and not options.linearizable and histories[name].reads ~= "all" then
       return own(self, ...)
-    elseif options.ttl or options.lease then
-      tell("unrecordable", name, options.ttl and "ttl" or "lease")
+    elseif expiry_option(options) then
+      tell("unrecordable", name, expiry_option(options))
     end
     local id, arguments = next_id(), table.pack(...)
     for i = 1, method == "push" and arguments.n or 0 do
@@ -339,8 +349,8 @@ local function watch_draft(t, steps)
       options = type(options) == "table" and options or {}
       if name and (method == "clear" or method == "cancel") then
         tell("unrecordable", name, method)
-      elseif name and (options.ttl or options.lease) then
-        tell("unrecordable", name, options.ttl and "ttl" or "lease")
+      elseif name and expiry_option(options) then
+        tell("unrecordable", name, expiry_option(options))
       end
       if not (name and STEPS[method]) then
         return t[method](t, subject, ...)

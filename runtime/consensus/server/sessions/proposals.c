@@ -6,6 +6,7 @@
  *
  * - Applied: ANSWER. The member refuses it (rules, size, max_objects): ANSWER, too, which says so.
  * - It has leased runs of a workflow: a RUN with the entries of each comes first, which saves a read.
+ * - It is a swap: the member completes its command and its answer, see collections/swap.h.
  * - Its time is over before it was proposed, or too much is under way: AGAIN, and this try went nowhere.
  * - The member cannot tell any more what became of it: AGAIN, and the try stays open. */
 #include <stdio.h>
@@ -14,6 +15,7 @@
 #include "consensus/cluster/quota.h"
 #include "consensus/server/sessions/sessions_impl.h"
 #include "net/link/rights.h"
+#include "objects/collections/swap.h"
 #include "objects/runs/open_run.h"
 #include "objects/runs/runs.h"
 
@@ -30,7 +32,8 @@ struct relay {
   struct holt__connection *conn;
   uint64_t number; /* the client's seq or tag */
   size_t bytes;
-  char name[]; /* of the first object */
+  struct holt_writer swap; /* The command, if it is a swap. */
+  char name[];             /* of the first object */
 };
 
 static struct relay *relay_new(struct holt__connection *conn, holt_cluster_request_cb cb, uint64_t number,
@@ -52,6 +55,7 @@ static void relay_free(struct relay *relay) {
   relay->conn->relayed_bytes -= relay->bytes;
   relay->conn->server->relayed_bytes -= relay->bytes;
   holt_list_remove(&relay->node);
+  holt_writer_free(&relay->swap);
   free(relay);
 }
 
@@ -137,6 +141,31 @@ static void send_runs(const struct relay *relay, struct holt_answer *answer) {
   }
 }
 
+static const struct holt_object *first_object(const struct relay *relay) {
+  return holt_collections_find(holt_cluster_collections(relay->conn->server->end.cluster), relay->name);
+}
+
+/* Fill in the guard of a swap, and return the command to propose. Any other command stays as it is. */
+static struct holt_buf complete_swap(struct relay *relay, struct holt_buf command) {
+  struct holt_swap swap;
+  if (!holt_swap_read(&swap, HOLT_CLUSTER_MODEL, command)) return command;
+  holt_write_bytes(&relay->swap, command.data, command.len);
+  if (swap.guard_at != 0)
+    holt_put_u64(relay->swap.data + swap.guard_at, holt_swap_guard(first_object(relay), swap.key));
+  return holt_buf(relay->swap.data, relay->swap.len);
+}
+
+/* The member has applied the swap, so the value that it finds is no older than the one that refused it. */
+static void send_swap_refusal(const struct relay *relay) {
+  struct holt_swap swap;
+  struct holt_writer answer = {0};
+  bool is_swap = holt_swap_read(&swap, HOLT_CLUSTER_MODEL, holt_buf(relay->swap.data, relay->swap.len));
+  HOLT_ASSERT(is_swap);
+  holt_swap_write_refusal(&answer, first_object(relay), swap.key);
+  send_answer(relay->conn, relay->number, 0, true, holt_buf(answer.data, answer.len));
+  holt_writer_free(&answer);
+}
+
 /* The client cannot look up why the objects have refused. */
 static void pass_answer(const struct relay *relay, struct holt_buf bytes) {
   struct holt_answer answer;
@@ -147,6 +176,10 @@ static void pass_answer(const struct relay *relay, struct holt_buf bytes) {
   if (is_error && answer.code == HOLT_EQUOTA && !is_bounded) {
     holt_cluster_refusal(relay->conn->server->end.cluster, &err);
     send_answer(relay->conn, relay->number, err.code, true, holt_buf_text(err.message));
+    return;
+  }
+  if (is_read && answer.type == HOLT_ANSWER_CONFLICT && relay->swap.len > 0) {
+    send_swap_refusal(relay);
     return;
   }
   if (is_error && !is_bounded) describe(relay->conn, relay->name);
@@ -230,13 +263,15 @@ static bool on_operation(struct holt__connection *conn, struct holt_reader *in) 
   struct check check = {.conn = conn};
   bool is_taken = op.session != 0 && op.session == conn->session && has_room(conn, op.command.len);
   int rc = is_taken ? check_command(&check, &op) : HOLT_EAGAIN;
-  if (rc == HOLT_EAGAIN)
+  if (rc == HOLT_EAGAIN) {
     holt__answer(conn, HOLT__M_AGAIN, op.seq, false);
-  else if (rc != 0)
+  } else if (rc != 0) {
     send_answer(conn, op.seq, check.err.code, false, holt_buf_text(check.err.message));
-  else
-    holt_cluster_relay(conn->server->end.cluster,
-                       &relay_new(conn, on_applied, op.seq, check.first, op.command.len)->request, &op);
+  } else {
+    struct relay *relay = relay_new(conn, on_applied, op.seq, check.first, op.command.len);
+    op.command = complete_swap(relay, op.command);
+    holt_cluster_relay(conn->server->end.cluster, &relay->request, &op);
+  }
   return true;
 }
 

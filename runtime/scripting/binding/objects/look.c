@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "objects/collections/range_read.h"
+#include "objects/collections/swap.h"
 #include "objects/collections/turns.h"
 #include "objects/jobs/jobs.h"
 #include "scripting/binding/base/types.h"
@@ -99,6 +100,19 @@ static int l_map_turn(lua_State *L) {
   lua_pushnumber(L, (double)(turn.ends_ms - now_ms) / 1000);
   lua_pushboolean(L, lua_isinteger(L, 3) && holt_turn_place(&turn, (uint64_t)lua_tointeger(L, 3)) >= 0);
   return 3;
+}
+
+/* map_lasting_revision(box, key) -> the revision of an entry without an expiry | 0: it expires, does not
+ * exist, or this node has no state */
+static int l_map_lasting_revision(lua_State *L) {
+  struct lua_object *object = holt__check_object(L, 1);
+  struct holt_object *there;
+  struct holt_buf key;
+  struct holt_err err;
+  int rc = holt__key_bytes(L, object, 2, &object->node->scratch.parts[0], &key, &err);
+  if (rc == 0) rc = holt__object_find(object, &there, &err); /* last: a codec may have closed the node */
+  lua_pushinteger(L, rc == 0 ? (lua_Integer)holt_swap_guard(there, key) : 0);
+  return 1;
 }
 
 /* holt_queue_skip_expired at the cluster's time of day, for any object. `there` may be NULL. */
@@ -629,6 +643,7 @@ void holt__binding_look(lua_State *L) {
                                        {"object_item", l_object_item},
                                        {"lock_has_waiter", l_lock_has_waiter},
                                        {"map_turn", l_map_turn},
+                                       {"map_lasting_revision", l_map_lasting_revision},
                                        {"object_peek", l_object_peek},
                                        {"object_expired", l_object_expired},
                                        {"object_size", l_object_size},
