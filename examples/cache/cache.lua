@@ -1,8 +1,8 @@
 -- A cache in Redis that several nodes share: a missing page is made once, and all nodes get an event when it changes.
 --
 --   redis-server --bind 127.0.0.1 --port 6379 --save ""
---   holt run examples/cache/cache.lua --name a --listen :7601 -- 6379
---   holt run examples/cache/cache.lua --name b --connect :7601 -- 6379
+--   holt run examples/cache/cache.lua --name a --listen :7601 --data false -- 6379
+--   holt run examples/cache/cache.lua --name b --connect :7601 --data false -- 6379
 --
 -- The entries lie in Redis, outside of the nodes' memory; the operations go through the cluster's log, so that two nodes
 -- that make the same page at the same time agree on one.

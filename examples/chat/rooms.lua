@@ -1,6 +1,6 @@
 -- A chat with rooms: each room is an event of one emitter, so a line travels only to the people in that room.
 --
---   holt run examples/chat/rooms.lua --name ada --listen :7101
+--   holt run examples/chat/rooms.lua --name ada --listen :7101 --data false
 --   holt run examples/chat/rooms.lua --name bob --connect :7101 --client
 --
 -- `/join ROOM` changes the room, and `/who` lists its people. Any other line is said there.

@@ -4,7 +4,7 @@ test.pedantic()
 
 describe("the chat with rooms", function()
   it("brings a line to the people in its room, and to nobody else", function()
-    local ada = test.run("examples/chat/rooms.lua", { name = "ada", input = true })
+    local ada = test.run("examples/chat/rooms.lua", { name = "ada", input = true, options = { data = false } })
     local bob = test.run("examples/chat/rooms.lua", { name = "bob", input = true, client = true, connect = ada })
     local eve = test.run("examples/chat/rooms.lua", { name = "eve", input = true, client = true, connect = ada })
     for _, person in ipairs { ada, bob } do

@@ -1,7 +1,7 @@
 -- One of several nodes writes a ledger, under a lock. A node that was suspended for a while (a debugger, an overloaded machine)
 -- may believe that it still has the lock; its fence is too old by then, and the ledger refuses its writes.
 --
---   holt run examples/fence/fence.lua --name a --listen :7701 --connect :7702     (and b, c)
+--   holt run examples/fence/fence.lua --name a --listen :7701 --connect :7702 --data data/fence/a     (and b, c)
 local holt = require("holt")
 
 local TTL = 1 -- seconds until another node can take the lock of a dead node

@@ -10,8 +10,9 @@ describe("the example of workers in other languages", function()
       local members, urls, port = {}, {}, test.free_ports(3)
       for i = 1, 3 do
         urls[i] = "http://127.0.0.1:" .. port + i - 1
+        local options = { data = test.folder() .. "/m" .. i, http = urls[i]:match("//(.*)"), api = true }
         members[i] = test.run("examples/languages/member.lua",
-          { connect = { members[1], members[2] }, args = { "3" }, options = { http = urls[i]:match("//(.*)"), api = true } })
+          { connect = { members[1], members[2] }, args = { "3" }, options = options })
       end
       members[3]:eval([[
         assert(node:ready { timeout = 600 })

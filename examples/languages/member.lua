@@ -1,6 +1,6 @@
 -- A member that offers a queue to workers in other languages, and prints their results.
 --
---   holt run examples/languages/member.lua --name m1 --http :8080 --api
+--   holt run examples/languages/member.lua --name m1 --data data/m1 --http :8080 --api
 --   python3 examples/languages/worker.py http://127.0.0.1:8080
 --   node examples/languages/worker.mjs http://127.0.0.1:8080
 --   curl 127.0.0.1:8080/v1/queues/words/jobs -d '{"jobs": [{"body": "an otter has a holt"}]}'

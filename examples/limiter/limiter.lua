@@ -1,7 +1,7 @@
 -- A rate limit that several nodes share: it counts each customer's requests in a window of time, on all nodes together.
 --
---   holt run examples/limiter/limiter.lua --name a --listen :7601
---   holt run examples/limiter/limiter.lua --name b --connect :7601
+--   holt run examples/limiter/limiter.lua --name a --listen :7601 --data false
+--   holt run examples/limiter/limiter.lua --name b --connect :7601 --data false
 local holt = require("holt")
 
 local LIMIT, WINDOW = 5, 10 -- requests, seconds

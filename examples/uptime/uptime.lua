@@ -1,8 +1,8 @@
 -- An uptime checker on three nodes. Only the leader calls the URLs; when it dies, the next one goes on.
 --
---   holt run examples/uptime/uptime.lua --name a --listen :7801 --http :8081 -- http://127.0.0.1:8080/health
---   holt run examples/uptime/uptime.lua --name b --listen :7802 --connect :7801 -- http://127.0.0.1:8080/health
---   holt run examples/uptime/uptime.lua --name c --listen :7803 --connect :7801 -- http://127.0.0.1:8080/health
+--   holt run examples/uptime/uptime.lua --name a --listen :7801 --data false --http :8081 -- http://127.0.0.1:8080/health
+--   holt run examples/uptime/uptime.lua --name b --listen :7802 --connect :7801 --data false -- http://127.0.0.1:8080/health
+--   holt run examples/uptime/uptime.lua --name c --listen :7803 --connect :7801 --data false -- http://127.0.0.1:8080/health
 --
 -- The dashboard at http://127.0.0.1:8081 shows the map "sites".
 local holt = require("holt")

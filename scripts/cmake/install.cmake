@@ -27,12 +27,13 @@ install(FILES scripts/packaging/holt@.service DESTINATION lib/systemd/system)
 install(FILES scripts/packaging/alerts.yml DESTINATION ${CMAKE_INSTALL_DATADIR}/holt)
 install(FILES README.md CHANGELOG.md DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY docs examples DESTINATION ${CMAKE_INSTALL_DOCDIR} PATTERN "*_spec.lua" EXCLUDE PATTERN __pycache__ EXCLUDE
+        PATTERN data EXCLUDE
         PATTERN "*.sh" PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
 # `holt new` reads share/holt, because slim images delete share/doc. The manual keeps copies instead of symbolic links: users copy its
 # examples with `cp -r`, and dpkg does not replace an installed directory with a link.
 foreach(folder ${CMAKE_INSTALL_DATADIR}/holt ${CMAKE_INSTALL_DOCDIR})
   foreach(source templates examples/booking examples/languages/python examples/languages/node)
-    install(DIRECTORY ${source}/ DESTINATION ${folder}/${source} PATTERN __pycache__ EXCLUDE)
+    install(DIRECTORY ${source}/ DESTINATION ${folder}/${source} PATTERN __pycache__ EXCLUDE PATTERN data EXCLUDE)
   endforeach()
 endforeach()
 

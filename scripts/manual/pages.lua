@@ -53,6 +53,7 @@ local VARIABLES = {
     .. "with `--strict`.",
   HOLT_SIM_SEED = "The same as `holt test --seed`.",
   HOLT_TEST_DATA = "Set by the test kit: a data directory that a script or a topology names is replaced by a directory with this prefix.",
+  HOLT_TEST_MEMORY = "The test kit sets it to 1, unless you set it to 0: a node without `data` then keeps its state in memory.",
   HOLT_SIM_STRICT = "The value 1 is the same as `holt test --strict`.",
   HOLT_SOCKETS = "The only directory in which nodes put their control sockets and commands look for nodes. Only its owner may be able "
     .. "to write there. A missing directory is created.",

@@ -142,7 +142,7 @@ end
 ---@class spec.Reader
 ---@field folder string Where the reader works.
 ---@field base_port integer What port 7001 of the pages is here.
----@field env table<string, string>
+---@field env table<string, string|false>
 ---@field programs holt.test.Program[] Those that go on until Ctrl-C, each in a terminal of its own.
 ---@field output string What the last commands have printed.
 ---@field node string Where Lua is pasted.
@@ -167,7 +167,12 @@ function M.reader(folder)
     programs = {},
     output = "",
     node = "n1",
-    env = { PATH = executable:match("(.+)/") .. ":" .. os.getenv("PATH"), XDG_RUNTIME_DIR = nodes.folder(), HOME = nodes.folder() },
+    env = {
+      PATH = executable:match("(.+)/") .. ":" .. os.getenv("PATH"),
+      XDG_RUNTIME_DIR = nodes.folder(),
+      HOME = nodes.folder(),
+      HOLT_TEST_MEMORY = false, -- A reader's nodes need their data directories.
+    },
   }, Reader)
 end
 

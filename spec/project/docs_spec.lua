@@ -17,7 +17,7 @@ local WORDS = {}
 
 -- A page that speaks of a running node n1.
 local function start_node(reader)
-  reader:save { file = "node.lua", text = 'node = require("holt").node { cluster = { members = 1 } }\n' }
+  reader:save { file = "node.lua", text = 'node = require("holt").node { data = false, cluster = { members = 1 } }\n' }
   reader:type("holt run node.lua --name n1")
   assert.equal(0, (reader:try("holt eval 'assert(node:ready(10))'")))
 end
@@ -358,6 +358,18 @@ describe("the documentation", function()
     for folder in shell("ls -d examples/*/"):gmatch("[^\n]+") do
       assert.matches(folder, links, 1, true)
     end
+  end)
+
+  it("says in the commands of examples/README.md where each member and journal keeps its state", function()
+    local count = 0
+    for script, flags in assert(holt.file.read("examples/README.md")):gmatch("holt run (%S+)([^`]*)`") do
+      local source = assert(holt.file.read(script))
+      if source:find("members = ", 1, true) or source:find(":journal(", 1, true) then
+        assert.is_truthy(flags:find("--data ", 1, true) or flags:find("--client", 1, true), script .. flags)
+        count = count + 1
+      end
+    end
+    assert.is_true(count > 20)
   end)
 
   it("has the pages that sources and messages name", function()

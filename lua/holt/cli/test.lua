@@ -277,7 +277,7 @@ function verb.run(values, paths, rest)
   command.die_with_parent = true
   command.env = { HOLT_PROGRAM = core.executable(), HOLT_DATA = false, HOLT_SIM_STRICT = values.strict and "1" or nil,
     HOLT_SIM_SEED = values.seed and not values.shuffle and tostring(values.seed) or nil }
-  command.env.HOLT_TEST_MEMORY = "1"
+  command.env.HOLT_TEST_MEMORY = os.getenv("HOLT_TEST_MEMORY") or "1"
   command.env.HOLT_TEST_PEDANTIC = values.pedantic and "1" or nil
   local counters <close> = wants_coverage(values) and not values.list and coverage.folder()
   command.env.HOLT_COVERAGE = counters and counters.path or nil

@@ -14,13 +14,15 @@ local M = {}
 ---@type string|nil
 M.inherited_data = nil
 
----Set in the process of a spec, and in a simulated node. Other processes of a spec have HOLT_TEST_MEMORY=1.
+---Set in the process of a spec, and in a simulated node.
 M.is_in_spec = false
 
----Whether this is a node of a spec, which stays in memory unless it has `data`.
+---Whether this is a node of a spec, which stays in memory unless it has `data`. The test helpers of the libraries for Python and Node set
+---only HOLT_TEST_DATA.
 ---@return boolean
 function M.allows_memory()
-  return M.is_in_spec or os.getenv("HOLT_TEST_MEMORY") == "1"
+  local setting = os.getenv("HOLT_TEST_MEMORY") or os.getenv("HOLT_TEST_DATA") and "1"
+  return M.is_in_spec or setting == "1"
 end
 
 -- HOLT_TEST_KEEP has one folder a line. With a closing slash, the folders inside it count too.

@@ -16,7 +16,7 @@ local M = {}
 ---Variables for every program besides those of this process; false removes one.
 ---@type table<string, string|false>
 M.environment = { HOLT_LAUNCHED = false, HOLT_CONTROL = false, HOLT_TOPOLOGY = false, HOLT_DATA = false, HOLT_PLAN = false,
-  HOLT_TEST_SPANS = false, HOLT_TEST_MEMORY = "1" }
+  HOLT_TEST_SPANS = false, HOLT_TEST_MEMORY = os.getenv("HOLT_TEST_MEMORY") or "1" }
 for _, name in ipairs({ "EXPORTER_OTLP_ENDPOINT", "EXPORTER_OTLP_TRACES_ENDPOINT", "TRACES_SAMPLER", "TRACES_SAMPLER_ARG" }) do
   M.environment["OTEL_" .. name] = false
 end

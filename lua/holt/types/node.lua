@@ -79,6 +79,7 @@
 ---@field cluster? holt.ClusterOptions Share objects with other nodes: docs/use/cluster.md.
 ---@field client? boolean Be a client, whatever `cluster` says; its options for members are dropped. It is meant for `--client`.
 ---@field join_only? boolean Never bootstrap a cluster, whatever `cluster.members` says. It is meant for `--join-only`.
+---@field begin_alone? boolean It overrides `cluster.begin_alone`, and is meant for `--begin-alone`.
 ---Keep the cluster at its version, and the data directory in its format, so that the previous release can take over again. The hold lasts
 ---until `node:lift_hold`. It has no effect in 0.10, which has the version of 0.9.0 and serves no earlier one. See docs/run/upgrade.md.
 ---@field hold_version? boolean
@@ -95,7 +96,9 @@
 ---@field api_tokens? string The file with the bearer tokens of the API. Includes `api`.
 ---@field dashboard_actions? boolean Let [the dashboard](../run/dashboard.md#actions) steer runs and jobs. Needs `api_tokens`.
 ---@field trace? boolean Keep the latest 32,768 steps of events (4 MB), for `holt why`.
----@field data? string Directory for what has to survive the process: the cluster's state, journals. Default: memory only.
+---The [data directory](../use/cluster.md#where-the-state-is-kept), for the cluster's state, journals and offline maps. `false` keeps them
+---in memory. A member of the topology file `FILE.lua` has `data/FILE/NAME` beside that file by default.
+---@field data? string|false
 ---@field log_level? "trace"|"debug"|"info"|"warn"|"error"|"silent" The lowest level that the process logs. Default "warn".
 ---@field app_data? table Any table of yours, available as `node.app_data`.
 
@@ -484,6 +487,8 @@ function Emitter:miss(missed) end
 ---@field handlers table[] Up to 200 [records of handlers](handler-records.md), those with problems first, then the busiest.
 ---@field handler_count integer The number of all such records.
 ---@field drain_timeout number The seconds for which a shutdown waits for work in progress.
+---@field data? string|false The data directory, or false if the node has `data = false`.
+---@field data_is_new? boolean With a data directory: whether this start is the first to use it.
 ---@field data_deleted? boolean True while the node knows that files of its data directory are missing.
 ---With TLS: when the certificate expires, in seconds since 1970, and what is wrong with it or with the key files.
 ---@field certificate? { expires: integer, problem?: string, file_problem?: string }

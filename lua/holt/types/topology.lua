@@ -2,10 +2,10 @@
 -- luacheck: ignore 241
 -- Topology files, and the functions that make their shapes. See docs/run/topology.md.
 
----What a topology file returns.
+---What a topology file returns. Its paths are relative to the file.
 ---@class holt.TopologyFile
 ---@field nodes (string|holt.TopologyNode)[] Names, nodes, or what a shape function returns.
----@field script? string The script of each node without its own. Looked for beside the file.
+---@field script? string The script of each node without its own.
 ---@field base_port? integer The first node listens at this port, the next one port higher, and so on. Needed unless each node has `listen`.
 ---@field host? string Where they listen. Other machines reach them only with `insecure` or `keys` in `options`. Default "127.0.0.1".
 ---A directory for keys. Each node gets `NAME.keys` from there; `holt up` makes those that are missing or have other rules.

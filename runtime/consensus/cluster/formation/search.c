@@ -5,8 +5,8 @@
  * - No node is at a seed: wait for ABSENT_MS, counted from the arrival of the newest node of this cluster.
  *   The seed may be a node outside the cluster that stays away for days, so the wait ends, with a warning.
  * - That wait has no end for a node with members = 1 and a data directory, unless it may begin alone. It
- * needs no other founder, and its directory would keep a second cluster for good. A node without a directory
- * is empty at every start, so it could never start while its seed is away.
+ *   needs no other founder, and its directory would keep a second cluster for good. A node without a
+ *   directory is empty at every start, so it could never start while its seed is away.
  * - The hello says whether this search goes on, and the empty neighbours wait for it. A wait for a neighbour
  *   is not passed on, so there is no cycle; the neighbour's neighbours are seeds by hearsay instead. */
 #include <stdio.h>
