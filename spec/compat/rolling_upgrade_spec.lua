@@ -177,6 +177,36 @@ local function assert_nothing_is_lost()
 end
 
 describe("a rolling upgrade", function()
+  releases.previous("gives the members of a topology in memory their directories, which the way back can use", function(old, new)
+    local function run(...)
+      return test.holt({ directory = test.folder(), env = { HOLT_SOCKETS = test.folder() .. "/s", HOLT_TEST_MEMORY = "0" }, ... })
+    end
+    local function assert_stock()
+      assert.equal(7, launcher.eval("m1", "assert(node:ready(60)) return node:map('stock'):get('tea', { linearizable = true })"))
+    end
+    launcher.write("", '"m1", "m2", "m3"', 'defaults = "0.9", cluster = { members = 3 }')
+    install(os.getenv("HOLT_PREVIOUS"))
+    local up = run("up")
+    up:wait_output("nodes are ready")
+    launcher.eval("m1", "assert(node:ready(60)) assert(node:map('stock'):set('tea', 7))")
+
+    install(new)
+    local code, output = launcher.holt("restart", "--all")
+    assert.equal(0, code, output)
+    up:stop()
+    up = run("up")
+    up:wait_output("nodes are ready")
+    assert_stock()
+    up:stop()
+
+    launcher.edit('"m1", "m2", "m3"', 'defaults = "0.9", cluster = { members = 3 }, data = "data/topology/{name}"')
+    test.executable = old
+    up = run("up")
+    up:wait_output("nodes are ready")
+    assert_stock()
+    up:stop()
+  end)
+
   releases.previous("goes forward and back under load, and loses nothing", function(_, new)
     local old = os.getenv("HOLT_PREVIOUS") -- Only the topology gives it the defaults of 0.9.
     local port = test.free_ports(3)

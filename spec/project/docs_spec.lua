@@ -362,7 +362,7 @@ describe("the documentation", function()
 
   it("says in the commands of examples/README.md where each member and journal keeps its state", function()
     local count = 0
-    for script, flags in assert(holt.file.read("examples/README.md")):gmatch("holt run (%S+)([^`]*)`") do
+    for script, flags in assert(holt.file.read("examples/README.md")):gmatch("holt run ([^%s`]+)([^`]*)`") do
       local source = assert(holt.file.read(script))
       if source:find("members = ", 1, true) or source:find(":journal(", 1, true) then
         assert.is_truthy(flags:find("--data ", 1, true) or flags:find("--client", 1, true), script .. flags)

@@ -281,13 +281,13 @@ function verb.run(values, arguments)
   function host.tell(kept, kind, text)
     display.talk(kept, kind == "bad" and "error" or "info", display.paint("red", text))
   end
-  local clusters = readiness.new(host, names)
+  host.readiness = readiness.new(host, names)
   function host.on_ready(kept, status)
     local state = data.describe(status)
     local place = kept.node.listen[1] and " at " .. table.concat(kept.node.listen, ", ") or ", does not listen"
     display.talk(kept, "info", display.paint("green", kept.count > 0 and "ready again" or "ready")
       .. (kept.node.is_client and ", as a client" or place) .. (state and "; data: " .. state or ""))
-    clusters:on_ready()
+    host.readiness:check_later()
     local ready = 0
     for _, other in ipairs(keepers) do
       ready = ready + ((other == kept or other.has_been_ready) and 1 or 0)

@@ -72,6 +72,7 @@ Keeper.__index = Keeper
 ---@field last_lines fun(keeper: holt.Keeper, lines: { text: string, number: integer }[]) Shows what it said before it ended.
 ---@field tell fun(keeper: holt.Keeper, kind: "good"|"bad"|"note", text: string)
 ---@field on_ready fun(keeper: holt.Keeper, status: table)
+---@field readiness holt.Readiness
 ---@field unawaited_files table<string, true> By `Keeper:files_id`: scripts that did not finish their start within a restart's timeout.
 ---@field is_watching boolean A node that ended for good may be renewed.
 
@@ -342,6 +343,7 @@ function Keeper:remove()
     children.end_one(self.child, GRACE)
   end
   self.wake:open()
+  self.host.readiness:check_later()
 end
 
 return M

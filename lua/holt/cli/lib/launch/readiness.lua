@@ -104,8 +104,8 @@ function Readiness:check()
   end
 end
 
----A node has been announced as ready. The clusters are checked once no other node has followed for a while.
-function Readiness:on_ready()
+---A node has been announced as ready, or was removed. The clusters are checked once no other node has followed for a while.
+function Readiness:check_later()
   if self.task then
     self.task:cancel()
   end
