@@ -74,6 +74,30 @@ describe("a watch of a map", function()
     assert.same({ "remove gone", "update changed" }, told)
   end)
 
+  it("resumes from before a snapshot only if its map has not changed since", function()
+    local script = test.write("node.lua", "node = require('holt').node { cluster = { members = 1, snapshot_threshold = 20 } }")
+    local report = test.sim.run({ script = script, nodes = 1, seeds = 1 }, function(s)
+      local since = s:eval("n1", [[
+        for _, name in ipairs { "quiet", "changed", "cleared", "destroyed" } do assert(node:map(name):set("a", 1)) end
+        local since = node:map("destroyed"):entry("a").revision
+        assert(node:map("changed"):remove("a") and node:map("cleared"):clear() and node:destroy("destroyed"))
+        for i = 1, 100 do assert(node:map("busy"):set("a", i)) end
+        return since]])
+      s:run(1)
+      s:restart("n1")
+      local outcomes = s:eval("n1", ([[
+        assert(node:map("quiet"):set("b", 2))
+        local outcomes = {}
+        for _, name in ipairs { "quiet", "changed", "cleared", "destroyed" } do
+          local ok, result = pcall(node:map(name):watch { since = %d, timeout = 0 })
+          outcomes[name] = ok and (result and result.key or "no change") or result.code
+        end
+        return outcomes]]):format(since))
+      assert.same({ quiet = "b", changed = "compacted", cleared = "compacted", destroyed = "compacted" }, outcomes)
+    end)
+    assert(not report.failure, report.failure and report.failure.text)
+  end)
+
   it("ends when the map is closed", function()
     local node = cluster.start(1)[1]
     local map = node:map("stock")

@@ -199,6 +199,19 @@ describe("the owner of an updated key", function()
     end))
   end)
 
+  scenario("keeps its count when the only member restarts from a snapshot", {
+    script = METERS .. "if node.name == 'n1' then assert(rooms:set(1, true)) end",
+    clients = 1,
+    snapshot_threshold = 20,
+  }, function(s)
+    add_to_all(s, 1)
+    s:eval("n1", "for i = 1, 100 do assert(node:map('reports'):set('daily', i)) end")
+    s:run(1)
+    s:restart("n1")
+    s:run(3)
+    assert.same({ 14, 14 }, { add_to_all(s, 1) })
+  end)
+
   local shape = { script = TOPICS:gsub("end%)\n  end\n", "end, { ttl = 600 })\n  end\n"), clients = 1 }
   scenario("restarts if its node has missed the change", shape, function(s)
     s:eval("n1", "assert(rooms:set_all { true, true } and rooms:call(1) and rooms:call(2))")

@@ -183,6 +183,8 @@ void holt__batches_free(struct holt_collections *c);
 
 void holt__past_note(struct holt_collections *c, const struct holt_object *object, enum holt_change_type type,
                      struct holt_item *old, struct holt_item *now, uint64_t revision);
+/* The state has been loaded from a snapshot at its present revision. */
+void holt__past_begin_at_snapshot(struct holt_collections *c);
 void holt__past_note_destroy(struct holt_collections *c, const struct holt_object *object, uint64_t revision);
 /* Give the object's retained changes this value (copied) in place of their own, if their keys match. */
 void holt__past_redact(struct holt_collections *c, const struct holt_object *object, struct holt_buf value,

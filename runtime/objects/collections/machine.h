@@ -94,8 +94,8 @@ struct holt_collections {
   size_t past_first, past_count, past_cap;
   struct holt__destroyed destroyed[DESTROYED_MAX]; /* a ring; it has every destroy after destroyed_from */
   uint64_t destroyed_count, destroyed_from;
-  struct holt_map past_dropped; /* lineage -> the revision of its last change that was dropped */
-  uint64_t past_dropped_from;   /* … among the changes after this revision */
+  struct holt_map past_dropped; /* lineage -> the revision after which all its changes are retained */
+  uint64_t past_dropped_from;   /* That revision for any other lineage. */
   uint64_t past_bytes,
       past_from;        /* every change after revision past_from is retained; UINT64_MAX: not known yet */
   uint64_t revision;    /* of the entry applied last */

@@ -1,10 +1,12 @@
 /* past.c - the last changes of maps and records, so that a watch can resume; and the last destroys.
  *
  * A ring of reference-counted items, bounded in number and bytes: the oldest are dropped first. It holds the
- * changes that this member has applied since it started or loaded a snapshot, and is not in the state. */
+ * changes that this member has applied since it started or loaded a snapshot, and is not in the state.
+ * The watch of a quiet object needs none of them, so neither a busy object nor a snapshot ends it. */
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bounds.h"
 #include "base/mem.h"
 #include "base/rand.h"
 #include "objects/collections/kind.h"
@@ -35,8 +37,31 @@ static void note_dropped(struct holt_collections *c, const struct holt__past *pa
 static bool is_retained(const struct holt_collections *c, uint64_t lineage, uint64_t since) {
   if (c->past_from == UINT64_MAX) return false;
   if (since >= c->past_from) return true;
-  if (c->past_dropped.count == 0 || since < c->past_dropped_from) return false;
-  return since >= (uintptr_t)holt_map_get(&c->past_dropped, lineage);
+  if (c->past_dropped.count == 0) return false;
+  uint64_t dropped = (uintptr_t)holt_map_get(&c->past_dropped, lineage);
+  return since >= (dropped != 0 ? dropped : c->past_dropped_from);
+}
+
+/* A snapshot has no changes, but it tells when each of its objects changed last. It tells nothing of an
+ * absent object, which may have been destroyed.
+ *
+ * A revision from before a restore may belong to changes that the backup lacks. The common floor is at least
+ * the first revision after the last restore, so no watch resumes from below it. */
+void holt__past_begin_at_snapshot(struct holt_collections *c) {
+  c->past_from = c->revision;
+  c->past_dropped_from = c->revision;
+  c->destroyed_from = c->revision;
+  bool has_floors = c->version >= 5;
+  if (!has_floors || (uintptr_t)c->revision != c->revision) return;
+  size_t count = holt_collections_count(c);
+  for (size_t i = 0; i < count && c->past_dropped.count < PAST_MAX / 2; i++) {
+    const struct holt_object *object = holt_collections_at(c, i);
+    if (!object->type->has_past || object->revision == 0) continue;
+    uint64_t quiet_since = holt_max(object->revision, c->floors.common);
+    if (quiet_since >= c->revision) continue;
+    /* NOLINTNEXTLINE(performance-no-int-to-ptr): the map holds numbers */
+    holt_map_set(&c->past_dropped, object->lineage, (void *)(uintptr_t)quiet_since);
+  }
 }
 
 static void drop_first(struct holt_collections *c) {

@@ -400,6 +400,7 @@ int holt_restore_finish(struct holt_restore *restore, struct holt_collections **
 }
 
 void holt_collections_stand(struct holt_collections *c, uint64_t revision, uint64_t now_ms) {
-  c->revision = c->past_from = c->destroyed_from = revision;
+  c->revision = revision;
+  holt__past_begin_at_snapshot(c);
   c->now_ms = c->loaded_ms = now_ms;
 }
