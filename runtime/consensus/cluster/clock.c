@@ -12,6 +12,8 @@
  *   Otherwise leases would run out while no holder can get or renew them.
  * - The leader does not run, as in a paused virtual machine: the time stops for the same reason. Any event
  *   may be the first one after the pause, so each tick tells Raft in advance how far the time may go.
+ * - The script of the only member makes a blocking call, and no client has a session: that time counts, since
+ *   no other node has a lease to renew. Otherwise a script that keeps blocking would keep entries for ever.
  *
  * The time of day:
  * - A job waits for a time of day, and the cluster's time (time/agreement.c) or the job's limit has come:
@@ -32,6 +34,7 @@ struct holt__clock {
   uint64_t elected_ms;               /* when this leader had the first tick of its term */
   uint64_t term, commit;             /* of this leader at its last tick */
   uint64_t stops_ms;                 /* when the time stops unless an entry is committed; 0: no entry waits */
+  bool is_stuck;                     /* The time stands still until an entry is committed. */
 };
 
 void holt__clock_init(struct holt_cluster *c) {
@@ -44,6 +47,10 @@ void holt__clock_free(struct holt_cluster *c) {
 
 /* --- Elapsed time -------------------------------------------------------------------------------------- */
 
+static bool is_alone(const struct holt_cluster *c) {
+  return holt_raft_conf(c->raft)->count == 1 && c->machine.roster.by_session.count == 0;
+}
+
 static void stop_while_stuck(struct holt_cluster *c) {
   struct holt__clock *clock = c->clock;
   struct holt_raft_status raft;
@@ -53,12 +60,17 @@ static void stop_while_stuck(struct holt_cluster *c) {
   if (raft.term != clock->term) clock->elected_ms = now;
   clock->term = raft.term;
   clock->commit = raft.commit;
+  /* The first tick after a blocking call runs while the script still holds the loop. */
+  bool could_commit = has_moved || !clock->is_stuck;
+  if (holt_env_is_held(c->env) && is_alone(c) && could_commit) holt_raft_lift_stamp_limit(c->raft);
+  clock->is_stuck = false;
   if (raft.role != HOLT_RAFT_LEADER || raft.commit == raft.last) {
     clock->stops_ms = 0;
   } else if (has_moved || clock->stops_ms == 0) {
     clock->stops_ms = now + STUCK_MS;
   } else if (now > clock->stops_ms) {
     clock->stops_ms = now;
+    clock->is_stuck = true;
   }
   holt_raft_limit_stamps(c->raft, now, clock->stops_ms != 0 ? clock->stops_ms : now + STUCK_MS);
 }

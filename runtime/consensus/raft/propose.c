@@ -21,6 +21,10 @@ void holt_raft_limit_stamps(struct holt_raft *r, uint64_t now_ms, uint64_t limit
   r->stamp_limit_ms = limit_ms;
 }
 
+void holt_raft_lift_stamp_limit(struct holt_raft *r) {
+  r->stamp_limit_ms = 0;
+}
+
 uint64_t holt__raft_stamp(const struct holt_raft *r) {
   return holt_raft_stamp_ms(r, r->now_ms);
 }

@@ -373,6 +373,8 @@ uint64_t holt_raft_stamp_ms(const struct holt_raft *raft, uint64_t now_ms);
 /* The time stamps of this leader omit the time from `limit_ms` until the next call. 0 means no limit, as for
  * a new leader. Time stamps never go back. */
 void holt_raft_limit_stamps(struct holt_raft *raft, uint64_t now_ms, uint64_t limit_ms);
+/* Withdraw the last limit: the time that has passed beyond it counts after all. */
+void holt_raft_lift_stamp_limit(struct holt_raft *raft);
 /* The last entry that is applied here, and that no member lacks as far as this one knows. */
 uint64_t holt_raft_last_unneeded(const struct holt_raft *raft);
 /* A follower keeps the entries after `index` in memory, until the next call or its next snapshot. With

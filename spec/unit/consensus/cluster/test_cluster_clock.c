@@ -1,6 +1,7 @@
 /* What the leader writes into the log by itself: the version that all members know, and the time. */
 #include "clusters.h"
 #include "consensus/cluster/agreed.h"
+#include "env/env_impl.h"
 
 static struct room *room_of_three(uint64_t seed) {
   struct room *room = room_new(seed);
@@ -100,6 +101,39 @@ static void a_sole_member_that_closes_keeps_the_time(void **state) {
   change_leaders_in_order(CLOSE_ALONE);
 }
 
+enum standstill { BLOCKING_CALL, FROZEN };
+
+/* The ready jobs after a delay of 5 s, of which the leader has stood still for 4 s. */
+static uint64_t ready_after_standstill(int count, enum standstill standstill) {
+  struct room *room = room_new(8);
+  room->is_durable = true;
+  for (int i = 0; i < count; i++) start(room, i, (uint32_t)count);
+  for (int i = 0; i < count; i++) ready(room, i, 10000);
+  holt_sim_run(room->sim, 100); /* The leader's first tick limits its time stamps. */
+  put_later(room, 0, 5000);
+  for (int i = 0; i < count; i++) pause_one(room, i, true);
+  holt_sim_run(room->sim, 4000);
+  for (int i = 0; i < count; i++) {
+    room->stations[i].env->is_held = standstill == BLOCKING_CALL;
+    pause_one(room, i, false);
+  }
+  holt_sim_run(room->sim, 1);
+  for (int i = 0; i < count; i++) room->stations[i].env->is_held = false;
+  holt_sim_run(room->sim, 800);
+  assert_int_equal(ready_jobs(room, 0), 0);
+  holt_sim_run(room->sim, 700);
+  uint64_t jobs = ready_jobs(room, 0);
+  room_free(room);
+  return jobs;
+}
+
+static void a_blocking_call_counts_as_time_only_at_a_sole_member(void **state) {
+  (void)state;
+  assert_int_equal(ready_after_standstill(1, BLOCKING_CALL), 1);
+  assert_int_equal(ready_after_standstill(1, FROZEN), 0);
+  assert_int_equal(ready_after_standstill(2, BLOCKING_CALL), 0);
+}
+
 static void a_state_that_was_restored_knows_its_place_and_its_time(void **state) {
   (void)state;
   struct room *room = room_new(6);
@@ -156,6 +190,7 @@ int main(void) {
       cmocka_unit_test(a_transfer_passes_the_time_on),
       cmocka_unit_test(a_leader_that_closes_passes_the_time_on),
       cmocka_unit_test(a_sole_member_that_closes_keeps_the_time),
+      cmocka_unit_test(a_blocking_call_counts_as_time_only_at_a_sole_member),
       cmocka_unit_test(a_state_that_was_restored_knows_its_place_and_its_time),
       cmocka_unit_test(who_knows_less_waits_outside_while_the_version_rises_and_is_refused_then),
   };
