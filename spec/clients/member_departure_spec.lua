@@ -17,6 +17,49 @@ describe("a call that crosses the stop of the client's member", function()
   end)
 end)
 
+describe("node:leave at a client's member", function()
+  local SHAPE = { members = 3, clients = { c1 = "n1" } }
+  local SLOW = "node:serve('slow', function() holt.sleep(0.2) return true end)"
+  local CALLING = [[
+    outcomes = {}
+    for _ = 1, 60 do
+      holt.go(function()
+        local _, err = node:call("slow")
+        local outcome = err and err.code or "answered"
+        outcomes[outcome] = (outcomes[outcome] or 0) + 1
+      end)
+      holt.sleep(0.05)
+    end]]
+
+  for what, ends in pairs({ ["of that client"] = { "c1", "n2" }, ["to that client"] = { "n2", "c1" } }) do
+    sim("lets the calls " .. what .. " finish", SHAPE, function(s)
+      local caller, responder = table.unpack(ends)
+      at(s, { responder }, SLOW)
+      s:go(caller, CALLING)
+      s:run(1)
+      s:eval("n1", "assert(node:leave())")
+      s:run(8)
+      assert.same({ answered = 60 }, s:eval(caller, "outcomes"))
+    end)
+  end
+
+  sim("loses and repeats no event of the client's group", SHAPE, function(s)
+    at(s, { "c1" }, "work() gaps = 0 node.events:on('gap', function() gaps = gaps + 1 end)")
+    s:go("n2", "send(30)")
+    s:run(1)
+    s:eval("n1", "assert(node:leave())")
+    s:run(15)
+    assert.same({ 30, 0 }, { s:eval("c1", "handled, gaps") })
+  end)
+
+  sim("leaves the client able to call if it fails", { members = 2, clients = { c1 = "n1" }, data = true }, function(s)
+    at(s, { "n1" }, SLOW)
+    s:crash("n2")
+    assert.is_false(s:eval("n1", "node:leave { timeout = 0.3 } == true"))
+    assert.is_true(s:eval("c1", "(node:call('slow', nil, { timeout = 1.5 }))"))
+  end)
+end)
+
 describe("a client that has failed over", function()
   local SHAPE = { members = 3, clients = { c1 = "n1" } }
 

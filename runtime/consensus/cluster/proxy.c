@@ -60,7 +60,7 @@ void holt_cluster_view(struct holt_cluster *c, struct holt_cluster_view *out) {
   out->loyalty_ms = loyalty_ms < UINT32_MAX ? (uint32_t)loyalty_ms : UINT32_MAX;
   out->can_serve = can_serve(c, out->problem, sizeof out->problem);
   out->is_ready = holt_cluster_is_ready(c);
-  out->is_closing = c->closing_ms != 0;
+  out->is_closing = c->closing_ms != 0 || holt_cluster_is_leaving(c);
   out->is_ailing = holt__checkup_is_ailing(c);
   out->count = holt_cluster_has_state(c) ? c->machine.conf.count : 0;
   for (uint32_t i = 0; i < out->count; i++) view_member(c, &c->machine.conf.members[i], &out->members[i]);

@@ -35,6 +35,8 @@ struct holt_cluster_view {
   struct holt_cluster_member members[HOLT_RAFT_MEMBERS_MAX];
 };
 void holt_cluster_view(struct holt_cluster *cluster, struct holt_cluster_view *out);
+/* Whether holt_cluster_leave is in progress. The view then shows this member as closing. */
+bool holt_cluster_is_leaving(const struct holt_cluster *cluster);
 /* How many clients that other member has. False: it takes no more, does not say, or is not linked. */
 bool holt_cluster_clients_of(struct holt_cluster *cluster, uint64_t member, uint32_t *count);
 /* While this is set, the member tells the others that it takes no more clients. It still accepts them. */

@@ -290,6 +290,13 @@ bool holt_relay_release(struct holt_edge *edge, bool wants_to_move) {
   return client->state == RELEASED;
 }
 
+void holt_relay_send_away(struct holt_edge *edge) {
+  struct client *client = edge->data[HOLT_LAYER_RELAY];
+  client->state = RELEASED;
+  holt_relay_release(edge, true);
+  holt_calls_tell_closing(edge);
+}
+
 void holt_relay_forget(struct holt_edge *edge) {
   struct client *client = edge->data[HOLT_LAYER_RELAY];
   client->has_moved = true;

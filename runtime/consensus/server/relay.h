@@ -16,6 +16,9 @@ struct holt_relay *holt_relay_new(struct holt_overlay *overlay, struct holt_call
 bool holt_relay_release(struct holt_edge *edge, bool wants_to_move);
 /* The client at `edge` has moved to another member. It gets no further call on this connection. */
 void holt_relay_forget(struct holt_edge *edge);
+/* This member is leaving its cluster. Calls in flight may end, and new calls from and to the client at `edge`
+ * wait for its next connection. */
+void holt_relay_send_away(struct holt_edge *edge);
 /* Each of these three follows the function of calls/ with the same name. */
 void holt_relay_close(struct holt_relay *relay);
 bool holt_relay_owes_answers(const struct holt_relay *relay);

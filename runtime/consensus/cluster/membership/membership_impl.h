@@ -34,7 +34,8 @@ struct holt__membership {
 
   /* operator.c: one request of each kind is under way at most. */
   struct holt_cluster_request *leaving, *transferring, *removing;
-  struct holt_list refused; /* further requests, which the next tick answers */
+  struct holt_list refused;  /* further requests, which the next tick answers */
+  uint64_t clients_until_ms; /* Until then a leave waits for the clients to move. */
   struct holt__target to_remove, successor;
   uint64_t transfer_from; /* the leader when the transfer was asked for */
   uint64_t work_asked_ms;

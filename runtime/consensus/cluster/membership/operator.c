@@ -4,7 +4,10 @@
  * After a restart the applied membership is older than that of the log, so it alone decides nothing. */
 #include <stdio.h>
 
+#include "base/bounds.h"
 #include "consensus/cluster/membership/membership_impl.h"
+
+enum { CLIENTS_GRACE_MS = 1500 }; /* A client stays for up to a second at a member that closes. */
 
 static bool take_place(struct holt_cluster *c, struct holt_cluster_request **place,
                        struct holt_cluster_request *request, uint64_t timeout_ms) {
@@ -51,7 +54,13 @@ void holt__operator_cancel(struct holt_cluster *c, struct holt_cluster_request *
 }
 
 void holt_cluster_leave(struct holt_cluster *c, struct holt_cluster_request *request, uint64_t timeout_ms) {
-  take_place(c, &c->membership->leaving, request, timeout_ms);
+  if (!take_place(c, &c->membership->leaving, request, timeout_ms)) return;
+  c->membership->clients_until_ms = holt__cluster_now(c) + holt_min(CLIENTS_GRACE_MS, timeout_ms / 2);
+  if (c->proxy) c->proxy->on_news(c->proxy_arg);
+}
+
+bool holt_cluster_is_leaving(const struct holt_cluster *c) {
+  return c->membership->leaving != NULL;
 }
 
 void holt_cluster_transfer(struct holt_cluster *c, struct holt_cluster_request *request, const char *name,
@@ -81,7 +90,16 @@ static bool needs_consent(const struct holt_cluster *c) {
   return has_other_voter(c, latest) || has_other_voter(c, &c->machine.conf);
 }
 
+/* The leave cuts the links of the clients, so they first get time to finish their calls and move. */
+static bool awaits_clients(const struct holt_cluster *c) {
+  struct holt_limit clients;
+  holt_links_limit(c->links, HOLT_LIMIT_CLIENTS, &clients);
+  return clients.used > 0 && c->state == STATE_MEMBER &&
+         holt__cluster_now(c) < c->membership->clients_until_ms;
+}
+
 static void work_on_leaving(struct holt_cluster *c) {
+  if (awaits_clients(c)) return;
   if (!c->raft) {
     holt__cluster_move(c, STATE_LEFT);
     holt__membership_answer(&c->membership->leaving, 0);

@@ -4,6 +4,7 @@
  *   and has all that the client has seen (welcome.c).
  * - This member loses the state, or a client breaks the protocol or a bound: its connection is cut, at the
  *   end of the turn, and it moves to another member.
+ * - This member leaves its cluster: it sends its clients away first, as one that closes does.
  * - What a turn has for a client goes as one batch. An idle client is told the index once a second. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -59,9 +60,26 @@ static bool on_ask_time(struct holt__connection *conn, struct holt_reader *in) {
   return !in->failed;
 }
 
+/* A client that was sent away needs a new connection, also if the leave has failed. */
+static void look_at_leave(struct holt_server *s) {
+  bool is_leaving = holt_cluster_is_leaving(s->end.cluster);
+  if (!is_leaving && !s->was_leaving) return;
+  s->was_leaving = is_leaving;
+  HOLT_LIST_EACH(&s->served, at, next) {
+    struct holt__connection *conn = connection_at(at);
+    if (is_leaving && !conn->is_sent_away) {
+      conn->is_sent_away = true;
+      holt_relay_send_away(holt_link_data(conn->channel.link));
+    } else if (!is_leaving && conn->is_sent_away) {
+      holt__connection_cut(conn);
+    }
+  }
+}
+
 static void review(struct holt_server *s) {
   look_at_time(s, &holt_cluster_day_clock(s->end.cluster)->present);
   look_at_cluster(s);
+  look_at_leave(s);
   if (!s->view.can_serve) return;
   HOLT_LIST_EACH(&s->waiting, at, next) holt__welcome_review(connection_at(at));
 }
@@ -134,6 +152,7 @@ static bool on_hello(struct holt__connection *conn, struct holt_reader *in) {
 
 static bool on_moving(struct holt__connection *conn, struct holt_reader *in) {
   uint64_t attempt = holt_read_u64(in);
+  if (conn->is_sent_away) return !in->failed;
   if (holt_relay_release(holt_link_data(conn->channel.link), attempt != 0))
     holt_write_u64(holt__to_client(conn, HOLT__M_RELEASED), attempt);
   return !in->failed;

@@ -21,9 +21,10 @@ struct holt__connection {
   struct holt_cluster_request barrier;
   enum { HOLT__BARRIER_NONE, HOLT__BARRIER_ASKED, HOLT__BARRIER_PASSED } barrier_state;
   bool has_asked, has_said_bye;
-  bool is_held_up;  /* the last flush has left something */
-  bool is_idle;     /* The client wants no INDEX. */
-  bool is_draining; /* The client stops, and has not finished its work. */
+  bool is_held_up;   /* the last flush has left something */
+  bool is_idle;      /* The client wants no INDEX. */
+  bool is_sent_away; /* It makes no new call on this connection, because this member has begun to leave. */
+  bool is_draining;  /* The client stops, and has not finished its work. */
   uint64_t told_index, told_mark;
   uint64_t referral_ms; /* The client gets no REFERRAL before this time. */
   uint64_t session;     /* 0: none */
@@ -53,6 +54,7 @@ struct holt_server {
   struct holt_clock_report told_time;
   struct holt_timer pump;
   struct holt_upkeep upkeep;
+  bool was_leaving; /* At the last review. */
   bool is_review_due;
   uint64_t connections, second_ms;
   uint64_t relayed_bytes;   /* of the operations under way */
