@@ -45,6 +45,36 @@ describe("a loop over a channel in a reload", function()
     end)
   end
 
+  for shape, loop in pairs({ ["a task"] = "holt.go(consume, own)", on_leader = "node:on_leader(function() consume(own) end)" }) do
+    local code = [[
+      local own = holt.channel(5)
+      function fill() for value = 1, 3 do assert(own:send(value)) end return true end
+      node:serve("fill", fill)
+      ]] .. loop
+
+    local function reload_after(filling)
+      return function(s)
+        s:eval("a", filling)
+        reload(s)
+      end
+    end
+
+    it("works off a channel that a handler has sent to: in " .. shape, function()
+      assert_quiet("1:1 1:2 1:3", play(code, reload_after("assert(node:call('fill'))")))
+    end)
+
+    it("works it off only within drain_timeout, and warnings count the rest: in " .. shape, function()
+      local rounds, warnings = play(code, reload_after("assert(node:call('fill'))"), "drain_timeout = 1.5")
+      assert.equal("1:1", rounds)
+      assert.matches("cut off: 1", table.concat(warnings, "\n"))
+      assert.matches("dropped 1 values", table.concat(warnings, "\n"))
+    end)
+
+    it("does not work off a channel that only a timer has sent to: in " .. shape, function()
+      assert.equal("1:1", (play(code, reload_after("holt.after(0, fill) holt.sleep(0.1)"))))
+    end)
+  end
+
   it("does so at a client", function()
     assert_quiet(IN_TURN, play(SHAPES["in a task"], reload, "", "client"))
   end)

@@ -4,6 +4,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local popped = require("holt.jobs.popped")
 local queue_options = require("holt.jobs.options")
 local returns = require("holt.jobs.returns")
 local scope = require("holt.script.scope")
@@ -132,6 +133,21 @@ local function pop_fenced(queue, timeout, fence)
   return decoded(queue, is_taken, found)
 end
 
+---Call `take`, as work for which a stop or a reload waits.
+---@param take fun(queue: holt.Queue, ...: any): boolean|nil, any
+---@param queue holt.Queue
+---@param ... any
+---@return boolean|nil is_taken
+---@return any item_or_error
+local function take_as_work(take, queue, ...)
+  local item <close> = popped.expect(queue)
+  local is_taken, found = take(queue, ...)
+  if item then
+    item.is_taken = is_taken
+  end
+  return is_taken, found
+end
+
 ---@param queue holt.Queue
 ---@param send function
 ---@param timeout number
@@ -140,9 +156,9 @@ end
 ---@return any item_or_error
 local function pop_once(queue, send, timeout, fence)
   if fence then
-    return pop_fenced(queue, timeout, fence)
+    return take_as_work(pop_fenced, queue, timeout, fence)
   end
-  return pop_plain(queue, send, timeout)
+  return take_as_work(pop_plain, queue, send, timeout)
 end
 
 ---Pop in the turns that the dispatcher gives, until the deadline, the close of the handle, or `is_over`.
@@ -193,7 +209,7 @@ local function pop_kept(queue, timeout)
   if not scope.admit(queue.node) then
     return false
   end
-  return returns.take_item(queue, timeout)
+  return take_as_work(returns.take_item, queue, timeout)
 end
 
 ---@param queue holt.Queue
@@ -249,6 +265,7 @@ function M.pop(self, opts)
     timeout, fence = opts.timeout or timeout, opts.fence
   end
   core.before_take()
+  popped.finish()
   timeout = queue_options.after_initial(self, timeout)
   if opts and (opts.wait or 0) > 0 then
     deadline = core.now() + opts.wait

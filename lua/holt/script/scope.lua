@@ -258,6 +258,11 @@ end
 ---@type table<lightuserdata, holt.Scope>
 M.background_runs = {}
 
+---By the task of each branch, the outermost caller that waits for it. A canceled branch has none: that task may have begun its next job.
+---holt.script.branches writes it.
+---@type table<lightuserdata, lightuserdata>
+M.callers = {}
+
 ---The run, or the part of one, that owns what the running code opens; nil: the process does.
 ---@return holt.Scope|nil
 function M.current()
@@ -371,7 +376,7 @@ function M.is_settled(node)
 end
 
 ---Whether the running code may take something from a queue: work under way always may; other code only while its scope and its node are
----active.
+---active. A listener that has begun during the stop is such other code, since nothing waits for it.
 ---@param node holt.Node
 ---@return boolean
 function M.may_take(node)
@@ -379,11 +384,13 @@ function M.may_take(node)
     return true
   end
   local context = M.context()
-  local state = M.state(context and context.scope or M.process, node)
+  local task = core.current()
+  local run = context and context.scope or M.background_runs[M.callers[task] or task]
+  local state = M.state(run or M.process, node)
   if state == "active" or state == "preparing" then
     return true
   end
-  local is_worker = context and context.role == "work"
+  local is_worker = context and context.role == "work" and not context.is_late
   return is_worker or not node:is_open()
 end
 
