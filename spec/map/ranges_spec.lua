@@ -165,33 +165,63 @@ end)
 
 describe("`after` behind a first page without a range", function()
   local SCRIPT = [[
-    node = require("holt").node { cluster = { members = 1 } }
+    holt = require("holt")
+    node = holt.node { cluster = { members = 1 } }
+    map = node:map("m")
+    function leave(opts)
+      for _ in map:keys(opts) do break end
+    end
+    function in_task(f)
+      return select(2, assert(holt.go(pcall, f):join()))
+    end
     function page_twice(limit)
-      local map, last = node:map("m"), nil
-      assert(map:set_all { b = 1, aa = 2 })
+      local last
       for _ = 1, 2 do
         for key in map:keys { after = last, limit = limit } do last = key break end
       end
     end
   ]]
+  local REFUSAL = "pages would skip or repeat keys.*give 'limit' to each page"
 
-  for _, second in ipairs({ "keys { after = 'b' }", "pairs { after = 'b', limit = 5 }", "page { after = 'b' }" }) do
-    test.sim("gets a warning at map:" .. second, { script = test.write("pages.lua", SCRIPT), nodes = 1, seeds = 1 }, function(s)
+  local function scenario(title, f)
+    test.sim(title, { script = test.write("pages.lua", SCRIPT), nodes = 1, clients = 1, seeds = 1 }, function(s)
       s:ready()
-      s:eval("n1", "map = node:map 'm' assert(map:set_all { b = 1, aa = 2 }) for _ in map:keys() do end map:" .. second)
-      s:eval("n1", ("for _ in map:keys() do map:%s end"):format(second))
-      assert.equal("", s:output("n1"))
-      s:eval("n1", "for _ in map:keys() do break end")
-      s:eval("n1", "local _ = map:" .. second)
-      assert.matches("pages can skip or repeat keys", s:output("n1"), 1, true)
+      s:eval("n1", "assert(map:set_all { b = 1, aa = 2 })")
+      s:run(1)
+      for _, name in ipairs({ "n1", "c1" }) do
+        f(function(code)
+          return (select(2, s:eval(name, ("return pcall(function() %s end)"):format(code))))
+        end, function() return s:output(name) end)
+      end
     end)
   end
 
-  test.sim("gets a warning", { script = test.write("pages.lua", SCRIPT), nodes = 1, seeds = 1 }, function(s)
-    s:ready()
-    s:eval("n1", "page_twice(10)")
-    assert.equal("", s:output("n1"))
-    s:eval("n1", "page_twice()")
-    assert.matches("^[^\n]*pages.lua:6: map:keys: pages can skip or repeat keys[^\n]*\n?$", s:output("n1"))
+  scenario("raises if the same task has left that loop", function(error_of, output)
+    for _, second in ipairs({ "keys { after = 'b' }", "pairs { after = 'b', limit = 5 }", "page { after = 'b' }" }) do
+      assert.is_nil(error_of("for _ in map:keys() do end map:" .. second))
+      assert.is_nil(error_of(("for _ in map:keys() do map:%s end"):format(second)))
+      assert.matches(REFUSAL, error_of("leave() map:" .. second))
+      assert.matches(REFUSAL, error_of("leave() in_task(function() map:page { limit = 1 } end) map:" .. second))
+    end
+    assert.is_nil(error_of("page_twice(10)"))
+    assert.matches("pages.lua:13: map:keys: " .. REFUSAL, error_of("page_twice()"))
+    assert.equal("", output())
+  end)
+
+  scenario("raises in a transaction", function(error_of)
+    local FIRST = "node:txn(function(t) for _ in t:pairs(map, { limit = %s }) do break end end)"
+    local SECOND = " node:txn(function(t) t:pairs(map, { after = 'b' }) end)"
+    assert.matches("t:pairs: " .. REFUSAL, error_of(FIRST:format("nil") .. SECOND))
+    assert.is_nil(error_of(FIRST:format("1") .. SECOND))
+  end)
+
+  scenario("raises in another task if the loop had `after = nil`, and never for that task's right page", function(error_of, output)
+    assert.matches(REFUSAL, error_of("in_task(function() leave { after = nil } end) map:keys { after = 'b' }"))
+    assert.is_nil(error_of("for _ in map:keys {} do assert(in_task(function() map:keys { after = 'b' } end)) end"))
+    assert.is_nil(error_of("map:keys { after = 'aa' } in_task(function() leave {} end) map:keys { after = 'b' }"))
+    assert.equal("", output())
+    assert.is_nil(error_of("in_task(function() leave {} end) map:keys { after = 'b', limit = 5 }"))
+    assert.is_nil(error_of("in_task(leave) assert(in_task(function() map:keys { after = 'b' } end))"))
+    assert.matches(REFUSAL, output())
   end)
 end)

@@ -23,8 +23,10 @@ Txn.series = {} -- The first run at a member has no series of its own, and only 
 function Txn.pairs(t, handle, opts)
   local _, place, first = objects.enter(t, handle, "pairs", objects.COLLECTION)
   local has_range = opts ~= nil and next(options.check_trailing("t:pairs", opts, ranges.RULES)) ~= nil
-  if handle.kind ~= "queue" then
-    return scans.pairs(t, place, first, has_range and ranges.new(handle, "t:pairs", opts) or nil)
+  if handle.kind ~= "queue" and has_range then
+    return scans.pairs(t, place, first, ranges.new(handle, "t:pairs", opts))
+  elseif handle.kind ~= "queue" then
+    return (ranges.over(handle, {}, scans.pairs(t, place, first), nil, false, type(opts) == "table" and opts or nil))
   elseif has_range then
     local text = "t:pairs: queue '%s' takes no 'prefix', 'after' or 'limit'; leave the loop with break"
     error(text:format(handle.name), options.script_level())
