@@ -214,6 +214,28 @@ describe("an offline copy", function()
     assert.equal("no_quorum", s:eval("c1", "return code(prices:get('fig'))"))
   end)
 
+  scenario("refuses a clear with a prefix, and takes an import and a destroy", { args = { "ap" } }, function(s)
+    for _, name in ipairs({ "n1", "c1" }) do
+      for what, call in pairs({ ["map:clear"] = "prices:clear()", ["t:clear"] = "node:txn(function(t) t:clear(prices) end)" }) do
+        local _, message = s:eval(name, ("return pcall(function() %s end)"):format(call))
+        assert.matches(what .. ": this handle has the prefix 'ap'.*remove_all.*node:map%(\"prices\", {}%):clear%(%)", message)
+      end
+      assert.same({ 3, 0, 3, 0, 3 }, s:eval(name, [[
+        local whole, export, sizes = node:map("prices", {}), prices:export(), {}
+        for i, step in ipairs {
+          function() return true end,
+          function() return node:map("prices", { offline = true }):clear() end,
+          function() return prices:import(export) end,
+          function() return prices:destroy() end,
+          function() return prices:import(export) end,
+        } do
+          assert(step())
+          sizes[i] = whole:size { linearizable = true }
+        end
+        return sizes]]))
+    end
+  end)
+
   scenario("serves a narrower prefix at once, but no other codec, and no old values after a rollback", {}, function(s)
     boot_offline(s, { "ap", "json" })
     assert.equal("no_quorum", s:eval("c1", "return code(prices:get('apple'))"))

@@ -62,6 +62,15 @@ local function count_keys(map, prefix)
   return count
 end
 
+---A handle with a prefix shows only a part of what `clear` would remove.
+---@param self table
+---@param what string
+function M.refuse_clear(self, what)
+  local text = "%s: this handle has the prefix '%s', but clear removes all keys of the map; "
+    .. "use remove_all for the keys of this handle, or node:map(%q, {}):clear() for all"
+  error(text:format(what, self.prefix, self.name), options.script_level())
+end
+
 local Offline = {}
 
 for _, method in ipairs({ "get", "entry" }) do
@@ -111,6 +120,13 @@ function Offline:watch(opts)
   watch.era = self.kept and self.kept.history.era or watch.era
   self.open_watches[watch] = true
   return watch, state, control
+end
+
+function Offline:clear(opts)
+  if self.prefix then
+    M.refuse_clear(self, "map:clear")
+  end
+  return self.base.clear(self, opts)
 end
 
 function Offline:export(opts)

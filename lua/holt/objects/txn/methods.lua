@@ -46,6 +46,9 @@ end
 ---@param t holt.TxnRun
 function Txn.clear(t, handle)
   local draft, place = objects.enter(t, handle, "clear", objects.COLLECTION)
+  if handle.kind == "map" and handle.prefix then
+    require("holt.objects.offline").refuse_clear(handle, "t:clear")
+  end
   draft:operate(place, object.ops(handle.kind).clear)
   if handle.kind == "queue" then
     items.forget(t, handle)
