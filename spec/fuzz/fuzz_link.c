@@ -40,6 +40,7 @@ static void send_control(struct holt_stream *stream, enum holt_wire_type type,
   uint8_t header[HOLT_WIRE_HEADER];
   struct holt_frame frame = {.len = (uint32_t)body->len, .type = (uint8_t)type, .lane = HOLT_LANE_CONTROL};
   if (type == HOLT_WIRE_HELLO) frame.age_ms = HOLT_WIRE_REQUIRED_FEATURES;
+  if (type == HOLT_WIRE_RESUME) frame.age_ms = HOLT_WIRE_SPEAKS_0_10;
   holt_frame_write(header, &frame);
   (void)holt_stream_write(stream, header, sizeof header);
   (void)holt_stream_write(stream, body->data, body->len);

@@ -78,6 +78,16 @@ static void try_secret(struct holt_buf body) {
   holt_writer_free(&w);
 }
 
+static void try_revisions(struct holt_buf body) {
+  struct holt_wire_revisions revisions;
+  struct holt_writer w = {0};
+  if (holt_revisions_read(body, &revisions, NULL) != 0) return;
+  HOLT_ASSERT(revisions.count * HOLT_WIRE_REVISION_BYTES == body.len);
+  holt_revisions_write(holt_writer_grow(&w, body.len), &revisions);
+  HOLT_ASSERT(memcmp(w.data, body.data, body.len) == 0);
+  holt_writer_free(&w);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   struct holt_buf body = holt_buf(data, size);
@@ -98,6 +108,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   try_strip(HOLT_WIRE_EVENT, body);
   try_strip(HOLT_WIRE_CALL, body);
   try_secret(body);
+  try_revisions(body);
   struct holt_wire_route route;
   in = holt_reader(body);
   (void)holt_wire_route_read(&in, &route, NULL);

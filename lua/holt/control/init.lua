@@ -83,7 +83,8 @@ end
 
 ---Run Lua code, an expression or statements. Gives a list of what it returns. It sees the script's globals, `node` and `holt`.
 ---With `exact`, results that the list would change come as `{ exact = text }`, which the test kit reads.
----@param request { code: string, exact?: boolean }
+---At a member the code begins after a barrier, unless the request has `at_once`, or is one of holt's own questions.
+---@param request { code: string, exact?: boolean, at_once?: boolean }
 function operations.eval(context, request, peer)
   if type(request.code) ~= "string" then
     error(errors.new("invalid", "eval needs \"code\", a text of Lua"), 0)
@@ -102,6 +103,9 @@ function operations.eval(context, request, peer)
     return reload_audited(context, peer, chunk)
   elseif not questions.only_reads(request.code) then
     write_audit(context, peer, { operation = "eval", outcome = "started" }) -- The code may never return, or end the process.
+    if not request.at_once then
+      prompt.catch_up()
+    end
   end
   return prompt.call(chunk)
 end

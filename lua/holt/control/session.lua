@@ -256,6 +256,7 @@ function Session:run(request)
       if self.is_canceled then
         error(errors.new("canceled", "interrupted"), 0)
       end
+      prompt.catch_up()
       return prompt.call(chunk, function(locals)
         tables.assign(self.kept, locals)
       end)

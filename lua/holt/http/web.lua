@@ -251,6 +251,15 @@ local function route_and_owner(self, request, path)
   return route, "script"
 end
 
+-- Whether code of the script runs for this request, and may read. The API's reads have their own barriers. Probes and metrics
+-- must answer at once, also at a member that lags.
+local function needs_barrier(self, route, path)
+  if route and self.is_api[route.handler] then
+    return self.routes.filters[1] ~= nil
+  end
+  return not is_built_in(self, route, path)
+end
+
 local function answer(self, request, path, connection)
   local route, params = route_of(self, request.method, path)
   if self.link_route and path == self.settings.links and is_link(request) then -- A page may have the same path.
@@ -261,6 +270,9 @@ local function answer(self, request, path, connection)
   end
   connection.web, connection.route = self, route
   request.params, connection.label = params, route and route.label or "web:before"
+  if self.node.cluster_settings.has_cluster and needs_barrier(self, route, path) then
+    core.hold_outside_input(self.node)
+  end
   local filters = self.routes.filters
   for i = 1, #filters do
     local status, body, headers = filters[i](request)

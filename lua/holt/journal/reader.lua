@@ -289,6 +289,9 @@ local function fill(self, deadline)
     gaps.check_reader(self)
     local from = self.position
     local list, after, err = read_batch(self, deadline)
+    if list and list[1] and (self.follow or self.place) then
+      core.hold_bus_input(self.log.node) -- An entry may tell of a write that this member has yet to apply.
+    end
     if self.position ~= from then -- Another task has read on meanwhile.
       return true
     elseif not list and after.code == "busy" then

@@ -1,5 +1,7 @@
 --- Tells the code of `holt eval`, the REPL and the test kit's `eval` from that of the script.
 -- @module holt.script.prompt
+local core = require("holt.core")
+local nodes = require("holt.script.nodes")
 local options = require("holt.util.options")
 
 local M = {}
@@ -11,6 +13,13 @@ local sources = {} ---@type table<string, true> The chunk names of the code that
 
 local function results(...)
   return ...
+end
+
+---Wait until each member of this process has passed a barrier, so that the code of a prompt sees all acknowledged writes.
+function M.catch_up()
+  for _, node in ipairs(nodes.all()) do
+    core.hold_outside_input(node)
+  end
 end
 
 ---Call a function that a prompt has sent.

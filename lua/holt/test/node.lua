@@ -94,7 +94,7 @@ end
 -- A request that runs `code` with the node of the kit as `node`, also if the script makes several.
 local function at_own_node(self, code)
   local choice = "local node = node for _, one in ipairs(require('holt.node').all()) do if one.name == %q then node = one end end return "
-  return { op = "eval", code = choice:format(self.name) .. code }
+  return { op = "eval", code = choice:format(self.name) .. code, at_once = true }
 end
 
 ---Wait until the node answers on its control socket.

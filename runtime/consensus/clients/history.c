@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "consensus/clients/client_impl.h"
 #include "net/link/failover.h"
+#include "net/link/revisions.h"
 
 void holt__history_greet(struct holt_client *c, struct holt_writer *hello) {
   c->is_marked = false;
@@ -25,6 +26,7 @@ bool holt__history_record(struct holt_client *c, struct holt_reader *in) {
 
 void holt__history_advance(struct holt_client *c, uint64_t index) {
   if (index > c->seen) c->seen = index;
+  holt_links_note_revision(c->dialer.links, c->cluster_id, index);
   if (c->is_marked) c->marked = index;
 }
 

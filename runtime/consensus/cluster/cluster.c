@@ -17,12 +17,14 @@
 #include "consensus/cluster/clock.h"
 #include "consensus/cluster/drive.h"
 #include "consensus/cluster/formation/formation.h"
+#include "consensus/cluster/freshness.h"
 #include "consensus/cluster/hello.h"
 #include "consensus/cluster/membership/membership.h"
 #include "consensus/cluster/requests/requests.h"
 #include "consensus/cluster/stopping.h"
 #include "consensus/cluster/storage/storage.h"
 #include "consensus/cluster/time/agreement.h"
+#include "net/link/revisions.h"
 #include "objects/jobs/clash.h"
 #include "objects/jobs/reply.h"
 
@@ -143,6 +145,7 @@ static const struct holt_raft_driver_io driver_io = {.persist = holt__disk_persi
                                                      .observe = io_observe};
 
 static void after_step(struct holt_cluster *c) {
+  if (holt__report_is_commit_due(c)) holt_links_note_revision(c->links, c->cluster_id, c->machine.applied);
   if (c->driver.fatal) {
     holt__recovery_on_fatal(c);
     return;
@@ -277,6 +280,7 @@ static void tick(struct holt_cluster *c) {
   holt__scrubber_tick(c);
   holt__file_check_tick(c);
   holt__stopping_report(c);
+  holt__freshness_tick(c);
   if (c->proxy) c->proxy->tick(c->proxy_arg);
 }
 
@@ -304,6 +308,7 @@ static void turn(struct holt_cluster *c) {
   holt__version_turn(c);
   holt__history_turn(c);
   holt__requests_turn(c);
+  holt__freshness_turn(c);
   holt__clock_turn(c);
   if (c->proxy) c->proxy->turn(c->proxy_arg);
   holt__cluster_after(c);
@@ -358,6 +363,7 @@ static void init_modules(struct holt_cluster *c) {
   holt__stopping_init(c);
   holt__hello_init(c);
   holt__requests_init(c);
+  holt__freshness_init(c);
   holt__membership_init(c);
   holt__search_init(c);
   holt__bootstrap_init(c);
@@ -367,6 +373,7 @@ static void free_modules(struct holt_cluster *c) {
   holt__bootstrap_free(c);
   holt__search_free(c);
   holt__membership_free(c);
+  holt__freshness_free(c);
   holt__requests_free(c);
   holt__hello_free(c);
   holt__stopping_free(c);
@@ -461,6 +468,7 @@ void holt_cluster_close(struct holt_cluster *c) {
   c->backend->close(c);
   holt__requests_fail(c, HOLT_ECLOSED);
   c->is_closed = true;
+  holt_freshness_release_all(c);
   holt_timer_stop(&c->raft_timer);
   holt_timer_stop(&c->drive->tick);
   holt_upkeep_stop(&c->drive->upkeep);
@@ -497,7 +505,7 @@ static const struct holt_object *describe(struct holt_cluster *c, const char *na
 }
 
 static bool is_ready(struct holt_cluster *c) {
-  return holt_cluster_is_ready(c) && holt__version_is_settled(c);
+  return holt_cluster_is_ready(c) && holt__version_is_settled(c) && holt_freshness_of(c) == HOLT_FRESH;
 }
 
 static void announce_stop(struct holt_cluster *c, enum holt_stop_phase phase) {

@@ -5,6 +5,7 @@
 #include "consensus/cluster/checkup.h"
 #include "consensus/cluster/clock.h"
 #include "consensus/cluster/drive.h"
+#include "consensus/cluster/freshness.h"
 #include "consensus/cluster/membership/membership.h"
 #include "consensus/cluster/requests/requests.h"
 #include "consensus/cluster/stopping.h"
@@ -19,7 +20,7 @@ static uint64_t idle_ms(void *arg, uint64_t calm_ms) {
   struct holt_cluster *c = arg;
   if (!holt__checkup_is_idle(c) || holt__stopping_is_waiting(c)) return 0;
   if (calm_ms < ELECTIONS * c->config.election_ms || c->closing_ms) return 0;
-  if (!holt__requests_are_idle(c) || !holt__operator_is_idle(c)) return 0;
+  if (!holt__requests_are_idle(c) || !holt__operator_is_idle(c) || !holt__freshness_is_idle(c)) return 0;
   uint64_t now = holt__cluster_now(c);
   if (!holt_cluster_is_leader(c)) return UINT64_MAX;
   struct holt_collections *objects = c->machine.collections;

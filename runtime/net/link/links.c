@@ -143,6 +143,7 @@ struct holt_links *holt_links_new(struct holt_env *env, const struct holt_links_
   holt_post_init(&links->room, tell_room, links);
   holt_post_init(&links->eviction, holt__links_evict, links);
   holt__limits_init(links);
+  holt__revisions_init(links);
   holt__budget_init(links);
   holt__conns_init(links);
   holt__peers_init(links);
@@ -189,6 +190,7 @@ void holt_links_free(struct holt_links *links) {
   holt__handshakes_free(links);
   holt__remotes_free(links);
   holt__budget_free(links);
+  holt__revisions_free(links);
   holt__limits_free(links);
   holt_post_cancel(&links->room);
   holt_post_cancel(&links->eviction);

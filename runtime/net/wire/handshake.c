@@ -151,3 +151,23 @@ int holt_mark_read(struct holt_buf body, struct holt_mark *out, struct holt_err 
   out->arrived_ms = holt_read_u32(&r);
   return is_whole(&r) ? 0 : malformed(err, "mark");
 }
+
+void holt_revisions_write(uint8_t *out, const struct holt_wire_revisions *revisions) {
+  for (size_t i = 0; i < revisions->count; i++, out += HOLT_WIRE_REVISION_BYTES) {
+    holt_put_u64(out, revisions->items[i].cluster);
+    holt_put_u64(out + 8, revisions->items[i].revision);
+    holt_put_u32(out + 16, revisions->items[i].age_ms);
+  }
+}
+
+int holt_revisions_read(struct holt_buf body, struct holt_wire_revisions *out, struct holt_err *err) {
+  struct holt_reader r = holt_reader(body);
+  out->count = 0;
+  do {
+    struct holt_wire_revision *item = &out->items[out->count++];
+    item->cluster = holt_read_u64(&r);
+    item->revision = holt_read_u64(&r);
+    item->age_ms = holt_read_u32(&r);
+  } while (!r.failed && holt_reader_left(&r) > 0 && out->count <= HOLT_WIRE_CLUSTERS_MAX);
+  return is_whole(&r) ? 0 : malformed(err, "revisions");
+}

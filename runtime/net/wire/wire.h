@@ -45,7 +45,8 @@ enum holt_wire_type {
   HOLT_WIRE_PROOF = 10,
   HOLT_WIRE_MARK = 11, /* For this one and the next, see link/connection/flight.h. */
   HOLT_WIRE_ECHO = 12,
-  HOLT_WIRE_FORGET = 13, /* It ends the effect of a CALL_KEEP. */
+  HOLT_WIRE_FORGET = 13,    /* It ends the effect of a CALL_KEEP. */
+  HOLT_WIRE_REVISIONS = 24, /* only with HOLT_WIRE_SPEAKS_0_10 */
   /* any lane but control: the next bytes of a frame of that lane */
   HOLT_WIRE_PIECE = 14,
   /* any numbered lane: stands for a message that was dropped after it had got its number */
@@ -189,6 +190,22 @@ struct holt_mark {
 };
 void holt_mark_write(uint8_t out[HOLT_MARK_BYTES], const struct holt_mark *mark);
 int holt_mark_read(struct holt_buf body, struct holt_mark *out, struct holt_err *err);
+
+/* "The messages from here on may tell of writes up to these revisions": see link/revisions.h. */
+#define HOLT_WIRE_CLUSTERS_MAX   32
+#define HOLT_WIRE_REVISION_BYTES 20
+struct holt_wire_revision {
+  uint64_t cluster; /* 0: the sender knows too many clusters to name all their revisions. */
+  uint64_t revision;
+  uint32_t age_ms;
+};
+struct holt_wire_revisions {
+  size_t count; /* above 0 */
+  struct holt_wire_revision items[HOLT_WIRE_CLUSTERS_MAX + 1];
+};
+/* `out` has HOLT_WIRE_REVISION_BYTES for each item. */
+void holt_revisions_write(uint8_t *out, const struct holt_wire_revisions *revisions);
+int holt_revisions_read(struct holt_buf body, struct holt_wire_revisions *out, struct holt_err *err);
 
 /* An event of the bus. Texts borrow from the body and are not NUL-terminated. */
 struct holt_wire_event {

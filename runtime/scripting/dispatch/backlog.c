@@ -2,14 +2,19 @@
 #include "scripting/dispatch/dispatch_impl.h"
 
 size_t holt_dispatcher_queued(const struct holt_dispatcher *dispatcher) {
-  return dispatcher->queue.count;
+  return dispatcher->queue.count + dispatcher->early.count;
+}
+
+static void count_backlogs(const struct delivery_queue *queue) {
+  for (size_t i = 0; i < queue->count; i++) {
+    struct holt_record *record = holt__queue_at(queue, i)->handler->record;
+    if (record != NULL) record->backlog++;
+  }
 }
 
 void holt_dispatcher_count_backlogs(struct holt_dispatcher *dispatcher) {
-  for (size_t i = 0; i < dispatcher->queue.count; i++) {
-    struct holt_record *record = holt__queue_at(&dispatcher->queue, i)->handler->record;
-    if (record != NULL) record->backlog++;
-  }
+  count_backlogs(&dispatcher->queue);
+  count_backlogs(&dispatcher->early);
   HOLT_LIST_EACH(&dispatcher->subs, at, next) {
     struct subscription *sub = HOLT_CONTAINER(at, struct subscription, node);
     if (sub->handler.record == NULL) continue;
@@ -39,6 +44,7 @@ uint64_t holt_dispatcher_group_lag_ms(struct holt_dispatcher *dispatcher, int64_
   if (dispatcher->state == DISPATCHER_CLOSED) return 0;
   uint64_t lag_ms = holt_events_take_oldest_ms(dispatcher->config.events);
   lag_ms = lag_of(&dispatcher->queue, run, lag_ms);
+  lag_ms = lag_of(&dispatcher->early, run, lag_ms);
   HOLT_LIST_EACH(&dispatcher->subs, at, next) {
     struct subscription *sub = HOLT_CONTAINER(at, struct subscription, node);
     HOLT_LIST_EACH(&sub->lanes, lane, after) {

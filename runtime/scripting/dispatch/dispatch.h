@@ -2,7 +2,8 @@
  * and how many at once.
  *
  * Events are queued inside the loop. Between turns the owner calls holt_dispatcher_run, which starts a task
- * for each. A file calls only those in rows below its own:
+ * for each. At a member an event first waits for the writes that it may tell of (cluster/freshness.h).
+ * A file calls only those in rows below its own:
  *
  *   run.c backlog.c   runs the handlers; counts the events that wait
  *   subscription.c    handlers, and the lanes of their origins
@@ -15,6 +16,7 @@
 
 #include "base/histogram.h"
 #include "bus/events/events.h"
+#include "consensus/cluster/freshness.h"
 #include "scripting/script/record.h"
 
 struct holt_dispatcher; /* opaque */
@@ -81,7 +83,8 @@ struct holt_dispatcher_config {
   struct holt_script *script;
   struct holt_script_source *source; /* It is made ready when holt_dispatcher_run has something to do. */
   struct holt_events *events;
-  const char *name;                      /* of the node, for the log */
+  struct holt_cluster *member; /* NULL unless the node is one. It releases all inputs before the close. */
+  const char *name;            /* of the node, for the log */
   const struct holt_dispatcher_ops *ops; /* static */
   void *owner;
 };

@@ -15,6 +15,7 @@ struct holt_dispatcher {
   enum dispatcher_state state;
   unsigned refs; /* the owner, and each subscription */
   struct delivery_queue queue;
+  struct delivery_queue early;   /* These join `queue` once the member has caught up: see freshness.h. */
   struct holt_list subs;         /* struct subscription that are not off */
   struct holt_map by_id, by_key; /* the subscriptions that are on; by key, the oldest one */
   struct holt_list lanes;        /* whose next event may run */

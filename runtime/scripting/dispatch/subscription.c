@@ -121,10 +121,37 @@ struct holt_handler *holt_dispatcher_find_id(struct holt_dispatcher *dispatcher,
 
 /* --- Turning on ----------------------------------------------------------------------------------------- */
 
+/* The member releases its inputs in order, so this stands for the oldest early delivery. */
+struct early_event {
+  struct holt_input input;
+  struct holt_dispatcher *dispatcher;
+};
+
+static void on_caught_up(struct holt_input *input) {
+  struct early_event *early = HOLT_CONTAINER(input, struct early_event, input);
+  struct holt_dispatcher *dispatcher = early->dispatcher;
+  free(early);
+  holt__queue_push(&dispatcher->queue, holt__queue_shift(&dispatcher->early));
+  holt__dispatcher_wake(dispatcher);
+}
+
+static HOLT_NOINLINE void hold(struct holt_dispatcher *dispatcher, struct holt_delivery delivery) {
+  struct early_event *early = holt_alloc(sizeof *early);
+  early->dispatcher = dispatcher;
+  holt__queue_push(&dispatcher->early, delivery);
+  holt_freshness_hold(dispatcher->config.member, HOLT_INPUT_BUS, &early->input, on_caught_up);
+}
+
 static void on_event(void *arg, struct holt_event *event) {
   struct subscription *sub = arg;
+  struct holt_cluster *member = sub->dispatcher->config.member;
+  struct holt_delivery delivery = {.handler = &sub->handler, .event = event};
   sub->refs++;
-  holt__queue_push(&sub->dispatcher->queue, (struct holt_delivery){.handler = &sub->handler, .event = event});
+  if (member != NULL && !holt_freshness_admit(member, HOLT_INPUT_BUS)) {
+    hold(sub->dispatcher, delivery);
+    return;
+  }
+  holt__queue_push(&sub->dispatcher->queue, delivery);
   holt__dispatcher_wake(sub->dispatcher);
 }
 
@@ -288,11 +315,13 @@ void holt_dispatcher_off_run(struct holt_dispatcher *dispatcher, int64_t run, bo
 }
 
 void holt_dispatcher_close(struct holt_dispatcher *dispatcher) {
+  HOLT_ASSERT(dispatcher->early.count == 0);
   HOLT_LIST_EACH(&dispatcher->subs, at, next) {
     holt_handler_off(&HOLT_CONTAINER(at, struct subscription, node)->handler);
   }
   while (dispatcher->queue.count > 0) holt__delivery_end(holt__queue_shift(&dispatcher->queue));
   holt__queue_free(&dispatcher->queue);
+  holt__queue_free(&dispatcher->early);
   holt_map_free(&dispatcher->by_id);
   holt_map_free(&dispatcher->by_key);
   dispatcher->config =

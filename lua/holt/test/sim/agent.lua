@@ -174,8 +174,13 @@ local function answer(id, ok, ...)
   end
 end
 
+local function call_after_barrier(...)
+  require("holt.script.prompt").catch_up()
+  return call(...)
+end
+
 function requests.eval(id, ...)
-  core.go(function(...) answer(id, pcall(call, ...)) end, ...)
+  core.go(function(...) answer(id, pcall(call_after_barrier, ...)) end, ...)
 end
 
 -- Under `holt run` the process of a script that has closed its nodes is gone; here it stays for the spec's questions.
@@ -187,7 +192,7 @@ local function reload(source, path, is_forced)
 end
 
 function requests.reload(id, source, path, is_forced)
-  requests.eval(id, reload, source, path, is_forced)
+  core.go(function() answer(id, pcall(call, reload, source, path, is_forced)) end)
 end
 
 -- As SIGTERM under `holt run`.

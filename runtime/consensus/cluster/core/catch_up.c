@@ -5,8 +5,7 @@
 #include "consensus/cluster/core/core.h"
 
 struct holt__catch_up {
-  uint64_t settled_as;             /* the id under which this node had the state last; 0: never */
-  uint64_t settling_as, settle_at; /* that id has the state once that entry is applied */
+  uint64_t settled_as; /* the id under which this node had the state last; 0: never */
   uint64_t replay_to;
   uint8_t version_on_disk;
   uint64_t founded_id;  /* This process has seen the founding of the cluster with this id; 0: of none. */
@@ -35,8 +34,8 @@ void holt__catch_up_finish(struct holt_cluster *c) {
   holt__report_state(c);
 }
 
+/* A member with a leader has the state after its first barrier, which freshness.c asks for. */
 void holt__catch_up_check(struct holt_cluster *c) {
-  struct holt__catch_up *progress = c->catch_up;
   if (!c->raft) return;
   if (c->state == STATE_FAILED && c->machine.applied >= c->driver.apply_to) {
     holt__catch_up_finish(c); /* no newer state will come: the present one can be read */
@@ -44,13 +43,8 @@ void holt__catch_up_check(struct holt_cluster *c) {
   }
   if (!c->is_joined || holt__catch_up_is_done(c)) return;
   bool is_alone = c->leader == 0 && holt__quorum_missing_ms(c) >= 2 * c->config.election_ms;
-  if (holt_cluster_is_ready(c) && progress->settling_as != c->self) {
-    progress->settling_as = c->self;
-    progress->settle_at = c->driver.apply_to;
-  }
   bool has_applied_own_log = c->machine.applied >= c->driver.apply_to;
-  bool has_settled = progress->settling_as == c->self && c->machine.applied >= progress->settle_at;
-  if (has_settled || (is_alone && has_applied_own_log)) holt__catch_up_finish(c);
+  if (is_alone && has_applied_own_log) holt__catch_up_finish(c);
 }
 
 void holt__catch_up_resume(struct holt_cluster *c, const struct holt_raft_restore *restore) {

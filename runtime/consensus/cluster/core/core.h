@@ -5,6 +5,7 @@
  *   cluster.c                       drives them all; beside it status.c, proxy.c, idle.c, checkpoint_file.c
  *   formation/                      finds the other nodes, and begins a cluster
  *   membership/                     joining, leaving, and handing over the lead
+ *   freshness.c                     which inputs of the script wait for entries, and when its reads fail
  *   requests/                       this node's writes and reads, from the call to the answer
  *   scrub.c                         asks for a scrub, and follows it at all members
  *   hello.c serving.c               what this member tells the others of itself
@@ -102,6 +103,7 @@ struct holt_cluster {
   struct holt__stopping *stopping;
   struct holt__hello *hello;
   struct holt__requests *requests;
+  struct holt__freshness *freshness;
   struct holt__membership *membership;
   struct holt__bootstrap *bootstrap;
   struct holt__search *search;

@@ -17,20 +17,41 @@ struct read {
   struct holt_list node;
   struct holt_list requests;
   uint64_t tag, index, sent_ms;
+  uint64_t wanted_until_ms; /* It lasts so long without a request: see holt__reads_want_barrier. */
   enum read_state state;
 };
 
-void holt_cluster_barrier(struct holt_cluster *c, struct holt_cluster_request *request, uint64_t timeout_ms) {
+static struct read *unsent_read(struct holt_cluster *c) {
   struct holt__requests *r = c->requests;
-  holt__request_begin(c, request, timeout_ms);
   struct read *last = holt_list_is_empty(&r->reads) ? NULL : HOLT_CONTAINER(r->reads.prev, struct read, node);
   if (!last || last->state != READ_UNSENT) {
     last = holt_alloc(sizeof *last);
     holt_list_init(&last->requests);
     holt_list_push(&r->reads, &last->node);
   }
-  holt_list_push(&last->requests, &request->node);
   holt_cluster_stir(c);
+  return last;
+}
+
+void holt_cluster_barrier(struct holt_cluster *c, struct holt_cluster_request *request, uint64_t timeout_ms) {
+  holt__request_begin(c, request, timeout_ms);
+  holt_list_push(&unsent_read(c)->requests, &request->node);
+}
+
+/* The oldest read that has a higher tag, or will draw one; or NULL. */
+static struct read *read_after(struct holt_cluster *c, uint64_t tag) {
+  HOLT_LIST_EACH(&c->requests->reads, at, next) {
+    struct read *read = HOLT_CONTAINER(at, struct read, node);
+    if (read->state == READ_UNSENT || read->tag > tag) return read;
+  }
+  return NULL;
+}
+
+void holt__reads_want_barrier(struct holt_cluster *c, uint64_t tag) {
+  if (!holt__requests_have_leader(c)) return;
+  struct read *read = read_after(c, tag);
+  if (read == NULL) read = unsent_read(c);
+  read->wanted_until_ms = holt__cluster_now(c) + 2 * c->config.election_ms;
 }
 
 void holt_cluster_await_state(struct holt_cluster *c, struct holt_cluster_request *request,
@@ -146,6 +167,10 @@ void holt__reads_answer(struct holt_cluster *c) {
     struct read *read = HOLT_CONTAINER(at, struct read, node);
     at = at->next;
     if (read->state != READ_INDEXED || read->index > c->machine.applied) continue;
+    if (read->tag > r->progress.barrier_tag) {
+      r->progress.barrier_tag = read->tag;
+      r->progress.barrier_as = c->self;
+    }
     holt__catch_up_finish(c); /* it has all acknowledged writes */
     read_end(read, 0);
     at = r->reads.next;
@@ -161,7 +186,7 @@ void holt__reads_expire(struct holt_cluster *c, uint64_t now, int code) {
     struct read *read = HOLT_CONTAINER(at, struct read, node);
     while (holt_cluster_requests_expire(&read->requests, now, code)) continue;
     at = at->next;
-    if (!holt_list_is_empty(&read->requests)) continue;
+    if (!holt_list_is_empty(&read->requests) || now < read->wanted_until_ms) continue;
     holt_list_remove(&read->node);
     free(read);
   }

@@ -24,6 +24,10 @@ void holt__requests_free(struct holt_cluster *c) {
   free(c->requests);
 }
 
+const struct holt__progress *holt__requests_progress(const struct holt_cluster *c) {
+  return &c->requests->progress;
+}
+
 /* --- Changes of the cluster ---------------------------------------------------------------------------- */
 
 static void end_denied(struct holt_cluster *c, struct holt__op *op) {

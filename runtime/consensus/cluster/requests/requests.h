@@ -28,6 +28,18 @@ void holt__requests_carry_over(struct holt_cluster *c);
 /* Take a new id for this node's session, which the next operation opens. */
 void holt__session_reset(struct holt_cluster *c);
 
+/* What shows that this member has applied all writes that were acknowledged before some moment. */
+struct holt__progress {
+  uint64_t barrier_tag; /* The highest tag of a barrier that has ended. A barrier draws it when it is sent. */
+  uint64_t barrier_as;  /* The id of this member at that time. */
+  uint64_t operation;   /* The highest number of an own operation that is applied. */
+};
+const struct holt__progress *holt__requests_progress(const struct holt_cluster *c);
+/* See that a barrier with a higher tag is in flight, if there is a leader. Nobody is called at its end. It
+ * is given up unless this call is repeated within two election timeouts. */
+void holt__reads_want_barrier(struct holt_cluster *c, uint64_t tag);
+bool holt__requests_have_leader(const struct holt_cluster *c);
+
 /* The number of operations without an answer. */
 size_t holt__ops_count(const struct holt_cluster *c);
 /* Whether a caller waits for any operation. */

@@ -64,6 +64,7 @@ struct holt__claims {
 };
 
 struct holt__requests {
+  struct holt__progress progress;
   /* session.c */
   uint64_t client; /* the id of the session */
   bool is_session_open;
@@ -105,8 +106,6 @@ struct holt__requests {
 /* --- waiting.c ----------------------------------------------------------------------------------------- */
 
 void holt__request_begin(struct holt_cluster *c, struct holt_cluster_request *request, uint64_t timeout_ms);
-/* Whether there is a leader to which this member can send proposals. */
-bool holt__requests_have_leader(const struct holt_cluster *c);
 /* Whether operations and reads may go to it too: they wait for a version that is served. */
 bool holt__requests_may_send(const struct holt_cluster *c);
 

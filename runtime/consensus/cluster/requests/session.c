@@ -64,6 +64,7 @@ void holt__requests_applied(struct holt_cluster *c, const struct holt_raft_entry
     renew_session(c);
     return;
   }
+  if (entry->seq > r->progress.operation) r->progress.operation = entry->seq;
   struct holt__op *op = holt_map_get(&r->op_by_seq, entry->seq);
   if (!op || op->is_answered) return;
   if (applied->is_postponed) {

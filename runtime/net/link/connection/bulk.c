@@ -11,6 +11,7 @@
  * - The connection ends: posts are lost, and a numbered message is sent again from its beginning. */
 #include "base/assert.h"
 #include "base/bounds.h"
+#include "base/cold.h"
 #include "net/link/connection/connection_impl.h"
 
 enum { WHOLE_STEP = 64 << 10 }; /* where frames go whole */
@@ -128,6 +129,19 @@ static void put_message(struct holt_conn *conn, enum holt_lane lane, struct holt
   put_piece(bulk, cut, holt_buf(header, sizeof header), out);
 }
 
+static HOLT_NOINLINE void put_revisions(struct holt_conn *conn, struct holt_writer *out) {
+  struct holt_wire_revisions changed;
+  holt__revisions_since(conn->links, conn->told_changes, &changed);
+  conn->told_changes = conn->links->revision_changes;
+  if (changed.count == 0 || !conn->speaks_0_10) return;
+  struct holt_frame frame = {.len = (uint32_t)changed.count * HOLT_WIRE_REVISION_BYTES,
+                             .type = HOLT_WIRE_REVISIONS,
+                             .lane = HOLT_LANE_CONTROL};
+  uint8_t *at = holt_writer_grow(out, HOLT_WIRE_HEADER + frame.len);
+  holt_frame_write(at, &frame);
+  holt_revisions_write(at + HOLT_WIRE_HEADER, &changed);
+}
+
 static bool has_journal_side(const struct holt_conn *conn) {
   return conn->bulk.flight.is_adaptive;
 }
@@ -152,6 +166,7 @@ static bool put_numbered(struct holt_conn *conn, struct holt_writer *out, size_t
     if (is_apart != (conn->bulk.turn == HOLT_BULK_JOURNAL)) continue;
     if (HOLT_NUMBERED[i] == HOLT_LANE_BUS && conn->is_bus_paused) continue;
     for (struct holt_msg *msg; (msg = holt__resend_next(conn->resend, HOLT_NUMBERED[i])) != NULL;) {
+      if (conn->told_changes != conn->links->revision_changes) put_revisions(conn, out);
       put_message(conn, HOLT_NUMBERED[i], msg, now - msg->born_ms, out);
       if (out->len >= limit) return true;
     }

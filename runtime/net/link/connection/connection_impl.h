@@ -120,8 +120,9 @@ struct holt_conn {
   uint64_t memory;            /* its part of the memory of all connections */
   struct holt_post linger;    /* holt_link_post_with_next */
   bool has_lingered;
-  bool is_held;       /* holt_link_hold */
-  bool is_bus_paused; /* holt_link_pause_bus */
+  bool is_held;          /* holt_link_hold */
+  bool is_bus_paused;    /* holt_link_pause_bus */
+  uint64_t told_changes; /* The other side has the revisions as of these `revision_changes` of the links. */
   struct holt_bulk bulk;
   struct holt_payloads payloads;
   struct holt_throttle throttle;

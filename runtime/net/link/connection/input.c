@@ -39,6 +39,9 @@ static void on_control_while_up(struct holt_conn *conn, const struct holt_frame 
   case HOLT_WIRE_FORGET:
     holt__payloads_forget(&conn->payloads);
     break;
+  case HOLT_WIRE_REVISIONS:
+    if (holt__revisions_hear(conn->links, body, &err) != 0) holt__conn_fail(conn, &err);
+    break;
   case HOLT_WIRE_MARK:
   case HOLT_WIRE_ECHO:
     if (holt__pieces_on_mark(conn, (uint8_t)type, body, &err) != 0) holt__conn_refuse(conn, &err);

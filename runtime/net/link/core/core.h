@@ -8,7 +8,7 @@
  *   remote/        one remote node (holt_link) and its handles (holt_peer): flow control, expiry, permissions
  *   connection/    one stream: frames in and out, keepalive, pieces, throttling
  *   resend/        the resend buffer of one link: numbers, windows, acknowledgements; it knows no connection
- *   core/          the counters of limits; the limits for incoming connections
+ *   core/          the counters of limits; the limits for incoming connections; the revisions of clusters
  *
  * An object reports to the one that holds it through a table of callbacks: a resend buffer to its link, a
  * connection to its handshake and its link, a handshake and a peer to their dial.
@@ -35,9 +35,11 @@ struct holt_links {
   uint64_t hurried_ms; /* When holt_links_hurry was first called, or 0. */
   bool has_met;        /* This node has listened or dialled. */
   bool is_listening, is_closed;
+  uint64_t revision_changes; /* Only revisions.c raises it. A connection compares it before each message. */
 
   /* Each of these is defined, made and freed by its module. */
   struct holt__limits *limits;
+  struct holt__revisions *revisions;
   struct holt__budget *budget;
   struct holt__conns *conns;
   struct holt__peers *peers;
@@ -70,5 +72,14 @@ void holt__limit_count(struct holt_links *links, enum holt_link_limit limit);
 void holt__links_overflowed(struct holt_links *links, const char *label);
 /* A connection that came in was refused, or has refused this node. */
 void holt__links_refused(struct holt_links *links, const char *where, const struct holt_err *err);
+
+/* --- revisions.c --------------------------------------------------------------------------------------- */
+
+void holt__revisions_init(struct holt_links *links);
+void holt__revisions_free(struct holt_links *links);
+/* Take in the body of a REVISIONS frame. 0, or HOLT_EPROTOCOL with a sentence. */
+int holt__revisions_hear(struct holt_links *links, struct holt_buf body, struct holt_err *err);
+/* What has changed since `revision_changes` had this value. The count may be 0. */
+void holt__revisions_since(const struct holt_links *links, uint64_t changes, struct holt_wire_revisions *out);
 
 #endif /* HOLT_LINK_CORE_CORE_H */

@@ -27,7 +27,8 @@ struct node_scratch {
 
 struct lua_node {
   struct holt_script *script;
-  struct holt_node *node; /* NULL once it is shut */
+  struct holt_node *node;      /* NULL once it is shut */
+  struct holt_cluster *member; /* The cluster of `node`, if that is a member; else NULL. */
   struct holt_script_source source;
   enum lua_node_state state; /* only holt__node_move changes it */
   unsigned refs;
@@ -75,6 +76,11 @@ struct lua_node *holt__node_of(lua_State *L, int index); /* only of a table */
 struct holt_node *holt__open_node(const struct lua_node *node, struct holt_err *err);
 /* The same for its cluster; also NULL when it is in none. */
 struct holt_cluster *holt__open_cluster(const struct lua_node *node, struct holt_err *err);
+
+/* Whether an input from the bus must wait for entries that this member lacks: see cluster/freshness.h. */
+static inline bool holt__is_input_early(const struct lua_node *node) {
+  return node->member != NULL && !holt_freshness_admit(node->member, HOLT_INPUT_BUS);
+}
 
 /* The time, where the node measures; else 0. */
 static inline uint64_t holt__probe_ns(const struct lua_node *node) {

@@ -2,6 +2,8 @@
  *
  * - The bus refuses it at once (too large, too many under way, closed): nil, err; nothing was sent.
  * - Else the coroutine parks until the bus tells the outcome, at the latest at the deadline.
+ * - A member has yet to apply a write that the reply may tell of: the reply is held (cluster/freshness.h),
+ *   at most until the deadline.
  * - The task is canceled: the call is given up. The node closes: nil, closed.
  *
  * A *posted* call has no coroutine: a callback gets its outcome between two turns. */
@@ -10,6 +12,8 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/bounds.h"
+#include "base/cold.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "consensus/cluster/cluster.h"
@@ -26,6 +30,12 @@ struct expiry {
   lua_Number absence_max;
 };
 
+struct held_reply {
+  struct holt_input input;
+  struct holt_timer deadline;
+  struct call *call;
+};
+
 struct call {
   struct holt_wait wait;
   struct holt_list node_list;
@@ -34,6 +44,8 @@ struct call {
   int callback_ref;       /* of a posted call; else LUA_NOREF */
   lua_Integer place;      /* of a posted call, in the list of its subjects */
   struct expiry expiry;
+  uint64_t deadline_ms;
+  struct held_reply *held; /* owned; NULL unless the reply is held */
   struct holt_err err;
   bool may_have_run;
   uint8_t codec;
@@ -53,7 +65,15 @@ void holt__calls_init(struct lua_node *node) {
   holt_list_init(&node->calls->answered);
 }
 
+static void held_free(struct held_reply *held) {
+  held->call->held = NULL;
+  holt_freshness_cancel(&held->input);
+  holt_timer_stop(&held->deadline);
+  free(held);
+}
+
 static void call_free(struct call *call) {
+  if (call->held != NULL) held_free(call->held);
   if (call->call != NULL) holt_call_cancel(call->call);
   holt_list_remove(&call->node_list);
   holt_writer_free(&call->payload);
@@ -146,6 +166,38 @@ static void call_end(struct call *call) {
   holt_source_ready(call->node->script, &call->node->source);
 }
 
+static void on_reply_released(struct holt_input *input) {
+  struct held_reply *held = HOLT_CONTAINER(input, struct held_reply, input);
+  struct call *call = held->call;
+  held_free(held);
+  call_end(call);
+}
+
+/* The handler has run, so the caller gets its reply, and no timeout. */
+static void on_reply_due(void *arg) {
+  struct held_reply *held = arg;
+  holt_freshness_release(held->call->node->member, &held->input);
+}
+
+static HOLT_NOINLINE void hold_reply(struct call *call) {
+  struct holt_env *env = holt_script_env(call->node->script);
+  struct held_reply *held = holt_alloc(sizeof *held);
+  held->call = call;
+  call->held = held;
+  call->call = NULL;
+  holt_list_remove(&call->node_list);
+  holt_timer_init(&held->deadline, env, on_reply_due, held);
+  holt_timer_start(&held->deadline, holt_sub_or_zero(call->deadline_ms, holt_env_now_ms(env)));
+  holt_freshness_hold(call->node->member, HOLT_INPUT_BUS, &held->input, on_reply_released);
+}
+
+static bool is_reply_early(const struct call *call) {
+  bool has_run = call->err.code == 0 || call->err.code == HOLT_EREMOTE;
+  if (!has_run || call->node->member == NULL) return false;
+  if (call->subject[0] == '_' && holt__is_diagnostic(call->subject)) return false;
+  return holt__is_input_early(call->node);
+}
+
 static void on_result(void *arg, const struct holt_call_result *result) {
   struct call *call = arg;
   if (result->err.code != 0) call->err = result->err;
@@ -153,7 +205,10 @@ static void on_result(void *arg, const struct holt_call_result *result) {
   call->codec = result->codec;
   memcpy(call->responder, result->node, strlen(result->node) + 1);
   if (result->payload.len > 0) holt_write_bytes(&call->payload, result->payload.data, result->payload.len);
-  call_end(call);
+  if (is_reply_early(call))
+    hold_reply(call);
+  else
+    call_end(call);
 }
 
 void holt__calls_shut(struct lua_node *node) {
@@ -235,8 +290,10 @@ static int l_payload_close(lua_State *L) {
 
 /* --- Making calls --------------------------------------------------------------------------------------- */
 
-static struct call *call_new(struct lua_node *node, struct holt_buf subject, int callback_ref) {
+static struct call *call_new(struct lua_node *node, struct holt_buf subject, uint64_t timeout_ms,
+                             int callback_ref) {
   struct call *call = holt_alloc(sizeof *call);
+  if (node->member != NULL) call->deadline_ms = holt_env_now_ms(holt_script_env(node->script)) + timeout_ms;
   call->callback_ref = callback_ref;
   call->node = holt__node_retain(node);
   holt_list_push(&node->calls->waiting, &call->node_list);
@@ -284,7 +341,7 @@ static int call_by(lua_State *L, bool is_patient) {
     holt_err_code(&err, HOLT_ECLOSED);
     return push_failure(L, &err, false);
   }
-  struct call *call = call_new(node, subject, LUA_NOREF);
+  struct call *call = call_new(node, subject, timeout_ms, LUA_NOREF);
   call->call = holt_calls_call(holt_node_calls(node->node), call->subject, subject.len, codec, payload,
                                timeout_ms, is_patient, on_result, call, &err);
   if (call->call == NULL) {
@@ -318,7 +375,7 @@ static int post_all(lua_State *L, struct lua_node *node, struct holt_msg *payloa
     lua_pop(L, 1);
     HOLT_ASSERT(subject.len <= HOLT_SUBJECT_MAX);
     lua_pushvalue(L, 4);
-    struct call *call = call_new(node, subject, luaL_ref(L, LUA_REGISTRYINDEX));
+    struct call *call = call_new(node, subject, timeout_ms, luaL_ref(L, LUA_REGISTRYINDEX));
     call->place = place;
     call->call = holt_calls_call_shared(holt_node_calls(node->node), subject, HOLT_CODEC_MSGPACK, payload,
                                         timeout_ms, on_result, call, err);

@@ -28,4 +28,7 @@ bool holt__handles_request(const struct holt_task *task);
 /* Push the table of holt.event(). False, and nothing is pushed, when `task` handles no request. */
 bool holt__request_event(lua_State *L, const struct holt_task *task);
 
+/* Whether a subject is one of holt's diagnostics, which must work at a member that lags. */
+bool holt__is_diagnostic(const char *subject);
+
 #endif /* HOLT_BINDING_CALLS_CALLS_H */

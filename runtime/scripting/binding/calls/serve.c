@@ -1,6 +1,7 @@
 /* serve.c - node:serve: requests from the bus to a handler in Lua, its results back as the reply.
  *
  * - The bus calls on_request inside the loop: the request is queued, nothing more.
+ * - A member has yet to apply a write that it may tell of: it is queued after that (cluster/freshness.h).
  * - Between turns holt__requests_run starts a handler for each, in a coroutine of the pool; those beyond
  *   `concurrency` wait, and keep their link's credit meanwhile. Whose caller has given up is not run.
  * - Returned: its results are the reply, in the request's codec where this node knows it. Parked: the
@@ -36,7 +37,8 @@ struct lua_serve {
   lua_Integer run;      /* the run of the script that it ends with; 0: none */
   unsigned concurrency; /* 0: no limit */
   unsigned active;
-  bool is_offered;          /* Other nodes know of it, and it counts against max_services. */
+  bool is_offered; /* Other nodes know of it, and it counts against max_services. */
+  bool is_diagnostic;
   bool has_told;            /* that the handler returned nothing */
   struct holt_list waiting; /* struct serving beyond `concurrency` */
   char subject[HOLT_SUBJECT_MAX + 1];
@@ -48,6 +50,7 @@ struct serving {
   struct holt_request *request; /* NULL once answered */
   uint64_t began_ns;            /* 0: it is not measured */
   struct holt_handling work;
+  struct holt_input input;
 };
 
 struct node_services {
@@ -346,6 +349,18 @@ static int l_share_deadline(lua_State *L) {
 
 /* --- Serving -------------------------------------------------------------------------------------- */
 
+bool holt__is_diagnostic(const char *subject) {
+  static const char INSPECT[] = "_holt.inspect.";
+  return holt_direct_boot(holt_buf_text(subject)) != 0 || strncmp(subject, INSPECT, strlen(INSPECT)) == 0;
+}
+
+static void queue_request(struct holt_input *input) {
+  struct serving *serving = HOLT_CONTAINER(input, struct serving, input);
+  struct lua_node *node = serving->serve->node;
+  holt_list_push(&node->services->requests, &serving->node_list);
+  holt_source_ready(node->script, &node->source);
+}
+
 static void on_request(void *arg, struct holt_request *request) {
   struct lua_serve *serve = arg;
   struct serving *serving = holt_alloc(sizeof *serving);
@@ -355,8 +370,12 @@ static void on_request(void *arg, struct holt_request *request) {
   holt_list_init(&serving->work.node);
   holt_list_push(holt_dispatcher_work(serve->node->dispatcher), &serving->work.node);
   serve->refs++;
-  holt_list_push(&serve->node->services->requests, &serving->node_list);
-  holt_source_ready(serve->node->script, &serve->node->source);
+  if (serve->is_diagnostic || !holt__is_input_early(serve->node)) {
+    queue_request(&serving->input);
+    return;
+  }
+  holt_list_init(&serving->node_list);
+  holt_freshness_hold(serve->node->member, HOLT_INPUT_BUS, &serving->input, queue_request);
 }
 
 static void serve_close(struct lua_serve *serve) {
@@ -414,6 +433,7 @@ static int l_serve(lua_State *L) {
   serve->concurrency = (unsigned)concurrency;
   serve->has_told = lua_toboolean(L, 5); /* holt's own handlers know what they do */
   memcpy(serve->subject, subject, len);
+  serve->is_diagnostic = holt__is_diagnostic(serve->subject);
   holt_list_init(&serve->waiting);
   holt_list_push(&node->services->serves, &serve->node_list);
   lua_pushinteger(L, serve->number);

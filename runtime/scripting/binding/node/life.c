@@ -51,6 +51,8 @@ static void wake_closes(struct lua_node *node) {
 static void shut(struct lua_node *node) {
   if (node->state == NODE_SHUT) return;
   if (node->state == NODE_CLOSED) note_undelivered(node);
+  if (node->member != NULL) holt_freshness_release_all(node->member);
+  node->member = NULL;
   holt__emits_close(node);
   holt__calls_shut(node);
   holt__cluster_calls_shut(node);
@@ -136,9 +138,11 @@ static struct lua_node *make(struct holt_script *script, const struct holt_node_
     holt__node_release(node);
     return NULL;
   }
+  if (holt_node_server(node->node) != NULL) node->member = holt_node_cluster(node->node);
   struct holt_dispatcher_config dispatch = {.script = script,
                                             .source = &node->source,
                                             .events = holt_node_events(node->node),
+                                            .member = node->member,
                                             .name = holt_node_name(node->node),
                                             .ops = &holt__dispatcher_ops,
                                             .owner = node};

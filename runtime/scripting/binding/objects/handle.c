@@ -176,6 +176,7 @@ void holt_binding_objects(lua_State *L) {
   holt__binding_commands(L);
   holt__binding_txn(L);
   holt__binding_cluster_waits(L);
+  holt__binding_freshness(L);
   holt__binding_jobs(L);
   holt__binding_job_forms(L);
   holt__binding_runs(L);

@@ -101,6 +101,7 @@ void holt__binding_reserves(lua_State *L);
 void holt__binding_commands(lua_State *L);
 void holt__binding_txn(lua_State *L);
 void holt__binding_cluster_waits(lua_State *L);
+void holt__binding_freshness(lua_State *L);
 void holt__binding_jobs(lua_State *L);
 void holt__binding_job_forms(lua_State *L);
 void holt__binding_runs(lua_State *L);

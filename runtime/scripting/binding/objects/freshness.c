@@ -1,0 +1,81 @@
+/* freshness.c - cluster/freshness.h for Lua: the check before a read, and the inputs that a task holds. */
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "scripting/binding/binding.h"
+#include "scripting/binding/objects/call.h"
+
+/* --- Reads --------------------------------------------------------------------------------------------- */
+
+/* object_check_fresh(box, timeout) -> true | nil, err. Only a starting member waits. */
+static int l_object_check_fresh(lua_State *L) {
+  struct lua_object *object = holt__check_object(L, 1);
+  struct lua_node *node = object->node;
+  bool is_open = node->member != NULL && holt__open_cluster(node, NULL) != NULL;
+  enum holt_freshness freshness = is_open ? holt_freshness_of(node->member) : HOLT_FRESH;
+  if (freshness == HOLT_FRESH) {
+    lua_pushboolean(L, 1);
+    return 1;
+  }
+  struct blame blame = {.object = object};
+  if (freshness == HOLT_BEHIND)
+    blame.words = holt_buf_text("this member has not caught up with its cluster, and may lack recent writes");
+  if (freshness != HOLT_STARTING || !holt_wait_is_possible(L))
+    return holt__call_fail(L, node, &blame, HOLT_ENOLEADER);
+  uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
+  holt_wait_check(L);
+  struct cluster_call *call = holt__call_new(node, object, "", SHAPE_NOTHING);
+  holt_cluster_ready(node->member, &call->request, timeout_ms);
+  return holt__call_park(L, call);
+}
+
+/* --- Inputs -------------------------------------------------------------------------------------------- */
+
+struct held_task {
+  struct holt_wait wait;
+  struct holt_input input;
+};
+
+static void on_released(struct holt_input *input) {
+  holt_wait_wake(&HOLT_CONTAINER(input, struct held_task, input)->wait);
+}
+
+static int held_finish(lua_State *L, struct holt_wait *wait) {
+  (void)L;
+  free(HOLT_CONTAINER(wait, struct held_task, wait));
+  return 0;
+}
+
+static void held_cancel(struct holt_wait *wait) {
+  struct held_task *held = HOLT_CONTAINER(wait, struct held_task, wait);
+  holt_freshness_cancel(&held->input);
+  free(held);
+}
+
+static int hold_task(lua_State *L, enum holt_input_source source) {
+  struct holt_cluster *member = holt__node_of(L, 1)->member;
+  if (member == NULL || holt_freshness_admit(member, source)) return 0;
+  holt_wait_check(L);
+  struct held_task *held = holt_alloc(sizeof *held);
+  holt_wait_init(&held->wait, L, held_finish, held_cancel);
+  holt_freshness_hold(member, source, &held->input, on_released);
+  return holt_wait_park(L, &held->wait);
+}
+
+/* hold_bus_input(node): wait until a member may show its script what has come over the links so far. */
+static int l_hold_bus_input(lua_State *L) {
+  return hold_task(L, HOLT_INPUT_BUS);
+}
+
+/* hold_outside_input(node): the same for a request that has come in any other way. */
+static int l_hold_outside_input(lua_State *L) {
+  return hold_task(L, HOLT_INPUT_OUTSIDE);
+}
+
+void holt__binding_freshness(lua_State *L) {
+  static const luaL_Reg functions[] = {{"object_check_fresh", l_object_check_fresh},
+                                       {"hold_bus_input", l_hold_bus_input},
+                                       {"hold_outside_input", l_hold_outside_input},
+                                       {NULL, NULL}};
+  holt__object_functions(L, functions);
+}
