@@ -124,12 +124,12 @@ for _, kind in ipairs { "plain", "client" } do
       assert.same({ hub = 0, meter = 0, display = 0 }, s:each("dropped"))
     end)
 
-    scenario("gets the newest 32,768 events, and a gap for the overflow", star(kind), function(s)
+    scenario("gets the newest 131,072 events, and a gap for the overflow #slow", star(kind), function(s)
       restart_without(s, "display")
-      s:eval("meter", "send(32768 + 100)")
+      s:eval("meter", "send(131072 + 100)")
       s:run(5)
       bring_back(s)
-      assert.same({ 1 + 32768, 102, 100 }, { s:eval("display", "return #heard, heard[2], missed") })
+      assert.same({ 1 + 131072, 102, 100 }, { s:eval("display", "return #heard, heard[2], missed") })
       assert.same({ hub = 0, meter = 0, display = 0 }, s:each("dropped"))
     end)
 

@@ -123,6 +123,49 @@ describe("a node that restarts with a new subscription", function()
   end)
 end)
 
+describe("the buffer for an absent peer", function()
+  -- An event of these specs has fewer than 50 bytes, and a summary fewer than 100.
+  it("counts 128 bytes for each event besides its size", function()
+    simulate(PAIR, "{ buffer_bytes = 17800 }", function(s)
+      crash(s)
+      s:eval("source", "emit('order', 1, 500)")
+      assert.is_true(buffered(s) >= 17800 // (128 + 50))
+      assert.is_true(buffered(s) <= 17800 // 128)
+    end)
+  end)
+
+  it("counts the summaries between its events, which displace none that emit has accepted", function()
+    simulate(PAIR, "{ buffer_bytes = 17800, overflow = 'error' }", function(s)
+      crash(s)
+      local accepted = s:eval("source", "local n = 0 while node:emit('noise', n) and node:emit('order', n) do n = n + 1 end return n")
+      assert.is_true(accepted >= 17800 // (2 * 128 + 150))
+      assert.is_true(accepted <= 17800 // (2 * 128))
+      assert.equal(0, s:eval("source", "dropped"))
+      assert.equal(accepted, select(2, restart(s):gsub("order", "")))
+    end)
+  end)
+
+  it("counts towards max_link_memory with its slots, which many absent peers do not share", function()
+    local nodes = { "source" }
+    for index = 1, 40 do
+      table.insert(nodes, { name = "ear" .. index, connect = { "source" } })
+    end
+    local options = "{ buffer_max = 100000, frame_max = 65536, max_link_memory = 8 << 20 }"
+    local script = test.write("node.lua", (SCRIPT:gsub("OPTIONS", options)))
+    test.sim("many absent peers", { seeds = 1, script = script, nodes = nodes }, function(s)
+      s:ready()
+      s:eval("source", "assert(node:ready { peers = 40 })")
+      for index = 1, 40 do
+        s:eval("ear" .. index, "hear 'order' assert(node:flush())")
+        s:stop("ear" .. index)
+      end
+      s:eval("source", "for n = 1, 20 do emit('order', 1, 1000) require('holt').sleep(1) end")
+      assert.is_true(buffered(s) > 1000)
+      assert.is_true(buffered(s) * 40 * 8 < 4 << 20)
+    end)
+  end)
+end)
+
 describe("a node that subscribes while a link is broken", function()
   it("gets the kept events, and a gap for the rest", function()
     simulate(PAIR, "{ buffer_max = 2 }", function(s)

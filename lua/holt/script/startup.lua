@@ -30,7 +30,7 @@ end
 function M.begin(node, timeout, buffer_bytes)
   local context = scope.context()
   of_top_level[node] = context ~= nil and context.role == "top"
-  core.node_begin_start(node, timeout, 2 * math.min(buffer_bytes, math.maxinteger // 2), of_top_level[node])
+  core.node_begin_start(node, timeout, 4 * math.min(buffer_bytes, math.maxinteger // 4), of_top_level[node])
   deadlines[node] = core.now() + timeout
   start_by(deadlines[node])
 end

@@ -12,11 +12,13 @@
 #include "bus/events/send/send.h"
 #include "bus/events/startup/startup.h"
 
-enum { MOVE_MS = 5000 }; /* a member that only hangs for so long still hands its events over */
+enum { MOVE_MS = 5000 };     /* a member that only hangs for so long still hands its events over */
+enum { VISITS_PER_MS = 10 }; /* A larger buffer is searched less often, so the cost stays the same. */
 
 struct inquiry {
   const struct holt_events_link *el;
   bool is_for_pools, is_orphan;
+  uint64_t visits;
   const struct holt_msg *msg;
   struct holt_wire_event event;
 };
@@ -40,6 +42,7 @@ static void consider(void *arg, void *listener) {
 /* The event stays in the buffer: the node may return, and has other handlers. */
 static bool report(void *arg, const struct holt_msg *msg) {
   struct inquiry *q = arg;
+  q->visits++;
   if (msg->type != HOLT_WIRE_EVENT || msg->is_reported || HOLT_HAS_BUG(HOLT_BUS_BUG_NO_ORPHANS) ||
       holt_wire_event_read(holt_buf(msg->data, msg->len), &q->event, NULL) != 0 || q->event.choices.len == 0)
     return false;
@@ -77,8 +80,11 @@ bool holt__group_losses_watch(struct holt_events *events) {
     if (vertex == NULL || !has_pool(vertex)) continue;
     has_any = true;
     uint64_t lost_ms = holt_graph_lost_ms(events->graph, vertex->boot);
-    if (lost_ms != 0 && holt_env_now_ms(events->env) >= lost_ms + MOVE_MS)
-      holt_link_withhold(el->link, report, &(struct inquiry){.el = el, .is_for_pools = true});
+    uint64_t now_ms = holt_env_now_ms(events->env);
+    if (lost_ms == 0 || now_ms < lost_ms + MOVE_MS || now_ms < el->orphans_due_ms) continue;
+    struct inquiry q = {.el = el, .is_for_pools = true};
+    holt_link_withhold(el->link, report, &q);
+    el->orphans_due_ms = now_ms + q.visits / VISITS_PER_MS;
   }
   return has_any;
 }

@@ -19,6 +19,7 @@
 
 #define HOLT_LINK_MEMORY (256ull * 1024 * 1024) /* default of max_link_memory */
 #define HOLT_STALLED_MS  1000                   /* without credit for so long a present peer is stalled */
+#define HOLT_ANY_COUNT   UINT32_MAX             /* a buffer_max that leaves the bound to buffer_bytes */
 #define HOLT_MEET_MS     60000                  /* holt_links_meet is good for so long */
 
 struct holt_links;
@@ -38,7 +39,7 @@ struct holt_links_config {
   uint64_t ack_interval_ms;         /* acknowledge at least this often */
   uint64_t buffer_timeout_ms;       /* what is older is dropped; an absent node is remembered this long */
   uint32_t buffer_max;              /* messages added while the peer is away */
-  uint64_t buffer_bytes;            /* and their bytes */
+  uint64_t buffer_bytes;            /* and the memory that they take */
   uint64_t window_bytes;            /* of frames unacknowledged in one lane, at most; the smaller of both
                                      * sides counts */
   uint32_t frame_max;               /* largest frame body in bytes */
@@ -95,7 +96,7 @@ struct holt_msg {
   uint32_t refs;
   uint8_t type; /* enum holt_wire_type */
   uint8_t flags;
-  bool is_quiet;    /* housekeeping: takes no room from others; only on_dropped tells of its loss */
+  bool is_quiet;    /* housekeeping: it displaces no other; only on_dropped tells of its loss */
   bool is_reported; /* for the owner, who may set it later: a gap of this node has counted the event */
   uint64_t born_ms; /* loop time at which it was (or seems to have been) emitted */
   union {
@@ -217,6 +218,8 @@ void holt_links_flush(struct holt_links *links);
 bool holt_links_has_secret(const struct holt_links *links);
 /* The value of a limit and how often it was reached. Returns whether `used` has a meaning for it. */
 bool holt_links_limit(const struct holt_links *links, enum holt_link_limit limit, struct holt_limit *out);
+/* Without it, the value of HOLT_LIMIT_BUFFER is buffer_bytes. */
+bool holt_links_has_buffer_max(const struct holt_links *links);
 /* Something of this node itself did not fit into a frame. */
 void holt_links_note_too_large(struct holt_links *links);
 /* Bytes that all links take together: messages in their buffers, counted once, frames that have come in part,

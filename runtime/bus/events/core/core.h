@@ -35,6 +35,7 @@ struct holt_events_link {
   struct holt_link *link;
   uint64_t made_ms;
   uint64_t slot;            /* its bit in holt_origin.carriers */
+  uint64_t orphans_due_ms;  /* see group_losses.c */
   bool was_elsewhere;       /* The remote or its former start was in the graph before this session. */
   bool joins_members;       /* both ends of its last connection were members */
   bool was_absent_at_close; /* it was down when this node began to close */

@@ -12,7 +12,7 @@
 #include "net/link/restart.h"
 
 enum {
-  COUNT_MAX = 32768,
+  COUNT_MAX = 131072, /* the full buffer of a publisher fits */
   BYTES_MAX = 16 * 1024 * 1024,
   MEMORY_SHARE =
       8, /* A replay must fit into the links, so the log takes this part of their memory at most. */

@@ -57,7 +57,7 @@ static uint64_t value_of(const struct holt_links_config *config, enum holt_link_
       [HOLT_LIMIT_RATE] = config->handshake_rate,
       [HOLT_LIMIT_HOST_RATE] = config->handshake_rate_per_host,
       [HOLT_LIMIT_HANDSHAKE_TIME] = config->handshake_timeout_ms,
-      [HOLT_LIMIT_BUFFER] = config->buffer_max,
+      [HOLT_LIMIT_BUFFER] = config->buffer_max == HOLT_ANY_COUNT ? config->buffer_bytes : config->buffer_max,
       [HOLT_LIMIT_PEERS] = config->max_peers,
       [HOLT_LIMIT_CLIENTS] = config->max_clients,
       [HOLT_LIMIT_FRAME] = config->frame_max,
@@ -159,6 +159,10 @@ void holt__links_limited(struct holt_links *links, enum holt_link_limit limit, u
     holt_timer_start(&links->limits->timer, TELL_EVERY_MS);
 }
 
+bool holt_links_has_buffer_max(const struct holt_links *links) {
+  return links->config.buffer_max != HOLT_ANY_COUNT;
+}
+
 void holt__links_overflowed(struct holt_links *links, const char *label) {
   struct counter *limited = &links->limits->counters[HOLT_LIMIT_BUFFER];
   uint64_t now = holt_env_now_ms(links->env);
@@ -168,8 +172,9 @@ void holt__links_overflowed(struct holt_links *links, const char *label) {
   holt_log(HOLT_LOG_WARN,
            "%s: peer '%s' is away and its buffer is full: the oldest events are dropped, %llu so far since "
            "the last such line; more may follow. The event 'dropped' reports each loss; to buffer more, "
-           "raise buffer_max or buffer_bytes",
-           links->config.name, label, (unsigned long long)limited->untold);
+           "raise %s",
+           links->config.name, label, (unsigned long long)limited->untold,
+           holt_links_has_buffer_max(links) ? "buffer_max or buffer_bytes" : "buffer_bytes");
   limited->untold = 0;
 }
 

@@ -1,6 +1,7 @@
 /* budget.c - the memory of all resend buffers of a node. eviction.c has the rules. */
 #include <stdlib.h>
 
+#include "base/bounds.h"
 #include "base/mem.h"
 #include "net/link/resend/resend_impl.h"
 #include "net/link/restart.h"
@@ -26,6 +27,16 @@ uint64_t holt_links_memory_max(const struct holt_links *links) {
 
 uint64_t holt__budget_memory(const struct holt_links *links) {
   return links->budget->load + holt__outage_memory(links);
+}
+
+/* Absent remotes share their events, but each has a slot for every one. With many of them, the slots take
+ * more memory than the events. */
+void holt__budget_count_slots(struct holt__resend *resend, bool is_absent) {
+  enum { FREE_SLOTS = 1024 };
+  size_t slots = is_absent ? resend->out[HOLT_LANE_BUS].pending.cap : 0;
+  resend->links->budget->load -= resend->slot_load;
+  resend->slot_load = holt_sub_or_zero(slots, FREE_SLOTS) * sizeof(struct holt_msg *);
+  resend->links->budget->load += resend->slot_load;
 }
 
 bool holt__budget_has_spare(const struct holt_links *links, size_t len) {

@@ -20,6 +20,7 @@ struct holt__resend *holt__resend_new(struct holt_links *links, const struct hol
 }
 
 void holt__resend_free(struct holt__resend *resend) {
+  holt__budget_count_slots(resend, false);
   for (int lane = 0; lane < HOLT_LANE_COUNT; lane++) {
     holt__lane_out_free(&resend->out[lane]);
     holt__lane_in_free(&resend->in[lane]);

@@ -29,6 +29,8 @@ static size_t drop_old(struct holt__resend *resend, enum holt_lane lane, uint64_
 size_t holt__resend_drop_before(struct holt__resend *resend, uint64_t limit_ms, int why) {
   size_t count = 0;
   for (size_t i = 0; i < HOLT_NUMBERED_COUNT; i++) count += drop_old(resend, HOLT_NUMBERED[i], limit_ms, why);
+  holt__ring_shrink(&resend->out[HOLT_LANE_BUS].pending);
+  holt__budget_count_slots(resend, resend->slot_load > 0);
   return count;
 }
 
@@ -79,6 +81,7 @@ void holt__resend_drop_all(struct holt__resend *resend, int why) {
     for (struct holt_msg *msg; (msg = holt__lane_out_shift(out)) != NULL;)
       holt__resend_drop(resend, HOLT_NUMBERED[i], msg, why, false);
   }
+  holt__budget_count_slots(resend, false);
 }
 
 void holt__resend_return_sent(struct holt__resend *resend, enum holt_lane lane) {

@@ -4,7 +4,7 @@
 #include "base/cold.h"
 #include "net/link/resend/resend_impl.h"
 
-enum { COUNT_MAX = 4096, BYTES_MAX = 2 * 1024 * 1024 };
+enum { BYTES_MAX = 2 * 1024 * 1024 };
 
 static int64_t memory_of(const struct holt_msg *event) {
   return (int64_t)(sizeof *event + event->len);
@@ -22,8 +22,8 @@ static bool is_too_large(const struct holt_links *links) {
   const struct holt__history *history = &links->budget->history;
   if (history->events.count == 0) return false;
   if (history->events.bytes > BYTES_MAX || holt__history_lacks_memory(links->budget)) return true;
-  if (history->events.count <= COUNT_MAX) return false;
-  return history->outage_count == 0 || history->events.count > links->config.buffer_max;
+  if (history->events.count <= HOLT_HISTORY_COUNT) return false;
+  return history->outage_count == 0 || history->events.count > holt__extras_max(links);
 }
 
 HOLT_COLD void holt__history_trim(struct holt_links *links) {
@@ -48,7 +48,7 @@ static HOLT_NOINLINE void append(struct holt_links *links, struct holt_msg *even
 void holt_links_keep_event(struct holt_links *links, struct holt_msg *event) {
   struct holt__history *history = &links->budget->history;
   struct holt_ring *ring = &history->events;
-  if (ring->count != COUNT_MAX || history->outage_count > 0) {
+  if (ring->count != HOLT_HISTORY_COUNT || history->outage_count > 0) {
     append(links, event);
     return;
   }

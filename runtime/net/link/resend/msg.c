@@ -52,18 +52,12 @@ void holt_msg_release(struct holt_msg *msg) {
 
 static void count_in(struct holt_ring *ring, const struct holt_msg *msg) {
   ring->bytes += msg->len;
-  if (msg->is_quiet) {
-    ring->quiet++;
-    ring->quiet_bytes += msg->len;
-  }
+  if (msg->is_quiet) ring->quiet++;
 }
 
 static void count_out(struct holt_ring *ring, const struct holt_msg *msg) {
   ring->bytes -= msg->len;
-  if (msg->is_quiet) {
-    ring->quiet--;
-    ring->quiet_bytes -= msg->len;
-  }
+  if (msg->is_quiet) ring->quiet--;
 }
 
 static struct holt_msg *load(const struct holt_ring *ring, struct holt_msg *msg) {
@@ -100,6 +94,18 @@ static HOLT_COLD void grow(struct holt_ring *ring) {
   ring->cap = ring->cap == 0 ? 16 : ring->cap * 2;
   ring->slots = holt_realloc(ring->slots, ring->cap * sizeof(struct holt_msg *));
   memcpy(ring->slots + ring->count, ring->slots, ring->head * sizeof(struct holt_msg *));
+}
+
+void holt__ring_shrink(struct holt_ring *ring) {
+  size_t cap = ring->cap;
+  while (cap > 64 && ring->count <= cap / 4) cap /= 2;
+  if (cap == ring->cap) return;
+  struct holt_msg **slots = holt_realloc(NULL, cap * sizeof(struct holt_msg *));
+  for (size_t i = 0; i < ring->count; i++) slots[i] = holt__ring_at(ring, i);
+  free(ring->slots);
+  ring->slots = slots;
+  ring->cap = cap;
+  ring->head = 0;
 }
 
 /* These two leave the load as it is. */

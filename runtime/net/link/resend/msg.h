@@ -9,7 +9,7 @@ struct holt_ring {
   struct holt_msg **slots;
   size_t cap; /* power of two or 0 */
   size_t head, count;
-  uint64_t bytes, quiet_bytes;
+  uint64_t bytes;
   size_t quiet;   /* how many are housekeeping */
   size_t blank;   /* so many at the front are known to be empty messages */
   uint64_t *load; /* memory of the messages in all rings that share it, each counted once; or NULL */
@@ -20,6 +20,8 @@ void holt__ring_push(struct holt_ring *ring, struct holt_msg *msg);    /* takes 
 void holt__ring_unshift(struct holt_ring *ring, struct holt_msg *msg); /* the same, in front */
 struct holt_msg *holt__ring_at(const struct holt_ring *ring, size_t index);
 struct holt_msg *holt__ring_shift(struct holt_ring *ring); /* gives the reference; NULL when empty */
+/* Give back the slots of a large ring that is three quarters empty. */
+void holt__ring_shrink(struct holt_ring *ring);
 /* Shift and push in one step. The ring is not empty, and has neither a load nor quiet messages. */
 static inline struct holt_msg *holt__ring_rotate(struct holt_ring *ring, struct holt_msg *msg) {
   struct holt_msg *first = ring->slots[ring->head];

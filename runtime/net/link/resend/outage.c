@@ -11,7 +11,7 @@ static uint64_t bytes_max(const struct holt_links *links, uint64_t window) {
 /* The index in the history of the oldest event that may be an extra of an outage from this position on. */
 static size_t first_candidate(const struct holt_links *links, uint64_t outage_from) {
   const struct holt__history *history = &links->budget->history;
-  uint64_t count = holt_min(history->end - outage_from, links->config.buffer_max);
+  uint64_t count = holt_min(history->end - outage_from, holt__extras_max(links));
   return holt_sub_or_zero(history->events.count, count);
 }
 
@@ -22,8 +22,8 @@ uint64_t holt__outage_memory(const struct holt_links *links) {
   if (history->outage_count == 0) return 0;
   for (size_t i = history->events.count; i > first_candidate(links, history->outage_from); i--) {
     const struct holt_msg *event = holt__ring_at(&history->events, i - 1);
-    if (event->len > room_bytes) break;
-    room_bytes -= event->len;
+    if (holt__buffer_cost(1, event->len) > room_bytes) break;
+    room_bytes -= holt__buffer_cost(1, event->len);
     if (event->queued == 0) bytes += sizeof *event + event->len;
   }
   return bytes;
@@ -45,18 +45,18 @@ static void each_extra(const struct holt__resend *resend, holt__extra_cb is_want
   if (!resend->is_in_outage) return;
   uint64_t room_count = holt_sub_or_zero(links->config.buffer_max, pending->count - pending->quiet);
   uint64_t room_bytes =
-      holt_sub_or_zero(bytes_max(links, resend->window), pending->bytes - pending->quiet_bytes);
+      holt_sub_or_zero(bytes_max(links, resend->window), holt__buffer_cost(pending->count, pending->bytes));
   size_t first = first_candidate(links, resend->outage_from);
   size_t at = behind_event(pending, pending->count);
   for (size_t i = log->count; i > first && room_count > 0; i--) {
     struct holt_msg *event = holt__ring_at(log, i - 1);
     if (at > 0 && holt__ring_at(pending, at - 1) == event) {
       at = behind_event(pending, at - 1);
-    } else if (event->len > room_bytes) {
+    } else if (holt__buffer_cost(1, event->len) > room_bytes) {
       return;
     } else if (is_wanted(resend->arg, event) && !holt__msg_is_expired(links, event)) {
       room_count--;
-      room_bytes -= event->len;
+      room_bytes -= holt__buffer_cost(1, event->len);
       each(arg, event, at);
     }
   }

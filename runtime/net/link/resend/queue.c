@@ -11,13 +11,23 @@ bool holt__resend_has_credit(const struct holt__resend *resend, enum holt_lane l
   return used == 0 || used + holt__cost(len) <= resend->window;
 }
 
-bool holt__resend_is_full(const struct holt__resend *resend, enum holt_lane lane, size_t len) {
-  const struct holt_links_config *config = &resend->links->config;
+/* Housekeeping counts towards buffer_bytes, since each event may have a summary in front of it. */
+static bool is_full(const struct holt__resend *resend, enum holt_lane lane, size_t len,
+                    uint64_t spare_bytes) {
   const struct holt_ring *pending = &resend->out[lane].pending;
   size_t count = pending->count - pending->quiet;
-  uint64_t count_max = config->buffer_max + (lane == HOLT_LANE_BUS ? resend->earlier_count : 0);
-  uint64_t bytes_max = config->buffer_bytes + (lane == HOLT_LANE_BUS ? resend->earlier_bytes : 0);
-  return count >= count_max || (count > 0 && pending->bytes - pending->quiet_bytes + len > bytes_max);
+  uint64_t count_max = resend->links->config.buffer_max;
+  uint64_t bytes_max = resend->links->config.buffer_bytes + spare_bytes;
+  if (lane == HOLT_LANE_BUS) {
+    count_max += resend->earlier_count;
+    bytes_max += holt__buffer_cost(resend->earlier_count, resend->earlier_bytes);
+  }
+  if (count >= count_max) return true;
+  return count > 0 && holt__buffer_cost(pending->count + 1, pending->bytes + len) > bytes_max;
+}
+
+bool holt__resend_is_full(const struct holt__resend *resend, enum holt_lane lane, size_t len) {
+  return is_full(resend, lane, len, 0);
 }
 
 void holt__resend_push(struct holt__resend *resend, enum holt_lane lane, struct holt_msg *msg) {
@@ -33,17 +43,28 @@ static void make_room_for_earlier(struct holt__resend *resend, const struct holt
   resend->earlier_bytes += msg->len;
 }
 
+/* Drop the oldest messages until one of `len` bytes fits. The housekeeping at the end does not count: it may
+ * have come after the sender has found room, and a sender that waits for room must displace no event. */
+static void make_room(struct holt__resend *resend, enum holt_lane lane, size_t len) {
+  struct holt_lane_out *out = &resend->out[lane];
+  uint64_t spare_bytes = 0;
+  for (size_t i = out->pending.count; i > 0 && holt__ring_at(&out->pending, i - 1)->is_quiet; i--)
+    spare_bytes += holt__buffer_cost(1, holt__ring_at(&out->pending, i - 1)->len);
+  while (out->pending.count > 0 && is_full(resend, lane, len, spare_bytes))
+    holt__resend_drop(resend, lane, holt__lane_out_shift(out), HOLT_EFULL, false);
+}
+
 void holt__resend_keep(struct holt__resend *resend, enum holt_lane lane, struct holt_msg *msg,
                        bool is_earlier) {
   struct holt_lane_out *out = &resend->out[lane];
   resend->links->budget->has_backlog = true;
   if (is_earlier) make_room_for_earlier(resend, msg);
-  while (!msg->is_quiet && out->pending.count > 0 && holt__resend_is_full(resend, lane, msg->len))
-    holt__resend_drop(resend, lane, holt__lane_out_shift(out), HOLT_EFULL, false);
+  if (!msg->is_quiet && holt__resend_is_full(resend, lane, msg->len)) make_room(resend, lane, msg->len);
   if (resend->links->config.buffer_max == 0)
     holt__resend_drop(resend, lane, holt_msg_retain(msg), HOLT_EFULL, false);
   else
     holt__ring_push(&out->pending, holt_msg_retain(msg));
+  holt__budget_count_slots(resend, true);
   holt__budget_check(resend->links);
 }
 

@@ -5,6 +5,12 @@
 #include "net/link/resend/msg.h"
 #include "net/link/resend/resend.h"
 
+/* What a message takes in a buffer besides its body: its head, the allocator's, its slot in the ring, and the
+ * names that lie behind a forwarded event. */
+#define HOLT_MSG_OVERHEAD_BYTES 128
+/* So many events are in the history, unless an outage needs more. */
+#define HOLT_HISTORY_COUNT 4096
+
 struct holt__resend {
   struct holt_links *links;
   const struct holt__resend_ops *ops;
@@ -17,6 +23,7 @@ struct holt__resend {
   struct holt_lane_in in[HOLT_LANE_COUNT];
   /* Events from before the link fell. They have room beyond buffer_max and buffer_bytes. */
   uint64_t earlier_count, earlier_bytes;
+  uint64_t slot_load; /* What the budget counts for the ring of an absent remote. */
   bool is_in_outage;
   uint64_t outage_from; /* Its extras are in the history from this position on. */
 };
@@ -33,7 +40,7 @@ struct holt__history {
 };
 
 struct holt__budget {
-  uint64_t load; /* Bytes of the messages in all buffers, each counted once. */
+  uint64_t load; /* Bytes of the messages in all buffers, each counted once, and each `slot_load`. */
   bool is_short; /* A sender was refused for lack of memory. */
   bool has_backlog;
   struct holt__history history;
@@ -43,10 +50,24 @@ static inline bool holt__history_lacks_memory(const struct holt__budget *budget)
   return (int64_t)budget->load > budget->history.load_max;
 }
 
+/* What so many messages, whose bodies have so many bytes, take of buffer_bytes. */
+static inline uint64_t holt__buffer_cost(uint64_t count, uint64_t bytes) {
+  return bytes + count * HOLT_MSG_OVERHEAD_BYTES;
+}
+
+/* The number of recent events from which the extras of an outage are taken. */
+static inline uint64_t holt__extras_max(const struct holt_links *links) {
+  return links->config.buffer_max == HOLT_ANY_COUNT ? HOLT_HISTORY_COUNT : links->config.buffer_max;
+}
+
 static inline bool holt__msg_is_expired(const struct holt_links *links, const struct holt_msg *msg) {
   uint64_t now = holt_env_now_ms(links->env);
   return now > msg->born_ms && now - msg->born_ms > links->config.buffer_timeout_ms;
 }
+
+/* budget.c */
+/* Bring `slot_load` up to date. */
+void holt__budget_count_slots(struct holt__resend *resend, bool is_absent);
 
 /* outage.c */
 /* The bytes of the extras that no buffer holds. */

@@ -21,6 +21,7 @@ bool holt__resend_connect(struct holt__resend *resend, const struct holt_hello *
   resend->window = own_window < hello->window ? own_window : hello->window;
   resend->frame_max = hello->frame_max;
   resend->earlier_count = resend->earlier_bytes = 0;
+  holt__budget_count_slots(resend, false);
   if (resend->in_session == 0 || resume->own != resend->in_session)
     holt__resend_on_start(resend, 0); /* START follows */
   return resend->out_session != 0 && resume->session == resend->out_session;
@@ -65,7 +66,7 @@ void holt__resend_restart(struct holt__resend *resend, uint64_t session) {
   repeat_acks(resend);
 }
 
-/* What the window of a present remote had taken is kept besides what buffer_max allows, so it gets its
+/* What the window of a present remote had taken is kept besides what the buffer allows, so it gets its
  * numbers here. Calls do not: one that was surely not sent may be tried elsewhere. */
 void holt__resend_disconnect(struct holt__resend *resend, bool was_up) {
   resend->frame_max = UINT32_MAX;

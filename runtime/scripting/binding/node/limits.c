@@ -100,7 +100,8 @@ static int l_link_limits(lua_State *L) {
     if (has_used) holt__set_integer(L, "used", limit.used);
     holt__set_integer(L, "max", limit.max);
     holt__set_integer(L, "reached", limit.reached);
-    holt__set_text(L, "option", option);
+    bool is_uncounted = i == HOLT_LIMIT_BUFFER && !holt_links_has_buffer_max(holt_node_links(node->node));
+    holt__set_text(L, "option", is_uncounted ? "buffer_bytes" : option);
     lua_setfield(L, -2, strncmp(option, "max_", 4) == 0 ? option + 4 : option);
   }
   return 1;
