@@ -187,14 +187,19 @@ function M.removal_problem(status, is_removed)
   return ("the cluster '%s' would lose all its voters; let new members join first, or %s"):format(status.cluster.name, COLD_START)
 end
 
+---@param step holt.RestartStep
+---@return boolean
+local function returns_with_state(step)
+  return step.node ~= nil and not step.node.is_client and not M.starts_empty(step)
+end
+
 -- How many of the other voters must be available while this one is stopped.
 ---@param step holt.RestartStep
 ---@param voter_count integer
 ---@param can_leave boolean It leaves the cluster as it stops, which a member without a data directory does.
 ---@return integer
 local function voters_needed(step, voter_count, can_leave)
-  local returns_with_state = step.node and not step.node.is_client and not M.starts_empty(step)
-  if voter_count < 3 and returns_with_state then
+  if voter_count < 3 and returns_with_state(step) then
     return voter_count - 1 -- So few voters cannot keep a majority, but the other one may hold the only copy of the state.
   elseif voter_count < 3 and can_leave then
     return 1
@@ -214,6 +219,10 @@ function M.stop_problem(step, keepers)
   if loss or not M.is_voter(view, step.name) then
     return loss
   end ---@cast view -nil
+  local is_frozen = not own and not view.cluster.quorum -- A node whose script only computes may not answer either, but it votes.
+  if is_frozen and returns_with_state(step) then
+    return nil -- The cluster has no quorum to lose, and may need this restart to regain it.
+  end
   local voters = voters_of(view)
   local absent = lists.filter(voters, function(voter) return voter.name ~= step.name and not is_available(voter, view, keepers) end)
   local remaining = #voters - #absent - 1

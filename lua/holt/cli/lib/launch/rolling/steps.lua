@@ -17,7 +17,7 @@ local CONFIG_TIMEOUT = 60 -- seconds
 local LOAD_TIMEOUT_MIN = 10 -- The topology file has this many seconds to return, even with a shorter --timeout.
 
 -- Stopped and unready nodes go before ready ones. The leader follows the other members, so that there is only one election.
-local ORDER = { "added", "down", "not back", "unready", "running", "leader", "client", "removed client", "removed" }
+local ORDER = { "added", "down", "not back", "silent", "unready", "running", "leader", "client", "removed client", "removed" }
 
 ---@param step holt.RestartStep
 ---@param status? holt.ProbedStatus
@@ -33,7 +33,9 @@ local function kind_of(step, status)
     return "client"
   elseif step.keeper.expected_cluster_id then -- Its last restart has failed, and the other voters may not stop until it is back.
     return "not back"
-  elseif not status or status.unready then
+  elseif not status then -- The other voters may be unready because of it.
+    return "silent"
+  elseif status.unready then
     return "unready"
   end
   if status.cluster and status.cluster.role == "leader" then
