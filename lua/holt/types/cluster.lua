@@ -70,7 +70,8 @@ local Node = {}
 ---@return holt.Error? err no_quorum, timeout, unreachable, unsupported, closed
 function Node:ready(options) end
 
----Leave the cluster; a leader and owners hand over first. The node stays open. Its reads and writes return an error until `join`.
+---Leave the cluster; a leader and owners hand over first, and its clients get a second to finish their calls. The node stays open.
+---Its reads and writes return an error until `join`.
 ---@param options? holt.Timeout
 ---@return true|nil ok
 ---@return holt.Error? err no_quorum, timeout, invalid, closed

@@ -216,7 +216,8 @@ function Channel:send(value, options) end
 function Channel:receive(options) end
 
 ---Receive values in a loop, until the channel is closed and empty. A reload lets the round in progress end before the new script's loop
----receives. A stop waits until the loop is idle and the channel is empty.
+---receives, and works off a channel outside `holt.stash` that a handler has sent to. A stop waits until the loop is idle and the channel
+---is empty.
 ---@param options? holt.Timeout For each round; the loop raises `timeout`. Default: no limit.
 ---@return fun(): any
 function Channel:values(options) end

@@ -24,6 +24,7 @@ local Queue = {}
 function Queue:push(...) end
 
 ---Remove and return the first item that has not expired; nil if there is none within `wait` seconds.
+---A stop or reload waits for the task until its next `pop`, its end, or `drain_timeout` after this pop.
 ---@param options? { wait?: number, timeout?: number, fence?: integer }
 ---@return any item
 ---@return holt.Error? err no_quorum, unknown, timeout, closed, fenced
