@@ -176,16 +176,15 @@ describe("holt config and holt run", function()
     return config, node
   end
 
-  it("name a data directory that lies beside the file, and the command that issues missing keys", function()
+  it("name the command that issues missing keys", function()
     test.write("shop/node.lua", "")
-    test.write("shop/data/a/identity", "")
     test.write("shop/t.lua", 'return { script = "node.lua", base_port = 1, authority = "keys", nodes = { "a" }, args = { "fast" }, '
       .. 'env = { TOKEN = "a secret" }, options = { data = "data/{name}" } }')
     local config, node = both("shop/t.lua")
     for _, program in ipairs({ config, node }) do
-      assert.matches("new data directory data/a, although shop/data/a exists", program:output(), 1, true)
       assert.matches("`holt up shop/t.lua --only a` issues it", program:output(), 1, true)
     end
+    assert.matches("data +shop/data/a ", config:output("stdout"))
     assert.matches("args +fast\n +env +TOKEN\n", config:output("stdout"))
   end)
 end)
