@@ -201,7 +201,13 @@ end
 ---@param request { stale?: boolean }
 ---@return holt.ReadOptions
 function Call:reading(request)
-  return { linearizable = not request.stale, timeout = self.timeout }
+  return { linearizable = not request.stale, stale = request.stale, timeout = self.timeout }
+end
+
+---The options of a read that follows a write, or a read with `reading`, in the same call. It needs no barrier of its own.
+---@return holt.ReadOptions
+function Call:rereading()
+  return { stale = true, timeout = self.timeout }
 end
 
 ---The script's own options of a queue do not hold for other programs.

@@ -35,7 +35,7 @@ M.TTL = schema.integer("Seconds for which the key is remembered. Default: an hou
 local function records_of(call)
   local records = handles[call.node]
   if not records or records.closed then
-    records = call:cluster():map("holt.requests", RECORDS)
+    records = object.own(call:cluster():map("holt.requests", RECORDS))
     handles[call.node] = records
   end
   return records

@@ -30,6 +30,17 @@ local M = {
 
 --- Read ---------------------------------------------------------------------------------------------------------------
 
+---Run `read(...)`, which must see every write that this node can know of. A member does not wait for that, because its inputs do.
+---While it lacks such a write, the result is `nil, err`.
+---@type fun(node: holt.Node, read: function, ...: any): ...
+function M.read_fresh(node, read, ...)
+  local refusal = core.read_refusal(node)
+  if refusal then
+    return nil, refusal
+  end
+  return read(...)
+end
+
 ---Give the next read of this task a time-out. A local read takes no time.
 ---@type fun(name: string, seconds: number)
 function M.limit_read() end

@@ -10,11 +10,13 @@ local errors = require("holt.errors")
 local inbox = require("holt.emitter.inbox")
 local indexed_list = require("holt.util.indexed_list")
 local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local send_queue = require("holt.emitter.send_queue")
 local subscribing = require("holt.emitter.subscribing")
 local subscriptions = require("holt.emitter.subscriptions")
+local tables = require("holt.util.tables")
 local trace = require("holt.trace")
 local unsendable = require("holt.util.unsendable")
 
@@ -25,9 +27,9 @@ local MSGPACK = codec.msgpack
 local closed, note_send = subscribing.fail_closed, core.note_send
 
 local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 }, api = { "boolean" },
-  skip_absent = { "any", only = true, advice = "remove it, because publish always skips absent nodes" } }
+  stale = { "boolean" }, skip_absent = { "any", only = true, advice = "remove it, because publish always skips absent nodes" } }
 local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" }, concurrency = { "integer", min = 1, max = 1 } }
-local HAS_RULES = { own = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
+local HAS_RULES = tables.merged(object.READ_RULES, { own = { "boolean" } })
 local EVENTS = { "dropped", "resync", "close" }
 local LIMIT_MARGIN = 0.25 -- Seconds added to a time limit, so that remote requests time out first: their errors say what was sent.
 local SUBSCRIBER_INDEX = { field = "event", next = { field = "f" } }
@@ -146,17 +148,11 @@ function Emitter:has_subscribers(event, opts)
   check_event("has_subscribers", event)
   opts = options.check("emitter:has_subscribers", opts, HAS_RULES)
   warn_of_wildcards("has_subscribers", event)
-  if opts.linearizable then
-    local ok, err = core.cluster_wait(self.node, "barrier", opts.timeout or self.timeout)
-    if not ok then
-      return nil, err
-    end
-  end
   local only = { event = event, one_per = "event" }
   if opts.own then
     only.id = core.cluster_self(self.node) or 0
   end
-  local list, err = self.node.backend.subscriptions(self, only)
+  local list, err = object.read_checked(self, "has_subscribers", opts, self.node.backend.subscriptions, self, only)
   if not list then
     return nil, err
   end
@@ -236,7 +232,7 @@ end
 
 function Emitter.internal.export_into(self, result)
   result.subscriptions = {}
-  for event, node, meta in self.subscriptions:pairs() do
+  for event, node, meta in must(self.subscriptions:pairs(object.OWN_READ)) do
     table.insert(result.subscriptions, { event = event, node = node, meta = meta })
   end
 end

@@ -9,6 +9,7 @@ local habits = require("holt.util.habits")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
+local options = require("holt.util.options")
 local send_queue = require("holt.emitter.send_queue")
 
 local M = {}
@@ -303,57 +304,56 @@ end
 
 --- For scripts ---------------------------------------------------------------------------------------------------------
 
--- Give the next read the time-out among these options.
-local function limit(self, method, opts)
-  local timeout = arguments.trailing_timeout("subscriptions:" .. method, opts)
-  if timeout then
-    return object.prepare(self.emitter, method, { timeout = timeout })
-  end
-  return true
+-- Run `f(emitter, ...)` as a read of the emitter. It raises its errors.
+local function read(self, method, opts, f, ...)
+  opts = options.check_trailing("subscriptions:" .. method, opts, object.READ_RULES)
+  return object.read_checked(self.emitter, "subscriptions:" .. method, opts, object.catch, f, self.emitter, ...)
 end
 
--- Iterate over the subscriptions that a method reads, within the time-out of its options.
-local function each(self, method, opts, only)
-  must(limit(self, method, opts))
-  return entries(self.emitter.node, must(self.emitter.node.backend.subscriptions(self.emitter, only)))
+-- Iterate over some subscriptions.
+local function each(shared, only)
+  return entries(shared.node, must(shared.node.backend.subscriptions(shared, only)))
 end
 
 ---How many subscriptions there are: one for each event and node.
 function Subscriptions:size(opts)
-  local ok, err = limit(self, "size", opts)
-  if not ok then
-    return nil, err
-  end
-  return object.count(self.emitter[1])
+  return read(self, "size", opts, function(shared) return object.count(shared[1]) end)
 end
 
----The events that somebody listens to.
-function Subscriptions:events(opts)
+local function read_events(shared)
   local list = {}
-  for event in each(self, "events", opts, { one_per = "event" }) do
+  for event in each(shared, { one_per = "event" }) do
     list[#list + 1] = event
   end
   return list
 end
 
----For each event, node and metadata, as they were when the loop began.
-function Subscriptions:pairs(opts)
-  local next_entry = each(self, "pairs", opts, { has_meta = true })
+---The events that somebody listens to.
+function Subscriptions:events(opts)
+  return read(self, "events", opts, read_events)
+end
+
+local function open_loop(shared)
+  local next_entry = each(shared, { has_meta = true })
   return function()
     local event, _, name, meta = next_entry()
     if event ~= nil then
-      return event, name, object.decode(self.emitter[1], meta)
+      return event, name, object.decode(shared[1], meta)
     end
   end
 end
 
----Who listens to an event: metadata by node; holt.null where it has none.
-function Subscriptions:get(event, opts)
+---For each event, node and metadata, as they were when the loop began.
+function Subscriptions:pairs(opts)
+  return read(self, "pairs", opts, open_loop)
+end
+
+local function read_metadata(shared, event)
   local found, only = {}, filter_for(event)
   only.has_meta = true
-  for its_event, _, name, bytes in each(self, "get", opts, only) do
+  for its_event, _, name, bytes in each(shared, only) do
     if its_event == event then
-      local meta = object.decode(self.emitter[1], bytes)
+      local meta = object.decode(shared[1], bytes)
       if meta == nil then
         meta = core.null
       end
@@ -363,16 +363,19 @@ function Subscriptions:get(event, opts)
   return found
 end
 
----Whether anybody, or that node, listens to an event.
-function Subscriptions:has(event, node, opts)
-  node, opts = arguments.skip_optional(node, opts)
+---Who listens to an event: metadata by node; holt.null where it has none.
+function Subscriptions:get(event, opts)
+  return read(self, "get", opts, read_metadata, event)
+end
+
+local function is_subscribed(shared, event, node)
   local only = filter_for(event)
   if node == nil then
     only.one_per = "event"
   elseif type(node) == "string" and not node:find(UNNAMED) then
     only.node = node
   end
-  for its_event, _, name in each(self, "has", opts, only) do
+  for its_event, _, name in each(shared, only) do
     if its_event == event and (node == nil or name == node) then
       return true
     end
@@ -380,16 +383,26 @@ function Subscriptions:has(event, node, opts)
   return false
 end
 
----The nodes that listen to an event, or to anything at all.
-function Subscriptions:nodes(event, opts)
-  event, opts = arguments.skip_optional(event, opts)
+---Whether anybody, or that node, listens to an event.
+function Subscriptions:has(event, node, opts)
+  node, opts = arguments.skip_optional(node, opts)
+  return read(self, "has", opts, is_subscribed, event, node)
+end
+
+local function read_nodes(shared, event)
   local seen = {}
-  for its_event, _, name in each(self, "nodes", opts, event == nil and { one_per = "node" } or filter_for(event)) do
+  for its_event, _, name in each(shared, event == nil and { one_per = "node" } or filter_for(event)) do
     if event == nil or its_event == event then
       seen[name] = true
     end
   end
   return lists.keys(seen)
+end
+
+---The nodes that listen to an event, or to anything at all.
+function Subscriptions:nodes(event, opts)
+  event, opts = arguments.skip_optional(event, opts)
+  return read(self, "nodes", opts, read_nodes, event)
 end
 
 emitter.delegate(Subscriptions, "handlers")

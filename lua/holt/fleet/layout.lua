@@ -3,6 +3,7 @@
 -- @module holt.fleet.layout
 local core = require("holt.core")
 local listed = require("holt.objects.listed")
+local reading = require("holt.objects.object.reading")
 
 local M = { MAP = "holt.clients", CLIENT = "client/", DUPLICATE = "duplicate/" }
 
@@ -42,7 +43,7 @@ end
 ---@param node holt.Node
 ---@return holt.Map
 function M.open(node)
-  return (require("holt.objects.map").new(node, M.MAP, nil, 2))
+  return reading.own(require("holt.objects.map").new(node, M.MAP, nil, 2))
 end
 
 return M

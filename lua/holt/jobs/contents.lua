@@ -341,7 +341,7 @@ end
 ---@param result table
 function M.export_jobs(queue, result)
   result.items = {}
-  for i, item in queue:pairs() do
+  for i, item in must(queue:pairs(object.OWN_READ)) do
     result.items[i] = item
   end
   result.head, result.tail = core.object_ends(queue[1])

@@ -201,6 +201,20 @@ local function of_tenant(queue, figures, tenant)
   return counts
 end
 
+---@param queue holt.Queue
+---@param opts holt.CountOptions
+---@return holt.JobCounts|nil
+---@return holt.Error? err
+local function read_counts(queue, opts)
+  local figures, err = lookup.prepare(queue, opts)
+  if not figures then
+    return nil, err
+  elseif opts.tenant then
+    return of_tenant(queue, figures, opts.tenant)
+  end
+  return lookup.try(of_queue, queue.node, queue.name, figures)
+end
+
 ---@param self holt.Queue
 ---@param opts? holt.CountOptions
 ---@return holt.JobCounts|nil
@@ -210,13 +224,7 @@ function M.counts(self, opts)
   if opts.tenant then
     tenants.check("queue:counts", opts.tenant)
   end
-  local figures, err = lookup.prepare(self, "counts", opts)
-  if not figures then
-    return nil, err
-  elseif opts.tenant then
-    return of_tenant(self, figures, opts.tenant)
-  end
-  return lookup.try(of_queue, self.node, self.name, figures)
+  return object.read_composed(self, "counts", opts, read_counts, self, opts)
 end
 
 return M

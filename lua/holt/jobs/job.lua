@@ -497,7 +497,7 @@ end
 ---@param queue holt.Queue
 ---@return string
 function M.letters_of(queue)
-  return queue:dead_letter_queue() or show.cut(queue.name, NAME_MAX - #".dead") .. ".dead"
+  return queue.internal.dead_letter_queue(queue) or show.cut(queue.name, NAME_MAX - #".dead") .. ".dead"
 end
 
 ---The numbers and texts of a fail. The last text is the name of the dead letter queue, which the command must create.

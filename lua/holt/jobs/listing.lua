@@ -13,6 +13,7 @@ local lists = require("holt.util.lists")
 local lookup = require("holt.jobs.lookup")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
+local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local tables = require("holt.util.tables")
 local tenants = require("holt.jobs.tenants")
@@ -127,11 +128,10 @@ function Reader:describe(job, holder)
 end
 
 ---@param queue holt.Queue
----@param method string
 ---@param opts holt.JobListOptions
 ---@return holt.JobReader
-local function new_reader(queue, method, opts)
-  must(lookup.prepare(queue, method, opts))
+local function new_reader(queue, opts)
+  must(lookup.prepare(queue, opts))
   return setmetatable({ queue = queue, opts = opts, sources = {}, batch = {}, at = 0, read_bytes = READ_BYTES }, Reader)
 end
 
@@ -145,7 +145,7 @@ function M.read_page(queue, opts, is_last)
   if opts.after and not after then
     error(errors.new("invalid", NO_CURSOR), 0)
   end
-  local reader <close> = new_reader(queue, "page", opts)
+  local reader <close> = new_reader(queue, opts)
   reader:open(after)
   local jobs, limit = {}, opts.limit or defaults.job_page.limit
   reader.read_bytes = math.min(limit, READ_BYTES // JOB_BYTES) * JOB_BYTES
@@ -167,6 +167,22 @@ function M.read_page(queue, opts, is_last)
   return { jobs = jobs, has_more = reader:next() ~= nil, cursor = after and cursors.encode(opts.state, after) }
 end
 
+---@param queue holt.Queue
+---@param opts holt.JobListOptions
+---@return any ... The values of a `for` statement.
+local function open_loop(queue, opts)
+  local reader, pace = new_reader(queue, opts), loop.pacer()
+  reader:open()
+  return loop.over(function()
+    for job, holder in reader.next, reader do
+      if reader:has_prefix(job) then
+        return reader:describe(job, holder)
+      end
+      pace(1 + #job.bytes // 1024) -- A large body counts as several jobs.
+    end
+  end, reader)
+end
+
 --- Methods ------------------------------------------------------------------------------------------------------------
 
 ---@param self holt.Queue
@@ -179,16 +195,7 @@ function M.jobs(self, opts)
   if opts.tenant then
     tenants.check("queue:jobs", opts.tenant)
   end
-  local reader, pace = new_reader(self, "jobs", opts), loop.pacer()
-  reader:open()
-  return loop.over(function()
-    for job, holder in reader.next, reader do
-      if reader:has_prefix(job) then
-        return reader:describe(job, holder)
-      end
-      pace(1 + #job.bytes // 1024) -- A large body counts as several jobs.
-    end
-  end, reader)
+  return object.opened(opts, object.read_composed(self, "jobs", opts, lookup.try, open_loop, self, opts))
 end
 
 ---@param self holt.Queue
@@ -200,7 +207,7 @@ function M.page(self, opts)
   if opts.tenant then
     tenants.check("queue:page", opts.tenant)
   end
-  return lookup.try(M.read_page, self, opts)
+  return object.read_composed(self, "page", opts, lookup.try, M.read_page, self, opts)
 end
 
 return M

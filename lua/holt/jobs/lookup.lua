@@ -8,6 +8,7 @@ local fields = require("holt.jobs.fields")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local tables = require("holt.util.tables")
 local trace_fields = require("holt.jobs.trace_fields")
 
 local M = {}
@@ -17,14 +18,14 @@ local NO_NUMBER = core.constants.job.none
 local ID_MAX = core.constants.limit.job_text -- bytes; a longer text names no job
 local ALL = math.maxinteger
 
-M.GET_RULES = { or_bytes = { "boolean" }, linearizable = { "boolean" }, timeout = { "seconds" } }
+M.GET_RULES = tables.merged(object.READ_RULES, { or_bytes = { "boolean" } })
 
 -- A reader fails when the node is closed, and at a client that no member serves. The functions of this module raise that error.
 -- Call `f`, and return the error of a reader that it raises.
 ---@param f function
 ---@return any ...
 function M.try(f, ...)
-  return object.caught(pcall(f, ...))
+  return object.catch(f, ...)
 end
 
 -- A job is named by its number, or by a text: its id, which for a job without one is its number in digits.
@@ -133,15 +134,17 @@ function M.check_id(call, id)
   end
 end
 
--- Do what the options of a read ask for. Gives the queue's figures once this member has the state, or nil and the error.
+-- Do what `linearizable` and `timeout` ask for. Gives the queue's figures once this member has the state, or nil and the error.
 ---@param queue holt.Queue
----@param method string
----@param opts { linearizable?: boolean, timeout?: number }
+---@param opts holt.ReadOptions
 ---@return holt.QueueFigures|nil
 ---@return any err
-function M.prepare(queue, method, opts)
-  local reading = { linearizable = opts.linearizable, timeout = opts.timeout }
-  return object.read(queue, method, reading, core.object_jobs, queue[1], 0, true)
+function M.prepare(queue, opts)
+  local ok, err = object.prepare(queue, opts)
+  if not ok then
+    return nil, err
+  end
+  return core.object_jobs(queue[1], 0, true)
 end
 
 -- Give a job its body. Raises the error of the codec, unless the caller takes the bytes instead.
@@ -169,11 +172,8 @@ end
 function M.get(self, id, opts)
   M.check_id("queue:get", id)
   opts = options.check("queue:get", opts, M.GET_RULES)
-  local figures, err = M.prepare(self, "get", opts)
-  if not figures then
-    return nil, err
-  end
-  return M.try(function()
+  return object.read_composed(self, "get", opts, M.try, function()
+    must(M.prepare(self, opts))
     local job, holder = M.locate(self.node, self.name, id)
     return job and M.with_body(self, opts, M.info_of(job, self.name, holder, clock.now(self.node)), job.bytes)
   end)

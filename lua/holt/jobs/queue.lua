@@ -9,7 +9,6 @@ local initial = require("holt.objects.initial")
 local jobs = require("holt.jobs.job")
 local lease_watch = require("holt.jobs.lease_watch")
 local loop = require("holt.util.loop")
-local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local owners = require("holt.jobs.owners")
@@ -36,6 +35,7 @@ local RULES = tables.merged(values.RULES, {
   request_timeout = { "seconds" },
   max_batch_bytes = { "integer", min = 1 },
   events_max = { "integer", min = 1 },
+  stale = { "boolean" },
 })
 local EVENTS = { "add", "remove", "empty", "not_empty", "resync", "close" }
 
@@ -138,8 +138,10 @@ end
 
 ---For each place and item, from first to last, as they were when the loop began.
 function Queue:pairs(opts)
-  object.must_prepare(self, "pairs", opts)
-  local next_item, _, _, view = must(core.object_pairs(self[1]))
+  local next_item, err, _, view = object.opened(opts, object.read(self, "pairs", opts, core.object_pairs, self[1]))
+  if not next_item then
+    return nil, err
+  end
   return loop.over(next_item, view)
 end
 
@@ -217,6 +219,7 @@ function Queue:destroy(opts)
   return done, err
 end
 
+Queue.internal.dead_letter_queue = steering.find_dead_letter_queue
 Queue.internal.asked_for = queue_options.store
 Queue.internal.at_exit = queue_options.abandon
 Queue.internal.lease_holder = jobs -- For transactions: see holt.objects.txn.leases.

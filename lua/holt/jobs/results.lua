@@ -245,7 +245,7 @@ end
 ---@return holt.Error? err
 function M.stored(queue, method, ids, opts, ...)
   if opts.linearizable or not queue.has_read_results or queue.closed then -- a client saves this question from then on
-    local reading = { linearizable = opts.linearizable, timeout = opts.timeout }
+    local reading = { linearizable = opts.linearizable, timeout = opts.timeout, stale = not opts.linearizable, try = true }
     local figures, err = object.read(queue, method, reading, queue_options.read, queue)
     if not figures then
       return nil, err
@@ -330,7 +330,7 @@ function M.extend(Queue)
       return object.fail(self, "timeout", "job '%s' has not ended %s", id,
         (opts.wait or 0) > 0 and ("within %g s; check that a worker runs"):format(opts.wait) or "yet; the option 'wait' waits for it")
     elseif found.state == "unknown" then
-      local stored = self:options({ timeout = opts.timeout })
+      local stored = self:options({ timeout = opts.timeout, stale = true, try = true })
       return object.fail(self, "not_found", "there is no job '%s'%s", id, M.why_unknown(stored and (stored.keep or 0)))
     elseif found.reason then
       if found.may_have_run then
@@ -360,7 +360,7 @@ function M.is_worth_sending(job, result)
   if bytes and #bytes <= SMALL_BYTES then
     return true
   end
-  local stored = job.queue:options()
+  local stored = job.queue:options(object.OWN_READ)
   return not stored or (stored.keep or 0) > 0
 end
 

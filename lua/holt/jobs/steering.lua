@@ -47,12 +47,39 @@ function M.resume(self, opts)
   return set_paused(self, "resume", RESUME_RULES, opts)
 end
 
+-- A client asks for the stored options once, and its reserves keep them up to date.
+---@param self holt.Queue
+---@return boolean
+local function has_learnt(self)
+  return self.settings.stamp ~= nil and object.must_wait(self)
+end
+
+---@param self holt.Queue
+---@return string|nil
+local function dead_of_policy(self)
+  return self.policy.dead ~= "" and self.policy.dead or nil
+end
+
 ---The name of the queue that takes the dead letters of this handle's jobs; nil: there is none.
 function M.dead_letter_queue(self, opts)
-  if not (self.settings.stamp and object.must_wait(self)) then -- a client asks once, and its reserves keep it up to date
-    object.read(self, "dead_letter_queue", options.trailing("queue:dead_letter_queue", opts), queue_options.learn, self)
+  opts = options.check_trailing("queue:dead_letter_queue", opts, object.READ_RULES)
+  if not has_learnt(self) then
+    local figures, err = object.read_checked(self, "dead_letter_queue", opts, queue_options.learn, self)
+    if not figures then
+      return nil, err
+    end
   end
-  return self.policy.dead ~= "" and self.policy.dead or nil
+  return dead_of_policy(self)
+end
+
+---The same for holt itself. If the stored options cannot be read, those that the handle knows hold.
+---@param self holt.Queue
+---@return string|nil
+function M.find_dead_letter_queue(self)
+  if not has_learnt(self) then
+    queue_options.learn(self)
+  end
+  return dead_of_policy(self)
 end
 
 -- The option `from` of a retry, a name or a list of names, as a set. Nil: any queue.

@@ -16,6 +16,7 @@ local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local pending = require("holt.journal.pending")
 local quota = require("holt.cluster.quota")
+local reading = require("holt.objects.object.reading")
 local registry = require("holt.objects.registry")
 local unescape = require("holt.connector.url").unescape
 
@@ -102,7 +103,7 @@ local function find_lacking(node)
   if not registry.find(node, PLACES, true) then
     return lacking, {}
   end
-  local places = node:map(PLACES)
+  local places = reading.own(node:map(PLACES))
   for key, record in places:pairs() do
     local id, author = key:match("^(.-)%%?#(%x+)$")
     local log, name

@@ -11,7 +11,7 @@ local WHAT = "log:drop_place"
 local RULES = { group = { "string" }, key = { "string" }, timeout = { "number", min = 0 } }
 
 local function drop(log, id, timeout)
-  local lock <close> = must(log.node:lock("holt.group." .. id, { wait = 0, timeout = timeout }))
+  local lock <close> = must(log.node:lock("holt.group." .. id, { wait = 0, timeout = timeout, try = true }))
   return places.new(log, id):drop({ fence = lock.fence, timeout = timeout })
 end
 

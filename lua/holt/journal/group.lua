@@ -32,7 +32,7 @@ local stalls = require("holt.journal.stalls")
 
 local M = {}
 
-local LOCK = { ttl = 5, wait = 60, cancel = true }
+local LOCK = { ttl = 5, wait = 60, cancel = true, try = true }
 local SAVE_ENTRIES, SAVE_AFTER = 100, 0.1 -- a save is due after so many entries, or so many seconds after the first of them
 local SAVE_ACKED_AFTER = 1 -- The same if `t:ack` has recorded them. A batch then counts as one entry.
 local PASS_AFTER = 5 -- seconds until the place also covers the entries that the handler does not want

@@ -22,6 +22,7 @@ local must = require("holt.util.must")
 local pending = require("holt.journal.pending")
 local prefetch = require("holt.journal.prefetch")
 local quota = require("holt.cluster.quota")
+local reading = require("holt.objects.object.reading")
 local retired = require("holt.journal.retired")
 local roster = require("holt.journal.roster")
 
@@ -33,6 +34,12 @@ local WRITE_KEYS = 256 -- in one command
 local BUCKETS = 32 -- in one read or transaction
 local LARGE = 256 -- A place with so many authors outlives its handler, so that a reload need not read it again.
 local LINEARIZABLE = { linearizable = true }
+
+---@param node holt.Node
+---@return holt.Map
+local function map_of(node)
+  return reading.own(node:map(MAP))
+end
 
 ---@type table<holt.Log, table<string, holt.Place>> By id.
 local parked = setmetatable({}, { __mode = "k" })
@@ -121,7 +128,7 @@ function Place:read(keys, most)
   local node, values = self.log.node, {}
   local opts = not node.backend.reads_locally and LINEARIZABLE or nil
   for first = 1, #keys, most do
-    for key, value in pairs(must(node:map(MAP):get_all(table.move(keys, first, first + most - 1, 1, {}), opts))) do
+    for key, value in pairs(must(map_of(node):get_all(table.move(keys, first, first + most - 1, 1, {}), opts))) do
       values[key] = value
     end
     if keys[first + most] then
@@ -291,7 +298,7 @@ end
 ---@param author string
 ---@return integer
 function Place:retired_at(t, author)
-  return (retired.find(t:get(self.log.node:map(MAP), retired.key(self.id, author)), author))
+  return (retired.find(t:get(map_of(self.log.node), retired.key(self.id, author)), author))
 end
 
 ---Move some of the dropped authors to their buckets, in one transaction.
@@ -300,7 +307,7 @@ end
 ---@return true|nil ok
 ---@return holt.Error? err
 function Place:retire(opts)
-  local map, first = self.log.node:map(MAP), math.max(#self.dropped - BUCKETS + 1, 1)
+  local map, first = map_of(self.log.node), math.max(#self.dropped - BUCKETS + 1, 1)
   local ok, err = self.log.node:txn(function(t)
     t:fence(map, opts.fence)
     for i = first, #self.dropped do
@@ -328,7 +335,7 @@ end
 ---@return holt.Map map
 ---@return string key
 function Place:missed_key()
-  return self.log.node:map(MAP), self.id .. "%-"
+  return map_of(self.log.node), self.id .. "%-"
 end
 
 ---Pass a range, and add it to the missed entries, except for what was saved or acknowledged meanwhile.
@@ -381,7 +388,7 @@ end
 ---@return boolean was_there
 function Place:drop(opts)
   M.unpark(self.log, self.id)
-  local map, keys = self.log.node:map(MAP), {}
+  local map, keys = map_of(self.log.node), {}
   for _, kind in ipairs({ "#", "%#", "%@", "%-", "%!", "%?", "%~" }) do
     for key in map:pairs({ prefix = self.id .. kind, linearizable = true, timeout = opts.timeout }) do
       keys[#keys + 1] = key
@@ -399,7 +406,7 @@ end
 ---@return holt.Error? err
 function Place:save(opts)
   local _ <close> = quota.use_reserve()
-  local map = self.log.node:map(MAP)
+  local map = map_of(self.log.node)
   while self.lacked[1] or self.recovered[1] do
     local ok, err = self:save_missed(opts)
     if not ok then
@@ -444,7 +451,7 @@ end
 ---@return holt.Map map
 ---@return string key
 function Place:ack_key(author)
-  return self.log.node:map(MAP), self.id .. "%#" .. author
+  return map_of(self.log.node), self.id .. "%#" .. author
 end
 
 ---Whether the group has yet to deal with this entry. It may wait, and raise an error table.
@@ -599,14 +606,14 @@ end
 ---Whether a member that holds missed entries waits for a turn.
 ---@return boolean
 function Place:is_turn_requested()
-  return self.missed[1] ~= nil and self.log.node:map(MAP):get(self.id .. "%?") == true
+  return self.missed[1] ~= nil and map_of(self.log.node):get(self.id .. "%?") == true
 end
 
 ---Read all records.
 ---@private
 function Place:scan_records()
   local count = 0
-  for key, record in self.log.node:map(MAP):pairs({ prefix = self.prefix, linearizable = not self.log.node.backend.reads_locally }) do
+  for key, record in map_of(self.log.node):pairs({ prefix = self.prefix, linearizable = not self.log.node.backend.reads_locally }) do
     local author = key:sub(#self.prefix + 1)
     if author ~= "" then
       self:take_record(author, record)
@@ -746,7 +753,7 @@ end
 ---@return holt.Map map
 ---@return string key
 function Place:absent_key(author)
-  return self.log.node:map(MAP), self.id .. "%~" .. author
+  return map_of(self.log.node), self.id .. "%~" .. author
 end
 
 ---All before this position is dealt with, also the entries that the handler does not want: a successor need not read them.

@@ -257,6 +257,8 @@ local function objects(node, word, owner, rules)
   return { list = list, count = count, is_cut = #list == LISTED_MAX or nil }
 end
 
+local STALE = { stale = true }
+
 local function text_of(value)
   return texts.cut(show.text(value, { is_plain = true }), texts.CELL)
 end
@@ -264,9 +266,9 @@ end
 local function rows_of(handle, word)
   local rows, searched = json.array(), 0
   if handle.kind == "counter" then
-    return { rows = { { "value", text_of(handle:get()) } } }
+    return { rows = { { "value", text_of(handle:get(STALE)) } } }
   end
-  for key, value in handle:pairs() do
+  for key, value in handle:pairs(STALE) do
     searched = searched + 1
     if #rows == ROWS_MAX or searched > SEARCHED_MAX then
       return { rows = rows, note = ("Of the first %d entries; holt get and holt export show all."):format(searched - 1) }
@@ -283,7 +285,7 @@ end
 ---@return table
 local function subscription_rows(emitter, word)
   local rows, searched = json.array(), 0
-  for event, node, meta in emitter.subscriptions:pairs() do
+  for event, node, meta in emitter.subscriptions:pairs(STALE) do
     searched = searched + 1
     if #rows == ROWS_MAX or searched > SEARCHED_MAX then
       return { rows = rows, note = ("Of the first %d subscriptions; holt emitter subscribers shows all."):format(searched - 1) }

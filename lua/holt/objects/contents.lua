@@ -3,6 +3,7 @@
 -- @module holt.objects.contents
 local core = require("holt.core")
 local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 
@@ -79,7 +80,7 @@ end
 ---@param result table
 function M.export_entries(handle, result)
   result.entries = {}
-  for key, value in handle:pairs() do
+  for key, value in must(handle:pairs(object.OWN_READ)) do
     table.insert(result.entries, { key, value })
   end
   local view <close>, about = core.object_view(handle.node, handle.name, true)

@@ -9,7 +9,7 @@ local M = {}
 
 local OP = object.ops("counter")
 local COUNT = core.constants.place.count
-local RULES = { initial = { "integer" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 } }
+local RULES = { initial = { "integer" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 }, stale = { "boolean" } }
 
 ---@class holt.Counter: holt.Object
 local Counter = object.class({ "ready", "on", "once", "off", "export", "import", "destroy", "close" })
@@ -60,10 +60,14 @@ function Counter:set(value, opts)
 end
 
 ---The number, 0 at first.
----@param opts? { linearizable?: boolean, timeout?: number }
+---@param opts? holt.ReadOptions
 ---@return integer|nil
 ---@return holt.Error? err
 function Counter:get(opts)
+  local number = opts == nil and core.object_number_at_once(self[1], COUNT)
+  if number then
+    return number
+  end
   return object.read(self, "get", opts, core.object_number, self[1], COUNT)
 end
 

@@ -218,7 +218,7 @@ end
 ---The names of the nodes that hold a lock or semaphore.
 function Node:holders(name, opts)
   check_lock(self, "holders", name)
-  return require("holt.objects.lock").holders(self, name, arguments.trailing_timeout("node:holders", opts))
+  return require("holt.objects.lock").holders(self, name, opts)
 end
 
 local transactions -- The module is loaded by the first transaction.

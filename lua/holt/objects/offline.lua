@@ -29,8 +29,10 @@ end
 ---@param opts any
 ---@return holt.Map
 local function source(self, opts)
-  local is_linearizable = type(opts) == "table" and opts.linearizable
-  return is_linearizable and self.whole or self.nearby
+  if type(opts) == "table" and (opts.linearizable or opts.stale == false) then
+    return self.whole
+  end
+  return self.nearby
 end
 
 ---The options of a loop or watch, within the prefix of the handle.
@@ -102,9 +104,7 @@ function Offline:size(opts)
   if not self.prefix or self.node.backend.reads_copy(map[1]) then
     return map:size(opts)
   end
-  return object.read(map, "size", opts, function()
-    return object.caught(pcall(count_keys, map, self.prefix))
-  end)
+  return object.read(map, "size", opts, object.catch, count_keys, map, self.prefix)
 end
 
 function Offline:is_empty(opts)
@@ -139,7 +139,7 @@ function Offline:ready(timeout)
   end
   timeout = arguments.timeout("map:ready", timeout) or core.cap_timeout(self.timeout)
   local deadline = core.now() + timeout
-  local size, err = self.nearby:size({ timeout = timeout })
+  local size, err = self.nearby:size({ timeout = timeout, try = true })
   if not size then
     return nil, err
   end
@@ -252,6 +252,7 @@ function M.adopt(self, prefix)
     return map
   end
   self.prefix, self.whole, self.nearby = prefix, inner(), inner()
+  self.nearby.is_stale = true
   self.uses, self.open_watches = {}, setmetatable({}, { __mode = "k" })
   self.kept = self.node.backend.open_copy(self, self.nearby[1])
   if self.kept then

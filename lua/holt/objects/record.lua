@@ -7,7 +7,6 @@ local direct_reads = require("holt.objects.txn.direct_reads")
 local errors = require("holt.errors")
 local initial = require("holt.objects.initial")
 local maps = require("holt.objects.map")
-local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 local tables = require("holt.util.tables")
@@ -61,7 +60,14 @@ function Record:get(field, opts, extra)
   if direct_reads.txn then
     direct_reads.note(self[1], field)
   end
-  return object.read(self, "get", opts, core.object_get, box_of(self, field), field)
+  local box = box_of(self, field)
+  if opts == nil then
+    local value, is_declined = core.object_get_at_once(box, field)
+    if not is_declined then
+      return value
+    end
+  end
+  return object.read(self, "get", opts, core.object_get, box, field)
 end
 
 -- All fields, of one moment.
@@ -88,8 +94,11 @@ end
 
 ---For each field and its value, as they were when the loop began.
 function Record:pairs(opts)
-  object.must_prepare(self, "pairs", opts)
-  return next, must(read_all(self)), nil
+  local all, err = object.opened(opts, object.read(self, "pairs", opts, read_all, self))
+  if not all then
+    return nil, err
+  end
+  return next, all, nil
 end
 
 local function write_field(self, method, opts, field, value)
@@ -215,7 +224,7 @@ function Record:update_all_if(new, expected, opts)
     if conditions == nil then
       return nil, err
     elseif not conditions then
-      return false, self:get_all()
+      return false, read_all(self)
     end
     table.move(guard, 1, #guard, #conditions + 1, conditions)
     local done, failed = object.submit(self.node, deadline, false, { self[1] }, conditions, ops, true)
@@ -227,7 +236,7 @@ function Record:update_all_if(new, expected, opts)
       return nil, failed
     elseif conditions[5 * (failed - 1) + 2] == IF.equal then
       local field = conditions[5 * (failed - 1) + 3]
-      local found, problem = self:get_all()
+      local found, problem = read_all(self)
       if not found then
         return false, nil, problem
       elseif codecs.encode_alike(box_of(self, field), found[field], expected[field]) then

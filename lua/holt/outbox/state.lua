@@ -16,6 +16,7 @@ local lists = require("holt.util.lists")
 local maps = require("holt.objects.map")
 local must = require("holt.util.must")
 local quota = require("holt.cluster.quota")
+local reading = require("holt.objects.object.reading")
 local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 
@@ -57,7 +58,7 @@ local MAP_OPTIONS = { key_codec = "raw" }
 ---@param node holt.Node
 ---@return holt.Map
 function M.map(node)
-  return node:map(M.MAP, MAP_OPTIONS)
+  return reading.own(node:map(M.MAP, MAP_OPTIONS))
 end
 
 ---@param name string
@@ -151,7 +152,8 @@ end
 ---@param state holt.outbox.State
 ---@return table
 local function describe(node, name, state)
-  local about = { name = name, relay = must(node:holders(M.lock_name(name)))[1], position = state.position, problem = state.problem,
+  local relay = must(node:holders(M.lock_name(name), reading.OWN_READ))[1]
+  local about = { name = name, relay = relay, position = state.position, problem = state.problem,
     waiting = 0, failed = 0, blocked = 0, feeds = state.feeds }
   for _, row in ipairs(M.asides(node, name)) do
     about[row.state] = about[row.state] + 1

@@ -264,11 +264,10 @@ end
 
 ---@param map holt.Map
 ---@param key any
----@param opts? { linearizable?: boolean, timeout?: number }
+---@param opts holt.ReadOptions
 ---@return string|nil name
 ---@return holt.Error? err
-function M.owner(map, key, opts)
-  opts = options.check("map:owner", opts, object.READ_RULES)
+local function read_owner(map, key, opts)
   local err = check_map("map:owner", map)
   if err then
     return nil, err
@@ -278,12 +277,22 @@ function M.owner(map, key, opts)
     return nil, codec_err
   end
   local claims = register.of(map)
-  local id, claim_err = claims:get(register.partition_of(encoded_key), opts)
+  local id, claim_err = claims:get(register.partition_of(encoded_key), { linearizable = opts.linearizable, timeout = opts.timeout })
   if not id then
     return nil, claim_err
   end
   local name, offer_err = claims:get(id, { timeout = opts.timeout })
   return name or nil, offer_err
+end
+
+---@param map holt.Map
+---@param key any
+---@param opts? holt.ReadOptions
+---@return string|nil name
+---@return holt.Error? err
+function M.owner(map, key, opts)
+  opts = options.check("map:owner", opts, object.READ_RULES)
+  return object.read_composed(map, "owner", opts, read_owner, map, key, opts)
 end
 
 return M

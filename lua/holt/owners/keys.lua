@@ -24,7 +24,8 @@ local PAGE_BYTES = 1 << 20
 function M.read_revision(map, encoded_key, timeout)
   local box = object.view(map, codecs.raw, codecs.raw)
   local _ <close> = defer(core.object_close, box)
-  local revision, problem = object.read(map, "entry", { linearizable = true, timeout = timeout }, core.object_item, box, encoded_key)
+  local reading = { linearizable = true, timeout = timeout, try = true }
+  local revision, problem = object.read(map, "entry", reading, core.object_item, box, encoded_key)
   if revision then
     return revision
   end
@@ -42,7 +43,7 @@ end
 ---@param after? string
 ---@return holt.KeyPage
 local function read_page(map, box, after)
-  must(object.prepare(map, "page", { linearizable = true }))
+  must(object.prepare(map, { linearizable = true }))
   local next_entry, _, _, view, revision = must(core.object_pairs(box, true, nil, after, PAGE_ENTRIES))
   local _ <close> = view
   local page = { keys = {}, revisions = {}, revision = revision, has_more = false }

@@ -6,6 +6,7 @@
 -- Nodes of different releases share the register, so its entries, the hash and the subjects must not change.
 -- @module holt.owners.register
 local core = require("holt.core")
+local reading = require("holt.objects.object.reading")
 
 local M = {}
 
@@ -27,7 +28,7 @@ M.NOT_TAKEN = "_holt.owners: no owner at this node has taken the call"
 ---@param map holt.Map
 ---@return holt.Map
 function M.of(map)
-  return map.node:map(M.PREFIX .. map.name, {})
+  return reading.own(map.node:map(M.PREFIX .. map.name, {}))
 end
 
 ---@param encoded_key string

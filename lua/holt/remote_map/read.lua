@@ -30,13 +30,16 @@ local function fetch_all(self, method, keys, opts)
 end
 
 local function read_options(method, opts)
-  return options.check("remote_map:" .. method, opts, object.READ_RULES)
+  return object.check_freshness("remote_map", method, options.check("remote_map:" .. method, opts, object.READ_RULES))
 end
 
----The value of a key, or nil; it reflects every earlier write.
-function RemoteMap:get(key, opts)
-  object.check_key(self, "get", key)
-  opts = read_options("get", opts)
+-- A read goes through the log, so it is linearizable whatever its options say.
+local function read(self, method, opts, f, argument)
+  opts = read_options(method, opts)
+  return object.conclude(self, method, opts, f(self, opts, argument))
+end
+
+local function read_value(self, opts, key)
   local texts, err = encode(self, { key }, 1)
   if not texts then
     return nil, err
@@ -50,10 +53,13 @@ function RemoteMap:get(key, opts)
   end
 end
 
----The values of the keys that exist, by key.
-function RemoteMap:get_all(keys, opts)
-  object.check_keys(self, "get_all", keys)
-  opts = read_options("get_all", opts)
+---The value of a key, or nil; it reflects every earlier write.
+function RemoteMap:get(key, opts)
+  object.check_key(self, "get", key)
+  return read(self, "get", opts, read_value, key)
+end
+
+local function read_values(self, opts, keys)
   local texts, err = encode(self, keys, 1)
   if not texts then
     return nil, err
@@ -70,11 +76,21 @@ function RemoteMap:get_all(keys, opts)
   return result
 end
 
----The number of entries.
-function RemoteMap:size(opts)
-  return ask(self, "size", "size", {}, read_options("size", opts), function(_, found)
+---The values of the keys that exist, by key.
+function RemoteMap:get_all(keys, opts)
+  object.check_keys(self, "get_all", keys)
+  return read(self, "get_all", opts, read_values, keys)
+end
+
+local function read_size(self, opts)
+  return ask(self, "size", "size", {}, opts, function(_, found)
     return math.tointeger(found[1])
   end)
+end
+
+---The number of entries.
+function RemoteMap:size(opts)
+  return read(self, "size", opts, read_size)
 end
 
 ---Whether the map is empty.
@@ -115,7 +131,7 @@ end
 
 -- Loop over pages. A store may return a key twice if it grows meanwhile; this loop gives it once.
 local function loop(self, method, has_values, opts)
-  opts = options.check("remote_map:" .. method, opts, object.READ_RULES)
+  opts = read_options(method, opts)
   local seen, page, at, cursor = {}, {}, 2, "0"
   return function()
     while true do

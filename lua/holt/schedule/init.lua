@@ -26,6 +26,7 @@ local log_limit = require("holt.script.log_limit")
 local offices = require("holt.cluster.office")
 local options = require("holt.util.options")
 local quota = require("holt.cluster.quota")
+local reading = require("holt.objects.object.reading")
 local records = require("holt.script.records")
 local scope = require("holt.script.scope")
 local tables = require("holt.util.tables")
@@ -734,7 +735,7 @@ function M.new(node, text, given, f, level)
     began = core.now(),
   }, Schedule)
   if has_cluster then
-    self.map = node:map(MAP)
+    self.map = reading.own(node:map(MAP))
     self._marks = unfinished.new(self.map, id)
     self.queue = given.retry and node:queue(QUEUE .. id, { attempts = ATTEMPTS, visibility = tonumber(given.retry) }) or nil
   end

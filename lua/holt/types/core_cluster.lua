@@ -428,6 +428,23 @@ function core.object_decode(box, bytes, is_key) end
 ---@return holt.Error? err
 function core.object_get(box, key) end
 
+---A fresh read that neither waits nor fails.
+---@param box holt.Box
+---@param key any
+---@return any value
+---@return true? is_declined The caller must use `object_get`.
+function core.object_get_at_once(box, key) end
+
+---The same for `object_number`.
+---@param box holt.Box
+---@param place integer
+---@return integer|nil number Nil if it has declined.
+function core.object_number_at_once(box, place) end
+
+---@param node holt.Node
+---@return holt.Error|nil refusal Why this member may answer only stale reads now.
+function core.read_refusal(node) end
+
 ---@param box holt.Box
 ---@param key any
 ---@return integer|nil revision

@@ -92,7 +92,7 @@ end
 ---@return holt.workflow.ProducerOutcome
 function M.later.outcome(asker, request)
   local workflow = open_existing(asker, request)
-  local info = must(workflow:get(request.run, { timeout = request.timeout }))
+  local info = must(workflow:get(request.run, { timeout = request.timeout, stale = true, try = true }))
   if not info then
     error(store.not_found(workflow, request.run), 0)
   end

@@ -90,8 +90,8 @@ local function find_job(call, request)
   if job then
     return job, queue
   end
-  local seconds = type(id) == "string" and math.ceil(must(queue:remembers(id))) or 0
-  local ended = queue:results({ id }, call:reading(request))
+  local seconds = type(id) == "string" and math.ceil(must(queue:remembers(id, call:rereading()))) or 0
+  local ended = queue:results({ id }, { timeout = call.timeout })
   local advice = ended and (ended[1].state == "done" or ended[1].state == "failed") and "; holt queue result tells how it ended" or ""
   if seconds == 0 then
     fail("not_found", "queue '%s' has no job '%s'%s", queue.name, id, advice)
@@ -119,8 +119,8 @@ end
 ---@return holt.JobInfo job
 local function promote(call, request)
   local job, queue = find_job(call, request)
-  local first = job.state == "waiting" and must(queue:first_of(job.key))
-  local blocker = first and first ~= job.number and must(queue:get(first, { or_bytes = true }))
+  local first = job.state == "waiting" and must(queue:first_of(job.key, call:rereading()))
+  local blocker = first and first ~= job.number and must(queue:get(first, { or_bytes = true, stale = true }))
   if job.state ~= "dead" and must(queue:promote(job.number, { timeout = call.timeout })) then
     return tables.merged(job, { behind = blocker and blocker.id or nil })
   elseif blocker then
@@ -223,7 +223,7 @@ local SAMPLE_JOBS = 1000
 ---@return string|nil
 local function workflow_with_jobs(queue)
   local left = SAMPLE_JOBS
-  for job in queue:jobs({ or_bytes = true }) do
+  for job in queue:jobs({ or_bytes = true, stale = true }) do
     local name = not job.from and workflow_store.workflow_of(job.reply or "")
     left = left - 1
     if name or left == 0 then
@@ -339,7 +339,7 @@ return {
       local queue = call:find_queue(request)
       local is_done = must(queue[request.is_over and "resume" or "pause"](queue, { timeout = call.timeout }))
       if request.with_counts and call:may("counted", queue.name) then
-        return queue:counts({ timeout = call.timeout }) or is_done
+        return queue:counts(tables.merged(call:rereading(), { try = true })) or is_done
       end
       return is_done
     end,

@@ -94,12 +94,12 @@ end
 
 ---The iterator groups the subscriptions by event. If a node's name occurs twice, the newest comes last and wins.
 ---@param emitter holt.SharedEmitter
----@param timeout? number
+---@param reading holt.ReadOptions
 ---@return table[]
-local function all_subscribers(emitter, timeout)
+local function all_subscribers(emitter, reading)
   local list, pace = {}, loop.pacer()
   local current, metas = "", {}
-  for event, node, meta in emitter.subscriptions:pairs({ timeout = timeout }) do
+  for event, node, meta in emitter.subscriptions:pairs(reading) do
     if event ~= current then
       add_subscribers(list, current, metas)
       current, metas = event, {}
@@ -119,14 +119,11 @@ end
 ---@return table answer
 local function list_subscribers(call, request)
   local emitter, list = find(call, request, true), {}
-  if not request.stale then
-    must(call.node:barrier(call.timeout))
-  end
   if request.event then
     check_event(request.event)
-    add_subscribers(list, request.event, emitter.subscriptions:get(request.event, { timeout = call.timeout }))
+    add_subscribers(list, request.event, emitter.subscriptions:get(request.event, call:reading(request)))
   else
-    list = all_subscribers(emitter, call.timeout)
+    list = all_subscribers(emitter, call:reading(request))
   end
   return { subscribers = list, count = #list }
 end

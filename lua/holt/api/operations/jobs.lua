@@ -135,7 +135,7 @@ end
 local function reserve(call, request)
   local _ <close> = trace.is_on and trace.suppress() -- The caller makes the spans of these attempts.
   local queue, list = call:open("queue", request), {}
-  call:reach("dead_letters", queue:dead_letter_queue())
+  call:reach("dead_letters", queue.internal.dead_letter_queue(queue))
   local taken = call:wait(request.wait, function(seconds)
     local leased, err = queue:reserve_many(request.count or 1, { wait = seconds, visibility = request.visibility, worker = request.worker })
     local is_conflict = err and err.code == "option_conflict"
@@ -145,7 +145,7 @@ local function reserve(call, request)
     return (must(leased, err))
   end)
   call:keep_handle()
-  local dead = queue:dead_letter_queue() -- the options may have changed during the wait
+  local dead = queue.internal.dead_letter_queue(queue) -- the options may have changed during the wait
   local is_denied = dead and not call:may("dead_letters", dead)
   local is_kept, are_exact = nil, true
   for i, job in ipairs(taken or {}) do
@@ -376,7 +376,7 @@ return {
     answer = LOST,
     run = function(call, request)
       if not request.visibility then
-        must(call:open("queue", request):options()) -- the handle learns the present default
+        must(call:open("queue", request):options(call:rereading())) -- the handle learns the present default
       end
       return finish(call, request, "extend", request.visibility)
     end,

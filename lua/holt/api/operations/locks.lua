@@ -32,7 +32,7 @@ return {
     answer = schema.object({ lease = LEASE, fence = schema.integer("Rises with each holder: give it to every write.") }, "lease", "fence"),
     run = function(call, request)
       local lock = call:wait(request.wait, function(seconds)
-        local taken, err = call:cluster():lock(request.name, { wait = seconds, ttl = request.ttl or TTL })
+        local taken, err = call:cluster():lock(request.name, { wait = seconds, ttl = request.ttl or TTL, try = true })
         if err and err.code == "timeout" then
           err.code = "locked"
         end

@@ -2,8 +2,10 @@
 -- @module holt.api.operations.maps
 local calls = require("holt.api.call")
 local must = require("holt.util.must")
+local object = require("holt.objects.object")
 local once = require("holt.api.once")
 local schema = require("holt.api.schema")
+local tables = require("holt.util.tables")
 local txn_entries = require("holt.objects.txn.entries")
 
 local fail = calls.fail
@@ -68,7 +70,7 @@ local function write_in_txn(call, map, request)
     end
   end)
   if err and err.code == "contended" and (revision or request.if_none_match) then
-    local entry, unread = map:entry(key)
+    local entry, unread = map:entry(key, object.OWN_READ)
     local state = entry and "has the revision " .. entry.revision or unread and "does not meet the condition" or "has no entry"
     fail(revision and "contended" or "exists", "map '%s': the key %q %s", map.name, key, state)
   elseif err and err.code == "fenced" then
@@ -184,8 +186,8 @@ return {
       revision = schema.integer("The revision of the snapshot. To miss no change, watch with the first page's revision as `since`."),
     }, "entries", "has_more", "revision"),
     run = function(call, request)
-      return (must(call:open("map", request):page({ prefix = request.prefix or "", after = request.after, limit = request.limit or 100,
-        max_bytes = PAGE_BYTES, linearizable = not request.stale, timeout = call.timeout })))
+      local range = { prefix = request.prefix or "", after = request.after, limit = request.limit or 100, max_bytes = PAGE_BYTES }
+      return (must(call:open("map", request):page(tables.merged(call:reading(request), range))))
     end,
   },
   map_watch = {

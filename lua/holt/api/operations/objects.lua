@@ -11,6 +11,7 @@ local lists = require("holt.util.lists")
 local maps = require("holt.api.operations.maps")
 local must = require("holt.util.must")
 local schema = require("holt.api.schema")
+local tables = require("holt.util.tables")
 
 local fail = calls.fail
 local KEYED, QUEUE = { "map", "record" }, { "queue" }
@@ -85,8 +86,7 @@ local function get(call, request)
   elseif handle.kind == "map" and request.key == nil then
     return collect(true, handle:pairs(reading --[[@as holt.RangeOptions]]))
   elseif request.key == nil then
-    must(handle:size(reading))
-    return found(must(handle:export()).entries)
+    return found(must(handle:export(reading)).entries)
   elseif handle.kind == "record" then
     return found((must(handle:get(request.key, reading))))
   end
@@ -139,7 +139,7 @@ local function keys(call, request)
   if request.name then
     local handle = offline_handle(call, request) or call:find(request, { kinds = { "map", "record", "emitter" } })
     if handle.kind == "emitter" then
-      return handle.subscriptions:events()
+      return handle.subscriptions:events(call:reading(request))
     end
     return collect(false, handle:pairs(call:reading(request) --[[@as holt.RangeOptions]]))
   elseif not request.stale then
@@ -154,8 +154,8 @@ end
 ---@return any[]
 local function key_range(call, request)
   local map = offline_handle(call, request, request.prefix) or call:find(request, { kinds = { "map" } })
-  local is_valid, iterator, state, first = pcall(map.keys, map, { prefix = request.prefix, after = request.after,
-    limit = request.limit or math.maxinteger, linearizable = not request.stale, timeout = call.timeout })
+  local range = { prefix = request.prefix, after = request.after, limit = request.limit or math.maxinteger }
+  local is_valid, iterator, state, first = pcall(map.keys, map, tables.merged(call:reading(request), range))
   if not is_valid then
     error(errors.is(iterator) and iterator or errors.new("invalid", (tostring(iterator):gsub("^.-map:keys: ", ""))), 0)
   end

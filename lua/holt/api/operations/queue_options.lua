@@ -31,7 +31,7 @@ local STORED = schema.object({ options = schema_of(fields.OPTIONS), is_paused = 
 ---@return table answer
 local function read(call, request)
   local queue = call:find_queue(request)
-  local stored, counts = must(queue:options(call:reading(request))), must(queue:counts({ timeout = call.timeout }))
+  local stored, counts = must(queue:options(call:reading(request))), must(queue:counts(call:rereading()))
   return { options = stored, is_paused = counts.is_paused, resumes_in = counts.resumes_in, paused_tenants = counts.paused_tenants,
     paused_tenant_count = counts.paused_tenant_count }
 end

@@ -29,7 +29,7 @@ local function results(call, request, ids, default)
   end
   ---@type table[]
   local list = call:wait(request.wait, function(seconds)
-    return (must(queue:results(ids, tables.merged(call:reading(request), { wait = seconds }))))
+    return (must(queue:results(ids, { linearizable = not request.stale, timeout = call.timeout, wait = seconds })))
   end) or {}
   if call.has_left then
     call:check_health(request)

@@ -36,7 +36,8 @@ return {
     run = function(call, request)
       local queue = call:find_queue(request)
       must(queue:pause({ tenant = request.tenant, seconds = request.seconds, timeout = call.timeout }))
-      local counts = call:may("counted", queue.name) and queue:counts({ tenant = request.tenant, timeout = call.timeout }) or nil
+      local reading = tables.merged(call:rereading(), { tenant = request.tenant, try = true })
+      local counts = call:may("counted", queue.name) and queue:counts(reading) or nil
       return { has_jobs = counts and counts.ready + counts.leased + counts.delayed + counts.waiting > 0 }
     end,
   },

@@ -310,7 +310,8 @@ end
 ---@return table answer
 local function result(call, request)
   return call:wait(request.wait, function(seconds)
-    local is_done, value = open(call, request):result(request.run, tables.merged(call:reading(request), { wait = seconds }))
+    local waiting = { linearizable = not request.stale, timeout = call.timeout, wait = seconds }
+    local is_done, value = open(call, request):result(request.run, waiting)
     if is_done == nil and value.code ~= "timeout" and value.code ~= "stuck" then
       error(value, 0)
     end

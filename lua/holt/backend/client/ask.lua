@@ -2,6 +2,7 @@
 -- Arguments and results travel as MessagePack. After a move the next member gets the same question, so each must be safe to repeat.
 -- @module holt.backend.client.ask
 local core = require("holt.core")
+local defer = require("holt.util.defer")
 local errors = require("holt.errors")
 
 local M = {}
@@ -11,6 +12,29 @@ M.ASK_AGAIN = 3600 -- seconds until a question that the member holds is asked an
 local PASSIVE = { ["fleet.report"] = true, ["watches.poll"] = true } -- A client that has only these questions open counts as idle.
 
 local encode, decode = core.msgpack_encode, core.msgpack_decode
+
+---The coroutines that are in a fresh read, and have not asked a question in it yet.
+---@type table<thread, true>
+local wants_barrier = setmetatable({}, { __mode = "k" })
+
+---Whether the question that this coroutine is about to ask is the first of a fresh read, so that a barrier must precede its answer.
+---@return boolean
+function M.take_barrier()
+  local thread = coroutine.running()
+  local is_wanted = wants_barrier[thread] == true
+  wants_barrier[thread] = nil
+  return is_wanted
+end
+
+---The backend's `read_fresh`.
+---@param _ holt.Node
+---@param read function
+---@return any ...
+function M.read_fresh(_, read, ...)
+  wants_barrier[coroutine.running()] = true
+  local _ <close> = defer(M.take_barrier)
+  return read(...)
+end
 
 ---@param is_decoded boolean|nil
 ---@param is_done any

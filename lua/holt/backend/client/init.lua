@@ -23,6 +23,7 @@ return {
   },
 
   readers = reads,
+  read_fresh = ask.read_fresh,
   limit_read = snapshots.limit,
   await_state = function()
     return true

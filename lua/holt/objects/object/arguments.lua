@@ -2,14 +2,12 @@
 -- @module holt.objects.object.arguments
 local core = require("holt.core")
 local kinds = require("holt.objects.object.kinds")
-local must = require("holt.util.must")
 local options = require("holt.util.options")
 
 local M = {}
 
 local KINDS = kinds.KINDS
 
-M.READ_RULES = { linearizable = { "boolean" }, timeout = { "seconds" } }
 M.WRITE_RULES = { timeout = { "seconds" }, fence = { "integer", min = 1 } }
 M.OVERWRITE_RULES = { timeout = M.WRITE_RULES.timeout, fence = M.WRITE_RULES.fence, with_old = { "boolean" } }
 local UNFENCED_RULES = { timeout = { "seconds" } } -- of kinds without fences
@@ -126,40 +124,6 @@ end
 ---The fencing token of one write; nil: none.
 function M.fence(opts)
   return type(opts) == "table" and opts.fence or nil
-end
-
----Do what the options of a read ask for: true, or nil and why not.
----@param level? integer How many functions are between this one and the method that the user called.
-function M.prepare(self, method, opts, level)
-  opts = options.check(self.kind .. ":" .. method, opts, M.READ_RULES)
-  local began, ok, err = core.now(), true, nil
-  if opts.linearizable and not self.closed then
-    ok, err = core.cluster_wait(self.node, "barrier", opts.timeout or core.cap_timeout(self.timeout))
-  elseif opts.timeout and not self.closed then
-    ok, err = self.node.backend.await_state(self.node, opts.timeout)
-  end
-  if not ok then
-    return nil, err
-  elseif opts.timeout then
-    self.node.backend.limit_read(self.name, math.max(0, began + opts.timeout - core.now()))
-  end
-  return true
-end
-
----`read(...)` after `prepare`; or nil and why not.
-function M.read(self, method, opts, read, ...)
-  if opts ~= nil then
-    local ok, err = M.prepare(self, method, opts)
-    if not ok then
-      return nil, err
-    end
-  end
-  return read(...)
-end
-
----As `prepare`, for an iterator, which raises.
-function M.must_prepare(self, method, opts, level)
-  must(M.prepare(self, method, opts, 1 + (level or 0)))
 end
 
 return M

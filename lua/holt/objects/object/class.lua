@@ -11,6 +11,7 @@ local handle = require("holt.objects.object.handle")
 local kinds = require("holt.objects.object.kinds")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
+local reading = require("holt.objects.object.reading")
 local registry = require("holt.objects.registry")
 
 local M = {}
@@ -20,7 +21,7 @@ local count_listeners = handle.count_listeners
 
 local IMPORT_RULES = { events = { "boolean" }, timeout = { "seconds" }, fence = { "integer", min = 1 } }
 
----@class holt.Object
+---@class holt.Object: holt.Readable
 ---@field name string
 ---@field kind string
 ---@field node holt.Node
@@ -123,12 +124,12 @@ end
 
 ---How many entries or items there are.
 function Object:size(opts)
-  return arguments.read(self, "size", opts, M.count, self[1])
+  return reading.read(self, "size", opts, M.count, self[1])
 end
 
 ---Whether there is none.
 function Object:is_empty(opts)
-  local count, err = arguments.read(self, "is_empty", opts, M.count, self[1])
+  local count, err = reading.read(self, "is_empty", opts, M.count, self[1])
   if not count then
     return nil, err
   end
@@ -176,6 +177,13 @@ function M.caught(has_returned, ...)
   error(err, 0)
 end
 
+---Call `f`, with the results of `caught`.
+---@param f function
+---@return any ...
+function M.catch(f, ...)
+  return M.caught(pcall(f, ...))
+end
+
 local function export(self)
   local size, revision = core.object_size(self[1])
   if not size then
@@ -191,7 +199,7 @@ end
 ---The content as a table of plain values, of one moment.
 function Object:export(opts)
   opts = options.trailing(self.kind .. ":export", opts)
-  return arguments.read(self, "export", opts, self.node.backend.with_contents, self, export)
+  return reading.read(self, "export", opts, self.node.backend.with_contents, self, export)
 end
 
 ---Put in what export gave, as one operation through the log: merged into a map or record, in place of what a

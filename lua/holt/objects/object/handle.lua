@@ -73,6 +73,8 @@ function M.new(node, class, name, spec)
     name = name,
     kind = spec.kind,
     closed = false,
+    is_stale = spec.options.stale == true,
+    is_own = false,
     timeout = spec.options.request_timeout or node.cluster_settings.request_timeout,
     batch_bytes = spec.options.max_batch_bytes or defaults.object.max_batch_bytes,
     equal = spec.options.equal,

@@ -5,6 +5,7 @@ local class = require("holt.objects.object.class")
 local commands = require("holt.objects.object.commands")
 local handle = require("holt.objects.object.handle")
 local kinds = require("holt.objects.object.kinds")
+local reading = require("holt.objects.object.reading")
 local tables = require("holt.util.tables")
 
-return tables.merged(kinds, handle, arguments, commands, class)
+return tables.merged(kinds, handle, arguments, reading, commands, class)

@@ -34,7 +34,7 @@ end
 local function of_ready(run, job)
   local self, lack_of_room = run.store, admission.holds(run)
   local counts = must(self.jobs:counts())
-  local stored = values.options(must(lookup.prepare(self.jobs, "options", {})).settings or {}) -- `jobs:options` may wait.
+  local stored = values.options(must(lookup.prepare(self.jobs, {})).settings or {}) -- `jobs:options` may wait.
   local of_tenant = job.tenant and must(self.jobs:counts({ tenant = job.tenant }))
   local limits = of_tenant and stored.per_tenant or {}
   local outbox = outbox_hold.holder(self)
@@ -69,7 +69,7 @@ end
 ---@param run holt.workflow.Run
 ---@return holt.RunHold|nil
 local function of_leased(run)
-  if must(lookup.prepare(run.store.jobs, "counts", {})).is_over_quota then
+  if must(lookup.prepare(run.store.jobs, {})).is_over_quota then
     return hold("quota", "a worker has it, but the cluster's state is full: a result that does not fit waits in that worker for room")
   end
   return nil

@@ -4,8 +4,10 @@ local arguments = require("holt.util.arguments")
 local import_pause = require("holt.workflow.store.import_pause")
 local listing = require("holt.workflow.admin.listing")
 local lists = require("holt.util.lists")
+local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
+local store = require("holt.workflow.store")
 local tables = require("holt.util.tables")
 local values = require("holt.jobs.option_values")
 
@@ -73,8 +75,9 @@ end
 ---@return holt.StoredQueueOptions|nil
 ---@return holt.Error? err
 function Workflow:options(opts)
-  local stored, err = self.store.jobs:options(options.check("workflow:options", opts, object.READ_RULES))
-  return stored and M.own(stored), err
+  return store.read_for_script(self.store, "options", options.check("workflow:options", opts, object.READ_RULES), function(of, reading)
+    return M.own(must(of.jobs:options(reading)))
+  end)
 end
 
 ---@param changes holt.QueueChanges

@@ -243,8 +243,10 @@ local function fill_by_member(self, opts, filling)
   if self.node.backend.reads_locally then
     return false
   end
-  must(object.prepare(self.runs, "page", { linearizable = opts.linearizable, timeout = opts.timeout }))
+  must(object.prepare(self.runs, opts))
   local page, selection = filling.page, tables.merged(opts, { linearizable = false })
+  selection.stale = nil -- A member of 0.9.0 refuses this option and the next.
+  selection.try = nil
   local is_scan = opts.prefix and not M.is_of_ended(opts) -- Its cost is bounded only for one answer.
   repeat
     selection.after, selection.limit = page.cursor, filling.runs_left
@@ -319,10 +321,7 @@ end
 ---@return fun(): holt.RunSummary|nil
 function M.runs(self, opts)
   opts = M.check("workflow:runs", opts, RUNS_RULES)
-  if JOB_LISTS[opts.state or "open"] then
-    return open_runs(self.store, opts)
-  end
-  return ended_runs(self.store, opts)
+  return store.read_for_script(self.store, "runs", opts, JOB_LISTS[opts.state or "open"] and open_runs or ended_runs)
 end
 
 ---@param self holt.workflow.Handle
@@ -330,7 +329,7 @@ end
 ---@return holt.RunPage|nil
 ---@return holt.Error? err
 function M.page(self, opts)
-  return object.caught(pcall(M.read_page, self.store, M.check_page(opts), math.huge))
+  return store.read_for_script(self.store, "page", M.check_page(opts), M.read_page, math.huge)
 end
 
 return M

@@ -28,7 +28,7 @@ local ID_MAX = core.constants.limit.job_text
 local ADOPTION_TIME = 5 -- seconds that a wait for a result gives other workers to take a misfit
 local PAUSE_MIN, PAUSE_MAX = 0.02, 2 -- seconds between two looks at a misfit, whose dead letter a producer may not watch
 local DONE, FAILED = store.prefix_of("done"), store.prefix_of("failed")
-local RESULT_RULES = tables.merged(object.READ_RULES, { wait = { "seconds" } })
+local RESULT_RULES = { wait = { "seconds" }, linearizable = { "boolean" }, timeout = { "seconds" } }
 
 ---@param self holt.workflow.Store
 ---@param id string
@@ -126,11 +126,10 @@ end
 
 ---@param self holt.workflow.Store
 ---@param id string
----@param reading? holt.ReadOptions
 ---@return holt.RunInfo|nil
 ---@return holt.Error? err
-local function get(self, id, reading)
-  return object.caught(pcall(read, self, id, reading))
+local function get(self, id)
+  return object.catch(read, self, id)
 end
 
 ---@param id string
@@ -229,7 +228,9 @@ function M.extend(Workflow)
   ---@return holt.Error? err
   function Workflow:get(id, opts)
     checks.name("workflow:get", "an id", id, ID_MAX)
-    return get(self.store, id, options.check("workflow:get", opts, object.READ_RULES))
+    return store.read_for_script(self.store, "get", options.check("workflow:get", opts, object.READ_RULES), function(of, reading)
+      return read(of, id, reading)
+    end)
   end
 
   ---@param id string
@@ -261,8 +262,9 @@ function M.extend(Workflow)
   ---@return holt.RunCounts|nil
   ---@return holt.Error? err
   function Workflow:counts(opts)
-    local counts, err = self.store.jobs:counts(options.check("workflow:counts", opts, object.READ_RULES))
-    return counts and store.counts(self.name, counts), err
+    return store.read_for_script(self.store, "counts", options.check("workflow:counts", opts, object.READ_RULES), function(of, reading)
+      return store.counts(of.name, must(of.jobs:counts(reading)))
+    end)
   end
 end
 

@@ -235,7 +235,7 @@ end
 ---@param retries holt.Backoff
 function Adoption:follow(retries)
   local queue = self.workflow.store.jobs
-  queue:dead_letter_queue() -- The handle learns the stored options.
+  queue.internal.dead_letter_queue(queue) -- The handle learns the stored options.
   local letters = queue.node:queue(jobs.letters_of(queue))
   local function on_add()
     self.news:wake_all()

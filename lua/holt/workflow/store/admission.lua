@@ -13,7 +13,7 @@ local QUEUED = "the cluster's quota has room for only a few runs to go on at a t
 ---@return string|nil why Nil if the quota does not hold the run.
 function M.holds(run)
   local has_begun = run.count > 0 or run.head.round ~= nil
-  local figures = must(lookup.prepare(run.store.jobs, "counts", {}))
+  local figures = must(lookup.prepare(run.store.jobs, {}))
   if figures.holds_new_runs and not has_begun then
     return HELD
   end
@@ -25,7 +25,7 @@ end
 ---@param limit integer What the script allows.
 ---@return integer
 function M.fan_out_limit(run, limit)
-  local figures = lookup.prepare(run.store.jobs, "counts", {})
+  local figures = lookup.prepare(run.store.jobs, {})
   if not figures then
     return 1 -- The next turn asks again.
   end

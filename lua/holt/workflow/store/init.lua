@@ -26,6 +26,7 @@ local json = require("holt.json")
 local layout = require("holt.workflow.store.layout")
 local links = require("holt.workflow.store.links")
 local must = require("holt.util.must")
+local object = require("holt.objects.object")
 local show = require("holt.util.show")
 local spans = require("holt.workflow.spans")
 local tables = require("holt.util.tables")
@@ -245,13 +246,28 @@ end
 ---@return holt.workflow.Store
 function M.open(node, name, queue_options)
   local names = M.names(name)
-  return { node = node, name = name, runs = node:map(names.runs, MAP_OPTIONS), jobs = node:queue(names.jobs, queue_options) }
+  local runs = object.own(node:map(names.runs, MAP_OPTIONS))
+  return { node = node, name = name, runs = runs, jobs = object.own(node:queue(names.jobs, queue_options)) }
+end
+
+---Run `read(store, opts, ...)` as a read that the script makes of a workflow. `read` may raise its errors.
+---@param store holt.workflow.Store
+---@param method string
+---@param opts holt.ReadOptions They are checked. `read` gets them without `stale` and `try`, which a member of 0.9.0 refuses.
+---@param read function
+---@return any ...
+function M.read_for_script(store, method, opts, read, ...)
+  local readable = { node = store.node, kind = "workflow", name = store.name, timeout = store.runs.timeout }
+  local rest = tables.merged(opts)
+  rest.stale = nil
+  rest.try = nil
+  return object.read_composed(readable, method, opts, object.catch, read, store, rest, ...)
 end
 
 ---@param store holt.workflow.Store
 ---@return holt.Queue
 function M.replies(store)
-  store.replies = store.replies or store.node:queue(M.names(store.name).replies)
+  store.replies = store.replies or object.own(store.node:queue(M.names(store.name).replies))
   return store.replies
 end
 

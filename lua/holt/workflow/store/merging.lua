@@ -43,7 +43,7 @@ end
 ---@return string fields
 local function with_own_options(self, fields)
   local _, given = core.msgpack_decode(fields)
-  local stored = values.options(must(lookup.prepare(self.jobs, "options", {})).settings or {})
+  local stored = values.options(must(lookup.prepare(self.jobs, {})).settings or {})
   if next(stored) then
     given.settings, given.declared = tables.merged(given.settings or {}, stored), nil
   end

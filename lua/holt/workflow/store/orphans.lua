@@ -133,7 +133,7 @@ function M.collect_branches(self, only)
   local _ <close> = quota.use_reserve()
   local found = missing.find(self, only)
   for _, id in ipairs(lists.keys(found)) do
-    local letters = self.jobs:dead_letter_queue() or store.names(self.name).dead
+    local letters = self.jobs.internal.dead_letter_queue(self.jobs) or store.names(self.name).dead
     must(self.node:txn(function(t) mark_missing(t, self, id, found[id], letters) end, { optimistic = true }))
   end
 end
@@ -157,7 +157,7 @@ function M.collect(self)
   local _ <close> = quota.use_reserve()
   local found = find(self)
   restore_queue(self)
-  local letters = self.jobs:dead_letter_queue() or store.names(self.name).dead
+  local letters = self.jobs.internal.dead_letter_queue(self.jobs) or store.names(self.name).dead
   for first = 1, #found, TXN_RUNS do
     must(self.node:txn(function(t)
       for i = first, math.min(first + TXN_RUNS - 1, #found) do

@@ -44,6 +44,42 @@ static int l_object_get(lua_State *L) {
   return 1;
 }
 
+/* Whether this member may answer a read that is not stale: 0, or a code with a sentence. Every such read of a
+ * member asks here, and no other read does. */
+static int check_fresh(const struct lua_node *node, struct holt_err *err) {
+  (void)node;
+  (void)err;
+  return 0;
+}
+
+/* read_refusal(node) -> err: this member may answer only stale reads now | nothing */
+static int l_read_refusal(lua_State *L) {
+  struct holt_err err;
+  if (check_fresh(holt__node_of(L, 1), &err) == 0) return 0;
+  holt_lua_push_err(L, &err);
+  return 1;
+}
+
+/* Whether a read may take the short way, which never waits and leaves every failure to the general one. */
+static bool may_read_at_once(const struct lua_object *object) {
+  struct holt_err err;
+  return object->node->readers_ref == LUA_NOREF && check_fresh(object->node, &err) == 0;
+}
+
+/* object_get_at_once(box, key) -> value | nil | nil, true: it has declined */
+static int l_object_get_at_once(lua_State *L) {
+  struct lua_object *object = holt__check_object(L, 1);
+  struct holt_item *item;
+  struct holt_err err;
+  if (may_read_at_once(object) && find_item(L, object, &item, &err) == 0) {
+    if (item == NULL) return 0;
+    if (holt__value_push(L, object, holt_item_value(item), &err) == 0) return 1;
+  }
+  lua_pushnil(L);
+  lua_pushboolean(L, 1);
+  return 2;
+}
+
 static int push_item(lua_State *L, struct lua_object *object, const struct holt_item *item) {
   struct holt_err err;
   if (item == NULL) {
@@ -183,6 +219,15 @@ static int l_object_number(lua_State *L) {
     return fail_or_wait(L, object, &err, l_object_number, "object_number", 2);
   lua_pushinteger(L, there != NULL ? (lua_Integer)there->numbers[place - 1] : 0);
   return 1;
+}
+
+/* object_number_at_once(box, place) -> the same | nothing: it has declined */
+static int l_object_number_at_once(lua_State *L) {
+  struct lua_object *object = holt__check_object(L, 1);
+  struct holt_object *there;
+  struct holt_err err;
+  if (!may_read_at_once(object) || holt__object_find(object, &there, &err) != 0) return 0;
+  return l_object_number(L);
 }
 
 /* object_ttl(box, key) -> seconds until the entry expires | false: it never expires, or does not exist | nil,
@@ -640,6 +685,9 @@ static int l_range_now(lua_State *L) {
 
 void holt__binding_look(lua_State *L) {
   static const luaL_Reg functions[] = {{"object_get", l_object_get},
+                                       {"object_get_at_once", l_object_get_at_once},
+                                       {"object_number_at_once", l_object_number_at_once},
+                                       {"read_refusal", l_read_refusal},
                                        {"object_item", l_object_item},
                                        {"lock_has_waiter", l_lock_has_waiter},
                                        {"map_turn", l_map_turn},

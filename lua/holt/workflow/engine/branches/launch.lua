@@ -7,6 +7,7 @@ local core = require("holt.core")
 local jobs = require("holt.jobs.job")
 local keys = require("holt.workflow.store.keys")
 local must = require("holt.util.must")
+local object = require("holt.objects.object")
 local queue_values = require("holt.jobs.option_values")
 local spans = require("holt.workflow.spans")
 local store = require("holt.workflow.store")
@@ -86,7 +87,8 @@ function M.choose_job_ids(run, launches)
     if record.kind == "job" then
       reads[#reads + 1] = function()
         record.id = free_id(record.id, function(id)
-          return must(writes.retrying(run.job, queue.get, queue, id)) or canceling.is_stopping(run, { kind = "job", id = id })
+          local job = must(writes.retrying(run.job, queue.get, queue, id, object.OWN_READ))
+          return job or canceling.is_stopping(run, { kind = "job", id = id })
         end)
       end
     end

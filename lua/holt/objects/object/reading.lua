@@ -1,0 +1,152 @@
+--- Every read of a shared object passes here. This module decides how fresh the read is, and what its failure does.
+--
+-- - A read is *fresh* unless the call or its handle says `stale`. The backend knows what that takes: see its `read_fresh`.
+-- - A read that fails raises its error, unless the call says `try`.
+-- - The readers of `core` do neither. holt's housekeeping uses them, or a handle from `M.own`, or the options `M.OWN_READ`.
+-- @module holt.objects.object.reading
+local core = require("holt.core")
+local must = require("holt.util.must")
+local options = require("holt.util.options")
+
+local M = {}
+
+M.READ_RULES = { linearizable = { "boolean" }, stale = { "boolean" }, timeout = { "seconds" }, try = { "boolean" } }
+
+---The options of a read that holt makes through a script's handle, for itself or as a part of another read.
+M.OWN_READ = { stale = true, try = true }
+
+local NO_OPTIONS = {} ---@type holt.ReadOptions
+
+---What a read needs of its handle.
+---@class holt.Readable
+---@field node holt.Node
+---@field kind string
+---@field name string
+---@field timeout number
+---@field closed? boolean
+---@field is_stale? boolean The option `stale` of the handle.
+---@field is_own? boolean See `M.own`.
+
+---Mark the handle of an object that holt keeps for itself. Its reads are stale unless the call says otherwise, and return `nil, err`.
+---@generic Handle
+---@param handle Handle
+---@return Handle
+function M.own(handle)
+  local readable = handle --[[@as holt.Readable]]
+  readable.is_stale = true
+  readable.is_own = true
+  return handle
+end
+
+---Do what `linearizable` and `timeout` ask for: true, or nil and why not.
+---@param self holt.Readable
+---@param opts holt.ReadOptions They are checked.
+---@return true|nil
+---@return holt.Error? err
+function M.prepare(self, opts)
+  local began, ok, err = core.now(), true, nil
+  if opts.linearizable and not self.closed then
+    ok, err = core.cluster_wait(self.node, "barrier", opts.timeout or core.cap_timeout(self.timeout))
+  elseif opts.timeout and not self.closed then
+    ok, err = self.node.backend.await_state(self.node, opts.timeout)
+  end
+  if not ok then
+    return nil, err
+  elseif opts.timeout then
+    self.node.backend.limit_read(self.name, math.max(0, began + opts.timeout - core.now()))
+  end
+  return true
+end
+
+---@param self holt.Readable
+---@param opts holt.ReadOptions
+---@param read function
+---@return any ...
+local function prepare_and_read(self, opts, read, ...)
+  local ok, err = M.prepare(self, opts)
+  if not ok then
+    return nil, err
+  end
+  return read(...)
+end
+
+---The results of a read. If they are `nil, err`, the error is raised, unless the caller has asked for it.
+---@param self holt.Readable
+---@param method string
+---@param opts holt.ReadOptions
+---@return any ...
+function M.conclude(self, method, opts, ...)
+  return ...
+end
+
+---Refuse options that contradict each other.
+---@param kind string
+---@param method string
+---@param opts holt.ReadOptions
+---@return holt.ReadOptions opts
+function M.check_freshness(kind, method, opts)
+  if opts.stale and opts.linearizable then
+    error(("%s:%s: give 'stale' or 'linearizable', not both"):format(kind, method), options.script_level())
+  end
+  return opts
+end
+
+---@param self holt.Readable
+---@param opts holt.ReadOptions
+---@return boolean
+local function is_stale(self, opts)
+  if opts.stale == nil then
+    return self.is_stale == true
+  end
+  return opts.stale == true
+end
+
+---As `read_checked`, for a function that sees to `linearizable` and `timeout` itself.
+---@param self holt.Readable
+---@param method string
+---@param opts holt.ReadOptions
+---@param read function
+---@return any ...
+function M.read_composed(self, method, opts, read, ...)
+  M.check_freshness(self.kind, method, opts)
+  if is_stale(self, opts) or opts.linearizable or self.closed then -- A linearizable read has its own barrier.
+    return M.conclude(self, method, opts, read(...))
+  end
+  return M.conclude(self, method, opts, self.node.backend.read_fresh(self.node, read, ...))
+end
+
+---As `read`, for options that are checked, and may have further fields.
+---@param self holt.Readable
+---@param method string
+---@param opts holt.ReadOptions
+---@param read function
+---@return any ...
+function M.read_checked(self, method, opts, read, ...)
+  if opts.linearizable or opts.timeout then
+    return M.read_composed(self, method, opts, prepare_and_read, self, opts, read, ...)
+  end
+  return M.read_composed(self, method, opts, read, ...)
+end
+
+---Run `read(...)` as a read of this handle with the caller's options. `read` returns `nil, err` when it fails.
+---@param self holt.Readable
+---@param method string
+---@param opts any
+---@param read function
+---@return any ...
+function M.read(self, method, opts, read, ...)
+  opts = opts == nil and NO_OPTIONS or options.check(self.kind .. ":" .. method, opts, M.READ_RULES)
+  return M.read_checked(self, method, opts, read, ...)
+end
+
+---The results of a read that opens a loop. A `for` cannot take `nil, err`, so a handle from `M.own` raises here too.
+---@param opts? holt.ReadOptions
+---@return any ...
+function M.opened(opts, ...)
+  if opts and opts.try then
+    return ...
+  end
+  return must(...)
+end
+
+return M
