@@ -74,7 +74,7 @@ local function new_objects(process)
     node = node, node_box = node[1], map = map[1], queue = queue[1], journal = log[1], step = step, loop = loop,
     view = core.object_view(node, "a"), jobs = core.queue_view(node, "q", "ready"), copy = core.cluster_copy(node),
     state = core.state_new(), schema = core.schema_new(), gate = core.gate(), task = core.go_quiet(nothing),
-    txn_draft = draft, inbox = core.inbox_new({}), subscriber = core.subscriber_new(nothing, nil, "nothing", {}),
+    txn_draft = draft, inbox = core.inbox_new({}, "inbox"), subscriber = core.subscriber_new(nothing, nil, "nothing", {}),
     renewal = core.renewal(queue[1], core.gate()),
     listener = listener, stream = assert(core.connect(listener:address(), 20)), transport = core.transport_new(nothing),
     process = process or new_process(), descriptor = select(5, core.fs("open", arg[0])), folder = core.keys_folder("keys"),

@@ -18,7 +18,7 @@ local EVENT_COST = 64 -- Bytes of memory that an event takes beside its values.
 ---@class holt.EarlyBacklog
 ---@field batch string[] The name and the bytes of each.
 ---@field contexts table<integer, string> Their trace contexts, by number.
----@field counts table<string, integer> By origin.
+---@field origins string[] By number.
 ---@field state "waiting"|"claimed"|"over" "claimed": a task is about to hand them to their subscriber.
 
 ---@class holt.EarlyEvents
@@ -33,9 +33,8 @@ local of_node = setmetatable({}, { __mode = "k" }) ---@type table<holt.Node, hol
 
 ---@param counts table<string, integer>
 ---@param origin string
----@param count integer
-local function add_to(counts, origin, count)
-  counts[origin] = (counts[origin] or 0) + count
+local function add_to(counts, origin)
+  counts[origin] = (counts[origin] or 0) + 1
 end
 
 ---@param self holt.EarlyEvents
@@ -47,8 +46,8 @@ local function report(self)
   for _, backlog in pairs(self.backlogs) do
     if backlog.state == "waiting" then
       backlog.state = "over"
-      for origin, count in pairs(backlog.counts) do
-        add_to(self.missed, origin, count)
+      for _, origin in ipairs(backlog.origins) do
+        add_to(self.missed, origin)
       end
     end
   end
@@ -86,7 +85,7 @@ end
 local function backlog_of(node, emitter, event)
   local self, key = of_node[node], emitter .. "\0" .. event
   if not self.backlogs[key] and not self.is_over then
-    self.backlogs[key] = { batch = {}, contexts = {}, counts = {}, state = "waiting" }
+    self.backlogs[key] = { batch = {}, contexts = {}, origins = {}, state = "waiting" }
   end
   return self.backlogs[key]
 end
@@ -123,12 +122,12 @@ function M.keep(node, emitter, batch, contexts)
       table.move(batch, i, i + 1, #others + 1, others)
       table.insert(numbers, number)
     elseif self.bytes + cost > BYTES_MAX then
-      add_to(self.missed, origin, 1)
+      add_to(self.missed, origin)
     else
       self.bytes = self.bytes + cost
       table.move(batch, i, i + 1, #backlog.batch + 1, backlog.batch)
       backlog.contexts[#backlog.batch // 2] = context
-      add_to(backlog.counts, origin, 1)
+      table.insert(backlog.origins, origin)
     end
   end
   return others, numbers
@@ -146,7 +145,8 @@ end
 ---@param node holt.Node
 ---@param emitter string
 ---@param event string
----@param deliver fun(batch: string[], contexts: table<integer, string>) It runs in a task of its own, if events have waited.
+---@param deliver fun(batch: string[], contexts: table<integer, string>, origins: string[]) It runs in a task of its own, if
+---events have waited.
 function M.release(node, emitter, event, deliver)
   local backlog = M.is_active(node) and backlog_of(node, emitter, event)
   if not backlog or backlog.state ~= "waiting" then
@@ -158,10 +158,10 @@ function M.release(node, emitter, event, deliver)
   local self = of_node[node]
   backlog.state, self.claimed = "claimed", self.claimed + 1
   core.go(function()
-    local batch, contexts = backlog.batch, backlog.contexts
-    backlog.state, backlog.batch, backlog.contexts = "over", {}, {}
+    local batch, contexts, origins = backlog.batch, backlog.contexts, backlog.origins
+    backlog.state, backlog.batch, backlog.contexts, backlog.origins = "over", {}, {}, {}
     self.claimed = self.claimed - 1
-    deliver(batch, contexts)
+    deliver(batch, contexts, origins)
   end)
 end
 

@@ -6,16 +6,18 @@ local errors = require("holt.errors")
 local indexed_list = require("holt.util.indexed_list")
 local invoke = require("holt.script.invoke")
 local log_limit = require("holt.script.log_limit")
+local registry = require("holt.objects.registry")
+local requests = require("holt.emitter.send_queue.requests")
 local trace = require("holt.trace")
 
 local M = {}
 
 local ERROR_BYTES_MAX = 16 * 1024
 local NONE = {}
-local OVERTAKEN = "a publish of '%s' has overtaken its earlier events of notify, which waited because 1,000 calls of subscribers were "
-  .. "running; let the subscribers return sooner, or send all events with publish"
+local MARKER = requests.MARKER
 
 local inbox_publish, inbox_room = core.inbox_publish, core.inbox_room
+local inbox_is_idle = core.inbox_is_idle
 
 ---@class holt.Subscriber
 ---@field box userdata
@@ -126,10 +128,54 @@ function M.of(node, name)
   if not self then
     self = setmetatable({ node = node, name = name, subscribers = {}, entries = {}, writes = {}, count = 0 }, Inbox)
     self.audiences = setmetatable({}, { __index = function(_, event) return make_audience(self, event) end })
-    self.log_limit = log_limit.new(node, ("%s: emitter '%s'"):format(node.name, name), "warnings")
-    self.box, node.inboxes[name] = core.inbox_new(self.audiences), self
+    local what = ("%s: emitter '%s'"):format(node.name, name)
+    self.log_limit = log_limit.new(node, what, "warnings")
+    self.box = core.inbox_new(self.audiences, what)
+    node.inboxes[name] = self
   end
   return self
+end
+
+--- Lanes ---------------------------------------------------------------------------------------------------------------
+
+---@class holt.SharedEmitter
+---@field _lane_id? integer That of its subscribers without `concurrency`.
+
+local lane_count = 0
+
+---The lane id and the concurrency for `core.subscriber_new`. With `concurrency = 1` there are none: see holt.emitter.serial.
+---@param handle holt.SharedEmitter
+---@param concurrency? integer The subscriber's option.
+---@return integer? lane_id
+---@return integer? concurrency
+function M.lane_of(handle, concurrency)
+  if concurrency == 1 then
+    return nil, nil
+  end
+  lane_count = lane_count + 1
+  if concurrency then
+    return lane_count, concurrency
+  end
+  handle._lane_id = handle._lane_id or lane_count
+  return handle._lane_id, 1
+end
+
+local function do_nothing() end
+
+-- Wait until the subscribers without `concurrency` have handled a publisher's earlier events: publish to an empty one in each handle's lane.
+---@param self holt.Inbox
+---@param call holt.Event The request.
+local function await_marker(self, call)
+  local boxes = {}
+  for _, handle in ipairs(registry.open_objects(self.node, "emitter", self.name)) do
+    if handle._lane_id then
+      table.insert(boxes, core.subscriber_new(do_nothing, nil, "marker", { emitter = handle, event = "" }, nil, handle._lane_id, 1))
+    end
+  end
+  self.audiences[MARKER] = core.audience_new(boxes)
+  local heard = inbox_publish(self.box, MARKER, "", call.origin, call.left)
+  self.audiences[MARKER] = nil
+  return heard ~= nil, nil, true
 end
 
 --- Failures ------------------------------------------------------------------------------------------------------------
@@ -181,16 +227,21 @@ end)
 ---@param heard integer
 ---@param failures? holt.InboxFailures
 ---@param first_late? integer
+---@param is_held? boolean
 ---@return integer heard
 ---@return table<integer, holt.Error>? refused
-local function tally(self, count, heard, failures, first_late)
+---@return boolean? is_held
+local function tally(self, count, heard, failures, first_late, is_held)
   local refused = failures and failures.refused
   for _ in pairs(refused or NONE) do
     heard = heard - 1
   end
   if first_late then
     local _, waiting = inbox_room(self.box)
-    local cause = waiting > 0 and waiting .. " listeners of emitter '%s' run there already" or "emitter '%s' got no turn there in time"
+    local cause = "emitter '%s' got no turn there in time"
+    if waiting > 0 then
+      cause = waiting .. " listeners of emitter '%s' run or wait there already"
+    end
     local err = errors.new("busy", cause:format(self.name))
     refused = refused or {}
     for number = first_late, count do
@@ -198,7 +249,7 @@ local function tally(self, count, heard, failures, first_late)
       self:warn("late", "an event sent with notify timed out and was dropped: " .. err.message)
     end
   end
-  return heard, refused
+  return heard, refused, is_held
 end
 
 --- Events --------------------------------------------------------------------------------------------------------------
@@ -222,10 +273,11 @@ end
 ---@param event string
 ---@param bytes string
 ---@param timeout? number After it the subscribers go on.
+---@param is_nested? boolean A subscriber publishes it.
 ---@return boolean|nil is_heard
 ---@return string|holt.Error|nil err With true: the first error of a subscriber, encoded.
-function Inbox:publish(event, bytes, timeout)
-  local heard, failures = inbox_publish(self.box, event, bytes, nil, timeout)
+function Inbox:publish(event, bytes, timeout, is_nested)
+  local heard, failures = inbox_publish(self.box, event, bytes, nil, timeout, is_nested)
   if not heard then
     return nil, errors.new("timeout", ("emitter '%s': '%s' was not handled in time"):format(self.name, event), { may_have_run = true })
   elseif failures and failures.refused then
@@ -257,9 +309,9 @@ local function contexts_of(request)
 end
 
 -- As `inbox_publish`, in the trace of the request that the running task handles.
-local function publish_in_trace(box, event, bytes, origin)
+local function publish_in_trace(...)
   local _ <close> = trace.within(require("holt.trace.bus").checked(core.request_context()))
-  return inbox_publish(box, event, bytes, origin)
+  return inbox_publish(...)
 end
 
 -- The upper bits differ between two starts of a node: see `arrival` in holt.emitter.send_queue.requests.
@@ -274,13 +326,18 @@ local function take(self, request, contexts)
   local left, origin, batch, arrival = assert(call.left), call.origin, request[5], arrival_count + 1
   arrival_count = arrival
   if not request[2] then
-    local heard, refused = tally(self, #batch // 2, core.inbox_take(self.box, batch, core.cap_timeout(left), contexts, origin))
+    local heard, refused, is_held = tally(self, #batch // 2, core.inbox_take(self.box, batch, core.cap_timeout(left), contexts, origin))
+    if is_held then
+      return heard, refused, arrival, true
+    end
     return heard, refused, arrival
   end
-  local heard, refused = tally(self, 1, core.inbox_take(self.box, { request[2], request[3] }, left, contexts, origin))
+  local heard, refused, is_held = tally(self, 1, core.inbox_take(self.box, { request[2], request[3] }, left, contexts, origin))
   if refused then
     invoke.logged[refused[1]] = refused[1].code == "busy" or nil
     error(refused[1], 0)
+  elseif is_held then
+    return heard > 0, nil, arrival, true
   end
   return heard > 0, nil, arrival
 end
@@ -313,8 +370,8 @@ end
 ---Give a new subscriber the events that have waited for it since the start of the script.
 ---@param event string
 function Inbox:release_early(event)
-  early.release(self.node, self.name, event, function(batch, contexts)
-    local _, failures = core.inbox_take(self.box, batch, math.huge, contexts)
+  early.release(self.node, self.name, event, function(batch, contexts, origins)
+    local _, failures = core.inbox_take(self.box, batch, math.huge, contexts, origins)
     for _, err in pairs(failures and failures.refused or NONE) do
       invoke.log_failure(("%s: a subscriber of emitter '%s'"):format(self.node.name, self.name), err)
     end
@@ -340,20 +397,19 @@ function M.service(node, id)
       return false, nil, true
     elseif not request[4] then
       return take(self, request, trace.is_on and contexts_of(request))
+    elseif request[2] == MARKER then
+      return await_marker(self, assert(core.event()))
     end
     local publish = trace.is_on and publish_in_trace or inbox_publish
     local origin
-    if not inbox_room(self.box) then -- With room, no event waits long enough to be overtaken.
+    if not inbox_is_idle(self.box) then -- In an idle inbox no earlier event can hold it up, and the origin is costly to get.
       origin = core.event().origin
       local has_room, err = require("holt.emitter.serial").await_room(self, request[2], core.cap_timeout(core.event().left))
       if not has_room then
         return nil, err
       end
     end
-    local heard, failures, has_overtaken = publish(self.box, request[2], request[3], origin)
-    if has_overtaken then
-      self:warn("overtaken", OVERTAKEN:format(origin))
-    end
+    local heard, failures = publish(self.box, request[2], request[3], origin, nil, request[6])
     if failures then
       return reply_with(failures)
     end

@@ -2,6 +2,7 @@
 -- @module holt.emitter.sending
 local absence = require("holt.emitter.absence")
 local batches = require("holt.emitter.send_queue.batches")
+local branches = require("holt.script.branches")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local inbox = require("holt.emitter.inbox")
@@ -18,6 +19,7 @@ local M = {}
 
 local receivers_of, EVENT_COST = subscriptions.receivers, send_queue.EVENT_COST
 local caller_time_left = core.caller_time_left
+local note_publish, callers = core.note_publish, branches.callers
 
 local TICK = 0.001 -- seconds; timers are no finer than this
 
@@ -192,7 +194,7 @@ local function publish_to_all(self, receivers, fields, size, absent, deadline)
   local wait <close> = full and room.queue(full, request)
   if own then
     local publish = self.inbox.has_had_serial and require("holt.emitter.serial").publish_locally or self.inbox.publish
-    on_reply(own.name, publish(self.inbox, fields[2], fields[3], deadline and time_until(deadline)))
+    on_reply(own.name, publish(self.inbox, fields[2], fields[3], deadline and time_until(deadline), fields[6]))
   end
   if wait then
     wait:await(function(name, err) on_reply(name, nil, err) end, deadline)
@@ -225,6 +227,9 @@ function M.publish(self, event, bytes)
     return nil, problem
   end
   local fields, size, only = { self.name, event, bytes, true, true }, #event + #bytes + EVENT_COST, receivers[1]
+  if note_publish(callers) then
+    fields[6] = true
+  end
   local absent
   if skips_absent and not self._detector.is_quiet then
     absent = self._detector:find_absent(receivers.others, self._absence_max, core.cap_timeout(self.timeout))

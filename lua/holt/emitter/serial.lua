@@ -1,5 +1,5 @@
---- Subscribers with `concurrency = 1`. Their calls begin like any other, and then wait for the one permit of their handle. So the inbox
--- bounds them, and a stop or reload waits for them.
+--- Subscribers with `concurrency = 1`. All their calls take turns, whoever publishes, also those of `publish`. They pass the lanes of the
+-- inbox, and then wait for the one permit of their handle. So the inbox bounds them, and a stop or reload waits for them.
 -- @module holt.emitter.serial
 local branches = require("holt.script.branches")
 local core = require("holt.core")
@@ -24,7 +24,7 @@ local function find_serial(subscribers)
   end)
 end
 
----Keep a `publish` for such a subscriber out of a full inbox, where it would overtake the events of `notify`.
+---Keep a `publish` for such a subscriber out of a full inbox, where it would overtake other publishers' events of `notify`.
 ---@param inbox holt.Inbox
 ---@param event string
 ---@param timeout number
@@ -42,11 +42,11 @@ function M.await_room(inbox, event, timeout)
 end
 
 ---`Inbox:publish` with a timeout, because the call that holds the permit may be waiting for the publisher.
----@type fun(inbox: holt.Inbox, event: string, bytes: string, timeout?: number): boolean|nil, any
-function M.publish_locally(inbox, event, bytes, timeout)
+---@type fun(inbox: holt.Inbox, event: string, bytes: string, timeout?: number, is_nested?: boolean): boolean|nil, any
+function M.publish_locally(inbox, event, bytes, timeout, is_nested)
   local subscriber = find_serial(inbox.subscribers[event])
   if not subscriber then
-    return inbox:publish(event, bytes, timeout)
+    return inbox:publish(event, bytes, timeout, is_nested)
   end
   timeout = math.min(subscriber.emitter.timeout, timeout or math.huge)
   local deadline = core.now() + timeout
@@ -54,7 +54,7 @@ function M.publish_locally(inbox, event, bytes, timeout)
   if not ok then
     return nil, err
   end
-  return inbox:publish(event, bytes, math.max(0, deadline - core.now()))
+  return inbox:publish(event, bytes, math.max(0, deadline - core.now()), is_nested)
 end
 
 ---@type fun(self: holt.SharedEmitter, event: string, bytes: string): ...

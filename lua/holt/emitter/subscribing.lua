@@ -440,19 +440,24 @@ local SUBSCRIBER = scope.kind({
     end
   end,
   work = function(subscriber, visit)
-    local received, begun = core.subscriber_counts(subscriber.box)
+    local received, begun, _, oldest_waiting = core.subscriber_counts(subscriber.box)
     local last = subscriber.last_awaited or received
     for _, task in ipairs(core.subscriber_calls(subscriber.box, last)) do
       if visit(task, "the %s", subscriber.place) then
         return true
       end
     end
-    return begun < last and visit(nil, "the %s", subscriber.place)
+    local next_to_begin = oldest_waiting or begun + 1
+    return next_to_begin <= last and visit(nil, "the %s", subscriber.place)
   end,
   cancel = function(subscriber, spared, reason)
     if reason ~= "reload" and reason ~= "close" then
       subscriber.is_canceled = true
-      core.subscriber_cancel(subscriber.box, spared)
+      local dropped = core.subscriber_cancel(subscriber.box, spared)
+      if dropped > 0 then
+        local text = "the node stops, and %d events that waited for the %s are not handled"
+        subscriber.emitter.inbox:warn_always(text:format(dropped, subscriber.place))
+      end
     end
   end,
 })
@@ -460,8 +465,8 @@ local SUBSCRIBER = scope.kind({
 ---@param subscriber holt.Subscriber
 ---@return integer
 local function backlog_of(subscriber)
-  local received, begun = core.subscriber_counts(subscriber.box)
-  return received - begun
+  local received, begun, waiting = core.subscriber_counts(subscriber.box)
+  return received - begun + waiting
 end
 
 ---@param subscriber holt.Subscriber
@@ -474,7 +479,7 @@ end
 ---@param self holt.SharedEmitter
 ---@param event string
 ---@param f function
----@param opts { meta?: any, timeout?: number, concurrency?: 1 }
+---@param opts { meta?: any, timeout?: number, concurrency?: integer }
 ---@return true|nil ok
 ---@return holt.Error? err
 function M.subscribe(self, event, f, opts)
@@ -489,7 +494,8 @@ function M.subscribe(self, event, f, opts)
   subscriber.run_number = (scope.current_run() or scope.latest).number
   subscriber.is_serial = opts.concurrency == 1
   local handler = subscriber.is_serial and require("holt.emitter.serial").wrap(subscriber) or f
-  subscriber.box = core.subscriber_new(handler, decode, subscriber.place, subscriber, record.counters)
+  local lane_id, concurrency = inboxes.lane_of(self, opts.concurrency)
+  subscriber.box = core.subscriber_new(handler, decode, subscriber.place, subscriber, record.counters, lane_id, concurrency)
   subscriber.opts = owner.state == "preparing" and opts or nil
   records.add_backlog(record, subscriber, backlog_of)
   records.tie(record, subscriber, is_open)

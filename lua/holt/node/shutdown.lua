@@ -7,6 +7,7 @@ local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local fields = require("holt.node.fields")
 local fleet = require("holt.fleet")
+local lanes = require("holt.script.lane")
 local lists = require("holt.util.lists")
 local nodes = require("holt.script.nodes")
 local otlp = require("holt.otlp")
@@ -106,6 +107,10 @@ function Node:close(opts)
   elseif (scope.context() or {}).role ~= "work" then
     drain.hurry(self)
     cluster_status.wake(self)
+  end
+  lanes.end_turn(self)
+  for _, inbox in pairs(self.inboxes or {}) do
+    core.inbox_end_turn(inbox.box)
   end
   local ok, is_closed, err = drain.join(closing, timeout)
   local is_late = errors.has_code(is_closed, "timeout")

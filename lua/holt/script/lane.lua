@@ -12,24 +12,43 @@ local M = {}
 
 local HOLD_UP_MAX = 5 -- seconds; runtime/scripting/dispatch/inbox.c has the same limit for subscribers
 
+---@class holt.Spawned
+---@field lane? holt.Lane In which it has a turn.
+
 ---Closing it ends the turn of one call.
 ---@class holt.Lane
 ---@field package free integer How many more calls may run.
 ---@field package waiters holt.WaitQueue Each has a `turn`, which is a gate.
 ---@field package latest holt.Spawned|table The call that has got its turn last.
 ---@field package held_since? number From this time on, that call has held up a later one.
+---@field package is_reported? boolean That has lasted too long.
+---@field package early_ends? table<holt.TaskContext, true> The calls that have ended their turns by `end_turn`.
 ---@field package on_hold_up fun(f: function, seconds: number)
 local Lane = {}
 
-function Lane:__close()
+---@param self holt.Lane
+local function pass_turn(self)
   local waiter = self.waiters.first
-  if not waiter then
-    self.free = self.free + 1
-    return
-  end
   self.waiters:remove(waiter)
   self.held_since = core.now()
   waiter.turn:open()
+  if self.is_reported then -- The others wait without a timer, and need one for the next call.
+    self.is_reported = false
+    local other = self.waiters.first
+    while other do
+      core.gate_wake(other.turn)
+      other = other.after
+    end
+  end
+end
+
+function Lane:__close()
+  if self.early_ends and self.early_ends[scope.context()] then
+    return
+  elseif self.waiters.first then
+    return pass_turn(self)
+  end
+  self.free = self.free + 1
 end
 
 -- A canceled call leaves the queue, or passes on the turn that it has just got.
@@ -50,6 +69,7 @@ end
 local function await_turn(lane, listener)
   if lane.waiters.count == 0 then
     lane.held_since = core.now()
+    lane.is_reported = false
   end
   local waiter = lane.waiters:push({ turn = core.gate() })
   local wait <close> = setmetatable({ lane = lane, listener = listener, waiter = waiter }, Wait)
@@ -57,10 +77,10 @@ local function await_turn(lane, listener)
   listener.is_due = listener.is_once
   while waiter.queue do
     local left = lane.held_since + HOLD_UP_MAX - core.now()
-    if listener.is_patient then
+    if listener.is_patient or lane.is_reported then
       core.wait_first(waiter.turn)
     elseif left <= 0 then
-      lane.held_since = core.now()
+      lane.is_reported = true
       lane.on_hold_up(lane.latest.f, HOLD_UP_MAX)
     else
       core.wait_first(waiter.turn, left)
@@ -94,8 +114,22 @@ function M.join(lane, listener)
     local is_cut = own.is_canceled or lane.latest.is_canceled -- No call follows one that a stop has canceled.
     if not listener.is_off and not is_cut then
       lane.latest = own
+      own.lane = lane
       invoke.call(...)
     end
+  end
+end
+
+---The running task waits for the close of this node, which waits for the node's listeners. If it is one of them, let the later calls run.
+---@param node holt.Node
+function M.end_turn(node)
+  local own = scope.context() --[[@as holt.Spawned|nil]]
+  local lane = own and own.lane
+  if own and lane and own.group.node == node then
+    own.lane = nil
+    Lane.__close(lane)
+    lane.early_ends = lane.early_ends or {}
+    lane.early_ends[own] = true
   end
 end
 

@@ -1,6 +1,7 @@
 --- A client's writes do not overtake the events of its earlier `notify`.
 --
 -- A *hold* keeps all later writes in the client. It ends when its events are sent, and each subscribed node has answered or is silent.
+-- If a node answers that they wait for their turn there, the hold lasts until it has handled them.
 -- A write waits for at most half of its timeout, so that a slow subscriber does not make it fail.
 -- @module holt.emitter.client.write_order
 local core = require("holt.core")
@@ -47,6 +48,19 @@ end
 
 Hold.__close = Hold.release
 
+-- Whether a subscriber of this client is in a call. Its write may be what other clients wait for, so this one must not wait for theirs.
+---@param node holt.Node
+---@return boolean
+local function has_busy_subscriber(node)
+  for inbox in pairs(node.subscribed_inboxes) do
+    local _, call_count = core.inbox_room(inbox.box)
+    if call_count > 0 then
+      return true
+    end
+  end
+  return false
+end
+
 ---The hold lasts until the other nodes among these have answered the events that are in their send queues.
 ---@param receivers holt.Receivers
 function Hold:extend(receivers)
@@ -54,6 +68,9 @@ function Hold:extend(receivers)
   core.go_lasting(function()
     local _ <close> = self
     progress.await_replies(receivers.others)
+    if progress.is_held(receivers.others) and not has_busy_subscriber(self.node) then
+      progress.await_held(receivers.others, core.now() + self.node.cluster_settings.request_timeout / 2)
+    end
   end)
 end
 

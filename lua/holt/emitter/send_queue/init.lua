@@ -91,6 +91,7 @@ function M.of(node, id)
     last_post = 0, -- This is the number of the latest answered call of `notify`.
     last_arrival = 0, -- This is the receiver's sequence number in the reply to that call. It detects reordering.
     batch = false, ---@type holt.Batch|false It has not been sent yet.
+    held = false, ---@type table<string, "held"|"slow">|false The emitters whose latest event waits for its turn there. See progress.lua.
   }
   node._send_queues[id] = setmetatable(queue, Queue)
   return queue
@@ -363,6 +364,19 @@ local function finish(self, receiver, request, heard, err)
   return release(self, request, heard)
 end
 
+---@param self holt.SendQueue
+---@param name string Of an emitter.
+---@param is_held? boolean
+local function note_held(self, name, is_held)
+  local held = self.held or {}
+  if is_held then
+    held[name] = held[name] or "held"
+  else
+    held[name] = nil
+  end
+  self.held = next(held) ~= nil and held
+end
+
 local post_count = 0
 
 ---Send a request to nodes that have room for it. Each call waits for a route and for room on it, within `timeout`.
@@ -374,7 +388,7 @@ function M.send(receivers, request, timeout)
   local subjects = charge(node._send_pool --[[@as holt.SendPool]], receivers, request)
   local number = post_count + 1
   post_count = number
-  local function on_reply(i, heard, err, arrival)
+  local function on_reply(i, heard, err, arrival, is_held)
     local receiver = receivers[i]
     local queue = receiver.send_queue ---@cast queue -nil
     if arrival and arrival ~= true then
@@ -386,6 +400,9 @@ function M.send(receivers, request, timeout)
       if was_sent_later then
         queue.last_post = number
         queue.last_arrival = arrival
+      end
+      if is_held or queue.held then
+        note_held(queue, request.emitter.name, is_held)
       end
     end
     return finish(queue, receiver, request, heard, err)

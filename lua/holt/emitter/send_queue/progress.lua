@@ -2,6 +2,7 @@
 -- @module holt.emitter.send_queue.progress
 local core = require("holt.core")
 local lists = require("holt.util.lists")
+local requests = require("holt.emitter.send_queue.requests")
 local send_queue = require("holt.emitter.send_queue")
 
 local M = {}
@@ -48,6 +49,36 @@ function M.await_replies(receivers)
       end
     end
   end)
+end
+
+---Whether events wait for their turn at one of these nodes.
+---@param receivers holt.Receiver[] Other nodes.
+---@return boolean
+function M.is_held(receivers)
+  for i = 1, #receivers do
+    if receivers[i].send_queue.held then
+      return true
+    end
+  end
+  return false
+end
+
+---Wait until these nodes have handled the events that wait for their turn there. One that misses the deadline is "slow", and is not
+---awaited until an event finds it without a backlog.
+---@param receivers holt.Receiver[] Other nodes.
+---@param deadline number
+function M.await_held(receivers, deadline)
+  for _, receiver in ipairs(receivers) do
+    local queue = receiver.send_queue ---@cast queue -nil
+    local held = queue.held or {}
+    for _, name in ipairs(lists.keys(held)) do
+      local left = deadline - core.now()
+      local is_awaited = held[name] == "held" and left >= TICK and not queue:is_marked("silent")
+      if is_awaited and not core.node_call(queue.pool.node, queue.subject, left, { name, requests.MARKER, "", true, true }) then
+        held[name] = held[name] and "slow"
+      end
+    end
+  end
 end
 
 -- Returns the sum of the queues' replies, and the last of the queues with the fewest bytes, whose node is likely to answer soon.

@@ -6,6 +6,10 @@
 -- | `notify`: { emitter, event, bytes, false }           | is_heard, nil, arrival                               |
 -- | a batch: { emitter, false, false, false, events }    | how many were heard, the refusals by number, arrival |
 --
+-- A `publish` has a sixth field `true` if a subscriber makes it. A reply to `notify` has a fourth value `true` if a call waits for its
+-- turn. The sender may then publish the event MARKER, which no subscriber gets, to learn when its earlier events have been handled.
+-- A node of 0.9.0 ignores both additions, and so gets no marker.
+--
 -- `arrival` numbers the requests that a node has taken, and so shows that one was overtaken on its way. It may be just `true`.
 -- Its upper 32 bits identify the process, so two numbers compare only if they agree in those.
 -- A node of 0.9.0 needs the last `true` of a `publish` to expect errors, and a third value in each reply to send batches.
@@ -16,7 +20,7 @@ local core = require("holt.core")
 
 local EVENT_COST <const> = 256 -- An event takes this many bytes of memory beside its name and its values.
 
-local M = { EVENT_COST = EVENT_COST }
+local M = { EVENT_COST = EVENT_COST, MARKER = "\0" }
 
 ---One event or one batch, for any number of nodes.
 ---@class holt.EmitterRequest

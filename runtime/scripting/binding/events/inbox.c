@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "base/rand.h"
+#include "base/size.h"
 #include "scripting/binding/binding.h"
 #include "scripting/binding/events/events.h"
 #include "scripting/binding/script/trace.h"
@@ -20,7 +21,7 @@
 #include "scripting/script/ref.h"
 
 enum { INBOX_TYPE = 1, SUBSCRIBER_TYPE, AUDIENCE_TYPE };
-enum { INBOX_AUDIENCES = 1 };                                                           /* user values */
+enum { INBOX_AUDIENCES = 1, INBOX_NAME };                                               /* user values */
 enum { SUBSCRIBER_HANDLER = 1, SUBSCRIBER_DECODE, SUBSCRIBER_PLACE, SUBSCRIBER_OWNER }; /* user values */
 
 /* A task that waits for its messages. */
@@ -43,9 +44,8 @@ static void *check_box(lua_State *L, int index, int type) {
 /* --- Messages ------------------------------------------------------------------------------------- */
 
 /* Queue the event whose name and bytes are on top, and pop them. False: it has no subscriber. The table of
- * audiences is at `index`. */
-static bool enqueue(lua_State *L, struct holt_inbox *inbox, int index, lua_Integer number,
-                    struct holt_buf context, bool is_publication) {
+ * audiences is at `index`. The caller fills in `event`, except for its payload. */
+static bool enqueue(lua_State *L, struct holt_inbox *inbox, int index, struct holt_inbox_event *event) {
   int name = lua_gettop(L) - 1;
   size_t len;
   if (lua_type(L, -1) != LUA_TSTRING) luaL_error(L, "internal error: the bytes of an event must be a string");
@@ -55,7 +55,8 @@ static bool enqueue(lua_State *L, struct holt_inbox *inbox, int index, lua_Integ
   if (is_heard) {
     struct holt_inbox_audience *audience = check_box(L, -1, AUDIENCE_TYPE);
     if (audience->uses == 0) audience->ref = luaL_ref(L, LUA_REGISTRYINDEX);
-    holt_inbox_push(inbox, audience, holt_buf(bytes, len), context, number, is_publication);
+    event->payload = holt_buf(bytes, len);
+    holt_inbox_push(inbox, audience, event);
   }
   lua_settop(L, name - 1);
   return is_heard;
@@ -108,6 +109,10 @@ static int l_run_traced(lua_State *L) {
 
 /* The wrapper of a traced call also gets the owner of the subscriber. */
 static int call_push(lua_State *L, struct holt_inbox_call *call, struct holt_buf payload) {
+  if (call->is_canceled) {
+    call->is_decoded = true; /* The publisher gets the error as that of a subscriber. */
+    return holt_lua_raise(L, HOLT_ECANCELED, "the node stopped before the subscriber's turn");
+  }
   if (!holt_script_is_traced(call->inbox->script)) return push_subscriber_call(L, call, payload);
   holt__trace_push_wrapper(L, "subscriber", holt_inbox_call_context(call), l_run_traced, call);
   push_subscriber(L, call);
@@ -191,15 +196,15 @@ static int sender_finish(lua_State *L, struct holt_wait *wait) {
   lua_Integer first_late = holt_sender_stop(&sender->base);
   lua_pushinteger(L, (lua_Integer)sender->base.heard);
   lua_insert(L, -2);
-  bool has_overtaken = sender->base.has_overtaken;
+  bool is_held = sender->base.is_held;
   sender_free(sender);
-  if (has_overtaken) {
-    lua_pushboolean(L, 1);
-    return 3;
-  }
-  if (first_late == 0) return 2;
-  lua_pushinteger(L, first_late);
-  return 3;
+  if (first_late == 0 && !is_held) return 2;
+  if (first_late == 0)
+    lua_pushnil(L);
+  else
+    lua_pushinteger(L, first_late);
+  lua_pushboolean(L, is_held);
+  return 4;
 }
 
 /* The hash of the node's name at `index`; 0 if there is no name. */
@@ -211,27 +216,26 @@ static uint64_t origin_at(lua_State *L, int index) {
 }
 
 /* Wait for the last `count` messages of the queue. `timeout_ms` UINT64_MAX: for ever. */
-static int await(lua_State *L, struct holt_inbox *inbox, lua_Integer count, uint64_t timeout_ms,
-                 uint64_t origin) {
+static int await(lua_State *L, struct holt_inbox *inbox, lua_Integer count, uint64_t timeout_ms) {
   if (count == 0) {
     lua_pushinteger(L, 0);
     return 1;
   }
   struct sender *sender = holt_alloc(sizeof *sender);
   sender->failures_ref = LUA_NOREF;
-  sender->base.origin = origin;
   holt_wait_init(&sender->base.wait, L, sender_finish, sender_cancel);
   holt_sender_start(&sender->base, inbox, (size_t)count, timeout_ms);
   return holt_wait_park(L, &sender->base.wait);
 }
 
 /* Queue the event at 2 and 3, in the trace of the running task. Returns the number of messages. */
-static int enqueue_one(lua_State *L, struct holt_inbox *inbox, bool is_publication) {
-  struct holt_buf context = holt_script_is_traced(inbox->script) ? holt__trace_current(L) : holt_buf(NULL, 0);
+static int enqueue_one(lua_State *L, struct holt_inbox *inbox, enum holt_inbox_kind kind, uint64_t origin) {
+  struct holt_inbox_event event = {.number = 1, .origin = origin, .kind = kind};
+  if (holt_script_is_traced(inbox->script)) event.context = holt__trace_current(L);
   lua_getiuservalue(L, 1, INBOX_AUDIENCES);
   lua_pushvalue(L, 2);
   lua_pushvalue(L, 3);
-  return enqueue(L, inbox, lua_gettop(L) - 2, 1, context, is_publication) ? 1 : 0;
+  return enqueue(L, inbox, lua_gettop(L) - 2, &event) ? 1 : 0;
 }
 
 /* The string under `number` in the table at `index`, borrowed from that table; or no bytes. */
@@ -243,26 +247,33 @@ static struct holt_buf context_in(lua_State *L, int index, lua_Integer number) {
   return context;
 }
 
-/* inbox_take(inbox, { event, bytes, … }, timeout, trace contexts by number | nil, origin | nil) -> how many
- * events have begun with a subscriber, the failures | nil, the number of the first event that was removed at
- * the time-out | nil */
+/* inbox_take(inbox, { event, bytes, … }, timeout, trace contexts by number | nil, origin | origins by number)
+ * -> how many events have left the queue with a subscriber, the failures | nil, the number of the first event
+ * that was removed at the time-out | nil, whether a call waits for its turn */
 static int l_take(lua_State *L) {
   struct holt_inbox *inbox = check_box(L, 1, INBOX_TYPE);
   luaL_checktype(L, 2, LUA_TTABLE);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
-  uint64_t origin = origin_at(L, 5);
+  struct holt_inbox_event event = {.origin = origin_at(L, 5), .kind = HOLT_INBOX_NOTIFY};
   holt_wait_check(L);
-  lua_settop(L, 4);
+  lua_settop(L, 5);
   bool has_contexts = lua_istable(L, 4);
+  bool has_origins = lua_istable(L, 5);
   lua_getiuservalue(L, 1, INBOX_AUDIENCES);
   lua_Integer count = 0, events = (lua_Integer)lua_rawlen(L, 2) / 2;
   for (lua_Integer number = 1; number <= events; number++) {
-    struct holt_buf context = has_contexts ? context_in(L, 4, number) : holt_buf(NULL, 0);
+    event.number = number;
+    if (has_contexts) event.context = context_in(L, 4, number);
+    if (has_origins) {
+      lua_rawgeti(L, 5, number);
+      event.origin = origin_at(L, -1);
+      lua_pop(L, 1);
+    }
     lua_rawgeti(L, 2, 2 * number - 1);
     lua_rawgeti(L, 2, 2 * number);
-    if (enqueue(L, inbox, 5, number, context, false)) count++;
+    if (enqueue(L, inbox, 6, &event)) count++;
   }
-  return await(L, inbox, count, timeout_ms, origin);
+  return await(L, inbox, count, timeout_ms);
 }
 
 /* inbox_notify(inbox, event, bytes, timeout): the same for one event. It waits only if there is no room. */
@@ -270,41 +281,73 @@ static int l_notify(lua_State *L) {
   struct holt_inbox *inbox = check_box(L, 1, INBOX_TYPE);
   uint64_t timeout_ms = holt_lua_check_seconds(L, 4);
   if (holt_inbox_has_room(inbox)) {
-    lua_pushinteger(L, enqueue_one(L, inbox, false));
+    lua_pushinteger(L, enqueue_one(L, inbox, HOLT_INBOX_NOTIFY, 0));
     return 1;
   }
   holt_wait_check(L);
-  return await(L, inbox, enqueue_one(L, inbox, false), timeout_ms, 0);
+  return await(L, inbox, enqueue_one(L, inbox, HOLT_INBOX_NOTIFY, 0), timeout_ms);
 }
 
-/* inbox_publish(inbox, event, bytes, origin | nil, timeout | nil): the same, but it waits until the calls
- * have ended. The third result is true if the event has overtaken an earlier one of that origin. After the
- * timeout the calls go on, and there is no result. */
+/* inbox_publish(inbox, event, bytes, origin | nil, timeout | nil, is_nested): the same, but it waits until
+ * the calls have ended. After the timeout the calls go on, and there is no result. */
 static int l_publish(lua_State *L) {
   struct holt_inbox *inbox = check_box(L, 1, INBOX_TYPE);
   luaL_checkany(L, 3);
   uint64_t origin = origin_at(L, 4);
   uint64_t timeout_ms = lua_isnoneornil(L, 5) ? UINT64_MAX : holt_lua_check_seconds(L, 5);
-  int count = enqueue_one(L, inbox, true);
+  enum holt_inbox_kind kind = lua_toboolean(L, 6) ? HOLT_INBOX_NESTED_PUBLISH : HOLT_INBOX_PUBLISH;
+  int count = enqueue_one(L, inbox, kind, origin);
   if (count > 0) holt_wait_check(L);
-  return await(L, inbox, count, timeout_ms, origin);
+  return await(L, inbox, count, timeout_ms);
 }
 
-/* inbox_room(inbox) -> whether inbox_notify would return at once, the calls that are parked */
+/* note_publish({ [task] = the task that waits for it }) -> whether the running task works for a subscriber's
+ * call. That call is marked: see holt_inbox_note_publish. */
+static int l_note_publish(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TTABLE);
+  const struct holt_task *task = holt_task_current(holt_script_of(L));
+  if (lua_rawgetp(L, 1, task) == LUA_TLIGHTUSERDATA) task = lua_touserdata(L, -1);
+  if (task == NULL || !holt_inbox_is_call(task)) return 0;
+  holt_inbox_note_publish(task);
+  lua_pushboolean(L, true);
+  return 1;
+}
+
+/* inbox_room(inbox) -> whether inbox_notify would return at once, the calls that are parked or wait in lanes
+ */
 static int l_room(lua_State *L) {
   const struct holt_inbox *inbox = check_box(L, 1, INBOX_TYPE);
   lua_pushboolean(L, holt_inbox_has_room(inbox));
-  lua_pushinteger(L, (lua_Integer)inbox->parked);
+  lua_pushinteger(L, (lua_Integer)(inbox->parked + inbox->waiting));
   return 2;
+}
+
+/* inbox_is_idle(inbox) -> whether it has room, and no event of notify is queued or has a turn */
+static int l_is_idle(lua_State *L) {
+  const struct holt_inbox *inbox = check_box(L, 1, INBOX_TYPE);
+  bool has_notify = inbox->lanes.count > 0 || inbox->current != NULL || inbox->notifications > 0;
+  lua_pushboolean(L, !has_notify && holt_inbox_has_room(inbox));
+  return 1;
+}
+
+/* inbox_end_turn(inbox): see holt_inbox_end_turn */
+static int l_end_turn(lua_State *L) {
+  const struct holt_inbox *inbox = check_box(L, 1, INBOX_TYPE);
+  const struct holt_task *task = holt_task_current(inbox->script);
+  if (task != NULL) holt_inbox_end_turn(inbox, task);
+  return 0;
 }
 
 /* --- Life ----------------------------------------------------------------------------------------- */
 
-/* inbox_new({ [event] = audience }) -> inbox. The caller keeps the table up to date. */
+/* inbox_new({ [event] = audience }, name for the log) -> inbox. The caller keeps the table up to date. */
 static int l_inbox_new(lua_State *L) {
   luaL_checktype(L, 1, LUA_TTABLE);
-  struct holt_inbox *inbox = lua_newuserdatauv(L, sizeof *inbox, 1);
-  holt_inbox_init(inbox, holt_script_of(L), &inbox_ops);
+  const char *name = luaL_checkstring(L, 2);
+  struct holt_inbox *inbox = lua_newuserdatauv(L, sizeof *inbox, INBOX_NAME);
+  holt_inbox_init(inbox, holt_script_of(L), &inbox_ops, name);
+  lua_pushvalue(L, 2);
+  lua_setiuservalue(L, -2, INBOX_NAME);
   lua_pushvalue(L, lua_upvalueindex(INBOX_TYPE));
   lua_setmetatable(L, -2);
   lua_pushvalue(L, 1);
@@ -317,15 +360,19 @@ static int l_inbox_gc(lua_State *L) {
   return 0;
 }
 
-/* subscriber_new(handler, decode | nil for MessagePack, place, owner, counters) -> subscriber */
+/* subscriber_new(handler, decode | nil for MessagePack, place, owner, counters, lane id?, concurrency?) ->
+ * subscriber */
 static int l_subscriber_new(lua_State *L) {
   luaL_checktype(L, SUBSCRIBER_HANDLER, LUA_TFUNCTION);
   if (!lua_isnil(L, SUBSCRIBER_DECODE)) luaL_checktype(L, SUBSCRIBER_DECODE, LUA_TFUNCTION);
   const char *place = luaL_checkstring(L, SUBSCRIBER_PLACE);
   luaL_checktype(L, SUBSCRIBER_OWNER, LUA_TTABLE);
   struct holt_record *record = holt__opt_record(L, SUBSCRIBER_OWNER + 1);
+  uint64_t lane_id = (uint64_t)luaL_optinteger(L, SUBSCRIBER_OWNER + 2, 0);
+  size_t concurrency = holt_size((uint64_t)luaL_optinteger(L, SUBSCRIBER_OWNER + 3, 0));
   struct holt_subscriber *subscriber = lua_newuserdatauv(L, sizeof *subscriber, SUBSCRIBER_OWNER);
-  *subscriber = (struct holt_subscriber){.place = place};
+  *subscriber = (struct holt_subscriber){.place = place, .lane_id = lane_id, .concurrency = concurrency};
+  holt_list_init(&subscriber->waiting);
   holt_list_init(&subscriber->parked);
   lua_pushvalue(L, lua_upvalueindex(SUBSCRIBER_TYPE));
   lua_setmetatable(L, -2);
@@ -362,12 +409,16 @@ static int l_audience_new(lua_State *L) {
   return 1;
 }
 
-/* subscriber_counts(subscriber) -> the events that it has received, those of them that have left the queue */
+/* subscriber_counts(subscriber) -> the events that it has received, those of them that have left the queue,
+ * those of these that wait in lanes, the number of the oldest such call | nil */
 static int l_subscriber_counts(lua_State *L) {
   const struct holt_subscriber *subscriber = check_box(L, 1, SUBSCRIBER_TYPE);
   lua_pushinteger(L, subscriber->received);
   lua_pushinteger(L, subscriber->begun);
-  return 2;
+  lua_pushinteger(L, (lua_Integer)subscriber->waiting_count);
+  if (subscriber->waiting_count == 0) return 3;
+  lua_pushinteger(L, HOLT_CONTAINER(subscriber->waiting.next, struct holt_inbox_call, node)->number);
+  return 4;
 }
 
 /* subscriber_calls(subscriber, last) -> the tasks of its parked calls up to that number, as current() gives
@@ -386,9 +437,9 @@ static int l_subscriber_calls(lua_State *L) {
 }
 
 /* subscriber_cancel(subscriber, spared): cancel its parked calls, except the tasks that are keys of `spared`.
- * What they raise is no error event. */
+ * What they raise is no error event. Those that wait in lanes never begin; returns their number. */
 static int l_subscriber_cancel(lua_State *L) {
-  const struct holt_subscriber *subscriber = check_box(L, 1, SUBSCRIBER_TYPE);
+  struct holt_subscriber *subscriber = check_box(L, 1, SUBSCRIBER_TYPE);
   luaL_checktype(L, 2, LUA_TTABLE);
   HOLT_LIST_EACH(&subscriber->parked, at, next) {
     struct holt_inbox_call *call = HOLT_CONTAINER(at, struct holt_inbox_call, node);
@@ -399,7 +450,8 @@ static int l_subscriber_cancel(lua_State *L) {
     call->is_canceled = true;
     holt_task_cancel(call->task);
   }
-  return 0;
+  lua_pushinteger(L, (lua_Integer)holt_subscriber_cancel_waiting(subscriber));
+  return 1;
 }
 
 /* on_subscriber_failure(note): see note_failure. It must not wait. */
@@ -416,6 +468,9 @@ void holt__binding_inboxes(lua_State *L) {
                                        {"inbox_notify", l_notify},
                                        {"inbox_publish", l_publish},
                                        {"inbox_room", l_room},
+                                       {"inbox_end_turn", l_end_turn},
+                                       {"inbox_is_idle", l_is_idle},
+                                       {"note_publish", l_note_publish},
                                        {"audience_new", l_audience_new},
                                        {"subscriber_new", l_subscriber_new},
                                        {"subscriber_counts", l_subscriber_counts},
