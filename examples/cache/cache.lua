@@ -11,6 +11,7 @@ local holt = require("holt")
 local node = holt.node { cluster = { name = "cache", members = 2 } }
 local pages = node:remote_map("pages", { store = holt.redis { port = tonumber(arg[1]) }, request_timeout = 1 })
 
+assert(node:ready { timeout = 60 })
 pages:on("insert", function(name, text)
   print(("%s is cached: %s"):format(name, text))
 end)
@@ -41,6 +42,5 @@ function forget(name) -- luacheck: ignore 111
   return pages:remove(name)
 end
 
-assert(node:ready { timeout = 60 })
 print("ready")
 print(([[try: holt eval 'page("home")' --node %s]]):format(node.name))

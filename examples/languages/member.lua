@@ -11,6 +11,7 @@ local holt = require("holt")
 local node = holt.node { cluster = { members = tonumber(arg[1]) or 1 } }
 
 node:queue("words", { visibility = 5, attempts = 3, backoff = 0.1 }) -- these also hold for the API's workers
+assert(node:ready { timeout = math.huge })
 node:map("counts"):on("insert", function(id, count)
   print(("job %s has %d words"):format(id, count))
 end)

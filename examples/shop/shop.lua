@@ -24,11 +24,10 @@ function order(customer, sku) -- luacheck: ignore 111
   end)
 end
 
+assert(node:ready { timeout = 60 })
 settings:on("update", function(name, old, new)
   print(("%s is %s now, it was %s"):format(name, new, old))
 end)
-
-assert(node:ready { timeout = 60 })
 assert(shipping:subscribe("shipped", function(by, sku, customer)
   print(("%s shipped %s to %s"):format(by, sku, customer))
 end))

@@ -16,7 +16,7 @@ describe("odd use of a restart", function()
     return started
   end
 
-  it("tells listeners that were there before `ready` what it catches up with, later ones only what is new", function()
+  it("tells listeners that were there before `ready`, and later ones, only what is new", function()
     local folder, told = test.folder() .. "/d", {}
     local first = start(folder)
     assert(first:ready(PATIENCE))
@@ -27,7 +27,13 @@ describe("odd use of a restart", function()
     mail:on("insert", function(key)
       told[#told + 1] = "early " .. key
     end)
+    mail:on("resync", function()
+      told[#told + 1] = "resync " .. mail:size()
+    end)
     assert(mail:ready(PATIENCE))
+    test.wait_until("the resync", function()
+      return told[1]
+    end)
     mail:on("insert", function(key)
       told[#told + 1] = "late " .. key
     end)
@@ -35,8 +41,7 @@ describe("odd use of a restart", function()
     test.wait_until("all is told", function()
       return #told >= 3
     end)
-    table.sort(told)
-    assert.same({ "early new", "early old", "late new" }, told)
+    assert.same({ "resync 1", "early new", "late new" }, told)
   end)
 
   it("in the same folder may follow a close at once", function()

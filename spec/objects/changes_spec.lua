@@ -4,6 +4,7 @@ local seeds = require("spec.helper.seeds")
 local test = require("holt.test")
 
 local PATIENCE = require("holt.test.waiting").timeout
+local SIDE_BY_SIDE = { concurrency = 1000 }
 
 -- A listener that parks until it is let go; `seen` has what it was told, in order.
 local function parking()
@@ -26,7 +27,7 @@ describe("changes that listeners are too slow for", function()
     local map = node:map("m", { events_max = 5 })
     local seen, gate, listener = parking()
     local resyncs, noted = {}, {}
-    map:on("insert", listener)
+    map:on("insert", listener, SIDE_BY_SIDE)
     map:on("resync", function(missed)
       resyncs[#resyncs + 1] = { missed, map:size(), #seen }
     end)
@@ -59,8 +60,8 @@ describe("changes that listeners are too slow for", function()
     local node = nodes[1]
     local slow, other, queue = node:map("slow", { events_max = 3 }), node:map("other"), node:queue("q", { events_max = 3 })
     local seen, gate, listener = parking()
-    slow:on("insert", listener)
-    queue:on("add", listener)
+    slow:on("insert", listener, SIDE_BY_SIDE)
+    queue:on("add", listener, SIDE_BY_SIDE)
     local told = {}
     other:on("insert", function(key)
       told[#told + 1] = key
@@ -188,7 +189,7 @@ describe("changes that listeners are too slow for", function()
     local alerts = nodes[1]:emitter("alerts", { events_max = 2 })
     local seen, gate, listener = parking()
     local missed
-    alerts.subscriptions:on("added", listener)
+    alerts.subscriptions:on("added", listener, SIDE_BY_SIDE)
     alerts.subscriptions:on("resync", function(n)
       missed = n
     end)

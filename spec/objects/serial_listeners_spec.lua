@@ -92,8 +92,9 @@ for _, names in ipairs({ { "n1", "c1" }, { "c1", "n1" } }) do
   describe("the queue of listeners at " .. here, function()
     local SMALL = "map = node:map('map', { events_max = 2 }) " .. LISTEN
 
-    it("is shared across event names, and holds up no other listener", function()
-      local setup = LISTEN .. " map:on('remove', function() note('removed') end, ONE):on('remove', function() note('free') end)"
+    it("is shared across event names, and holds up no listener with a higher concurrency", function()
+      local setup = LISTEN .. " map:on('remove', function() note('removed') end, ONE)"
+        .. ":on('remove', function() note('free') end, { concurrency = 2 })"
       assert.equal("free a removed", (play(setup, "send('a', 1) map:remove('a')")))
     end)
 
@@ -115,11 +116,6 @@ for _, names in ipairs({ { "n1", "c1" }, { "c1", "n1" } }) do
     it("exists for the subscriptions of an emitter", function()
       local setup = "news.subscriptions:on('added', function(event, _, seconds) work(event, seconds) end, ONE)"
       assert.equal("a b", (play(setup, "news:subscribe('a', print, { meta = 1 }) news:subscribe('b', print, { meta = 0 })")))
-    end)
-
-    it("takes no other number", function()
-      local notes = play("note(select(2, pcall(map.on, map, 'insert', work, { concurrency = 2 })))", "map:set('a', 1)")
-      assert.matches("option 'concurrency' must be at most 1, but it is 2$", notes)
     end)
   end)
 
