@@ -1,5 +1,5 @@
 -- The order in which listeners and subscribers run by default, at a member and at a client.
--- Tags: sample=4
+-- Tags: sample=6
 local test = require("holt.test")
 
 local SCRIPT = [[

@@ -1,4 +1,5 @@
 -- What the listeners of a starting member hear.
+-- Tags: sample=3
 local test = require("holt.test")
 
 local SCRIPT = [[

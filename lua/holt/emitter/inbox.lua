@@ -162,7 +162,7 @@ end
 
 local function do_nothing() end
 
--- Wait until the subscribers without `concurrency` have handled a publisher's earlier events: publish to an empty one in each handle's lane.
+-- Wait until the ordered subscribers have handled a publisher's earlier events, by publishing to an empty one in each handle's lane.
 ---@param self holt.Inbox
 ---@param call holt.Event The request.
 local function await_marker(self, call)

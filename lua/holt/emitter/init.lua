@@ -28,7 +28,7 @@ local closed, note_send = subscribing.fail_closed, core.note_send
 
 local RULES = { codecs = { "table" }, request_timeout = { "seconds" }, events_max = { "integer", min = 1 }, api = { "boolean" },
   stale = { "boolean" }, skip_absent = { "any", only = true, advice = "remove it, because publish always skips absent nodes" } }
-local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" }, concurrency = { "integer", min = 1, max = 1 } }
+local SUBSCRIBE_RULES = { meta = { "any" }, timeout = { "seconds" }, concurrency = { "integer", min = 1 } }
 local HAS_RULES = tables.merged(object.READ_RULES, { own = { "boolean" } })
 local EVENTS = { "dropped", "resync", "close" }
 local LIMIT_MARGIN = 0.25 -- Seconds added to a time limit, so that remote requests time out first: their errors say what was sent.

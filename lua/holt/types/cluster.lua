@@ -325,7 +325,7 @@ function Shared:ready(options) end
 ---Like `on`, for the next event only.
 ---@param name string
 ---@param f function
----@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
+---@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
 ---@return self
 function Shared:once(name, f, options) end
 
@@ -621,7 +621,7 @@ function Map:values(options) end
 ---Run `f` at each such event.
 ---@param name holt.MapEvent
 ---@param f function
----@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
+---@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
 ---@return holt.Map self
 function Map:on(name, f, options) end
 
@@ -768,7 +768,7 @@ function Record:update_all_if(new, expected, options) end
 ---Run `f` at each such event.
 ---@param name holt.RecordEvent
 ---@param f function
----@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
+---@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
 ---@return holt.Record self
 function Record:on(name, f, options) end
 
@@ -786,7 +786,8 @@ local SharedEmitter = {}
 ---| "destroy" # () The object was destroyed.
 ---| "close" # () This handle is closed.
 
----Run `f(...)` at each event of this name, with its own copy of the values. Subscribers with `concurrency = 1` run one at a time.
+---Run `f(...)` at each event of this name, with its own copy of the values. Calls for one publisher's `notify` events run one at a time,
+---in order, unless `concurrency` allows more. With `concurrency = 1`, all calls do.
 ---A call that fails leaves no subscriber, so after `unknown`, `err:outcome()` fails with `timeout`.
 ---With `timeout = math.huge`, the call waits out any outage.
 ---@param event string
@@ -844,7 +845,7 @@ function SharedEmitter:stats() end
 ---Run `f` at each event about the emitter itself.
 ---@param name holt.SharedEmitterEvent
 ---@param f function
----@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
+---@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
 ---@return holt.SharedEmitter self
 function SharedEmitter:on(name, f, options) end
 
@@ -897,14 +898,14 @@ function Subscriptions:nodes(event, options) end
 ---Run `f` at each such event.
 ---@param name holt.SubscriptionsEvent
 ---@param f function
----@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
+---@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
 ---@return holt.Subscriptions self
 function Subscriptions:on(name, f, options) end
 
 ---Like `on`, for the next event only.
 ---@param name holt.SubscriptionsEvent
 ---@param f function
----@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
+---@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
 ---@return holt.Subscriptions self
 function Subscriptions:once(name, f, options) end
 

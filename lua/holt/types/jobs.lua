@@ -218,6 +218,6 @@ function Queue:promote(id, options) end
 ---Run `f` at each such event.
 ---@param name holt.QueueEvent
 ---@param f function
----@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
+---@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
 ---@return holt.Queue self
 function Queue:on(name, f, options) end
