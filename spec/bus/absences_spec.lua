@@ -36,7 +36,7 @@ describe("through random absences", function()
     local failures = {}
     local resumed_count = 0
     for seed = seeds.first, seeds.first + SEED_COUNT - 1 do
-      local breaches, answers = play(plans.draw(seed))
+      local breaches, answers = play(plans.draw_with_trouble(seed))
       resumed_count = resumed_count + (answers.yes or 0)
       for index = 1, math.min(#breaches, BREACHES_SHOWN) do
         table.insert(failures, ("seed %d, %d of %d: %s"):format(seed, index, #breaches, breaches[index].text))

@@ -125,6 +125,47 @@ describe("node:resumed is true", function()
     assert.equal("yes", answer_at(s, AT_WEST))
   end)
 
+  scenario("if the restart at a distant hub overtakes its checkpoint", function(s)
+    s:delay(0.5, "east", "west")
+    assert.equal("yes", answer_at(s, AT_WEST))
+  end)
+
+  scenario("beside frozen nodes that accept no connections", function(s)
+    add(s, "sensor", "dial 'east' dial 'west'", false)
+    s:stop("display")
+    s:pause("meter", 20)
+    s:pause("sensor", 20)
+    assert.equal("yes", answer_at(s, AT_EAST))
+  end)
+
+  scenario("if a cut leaves another way to each hub", function(s)
+    add(s, "north", "dial 'east' dial 'west'")
+    s:cut("east", "west")
+    s:run(9)
+    assert.equal("yes", answer_at(s, AT_EAST))
+  end, { options = { timeout = 6 } })
+
+  scenario("if a hub has stopped, or has been gone for buffer_timeout", function(s)
+    s:stop("west")
+    assert.equal("yes", answer_at(s, AT_EAST))
+    add(s, "north", "")
+    s:eval("east", "dial 'north' node:ready()")
+    s:run(1)
+    s:crash("north")
+    assert.equal("no_witness", answer_at(s, AT_EAST))
+    s:run(20)
+    assert.equal("yes", answer_at(s, AT_EAST))
+  end, { options = { buffer_timeout = 20 } })
+
+  scenario("if the stop has left a backlog that no handler has begun", function(s)
+    s:eval("display", "node:on('wage', function(n) holt.sleep(0.3) print('paid', n) end) node:flush()")
+    s:eval("meter", "send(5, 'wage')")
+    s:run(0.5)
+    start(s, "display", "dial 'west' hear 'wage' ask()")
+    assert.matches("paid%s+3", s:output("display"))
+    assert.same({ "yes", { 4, 5, 6 }, 0 }, results(s))
+  end)
+
   scenario("if one of its hubs is a witness", function(s)
     s:stop("display")
     add(s, "north", "dial 'east'")
@@ -186,8 +227,12 @@ describe("after true, a gap counts", function()
     s:drop("west", "east")
     add(s, "job", "dial 'east' node:ready { peers = 1 } send(5) send(3, 'bulk', 900000)", false)
     s:run(10)
-    start(s, "east", "")
     s:run(150)
+    s:cut("job", "east")
+    s:drop("job", "east")
+    start(s, "east", "")
+    s:heal("west", "east")
+    s:run(15)
     assert.equal("yes", answer_at(s, AT_WEST))
     s:heal()
     s:run(3)
@@ -202,6 +247,56 @@ describe("after true, a gap counts", function()
     start(s, "display", AT_WEST .. " holt.started() node:close()")
     assert.equal("yes", answer_at(s, AT_WEST))
     assert.equal(5, missed_of(s, "display", "job"))
+  end)
+end)
+
+describe("word of a start in between that comes after true", function()
+  for _, ending in ipairs { "stop", "crash" } do
+    scenario("is a gap with the listener's own name, after a " .. ending, function(s)
+      s:stop("display")
+      s:eval("west", "peer:close()")
+      start(s, "display", AT_WEST)
+      s[ending](s, "display")
+      assert.equal("yes", answer_at(s, AT_EAST))
+      s:eval("west", "dial 'east'")
+      s:run(3)
+      assert.same({ display = 1 }, s:eval("display", "missed_of"))
+    end)
+  end
+
+  -- The meter has missed the second start of its hub, and returns to the third.
+  local function leave_meter_behind(s)
+    s:stop("west")
+    s:stop("display")
+    add(s, "door", "dial 'east'", false)
+    start(s, "east", "hear() ask()")
+    s:stop("east")
+    s:cut("meter", "east")
+    start(s, "east", "hear() ask()")
+    s:eval("door", "send(1)")
+    s:run(1)
+    s:crash("east")
+    s:cut("door", "east")
+    s:heal("meter", "east")
+    s:restart("east", { args = { "hear() ask()" } })
+    s:wait_until("the meter is back", function() return s:eval("east", "node and #node:peers() > 0") end)
+  end
+
+  scenario("is a gap too if a leaf that was cut off has vouched for a stale checkpoint", function(s)
+    leave_meter_behind(s)
+    s:run(8)
+    assert.equal("yes", s:eval("east", "answer"))
+    s:heal()
+    s:run(15)
+    assert.equal(1, s:eval("east", "missed_of.east"))
+  end)
+
+  scenario("is awaited for a moment from the other leaves", function(s)
+    leave_meter_behind(s)
+    s:run(0.2)
+    s:heal()
+    s:run(8)
+    assert.same({ "no_checkpoint" }, { (s:eval("east", "answer")) })
   end)
 end)
 
@@ -282,6 +377,52 @@ describe("node:resumed gives", function()
     s:run(1)
     assert.equal("incomplete", answer_at(s, AT_EAST))
     assert.equal("yes", answer_at(s, AT_EAST))
+  end)
+
+  for what, subject in pairs { ["a later event"] = "wage", ["the same event"] = "reading" } do
+    scenario("incomplete if an event waits for a slow handler, and a quick one has had " .. what, function(s)
+      s:eval("display", "node:on(..., function() holt.sleep(1) end) node:flush()", subject)
+      s:eval("meter", "send(2, ...)", subject)
+      s:eval("meter", "send(...)", subject == "wage" and 1 or 0)
+      s:run(0.5)
+      assert.equal("incomplete", answer_at(s, AT_EAST))
+      assert.equal("yes", answer_at(s, AT_EAST))
+    end)
+  end
+
+  local TO_CHANNEL = "inbox = holt.channel(9) node:on('wage', function(n) inbox:send(n) end) "
+  for what, code in pairs {
+    ["a task of a handler"] = "node:on('wage', function() holt.go(holt.sleep, 60) end)",
+    ["the workers of a channel"] = TO_CHANNEL .. "inbox:work(function() holt.sleep(60) end)",
+    ["a loop over a channel"] = TO_CHANNEL .. "holt.go(function() for _ in inbox:values() do holt.sleep(60) end end)",
+    ["the values of a channel"] = TO_CHANNEL .. "holt.go(function() while inbox:receive() do holt.sleep(60) end end)",
+  } do
+    for how, ending in pairs { ["the stop"] = "", ["an exit after node:close()"] = "node:close() holt.exit(0)" } do
+      scenario(("incomplete if %s drops %s"):format(how, what), function(s)
+        start(s, "display", ("%s holt.after(12, function() %s end) %s"):format(code, ending, AT_EAST))
+        s:eval("meter", "send(2, 'wage')")
+        s:run(5)
+        assert.equal("incomplete", answer_at(s, AT_EAST))
+      end)
+    end
+  end
+
+  for how, timeout in pairs { hangs = 60, ["is down"] = 6 } do
+    scenario("no_witness while the link to another hub " .. how, function(s)
+      add(s, "north", "dial 'west'")
+      s:stop("display")
+      s:run(1)
+      s:cut("west", "north")
+      s:run(9)
+      assert.equal("no_witness", answer_at(s, AT_EAST))
+    end, { options = { timeout = timeout } })
+  end
+
+  scenario("no_witness at its timeout if a hub has not answered, and keeps to that", function(s)
+    s:stop("display")
+    s:pause("west", 3)
+    assert.equal("no_witness", answer_at(s, "dial 'east' hear() ask(1)"))
+    assert.same({ false, "no_witness" }, { s:eval("display", "node:resumed()") })
   end)
 
   for what, body in pairs { ["has raised an error"] = "error 'no database'", ["still runs at the stop"] = "holt.sleep(600)" } do
@@ -666,14 +807,17 @@ describe("a hub that lags behind with the checkpoints", function()
 
   for how, lag in pairs(LAGS) do
     for what, between in pairs(STARTS) do
-      scenario(("and %s, is no witness after a start that %s #slow"):format(how, what), function(s)
+      scenario(("and %s, does not vouch for the checkpoint before a start that %s #slow"):format(how, what), function(s)
         lag(s)
         s:eval("meter", "send(2)")
         s:restart("display", { args = { between.code } })
         s:run(2)
         assert.same(between.is_idle and {} or { 2, 3 }, s:eval("display", "heard"))
         s[between.ends](s, "display")
-        assert.not_equal("yes", answer_at_north(s))
+        local has_resumed = answer_at_north(s) == "yes"
+        s:run(10)
+        local has_newest = between.code == AT_EAST and between.ends == "stop" and #s:eval("display", "heard") == 0
+        assert.is_true(not has_resumed or has_newest)
       end)
     end
   end
@@ -689,22 +833,19 @@ describe("a hub that lags behind with the checkpoints", function()
     s:heal()
     s:wait_until("the link is up again", function() return s:eval("north", "is_back") end)
     s:run(3)
-    assert.same({ "yes", { 2, 3 }, 0 }, results(s))
+    assert.same({ "no_witness", { 2, 3 }, 0 }, results(s))
     s:crash("display")
     assert.not_equal("yes", answer_at_north(s))
   end, { options = { timeout = 6 } })
 
   scenario("tells a witness two hubs away of a start that it could not give the checkpoint #slow", function(s)
     add(s, "north", "dial 'west'")
-    add_workers(s)
-    s:throttle(4000, "east", "west")
-    stop_workers(s)
+    s:cut("east", "west", { one_way = true })
     s:stop("display")
     assert.equal("no_checkpoint", answer_at_north(s))
+    s:eval("west", "send(2)")
     s:run(2)
-    s:eval("meter", "send(2)")
-    s:run(2)
-    assert.same({ 2, 3 }, s:eval("display", "heard"))
+    assert.same({ 1, 2 }, s:eval("display", "heard"))
     s:crash("display")
     assert.equal("incomplete", answer_at(s, AT_EAST))
   end)

@@ -52,6 +52,17 @@ local function carries_work(use)
   return use.has_consumer or (use.has_handler_sent and not use.has_handler_received)
 end
 
+---Whether a channel that carries work has values.
+---@return boolean
+function M.has_work_left()
+  for channel, use in pairs(uses) do
+    if #channel > 0 and carries_work(use) then
+      return true
+    end
+  end
+  return false
+end
+
 ---A send has found that a reload has closed the channel.
 ---@param channel holt.ChannelState
 function M.report_refused_send(channel)

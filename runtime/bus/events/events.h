@@ -36,6 +36,8 @@ uint8_t holt_event_flags(const struct holt_event *event);
 struct holt_buf holt_event_context(const struct holt_event *event);
 /* Milliseconds since the event was emitted, as far as the nodes on its way could tell. */
 uint64_t holt_event_age_ms(const struct holt_event *event);
+/* A handler is called for the event. A stop needs to know that, since the next start must not repeat it. */
+void holt_event_note_begun(const struct holt_event *event);
 /* The subscription has handled the event or its handler has parked. The event is gone when all are done. */
 void holt_event_done(struct holt_event *event);
 /* Keep an event beyond holt_event_done (for a handler that parked). Pair with holt_event_release. */
@@ -104,7 +106,7 @@ void holt_events_note_return(struct holt_edge *client);
 
 /* X(answer, name): whether this start continues where the last start of its name has stopped. */
 #define HOLT_RESUMED_ANSWERS(X)                                                                              \
-  X(HOLT_RESUMED_NO_LINK, "no_link") /* No neighbour has answered yet. Each other answer is final. */        \
+  X(HOLT_RESUMED_NO_LINK, "no_link") /* The hubs have yet to answer. Each other answer is final. */          \
   X(HOLT_RESUMED_YES, "yes")                                                                                 \
   X(HOLT_RESUMED_NO_CHECKPOINT, "no_checkpoint")                                                             \
   X(HOLT_RESUMED_INCOMPLETE, "incomplete")                                                                   \
@@ -127,9 +129,9 @@ struct holt_resumed_waiter {
 void holt_events_await_resumed(struct holt_events *events, struct holt_resumed_waiter *waiter);
 /* The script asks for the answer, so it relies on a gap for each event that it misses after a yes. */
 void holt_events_note_asked(struct holt_events *events);
-/* The node stops, and a handler of an event or of a gap has not come to its end. */
+/* The node stops, and work that an event or a gap may have caused has not come to its end. */
 void holt_events_note_unfinished(struct holt_events *events);
-/* The script has been told HOLT_RESUMED_NO_LINK, and may be reloading its state. */
+/* The script has stopped waiting, and may reload its state. With a neighbour, the answer becomes final. */
 void holt_events_note_unanswered(struct holt_events *events);
 /* No other start has this node's name. Call it before the first link. */
 void holt_events_note_unnamed(struct holt_events *events);

@@ -5,7 +5,9 @@
  * - A link is asked once its adverts are exchanged.
  * - A gateway asks its listeners in a roll call. A sparse node waits until it has a neighbour.
  * - A wave may ask the nodes that are starting to keep all events. Their adverts for that precede the answer.
- * - A link breaks before its answer: the wave is incomplete, and the node that began it begins another. */
+ * - A link breaks before its answer: the wave is incomplete, and the node that began it begins another.
+ * - The *survey* of a start (startup/survey.c) is a wave that asks only hubs. Each sends its record of that
+ *   start's name ahead of its answer. Release 0.9.0 passes a survey on as a plain wave. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -14,8 +16,18 @@
 
 enum { WAVES_MAX = 4096, RETRY_MS = 20 };
 
-/* The last byte of FLUSH. */
-enum { ASK_PLAIN = 1, ASK_TO_KEEP = 2 };
+/* The byte behind the id of the wave, in a FLUSH and in a FLUSHED. */
+enum { ASK_PLAIN = 1, ASK_TO_KEEP = 2, ASK_HUBS = 3 };
+enum { ANSWER_BROKEN = 0, ANSWER_WHOLE = 1, ANSWER_LACKS_HUB = 2 };
+
+static const enum holt_survey_result SURVEY_RESULTS[] = {[ANSWER_BROKEN] = HOLT_SURVEY_BROKEN,
+                                                         [ANSWER_WHOLE] = HOLT_SURVEY_WHOLE,
+                                                         [ANSWER_LACKS_HUB] = HOLT_SURVEY_LACKS_HUB};
+
+struct question {
+  uint8_t kind;
+  uint64_t name_id; /* With ASK_HUBS, the hash of the starting node's name. */
+};
 
 struct holt_wave {
   struct holt_list node;
@@ -23,18 +35,38 @@ struct holt_wave {
   struct holt_events_link *parent;  /* NULL: it is our own, or that link is lost */
   struct holt_map unasked, awaited; /* of links */
   uint64_t roll;                    /* the roll call that it waits for; 0: none */
+  struct question question;
   bool is_whole;
-  bool asks_to_keep;
+  bool is_own_survey;
+  bool lacks_hub; /* A node behind this one is cut off from a hub. */
 };
 
-static void send_wave(struct holt_events_link *el, enum holt_gossip_kind kind, uint64_t id, uint8_t detail) {
+static void send_behind_adverts(struct holt_events_link *el, struct holt_buf body) {
   struct holt_events *events = el->events;
-  uint8_t body[10] = {(uint8_t)kind, [9] = detail};
-  holt_put_u64(body + 1, id);
   holt_overlay_hurry_interest(events->overlay);
   if (holt_graph_has_groups(events->graph))
     holt_overlay_hurry(events->overlay); /* ROUTEs tell of members, and of the ways to them */
-  holt_edge_gossip(el->edge, holt_buf(body, sizeof body));
+  holt_edge_gossip(el->edge, body);
+}
+
+static void send_question(struct holt_events_link *el, const struct holt_wave *wave) {
+  uint8_t body[18] = {HOLT_GOSSIP_FLUSH, [9] = wave->question.kind};
+  holt_put_u64(body + 1, wave->id);
+  holt_put_u64(body + 10, wave->question.name_id);
+  send_behind_adverts(el, holt_buf(body, wave->question.kind == ASK_HUBS ? sizeof body : 10));
+}
+
+static void send_answer(struct holt_events_link *el, uint64_t id, uint8_t answer) {
+  uint8_t body[10] = {HOLT_GOSSIP_FLUSHED, [9] = answer};
+  holt_put_u64(body + 1, id);
+  send_behind_adverts(el, holt_buf(body, sizeof body));
+}
+
+static uint8_t answer_of(struct holt_events *events, const struct holt_wave *wave) {
+  if (!wave->is_whole) return ANSWER_BROKEN;
+  if (wave->question.kind != ASK_HUBS) return ANSWER_WHOLE;
+  bool lacks_hub = wave->lacks_hub || holt__survey_lacks_hub(events, wave->question.name_id);
+  return lacks_hub ? ANSWER_LACKS_HUB : ANSWER_WHOLE;
 }
 
 static void end_callers(struct holt_list *callers, int status) {
@@ -49,7 +81,12 @@ static void end_if_answered(struct holt_events *events, struct holt_wave *wave) 
   if (wave->awaited.count > 0 || wave->roll != 0) return;
   holt_list_remove(&wave->node);
   flushes->wave_count--;
-  if (wave->parent != NULL) send_wave(wave->parent, HOLT_GOSSIP_FLUSHED, wave->id, wave->is_whole);
+  uint8_t answer = answer_of(events, wave);
+  if (wave->parent != NULL) {
+    if (wave->question.kind == ASK_HUBS) holt__survey_send_record(wave->parent, wave->question.name_id);
+    send_answer(wave->parent, wave->id, answer);
+  }
+  if (wave->is_own_survey) holt__resumption_end_survey(events, SURVEY_RESULTS[answer]);
   if (wave == flushes->own) {
     if (wave->is_whole) end_callers(&flushes->riding, 0);
     flushes->own = NULL;
@@ -64,23 +101,27 @@ static void end_if_answered(struct holt_events *events, struct holt_wave *wave) 
 
 static void ask(struct holt_wave *wave, struct holt_events_link *el) {
   if (el->edge->neighbour.state == HOLT_SYNC_SYNCED)
-    send_wave(el, HOLT_GOSSIP_FLUSH, wave->id, wave->asks_to_keep ? ASK_TO_KEEP : ASK_PLAIN);
+    send_question(el, wave);
   else
     holt_map_set(&wave->unasked, (uintptr_t)el, el);
 }
 
 static void begin_wave(struct holt_events *events, uint64_t id, struct holt_events_link *parent,
-                       bool asks_to_keep) {
+                       struct question question) {
+  bool is_survey = question.kind == ASK_HUBS;
   struct holt_wave *wave = holt_alloc(sizeof *wave);
-  *wave = (struct holt_wave){.id = id, .parent = parent, .is_whole = true, .asks_to_keep = asks_to_keep};
-  if (events->gateway.call_roll != NULL) wave->roll = events->gateway.call_roll(events->gateway_arg);
+  *wave = (struct holt_wave){.id = id, .parent = parent, .question = question, .is_whole = true};
+  wave->is_own_survey = is_survey && parent == NULL;
+  if (events->gateway.call_roll != NULL && !is_survey)
+    wave->roll = events->gateway.call_roll(events->gateway_arg);
   holt_list_push(&events->top->flushes.waves, &wave->node);
   events->top->flushes.wave_count++;
-  if (parent == NULL) events->top->flushes.own = wave;
+  if (parent == NULL && !is_survey) events->top->flushes.own = wave;
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
     bool is_absent = !holt_link_is_up(el->link) && !events->gateway.is_sparse;
     if (el == parent || is_absent || (HOLT_HAS_BUG(HOLT_BUS_BUG_FLUSH_ONE_HOP) && parent != NULL)) continue;
+    if (is_survey && !holt__survey_asks(el)) continue;
     holt_map_set(&wave->awaited, (uintptr_t)el, el);
     ask(wave, el);
   }
@@ -91,18 +132,23 @@ void holt__flush_hear(struct holt_events_link *el, enum holt_gossip_kind kind, s
   struct holt_events *events = el->events;
   uint64_t id = holt_read_u64(in);
   uint8_t detail = holt_read_u8(in);
+  struct question question = {.kind = ASK_PLAIN};
   struct holt_wave *wave = NULL;
+  if (kind == HOLT_GOSSIP_FLUSH && detail == ASK_TO_KEEP) question.kind = ASK_TO_KEEP;
+  if (kind == HOLT_GOSSIP_FLUSH && detail == ASK_HUBS && el->edge->is_neighbour)
+    question = (struct question){.kind = ASK_HUBS, .name_id = holt_read_u64(in)};
   if (in->failed) return;
   HOLT_LIST_EACH(&events->top->flushes.waves, node, next)
     if (HOLT_CONTAINER(node, struct holt_wave, node)->id == id)
       wave = HOLT_CONTAINER(node, struct holt_wave, node);
   if (kind == HOLT_GOSSIP_FLUSH && wave == NULL && events->top->flushes.wave_count < WAVES_MAX) {
     if (detail == ASK_TO_KEEP) holt__start_keep_all(events);
-    begin_wave(events, id, el, detail == ASK_TO_KEEP);
+    begin_wave(events, id, el, question);
   } else if (kind == HOLT_GOSSIP_FLUSH) {
-    send_wave(el, HOLT_GOSSIP_FLUSHED, id, wave != NULL);
+    send_answer(el, id, wave != NULL ? ANSWER_WHOLE : ANSWER_BROKEN);
   } else if (wave != NULL && holt_map_remove(&wave->awaited, (uintptr_t)el) != NULL) {
-    wave->is_whole = wave->is_whole && detail != 0;
+    wave->is_whole = wave->is_whole && detail != ANSWER_BROKEN;
+    if (detail == ANSWER_LACKS_HUB) wave->lacks_hub = true;
     end_if_answered(events, wave);
   }
 }
@@ -136,7 +182,7 @@ void holt__flush_link_lost(struct holt_events_link *el) {
   HOLT_LIST_EACH(&events->top->flushes.waves, node, next) {
     struct holt_wave *wave = HOLT_CONTAINER(node, struct holt_wave, node);
     if (wave->parent == el) {
-      send_wave(el, HOLT_GOSSIP_FLUSHED, wave->id, false);
+      send_answer(el, wave->id, ANSWER_BROKEN);
       wave->parent = NULL;
     }
     /* Nodes with one link may come and go all the time; the wave waits for no other node through them. */
@@ -161,7 +207,13 @@ static void on_begin(void *arg) {
   if (flushes->own != NULL || holt_list_is_empty(&flushes->waiting)) return;
   holt_list_move(&flushes->riding, &flushes->waiting);
   holt_graph_narrow(events->graph, holt_env_now_ms(events->env));
-  begin_wave(events, holt_env_random(events->env), NULL, any_asks_to_keep(&flushes->riding));
+  struct question question = {.kind = any_asks_to_keep(&flushes->riding) ? ASK_TO_KEEP : ASK_PLAIN};
+  begin_wave(events, holt_env_random(events->env), NULL, question);
+}
+
+static void begin_survey(struct holt_events *events) {
+  struct question question = {.kind = ASK_HUBS, .name_id = holt_graph_id(events->overlay->name)};
+  begin_wave(events, holt_env_random(events->env), NULL, question);
 }
 
 void holt_events_round_trip(struct holt_events *events, struct holt_events_flush *flush) {
@@ -194,6 +246,7 @@ void holt__flush_init(struct holt_events *events) {
   holt_list_init(&events->top->flushes.waiting);
   holt_list_init(&events->top->flushes.riding);
   holt_timer_init(&events->top->flushes.begin, events->env, on_begin, events);
+  holt__resumption_set_survey(events, begin_survey);
 }
 
 void holt__flush_close(struct holt_events *events) {

@@ -39,7 +39,7 @@ static bool is_newcomer(const struct holt_events *events, const struct holt_orig
 
 /* The summary was on its way when the witness of this start named the origins of the absence. */
 static bool is_first_of_absence(const struct holt_events *events, const struct holt_summary *summary) {
-  if (summary->range.from > 1 || holt_events_resumed(events) != HOLT_RESUMED_YES) return false;
+  if (summary->range.from > 1 || !holt__resumption_is_vouched(events)) return false;
   return holt__inheritance_is_recent(events);
 }
 

@@ -166,6 +166,7 @@ static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok,
 }
 
 static struct run run_of(struct holt_delivery delivery, struct slice *slice) {
+  holt_event_note_begun(delivery.event);
   return (struct run){.delivery = delivery, .began_ns = probe_ns(dispatcher_of(delivery)), .slice = slice};
 }
 

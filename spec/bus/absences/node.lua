@@ -2,6 +2,8 @@
 local holt = require("holt")
 
 local PERIOD = 0.7
+local WORK = 0.2 -- Seconds for one event. A slow listener keeps up with all publishers, but not with a burst.
+local LONG_WORK = 7 -- This outlasts drain_timeout.
 local BULK = ("x"):rep(800000) -- Three such events push all others out of a history.
 
 local role = holt.json.decode(arg[1])
@@ -17,9 +19,21 @@ if start.is_idle then
 end
 
 local node = holt.node { cluster = role.cluster, backoff_max = 0.5 }
-for _, hub in ipairs(start.hubs) do
-  node:connect(hub .. ":7000")
+local peers = {}
+
+function _G.dial(hubs)
+  for _, hub in ipairs(hubs) do
+    table.insert(peers, node:connect(hub .. ":7000"))
+  end
 end
+
+function _G.hang_up()
+  while peers[1] do
+    table.remove(peers):close()
+  end
+end
+
+_G.dial(start.hubs)
 
 -- Each start of a publisher is a new origin.
 local origin = node.name .. "/" .. start.number
@@ -48,9 +62,44 @@ function _G.is_linked()
   return node:ready(0)
 end
 
+local function handle(publisher, number)
+  record("handled %s %d", publisher, number)
+end
+
+local function handle_after(seconds, publisher, number)
+  holt.sleep(seconds)
+  handle(publisher, number)
+end
+
+-- Each of these subscribes to one subject.
+local styles = {}
+
+function styles.quick(subject)
+  node:on(subject, handle)
+end
+
+function styles.slow(subject)
+  node:on(subject, function(publisher, number) handle_after(WORK, publisher, number) end)
+end
+
+styles["quick and slow"] = function(subject)
+  styles.quick(subject)
+  node:on(subject, function() holt.sleep(WORK) end)
+end
+
+function styles.task(subject)
+  node:on(subject, function(publisher, number) holt.go(handle_after, LONG_WORK, publisher, number) end)
+end
+
+function styles.channel(subject)
+  local inbox = holt.channel(1000)
+  inbox:work(function(event) handle_after(WORK, table.unpack(event)) end)
+  node:on(subject, function(publisher, number) assert(inbox:send { publisher, number }) end)
+end
+
 local function subscribe()
-  for _, subject in ipairs(role.hears) do
-    node:on(subject, function(publisher, number) record("handled %s %d", publisher, number) end)
+  for index, subject in ipairs(role.hears) do
+    styles[index == 1 and role.style or "quick"](subject)
   end
 end
 

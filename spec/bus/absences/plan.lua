@@ -4,6 +4,7 @@ local dice = require("holt.test.sim.dice")
 local M = {}
 
 local DICE_STREAM = 11
+local TROUBLE_STREAM = 12
 local ABSENCE_COUNT = 4
 local CROWD_PERIOD = 100 -- One seed in so many has a crowd.
 local CROWD_SIZE = 200
@@ -11,6 +12,8 @@ local SUBJECTS = { "a", "b" }
 local INTERESTS = { { "a" }, { "b" }, SUBJECTS }
 local GATEWAY_RULES = { { "hear >", "emit a", "emit b" }, { "hear a", "hear b", "emit a", "emit b" } }
 local INCIDENTS = { "wait", "jobs", "jobs", "flood", "restart", "crash", "new hub", "move" }
+local STYLES = { "quick", "quick", "quick", "slow", "quick and slow", "task", "channel" } -- See node.lua.
+local SPLITS = { "hangs", "breaks", "is closed" } -- What happens to the links between the hubs.
 local WAITS = { 0.3, 3, 20, 70 }
 
 ---A listener that stays this long has reported all its gaps, also after a wait for its former neighbours.
@@ -143,6 +146,40 @@ function M.draw(seed)
   add_leaves(plan)
   for index = 1, plan.has_crowd and 1 or ABSENCE_COUNT do
     plan.absences[index] = draw_absence(plan)
+  end
+  return plan
+end
+
+local function add_trouble(plan, absence, random)
+  absence.burst = pick(random, { 0, 10, 60 })
+  absence.mover = pick(random, { false, false, "listener", "publisher" })
+  if plan.has_members or random(2) == 1 then
+    return
+  end
+  absence.has_cut = false
+  absence.split = { kind = pick(random, SPLITS), precedes_stop = random(3) == 1 }
+  absence.short_starts = {}
+  for index = 1, pick(random, { 0, 1, 1, 2 }) do
+    absence.short_starts[index] = { steps = M.USUAL_START, ending = pick(random, { "is killed", "is stopped" }), after = 8 * random() }
+  end
+end
+
+---The same plan with slow handlers, work that a stop cancels, slow and split hubs, and `peer:close()`.
+function M.draw_with_trouble(seed)
+  local plan = M.draw(seed)
+  local random = dice(seed, TROUBLE_STREAM)
+  if plan.has_crowd then
+    return plan
+  end
+  if not plan.slow_link and random(2) == 1 then
+    plan.slow_link = pick(random, { "long delay between hubs", "64 kbit/s between hubs" })
+    plan.has_slow_hubs = true
+  end
+  for _, name in ipairs(plan.listeners) do
+    plan.roles[name].style = pick(random, STYLES)
+  end
+  for _, absence in ipairs(plan.absences) do
+    add_trouble(plan, absence, random)
   end
   return plan
 end

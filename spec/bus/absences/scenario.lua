@@ -13,7 +13,7 @@ local CONNECT_TIMEOUT = 15
 local SPREAD = 3 -- In so many seconds the last number of a publisher reaches all hubs.
 
 local function args_of(role, start)
-  local told = { cluster = role.cluster, emits = role.emits, hears = role.hears, lies = role.lies }
+  local told = { cluster = role.cluster, emits = role.emits, hears = role.hears, style = role.style, lies = role.lies }
   return { json.encode(told), json.encode(start) }
 end
 
@@ -127,6 +127,9 @@ function incidents.jobs(play)
 end
 
 function incidents.flood(play)
+  if play.plan.slow_link then
+    return
+  end
   play.s:eval("pub1", "publish(5, true)")
   play.s:run(1)
 end
@@ -212,10 +215,61 @@ function Play:heal_hubs()
   self.s:run(CONNECT_TIMEOUT)
 end
 
+-- All links between the first hub and the others end, or hang. With `peer:close()`, each hub is alone.
+function Play:split_hubs(kind)
+  local others = { table.unpack(self:running_hubs(), 2) }
+  if not others[1] then
+    return
+  end
+  self:note("hub1", "is cut off: its link %s", kind)
+  if kind == "is closed" then
+    for _, name in ipairs(others) do
+      self.s:eval(name, "hang_up()")
+    end
+    return
+  end
+  if kind == "breaks" then
+    self.s:drop("hub1", others)
+    self.s:run(ROUNDING) -- A reset does not cross a cut.
+  end
+  self.s:cut("hub1", others)
+end
+
+function Play:join_hubs(kind)
+  if kind == "is closed" then
+    for _, name in ipairs { table.unpack(self:running_hubs(), 2) } do
+      self.s:eval(name, "dial(...)", self.plan.roles[name].hubs)
+    end
+  end
+  self:heal_hubs()
+end
+
+-- A running node closes its peers, and dials some hub.
+function Play:move(name)
+  local hub = self:pick(self.plan.hubs)
+  self:note(name, "moves %s", hub)
+  self.s:eval(name, "hang_up() dial(...)", { hub })
+  self.s:run(self:pick { 0.5, SPREAD })
+end
+
 function Play:absence(absence)
+  local split = absence.split or {}
+  if absence.mover then
+    self:move(absence.mover == "listener" and absence.names[1] or "pub1")
+  end
+  if split.precedes_stop then
+    self:split_hubs(split.kind)
+  end
+  if absence.burst then
+    self.s:eval("pub1", "publish(...)", absence.burst)
+    self.s:run(self:pick { 0, 0.5 })
+  end
   self:finish(absence.names, absence.is_kill)
-  for _, incident in ipairs(absence.incidents) do
+  for _, incident in ipairs(split.precedes_stop and {} or absence.incidents) do
     incidents[incident.kind](self, incident)
+  end
+  if split.kind and not split.precedes_stop then
+    self:split_hubs(split.kind)
   end
   for _, start in ipairs(absence.short_starts) do
     self:short_start(absence.names, start)
@@ -227,6 +281,8 @@ function Play:absence(absence)
   self:await_listeners(absence.names)
   if absence.has_cut then
     self:heal_hubs()
+  elseif split.kind then
+    self:join_hubs(split.kind)
   end
   self.s:run(absence.stay)
 end
@@ -236,6 +292,10 @@ function Play:slow_down()
   local hubs = lists.pluck(lists.filter(plan.roles, function(role) return role.is_hub end), "name")
   if plan.slow_link == "delay between hubs" then
     self.s:delay(0.05, hubs, hubs)
+  elseif plan.slow_link == "long delay between hubs" then
+    self.s:delay(0.4, hubs, hubs)
+  elseif plan.slow_link == "64 kbit/s between hubs" then
+    self.s:throttle(8000, hubs, hubs)
   elseif plan.slow_link == "delay" then
     self.s:delay(0.05)
   elseif plan.slow_link then

@@ -7,6 +7,7 @@ local M = {}
 local REPORTS = plans.LONG_STAY - 5 -- A start has reported each loss that is older.
 local ROUNDING = 0.002
 local LINKING = 1 -- A hub that has started needs so long for its first link.
+local RELINKING = 15 -- After a cut, the hubs need so long to link again.
 
 local readers = {}
 
@@ -40,6 +41,20 @@ function readers.finished(_, node, time)
   node.start.finished = time
 end
 
+function readers.moves(_, node, _, hub)
+  node.start.hubs = { hub }
+end
+
+-- The hubs are cut off from each other, or linked again.
+function readers.is(history, _, time, state)
+  if state == "cut" then
+    table.insert(history.cuts, { from = time, to = math.huge })
+  elseif history.cuts[1] then
+    local cut = history.cuts[#history.cuts]
+    cut.to = math.min(cut.to, time + RELINKING)
+  end
+end
+
 function readers.sent(history, node, time, origin, number, subject)
   local event = { key = origin .. " " .. number, publisher = node.name, time = time, subject = subject, start = node.start }
   table.insert(history.events, event)
@@ -53,12 +68,17 @@ function readers.handled(_, node, _, origin, number)
   table.insert(node.start.handled, origin .. " " .. number)
 end
 
-function readers.gap(_, node, _, publisher, count)
+-- A gap with the listener's own name takes its answer back.
+function readers.gap(_, node, time, publisher, count)
+  if publisher == node.name and node.start.answer == "yes" then
+    node.start.answer = "taken back"
+    node.start.taken_back = time
+  end
   node.start.gaps[publisher] = (node.start.gaps[publisher] or 0) + tonumber(count)
 end
 
 local function read(plan, records)
-  local history = { events = {}, nodes = {} }
+  local history = { events = {}, cuts = {}, nodes = {}, has_slow_hubs = plan.has_slow_hubs }
   for _, role in ipairs(plan.roles) do
     history.nodes[role.name] = { name = role.name, role = role, starts = {} }
   end
@@ -98,7 +118,7 @@ local function accounted_until(node, run)
 end
 
 local function judge_losses(breach, history, node, run)
-  local from = run[1].subscribed or math.huge
+  local from = math.max(run[1].subscribed or math.huge, run[1].taken_back or 0)
   local to = accounted_until(node, run)
   local is_handled = {}
   local gaps = {}
@@ -143,8 +163,13 @@ local function has_run_through(hub, from, to)
 end
 
 -- All its hubs must be such, since the first to answer may be any of them.
-local function must_resume(history, former, start)
+local function must_resume(history, node, former, start)
   if not former.finished or not former.stopped or former.stopped < former.finished + ROUNDING then
+    return false
+  end
+  local has_slow_work = (node.role.style or "quick") ~= "quick"
+  local was_cut = lists.any(history.cuts, function(cut) return cut.from < start.answered and cut.to > former.stopped end)
+  if has_slow_work or was_cut or history.has_slow_hubs then
     return false
   end
   local has_left_checkpoint = lists.any(former.hubs, function(name) return not history.nodes[name].role.allow end)
@@ -167,7 +192,7 @@ local function judge_answers(breach, history, node)
     local former, start = node.starts[index - 1], node.starts[index]
     if start.answer == "yes" and owes_reload(former) then
       breach("forgotten no", "the start at %.3f", start.time)
-    elseif start.answer and start.answer ~= "yes" and must_resume(history, former, start) then
+    elseif start.answer and start.answer ~= "yes" and must_resume(history, node, former, start) then
       breach("needless no", "%s at %.3f", start.answer, start.answered)
     end
   end

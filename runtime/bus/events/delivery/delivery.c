@@ -133,6 +133,11 @@ static HOLT_NOINLINE void settle(struct holt_delivery *e) {
   holt_event_release(&e->event); /* the one reference that all owners of `owed` share */
 }
 
+void holt_event_note_begun(const struct holt_event *event) {
+  const struct holt_delivery *e = (const struct holt_delivery *)event;
+  if (e->events != NULL) holt__origins_note_begun(e->events->origins, event->boot, event->sequence);
+}
+
 void holt_event_done(struct holt_event *event) {
   struct holt_delivery *e = (struct holt_delivery *)event;
   HOLT_ASSERT(e->owed > 0);

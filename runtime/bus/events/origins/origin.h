@@ -36,6 +36,7 @@ struct holt_origin {
   bool knows_us;           /* a summary of its events had this node in its audience */
   bool is_continued;       /* The checkpoint of the former start, or its witness, names the origin. */
   uint64_t delivered;      /* The highest number that handlers or clients have got. */
+  uint64_t begun;          /* The highest number for which a handler has been called. */
   uint64_t carriers;       /* links (by slot) over which something of this origin came */
   struct holt_hole *holes; /* ascending */
   size_t hole_count, hole_cap;

@@ -200,6 +200,12 @@ void holt__origin_note_delivered(struct holt_origin *origin, uint64_t number) {
   origin->delivered = holt_max(origin->delivered, number);
 }
 
+void holt__origins_note_begun(struct holt_origins *origins, uint64_t boot, uint64_t number) {
+  struct holt_origin *origin = origins->latest;
+  if (origin == NULL || origin->boot != boot) origin = holt_map_get(&origins->by_boot, boot);
+  if (origin != NULL) origin->begun = holt_max(origin->begun, number);
+}
+
 void holt__origin_note_unhandled(struct holt_origin *origin, uint64_t number) {
   origin->delivered = holt_min(origin->delivered, number - 1);
 }

@@ -159,6 +159,8 @@ void holt__origin_add_carrier(struct holt_origin *origin, uint64_t slot);
 void holt__origin_note_audience(struct holt_origin *origin);
 /* Handlers or clients have got the event of this number. */
 void holt__origin_note_delivered(struct holt_origin *origin, uint64_t number);
+/* A handler is called for the event of this number. An unknown origin is ignored. */
+void holt__origins_note_begun(struct holt_origins *origins, uint64_t boot, uint64_t number);
 /* The node closes, and a handler is not done with the event of this number. */
 void holt__origin_note_unhandled(struct holt_origin *origin, uint64_t number);
 /* A checkpoint says how far an earlier start has come. Each number only rises. */

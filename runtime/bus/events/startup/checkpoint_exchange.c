@@ -36,7 +36,7 @@ enum {
 };
 
 /* The flags of a DIGEST. Release 0.9.0 sends no batches to a node without the first. */
-enum { TAKES_BATCHES = 1, HAS_KEPT_LINK = 2, IS_LEAF = 4 };
+enum { TAKES_BATCHES = 1, HAS_KEPT_LINK = 2, IS_LEAF = 4, ONLY_DIALS = 8 };
 
 static struct holt_events_link *link_at(const struct holt_list *node) {
   return HOLT_CONTAINER(node, struct holt_events_link, node);
@@ -245,22 +245,21 @@ void holt__exchange_hear_ack(struct holt_events_link *from, uint64_t batch_numbe
 /* --- Sessions ---------------------------------------------------------------------------------------- */
 
 /* A link that has been replaced leads nowhere, so a leaf that has moved is still a leaf. */
-static bool is_leaf(const struct holt_events *events) {
+static uint8_t role_of(const struct holt_events *events) {
   size_t link_count = 0;
   if (holt_links_is_listening(events->overlay->links) || holt_links_is_member(events->overlay->links))
-    return false;
+    return 0;
   HOLT_LIST_EACH(&events->links, node, next)
     if (!holt_link_is_replaced(link_at(node)->link)) link_count++;
-  return link_count <= 1;
+  return link_count <= 1 ? ONLY_DIALS | IS_LEAF : ONLY_DIALS;
 }
 
 static void send_digest(struct holt_events_link *to, bool has_kept_link) {
   uint8_t body[10] = {HOLT_GOSSIP_DIGEST};
-  to->startup->exchange.takes_us_for_leaf = is_leaf(to->events);
+  to->startup->exchange.told_role = role_of(to->events);
   holt_put_u64(body + 1, holt__store_digest(to->events));
-  body[9] = TAKES_BATCHES;
+  body[9] = TAKES_BATCHES | to->startup->exchange.told_role;
   if (has_kept_link) body[9] |= HAS_KEPT_LINK;
-  if (to->startup->exchange.takes_us_for_leaf) body[9] |= IS_LEAF;
   holt_edge_gossip(to->edge, holt_buf(body, sizeof body));
 }
 
@@ -269,8 +268,8 @@ void holt__exchange_flush(struct holt_events *events) {
   choose_keeping_leaves(events);
   HOLT_LIST_EACH(&events->links, node, next) {
     struct holt_events_link *el = link_at(node);
-    bool was_leaf = el->startup->exchange.takes_us_for_leaf && holt_link_is_up(el->link);
-    if (was_leaf && !is_leaf(events)) send_digest(el, true);
+    uint8_t told_role = holt_link_is_up(el->link) ? el->startup->exchange.told_role : 0;
+    if (told_role != 0 && (told_role & ~role_of(events)) != 0) send_digest(el, true);
     send_batch(el);
   }
   confirm_records(events);
@@ -329,6 +328,7 @@ void holt__exchange_hear_digest(struct holt_events_link *from, struct holt_reade
     if (digest != holt__store_digest(from->events)) exchange->lacks_from = 1;
   }
   exchange->is_leaf = (flags & IS_LEAF) != 0;
+  exchange->only_dials = (flags & ONLY_DIALS) != 0;
   if (!exchange->is_leaf && !holt__has_rules(from)) make_keeper(from);
   holt__exchange_flush(from->events);
 }

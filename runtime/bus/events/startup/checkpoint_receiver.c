@@ -3,6 +3,7 @@
  * - It is outdated and has a checkpoint: the neighbour gets the newer record back.
  * - It is a checkpoint, and the stored record is of a start that ran later, or the reverse: the checkpoint is
  *   marked as incomplete (withdrawal.c).
+ * - It shows that a start has continued an outdated checkpoint: that start is told (withdrawal.c).
  * - Its writer has sent it, and is closing: it is confirmed (checkpoint_exchange.c). */
 #include "bus/events/startup/startup_impl.h"
 
@@ -45,7 +46,9 @@ static void on_record(struct holt_events_link *from, struct holt_reader in) {
   bool is_passing = false;
   const struct holt_record *known = holt__store_find(events, record.id);
   bool has_later_start = known != NULL && holt__records_show_later_start(&record, known);
+  if (known != NULL && holt__withdrawal_compare(events, &record, known)) holt__resumption_contradict(events);
   if (known != NULL && !is_newer(&record, known)) {
+    if (is_for_us && has_later_start && known->checkpoint.len > 0) holt__resumption_contradict(events);
     bool is_outdated = record.checkpoint.len > 0 && is_newer(known, &record);
     if (is_outdated && holt_link_has_spare_room(from->link, known->checkpoint.len))
       holt__record_send(from, known);
@@ -77,12 +80,19 @@ static void on_record(struct holt_events_link *from, struct holt_reader in) {
   holt__exchange_pass_ahead(events, record.id);
 }
 
+static void on_digest(struct holt_events_link *from, struct holt_reader in) {
+  bool is_first = !from->startup->exchange.has_digest;
+  holt__exchange_hear_digest(from, in);
+  if (is_first && !from->startup->exchange.is_leaf) holt__withdrawal_meet_hub(from);
+}
+
 void holt__exchange_hear(struct holt_events_link *from, enum holt_gossip_kind kind, struct holt_reader in) {
   if (kind == HOLT_GOSSIP_RECORD) on_record(from, in);
-  if (kind == HOLT_GOSSIP_DIGEST) holt__exchange_hear_digest(from, in);
+  if (kind == HOLT_GOSSIP_DIGEST) on_digest(from, in);
   if (kind == HOLT_GOSSIP_STORED) holt__own_record_confirmed(from->events, in);
   if (kind == HOLT_GOSSIP_BATCH) holt_edge_say(from->edge, HOLT_GOSSIP_BATCH_ACK, holt_read_u64(&in));
   if (kind == HOLT_GOSSIP_BATCH_ACK) holt__exchange_hear_ack(from, holt_read_u64(&in));
-  if (kind == HOLT_GOSSIP_UNRESUMED) holt__unresumed_hear(from, in);
+  if (kind == HOLT_GOSSIP_UNRESUMED && holt__unresumed_hear(from, in))
+    holt__resumption_contradict(from->events);
   if (kind == HOLT_GOSSIP_OUTDATED) holt__outdated_hear(from->events, in);
 }

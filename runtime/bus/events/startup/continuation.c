@@ -21,6 +21,26 @@ static void lower_delivered(void *events, const struct holt_edge *from, const st
   if (origin != NULL) holt__origin_note_unhandled(origin, msg->tag[1]);
 }
 
+struct overlap_search {
+  struct holt_events *events;
+  bool is_found;
+};
+
+static void note_overlap(void *arg, const struct holt_edge *from, const struct holt_msg *msg) {
+  struct overlap_search *search = arg;
+  const struct holt_origin *origin = holt_events_find_origin(search->events, msg->tag[0]);
+  (void)from;
+  if (origin != NULL && origin->begun >= msg->tag[1]) search->is_found = true;
+}
+
+/* The next start gets the events of an origin from the first unhandled one on. A quicker handler may have had
+ * that event, or a later one. */
+static bool will_repeat_events(struct holt_events *events) {
+  struct overlap_search search = {.events = events};
+  holt_events_unhandled(events, note_overlap, &search);
+  return search.is_found;
+}
+
 static void write_floor(struct holt_writer *out, uint64_t boot, uint64_t number) {
   holt_write_u64(out, boot);
   holt_write_u64(out, number);
@@ -72,7 +92,8 @@ void holt__checkpoint_write(struct holt_events *events, struct holt_writer *out)
   holt_set_write(out, &holt_graph_self(events->graph)->keys, HOLT_SUBJECT_KEY_BYTES);
   holt_write_u64(out, has_all_origins ? unheard_for_ms(events) : 0);
   bool has_subscriptions = holt_graph_has_interest(holt_graph_self(events->graph));
-  write_floors(events, has_all_origins && has_subscriptions && holt__resumption_is_settled(events), out);
+  bool is_settled = holt__resumption_is_settled(events) && !will_repeat_events(events);
+  write_floors(events, has_all_origins && has_subscriptions && is_settled, out);
   holt__entries_write(events, out);
 }
 

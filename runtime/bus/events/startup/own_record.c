@@ -71,7 +71,8 @@ static bool has_namesake(struct holt_events *events) {
 
 /* Whatever changes the checkpoint raises this count. */
 static uint64_t event_count(const struct holt_events *events) {
-  return events->stats.received + events->stats.repaired + events->stats.lost;
+  uint64_t count = events->stats.received + events->stats.repaired + events->stats.lost;
+  return count + events->startup->resumption.has_unfinished_work;
 }
 
 /* This node may not know the last generation of its name. So the new one is at least the time of day. */

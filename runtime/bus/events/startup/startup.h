@@ -15,6 +15,7 @@
  *   continuation.c          what a stop writes into it, and how a start continues it
  *   checkpoint.c            its entries for the origins, and the copy of a member on disk
  *   resumption.c            whether this start has resumed
+ *   survey.c                the hubs tell a start whether another one has run
  *   pending_events.c        events that wait for the first subscriptions
  *   withdrawal.c            a checkpoint is used up, or marked as incomplete
  *   checkpoint_exchange.c   which neighbours get the checkpoints, and how fast
@@ -115,5 +116,19 @@ bool holt__inheritance_may_be_overlooked(const struct holt_events *events);
 void holt__resumption_review(struct holt_events *events);
 /* End all waits for the answer. */
 void holt__resumption_wake(struct holt_events *events);
+/* Whether a witness has vouched for the checkpoint, and the answer is yes or may still become so. */
+bool holt__resumption_is_vouched(const struct holt_events *events);
+
+enum holt_survey_result { HOLT_SURVEY_BROKEN, HOLT_SURVEY_WHOLE, HOLT_SURVEY_LACKS_HUB };
+
+/* `begin` starts the round trip of a survey. holt__resumption_end_survey follows, perhaps from within it. */
+void holt__resumption_set_survey(struct holt_events *events, void (*begin)(struct holt_events *events));
+void holt__resumption_end_survey(struct holt_events *events, enum holt_survey_result result);
+/* Whether a survey is passed on to this neighbour. */
+bool holt__survey_asks(const struct holt_events_link *el);
+/* Whether this node is cut off from a hub. `id` is the hash of the name of the start that asks. */
+bool holt__survey_lacks_hub(struct holt_events *events, uint64_t id);
+/* The neighbour is about to get the answer. It gets the record of `id` first, if it may lack that. */
+void holt__survey_send_record(struct holt_events_link *to, uint64_t id);
 
 #endif /* HOLT_EVENTS_STARTUP_STARTUP_H */

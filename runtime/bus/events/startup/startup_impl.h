@@ -65,11 +65,16 @@ enum holt_checkpoint_state { HOLT_CHECKPOINT_NONE, HOLT_CHECKPOINT_INCOMPLETE, H
 struct holt_resumption {
   enum holt_resumed answer;
   enum holt_checkpoint_state checkpoint; /* What this start has got of the last one. */
-  uint64_t answer_by_ms;                 /* The end of the wait for further links; 0 before that wait. */
+  bool has_witness;                      /* A witness has vouched for that checkpoint. */
+  uint64_t synced_ms;                    /* When the first adverts had been exchanged. */
+  bool is_waiting;                       /* They have been, and the wait for the answer has begun. */
+  bool is_taken_back;                    /* A gap has told the script that the yes was wrong. */
+  bool is_surveying;
+  void (*begin_survey)(struct holt_events *events);
   struct holt_list waiters;
   bool may_have_repeated; /* An event of the former start may have come again before the checkpoint. */
   bool was_asked;
-  bool has_unfinished_handler;
+  bool has_unfinished_work;
   bool was_unanswered;  /* The script's wait for the answer has timed out, which gave it false. */
   bool is_in_top_level; /* Unlike the startup, this does not end with start_timeout. */
 };
@@ -88,8 +93,9 @@ struct holt_exchange {
   /* The neighbour's digest tells these. It gets no batch before that. */
   bool has_digest;
   bool is_leaf;
-  bool has_kept_link;     /* It still had the link of an earlier session with this node's name. */
-  bool takes_us_for_leaf; /* The last digest of this node has said so. */
+  bool only_dials;    /* It accepts no connections. Release 0.9.0 does not tell. */
+  bool has_kept_link; /* It still had the link of an earlier session with this node's name. */
+  uint8_t told_role;  /* What the last digest of this node has said about those two. */
   bool is_keeper;
   bool has_checkpoints;  /* It has some, so it has to learn when they are used up. */
   bool is_closing;       /* It has sent its own checkpoint. */
@@ -283,12 +289,19 @@ void holt__own_record_use_up(struct holt_events *events);
 void holt__own_record_disown(struct holt_events *events);
 /* `in` is the body of a STORED. */
 void holt__own_record_confirmed(struct holt_events *events, struct holt_reader in);
-void holt__unresumed_hear(struct holt_events_link *from, struct holt_reader in);
+/* True: it is about another start of this node than the former one, or about this start. */
+bool holt__unresumed_hear(struct holt_events_link *from, struct holt_reader in);
 /* A record of this id was stored. If it replaces a checkpoint, tell the hubs that no batch has told yet. */
 void holt__withdrawal_announce(struct holt_events *events, uint64_t id);
 void holt__outdated_hear(struct holt_events *events, struct holt_reader in);
 /* Whether one of two records of a name is a checkpoint, and the other is from a start after that stop. */
 bool holt__records_show_later_start(const struct holt_record *a, const struct holt_record *b);
+/* Two records of one name have met. If one shows that a start has used up a checkpoint, and the other that
+ * this checkpoint was outdated, tell that start. True: it is this one. */
+bool holt__withdrawal_compare(struct holt_events *events, const struct holt_record *a,
+                              const struct holt_record *b);
+/* The first digest of a session has come from a hub. */
+void holt__withdrawal_meet_hub(struct holt_events_link *to);
 /* If the record of this id is a complete checkpoint, flood a copy that is marked as incomplete. */
 void holt__withdrawal_note_later_start(struct holt_events *events, uint64_t id);
 
@@ -311,6 +324,8 @@ void holt__resumption_note_handled(struct holt_events *events, const struct holt
                                    uint64_t number);
 /* `in` stands behind the record of the former start. */
 void holt__resumption_hear_testimony(struct holt_events *events, struct holt_reader in);
+/* The start has heard of another start, or of a record that is newer than the checkpoint it has taken. */
+void holt__resumption_contradict(struct holt_events *events);
 /* False if the script may still have to reload its state. */
 bool holt__resumption_is_settled(const struct holt_events *events);
 

@@ -14,11 +14,15 @@
  *
  * A hub that holds a checkpoint vouches for it (witness.c). On a slow link, the next record may wait long
  * for a batch. So a node that replaces a checkpoint says OUTDATED ahead of the batches, and again when a
- * link returns. */
+ * link returns.
+ *
+ * Word of a start may come after the next one has used up the same checkpoint, or an older one. A node that
+ * notices this says UNRESUMED for that next start, whose neighbour passes it on (resumption.c). */
 #include "bus/events/startup/startup_impl.h"
 
 /* At this size the set of boots is cleared. Far fewer are in transit, so no UNRESUMED circles. */
 enum { UNRESUMED_BOOTS_MAX = 16384 };
+enum { RETOLD_RECORDS_MAX = 64 }; /* They take half a second of a link of 64 kbit/s. */
 
 /* --- Hubs that lag behind ---------------------------------------------------------------------------- */
 
@@ -73,6 +77,10 @@ void holt__own_record_withdraw(struct holt_events *events, uint64_t generation, 
 
 void holt__own_record_use_up(struct holt_events *events) {
   struct holt_own_record *own = &events->startup->own;
+  const struct holt_resumption *resumption = &events->startup->resumption;
+  bool awaits_checkpoint = resumption->is_surveying && resumption->checkpoint == HOLT_CHECKPOINT_NONE;
+  /* A handler may end the process before the survey has its answer. */
+  if (awaits_checkpoint && !own->has_begun_work) holt__own_record_disown(events);
   own->has_begun_work = true;
   if (!own->is_borrowing) return;
   own->is_borrowing = false;
@@ -150,23 +158,72 @@ static bool note_unresumed(struct holt_events *events, uint64_t boot) {
   return true;
 }
 
+/* A neighbour of that name gets it too, whichever start it is, unless it has said it. `from` may be NULL. */
+static void spread_unresumed(struct holt_events *events, const struct holt_events_link *from, uint64_t id,
+                             uint64_t boot) {
+  HOLT_LIST_EACH(&events->links, node, next) {
+    const struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
+    if (el != from && (holt__id_of(el) == id || !el->startup->exchange.is_leaf)) send_unresumed(el, id, boot);
+  }
+}
+
+/* Whether `use` has used up a checkpoint, after which another start has written or marked `other`. */
+static bool is_contradicted(const struct holt_record *use, const struct holt_record *other) {
+  if (use->checkpoint.len > 0 || !use->is_continued || use->boot == other->boot) return false;
+  if (other->generation > use->generation) return false; /* That record reaches the start by itself. */
+  return other->generation + 2 > use->generation || other->withdrawn_wall_ms + 2 > use->generation;
+}
+
+bool holt__withdrawal_compare(struct holt_events *events, const struct holt_record *a,
+                              const struct holt_record *b) {
+  const struct holt_record *use = is_contradicted(a, b) ? a : b;
+  const struct holt_record *other = use == a ? b : a;
+  if (!is_contradicted(use, other)) return false;
+  if (note_unresumed(events, use->boot)) spread_unresumed(events, NULL, use->id, use->boot);
+  return use->boot == events->boot || other->boot == events->boot;
+}
+
 /* Any neighbour may say it, because a false claim only makes a listener reload its state. */
-void holt__unresumed_hear(struct holt_events_link *from, struct holt_reader in) {
+bool holt__unresumed_hear(struct holt_events_link *from, struct holt_reader in) {
   struct holt_events *events = from->events;
   uint64_t id = holt_read_u64(&in);
   uint64_t boot = holt_read_u64(&in);
-  if (in.failed) return;
+  if (in.failed) return false;
   bool is_from_start = id == holt__id_of(from);
-  if (!note_unresumed(events, boot) && !is_from_start) return;
+  if (!note_unresumed(events, boot) && !is_from_start) return false;
   const struct holt_record *known = holt__store_find(events, id);
   if (known != NULL && known->boot != boot) holt__withdrawal_note_later_start(events, id);
   if (is_from_start) {
     from->startup->unresumed_boot = boot;
     from->startup->unresumed_ms = holt_env_now_ms(events->env);
   }
-  HOLT_LIST_EACH(&events->links, node, next) {
+  spread_unresumed(events, from, id, boot);
+  return id == holt_graph_id(events->overlay->name) && boot != events->startup->own.former_boot;
+}
+
+/* Whether the neighbour's last start has not resumed, and has left neither a checkpoint nor a successor. */
+static bool has_ended_unresumed(const struct holt_events_link *el) {
+  if (holt_link_is_up(el->link) || el->startup->exchange.is_closing) return false;
+  if (el->startup->unresumed_boot == 0 || el->startup->unresumed_boot != el->edge->boot) return false;
+  const struct holt_record *known = holt__store_find(el->events, holt__id_of(el));
+  return known == NULL || known->stored_ms <= el->startup->down_ms;
+}
+
+/* The hub may have run apart from this one. The batches bring it the checkpoints, but no word of the starts
+ * that have left none. */
+void holt__withdrawal_meet_hub(struct holt_events_link *to) {
+  const struct holt_list *records = &to->events->startup->store.records;
+  size_t count = 0;
+  for (const struct holt_list *at = records->prev; at != records && count < RETOLD_RECORDS_MAX;
+       at = at->prev) {
+    const struct holt_record *record = holt__record_at(at);
+    if (record->checkpoint.len > 0 || !record->is_continued || record->id == holt__id_of(to)) continue;
+    holt__record_send(to, record);
+    count++;
+  }
+  HOLT_LIST_EACH(&to->events->links, node, next) {
     const struct holt_events_link *el = HOLT_CONTAINER(node, struct holt_events_link, node);
-    if (el != from && holt__id_of(el) != id && !el->startup->exchange.is_leaf) send_unresumed(el, id, boot);
+    if (has_ended_unresumed(el)) send_unresumed(to, holt__id_of(el), el->startup->unresumed_boot);
   }
 }
 

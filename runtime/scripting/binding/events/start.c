@@ -90,6 +90,7 @@ static void on_timeout(void *arg) {
   struct resumed_wait *call = arg;
   holt_list_remove(&call->waiter.node);
   holt_events_note_unanswered(call->events);
+  call->answer = holt_events_resumed(call->events);
   holt_wait_wake(&call->wait);
 }
 
@@ -105,7 +106,7 @@ static int l_await_resumed(lua_State *L) {
   if (holt_node_is_closing(node->node)) return holt_lua_fail_code(L, HOLT_ECLOSED);
   if (timeout_ms == 0 || holt_links_is_alone(holt_node_links(node->node))) {
     holt_events_note_unanswered(events);
-    return push_answer(L, answer);
+    return push_answer(L, holt_events_resumed(events));
   }
   holt_wait_check(L);
   struct resumed_wait *call = holt_alloc(sizeof *call);
