@@ -59,6 +59,12 @@ local function capture_output()
   function print(...) out:write(joined("\t", ...), "\n") end
 end
 
+---@param node holt.Node
+---@return boolean
+local function is_member(node)
+  return node.cluster_settings.has_cluster and node.backend.reads_locally
+end
+
 local function watch_nodes(plan)
   local nodes, config = require("holt.node"), require("holt.node.config")
   local on_new, resolve = nodes.on_new, config.resolve
@@ -88,7 +94,7 @@ local function watch_nodes(plan)
       return fire(events, name, ...)
     end
     first_node = first_node or node
-    tell("made")
+    tell("made", is_member(node))
     return on_new and on_new(node)
   end
 end
@@ -174,13 +180,29 @@ local function answer(id, ok, ...)
   end
 end
 
+function requests.eval(id, ...)
+  core.go(function(...) answer(id, pcall(call, ...)) end, ...)
+end
+
 local function call_after_barrier(...)
   require("holt.script.prompt").catch_up()
   return call(...)
 end
 
-function requests.eval(id, ...)
+function requests.eval_after_barrier(id, ...)
   core.go(function(...) answer(id, pcall(call_after_barrier, ...)) end, ...)
+end
+
+-- See holt.test.sim.revisions.
+function requests.revisions()
+  local applied = {}
+  for _, node in ipairs(require("holt.script.nodes").all()) do
+    local cluster = is_member(node) and core.cluster_id(node)
+    if cluster then
+      applied[cluster] = core.cluster_revision(node)
+    end
+  end
+  return parcel.to_spec(applied)
 end
 
 -- Under `holt run` the process of a script that has closed its nodes is gone; here it stays for the spec's questions.
@@ -192,7 +214,7 @@ local function reload(source, path, is_forced)
 end
 
 function requests.reload(id, source, path, is_forced)
-  core.go(function() answer(id, pcall(call, reload, source, path, is_forced)) end)
+  requests.eval(id, reload, source, path, is_forced)
 end
 
 -- As SIGTERM under `holt run`.

@@ -4,6 +4,7 @@ local dice = require("holt.test.sim.dice")
 local errors = require("holt.errors")
 local lists = require("holt.util.lists")
 local parcel = require("holt.test.sim.parcel")
+local revisions = require("holt.test.sim.revisions")
 
 local M = {
   PROFILES = {
@@ -175,6 +176,7 @@ end
 ---@param node holt.test.sim.Node
 function M.crash(run, node)
   if node.state ~= "down" then
+    revisions.look(run, node)
     run.machines:crash(node.name)
     run:ended(node)
     disturb(run, node.name .. " crashes")
@@ -193,6 +195,7 @@ end
 ---@param is_paused boolean
 function M.pause(run, node, is_paused)
   if node.state == (is_paused and "running" or "paused") then
+    revisions.look(run, node)
     run.machines:pause(node.name, is_paused)
     run:started(node)
     node.state = is_paused and "paused" or "running"

@@ -30,6 +30,7 @@ local CODES = lists.set(lists.pluck(core.error_list(), 1))
 ---@field fault? table The drawn fault or change that will start or resume it.
 ---@field previous? holt.test.sim.Version|false Its script before the latest deploy.
 ---@field made? integer The latest start at which its script has made a node.
+---@field member_start? integer The latest start at which its script has made a member.
 ---@field is_stopping? boolean It was told to stop since its last start.
 ---@field urls? string[] Of the HTTP servers that its latest script has opened.
 
@@ -43,6 +44,7 @@ local CODES = lists.set(lists.pluck(core.error_list(), 1))
 ---@field is_disturbed? boolean A fault or change has happened.
 ---@field visitors table<string, holt.test.sim.Node> The processes that are no nodes of the scenario, by their machines.
 ---@field visits integer
+---@field revisions table<integer, integer> The highest that a member was seen to have, by the id of its cluster.
 ---@field spans? holt.TestSpan[] Those that have ended, once the spec has asked for traces.
 ---@field disk_copies holt.DiskCopy[] The machines know each by its place here.
 ---@field busy_lanes table<string, true> The lanes in which a change is under way.
@@ -252,8 +254,11 @@ function reports:span(node, span)
   table.insert(self.spans, span)
 end
 
-function reports:made(node)
+function reports:made(node, is_member)
   self.has_node, node.made = true, node.starts
+  if is_member then
+    node.member_start = node.starts
+  end
 end
 
 function reports:leader(node)
@@ -457,7 +462,7 @@ end
 ---@return holt.test.sim.Run
 function M.new(settings, machines)
   local self = setmetatable({ settings = settings, machines = machines, nodes = {}, ways = {}, actors = {}, watchful = {}, due = 0,
-    starting = 0, checks = {}, histories = {}, results = {}, evals = 0, busy_lanes = {}, skipped = {}, visitors = {}, visits = 0,
+    starting = 0, checks = {}, histories = {}, results = {}, evals = 0, busy_lanes = {}, skipped = {}, visitors = {}, revisions = {}, visits = 0,
     marks = {}, doubts = {}, looks = {}, steps = {}, details = {}, told = 0, tolerated = 0, stand_ins = {}, hosts = {},
     disk_copies = {} }, Run)
   self.blockers = blockers.new(machines, settings.on_busy)

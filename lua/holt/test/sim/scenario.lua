@@ -15,6 +15,7 @@ local lists = require("holt.util.lists")
 local operator = require("holt.test.sim.changes.operator")
 local options = require("holt.util.options")
 local parcel = require("holt.test.sim.parcel")
+local revisions = require("holt.test.sim.revisions")
 local runs = require("holt.test.sim.run")
 local settings = require("holt.test.sim.settings")
 local traces = require("holt.test.traces")
@@ -134,7 +135,7 @@ function methods.go(run, name, code, ...)
     return unreachable(node)
   end
   run.evals = run.evals + 1
-  run.machines:send(node.name, request(code, "eval", run.evals, code, ...))
+  run.machines:send(node.name, request(code, revisions.eval_kind(run, node), run.evals, code, ...))
   return true
 end
 
@@ -147,7 +148,7 @@ local function eval_within(run, seconds, name, code, ...)
   end
   local starts, values = node.starts, table.pack(...)
   local result = run:ask(node, microseconds(seconds), function(id)
-    return request(code, "eval", id, code, table.unpack(values, 1, values.n))
+    return request(code, revisions.eval_kind(run, node), id, code, table.unpack(values, 1, values.n))
   end)
   if result then
     return returned(node, table.unpack(result, 1, result.n))
