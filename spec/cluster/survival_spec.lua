@@ -1,4 +1,5 @@
 -- Tags: tsan
+local at_once = require("spec.helper.at_once")
 local nodes = require("holt.test")
 
 local SCRIPT = [[
@@ -101,7 +102,7 @@ describe("a cluster of three processes", function()
     for _, node in ipairs(others) do
       node:pause()
     end
-    local code = leader:eval([[
+    local code = at_once(leader, [[
       local ok, err = node:queue('q', { request_timeout = 0.2 }):push('second', 'third')
       if ok == nil and err.code ~= 'unknown' then return err.code end
       pending = err
@@ -138,7 +139,7 @@ describe("a cluster of three processes", function()
     for _, node in ipairs(others) do
       node:pause()
     end
-    local code = leader:eval("return select(2, alerts:unsubscribe('fire', nil, { timeout = 0.2 })).code")
+    local code = at_once(leader, "return select(2, alerts:unsubscribe('fire', nil, { timeout = 0.2 })).code")
     for _, node in ipairs(others) do
       node:resume()
     end

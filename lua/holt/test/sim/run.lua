@@ -462,7 +462,8 @@ end
 ---@return holt.test.sim.Run
 function M.new(settings, machines)
   local self = setmetatable({ settings = settings, machines = machines, nodes = {}, ways = {}, actors = {}, watchful = {}, due = 0,
-    starting = 0, checks = {}, histories = {}, results = {}, evals = 0, busy_lanes = {}, skipped = {}, visitors = {}, revisions = {}, visits = 0,
+    starting = 0, checks = {}, histories = {}, results = {}, evals = 0, busy_lanes = {}, skipped = {}, visitors = {}, visits = 0,
+    revisions = {},
     marks = {}, doubts = {}, looks = {}, steps = {}, details = {}, told = 0, tolerated = 0, stand_ins = {}, hosts = {},
     disk_copies = {} }, Run)
   self.blockers = blockers.new(machines, settings.on_busy)
