@@ -256,14 +256,14 @@ for language, driver in pairs(DRIVERS) do
       assert.same({ "ready", 0 }, { job.state, job.attempts })
     end)
 
-    it("gives a handler the idempotency key of a run's job, and else the id", function()
-      open("keys", "keep = 60")
+    it("gives a handler the unique key of a run's job, and fails one that reads the idempotency key", function()
+      open("keys", "keep = 60, attempts = 1")
       put("keys", "plain", { tells_key = true })
       start("work", "keys")
-      assert.equal("plain", result("keys", "plain").value)
+      assert.matches("a job has no idempotency_?[kK]ey; give job.unique_?[kK]ey .* job.id", result("keys", "plain").message)
       local key = nodes.n1:eval([[
         local queue = node:queue("keys")
-        local flow = node:workflow("keyed", function(w) return w:job("tell", queue, { tells_key = true }) end)
+        local flow = node:workflow("keyed", function(w) return w:job("tell", queue, { tells_unique_key = true }) end)
         flow:start("r")
         return (select(2, flow:result("r", { wait = 20 })))]])
       assert.matches("^" .. ("%x"):rep(32) .. "$", key)

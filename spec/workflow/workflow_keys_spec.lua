@@ -3,7 +3,7 @@ local flows = require("spec.helper.flows")
 
 local FAMILY = [[
   slips = node:queue("slips")
-  slips:work(function(_, job) did(job.idempotency_key) end)
+  slips:work(function(_, job) did(job.unique_key) end)
   local child = node:workflow("child", { keep = 1 }, function(w)
     w:step("pay", function(step) did(step.key .. " " .. w.id) end)
     w:job("slip", slips, 1)
@@ -55,7 +55,7 @@ end)
 describe("the option key_seed", function()
   local SEEDED = [[
     slips = node:queue("slips")
-    slips:work(function(_, job) did(job.idempotency_key) end)
+    slips:work(function(_, job) did(job.unique_key) end)
     local function note(step) did(step.key) end
     local child = node:workflow("child", function(w) w:step("pay", note) end)
     local function bill(w, round)
@@ -131,14 +131,14 @@ describe("the keys of runs that begin with t:ack of an entry", function()
   end)
 end)
 
-describe("job.idempotency_key", function()
-  it("lasts through imports, a dead letter and its retry, and is the id of an ordinary job", function()
+describe("job.unique_key", function()
+  it("lasts through imports, a dead letter and its retry", function()
     flows.at_member([[
       slips = node:queue("slips", { attempts = 5 })
       flow = node:workflow("flow", function(w) w:put("slip", slips, 1) end)
       function take()
         job = assert(slips:reserve { wait = 5 })
-        did(job.idempotency_key)
+        did(job.unique_key)
         return job.id
       end]], function(s, at)
       s:eval(at, "flow:start('r')")
@@ -148,7 +148,21 @@ describe("job.idempotency_key", function()
       s:eval(at, "local dead = node:queue('slips.dead'); assert(dead:import(dead:export())); assert(slips:retry())")
       assert.equal("flow/r/slip", s:eval(at, "take()"))
       assert_keys(s, 1, 3)
-      assert.equal("plain", s:eval(at, "slips:put(1, { id = 'plain' }); return slips:reserve().idempotency_key"))
     end, { errors = "ignore" })
+  end)
+
+  it("is named by the error that a read of job.idempotency_key raises", function()
+    flows.at_member([[
+      slips = node:queue("slips")
+      flow = node:workflow("flow", function(w) w:put("slip", slips, 1) end)
+      function key_of(job)
+        return job.idempotency_key
+      end]], function(s, at)
+      s:eval(at, "flow:start('r'); slips:put(1)")
+      for _ = 1, 2 do
+        local _, message = s:eval(at, "return pcall(key_of, assert(slips:reserve { wait = 5 }))")
+        assert.matches("lua:%d+: a job has no idempotency_key; give job.unique_key .* job.id", message)
+      end
+    end)
   end)
 end)

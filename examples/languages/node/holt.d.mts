@@ -154,7 +154,6 @@ export class Job<Body = any> {
     constructor(fields: Reserved);
     id: string;
     uniqueKey: string;
-    idempotencyKey: string;
     /** @type {Body} */
     body: Body;
     key: string | undefined;
@@ -162,6 +161,8 @@ export class Job<Body = any> {
     attempts: number;
     fence: number;
     error: string | undefined;
+    /** It throws, so that no request goes out without a key. @deprecated Use `uniqueKey`. @returns {never} */
+    get idempotencyKey(): never;
     /** It aborts when the job has been taken from the handler, whose outcome then means nothing. @returns {AbortSignal} */
     get signal(): AbortSignal;
     /** When the handler has ended, the job waits so long and comes again. No attempt is spent. @param {number} seconds */

@@ -52,12 +52,22 @@ end
 ---@class holt.Job
 ---@field queue any The handle that has leased it.
 ---@field trace_context? string
+---@field has_owner_key? boolean Its `unique_key` comes from its owner, such as a workflow's run.
 ---@field package reported_failure any What its holder has last given to `nack` or `fail`, for its span.
 ---@field package is_given_up? boolean That report was `fail`.
 ---@field package attempt_span? holt.InnerSpan Of a job that was reserved by hand, if its trace is sampled.
 ---@field package lease_error? holt.Error Its holder has learned that the lease is lost.
 local Job = {}
 Job.__index = Job
+
+-- As nil, this field would let a request go out without a key.
+setmetatable(Job, {
+  __index = function(_, name)
+    if name == "idempotency_key" then
+      error("a job has no idempotency_key; give job.unique_key to other systems, or use job.id within one queue", 2)
+    end
+  end,
+})
 
 local function lost(job)
   local _, err = object.fail(job.queue, "timeout", "job %s: its lease is over; another worker may have the job, or it was canceled", job.id)

@@ -9,7 +9,6 @@
 ---@field unique_key string For other systems: 32 hexadecimal digits, the same at each attempt, and unlike those of any other job.
 ---@field expires_at number|nil The time of day from which no further attempt begins.
 ---@field trace_id string|nil The trace that it belongs to, if its put was traced.
----@field idempotency_key string The job of a workflow's run has one like a step's `key`; for other jobs it is `id`.
 ---@field key string|nil Jobs of one key run one at a time, in order.
 ---@field tenant string|nil As given to `queue:put`.
 ---@field number integer What `queue:put` returned.

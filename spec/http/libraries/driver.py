@@ -37,7 +37,7 @@ def handle(job):
     if "forwards" in body:
         queue.put({"size": 0})
     if "tells_key" in body:
-        return job.idempotency_key
+        return getattr(job, "idempotency_key", None)
     return handle.__code__ if "odd" in body else {"attempts": job.attempts, "tenant": job.tenant, "text": "x" * body.get("size", 0)}
 
 

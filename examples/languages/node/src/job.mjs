@@ -21,7 +21,6 @@ export class Job {
   constructor(fields) {
     this.id = fields.id;
     this.uniqueKey = fields.unique_key;
-    this.idempotencyKey = fields.idempotency_key ?? fields.id;
     /** @type {Body} */
     this.body = fields.body;
     this.key = fields.key;
@@ -29,6 +28,11 @@ export class Job {
     this.attempts = fields.attempts;
     this.fence = fields.fence;
     this.error = fields.error;
+  }
+
+  /** It throws, so that no request goes out without a key. @deprecated Use `uniqueKey`. @returns {never} */
+  get idempotencyKey() {
+    throw new HoltError("invalid", "a job has no idempotencyKey; give job.uniqueKey to other systems, or use job.id within one queue");
   }
 
   /** It aborts when the job has been taken from the handler, whose outcome then means nothing. @returns {AbortSignal} */

@@ -3,7 +3,7 @@
 import threading
 import traceback
 from contextlib import suppress
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NoReturn
 
 from ._errors import HoltError
 from ._tracing import Carrier, JobSpan
@@ -59,12 +59,16 @@ class Job:
         self.attempts: int = fields["attempts"]
         self.fence: int = fields["fence"]
         self.unique_key: str = fields["unique_key"]
-        self.idempotency_key: str = fields.get("idempotency_key", self.id)
         self.error: str | None = fields.get("error")
         self.signal = threading.Event()
         self._outcome: Step | None = None
         self._carrier: Carrier = {name: fields[name] for name in ("traceparent", "tracestate") if name in fields}
         self._span: JobSpan | None = None
+
+    @property
+    def idempotency_key(self) -> NoReturn:
+        """It raises, so that no request goes out without a key. An AttributeError would let `getattr` return its default."""
+        raise HoltError("invalid", "a job has no idempotency_key; give job.unique_key to other systems, or use job.id within one queue")
 
     def snooze(self, seconds: float) -> None:
         """When the handler has ended, the job waits so long and comes again. No attempt is spent."""

@@ -118,11 +118,10 @@ end
 local function hand_out(job)
   local id, body = job.id, job.body
   local shown = { lease = jobs.detach(job), id = id, body = body, attempts = job.attempts, fence = job.fence, unique_key = job.unique_key }
-  local has_own_key = job.idempotency_key ~= id
   local has_texts = job.key or job.error or job.tenant
-  if has_own_key or has_texts or job.trace_context then -- Without these fields, the table is half as large.
+  if job.has_owner_key or has_texts or job.trace_context then -- Without these fields, the table is half as large.
     shown.key, shown.error, shown.tenant = job.key, job.error, job.tenant
-    shown.idempotency_key = has_own_key and job.idempotency_key or nil
+    shown.idempotency_key = job.has_owner_key and job.unique_key or nil
     trace_fields.add(shown, job.trace_context)
     return shown, is_exact(shown)
   end
@@ -300,7 +299,7 @@ return {
       attempts = schema.integer("With this attempt."), fence = schema.integer("Rises with each lease."),
       error = schema.bytes("Why the last attempt failed."), tenant = schema.bytes(""),
       unique_key = schema.text("For other systems: the same at each attempt, and unlike that of any other job."),
-      idempotency_key = schema.bytes("Of the job of a workflow's run, whose `id` can repeat. Where it is absent, use `id`."),
+      idempotency_key = schema.bytes("Only the job of a workflow's run has it, and it equals `unique_key`. Use that field."),
       trace_id = schema.text("Of its trace, if it has one."), traceparent = schema.text("The W3C context of its put."),
       tracestate = schema.text(""),
     }, "lease", "id", "body", "attempts", "fence")),

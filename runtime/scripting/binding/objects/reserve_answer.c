@@ -21,7 +21,7 @@ enum name {
   ERROR,
   TRACEBACK,
   TENANT,
-  IDEMPOTENCY_KEY,
+  HAS_OWNER_KEY,
   UNIQUE_KEY,
   NUMBER,
   FENCE,
@@ -39,7 +39,7 @@ enum name {
   NAME_COUNT
 };
 static const char *const NAMES[NAME_COUNT] = {
-    "key",        "id",     "from",    "error",           "traceback", "tenant",        "idempotency_key",
+    "key",        "id",     "from",    "error",           "traceback", "tenant",        "has_owner_key",
     "unique_key", "number", "fence",   "attempts",        "is_kept",   "body",          "queue",
     "visibility", "ends",   "outcome", "is_acknowledged", "is_over",   "trace_context", "trace_id"};
 
@@ -129,25 +129,22 @@ static uint64_t read_details(lua_State *L, struct details *details) {
   return nonce & ~HOLT_DETAILS_HAVE_CONTEXT;
 }
 
-/* The job of an owner has one key for both fields. */
-static void set_owner_keys(lua_State *L, struct holt_buf key) {
-  for (int name = IDEMPOTENCY_KEY; name <= UNIQUE_KEY; name++) {
-    push_name(L, name);
-    lua_pushlstring(L, (const char *)key.data, key.len);
-    lua_rawset(L, -3);
-  }
+/* The job of an owner has the owner's idempotency key as its unique key. */
+static void set_owner_key(lua_State *L, struct holt_buf key) {
+  set_if_true(L, HAS_OWNER_KEY, true);
+  push_name(L, UNIQUE_KEY);
+  lua_pushlstring(L, (const char *)key.data, key.len);
+  lua_rawset(L, -3);
 }
 
-/* Any other job has its id as the idempotency key. */
-static void set_keys(lua_State *L, struct holt_buf queue, uint64_t nonce) {
+static void set_derived_key(lua_State *L, struct holt_buf queue, uint64_t nonce) {
   char key[HOLT_UNIQUE_KEY_BYTES];
   struct holt_buf id = {0};
-  push_name(L, IDEMPOTENCY_KEY);
   push_name(L, ID);
-  lua_rawget(L, -3);
+  lua_rawget(L, -2);
   if (nonce == 0) id.data = (const uint8_t *)lua_tolstring(L, -1, &id.len);
   holt_unique_key(key, queue, nonce, id);
-  lua_rawset(L, -3);
+  lua_pop(L, 1);
   push_name(L, UNIQUE_KEY);
   lua_pushlstring(L, key, sizeof key);
   lua_rawset(L, -3);
@@ -180,9 +177,9 @@ static int push_job(lua_State *L, const struct lua_object *queue, struct holt_bu
   }
   uint64_t nonce = flags & HOLT_JOB_HAS_DETAILS ? read_details(L, details) : 0;
   if (flags & HOLT_JOB_HAS_IDEMPOTENCY_KEY)
-    set_owner_keys(L, holt_read_bytes(&in, holt_read_u16(&in)));
+    set_owner_key(L, holt_read_bytes(&in, holt_read_u16(&in)));
   else
-    set_keys(L, origin, nonce);
+    set_derived_key(L, origin, nonce);
   luaL_argcheck(L, !in.failed, BYTES, "internal error: a job in the reply is truncated");
   set_argument(L, OF_QUEUE, QUEUE);
   set_argument(L, OF_VISIBILITY, VISIBILITY);

@@ -31,7 +31,7 @@ end
 
 local charges = node:queue("charges", { visibility = OPTIONS.visibility, attempts = OPTIONS.attempts, backoff = OPTIONS.backoff })
 charges:work({ workers = 4 }, function(payment, job)
-  return post("charges", payment, job.idempotency_key)
+  return post("charges", payment, job.unique_key)
 end)
 
 local cashier = define("cashier", {}, function(w, payment)
