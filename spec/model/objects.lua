@@ -189,7 +189,12 @@ define("map", "write", {
   end,
   remove = write_if(function() return true end),
   insert = write_if(function(entry) return entry.value == nil end),
-  update_if = write_if(has_value),
+  update_if = function(world, map, step)
+    local entry = look(map, step.key)
+    local outcome = write_if(has_value)(world, map, step)
+    outcome.drops_expiry = outcome.done and (entry.expires or entry.hold ~= nil)
+    return outcome
+  end,
   remove_if = write_if(has_value),
   update_at = write_if(has_revision),
   remove_at = write_if(has_revision),
