@@ -38,6 +38,7 @@ local LEFT_OUT = {
   ["objects/serial_listeners"] = "it runs its listeners at a member and at a client",
   ["queue/bounded_queues"] = HAS_CLIENTS,
   ["queue/counts_moment"] = HAS_CLIENTS,
+  ["queue/deleted_options"] = HAS_CLIENTS,
   ["queue/dispatch"] = "it starts its own clients beside the workers of members",
   ["queue/job_expiry"] = HAS_NODES,
   ["queue/job_forms"] = "it reads the bytes in the log of a member",

@@ -83,6 +83,17 @@ describe("an update of an entry that expires", function()
   end)
 end)
 
+describe("the check for deleted options of a queue", function()
+  releases.previous("logs nothing at a member of the previous release", function(old, new)
+    local member = start_member(old)
+    local client = start_client(new, member)
+    assert.same({ "wrong_version", false }, client:eval([[
+      local _, err = node.backend.declared_options(node, "q")
+      return { err.code, require("holt.errors").is_transient(err) }]]))
+    assert.not_matches("warning", member:output() .. client:output())
+  end)
+end)
+
 describe("an export and an import", function()
   for _, shell_release in ipairs({ "previous", "present" }) do
     releases.previous(("by the %s shell at a node of the other release keep a queue's options and tenants"):format(shell_release),

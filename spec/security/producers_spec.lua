@@ -70,6 +70,20 @@ describe("the right produce", function()
     assert.not_matches("inspect", hub:output())
   end)
 
+  it("is enough for the warning about a deleted option, whose check causes no refusal", function()
+    local hub = start_hub()
+    hub:eval([[
+      local values = require("holt.jobs.option_values")
+      local step = values.declaration(values.of { attempts = 7 }, "web")[1]
+      assert(require("holt.objects.object").submit(node, holt.now() + 60, false, { mail[1] }, {}, { 1, step.op, false, false, step.args }))
+    ]])
+    local flags = { "--connect", hub:address(), keys("issue", "web", RULES) }
+    local script = CLIENT:gsub("mail = ", "node:queue('forbidden') mail = ")
+    local client = test.start { name = "web", script = script, listen = false, flags = flags }
+    client:wait_output("`holt queue options mail %-%-attempts none`")
+    assert.not_matches("may not", hub:output() .. client:output())
+  end)
+
   it("lets a client wait for room in a bounded queue", function()
     local hub = start_hub()
     local client = start_client(hub)

@@ -120,6 +120,13 @@ function M.shown(option, value)
   return value % 1000 == 0 and value // 1000 or value / 1000
 end
 
+---The flag of `holt queue options` for a row of `STORED`, without its dashes.
+---@param option holt.QueueOption
+---@return string
+function M.flag_of(option)
+  return option.flag_name or (assert(option.stored):gsub("_", "-"))
+end
+
 ---@param backoff number|{ min?: number, max?: number }
 ---@return { min: number, max: number }
 local function both_ends(backoff)

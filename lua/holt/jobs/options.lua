@@ -8,6 +8,7 @@
 -- - The cluster refuses a reserve whose policy was made of other options than the stored ones. The handle then reads them again.
 -- @module holt.jobs.options
 local core = require("holt.core")
+local deleted_options = require("holt.jobs.deleted_options")
 local fields = require("holt.jobs.fields")
 local initial = require("holt.objects.initial")
 local lists = require("holt.util.lists")
@@ -335,6 +336,7 @@ end
 ---@param queue holt.Queue
 function M.store(queue)
   local settings, run = queue.settings, scope.current_run() or scope.latest
+  deleted_options.note(queue, run)
   if not next(settings.own) or queue.name:find("^holt%.") or settings.run == run and settings.is_storing then
     return
   elseif run.state == "preparing" then

@@ -122,6 +122,9 @@ void holt_queue_options(const struct holt_object *queue, struct holt_queue_optio
 /* Whether the declaration would change nothing. */
 bool holt_queue_has_declaration(const struct holt_object *queue,
                                 const struct holt_options_change *declaration);
+/* The stored options that still have the value which this node has declared. The others are absent. */
+void holt_queue_options_declared_by(const struct holt_object *queue, struct holt_buf node,
+                                    struct holt_queue_options *out);
 /* For an export: the digests of the options that scripts have stored last, up to the last page in which an
  * operator has changed one. The result borrows from `room`. */
 struct holt_buf holt_queue_declared(const struct holt_object *queue,

@@ -15,6 +15,12 @@ function member.has_declaration(queue, ...)
   return core.queue_has_declaration(queue.node, queue.name, ...)
 end
 
+---The stored options of a queue that still have the value which a node of this name has declared.
+---@type fun(node: holt.Node, name: string): holt.QueueValues|nil, holt.Error?
+function member.declared_options(node, name)
+  return core.queue_declared_options(node, name, node.name)
+end
+
 ---How the tasks of a handle wait for items of its queue: for jobs with the handle's rate, or 0; for `pop` without one.
 ---@type fun(queue: holt.Queue, rate?: integer): holt.MemberWaits|holt.ClientWaits
 function member.queue_waits(queue, rate)
@@ -77,6 +83,9 @@ local client = {
   end,
   has_declaration = function(queue, ...)
     return ask.call(queue.node, queue.timeout, "workers.has_declaration", queue.name, ...)
+  end,
+  declared_options = function(node, name)
+    return ask.call(node, node.cluster_settings.request_timeout, "workers.declared_options", name, node.name)
   end,
   queue_waits = function(queue, rate)
     return require("holt.jobs.backend.client_waits").new(queue, rate)

@@ -91,6 +91,17 @@ void holt__declared_import(struct holt__declared *declared, struct holt_buf dige
       memcpy(declared->stored.last + at, digests.data + at, 4);
 }
 
+bool holt__declared_is_by(const struct holt__declared *declared, struct holt_buf node,
+                          const struct holt_queue_options *options, int place) {
+  uint32_t name = checksum(node), digest = digest_of(options, declared->page, place);
+  for (size_t i = 0; i < declared->count; i++) {
+    const struct holt__declarer *declarer = &declared->stored.nodes[i];
+    if (holt_get_u32(declarer->name) == name)
+      return digest != 0 && holt_get_u32(declarer->digests + 4 * (size_t)place) == digest;
+  }
+  return false;
+}
+
 bool holt__declared_is_overridden(const struct holt__declared *declared,
                                   const struct holt_queue_options *options) {
   for (int place = 0; place < HOLT_PAGE_OPTIONS; place++) {

@@ -38,6 +38,9 @@ bool holt__declared_add(struct holt__declared *declared, const struct holt_optio
                         struct holt_queue_options *options);
 /* Take over the digests of an export, for the options that no script has declared here. */
 void holt__declared_import(struct holt__declared *declared, struct holt_buf digests);
+/* Whether this node has last declared the value that `options` has at this place of the page. */
+bool holt__declared_is_by(const struct holt__declared *declared, struct holt_buf node,
+                          const struct holt_queue_options *options, int place);
 /* Whether an operator has changed an option that a script had stored. */
 bool holt__declared_is_overridden(const struct holt__declared *declared,
                                   const struct holt_queue_options *options);

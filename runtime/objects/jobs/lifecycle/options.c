@@ -147,6 +147,19 @@ bool holt_queue_has_declaration(const struct holt_object *queue,
   return !holt__declared_add(&declared, declaration, &options);
 }
 
+void holt_queue_options_declared_by(const struct holt_object *queue, struct holt_buf node,
+                                    struct holt_queue_options *out) {
+  *out = (struct holt_queue_options){0};
+  for (int page = 0; page < HOLT_PAGES; page++) {
+    struct holt_queue_options options;
+    struct holt__declared declared;
+    load(queue, page, &options, &declared);
+    for (int place = 0; place < HOLT_PAGE_OPTIONS; place++)
+      if (holt__declared_is_by(&declared, node, &options, place))
+        holt__option_copy(out, &options, page * HOLT_PAGE_OPTIONS + place);
+  }
+}
+
 struct holt_buf holt_queue_declared(const struct holt_object *queue,
                                     uint8_t room[HOLT_PAGES * HOLT_DIGESTS_BYTES]) {
   size_t len = 0;

@@ -131,18 +131,22 @@ static void set_flow(lua_State *L, const struct holt_object *queue, uint64_t una
 }
 
 /* Add `stamp`, and if that is not 0 `settings`: the stored options by name. */
+static void push_options(lua_State *L, const struct holt_queue_options *options) {
+  lua_newtable(L);
+  for (int i = 0; i < HOLT_OPTION_COUNT; i++) {
+    if (i == HOLT_OPTION_DEAD)
+      set_text(L, HOLT_OPTION_NAMES[i], options->dead);
+    else if (options->has[i])
+      holt__set_integer(L, HOLT_OPTION_NAMES[i], options->numbers[i]);
+  }
+}
+
 static void set_settings(lua_State *L, const struct holt_object *queue) {
   struct holt_queue_options stored;
   holt_queue_options(queue, &stored);
   holt__set_integer(L, "stamp", stored.stamp);
   if (stored.stamp == 0) return;
-  lua_newtable(L);
-  for (int i = 0; i < HOLT_OPTION_COUNT; i++) {
-    if (i == HOLT_OPTION_DEAD)
-      set_text(L, HOLT_OPTION_NAMES[i], stored.dead);
-    else if (stored.has[i])
-      holt__set_integer(L, HOLT_OPTION_NAMES[i], stored.numbers[i]);
-  }
+  push_options(L, &stored);
   lua_setfield(L, -2, "settings");
 }
 
@@ -455,6 +459,19 @@ static int l_queue_has_declaration(lua_State *L) {
   return 1;
 }
 
+/* queue_declared_options(node, name, declarer) -> options | nil, err; only at a member */
+static int l_queue_declared_options(lua_State *L) {
+  struct holt_buf declarer = holt__check_buf(L, 3);
+  struct holt_queue_options options = {0};
+  const struct holt_object *queue;
+  uint64_t now_ms;
+  struct holt_err err;
+  if (find_queue(L, &queue, &now_ms, &err) != 0) return holt_lua_fail(L, &err);
+  if (queue != NULL) holt_queue_options_declared_by(queue, declarer, &options);
+  push_options(L, &options);
+  return 1;
+}
+
 /* queue_first_of_key(node, name, key) -> number | nil | nil, err */
 static int l_queue_first_of_key(lua_State *L) {
   const struct lua_node *node = holt__node_of(L, 1);
@@ -685,6 +702,7 @@ void holt__binding_jobs(lua_State *L) {
   static const luaL_Reg functions[] = {{"object_jobs", l_object_jobs},
                                        {"queue_figures", l_queue_figures},
                                        {"queue_names", l_queue_names},
+                                       {"queue_declared_options", l_queue_declared_options},
                                        {"queue_duplicate", l_queue_duplicate},
                                        {"queue_summary", l_queue_summary},
                                        {"queue_first_of_key", l_queue_first_of_key},

@@ -11,7 +11,7 @@ local VALUES = { seconds = "SECONDS", string = "QUEUE" }
 -- Each flag with its option, and for a table of options its field.
 local FLAGS = {}
 for i, row in ipairs(values.STORED) do
-  FLAGS[i] = { row.flag_name or (row.stored:gsub("_", "-")), value = VALUES[row[1]] or "N", help = fields.text(row, "flag"),
+  FLAGS[i] = { values.flag_of(row), value = VALUES[row[1]] or "N", help = fields.text(row, "flag"),
     option = (row.whole or row).name, field = row.whole and row.name }
 end
 

@@ -28,6 +28,19 @@ function M.now.has_declaration(asker, name, ...)
   return core.queue_has_declaration(asker.node, name, ...)
 end
 
+---Every client asks this for each queue that it opens, so a missing permission is no error.
+---@param asker holt.Asker
+---@param name string
+---@param declarer string
+---@return holt.QueueValues|nil
+---@return holt.Error? err
+function M.now.declared_options(asker, name, declarer)
+  if not (asker:may_read(name, true) or asker:may_produce(name, true)) then
+    return {}
+  end
+  return core.queue_declared_options(asker.node, name, declarer)
+end
+
 ---@param asker holt.Asker
 ---@param name string
 local function check_producer(asker, name)
