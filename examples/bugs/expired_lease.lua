@@ -10,7 +10,7 @@ ledger:on("update", function(_, old, new)
 end)
 
 holt.every(0.2, function()
-  local lock <close> = node:lock("ledger", { wait = 5, ttl = 1 })
+  local lock <close> = node:lock("ledger", { wait = 5, ttl = 1, try = true })
   if lock then
     holt.sleep(0.3)
     ledger:set("writer", lock.fence, { fence = is_fixed and lock.fence or nil })

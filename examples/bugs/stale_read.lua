@@ -13,6 +13,6 @@ holt.every(1, function()
 end)
 
 node:on("ordered", function(id)
-  local order, err = orders:get(id, { linearizable = is_fixed })
+  local order, err = orders:get(id, { linearizable = is_fixed, try = true })
   assert(order or err, "the order is not there")
 end)

@@ -26,7 +26,7 @@ end
 
 -- The page from the cache, or a new one.
 function page(name) -- luacheck: ignore 111
-  local text, err = pages:get(name)
+  local text, err = pages:get(name, { try = true })
   if err then
     return make(name) -- the cache is unavailable: slower, but still correct
   elseif text then

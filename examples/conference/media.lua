@@ -36,9 +36,9 @@ end
 model.rooms:own(function(room, owner)
   print("runs the room " .. room)
   owner:serve(function(remark)
-    local person, err = model.people:get(room .. "/" .. remark.user)
+    local person = model.people:get(room .. "/" .. remark.user)
     if not (person and person.is_admitted) then
-      return nil, err or { code = "no_seat", message = remark.user .. " has no seat in " .. room }
+      return nil, { code = "no_seat", message = remark.user .. " has no seat in " .. room }
     end
     assert(model.clips:put({ room = room, text = remark.text }, { key = room, wait = 2 }))
     return model.speech:publish("said", room, remark)

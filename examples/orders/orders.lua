@@ -78,11 +78,7 @@ web:get("/orders/:id", function(request)
     return row
   end
 
-  local run, cluster_error = payment:get(id)
-  if cluster_error then
-    return 503, { error = cluster_error.message }
-  end
-  run = run or {} -- The relay has not started it yet.
+  local run = payment:get(id) or {} -- The relay has not started it yet.
   return { id = id, state = run.state == "stuck" and "failed" or "pending", attempts = run.attempts, error = run.error }
 end)
 

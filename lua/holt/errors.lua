@@ -78,6 +78,30 @@ function M.has_changed_nothing(value)
   return not (value.may_have_run or value.hash)
 end
 
+---What `raise_returnable` has raised, and the error behind each.
+local returnable = setmetatable({}, { __mode = "k" }) ---@type table<any, holt.Error>
+
+---The end of the message of a read or lock that has raised its error.
+M.TRY_ADVICE = "; to get nil, err instead of this raised error, pass try = true"
+
+---Raise the error of a read or lock. It is an expected failure, so a handler that it ends counts as having returned it.
+---@param err holt.Error
+---@param advice? string For the script's author. The handler's caller does not see it.
+function M.raise_returnable(err, advice)
+  err = returnable[err] or err
+  local raised = M.new(err.code, err.message, err)
+  raised.message = err.message .. (advice or "")
+  returnable[raised] = err
+  error(raised, 0)
+end
+
+---The error that a raised value counts as having returned; nil unless `raise_returnable` has raised the value.
+---@param value any
+---@return holt.Error|nil
+function M.as_returned(value)
+  return returnable[value]
+end
+
 local made_by_script = setmetatable({}, { __mode = "k" }) ---@type table<holt.Error, true>
 
 ---Whether a value has the metatable of error tables.

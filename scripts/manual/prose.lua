@@ -27,6 +27,7 @@ value is treated as a string even if it is valid JSON. `holt call` and `holt eva
   shared_errors = [[
 
 A write can also fail with `busy`, `full`, `fenced`, `too_large` and others: see [Shared objects](../use/objects.md).
+A call that takes the option `try` [raises its errors](../use/objects.md#reads-that-fail), and returns them only with `try = true`.
 ]],
 
   errors = [[

@@ -218,7 +218,8 @@ describe("a limit of a node:", function()
       ]]):format(nodes.folder() .. "/data"),
     })
     a:eval("for i = 1, 3 do assert(node:map('m' .. i):set(1, i)) end")
-    for _, more in ipairs({ "node:map('n'):set(1, 1)", "node:queue('q'):push(1)", "node:counter('c'):add(1)", "node:lock('l')" }) do
+    for _, more in ipairs({ "node:map('n'):set(1, 1)", "node:queue('q'):push(1)", "node:counter('c'):add(1)",
+      "node:lock('l', { try = true })" }) do
       local err = a:eval(("return attempt(function() return %s end)"):format(more))
       assert.equal("limit", err.code, more)
       assert.matches("the cluster has 3 shared objects.*max_objects", err.message)

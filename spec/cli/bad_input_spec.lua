@@ -327,7 +327,7 @@ describe("bad input to a cluster of processes", function()
     local who = "map 'm': no leader with a majority is known; not connected: (n%d) for %d+ s, (n%d) for %d+ s; "
     local one, other = words:match("^" .. who .. "start them, or repair the network$")
     assert.is_truthy(one == "n2" and other == "n3" or one == "n3" and other == "n2", words)
-    assert.equal("no_quorum", (a:eval("return refusal(map:get('k', { linearizable = true, timeout = 0.2 }))")))
+    assert.equal("no_quorum", (a:eval("return refusal(map:get('k', { linearizable = true, timeout = 0.2, try = true }))")))
     assert.equal(1, a:eval("return map:get('k')"))
     b:restart()
     c:restart()

@@ -60,7 +60,7 @@ for _, place in ipairs { "member", "client" } do
     it("leaves a lock to another node", function()
       local lease = assert(node:lock("door", { ttl = 600 })):detach()
       node:close()
-      assert.equal("locked", select(2, member:lock("door")).code)
+      assert.equal("locked", select(2, member:lock("door", { try = true })).code)
       assert.is_true(member:extend_lock("door", lease, 600))
       assert.is_true(member:release_lock("door", lease))
       assert.is_false(member:release_lock("door", lease))

@@ -98,18 +98,18 @@ describe("a client that reads by key", function()
     assert(own:set_all({ ab = "cd", [long] = "ef", unreadable = "dab" }))
     assert.same({ ab = "cd", [long] = "ef" }, own:get_all({ long, long, "ab" }))
     for _, key in ipairs({ "bad", "unreadable" }) do
-      assert.equal("codec", code_of(own:get(key)))
-      assert.equal("codec", code_of(own:get_all({ "ab", key })))
+      assert.equal("codec", code_of(own:get(key, { try = true })))
+      assert.equal("codec", code_of(own:get_all({ "ab", key }, { try = true })))
     end
   end)
 
   it("gets the error of a member for another kind or codec", function()
     local counter, raw = client:map("counter"), client:map("raw")
     assert(member:counter("counter"):add() and member:map("raw", { codec = "raw" }):set("a", "1"))
-    assert.equal("wrong_kind", code_of(counter:get("a")))
-    assert.equal("wrong_kind", code_of(counter:get_all({ "a" })))
-    assert.equal("option_conflict", code_of(raw:get("a")))
-    assert.equal("option_conflict", code_of(raw:get_all({ "a" })))
+    assert.equal("wrong_kind", code_of(counter:get("a", { try = true })))
+    assert.equal("wrong_kind", code_of(counter:get_all({ "a" }, { try = true })))
+    assert.equal("option_conflict", code_of(raw:get("a", { try = true })))
+    assert.equal("option_conflict", code_of(raw:get_all({ "a" }, { try = true })))
   end)
 
   it("gets a large result whole", function()
@@ -153,7 +153,7 @@ describe("a client that reads by key", function()
     function on_reply()
       map:close()
     end
-    assert.equal("closed", code_of(map:get_all(keys)))
+    assert.equal("closed", code_of(map:get_all(keys, { try = true })))
   end)
 
   it("gets an error for each reply that is cut short", function()

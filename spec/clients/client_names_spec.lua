@@ -42,7 +42,7 @@ describe("two clients of one name at different members", function()
       assert.equal(20, s:eval("c1", "shared") + s:eval("c2", "shared"))
       assert.equal(2, s:eval("n3", "(node:counter('starts'):get())"))
       s:eval("c1", "lock = assert(twin:lock('door'))")
-      assert.equal("locked", s:eval("c2", "select(2, twin:lock('door', { wait = 0 })).code"))
+      assert.equal("locked", s:eval("c2", "select(2, twin:lock('door', { wait = 0, try = true })).code"))
     end)
   end)
 

@@ -88,7 +88,7 @@ describe("a client whose member cannot write its journal", function()
       assert.not_equal("office1", member(s, "shop1"))
       assert.equal(1, moves(s, "shop1"))
       assert.equal(SALES, s:eval("office2", "return count()"))
-      assert.is_true(s:eval("office2", "return not node:lock('till')"))
+      assert.is_true(s:eval("office2", "return not node:lock('till', { try = true })"))
     end)
   end)
 

@@ -53,7 +53,7 @@ describe("a client with rules", function()
     local hub = test.start { name = "hub", script = MEMBER, flags = { keys("issue", "hub") } }
     local panel = start("panel", hub, "", keys("issue", "panel", "use shop", "write seats"))
     panel:eval([[assert(node:map("seats"):set("a", 1, { lease = node }))]])
-    assert.equal("denied", panel:eval([[select(2, node:lock("holt.node.panel")).code]]))
+    assert.equal("denied", panel:eval([[select(2, node:lock("holt.node.panel", { try = true })).code]]))
     assert.equal("denied", panel:eval([[select(2, node:map("holt.lease:panel"):set(1, 1)).code]]))
   end)
 

@@ -208,7 +208,7 @@ describe("clients that wait", function()
       local members = cluster.start(3)
       local a, b, c = cluster.client("a"), cluster.client("b"), cluster.client("c")
       local held, order = assert(a:lock("door")), {}
-      assert.matches("'door' is held by a", select(2, b:lock("door")).message, 1, true)
+      assert.matches("'door' is held by a", select(2, b:lock("door", { try = true })).message, 1, true)
       local tasks = {}
       for i, client in ipairs({ b, c }) do
         tasks[i] = holt.go(function()
@@ -218,7 +218,7 @@ describe("clients that wait", function()
         await_questions("locks.wait", i)
         await_questions("locks.follow", 1)
       end
-      local _, err = c:lock("door", { wait = 0.05 })
+      local _, err = c:lock("door", { wait = 0.05, try = true })
       assert.same({ "timeout", "'door' is held by a; waited 0.05 s" }, { err.code, err.message })
       members[1]:close()
       assert.same({ "a" }, b:holders("door"))

@@ -69,7 +69,7 @@ describe("an offline copy on a real disk", function()
     local office, shop = start()
     office:stop()
     math.randomseed(1)
-    local READ = "prices:copy() return select(2, prices:size { timeout = 0 }).code"
+    local READ = "prices:copy() return select(2, prices:size { timeout = 0, try = true }).code"
     for round = 1, 24 do
       shop:stop()
       local path = file_of(round % 2 == 0 and "%.head$" or "%.%d$")

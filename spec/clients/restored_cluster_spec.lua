@@ -199,7 +199,7 @@ describe("a client that runs through a restore of data directories", function()
       local core = require "holt.core"
       local number_key = core.number_key
       function core.number_key(number) ticket = number return number_key(number) end]])
-    s:go("c1", "pad(20) held = node:lock('gate', { wait = 3000, ttl = 600 })")
+    s:go("c1", "pad(20) held = node:lock('gate', { wait = 3000, ttl = 600, try = true })")
     s:run(5)
     restore()
     local ticket = s:eval("c1", "return ticket")

@@ -41,7 +41,7 @@ local function setup()
   function _G.price(node, sku)
     local prices = node:map("prices", { offline = true })
     if prices:ready(0.1) then
-      local value, err = prices:get(sku)
+      local value, err = prices:get(sku, { try = true })
       if not err then
         return value or -1 -- A price that has vanished has gone back, too.
       end

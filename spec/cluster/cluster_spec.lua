@@ -334,7 +334,7 @@ describe("the handler of a request", function()
         push = function() return queue:push("a", "b") end,
         read = function() return map:get("a", { linearizable = true }) end,
         txn = function() return node:txn(function(t) t:set(map, "a", 1) end) end,
-        lock = function() return node:lock("l") end,
+        lock = function() return node:lock("l", { try = true }) end,
         patient = function() return map:set("a", 1, { timeout = 0.6 }) end,
       } do
         node:serve(name, function()

@@ -115,7 +115,7 @@ describe("a leader", function()
   story("that refuses a majority is replaced at once, and serves nothing while it believes that it leads", function(s)
     s:crash("proxy") -- Its port refuses connections, as a firewall does.
     s:go("n1", "written = stock:set('apple', 1, { timeout = 1 }) or false")
-    s:go("n1", "read_error = select(2, stock:get('apple', { linearizable = true, timeout = 1 })).code")
+    s:go("n1", "read_error = select(2, stock:get('apple', { linearizable = true, timeout = 1, try = true })).code")
     s:run(0.4 * T) -- No time-out has passed yet.
     assert.same({ true, true }, { has_successor(s), (s:eval("n1", "node:is_leader()")) })
     s:run(2 * T)

@@ -65,7 +65,7 @@ describe("five members, cut into two and three,", function()
       test.wait_until("it misses the majority", function()
         return not node:status().cluster.quorum
       end)
-      assert.equal("no_quorum", select(2, node:map("m"):get("k", { linearizable = true, timeout = 0.1 })).code)
+      assert.equal("no_quorum", select(2, node:map("m"):get("k", { linearizable = true, timeout = 0.1, try = true })).code)
     end
     for i, node in ipairs(large) do
       assert.is_true(node:map("m"):set("large" .. i, true, { timeout = PATIENCE }))
@@ -224,7 +224,8 @@ describe("five processes, cut into two and three,", function()
       assert.is_false(done)
       assert.is_true(code == "no_quorum" or code == "unknown", code)
       list[i]:wait_for("not node:status().cluster.quorum")
-      assert.equal("no_quorum", list[i]:eval("return select(2, node:map('m'):get('k', { linearizable = true, timeout = 0.1 })).code"))
+      assert.equal("no_quorum",
+        list[i]:eval("return select(2, node:map('m'):get('k', { linearizable = true, timeout = 0.1, try = true })).code"))
       assert.equal("no_quorum", list[i]:eval("return select(2, node:map('m'):set('late', 1, { timeout = 0.1 })).code"))
     end
     assert.is_true(list[4]:eval("return node:map('m'):set('k', 'after', { timeout = 60 })"))

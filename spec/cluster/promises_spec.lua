@@ -52,7 +52,7 @@ local MEMBER = [[
     local id = new_id()
     stock:set("shared", new_id())
     if stock:set(me, id) then
-      local seen, err = stock:get(me)
+      local seen, err = stock:get(me, { try = true })
       assert(seen == id or err, "a node does not read its own write")
       holt.mark("written")
     end

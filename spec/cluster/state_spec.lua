@@ -86,7 +86,7 @@ describe("a node without the state of its cluster", function()
   it("answers no read with 'nothing there' before it is a member: it says why it cannot know", function()
     local node = lone("alone", 0.1)
     each_is("no_quorum", read_all(node, 0.1))
-    assert.matches("in no cluster yet", select(2, node:map("map"):get("a")).message, 1, true)
+    assert.matches("in no cluster yet", select(2, node:map("map"):get("a", { try = true })).message, 1, true)
     assert.equal("no_quorum", select(2, node:applied(0.1)).code)
   end)
 

@@ -336,7 +336,7 @@ row("semaphore", "that is held", function(node, name)
 end, function(lock)
   held[#held + 1] = assert(lock.node:lock(lock.name, { ttl = LONG }))
 end, function(lock, _, way)
-  local taken <close>, err = lock.node:lock(lock.name)
+  local taken <close>, err = lock.node:lock(lock.name, { try = true })
   same(not way.is_export and "locked" or nil, not taken and err.code or nil)
 end)
 M[#M].has_no_codec, M[#M].stays = true, "semaphore 'lock:"

@@ -62,7 +62,7 @@ local OPTIONS = {
   ["locks"] = { "", [[
     assert(node:lock("short", { ttl = 1, wait = 10, cancel = true })):close()
     held = assert(node:lock(node.name, { ttl = 9 * MONTH }))
-    holt.go(function() node:lock(node.name, { ttl = 9 * MONTH, wait = 2 * MONTH }) end)
+    holt.go(function() node:lock(node.name, { ttl = 9 * MONTH, wait = 2 * MONTH, try = true }) end)
     seat = assert(node:semaphore("seats", 2, { ttl = 9 * MONTH }))
     assert(node:lock(node.name .. ".detached", { ttl = SHORT })):detach()
   ]] },
@@ -99,7 +99,7 @@ local BUSY = [[
     holt.go(function() stock:get("a", { linearizable = true }) end)
     holt.go(function() mail:put(1) end)
     holt.go(function() flow:start(node.name .. holt.now()) end)
-    holt.go(function() local lock = node:lock("door", { wait = 1 }) return lock and lock:close() and nil end)
+    holt.go(function() local lock = node:lock("door", { wait = 1, try = true }) return lock and lock:close() and nil end)
     local writer = holt.go(function() stock:set("b", 1) end)
     holt.after(0.001, function() writer:cancel() end)
   end

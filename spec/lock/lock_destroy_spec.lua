@@ -22,7 +22,7 @@ describe("a lock that is destroyed by force", function()
         s:eval(holder, [[
           first, other = node:lock("door", { ttl = 600 }), node:lock("gate", { ttl = 600 })
           first:on("lost", function(err) is_lost = err.is_lost end)
-          holt.go(function() second = node:lock("door", { ttl = 600, wait = 600 }) end)
+          holt.go(function() second = node:lock("door", { ttl = 600, wait = 600, try = true }) end)
         ]])
         s:run(1)
         s:eval("n2", "assert(node:destroy('lock:door', { force = true }))")

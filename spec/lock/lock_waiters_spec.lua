@@ -13,7 +13,7 @@ local SCRIPT = [[
   turns = node:queue("turns")
 
   function take(limit)
-    return node:semaphore("door", limit or 1, { wait = 600, ttl = 2 })
+    return node:semaphore("door", limit or 1, { wait = 600, ttl = 2, try = true })
   end
 
   function crowd(count, limit)
@@ -136,7 +136,7 @@ describe("dead waiters", function()
     s:run(3)
     s:crash(victim)
     s:run(TTL + HANDOVER)
-    assert.is_true(s:eval(other, "node:lock('door') ~= nil"))
+    assert.is_true(s:eval(other, "node:lock('door', { try = true }) ~= nil"))
   end)
 end)
 
@@ -305,7 +305,7 @@ describe("under faults", function()
     for _ = 1, 5 do
       holt.go(function()
         while true do
-          local lock <close> = node:lock("door", { wait = 3 + 20 * math.random(), ttl = 2 })
+          local lock <close> = node:lock("door", { wait = 3 + 20 * math.random(), ttl = 2, try = true })
           report(lock)
           holt.sleep(0.1 + 0.3 * math.random())
           report(lock)

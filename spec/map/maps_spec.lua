@@ -86,7 +86,7 @@ describe("three processes", function()
       "insert y 2", "insert z 3", "remove x 1", "clear", "close",
     })
     assert.equal("closed", n3:eval("return select(2, m:set('a', 1)).code"))
-    assert.equal("closed", n3:eval("return select(2, m:get('a')).code"))
+    assert.equal("closed", n3:eval("return select(2, m:get('a', { try = true })).code"))
   end)
 
   it("share objects with codecs and equality of their own, export and import, in parts and as a whole", function()
@@ -206,7 +206,7 @@ describe("odd use of maps", function()
       },
     })
     assert(map:set("a", 1))
-    local copy, err = map:export()
+    local copy, err = map:export({ try = true })
     assert.is_nil(copy)
     assert.equal("codec", err.code)
   end)

@@ -134,7 +134,7 @@ describe("a remote map", function()
     end
     assert.equal(40, count)
     client:call("HSET", "holt:{users}", "\1", ("x"):rep(100000)) -- by another program
-    local _, err = users:get(1)
+    local _, err = users:get(1, { try = true })
     assert.equal("too_large", err.code)
     assert.same({ true }, { users:set(1, "small") }) -- done, though what was there cannot be told
     assert.equal("small", users:get(1))
@@ -198,7 +198,7 @@ describe("a remote map", function()
     local users = node:remote_map("users", { store = store })
     users:set("n", 1)
     server:kill()
-    local _, late = users:get("n", { timeout = 0.05 })
+    local _, late = users:get("n", { timeout = 0.05, try = true })
     assert.equal("timeout", late.code)
     local _, err = users:update_if("n", 2, 1, { timeout = 0.05 })
     assert.equal("unknown", err.code)
@@ -221,7 +221,7 @@ describe("a remote map", function()
     for _, loss in ipairs({ { "FLUSHALL" }, { "DEL", "holt:{users}" }, { "DEL", "holt:{users}:steps" } }) do
       server.client:call(table.unpack(loss))
       for _ = 1, 2 do
-        local _, err = users:get("ada")
+        local _, err = users:get("ada", { try = true })
         assert.equal("store_lost", err.code)
         _, err = users:set("ada", 2)
         assert.equal("store_lost", err.code)
@@ -244,7 +244,7 @@ describe("a remote map", function()
       assert(client:call("RESTORE", "holt:{users}", 0, entries, "REPLACE"))
       assert(client:call("RESTORE", "holt:{users}:steps", 0, steps, "REPLACE"))
       if is_noticed then
-        assert.equal("store_lost", select(2, users:get("ada")).code)
+        assert.equal("store_lost", select(2, users:get("ada", { try = true })).code)
       end
       assert.is_true(users:resume())
       assert.same({ ada = round }, users:get_all({ "ada", "bob" }))

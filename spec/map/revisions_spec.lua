@@ -55,7 +55,7 @@ describe("a map", function()
     assert.same({ { entries[2] }, true }, page({ prefix = "a", limit = 1 }))
     assert.same({ { entries[3], entries[4] }, false }, page({ after = "a", limit = math.maxinteger }))
     map:close()
-    assert.equal("closed", select(2, map:page()).code)
+    assert.equal("closed", select(2, map:page({ try = true })).code)
   end)
 
   it("gives a large page of one moment while another node writes", function()

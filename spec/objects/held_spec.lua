@@ -234,11 +234,11 @@ describe("what members hold while they are killed, paused and cut off", function
   it("is had at last by a member that stood still while its turn came and ended", function()
     local leader, others = start_idle()
     leader:eval("lock = assert(node:lock('line')) return true")
-    others[1]:eval("holt.go(function() lock, err = node:lock('line', { wait = 300, ttl = 0.3 }) end) return true")
+    others[1]:eval("holt.go(function() lock, err = node:lock('line', { wait = 300, ttl = 0.3, try = true }) end) return true")
     leader:wait_for("select(3, require('holt.core').object_size(node.doors.line[1])) == 1") -- it is in line
     others[1]:pause()
     leader:eval("return lock:close()")
-    leader:wait_for("(function() local next <close> = node:lock('line') return next ~= nil end)()")
+    leader:wait_for("(function() local next <close> = node:lock('line', { try = true }) return next ~= nil end)()")
     others[1]:resume()
     others[1]:wait_for("lock and lock:is_held()")
   end)
@@ -246,7 +246,7 @@ describe("what members hold while they are killed, paused and cut off", function
   it("can be had later where the answer did not come in time", function()
     local leader, others = start_idle()
     leader:eval("queue = node:queue('later') return queue:put('a')")
-    for _, ask in ipairs({ "queue:reserve({ timeout = 0.05 })", "node:lock('later', { timeout = 0.05 })" }) do
+    for _, ask in ipairs({ "queue:reserve({ timeout = 0.05 })", "node:lock('later', { timeout = 0.05, try = true })" }) do
       hosts[others[1]]:pause()
       hosts[others[2]]:pause()
       local code = leader:eval("held, err = " .. ask .. " return err.code")

@@ -16,7 +16,7 @@ local SCRIPT = [[
   accounts, balances, visits = node:map("accounts"), node:map("balances"), node:map("visits")
   if node.name ~= "teller" then
     owners = assert(accounts:own(function(key, owner)
-      local count, problem = visits:get(key, { linearizable = true })
+      local count, problem = visits:get(key, { linearizable = true, try = true })
       if problem then return nil, problem end
       local saved = count
       local _ <close> = setmetatable({}, { __close = function()

@@ -10,7 +10,7 @@ local LOADING = [[
   function own(ttl)
     rooms:own(function(key, owner)
       starts = starts + 1
-      local _, problem = states:get(key)
+      local _, problem = states:get(key, { try = true })
       if problem then return nil, problem end
       local _ <close> = on_close(function() ends[holt.stash.turn or 0] = (ends[holt.stash.turn or 0] or 0) + 1 end)
       owner:serve(function() return node.name end)

@@ -117,7 +117,7 @@ describe("the jobs of a queue", function()
     for _, method in ipairs({ "get", "cancel", "promote" }) do
       assert.equal("closed", select(2, mail[method](mail, "timed")).code)
     end
-    assert.equal("closed", select(2, mail:counts()).code)
+    assert.equal("closed", select(2, mail:counts({ try = true })).code)
   end)
 end)
 

@@ -305,7 +305,7 @@ describe("jobs of a queue", function()
     assert(queue:put("a"))
     for _, ask in ipairs {
       function() queue:reserve({ wait = PATIENCE }) end,
-      function() follower:lock("door", { ttl = 60 }) end,
+      function() follower:lock("door", { ttl = 60, try = true }) end,
     } do
       local task = holt.go(ask)
       holt.go(task.cancel, task) -- runs as soon as the first one waits

@@ -172,7 +172,8 @@ describe("a stop", function()
   it("gives up its place in the line for a lock", function()
     local data = "--data=" .. nodes.folder() .. "/data"
     local a = start([[
-      holt.go(function() node:lock("door", { wait = 600, ttl = 600 }) print "asked" node:lock("door", { wait = 600, ttl = 600 }) end)
+      holt.go(function() node:lock("door", { wait = 600, ttl = 600 }) print "asked"
+        node:lock("door", { wait = 600, ttl = 600, try = true }) end)
     ]], data)
     a:wait_for("node.doors and select(3, require('holt.core').object_size(node.doors.door[1])) == 1")
     assert.equal(0, (a:stop()))
@@ -182,7 +183,7 @@ describe("a stop", function()
   it("is followed by a start whose first calls wait for the cluster, without node:ready", function()
     local SCRIPT = [[
       node = require("holt").node { cluster = { members = 3 }, request_timeout = 600 }
-      outcome = tostring(select(2, node:lock(node.name .. node.boot)) or "locked")
+      outcome = tostring(select(2, node:lock(node.name .. node.boot, { try = true })) or "locked")
     ]]
     local members = {}
     for i, name in ipairs({ "a", "b", "c" }) do
@@ -298,7 +299,7 @@ describe("a stop during a reload #slow", function()
       holt.go(function()
         node:ready()
         while true do
-          local _ <close> = node:semaphore("door", 2, { ttl = 600, wait = 0.02 })
+          local _ <close> = node:semaphore("door", 2, { ttl = 600, wait = 0.02, try = true })
           holt.sleep(0)
         end
       end)

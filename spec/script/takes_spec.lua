@@ -313,7 +313,8 @@ for where, subject in pairs({ ["at a member"] = "n2", ["at a client"] = "c1" }) 
           assert(1 == holt.race { function() end, watch, function() return reader:next() end, function() return rides:pop() end,
             function() return rides:reserve() end, function() return node:lock "dispatch" end })
           holt.sleep(0.5)
-          return { size = rides:size(), is_free = node:lock("dispatch", { wait = 0 }) ~= nil, key = watch().key, name = reader:next().name }
+          return { size = rides:size(), is_free = node:lock("dispatch", { wait = 0, try = true }) ~= nil, key = watch().key,
+            name = reader:next().name }
         ]]))
       end)
     end)

@@ -79,7 +79,7 @@ describe("a lost lease", function()
       local function error_of(call)
         return { s:eval("n1", ("local _, err = %s return err.code, err.is_lost"):format(call)) }
       end
-      assert.same({ "timeout" }, error_of("node:lock('a', { wait = 0.1 })"))
+      assert.same({ "timeout" }, error_of("node:lock('a', { wait = 0.1, try = true })"))
       s:pause("n1", 20)
       s:run(30)
       for _, call in ipairs { "nil, lost", "jobs[1]:extend()", "jobs[1]:ack()", "node:txn(function(t) t:ack(jobs[2]) end)" } do

@@ -117,7 +117,7 @@ for _, place in ipairs { "member", "client" } do
         assert.is_false(eval("return (pcall(flow.page, flow, { since = 1 }))"))
         assert.equal("invalid", eval([[
           local cursor = flow:page({ state = "done" }).cursor
-          return select(2, flow:page { state = "done", since = 1, after = cursor }).code]]))
+          return select(2, flow:page { state = "done", since = 1, after = cursor, try = true }).code]]))
         assert.equal(1, eval("return flow:runs()().version"))
         s:run(5001)
         assert.equal("", eval("return ids { state = 'ended', since = 0, tenant = 'acme' }"))

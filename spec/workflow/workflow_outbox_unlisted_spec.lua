@@ -132,7 +132,7 @@ describe("after a start, a wait of an unlisted workflow", function()
   end)
 
   scenario("is not deferred again by a reload", "n1", function()
-    s:eval("n1", "holt.go(function() lock = node:lock('holt.outbox.main', { wait = 60 }) end)")
+    s:eval("n1", "holt.go(function() lock = node:lock('holt.outbox.main', { wait = 60, try = true }) end)")
     s:reload("n1")
     s:run(1)
     s:eval("n1", "assert(not outbox:status().is_relaying and trial:start('r', { timeout = 0 }))")

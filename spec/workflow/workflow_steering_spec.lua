@@ -177,7 +177,7 @@ describe("steering", function()
           local parts = {}
           for i = 1, math.random(5) do parts[i] = words[math.random(i == 1 and 5 or #words)] end
           local after = table.concat(parts, ".")
-          local page, err = flow:page { after = after, state = ({ done = "done", stuck = "stuck" })[parts[1] ] }
+          local page, err = flow:page { after = after, state = ({ done = "done", stuck = "stuck" })[parts[1] ], try = true }
           assert(page or err.code == "invalid", after)
           page, err = require("holt.workflow.admin.selection").apply(flow.store, selection, { after = after })
           assert(page or err.code == "invalid", after)

@@ -19,7 +19,7 @@ holt.every(1, function()
   if err then -- The alarm must also work with a full disk.
     print("a reading is lost: " .. err.message)
   end
-  local limit = settings:get("max_celsius", { timeout = 0.5 }) or 8
+  local limit = settings:get("max_celsius", { timeout = 0.5, try = true }) or 8
   if reading.celsius > limit then
     print(("alarm: %s degrees, the limit is %s"):format(reading.celsius, limit))
   end

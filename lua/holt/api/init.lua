@@ -164,7 +164,9 @@ local function check_and_run(call, request, problem, entry)
   local ok, result = pcall(call.caller.key and once.run or answer, call, request, answer)
   if ok then
     return result
-  elseif operation.statuses and errors.is(result) then
+  end
+  result = errors.as_returned(result) or result -- Its caller cannot pass `try`.
+  if operation.statuses and errors.is(result) then
     result.http_status = result.http_status or operation.statuses[result.code]
   end
   error(result, 0)

@@ -220,8 +220,8 @@ local function encode(status, body, headers)
   elseif status == Connection.TAKE_OVER then
     return status, body
   elseif status == nil and body ~= nil then
-    local err = body
-    status = errors.is(err) and STATUSES[err.code] or error(err, 0)
+    local err = errors.as_returned(body) or body
+    status = errors.is(err) and STATUSES[err.code] or error(body, 0)
     if err.full_queue then -- A batch that can never fit has its own status.
       status = err.http_status or status
     end
@@ -249,7 +249,9 @@ end
 
 local function after_failure(self, failure)
   local value = failure.value
-  if errors.is(value) and value.http_status then
+  if errors.as_returned(value) and STATUSES[value.code] then
+    return nil, value
+  elseif errors.is(value) and value.http_status then
     return self.server:refusal(value.http_status, value.message, nil, value.code)
   elseif self.is_overdue then
     local text = ("the handler did not return within %g s (handler_timeout)"):format(self.server.settings.handler_timeout)

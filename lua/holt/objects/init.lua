@@ -7,6 +7,7 @@ local core = require("holt.core")
 local listed = require("holt.objects.listed")
 local lists = require("holt.util.lists")
 local options = require("holt.util.options")
+local reading = require("holt.objects.object.reading")
 local registry = require("holt.objects.registry")
 local tables = require("holt.util.tables")
 
@@ -182,12 +183,12 @@ local function check_lock(self, method, name)
   end
 end
 
----Take a lock that has one holder at a time in the whole cluster. Returns the lock, which the caller closes; or `nil, err`
----(`locked`, `timeout`).
+---Take a lock that has one holder at a time in the whole cluster. Returns the lock, which the caller closes. It fails as a read
+---does (`locked`, `timeout`).
 function Node:lock(name, opts)
   check_lock(self, "lock", name)
   local lock, err = require("holt.objects.lock").acquire(self, "lock", name, 1, opts, 3)
-  return lock, err
+  return reading.conclude({}, opts or {}, lock, err)
 end
 
 ---The same for one of `limit` places.
@@ -197,7 +198,7 @@ function Node:semaphore(name, limit, opts)
     error("node:semaphore: the limit must be a whole number above 0, got " .. tostring(limit), 2)
   end
   local lock, err = require("holt.objects.lock").acquire(self, "semaphore", name, limit, opts, 3)
-  return lock, err
+  return reading.conclude({}, opts or {}, lock, err)
 end
 
 ---Set a new end for a lock that any node has detached. False: its lease has ended.

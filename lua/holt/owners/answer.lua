@@ -166,6 +166,8 @@ local function reply(self, outcome, ...)
     return ...
   elseif outcome == "failed" then
     return nil, problem
+  elseif errors.as_returned(problem.value) then
+    return nil, problem.value
   elseif owner.is_held(self) or not errors.is_transient(problem.value, "canceled", "fenced") then
     owner.raise(self, problem, ("handler of requests for %s from %s"):format(owner.describe(self), assert(core.event()).origin))
   end

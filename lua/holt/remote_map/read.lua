@@ -2,7 +2,6 @@
 -- @module holt.remote_map.read
 local arguments = require("holt.util.arguments")
 local asking = require("holt.remote_map.ask")
-local must = require("holt.util.must")
 local object = require("holt.objects.object")
 local options = require("holt.util.options")
 
@@ -36,7 +35,7 @@ end
 -- A read goes through the log, so it is linearizable whatever its options say.
 local function read(self, method, opts, f, argument)
   opts = read_options(method, opts)
-  return object.conclude(self, method, opts, f(self, opts, argument))
+  return object.conclude(self, opts, f(self, opts, argument))
 end
 
 local function read_value(self, opts, key)
@@ -117,16 +116,16 @@ local function read_page(self, method, cursor, has_values, opts)
   end
   local found, err = page(has_values)
   if not found and err.code == "too_large" and has_values then -- then read the values one by one
-    found = must(page(false))
+    found = object.continued(page(false))
     local keys = {}
     for i = 2, #found, 2 do
       keys[#keys + 1] = found[i]
     end
-    for i, value in ipairs(must(fetch_all(self, method, keys, opts))) do
+    for i, value in ipairs(object.continued(fetch_all(self, method, keys, opts))) do
       found[2 * i + 1] = value
     end
   end
-  return must(found, err), found[1] ~= "0" and found[1] or nil
+  return object.continued(found, err), found[1] ~= "0" and found[1] or nil
 end
 
 -- Loop over pages. A store may return a key twice if it grows meanwhile; this loop gives it once.

@@ -1,6 +1,7 @@
 --- Waiting for a condition, and failures that name the line of the spec.
 -- @module holt.test.waiting
 local core = require("holt.core")
+local errors = require("holt.errors")
 
 local M = {}
 
@@ -47,18 +48,36 @@ function M.fail(message, ...)
   error(message, caller or 0)
 end
 
+---Call `check`. A read that fails in it, as during an election, means that the condition does not hold yet.
+---@param check fun(): any
+---@return any value
+---@return string? failure Of such a read.
+local function look(check)
+  local has_returned, value = pcall(check)
+  if has_returned then
+    return value
+  end
+  local text = errors.text(value)
+  local advice_at = text:find(errors.TRY_ADVICE, 1, true) -- From another process only the text arrives.
+  if not advice_at then
+    error(value, 0)
+  end
+  return nil, text:sub(1, advice_at - 1)
+end
+
 ---Wait until `check()` gives something true, and return that; nil when time is up.
 ---@param check fun(): any
 ---@param timeout? number Seconds, default `timeout`.
----@return any
+---@return any value
+---@return string? failure Of a read in the last call.
 function M.until_or_deadline(check, timeout)
   local deadline = core.now() + (timeout or M.timeout)
   while true do
-    local value = check()
+    local value, failure = look(check)
     if value then
       return value
     elseif core.now() > deadline then
-      return nil
+      return nil, failure
     end
     core.sleep(PAUSE)
   end
@@ -70,7 +89,8 @@ end
 ---@param describe fun(): string The message when time is up.
 ---@return any
 function M.until_true(check, timeout, describe)
-  return M.until_or_deadline(check, timeout) or M.fail(describe())
+  local value, failure = M.until_or_deadline(check, timeout)
+  return value or M.fail(describe() .. (failure and "; the last read failed: " .. failure or ""))
 end
 
 return M

@@ -45,7 +45,9 @@ local Node = {}
 ---@field client_timeout? number Seconds without a link to a member after which a client's session ends. Default 30.
 
 ---@class holt.ReadOptions
----@field linearizable? boolean See all writes that any member acknowledged before. Without it, a read is local and can be a little old.
+---@field linearizable? boolean See every write that was acknowledged anywhere before, also if no message of holt has told of it.
+---@field stale? boolean Read the member's state as it is, also without a quorum. It excludes `linearizable`.
+---@field try? boolean If the read fails, return `nil, err`. By default the error is raised.
 ---@field timeout? number Seconds.
 
 ---Options of a loop over a map. With `prefix`, `after` or `limit` the keys ascend: integers by value, then strings byte by byte, then
@@ -248,11 +250,11 @@ function Node:emitter(name, options) end
 
 ---Open a shared counter. It begins at `initial` (default 0).
 ---@param name string
----@param options? { initial?: integer, request_timeout?: number, events_max?: integer }
+---@param options? { initial?: integer, request_timeout?: number, events_max?: integer, stale?: boolean }
 ---@return holt.Counter
 function Node:counter(name, options) end
 
----Take a lock, which only one task in the cluster holds at a time. Fails with `locked` if it is taken and `wait` is 0.
+---Take a lock, which only one task in the cluster holds at a time. Raises `locked` if it is taken and `wait` is 0.
 ---@param name string
 ---@param options? holt.LockOptions
 ---@return holt.Lock|nil lock
@@ -286,7 +288,7 @@ function Node:release_lock(name, lease, options) end
 
 ---The names of the nodes that hold a lock or a semaphore, as far as this member knows. A client asks its member.
 ---@param name string
----@param options? { timeout?: number }
+---@param options? holt.ReadOptions
 ---@return string[]|nil names
 ---@return holt.Error? err no_quorum, timeout, denied, closed
 function Node:holders(name, options) end
@@ -405,6 +407,7 @@ function Container:import(given, options) end
 ---@field request_timeout? number Default: the node's.
 ---@field max_batch_bytes? integer Split calls such as `set_all` into writes of about this size. Default 256 KiB.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
+---@field stale? boolean The default of that option for the reads of this handle.
 ---@field ttl? number Seconds until an entry expires, if the write has no `ttl` of its own. Default: never.
 ---@field with_old? boolean With false, sets and removes return no old values, which saves copying them. Default true.
 ---@field offline? boolean At a client, keep a copy in the data directory, and answer local reads from it.
@@ -668,6 +671,7 @@ function Owner:is_held() end
 ---@field codecs? table<string, string|table> By event. Other events take MessagePack.
 ---@field request_timeout? number How long `publish` waits for a node. Default: the node's.
 ---@field events_max? integer Changes of the subscriptions that may wait for slow listeners; more cause `resync`. Default 100000.
+---@field stale? boolean The default of that option for the reads of this handle.
 ---@field api? boolean Programs may publish on it and list its subscribers through this node's HTTP API.
 
 ---@class holt.RecordOptions
@@ -678,6 +682,7 @@ function Owner:is_held() end
 ---@field with_old? boolean As for a map.
 ---@field request_timeout? number Default: the node's.
 ---@field events_max? integer Changes that may wait for slow listeners; more cause `resync`. Default 100000.
+---@field stale? boolean The default of that option for the reads of this handle.
 
 ---A table with named fields, the same on all members.
 ---@class holt.Record: holt.Container
@@ -814,9 +819,12 @@ function SharedEmitter:unsubscribe(event, f, options) end
 ---@return any found Or the error: not_subscribed, no_quorum, unknown, timeout, closed.
 function SharedEmitter:update_meta(event, meta, expected) end
 
+---@class holt.HasSubscribersOptions: holt.ReadOptions
+---@field own? boolean Ask about this node.
+
 ---Whether a node listens to this event.
 ---@param event string
----@param options? { own?: boolean, linearizable?: boolean, timeout?: number } `own` asks about this node.
+---@param options? holt.HasSubscribersOptions
 ---@return boolean|nil
 ---@return holt.Error? err no_quorum, timeout, closed
 function SharedEmitter:has_subscribers(event, options) end
@@ -861,38 +869,42 @@ local Subscriptions = {}
 ---| "resync" # (missed) Listeners missed changes. `missed` is nil if unknown.
 
 ---How many subscriptions there are.
----@param options? { timeout?: number }
+---@param options? holt.ReadOptions
 ---@return integer|nil count
----@return holt.Error? err closed, timeout
+---@return holt.Error? err no_quorum, timeout, closed
 function Subscriptions:size(options) end
 
 ---The events that nodes listen to.
----@param options? { timeout?: number }
----@return string[]
+---@param options? holt.ReadOptions
+---@return string[] events
+---@return holt.Error? err no_quorum, timeout, closed
 function Subscriptions:events(options) end
 
 ---Iterate over events, names of nodes, and metadata.
----@param options? { timeout?: number }
+---@param options? holt.ReadOptions
 ---@return fun(): string, string, any
 function Subscriptions:pairs(options) end
 
 ---The metadata of an event's subscribers, by node. Of several nodes with one name, it has the metadata written last.
 ---@param event string
----@param options? { timeout?: number }
----@return table<string, any>
+---@param options? holt.ReadOptions
+---@return table<string, any> metadata
+---@return holt.Error? err no_quorum, timeout, closed
 function Subscriptions:get(event, options) end
 
 ---Whether a node listens to an event.
 ---@param event string
 ---@param node? string Default: any.
----@param options? { timeout?: number }
----@return boolean
+---@param options? holt.ReadOptions
+---@return boolean has
+---@return holt.Error? err no_quorum, timeout, closed
 function Subscriptions:has(event, node, options) end
 
 ---The names of the nodes that listen to an event.
 ---@param event? string Default: any.
----@param options? { timeout?: number }
----@return string[]
+---@param options? holt.ReadOptions
+---@return string[] names
+---@return holt.Error? err no_quorum, timeout, closed
 function Subscriptions:nodes(event, options) end
 
 ---Run `f` at each such event.

@@ -68,8 +68,9 @@ function Queue:reserve_many(count, options) end
 function Queue:attach(lease) end
 
 ---The name of this handle's dead letter queue; nil if jobs are tried forever.
----@param options? { timeout?: number }
+---@param options? holt.ReadOptions
 ---@return string|nil name
+---@return holt.Error? err no_quorum, timeout, closed
 function Queue:dead_letter_queue(options) end
 
 ---@class holt.WorkOptions

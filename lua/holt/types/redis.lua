@@ -83,6 +83,7 @@ function Redis:close(options) end
 ---@field request_timeout? number Default: the node's.
 ---@field max_batch_bytes? integer As for a map.
 ---@field events_max? integer As for a map.
+---@field stale? boolean As for a map. A remote map has no local copy, so its reads are always linearizable.
 
 ---Open a map whose entries live in a store outside of the cluster.
 ---@param name string

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "scripting/script/returned.h"
 #include "scripting/script/script_impl.h"
 #include "scripting/script/traceback.h"
 
@@ -374,6 +375,13 @@ void holt_lua_note_unsendable(lua_State *L) {
   if (!push_hook(L, "unsendable")) return;
   lua_pushvalue(L, -2);
   lua_call(L, 1, 0);
+}
+
+bool holt_lua_to_returned(lua_State *L) {
+  if (!push_hook(L, "as_returned")) return false;
+  lua_insert(L, -2);
+  lua_call(L, 1, 1);
+  return !lua_isnil(L, -1);
 }
 
 void holt_lua_pass_error(lua_State *L, int at) {

@@ -67,7 +67,7 @@ end
 -- A member and a client with the same number contend for each lock. A longer wait queue would not fit into a round.
 function open.locks()
   local function pass_through(name)
-    local lock, err = node:lock(name .. " of pair " .. node.name:sub(2), { wait = 1, ttl = LEASE })
+    local lock, err = node:lock(name .. " of pair " .. node.name:sub(2), { wait = 1, ttl = LEASE, try = true })
     if not lock then
       return nil, err
     end

@@ -8,6 +8,7 @@ local core = require("holt.core")
 local defer = require("holt.util.defer")
 local holt = require("holt")
 local owner_of = require("spec.helper.owner_of")
+local tables = require("holt.util.tables")
 local trial = require("spec.helper.cancels.trial")
 local views = require("holt.backend.client.view")
 
@@ -484,13 +485,13 @@ function M.simulated.outages()
     barrier = function(node) return node:barrier(FOREVER) end,
     time = function(node) return node:time(FOREVER) end,
     objects = function(node) return node:objects(FOREVER) end,
-    get = function(node) return node:map("map"):get("a", FOREVER_FRESH) end,
+    get = function(node) return node:map("map"):get("a", tables.merged(FOREVER_FRESH, { try = true })) end,
     set = function(node) return node:map("map"):set("a", 1, FOREVER) end,
     txn = function(node) return node:txn(function(t) t:set(node:map("map"), "a", t:get(node:map("map"), "b") or 1) end, FOREVER) end,
     pop = function(node) return node:queue("queue"):pop(WAIT) end,
     reserve = function(node) return node:queue("queue"):reserve(WAIT) end,
     result = function(node) return node:queue("queue"):result("id", WAIT) end,
-    lock = function(node) return node:lock("lock", WAIT) end,
+    lock = function(node) return node:lock("lock", tables.merged(WAIT, { try = true })) end,
   }
   local rows = {}
   for role, cluster in pairs { member = { members = 3 }, client = { client = true } } do

@@ -42,8 +42,8 @@ local TAKE = {
   watch = "t.next_key(holt.stash.p$place, $wait)",
   pop = "t.taken($place, p$place:pop { wait = $wait })",
   job = "t.taken($place, p$place:reserve { wait = $wait })",
-  lock = 't.taken($place, node:lock("p$place", { wait = $wait, ttl = $ttl }))',
-  semaphore = 't.taken($place, node:semaphore("p$place", 2, { wait = $wait, ttl = $ttl }))',
+  lock = 't.taken($place, node:lock("p$place", { wait = $wait, ttl = $ttl, try = true }))',
+  semaphore = 't.taken($place, node:semaphore("p$place", 2, { wait = $wait, ttl = $ttl, try = true }))',
 }
 
 local SUBSCRIBE = 'assert(node:ready(60))\nassert(p$place:subscribe("token", handle$part, { timeout = 60 }))'

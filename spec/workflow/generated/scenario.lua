@@ -140,7 +140,7 @@ end
 local COUNT = [[
   local open = 0
   for _, name in ipairs { "plain", "versioned", "child" } do
-    local counts, err = node:workflow(name):counts { linearizable = true }
+    local counts, err = node:workflow(name):counts { linearizable = true, try = true }
     if not counts then return nil, err end
     open = open + counts.running + counts.waiting + counts.stuck
   end
@@ -206,7 +206,7 @@ end
 
 local GET = [[
   local name, id = ...
-  local run, err = node:workflow(name):get(id, { linearizable = true })
+  local run, err = node:workflow(name):get(id, { linearizable = true, try = true })
   if err then return nil, err end
   return run or { state = "missing" }]]
 

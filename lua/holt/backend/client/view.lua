@@ -4,7 +4,7 @@ local ask = require("holt.backend.client.ask")
 local core = require("holt.core")
 local errors = require("holt.errors")
 local snapshots = require("holt.backend.client.snapshot")
-local must = require("holt.util.must")
+local reading = require("holt.objects.object.reading")
 
 local M = {}
 
@@ -27,7 +27,7 @@ View.__index = View
 ---Open the view again at a member that does not hold it. False if the object has changed.
 ---@return boolean
 function View:resume()
-  local is_resumed = must(snapshots.ask(self.target, "views.resume", self.id, self.opening, self.revision, self.turns))
+  local is_resumed = reading.continued(snapshots.ask(self.target, "views.resume", self.id, self.opening, self.revision, self.turns))
   return is_resumed and self.era == core.client_era(self.target.node)
 end
 
@@ -38,7 +38,7 @@ end
 function View:turn(method, bytes)
   local target, turns = self.target, self.turns
   while true do
-    local is_held, page, flag = must(snapshots.ask(target, "views.page", self.id, #turns // 2, method, bytes))
+    local is_held, page, flag = reading.continued(snapshots.ask(target, "views.page", self.id, #turns // 2, method, bytes))
     if is_held then
       table.move({ method, bytes }, 1, 2, #turns + 1, turns)
       self.heard = core.now()

@@ -5,6 +5,7 @@
 -- - The readers of `core` do neither. holt's housekeeping uses them, or a handle from `M.own`, or the options `M.OWN_READ`.
 -- @module holt.objects.object.reading
 local core = require("holt.core")
+local errors = require("holt.errors")
 local must = require("holt.util.must")
 local options = require("holt.util.options")
 
@@ -14,6 +15,9 @@ M.READ_RULES = { linearizable = { "boolean" }, stale = { "boolean" }, timeout = 
 
 ---The options of a read that holt makes through a script's handle, for itself or as a part of another read.
 M.OWN_READ = { stale = true, try = true }
+
+---True while a predicate of a simulation runs, which cannot wait. Its reads are as those of a handle from `M.own`.
+M.is_observing = false
 
 local NO_OPTIONS = {} ---@type holt.ReadOptions
 
@@ -70,12 +74,27 @@ local function prepare_and_read(self, opts, read, ...)
   return read(...)
 end
 
----The results of a read. If they are `nil, err`, the error is raised, unless the caller has asked for it.
----@param self holt.Readable
----@param method string
----@param opts holt.ReadOptions
+---The results of a read, or of a request for a lock. If they are `nil, err`, the error is raised, unless the caller has asked for it.
+---@param self { is_own?: boolean }
+---@param opts { try?: boolean }
 ---@return any ...
-function M.conclude(self, method, opts, ...)
+function M.conclude(self, opts, ...)
+  local result, err = ...
+  if result ~= nil or err == nil then
+    return ...
+  elseif opts.try or self.is_own or M.is_observing then
+    return nil, errors.as_returned(err) or err
+  end
+  errors.raise_returnable(err, errors.TRY_ADVICE)
+end
+
+---As `must`, for a later step of a loop, whose failure no option can turn into a result.
+---@return any ...
+function M.continued(...)
+  local result, err = ...
+  if result == nil and err ~= nil then
+    errors.raise_returnable(err)
+  end
   return ...
 end
 
@@ -96,7 +115,7 @@ end
 ---@return boolean
 local function is_stale(self, opts)
   if opts.stale == nil then
-    return self.is_stale == true
+    return self.is_stale or M.is_observing
   end
   return opts.stale == true
 end
@@ -110,9 +129,9 @@ end
 function M.read_composed(self, method, opts, read, ...)
   M.check_freshness(self.kind, method, opts)
   if is_stale(self, opts) or opts.linearizable or self.closed then -- A linearizable read has its own barrier.
-    return M.conclude(self, method, opts, read(...))
+    return M.conclude(self, opts, read(...))
   end
-  return M.conclude(self, method, opts, self.node.backend.read_fresh(self.node, read, ...))
+  return M.conclude(self, opts, self.node.backend.read_fresh(self.node, read, ...))
 end
 
 ---As `read`, for options that are checked, and may have further fields.

@@ -250,7 +250,9 @@ local function peek(...)
     return parcel.to_spec()
   end
   is_peeking = true
+  reading.is_observing = true
   local seen = parcel.to_spec(outcome(pcall(core.unblockable, ...)))
+  reading.is_observing = false
   is_peeking = false
   return seen
 end

@@ -288,7 +288,7 @@ function M.list_jobs(name)
     for job in queue:jobs { linearizable = true, timeout = 5 } do
       list[#list + 1] = { number = job.number, body = job.body }
     end
-    for letter in queue:jobs { state = "dead" } do
+    for letter in queue:jobs { state = "dead", stale = true } do
       list[#list + 1] = { body = letter.body }
     end
   end) and list or nil

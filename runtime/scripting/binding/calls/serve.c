@@ -5,7 +5,8 @@
  * - Between turns holt__requests_run starts a handler for each, in a coroutine of the pool; those beyond
  *   `concurrency` wait, and keep their link's credit meanwhile. Whose caller has given up is not run.
  * - Returned: its results are the reply, in the request's codec where this node knows it. Parked: the
- *   request's credit goes back. Raised: the caller gets message and code, this node an error event.
+ *   request's credit goes back. Raised: the caller gets message and code, this node an error event. The
+ *   error of a read or lock is replied as if it had been returned.
  * - The handle is closed: what was received before is still answered. The node is closed: what has not begun
  *   is not run. */
 #include <stdio.h>
@@ -21,6 +22,7 @@
 #include "scripting/binding/script/task.h"
 #include "scripting/binding/script/trace_handlers.h"
 #include "scripting/script/record.h"
+#include "scripting/script/returned.h"
 
 #define BATCH    256 /* handlers begun between two turns of the loop */
 #define REPLY_MS 250 /* kept for the reply, when an operation of a handler fails */
@@ -188,6 +190,31 @@ static void reason_body(lua_State *L, void *arg) {
   snprintf(reason->text, sizeof reason->text, "%s", lua_tostring(L, -1));
 }
 
+struct ending {
+  lua_State *co;
+  struct serving *serving;
+};
+
+static void reply_raised_body(lua_State *L, void *arg) {
+  const struct ending *ending = arg;
+  lua_pushvalue(ending->co, -1);
+  lua_xmove(ending->co, L, 1);
+  if (!lua_istable(L, 1)) return;
+  lua_pushnil(L);
+  lua_getfield(L, 1, "value");
+  if (holt_lua_to_returned(L)) reply(L, LUA_OK, (lua_KContext)ending->serving);
+}
+
+/* If what the handler raised counts as returned, reply with `nil, err`. Returns whether that has happened. */
+static bool reply_raised(struct serving *serving, lua_State *co) {
+  if (serving->request == NULL || holt_request_left_ms(serving->request) == 0) return false;
+  struct ending ending = {.co = co, .serving = serving};
+  struct holt_err err = {0};
+  if (!lua_checkstack(co, 2)) return false;
+  return holt_lua_call(serving->serve->node->script, reply_raised_body, &ending, &err) == 0 &&
+         serving->request == NULL;
+}
+
 /* There is room for a request that waits beyond `concurrency`. */
 static void call_next(struct lua_serve *serve) {
   struct holt_list *next = holt_list_shift(&serve->waiting);
@@ -207,7 +234,7 @@ static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok,
     fail(serving, "the node was closed before the handler had finished; it may have run");
   } else if (!ok && lua_isnil(co, -1)) {
     fail(serving, "its handler was canceled");
-  } else if (!ok) {
+  } else if (!ok && !reply_raised(serving, co)) {
     char what[2 * HOLT_SUBJECT_MAX];
     snprintf(what, sizeof what, "handler of requests for '%s'%s%s", serve->subject,
              serving->request != NULL ? " from " : "",
@@ -220,7 +247,7 @@ static void run_ended(void *arg, struct holt_task *task, lua_State *co, bool ok,
     serving->request = NULL;
     if (request != NULL) holt_request_fail(request, reason.text, reason.code);
     holt_script_report(node->script, co, what, node->self_ref);
-  } else if (holt_lua_has_failed(co, count)) {
+  } else if (ok && holt_lua_has_failed(co, count)) {
     holt_script_log_failure(node->script, co, count, NULL);
   }
   serve->active--;

@@ -63,7 +63,7 @@ local REQUEST = "local name, method = ... local workflow = workflows[name] retur
 
 local GET = [[
   local name, id = ...
-  local run, err = workflows[name]:get(id, { linearizable = true })
+  local run, err = workflows[name]:get(id, { linearizable = true, try = true })
   if err then return nil, err end
   if not run then return {} end
   local child = require("holt.util.lists").find_by(run.steps, "is_stuck", true) or {}
