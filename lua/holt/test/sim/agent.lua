@@ -8,6 +8,7 @@ local invoke = require("holt.script.invoke")
 local lines = require("holt.test.sim.inside.lines")
 local merged = require("holt.util.tables").merged
 local parcel = require("holt.test.sim.parcel")
+local reading = require("holt.objects.object.reading")
 
 local M = {}
 
