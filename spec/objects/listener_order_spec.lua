@@ -98,6 +98,11 @@ for _, names in ipairs({ { "n1", "c1" }, { "c1", "n1" } }) do
         assert.same({ "+1 -1 +2 -2 +3 -3", "" }, { play(echo .. setup, "send(1, 0)") })
       end)
 
+      it("keep no other call of the same event from running if they exit", function()
+        local second = kind == 1 and " map:on('insert', note)" or " news:subscribe('x', note)"
+        assert.equal("a", (play("function work() holt.exit(0) end " .. setup .. second, "holt.go(send, 'a', 0)")))
+      end)
+
       it("may close their node while later calls wait", function()
         local closing = "function work(name) holt.sleep(1) if name == 'a' then assert(node:close()) end note(name) end "
         assert.same({ "b a", "" }, { play(closing .. setup, "send('a', 0) send('b', 0)") })
@@ -155,13 +160,18 @@ for _, names in ipairs({ { "n1", "c1" }, { "c1", "n1" } }) do
       assert.equal("32:1 a" .. (" b"):rep(32), (play(SUBSCRIBE, code)))
     end)
 
-    for _, sender in ipairs(names) do
-      it("begin a publish of " .. sender .. " after its notify, and it holds up nothing", function()
+    it("begin a publish after its notify, and it holds up nothing", function()
+      for _, sender in ipairs(names) do
         assert.same({ "a c p", "" }, { play(SUBSCRIBE, "return", function(s)
           s:eval(sender, "news:notify('x', 'a', 2) holt.go(news.publish, news, 'x', 'p', 1) holt.sleep(0.1) news:notify('x', 'c', 0)")
         end) })
-      end)
-    end
+      end
+    end)
+
+    it("count the events that an exit leaves waiting", function()
+      local _, log = play(SUBSCRIBE, "send('a', 9) send('b') send('c') holt.after(1, holt.exit)")
+      assert.matches("exiting, and 2 events that waited", log)
+    end)
 
     it("may publish in a call of their own node's notify", function()
       local setup = SUBSCRIBE .. [[

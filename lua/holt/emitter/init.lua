@@ -276,6 +276,16 @@ end
 
 Emitter.internal.destroyed = subscribing.destroyed
 
+function Emitter.internal.at_exit(self)
+  local count = 0
+  for _, subscriber in ipairs(self._own_subscribers:items()) do
+    count = count + select(3, core.subscriber_counts(subscriber.box))
+  end
+  if count > 0 then
+    self.inbox:warn_always(("the process is exiting, and %d events that waited for its subscribers are not handled"):format(count))
+  end
+end
+
 local destroy = Emitter.destroy
 
 ---Remove the emitter from the cluster, with the subscriptions of all nodes.

@@ -109,9 +109,6 @@ function Node:close(opts)
     cluster_status.wake(self)
   end
   lanes.end_turn(self)
-  for _, inbox in pairs(self.inboxes or {}) do
-    core.inbox_end_turn(inbox.box)
-  end
   local ok, is_closed, err = drain.join(closing, timeout)
   local is_late = errors.has_code(is_closed, "timeout")
   if timeout and is_late then

@@ -120,9 +120,13 @@ function M.join(lane, listener)
   end
 end
 
----The running task waits for the close of this node, which waits for the node's listeners. If it is one of them, let the later calls run.
+---If the running task is a listener or subscriber of this node, let the later calls run. It is about to end the process, or to wait for
+---the node's close, which waits for those calls.
 ---@param node holt.Node
 function M.end_turn(node)
+  for _, inbox in pairs(node.inboxes or {}) do
+    core.inbox_end_turn(inbox.box)
+  end
   local own = scope.context() --[[@as holt.Spawned|nil]]
   local lane = own and own.lane
   if own and lane and own.group.node == node then

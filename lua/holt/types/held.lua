@@ -244,6 +244,6 @@ function Counter:import(given, options) end
 ---Run `f` at each such event.
 ---@param name holt.CounterEvent
 ---@param f function
----@param options? { concurrency?: integer } With 1, such listeners of this handle run one at a time.
+---@param options? { concurrency?: integer } By default the listeners of this handle run one at a time, in order.
 ---@return holt.Counter self
 function Counter:on(name, f, options) end
