@@ -288,7 +288,7 @@ function M.new(given)
   node[peers.KEY], node[peers.GIVEN_UP], node[fields.ADDRESSES], node[fields.LISTENERS] = {}, {}, {}, {}
   node[peers.CHANGED], node[fields.LINK_PORTS] = wait_queue.new(), {}
   cluster.attach(node, settings)
-  node.cluster_settings.needs_data = data.is_undecided(settings)
+  node.cluster_settings.needs_data = data.is_undecided(settings) -- Journals and offline maps then refuse to open.
   node._is_data_new = data.is_new(settings)
   node.journals_open = {}
   node._started_at = core.now()

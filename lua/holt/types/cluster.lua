@@ -16,9 +16,9 @@ local Node = {}
 ---@field heartbeat? number Seconds between the leader's heartbeats. Default 0.05.
 ---`false`: the member votes but does not stand for election, except to pass on committed entries that only it has. Allowed for at most half
 ---of the voters.
+---@field can_lead? boolean Default true.
 ---With `members = 1` and an empty data directory: [bootstrap](../run/members.md#bootstrap-or-join) even if no node answers at a seed.
 ---@field begin_alone? boolean Default false.
----@field can_lead? boolean Default true.
 ---`false`: a learner, which receives everything and has no vote. This counts when the node joins: to make a voter a learner, also remove
 ---it. `true` also gives a vote to a [one-off script](../run/members.md#one-off-scripts).
 ---@field voter? boolean Default true, except for a one-off script.
