@@ -113,3 +113,35 @@ describe("an idle client", function()
     assert.is_true(client:eval("return node:map('prices'):set('fig', 1) and not has_lost"))
   end)
 end)
+
+describe("a client", function()
+  releases.previous("reads each acknowledged write through an older member", function(OLD, NEW)
+    local script, members = test.write("member.lua", MEMBER), {}
+    test.executable = OLD
+    for i = 1, 3 do
+      members[i] = test.run(script, { name = "m" .. i, connect = { members[1], members[2] } })
+    end
+    test.group(members):wait_for("node:barrier(1)")
+    test.executable = NEW
+    local both = test.run(test.write("both.lua", [[
+      holt = require "holt"
+      local function prices_at(address)
+        return holt.node({ name = address, connect = address, cluster = { client = true } }):map("prices")
+      end
+      near = prices_at(arg[1])
+      far = prices_at(arg[2])
+    ]]), { args = { members[1]:address(), members[2]:address() } })
+    local misses = both:eval([[
+      local misses = 0
+      for i = 1, 200 do
+        local writer, reader = near, far
+        if i % 2 == 0 then
+          writer, reader = far, near
+        end
+        assert(writer:set("fig", i))
+        misses = misses + (reader:get("fig") == i and 0 or 1)
+      end
+      return misses]])
+    assert.equal(0, misses)
+  end)
+end)

@@ -43,12 +43,14 @@ local READS = {
   function(key) return cells:get(key) ~= nil end,
   function(key) return cells:entry(key) ~= nil end,
   function(key) return cells:get_all({ key })[key] ~= nil end,
+  function(key) return select(2, node:txn(function(t) return t:get(cells, key) ~= nil end)) ~= false end,
   function(key) return #cells:page({ prefix = key }).entries > 0 end,
   function(key)
+    local count = 0
     for _ in cells:pairs { prefix = key } do
-      return true
+      count = count + 1
     end
-    return false
+    return count > 0
   end,
 }
 

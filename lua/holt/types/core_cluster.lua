@@ -112,21 +112,13 @@ function core.cluster_wait(node, what, timeout, name) end
 ---@param node holt.Node
 ---@param timeout number
 ---@param bytes string
+---@param is_linearizable? boolean The member answers after a barrier.
 ---@param slack? number A simulation may end the wait so many seconds after `timeout`.
 ---@param is_passive? boolean The client counts as idle while it waits for the reply.
 ---@param box? holt.Box Closing it withdraws the question, which then fails with `closed`.
 ---@return string|nil reply
 ---@return holt.Error? err
-function core.client_ask(node, timeout, bytes, slack, is_passive, box) end
-
----At a client: ask its member for a read, which is linearizable unless `is_stale`.
----@param node holt.Node
----@param timeout number
----@param bytes string
----@param is_stale? boolean
----@return string|nil reply
----@return holt.Error? err
-function core.client_read(node, timeout, bytes, is_stale) end
+function core.client_ask(node, timeout, bytes, is_linearizable, slack, is_passive, box) end
 
 ---At a client: the question for the entry under a key. See runtime/consensus/clients/lookup.h.
 ---@param box holt.Box

@@ -57,7 +57,7 @@ end
 ---@return any ...
 function M.through(node, box, timeout, limit, name, ...)
   local slack = limit > timeout and limit - timeout or nil
-  local reply, err = core.client_ask(node, timeout, assert(encode(name, ...)), slack, PASSIVE[name], box)
+  local reply, err = core.client_ask(node, timeout, assert(encode(name, ...)), M.take_barrier(), slack, PASSIVE[name], box)
   if not reply then
     return nil, err
   end

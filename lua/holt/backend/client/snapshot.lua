@@ -147,7 +147,7 @@ function M.look_up(target, question, is_one_key)
   local is_limited = is_one_key or limits[coroutine.running()] ~= nil
   local timeout = take_timeout(target)
   local deadline = core.now() + timeout
-  local reply, err = core.client_ask(target.node, timeout, question)
+  local reply, err = core.client_ask(target.node, timeout, question, ask.take_barrier())
   if not reply then
     return blamed(target, nil, err)
   elseif core.lookup_is_answered(reply) then
@@ -371,6 +371,8 @@ end
 function M.run(target, f, ...)
   if snapshot_of(target.node) then
     return f(...)
+  elseif ask.take_barrier() then -- The questions come from the coroutine of the snapshot read.
+    return M.run(target, ask.read_fresh, target.node, f, ...)
   end
   local is_limited = limits[coroutine.running()] ~= nil
   local deadline = core.now() + take_timeout(target)

@@ -56,11 +56,17 @@ static int l_cluster_wait(lua_State *L) {
   return holt__call_park(L, call);
 }
 
-static int ask(lua_State *L, struct holt_ask_options options, struct lua_object *handle) {
+/* client_ask(node, timeout, bytes, is_linearizable?, slack?, is_passive?, box?)
+ * -> the bytes of the member's reply | nil, err */
+static int l_client_ask(lua_State *L) {
   struct lua_node *node = holt__node_of(L, 1);
-  options.timeout_ms = holt_lua_check_seconds(L, 2);
+  struct holt_ask_options options = {.timeout_ms = holt_lua_check_seconds(L, 2)};
   struct holt_buf question;
   question.data = (const uint8_t *)luaL_checklstring(L, 3, &question.len);
+  options.is_linearizable = lua_toboolean(L, 4);
+  options.slack_ms = lua_isnoneornil(L, 5) ? 0 : holt_lua_check_seconds(L, 5);
+  options.is_passive = lua_toboolean(L, 6);
+  struct lua_object *handle = lua_isnoneornil(L, 7) ? NULL : holt__check_object(L, 7);
   struct holt_err err;
   struct holt_cluster *cluster = holt__open_cluster(node, &err);
   if (cluster == NULL) return holt__call_refuse(L, node, &err);
@@ -72,23 +78,8 @@ static int ask(lua_State *L, struct holt_ask_options options, struct lua_object 
   return holt__call_park(L, call);
 }
 
-/* client_ask(node, timeout, bytes, slack?, is_passive?, box?) -> the bytes of the member's reply | nil, err
- */
-static int l_client_ask(lua_State *L) {
-  struct holt_ask_options options = {.slack_ms = lua_isnoneornil(L, 4) ? 0 : holt_lua_check_seconds(L, 4),
-                                     .is_passive = lua_toboolean(L, 5)};
-  return ask(L, options, lua_isnoneornil(L, 6) ? NULL : holt__check_object(L, 6));
-}
-
-/* client_read(node, timeout, bytes, is_stale) -> the same, for a question that is linearizable or stale */
-static int l_client_read(lua_State *L) {
-  return ask(L, (struct holt_ask_options){.is_linearizable = !lua_toboolean(L, 4)}, NULL);
-}
-
 void holt__binding_cluster_waits(lua_State *L) {
-  static const luaL_Reg functions[] = {{"cluster_wait", l_cluster_wait},
-                                       {"client_ask", l_client_ask},
-                                       {"client_read", l_client_read},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"cluster_wait", l_cluster_wait}, {"client_ask", l_client_ask}, {NULL, NULL}};
   holt__object_functions(L, functions);
 }

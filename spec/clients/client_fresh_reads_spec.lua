@@ -1,0 +1,108 @@
+-- A client's read sees every acknowledged write, also through a member that lags behind the leader.
+local test = require("holt.test")
+
+local SCRIPT = [[
+  holt = require "holt"
+  node = holt.node { cluster = { members = MEMBERS, election_timeout = 2 } }
+  map = node:map "map"
+  record = node:record "record"
+  counter = node:counter "counter"
+  queue = node:queue "queue"
+  emitter = node:emitter "emitter"
+]]
+
+-- A write with the number of its round, and a read that is true only after that write.
+local ROUNDS = {
+  { "map:set('k', %d)", "map:get('k') == %d" },
+  { "map:set('k', %d)", "map:get_all({ 'k' }).k == %d" },
+  { "map:set('k', %d)", "map:entry('k').value == %d" },
+  { "map:set('k', %d)", "map:page({}).entries[1].value == %d" },
+  { "map:set('k', %d)", "select(2, (map:pairs())()) == %d" },
+  { "map:set('k', %d)", "holt.json.encode(map:export()):find('%d') ~= nil" },
+  { "map:set('k', %d, { ttl = 60 })", "map:ttl_of('k') ~= nil" },
+  { "map:set('other', %d)", "map:size() == 2" },
+  { "record:set('field', %d)", "record:get('field') == %d" },
+  { "record:set('field', %d)", "record:get_all().field == %d" },
+  { "counter:add(%d)", "counter:get() == %d" },
+  { "queue:put(%d)", "queue:peek() == %d" },
+  { "queue:put(0, { id = '%d' })", "queue:get('%d') ~= nil" },
+  { "queue:put(%d)", "queue:counts().ready == 3" },
+  { "queue:put(%d)", "#queue:page({}).jobs == 4" },
+  { "emitter:subscribe('%d', print)", "emitter:has_subscribers('%d')" },
+  { "rawset(_G, 'lock', node:lock('%d'))", "#node:holders('%d') == 1" },
+}
+
+local function options(members)
+  return { script = test.write("node.lua", (SCRIPT:gsub("MEMBERS", members))), nodes = members, clients = 1, seeds = 1 }
+end
+
+-- Returns the leader, and the follower that serves the client.
+local function serve_by_follower(s)
+  s:ready()
+  local member = s:eval("c1", "node:status().cluster.via")
+  local leader = member == "n1" and "n2" or "n1"
+  if s:eval(leader, "node:leader()") ~= leader then
+    s:eval(leader, "assert(node:transfer(...))", leader)
+  end
+  s:run(1)
+  return leader, member
+end
+
+describe("a client's read", function()
+  it("sees a write that its member has not applied yet", function()
+    assert.is_nil(test.sim.run(options(3), function(s)
+      local leader, member = serve_by_follower(s)
+      s:delay(0.3, leader, member)
+      for i, round in ipairs(ROUNDS) do
+        local number = 7000 + i
+        s:eval(leader, ("assert(%s)"):format(round[1]:format(number)))
+        assert(s:eval("c1", "return " .. round[2]:format(number)), round[2])
+      end
+    end).failure)
+  end)
+
+  it("does not wait for that write if the call or the handle is stale", function()
+    assert.is_nil(test.sim.run(options(3), function(s)
+      local leader, member = serve_by_follower(s)
+      s:delay(0.3, leader, member)
+      s:eval(leader, "assert(map:set('k', 1))")
+      assert.same({}, { s:eval("c1", "map:get('k', { stale = true }) or node:map('map', { stale = true }):get('k')") })
+      assert.equal(1, s:eval("c1", "node:map('map', { stale = true }):get('k', { stale = false })"))
+    end).failure)
+  end)
+
+  for _, members in ipairs { 1, 3 } do
+    it(("takes one round trip to a member of %d"):format(members), function()
+      assert.is_nil(test.sim.run(options(members), function(s)
+        s:ready()
+        s:eval("c1", "assert(map:set('k', 1))")
+        s:delay(0.1, "c1")
+        local took = s:eval("c1", "local began = holt.now() assert(map:get('k') == 1) return holt.now() - began")
+        assert.near(0.2, took, 0.05)
+      end).failure)
+    end)
+  end
+
+  it("fails without a quorum, and works again with one", function()
+    assert.is_nil(test.sim.run(options(3), function(s)
+      local _, member = serve_by_follower(s)
+      s:eval("c1", "assert(map:set('k', 1))")
+      s:cut(member)
+      s:heal(member, "c1")
+      assert.equal("timeout", s:eval("c1", "select(2, map:get('k', { try = true, timeout = 0.5 })).code"))
+      assert.equal(1, s:eval("c1", "map:get('k', { stale = true })"))
+      s:heal()
+      assert.equal(1, s:eval("c1", "map:get('k', { timeout = 30 })"))
+    end).failure)
+  end)
+
+  it("goes to the next member if its member dies during the barrier", function()
+    assert.is_nil(test.sim.run(options(3), function(s)
+      local leader, member = serve_by_follower(s)
+      s:delay(0.5, leader, member)
+      s:eval(leader, "assert(map:set('k', 1))")
+      s:at(s:now() + 0.2, function() s:crash(member) end)
+      assert.equal(1, s:eval("c1", "map:get('k')"))
+    end).failure)
+  end)
+end)
