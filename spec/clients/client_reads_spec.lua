@@ -33,11 +33,11 @@ end
 local function questions_during(f)
   local client_ask, names = core.client_ask, {}
   local _ <close> = setmetatable({}, { __close = function() core.client_ask = client_ask end })
-  function core.client_ask(node, timeout, question, ...)
+  function core.client_ask(node, timeout, question, is_linearizable, slack, is_passive, box)
     if not is_passive then
       names[#names + 1] = select(2, core.msgpack_decode(question))
     end
-    return client_ask(node, timeout, question, ...)
+    return client_ask(node, timeout, question, is_linearizable, slack, is_passive, box)
   end
   f()
   return names
