@@ -254,7 +254,7 @@ describe("word of a start in between that comes after true", function()
   for _, ending in ipairs { "stop", "crash" } do
     scenario("is a gap with the listener's own name, after a " .. ending, function(s)
       s:stop("display")
-      s:eval("west", "peer:close()")
+      start(s, "west", "")
       start(s, "display", AT_WEST)
       s[ending](s, "display")
       assert.equal("yes", answer_at(s, AT_EAST))
@@ -416,6 +416,17 @@ describe("node:resumed gives", function()
       s:run(9)
       assert.equal("no_witness", answer_at(s, AT_EAST))
     end, { options = { timeout = timeout } })
+  end
+
+  for side, code in pairs { closed = AT_EAST, closing = AT_WEST } do
+    scenario(("no_witness at the %s side of a peer:close() between hubs, until they are linked again"):format(side), function(s)
+      s:eval("west", "peer:close()")
+      start(s, "display", code)
+      assert.equal("no_witness", answer_at(s, code))
+      s:eval("west", "dial 'east'")
+      s:run(3)
+      assert.equal("yes", answer_at(s, code))
+    end)
   end
 
   scenario("no_witness at its timeout if a hub has not answered, and keeps to that", function(s)

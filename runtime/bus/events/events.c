@@ -56,6 +56,7 @@ static void on_neighbour_up(struct holt_events_link *el) {
   holt_events_merged(el->edge);
   holt__high_water_marks_link_up(el, holt__tree_flooded(el->events));
   holt__withdrawal_link_up(el);
+  holt__survey_link_up(el);
   holt__start_ticking(el->events);
 }
 
@@ -66,6 +67,7 @@ static void on_down(struct holt_events_link *el) {
     if (!events->gateway.is_sparse) holt__reconnect_link_down(el);
     holt__witness_link_down(el);
     holt__withdrawal_link_down(el);
+    holt__survey_link_down(el);
     holt__exchange_flush(events); /* Another leaf may have to keep the checkpoints. */
   } else {
     holt_events_credit(el->edge, UINT64_MAX);
@@ -109,6 +111,7 @@ static void on_edge(void *arg, struct holt_edge *edge, enum holt_edge_change cha
   case HOLT_EDGE_LEAVING:
     if (edge->is_neighbour) holt__tree_link_down(el);
     if (edge->is_neighbour) holt__reconnect_drop(el);
+    if (edge->is_neighbour) holt__survey_link_down(el);
     holt__flush_link_lost(el);
     holt_events_credit(el->edge, UINT64_MAX);
     break;

@@ -19,6 +19,9 @@ void holt_link_end_outage(struct holt_link *link);
 /* Each DROPPED that the link holds. It is in no other link: `each` may change its bytes. */
 void holt_link_each_notice(struct holt_link *link, void (*each)(uint8_t *body, size_t len));
 
+/* Whether its node has said goodbye, other than by closing its peer. Release 0.9.0 does not tell these apart.
+ */
+bool holt_link_has_stopped(const struct holt_link *link);
 /* Whether another node now answers at the address of this absent one. */
 bool holt_link_is_replaced(const struct holt_link *link);
 /* The absent node gets its events by another path. Until it returns, a full buffer for it logs no warning. */

@@ -165,7 +165,8 @@ void holt_start_write(struct holt_writer *out, uint64_t session);
 int holt_start_read(struct holt_buf body, uint64_t *session, struct holt_err *err);
 
 /* "I do not take you", or "I am leaving" (bye): a stable word and a sentence. */
-#define HOLT_WORD_LEFT "left" /* in a BYE: no events need to be kept for the node */
+#define HOLT_WORD_UNLINKED "unlinked" /* in a BYE: the node has closed this peer, and runs on */
+#define HOLT_WORD_LEFT     "left"     /* in a BYE: no events need to be kept for the node */
 struct holt_reason {
   char word[256];
   char text[256];

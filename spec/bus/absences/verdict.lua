@@ -168,7 +168,7 @@ local function must_resume(history, node, former, start)
     return false
   end
   local has_slow_work = (node.role.style or "quick") ~= "quick"
-  local was_cut = lists.any(history.cuts, function(cut) return cut.from < start.answered and cut.to > former.stopped end)
+  local was_cut = lists.any(history.cuts, function(cut) return cut.from < start.answered and cut.to > former.time end)
   if has_slow_work or was_cut or history.has_slow_hubs then
     return false
   end

@@ -124,6 +124,9 @@ enum holt_survey_result { HOLT_SURVEY_BROKEN, HOLT_SURVEY_WHOLE, HOLT_SURVEY_LAC
 /* `begin` starts the round trip of a survey. holt__resumption_end_survey follows, perhaps from within it. */
 void holt__resumption_set_survey(struct holt_events *events, void (*begin)(struct holt_events *events));
 void holt__resumption_end_survey(struct holt_events *events, enum holt_survey_result result);
+void holt__survey_link_up(struct holt_events_link *el);
+/* The link is down, or is removed while it is up. */
+void holt__survey_link_down(struct holt_events_link *el);
 /* Whether a survey is passed on to this neighbour. */
 bool holt__survey_asks(const struct holt_events_link *el);
 /* Whether this node is cut off from a hub. `id` is the hash of the name of the start that asks. */

@@ -115,6 +115,7 @@ struct holt_startup_link {
   uint64_t kept_before_ms; /* a starting node keeps the events from before this time */
   bool holds_blind_mark;   /* for the next start of the remote */
   struct holt_exchange exchange;
+  bool is_in_reach;        /* The link has come up, and survey.c has not noted its end yet. */
   bool has_relayed;        /* In some session, the remote has sent the record of another node. */
   uint64_t lent_boot;      /* The former start of the remote whose checkpoint it was last sent; 0 if none. */
   uint64_t down_ms;        /* When the link last went down. */
@@ -133,6 +134,7 @@ struct holt_startup_state {
   bool owes_confirmation;          /* A closing neighbour may wait until the other hubs have its record. */
   uint64_t cut_ms;                 /* When the link to a hub last broke without a goodbye; 0 if none has. */
   struct holt_map unresumed_boots; /* Its keys are the starts whose UNRESUMED has come here. */
+  struct holt_list lost_hubs;      /* See survey.c. */
   struct holt_own_record own;
   struct holt_resumption resumption;
   void (*on_checkpoint_used)(void *arg);
@@ -315,6 +317,10 @@ void holt__witness_store(struct holt_events_link *from, const struct holt_record
 /* The neighbour gets the checkpoint of its former start. A witness appends its testimony to the RECORD. */
 void holt__witness_lend(struct holt_events_link *to, const struct holt_record *record,
                         struct holt_writer *out);
+
+/* --- survey.c ---------------------------------------------------------------------------------------- */
+
+void holt__survey_free(struct holt_events *events);
 
 /* --- resumption.c, pending_events.c ------------------------------------------------------------------ */
 

@@ -43,6 +43,10 @@ bool holt_link_has_parted(const struct holt_link *link) {
   return link->state == HOLT_LINK_PARTED || link->state == HOLT_LINK_LEFT;
 }
 
+bool holt_link_has_stopped(const struct holt_link *link) {
+  return holt_link_has_parted(link) && !link->is_unlinked;
+}
+
 bool holt__link_is_dismissed(const struct holt_link *link) {
   return link->is_dismissed;
 }

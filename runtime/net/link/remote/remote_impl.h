@@ -27,6 +27,7 @@ struct holt_link {
   char name[HOLT_NAME_MAX + 1];            /* "" while unknown */
   uint64_t id, boot;                       /* of the remote; boot 0: nothing remembered of it */
   bool is_client;                          /* the remote is one */
+  bool is_unlinked;                        /* its last goodbye was that of a closed peer */
   struct holt_identity *identity;          /* what the remote has proved with its last connection, or NULL */
   struct holt_rights *rights;              /* what that lets it do, as it was asked; NULL: never */
   struct holt__resend *resend;

@@ -19,6 +19,7 @@ static void on_bye(struct holt_link *link, struct holt_buf body) {
     int code = holt_err_from_word(reason.word);
     holt_err_set(&err, code == 0 ? HOLT_ECLOSED : code, "the other side ended the link: %s", reason.text);
   }
+  link->is_unlinked = strcmp(reason.word, HOLT_WORD_UNLINKED) == 0;
   /* Another member takes the events of a client. */
   if (link->state == HOLT_LINK_UP && !link->links->config.is_client) holt__link_move(link, HOLT_LINK_PARTED);
   holt__conn_close(link->conn, &err, false);
@@ -147,7 +148,7 @@ void holt__link_down(struct holt_link *link, const struct holt_conn_end *end) {
 void holt__link_say_bye(struct holt_link *link) {
   if (!holt_link_is_up(link)) return;
   holt__conn_flush(link->conn);
-  holt__conn_send_reason(link->conn, HOLT_WIRE_BYE, "closed", "the peer was closed");
+  holt__conn_send_reason(link->conn, HOLT_WIRE_BYE, HOLT_WORD_UNLINKED, "the peer was closed");
 }
 
 void holt_link_reset(struct holt_link *link) {
