@@ -31,14 +31,19 @@ local M = {
 --- Read ---------------------------------------------------------------------------------------------------------------
 
 ---Run `read(...)`, which must see every write that this node can know of. A member does not wait for that, because its inputs do.
----While it lacks such a write, the result is `nil, err`.
+---While it may lack such a write, the result is `nil, err`. Only at a starting member the read waits.
 ---@type fun(node: holt.Node, read: function, ...: any): ...
 function M.read_fresh(node, read, ...)
-  local refusal = core.read_refusal(node)
-  if refusal then
-    return nil, refusal
+  if core.member_is_fresh(node) then
+    return read(...)
   end
-  return read(...)
+  local has_started, err = core.member_await_fresh(node, "a read", core.cap_timeout(node.cluster_settings.request_timeout))
+  if has_started then
+    return read(...)
+  elseif err and err.code == "no_quorum" and core.cluster_has_state(node) then
+    err.message = err.message .. "; a read with stale = true returns what this member has"
+  end
+  return nil, err
 end
 
 ---Give the next read of this task a time-out. A local read takes no time.

@@ -7,24 +7,29 @@
 
 /* --- Reads --------------------------------------------------------------------------------------------- */
 
-/* object_check_fresh(box, timeout) -> true | nil, err. Only a starting member waits. */
-static int l_object_check_fresh(lua_State *L) {
-  struct lua_object *object = holt__check_object(L, 1);
-  struct lua_node *node = object->node;
+/* member_is_fresh(node) -> whether a read that is not stale may go ahead. A closed node leaves the error to
+ * the read. */
+static int l_member_is_fresh(lua_State *L) {
+  struct lua_node *node = holt__node_of(L, 1);
   bool is_open = node->member != NULL && holt__open_cluster(node, NULL) != NULL;
-  enum holt_freshness freshness = is_open ? holt_freshness_of(node->member) : HOLT_FRESH;
-  if (freshness == HOLT_FRESH) {
-    lua_pushboolean(L, 1);
-    return 1;
-  }
-  struct blame blame = {.object = object};
+  lua_pushboolean(L, !is_open || holt_freshness_of(node->member) == HOLT_FRESH);
+  return 1;
+}
+
+/* member_await_fresh(node, subject, timeout) -> true | nil, err, after member_is_fresh has said no.
+ * Only a starting member waits. `subject` begins the message, and stays on the stack. */
+static int l_member_await_fresh(lua_State *L) {
+  struct lua_node *node = holt__node_of(L, 1);
+  struct blame blame = {.what = luaL_checkstring(L, 2)};
+  uint64_t timeout_ms = holt_lua_check_seconds(L, 3);
+  luaL_argcheck(L, node->member != NULL, 1, "internal error: this node is not a member");
+  enum holt_freshness freshness = holt_freshness_of(node->member);
   if (freshness == HOLT_BEHIND)
     blame.words = holt_buf_text("this member has not caught up with its cluster, and may lack recent writes");
   if (freshness != HOLT_STARTING || !holt_wait_is_possible(L))
     return holt__call_fail(L, node, &blame, HOLT_ENOLEADER);
-  uint64_t timeout_ms = holt_lua_check_seconds(L, 2);
   holt_wait_check(L);
-  struct cluster_call *call = holt__call_new(node, object, "", SHAPE_NOTHING);
+  struct cluster_call *call = holt__call_new(node, NULL, blame.what, SHAPE_NOTHING);
   holt_cluster_ready(node->member, &call->request, timeout_ms);
   return holt__call_park(L, call);
 }
@@ -73,7 +78,8 @@ static int l_hold_outside_input(lua_State *L) {
 }
 
 void holt__binding_freshness(lua_State *L) {
-  static const luaL_Reg functions[] = {{"object_check_fresh", l_object_check_fresh},
+  static const luaL_Reg functions[] = {{"member_is_fresh", l_member_is_fresh},
+                                       {"member_await_fresh", l_member_await_fresh},
                                        {"hold_bus_input", l_hold_bus_input},
                                        {"hold_outside_input", l_hold_outside_input},
                                        {NULL, NULL}};

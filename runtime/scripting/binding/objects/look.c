@@ -44,26 +44,10 @@ static int l_object_get(lua_State *L) {
   return 1;
 }
 
-/* Whether this member may answer a read that is not stale: 0, or a code with a sentence. Every such read of a
- * member asks here, and no other read does. */
-static int check_fresh(const struct lua_node *node, struct holt_err *err) {
-  (void)node;
-  (void)err;
-  return 0;
-}
-
-/* read_refusal(node) -> err: this member may answer only stale reads now | nothing */
-static int l_read_refusal(lua_State *L) {
-  struct holt_err err;
-  if (check_fresh(holt__node_of(L, 1), &err) == 0) return 0;
-  holt_lua_push_err(L, &err);
-  return 1;
-}
-
 /* Whether a read may take the short way, which never waits and leaves every failure to the general one. */
 static bool may_read_at_once(const struct lua_object *object) {
-  struct holt_err err;
-  return object->node->readers_ref == LUA_NOREF && check_fresh(object->node, &err) == 0;
+  struct holt_cluster *member = object->node->member;
+  return member != NULL && holt_freshness_of(member) == HOLT_FRESH;
 }
 
 /* object_get_at_once(box, key) -> value | nil | nil, true: it has declined */
@@ -687,7 +671,6 @@ void holt__binding_look(lua_State *L) {
   static const luaL_Reg functions[] = {{"object_get", l_object_get},
                                        {"object_get_at_once", l_object_get_at_once},
                                        {"object_number_at_once", l_object_number_at_once},
-                                       {"read_refusal", l_read_refusal},
                                        {"object_item", l_object_item},
                                        {"lock_has_waiter", l_lock_has_waiter},
                                        {"map_turn", l_map_turn},
