@@ -1,4 +1,4 @@
--- A stale read: a member hears of a write before its own copy has it.
+-- A stale read: a member that lags hears of a write, and `stale = true` lets it answer from a copy without it.
 local holt = require "holt"
 
 local is_fixed = ... == "fixed"
@@ -13,6 +13,6 @@ holt.every(1, function()
 end)
 
 node:on("ordered", function(id)
-  local order, err = orders:get(id, { linearizable = is_fixed, try = true })
+  local order, err = orders:get(id, { stale = not is_fixed, try = true })
   assert(order or err, "the order is not there")
 end)

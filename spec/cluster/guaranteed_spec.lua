@@ -117,7 +117,7 @@ describe("a leader", function()
     s:go("n1", "written = stock:set('apple', 1, { timeout = 1 }) or false")
     s:go("n1", "read_error = select(2, stock:get('apple', { linearizable = true, timeout = 1, try = true })).code")
     s:run(0.4 * T) -- No time-out has passed yet.
-    assert.same({ true, true }, { has_successor(s), (s:eval("n1", "node:is_leader()")) })
+    s:wait_until("both lead", function() return has_successor(s) and s:eval("n1", "node:is_leader()") end, 0)
     s:run(2 * T)
     assert.same({ false, false, "no_quorum" }, { s:eval("n1", "node:is_leader(), written, read_error") })
   end)
@@ -280,7 +280,7 @@ describe("a member that lacks only the last write", function()
       for _, read in ipairs({ "stock:get('apple', { linearizable = true })", "node:barrier() and stock:get('apple')" }) do
         local value = reader .. " " .. read
         assert(s:eval("n1", "stock:set('apple', ...)", value))
-        assert.not_equal(value, (s:eval("n2", "stock:get('apple')")))
+        s:wait_until("n2 lacks it", function() return s:eval("n2", "stock:get('apple')") ~= value end, 0)
         assert.equal(value, (s:eval(reader, read)))
         s:run(1)
       end

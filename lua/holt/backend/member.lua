@@ -32,15 +32,16 @@ local M = {
 
 ---Run `read(...)`, which must see every write that this node can know of. A member does not wait for that, because its inputs do.
 ---While it may lack such a write, the result is `nil, err`. Only at a starting member the read waits.
----@type fun(node: holt.Node, read: function, ...: any): ...
-function M.read_fresh(node, read, ...)
-  if core.member_is_fresh(node) then
+---@type fun(readable: holt.Readable, opts: holt.ReadOptions, read: function, ...: any): ...
+function M.read_fresh(readable, opts, read, ...)
+  if core.member_is_fresh(readable.node) then
     return read(...)
   end
-  local has_started, err = core.member_await_fresh(node, "a read", core.cap_timeout(node.cluster_settings.request_timeout))
+  local subject = readable.name == "" and "a read" or ("%s '%s'"):format(readable.kind, readable.name)
+  local has_started, err = core.member_await_fresh(readable.node, subject, opts.timeout or core.cap_timeout(readable.timeout))
   if has_started then
     return read(...)
-  elseif err and err.code == "no_quorum" and core.cluster_has_state(node) then
+  elseif err and err.code == "no_quorum" and core.cluster_has_state(readable.node) then
     err.message = err.message .. "; a read with stale = true returns what this member has"
   end
   return nil, err

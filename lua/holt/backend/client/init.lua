@@ -23,7 +23,9 @@ return {
   },
 
   readers = reads,
-  read_fresh = ask.read_fresh,
+  read_fresh = function(readable, _, read, ...)
+    return ask.read_fresh(readable.node, read, ...)
+  end,
   limit_read = snapshots.limit,
   await_state = function()
     return true

@@ -131,7 +131,7 @@ function M.read_composed(self, method, opts, read, ...)
   if is_stale(self, opts) or opts.linearizable or self.closed then -- A linearizable read has its own barrier.
     return M.conclude(self, opts, read(...))
   end
-  return M.conclude(self, opts, self.node.backend.read_fresh(self.node, read, ...))
+  return M.conclude(self, opts, self.node.backend.read_fresh(self, opts, read, ...))
 end
 
 ---As `read`, for options that are checked, and may have further fields.
