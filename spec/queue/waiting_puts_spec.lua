@@ -224,3 +224,33 @@ describe("producers that wait for room", function()
     assert.not_matches("failed", s:output("n1"))
   end)
 end)
+
+describe("the memory of puts", function()
+  story("fails a large waiting put with busy while earlier ones take it all, and lets other writes pass", function(s)
+    local results = s:eval("c1", [[
+      require("holt.core").write_room = function() return 25000 end
+      local large = ("x"):rep(10000)
+      assert(queue:configure { max_jobs = 1 })
+      if queue:size() == 0 then assert(queue:put "first") end
+      for name = 1, 5 do produce(large, nil, name) end
+      produce("small")
+      holt.sleep(3)
+      assert(node:map("results"):set("a", large))
+      for _ = 1, 4 do assert(queue:pop { wait = 10 }) end
+      produce(large, nil, "later")
+      assert(queue:pop { wait = 10 })
+      return join()
+    ]])
+    assert.same({ true, true, true, "busy", "busy", small = true, later = true }, results)
+  end)
+
+  story("is not taken for all items of a push that is too large", function(s)
+    local code, encoded = s:eval("n1", [[
+      local count, large = 0, ("x"):rep(1 << 20)
+      local codec = { name = "large", encode = function() count = count + 1 return large end, decode = tostring }
+      local _, err = node:queue("large", { codec = codec }):push(("a"):rep(100):byte(1, 100))
+      return err.code, count
+    ]])
+    assert.same({ "too_large", 2 }, { code, encoded })
+  end)
+end)

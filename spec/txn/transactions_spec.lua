@@ -292,6 +292,23 @@ describe("a transaction", function()
     assert.same({ nil, math.maxinteger - 1 }, { map:get("a", { linearizable = true }), counter:get() })
   end)
 
+  it("ends a body as it passes the size of a write, and writes nothing, also if the body catches that", function()
+    local value = ("x"):rep(1 << 20)
+    for _, call in ipairs({ function(f) f() end, pcall }) do
+      local written = 0
+      local ok, err = node:txn(function(t)
+        call(function()
+          for key = 1, 100 do
+            t:set(map, key, value)
+            written = key
+          end
+        end)
+      end)
+      assert.same({ nil, "too_large", nil }, { ok, err and err.code, (map:get(1, { linearizable = true })) })
+      assert.is_true(written <= 7) -- A client knows only the largest limit that a member can have.
+    end
+  end)
+
   it("has a fence only where it names one", function()
     local old, new = assert(node:lock("a")).fence, assert(node:lock("b")).fence
     assert(node:txn(function(t)

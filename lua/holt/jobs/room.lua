@@ -5,6 +5,8 @@
 --   success then doubles the size of a group.
 -- - A refused put keeps its turn, and waits at a member until a job has left or the bound has changed. That adds nothing to the log.
 -- - Another handle may take the room first. The put then waits again.
+-- - A large put fails with `busy` if the waiting puts and the writes in flight take all the memory that the node has for writes. Other
+--   writes do not count the waiting puts, since workers may need those writes to make room.
 -- @module holt.jobs.room
 local branches = require("holt.script.branches")
 local codecs = require("holt.objects.codecs")
@@ -25,6 +27,7 @@ local M = {}
 local MAX_GROUP_COUNT = 1024
 local MIN_BYTES_PER_SECOND = 4000 -- This is half of 64 kbit/s.
 local OVERHEAD_BYTES = 64 -- A put takes about so much of a command and its answer, besides its item and texts.
+local SMALL_BYTES = 4 << 10 -- Such an item costs about as much memory as the task that waits with it.
 local MAX_PAUSE = 0.1 -- seconds
 
 ---How holt.jobs.put sends a put.
@@ -61,6 +64,9 @@ local MAX_PAUSE = 0.1 -- seconds
 
 ---@type table<holt.Queue, holt.PutTurns>
 local turns_of = setmetatable({}, { __mode = "k" })
+
+---@type table<holt.Node, integer> The bytes of the large items that wait.
+local waiting_bytes = setmetatable({}, { __mode = "k" })
 
 ---@param figures table|nil The summary of a queue.
 ---@return boolean
@@ -294,7 +300,7 @@ end
 ---@param sender holt.PutSender
 ---@return boolean|nil done
 ---@return any number_or_err
-function M.put(queue, opts, encoded, context, sender)
+local function put_in_turn(queue, opts, encoded, context, sender)
   local turns = turns_for(queue, sender)
   local put = new_put(queue, opts, encoded, context)
   local deadline = put.deadline
@@ -331,6 +337,39 @@ function M.put(queue, opts, encoded, context, sender)
       return nil, err or found
     end
   end
+end
+
+---It lets the loop turn, or a caller that tries again at once would keep the waiting puts from going on.
+---@param queue holt.Queue
+---@return nil
+---@return holt.Error
+local function refuse_as_busy(queue)
+  core.sleep(0)
+  local text = "the writes in flight and the puts that wait for room take all the memory that this node has for writes; "
+    .. "the job was not enqueued: try again, put from fewer tasks at once, or give the node more memory"
+  return object.fail(queue, "busy", text)
+end
+
+---Put a job with the option `wait`, unless this node has no memory for its item.
+---@param queue holt.Queue
+---@param opts table
+---@param encoded string
+---@param context string|nil
+---@param sender holt.PutSender
+---@return boolean|nil done
+---@return any number_or_err
+function M.put(queue, opts, encoded, context, sender)
+  if #encoded <= SMALL_BYTES then
+    return put_in_turn(queue, opts, encoded, context, sender)
+  end
+  local node = queue.node
+  waiting_bytes[node] = waiting_bytes[node] or 0
+  if waiting_bytes[node] >= (core.write_room(node) or math.huge) then
+    return refuse_as_busy(queue) -- The tail call lets go of the item.
+  end
+  waiting_bytes[node] = waiting_bytes[node] + #encoded
+  local _ <close> = defer(function() waiting_bytes[node] = waiting_bytes[node] - #encoded end)
+  return put_in_turn(queue, opts, encoded, context, sender)
 end
 
 return M

@@ -20,6 +20,18 @@ function core.txn_method(name, method, job_class, remember_ms) end
 ---@param box holt.Box
 function core.txn_confirm(box) end
 
+---Fails with `too_large` if a command with so many bytes of keys and values is sure to be refused.
+---@param box userdata
+---@param bytes integer
+---@return true|nil ok
+---@return holt.Error? err
+function core.object_check_size(box, bytes) end
+
+---The bytes that the writes of this node may add before large ones fail with `busy`; nil once it is closed.
+---@param node table
+---@return integer|nil
+function core.write_room(node) end
+
 ---The revision of a map's entry that has no TTL and no lease. It never waits.
 ---@param box holt.Box
 ---@param key any

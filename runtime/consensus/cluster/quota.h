@@ -26,6 +26,10 @@ uint64_t holt_cluster_write_bytes_max(const struct holt_cluster *cluster);
  * commands always pass, and so do those that record the work on a job. */
 int holt_cluster_check_room(const struct holt_cluster *cluster, struct holt_buf command,
                             struct holt_err *err);
+/* The bytes that this node's writes may add before that much is under way. */
+uint64_t holt_cluster_write_room(const struct holt_cluster *cluster);
+/* Whether a command that has at least so many bytes is sure to be refused with HOLT_ETOOLARGE. */
+bool holt_cluster_is_too_large(const struct holt_cluster *cluster, uint64_t bytes);
 /* Describes a write that the bound of a queue has refused. That has the same code as the quota. */
 #define HOLT_BOUND_REFUSAL                                                                                   \
   "the write would exceed the queue's option max_jobs; nothing was done; try again when workers have "       \

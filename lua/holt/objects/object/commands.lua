@@ -13,6 +13,7 @@ local unwrap_timeout = require("holt.util.arguments").unwrap_timeout
 local M = {}
 
 local KINDS = kinds.KINDS
+local UNCHECKED_BYTES = 1 << 20 -- A smaller command may be built whole before it is refused.
 
 local FENCED = "a newer holder has written to it; the fence %d is too old"
 M.FENCED = FENCED
@@ -51,12 +52,23 @@ local function encode(self, item)
 end
 
 ---Key and value of each operation as bytes, or nil and why not: before the first is sent, so that nothing is done then.
-function M.encoded(self, list)
+---@param is_whole? boolean They go in one command. If that is too large, this fails before it has encoded them all.
+function M.encoded(self, list, is_whole)
   local keys, values = {}, {}
+  local bytes = 0
   for i, item in ipairs(list) do
     keys[i], values[i] = encode(self, item)
     if keys[i] == nil then
       return nil, values[i]
+    end
+    if is_whole then
+      bytes = bytes + #(keys[i] or "") + #(values[i] or "")
+    end
+    if bytes > UNCHECKED_BYTES then
+      local fits, err = core.object_check_size(self[1], bytes)
+      if not fits then
+        return nil, err
+      end
     end
   end
   return keys, values
@@ -234,7 +246,7 @@ end
 ---@param timeout number
 ---@param shape? fun(done: boolean[], bytes: (string|false)[], list: table[]): ... What the answers come to; by default true.
 function M.run(self, list, timeout, shape, is_silent, is_whole, fence)
-  local keys, values = M.encoded(self, list)
+  local keys, values = M.encoded(self, list, is_whole)
   if not keys then
     return nil, values
   end

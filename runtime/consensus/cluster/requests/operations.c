@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bounds.h"
 #include "consensus/cluster/core/shared_entry.h"
 #include "consensus/cluster/requests/requests_impl.h"
 
@@ -90,6 +91,14 @@ int holt_cluster_check_room(const struct holt_cluster *c, struct holt_buf comman
       "%.0f MiB of writes are under way at this node, which is all that its memory allows; "
       "nothing was done: try again, write from fewer tasks at once, or give the node more memory",
       (double)c->requests->own_bytes / (1 << 20));
+}
+
+uint64_t holt_cluster_write_room(const struct holt_cluster *c) {
+  return holt_sub_or_zero(holt_cluster_write_bytes_max(c), c->requests->own_bytes);
+}
+
+bool holt_cluster_is_too_large(const struct holt_cluster *c, uint64_t bytes) {
+  return bytes > c->config.entry_bytes_max;
 }
 
 void holt__op_fit_contexts(struct holt_cluster *c, uint64_t seq, size_t head_len) {

@@ -1,4 +1,5 @@
 /* command.c - commands of any shape, from lists of conditions and operations. */
+#include "consensus/cluster/quota.h"
 #include "scripting/binding/binding.h"
 #include "scripting/binding/objects/call.h"
 
@@ -134,7 +135,28 @@ static int l_command(lua_State *L) {
   return holt__call_submit(L, node, only, timeout_ms, SHAPE_LIST, false);
 }
 
+/* object_check_size(box, bytes) -> true | nil, err: a command with so many bytes of keys and values */
+static int l_check_size(lua_State *L) {
+  const struct lua_object *object = holt__check_object(L, 1);
+  const struct holt_cluster *cluster = holt__open_cluster(object->node, NULL);
+  if (cluster != NULL && holt_cluster_is_too_large(cluster, (uint64_t)luaL_checkinteger(L, 2)))
+    return holt__call_fail(L, object->node, &(struct blame){.object = object}, HOLT_ETOOLARGE);
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
+/* write_room(node) -> see holt_cluster_write_room; nothing once the node is closed */
+static int l_write_room(lua_State *L) {
+  const struct holt_cluster *cluster = holt__open_cluster(holt__node_of(L, 1), NULL);
+  if (cluster == NULL) return 0;
+  lua_pushinteger(L, (lua_Integer)holt_cluster_write_room(cluster));
+  return 1;
+}
+
 void holt__binding_commands(lua_State *L) {
-  static const luaL_Reg functions[] = {{"command", l_command}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"command", l_command},
+                                       {"object_check_size", l_check_size},
+                                       {"write_room", l_write_room},
+                                       {NULL, NULL}};
   holt__object_functions(L, functions);
 }

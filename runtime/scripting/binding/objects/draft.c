@@ -16,7 +16,7 @@ static void empty(struct draft *draft) {
   }
   draft->object_count = draft->condition_count = draft->op_count = draft->indexed_count = 0;
   draft->bytes.len = 0;
-  draft->has_contexts = false;
+  draft->context_bytes = 0;
 }
 
 void holt__draft_close(struct draft *draft) {
@@ -191,7 +191,7 @@ int holt__draft_write(struct draft *draft, struct holt_writer *out, struct holt_
   }
   holt_command_end(&command);
   holt_command_set_omit_old(out->data, out->len, true); /* A transaction returns no old values. */
-  for (size_t i = 0; draft->has_contexts && i < draft->op_count; i++)
+  for (size_t i = 0; draft->context_bytes > 0 && i < draft->op_count; i++)
     holt_command_add_context(out, (uint32_t)i, holt__draft_bytes(draft, draft->ops[i].context));
   return 0;
 }

@@ -1,8 +1,8 @@
 /* draft.h - the draft of a transaction: its objects, what it has read, and what it will write.
  *
  * The body of a transaction mixes reads and writes, while a command has objects, conditions and operations in
- * this order. A draft collects the three, and writes the command at the end. It calls no Lua. Its size is up
- * to the script; the cluster refuses a command that is too large. */
+ * this order. A draft collects the three, and writes the command at the end. It calls no Lua. txn.c ends a
+ * body whose draft is far too large; the cluster judges the exact size of the command. */
 #ifndef HOLT_BINDING_OBJECTS_DRAFT_H
 #define HOLT_BINDING_OBJECTS_DRAFT_H
 
@@ -44,7 +44,7 @@ struct draft {
   size_t object_count, condition_count, op_count;
   size_t object_cap, condition_cap, op_cap;
   size_t indexed_count; /* Number of operations that the trees `written` reflect. */
-  bool has_contexts;
+  size_t context_bytes; /* These are left out of a command that would be too large with them. */
   struct holt_writer bytes;
 };
 

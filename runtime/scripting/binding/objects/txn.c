@@ -4,10 +4,14 @@
 
 #include <string.h>
 
+#include "base/cold.h"
+#include "consensus/cluster/quota.h"
 #include "objects/collections/range_read.h"
 #include "objects/jobs/format/forms.h"
 #include "objects/jobs/produce.h"
 #include "scripting/binding/base/types.h"
+
+enum { UNCHECKED_BYTES = 1 << 20 }; /* A smaller draft may be built whole before it is refused. */
 
 /* --- Arguments and notes ------------------------------------------------------------------------------- */
 
@@ -73,7 +77,19 @@ struct holt_buf holt__txn_encode(lua_State *L, const struct lua_draft *self, con
   return bytes;
 }
 
+/* End the body with an error if its command cannot fit any more. Each operation takes two bytes at least. */
+static HOLT_COLD void check_size(lua_State *L, struct lua_draft *self) {
+  const struct draft *draft = &self->draft;
+  const struct holt_cluster *cluster = holt__open_cluster(draft->objects[0].handle->node, NULL);
+  uint64_t bytes = draft->bytes.len - draft->context_bytes + 2 * (uint64_t)draft->op_count;
+  if (!self->is_in_body || cluster == NULL || !holt_cluster_is_too_large(cluster, bytes)) return;
+  self->is_too_large = true;
+  holt_lua_fail_code(L, HOLT_ETOOLARGE);
+  lua_error(L);
+}
+
 static struct draft_op *add_op(lua_State *L, struct lua_draft *self, uint8_t object, lua_Integer op) {
+  if (self->draft.bytes.len + self->draft.op_count > UNCHECKED_BYTES) check_size(L, self);
   struct draft_op *added =
       op > 0 && op < HOLT_OPS ? holt__draft_operate(&self->draft, object, (uint8_t)op) : NULL;
   if (added != NULL) return added;
@@ -444,7 +460,7 @@ static bool awaits_context(const struct draft_op *op) {
 
 static struct draft_span keep_context(lua_State *L, struct draft *draft, int index) {
   struct holt_buf context = to_bytes(L, index);
-  if (context.len > 0) draft->has_contexts = true;
+  draft->context_bytes += context.len;
   return holt__draft_keep(draft, context);
 }
 

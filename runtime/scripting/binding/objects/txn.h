@@ -19,6 +19,8 @@ struct lua_draft {
   const struct lua_node *node; /* Only compared, never followed. */
   struct draft draft;
   unsigned reset_count;
+  bool is_in_body;
+  bool is_too_large; /* The body has passed the limit of a command, so nothing of it may be sent. */
   bool has_lease, has_receipts;
   bool is_remote;           /* Its node is a client, whose reads wait. */
   bool has_noted_condition; /* An expectation is one. */

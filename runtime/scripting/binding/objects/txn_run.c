@@ -1,8 +1,12 @@
 /* txn_run.c - the life of a draft: begin, run the body, submit, settle the receipts, reset.
  *
  * - The body raises: `run` returns what it raised, and nothing is sent.
+ * - The body writes more than a command takes: that write raises. Even if the body catches this, `submit`
+ *   refuses the draft.
  * - The body waits: at a member that raises. At a client its reads wait, so `run` has a continuation.
  * - The cluster does not take the command: see call.c. */
+#include <string.h>
+
 #include "scripting/binding/base/types.h"
 #include "scripting/binding/binding.h"
 #include "scripting/binding/objects/call.h"
@@ -66,6 +70,7 @@ static int l_begin(lua_State *L) {
   if (node->node == NULL || holt_node_is_closing(node->node)) return 0;
   self->node = node;
   self->has_noted_condition = false;
+  self->is_too_large = false;
   self->is_remote = node->readers_ref != LUA_NOREF;
   lua_settop(L, 4);
   lua_createtable(L, 0, self->is_remote ? 5 : 4); /* Lua adds the revision, and at a client the series. */
@@ -79,12 +84,26 @@ static int l_begin(lua_State *L) {
   return 1;
 }
 
+/* Whether the value on top is an error with that code. It stays there. */
+static bool is_too_large_error(lua_State *L) {
+  if (!lua_istable(L, -1)) return false;
+  lua_pushliteral(L, "code");
+  bool is_found = lua_rawget(L, -2) == LUA_TSTRING && strcmp(lua_tostring(L, -1), "too_large") == 0;
+  lua_pop(L, 1);
+  return is_found;
+}
+
 /* The stack has the draft, `t`, the message handler, and the body's results or its error. */
 static int end_body(lua_State *L, int status, lua_KContext context) {
   (void)context;
-  const struct lua_draft *self = lua_touserdata(L, 1);
+  struct lua_draft *self = lua_touserdata(L, 1);
   int count = lua_gettop(L) - 3;
   luaL_checkstack(L, 3, NULL);
+  self->is_in_body = false;
+  if (self->is_too_large && (status == LUA_OK || status == LUA_YIELD || is_too_large_error(L))) {
+    lua_pushliteral(L, "writes");
+    return 1;
+  }
   if (status != LUA_OK && status != LUA_YIELD) {
     lua_pushliteral(L, "raised");
     lua_insert(L, -2);
@@ -107,9 +126,10 @@ static int end_body(lua_State *L, int status, lua_KContext context) {
 
 /* run(t, handler, body) -> "writes" | "checks" | "reads" | "raised", error */
 static int l_run(lua_State *L) {
-  const struct lua_draft *self = holt__txn_check(L);
+  struct lua_draft *self = holt__txn_check(L);
   lua_settop(L, 4);
   lua_pushvalue(L, 2);
+  self->is_in_body = true;
   if (self->is_remote) /* The snapshot read around this call forbids all other waits. */
     return end_body(L, lua_pcallk(L, 1, LUA_MULTRET, 3, 0, end_body), 0);
   struct holt_script *script = holt_script_of(L);
@@ -160,6 +180,9 @@ static int l_submit(lua_State *L) {
   struct lua_node *node = only != NULL ? only->node : holt__node_of(L, 2);
   lua_insert(L, 1); /* call.h wants the box or the node there. */
   struct holt_err err;
+  if (self->is_too_large)
+    return holt__call_fail(L, node, &(struct blame){.what = "this operation", .object = only},
+                           HOLT_ETOOLARGE);
   if (check_room(node, draft, &err) != 0) return holt__call_refuse(L, node, &err);
   node->scratch.command.len = 0;
   if (holt__draft_write(draft, &node->scratch.command, &err) != 0) return holt_lua_fail(L, &err);
