@@ -124,6 +124,14 @@ describe("a node that restarts with a new subscription", function()
 end)
 
 describe("the buffer for an absent peer", function()
+  it("has no bound on the number of events by default", function()
+    simulate(PAIR, "{}", function(s)
+      s:stop("ear")
+      s:eval("source", "emit('order', 1, 5000)")
+      assert.equal(5000, select(2, restart(s):gsub("order", "")))
+    end)
+  end)
+
   -- An event of these specs has fewer than 50 bytes, and a summary fewer than 100.
   it("counts 128 bytes for each event besides its size", function()
     simulate(PAIR, "{ buffer_bytes = 17800 }", function(s)

@@ -29,7 +29,7 @@ M.rules = {
   timeout = { "seconds", min = 0.001, default = 60 },
   ack_interval = { "seconds", min = 0.001, default = 1 },
   buffer_timeout = { "seconds", min = 0.001, default = 900 },
-  buffer_max = { "integer", min = 1, default = 1000 },
+  buffer_max = { "integer", min = 1 },
   buffer_bytes = { "integer", min = 1, default = 16 << 20 },
   max_peers = { "integer", min = 1, default = 1000 },
   max_away = { "integer", min = 1, default = 1000 },

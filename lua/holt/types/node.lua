@@ -25,8 +25,8 @@
 ---@field timeout? number Close a link after this much silence. Default 60.
 ---@field ack_interval? number Acknowledge received events at least this often. Default 1.
 ---@field buffer_timeout? number Drop events that a peer has not acknowledged for this long. Default 900.
----@field buffer_max? integer Events kept for a peer that is away. Default 1000.
----@field buffer_bytes? integer Bytes of these events. Default 16 MiB.
+---@field buffer_max? integer Keep only so many events for a peer that is away. Without it, `buffer_bytes` is the only bound.
+---@field buffer_bytes? integer Memory of the events kept for such a peer; each takes 128 bytes more than its size. Default 16 MiB.
 ---@field overflow? "drop_oldest"|"wait"|"error" What `emit` does if that buffer is full. Default "drop_oldest".
 ---How the events of this node cross a graph with loops: by one way to each listener, or by every way, so that a dead link delays nothing.
 ---@field routing? "tree"|"flood" Default "tree".

@@ -4,8 +4,8 @@ return {
   address_in_use = "Another program listens there. Stop it, or choose another port; port 0 takes a free one.",
   again = "Try again a little later.",
   bad_address = "Write host:port, :port for this machine, [::1]:port for IPv6, or unix:PATH.",
-  buffer_full = "If a peer was away too long, raise buffer_max or buffer_bytes, or use overflow = \"wait\". If too much was sent at once, "
-    .. "wait and send again.",
+  buffer_full = "If a peer was away too long, raise buffer_bytes (and any buffer_max), or use overflow = \"wait\". "
+    .. "If too much was sent at once, wait and send again.",
   busy = "Wait for the operations in progress, then try again.",
   canceled = "The cause is task:cancel(), or that the node was closed.",
   cannot_block = "Lua cannot suspend table.sort, string.gsub, a finaliser or the body of a txn. Make the call before or after it.",

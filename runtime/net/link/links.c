@@ -22,7 +22,7 @@ struct holt_links_config holt_links_defaults(void) {
       .timeout_ms = 60000,
       .ack_interval_ms = 1000,
       .buffer_timeout_ms = 900000,
-      .buffer_max = 1000,
+      .buffer_max = HOLT_ANY_COUNT,
       .buffer_bytes = 16 * 1024 * 1024,
       .window_bytes = 4 * 1024 * 1024,
       .frame_max = HOLT_WIRE_FRAME_MAX,

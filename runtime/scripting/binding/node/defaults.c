@@ -14,7 +14,7 @@ static void set_member(lua_State *L, struct holt_links_config link) {
   lua_setfield(L, -2, "member");
 }
 
-/* node_defaults() -> { timeout = 60.0, buffer_max = 1000, …, cluster = { heartbeat = 0.05, … } } */
+/* node_defaults() -> { timeout = 60.0, max_peers = 1000, …, cluster = { heartbeat = 0.05, … } } */
 static int l_defaults(lua_State *L) {
   const struct holt_node_config node = holt_node_defaults();
   const struct holt_links_config *link = &node.link;
@@ -26,7 +26,6 @@ static int l_defaults(lua_State *L) {
   holt__set_seconds(L, "backoff_max", link->backoff_max_ms);
   holt__set_seconds(L, "handshake_timeout", link->handshake_timeout_ms);
   holt__set_seconds(L, "drain_timeout", node.drain_timeout_ms);
-  holt__set_integer(L, "buffer_max", link->buffer_max);
   holt__set_integer(L, "buffer_bytes", link->buffer_bytes);
   holt__set_integer(L, "frame_max", link->frame_max);
   holt__set_integer(L, "max_peers", link->max_peers);

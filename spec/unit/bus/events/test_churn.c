@@ -170,11 +170,10 @@ static void the_extras_of_many_absent_peers_are_kept_once(void **state) {
   come_and_go(200, false, true);
   for (unsigned i = 0; i < AT_ONCE; i++) end_client(&clients[i]);
   holt_sim_run(room, 10000);
-  struct holt_links *links = holt_node_links(n0.node);
   size_t before = mallinfo2().uordblks;
   emit(&n0, 1, 5000);
-  assert_int_equal(status_of(&n0).buffered, links->config.buffer_max);
-  assert_in_range(mallinfo2().uordblks - before, 0, 1000 * links->config.buffer_max);
+  assert_int_equal(status_of(&n0).buffered, 4096);
+  assert_in_range(mallinfo2().uordblks - before, 0, 1000 * 1000);
 }
 
 static void extras_give_way_when_the_links_are_short_of_memory(void **state) {
