@@ -1,4 +1,4 @@
--- `holt.exit` waits for accepted events, and runs no code of the script meanwhile.
+-- `holt.exit` and `os.exit` wait for accepted events, and run no code of the script meanwhile.
 -- Tags: sample=3
 local holt = require("holt")
 local test = require("holt.test")
@@ -119,6 +119,36 @@ describe("holt.exit", function()
     end)
   end
 
+  for _, exit in ipairs({ "holt.exit", "os.exit" }) do
+    for _, absence in ipairs({ "pause", "stop" }) do
+      it(("%s turns the code 0 into 1 if events remain after a %s of their listener"):format(exit, absence), function()
+        simulate(function(s)
+          s[absence](s, "n1")
+          s:eval("n2", ("holt.after(0.01, function() emit(1) %s(0) end) return"):format(exit))
+          assert.equal(1, await_exit(s, "n2"))
+          assert.matches("1 events to 'n1'", s:output("n2"), 1, true)
+          assert.not_matches("may be lost", s:output("n2"))
+        end)
+      end)
+    end
+  end
+
+  it("os.exit delivers emitted events, and lets no other task run, even in a canceled task", function()
+    simulate(function(s)
+      s:delay(0.05)
+      s:eval("n2", [[holt.after(0.1, function()
+        for n = 1, 100 do emit(n) end
+        holt.go(print, "it runs")
+        require("holt.core").canceler()()
+        pcall(os.exit, 0)
+        print("it runs")
+      end) return]])
+      assert.equal(0, await_exit(s, "n2"))
+      assert.same(numbers(100), s:eval("n1", "heard"))
+      assert.is_nil(s:output("n2"):find("it runs"))
+    end)
+  end)
+
   it("lets the script go on after a wrong code", function()
     simulate(function(s)
       assert.is_false(s:eval("c1", "notify(1) notify(2) local ok = pcall(holt.exit, 256) holt.sleep(3) return ok"))
@@ -223,6 +253,34 @@ describe("the events of a client's notify", function()
   end)
 end)
 
+describe("the events of a transport in Lua", function()
+  for _, exit in ipairs({ "holt.exit", "os.exit" }) do
+    it("arrive at " .. exit .. ", also through a task that the transport has started", function()
+      local address, heard = "127.0.0.1:" .. test.free_port(), {}
+      local peer <close> = holt.node({ name = "peer", listen = address })
+      peer:on("sport", function(number) table.insert(heard, number) end)
+      local program = test.holt("run", test.write("cron.lua", ([[
+        local holt = require "holt"
+        local function connect(address)
+          local connection, outbox = assert(holt.net.connect(address)), holt.channel(10)
+          holt.go(function() while true do connection:write(outbox:receive()) end end)
+          return {
+            read = function() return connection:read() end,
+            write = function(_, bytes) return outbox:send(bytes) end,
+            close = function() connection:close() end,
+          }
+        end
+        local node = holt.node { connect = %q, transport = { listen = error, connect = connect } }
+        assert(node:ready(30) and node:flush())
+        for n = 1, 100 do assert(node:emit("sport", n)) end
+        %s(0)
+      ]]):format(address, exit)), "--control", "none")
+      assert.equal(0, (program:wait()), program:output())
+      assert.same(numbers(100), heard)
+    end)
+  end
+end)
+
 describe("an exit that does not wait", function()
   local function run(source)
     return test.holt("run", test.write("cron.lua", source), "--control", "none")
@@ -244,8 +302,8 @@ describe("an exit that does not wait", function()
   end
 
   for name, case in pairs({
-    ["os.exit"] = { run, "os.exit(0)" },
-    ["os.exit that closes the state"] = { run, "os.exit(0, true)" },
+    ["os.exit where Lua cannot wait"] = { run, "xpcall(error, function() os.exit(0) end)" },
+    ["os.exit that closes the state"] = { test.lua, "os.exit(0, true)" },
     ["an error at the top level"] = { run, "error('planted')" },
     ["os.exit in plain Lua"] = { test.lua, "os.exit(0)" },
     ["the end of plain Lua"] = { test.lua, "" },
@@ -256,6 +314,23 @@ describe("an exit that does not wait", function()
     end)
   end
 
+  it("warns of events for a peer that has stopped cleanly, and fails if it is in a task", function()
+    local source = [[
+      local holt = require "holt"
+      local node = holt.node { transport = "memory", listen = "shop" }
+      local peer = holt.node { name = "peer", transport = "memory", connect = "shop" }
+      peer:on("sport", print)
+      assert(peer:ready(30) and peer:flush() and peer:close())
+      repeat holt.sleep(0.01) until not node:peers()[1]:status().up
+      assert(node:emit("sport"))
+      xpcall(error, function() os.exit(0) end)]]
+    for start, code in pairs({ [run] = 1, [test.lua] = 0 }) do
+      local program = start(source)
+      assert.equal(code, (program:wait()))
+      assert.matches("events of node:emit may be lost", program:output("stderr"))
+    end
+  end)
+
   it("is quiet if no event is in flight", function()
     assert.equal("", log_of(run, "os.exit(0)"))
     assert.equal("", log_of(run, "assert(node:emit('sport') and node:flush()) os.exit(0)"))
@@ -264,7 +339,7 @@ describe("an exit that does not wait", function()
   end)
 
   it("keeps its warnings for later if os.exit refuses the code", function()
-    assert.matches("may be lost", log_of(run, "assert(not pcall(os.exit, {})) assert(node:emit('sport')) os.exit(0)"))
+    assert.matches("may be lost", log_of(test.lua, "assert(not pcall(os.exit, {})) assert(node:emit('sport')) os.exit(0)"))
   end)
 
   it("names os.exit and the script's line if it refuses the code", function()

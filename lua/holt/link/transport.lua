@@ -1,5 +1,6 @@
 --- Transports written in Lua: a table { listen, connect } whose streams are tables { read, write, close }.
 -- Every function but `listen` may wait. The C side queues what the links want; the tasks here carry it out.
+-- They go on while an exit waits for acknowledgements, and so do the tasks that the transport's functions start.
 -- @module holt.link.transport
 local core = require("holt.core")
 local scope = require("holt.script.scope")
@@ -8,6 +9,16 @@ local M = {}
 
 -- How long a stream that is closed may go on writing what it still has.
 local LINGER = 5
+
+---Call a function that starts tasks of the transport.
+---@param f function
+---@param ... any
+local function start_tasks(f, ...)
+  local ok, err = core.as_transport(f, ...)
+  if not ok then
+    error(err, 0)
+  end
+end
 
 -- What went wrong as a word and a sentence.
 local function words(err, otherwise)
@@ -97,7 +108,7 @@ local function accept(listener, stream)
   end
   local box = core.transport_accept(listener, peer)
   if box then
-    attach(box, stream)
+    start_tasks(attach, box, stream)
   else
     core.go(stream.close, stream)
   end
@@ -105,7 +116,7 @@ end
 
 -- What the transport opens belongs to the process: the node outlives the run that made it.
 local function listen(impl, listener, address)
-  local ok, handle, err = pcall(scope.within, nil, impl.listen, address, function(stream)
+  local ok, handle, err = core.as_transport(scope.within, nil, impl.listen, address, function(stream)
     accept(listener, stream)
   end)
   if not ok then
@@ -155,12 +166,15 @@ end
 
 -- For core.transport_new: a task for each dial, which is canceled when the dial is answered or given up.
 local function dialler(answer)
-  return function(box, address)
+  local function begin(box, address)
     local dialling = core.go(answer, box, address)
     core.go(function()
       core.transport_closed(box)
       dialling:cancel()
     end)
+  end
+  return function(box, address)
+    start_tasks(begin, box, address)
   end
 end
 

@@ -117,7 +117,6 @@ function M.attach(node)
   if node.cluster_settings.is_client then
     local emitter_backend = require("holt.emitter.client")
     node.backend = tables.merged(require("holt.backend.client"), emitter_backend, jobs_backend.client, schedule_backend.client)
-    require("holt.node.exit").add_client(node)
   else
     local emitter_backend = require("holt.emitter.member")
     node.backend = tables.merged(require("holt.backend.member"), emitter_backend, jobs_backend.member, schedule_backend.member)

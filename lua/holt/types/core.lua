@@ -223,8 +223,15 @@ function core.exit(code, halts) end
 function core.exit_code() end
 
 ---Run `f` in a lasting task. An exit waits for that task, and only lasting tasks run meanwhile.
----@param f function
+---@param f fun(): boolean? With true, an exit code of 0 becomes 1.
 function core.linger(f) end
+
+---Like `pcall`, but `f` cannot wait. The tasks that it starts are lasting ones, and so are all that these start.
+---@param f function
+---@param ... any
+---@return boolean ok
+---@return any ...
+function core.as_transport(f, ...) end
 
 ---Run `f` in a lasting task, which goes on while an exit waits. It must call no code of the script.
 ---@param f function

@@ -214,10 +214,11 @@ function core.node_hold(node, is_held) end
 ---@return boolean
 function core.node_hurry_events(node, ...) end
 
----Whether a peer, connected or not, has yet to acknowledge an event.
+---Whether a peer has yet to acknowledge an event.
 ---@param node table
+---@param only_absent boolean Connected peers do not count.
 ---@return boolean
-function core.node_has_events(node) end
+function core.node_has_events(node, only_absent) end
 
 ---Drop the events that peers have not acknowledged.
 ---@param node table

@@ -26,20 +26,29 @@ function M.set(key, f)
   guards[key] = f and setmetatable({ key = key, f = f }, Guard)
 end
 
+---What `os.exit` does first; holt.node.exit replaces it. It does not return if it ends the process itself.
+---@param status integer
+---@return integer status To exit with.
+function M.prepare(status)
+  return status
+end
+
+local STATUS = { [true] = 0, [false] = 1 }
 local lua_exit = os.exit
 
 ---@param code? boolean|integer
 ---@param ... any
 local function exit(code, ...)
-  local is_valid = code == nil or type(code) == "boolean" or math.tointeger(code)
-  if not is_valid then
+  local status = STATUS[code == nil or code] or math.tointeger(code)
+  if not status then
     local _, problem = pcall(lua_exit, code)
     error((tostring(problem):gsub("'%?'", "'exit'")), 2) -- Lua has no name for the function that this one has replaced.
   end
+  status = M.prepare(status --[[@as integer]])
   for _, guard in pairs(guards) do
     pcall(Guard.__gc, guard)
   end
-  return lua_exit(code, ...)
+  return lua_exit(status, ...)
 end
 
 os.exit = exit -- luacheck: ignore 122

@@ -1,7 +1,7 @@
 /* linger.c - a script that exits finishes sending, and runs none of its own code meanwhile.
  *
  * - The turn in which the exit is called ends as usual, unless the script is halted.
- * - From then on the loop turns, but only lasting tasks run. Other tasks, the sources and the chore never run
+ * - From then on the loop turns, but only lasting tasks and sources run. The others and the chore never run
  *   again, so nothing that comes in is handled or acknowledged.
  * - The exit goes on when the function of holt_script_linger has returned. */
 #include "base/assert.h"
@@ -16,12 +16,13 @@ static int lasting_push(lua_State *L, void *arg) {
 /* `arg` is the script if its exit waits for this task, and else NULL. */
 static void lasting_ended(void *arg, struct holt_task *task, lua_State *co, bool ok, int count) {
   struct holt_script *script = task->script;
-  (void)count;
   if (arg != NULL) script->has_linger_task = false;
+  bool has_loss = arg != NULL && ok && count > 0 && lua_toboolean(co, -count);
+  if (has_loss && script->exit_code == 0) script->exit_code = 1;
   if (!ok && !script->is_closing) holt_script_report(script, co, "a task of holt", LUA_NOREF);
 }
 
-static const struct holt_job lasting_job = {.push = lasting_push, .ended = lasting_ended};
+static const struct holt_job lasting_job = {.push = lasting_push, .ended = lasting_ended, .is_lasting = true};
 
 static void start(lua_State *L, int count, void *arg) {
   HOLT_ASSERT(count <= HOLT_LASTING_VALUES_MAX);
@@ -32,6 +33,16 @@ static void start(lua_State *L, int count, void *arg) {
 
 void holt_script_go_lasting(lua_State *L, int count) {
   start(L, count, NULL);
+}
+
+bool holt_script_starts_lasting(const struct holt_script *script) {
+  return script->starts_lasting;
+}
+
+bool holt_script_set_starts_lasting(struct holt_script *script, bool starts_lasting) {
+  bool former = script->starts_lasting;
+  script->starts_lasting = starts_lasting;
+  return former;
 }
 
 void holt_script_linger(lua_State *L) {
@@ -53,15 +64,19 @@ void holt_script_halt(struct holt_script *script) {
 }
 
 bool holt__is_lasting(const struct holt_task *task) {
-  return task->job == &lasting_job;
+  return task->job->is_lasting;
 }
 
 void holt__linger_drop_work(struct holt_script *script) {
   HOLT_LIST_EACH(&script->ready, at, next) {
     if (!holt__is_lasting(HOLT_CONTAINER(at, struct holt_task, ready))) holt_list_remove(at);
   }
-  while (holt_list_shift(&script->first) != NULL) continue;
-  while (holt_list_shift(&script->sources) != NULL) continue;
+  HOLT_LIST_EACH(&script->first, at, next) {
+    if (!holt__is_lasting(HOLT_CONTAINER(at, struct holt_task, ready))) holt_list_remove(at);
+  }
+  HOLT_LIST_EACH(&script->sources, at, next) {
+    if (!HOLT_CONTAINER(at, struct holt_script_source, node)->is_lasting) holt_list_remove(at);
+  }
   script->chore_due_ms = 0;
 }
 

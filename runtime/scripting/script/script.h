@@ -138,6 +138,7 @@ struct holt_job {
    * True, in place of `ended`: `arg` now stands for another task, which begins at once in the same coroutine
    * and so saves a switch. False: `ended` follows. No Lua here. */
   bool (*next)(void *arg);
+  bool is_lasting; /* Its tasks go on while an exit waits. */
 };
 
 enum holt_task_state {
@@ -263,7 +264,8 @@ struct holt_script_source {
   struct holt_list node;
   /* Do a bounded piece of work (holt_task_run …) between turns. True: there is more, call again next time. */
   bool (*run)(struct holt_script *script, struct holt_script_source *source);
-  bool is_midway; /* The owner sets it while an exit would cut its work in two. It then runs once more. */
+  bool is_midway;  /* The owner sets it while an exit would cut its work in two. It then runs once more. */
+  bool is_lasting; /* The owner sets it if the source is to run while an exit waits. */
 };
 void holt_source_init(struct holt_script_source *source,
                       bool (*run)(struct holt_script *, struct holt_script_source *));
@@ -344,7 +346,8 @@ void holt_script_exit(struct holt_script *script, int code);
 void holt_script_halt(struct holt_script *script);
 bool holt_script_is_exiting(const struct holt_script *script, int *code);
 /* Pop a function, and run it in a lasting task. An exit waits for that task, and only lasting tasks run
- * meanwhile. While there is such a task, a further function is ignored. May raise. */
+ * meanwhile. If the function returns true, an exit code of 0 becomes 1. While there is such a task, a further
+ * function is ignored. May raise. */
 void holt_script_linger(lua_State *L);
 /* Whether an exit waits for that task. holt_script_turn does not return meanwhile. */
 bool holt_script_is_lingering(const struct holt_script *script);
@@ -352,5 +355,8 @@ bool holt_script_is_lingering(const struct holt_script *script);
  * call no code of the script. May raise. */
 #define HOLT_LASTING_VALUES_MAX 8
 void holt_script_go_lasting(lua_State *L, int count);
+/* Whether the tasks that Lua starts now are to be lasting ones. The setter returns the former value. */
+bool holt_script_starts_lasting(const struct holt_script *script);
+bool holt_script_set_starts_lasting(struct holt_script *script, bool starts_lasting);
 
 #endif /* HOLT_SCRIPT_SCRIPT_H */

@@ -114,6 +114,7 @@ struct holt_script {
   bool is_exiting;
   bool is_halted;       /* See holt_script_halt. */
   bool has_linger_task; /* The function of holt_script_linger has not returned. */
+  bool starts_lasting;  /* See holt_script_starts_lasting. */
   int exit_code;
   struct holt__hooks hooks;
   struct holt__watch watch;
@@ -129,7 +130,7 @@ static inline bool holt__is_lingering(const struct holt_script *script) {
   return script->is_exiting && script->has_linger_task;
 }
 bool holt__is_lasting(const struct holt_task *task);
-/* Forget all that is ready, except the lasting tasks. */
+/* Forget all that is ready, except the lasting tasks and sources. */
 void holt__linger_drop_work(struct holt_script *script);
 /* Turn the loop for as long as the script lingers. */
 void holt__linger(struct holt_script *script);

@@ -436,6 +436,7 @@ void holt_source_init(struct holt_script_source *source,
   holt_list_init(&source->node);
   source->run = run;
   source->is_midway = false;
+  source->is_lasting = false;
 }
 
 void holt_source_ready(struct holt_script *script, struct holt_script_source *source) {
@@ -511,7 +512,8 @@ void holt_script_run_ready(struct holt_script *script) {
   holt_list_move(&batch, &script->sources);
   while ((node = holt_list_shift(&batch)) != NULL) {
     struct holt_script_source *source = HOLT_CONTAINER(node, struct holt_script_source, node);
-    if (!script->is_halted && source->run(script, source)) holt_source_ready(script, source);
+    if (script->is_halted && !source->is_lasting) continue;
+    if (source->run(script, source)) holt_source_ready(script, source);
   }
   if (script->is_exiting && !is_lingering && !script->is_halted) finish_sources(script);
   if (script->chore_due_ms != 0 && holt_env_now_ms(script->env) >= script->chore_due_ms)

@@ -70,7 +70,8 @@ local function prepare(plan)
     return plan.env[name] and tostring(plan.env[name]) or nil
   end
   function os.exit(code)
-    return core.exit(math.tointeger(code) or code == false and 1 or 0, true)
+    local status = math.tointeger(code) or code == false and 1 or 0
+    return core.exit(require("holt.util.at_exit").prepare(status), true)
   end
   if plan.keys then
     use_keys(plan.keys)

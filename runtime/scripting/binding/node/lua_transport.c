@@ -438,6 +438,7 @@ static int l_new(lua_State *L) {
   t->is_for_urls = is_for_urls;
   holt_list_init(&t->dials);
   holt_source_init(&t->source, start_dials);
+  t->source.is_lasting = true;
   *box = t;
   return 1;
 }

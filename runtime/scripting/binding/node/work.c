@@ -98,14 +98,17 @@ static int l_hurry_events(lua_State *L) {
   return 1;
 }
 
-/* has_events(node) -> whether a peer, connected or not, has yet to acknowledge an event */
+/* has_events(node, only_absent) -> whether a peer has yet to acknowledge an event */
 static int l_has_events(lua_State *L) {
   struct holt_node *node = holt__check_node(L, 1)->node;
   if (node == NULL) return 0;
   struct holt_links *links = holt_node_links(node);
-  bool has_events = holt_links_await(links, UINT64_MAX);
-  for (struct holt_link *link = holt_links_first(links); link != NULL; link = holt_links_next(links, link))
-    if (holt_link_is_up(link) && holt_link_has_events(link)) has_events = true;
+  bool only_absent = lua_toboolean(L, 2);
+  bool has_events = false;
+  for (struct holt_link *link = holt_links_first(links); link != NULL; link = holt_links_next(links, link)) {
+    if (!holt_link_is_for_us(link) || (only_absent && holt_link_is_up(link))) continue;
+    if (holt_link_has_events(link)) has_events = true;
+  }
   lua_pushboolean(L, has_events);
   return 1;
 }

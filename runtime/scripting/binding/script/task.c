@@ -173,9 +173,17 @@ static void task_ended(void *arg, struct holt_task *task, lua_State *co, bool ok
 }
 
 static const struct holt_job task_job = {.push = task_push, .ended = task_ended};
+/* The tasks of a transport carry the events for which an exit waits, and so may any task that they start. */
+static const struct holt_job transport_job = {.push = task_push, .ended = task_ended, .is_lasting = true};
+
+static const struct holt_job *job_of_new_task(struct holt_script *script) {
+  const struct holt_task *parent = holt_task_current(script);
+  if (parent != NULL && holt_task_job(parent) == &transport_job) return &transport_job;
+  return holt_script_starts_lasting(script) ? &transport_job : &task_job;
+}
 
 const char *holt__task_where(const struct holt_task *task) {
-  if (holt_task_job(task) != &task_job) return NULL;
+  if (holt_task_job(task)->push != task_push) return NULL;
   const struct lua_task *self = holt_task_arg(task);
   return self->where;
 }
@@ -221,7 +229,7 @@ static int start(lua_State *L, enum manner manner) {
   self->has_ended = true; /* until it has a coroutine */
   holt_list_init(&self->joiners);
   set_where(L, self, "task", 2);
-  self->task = holt_task_new(script, &task_job, self);
+  self->task = holt_task_new(script, job_of_new_task(script), self);
   if (self->task == NULL) return luaL_error(L, "not enough memory for one more task");
   self->has_ended = false;
   if (self->is_counted) holt_script_tasks(script)->used++;
@@ -268,6 +276,19 @@ static int l_go_within(lua_State *L) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
   check_room(L, "holt.go", 1);
   return start(L, PUBLIC);
+}
+
+/* as_transport(f, ...) -> as pcall. The tasks that `f` starts are those of a transport. `f` cannot wait. */
+static int l_as_transport(lua_State *L) {
+  struct holt_script *script = holt_script_of(L);
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  bool former = holt_script_set_starts_lasting(script, true);
+  int status = lua_pcall(L, lua_gettop(L) - 1, LUA_MULTRET, 0);
+  holt_script_set_starts_lasting(script, former);
+  luaL_checkstack(L, 1, NULL);
+  lua_pushboolean(L, status == LUA_OK);
+  lua_insert(L, 1);
+  return lua_gettop(L);
 }
 
 static int l_go(lua_State *L) {
@@ -771,6 +792,7 @@ void holt_binding_tasks(lua_State *L) {
                                        {"chore", l_chore},
                                        {"go", l_go},
                                        {"go_quiet", l_go_quiet},
+                                       {"as_transport", l_as_transport},
                                        {"go_within", l_go_within},
                                        {"task_room", l_task_room},
                                        {"name_task", l_name_task},
