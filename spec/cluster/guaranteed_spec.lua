@@ -209,7 +209,7 @@ describe("a member", function()
       local code, seconds = s:eval("n1", FAIL:format(case[1]))
       assert.equal(case[2], code)
       assert.near(3, seconds, 0.1)
-      assert.equal(1, (s:eval("n1", "stock:get('apple')")))
+      assert.equal(1, (s:eval("n1", "stock:get('apple', { stale = true })")))
     end
     s:heal()
   end)

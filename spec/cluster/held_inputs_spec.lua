@@ -215,3 +215,25 @@ describe("two clusters on one bus", function()
     assert.is_true(took < 0.04)
   end, { name = "b1", connect = { "n1", "n3" } })
 end)
+
+describe("a member whose Lua holds the loop", function()
+  it("does not count that time against an input #slow", function()
+    local script = test.write("member.lua", [[
+      node = require("holt").node { cluster = { members = 3, election_timeout = 1 } }
+      orders = node:map("orders")
+      node:on("compute", function()
+        local ends = require("holt").now() + 4
+        repeat until require("holt").now() > ends
+      end)
+      node:on("stored", function(key) seen = { pcall(orders.get, orders, key) } end)
+    ]])
+    local a = test.run(script, { name = "a" })
+    local b = test.run(script, { name = "b", connect = { a } })
+    local busy = test.run(script, { name = "busy", connect = { a, b } })
+    test.group({ a, b, busy }):eval("assert(node:ready(30))")
+    busy:eval("assert(not node:is_leader() or node:transfer('a'))")
+    b:eval("node:off('compute') node:off('stored')")
+    a:eval("node:emit('compute') holt.sleep(0.3) assert(orders:set('a', 'tea')) node:emit('stored', 'a')")
+    assert.same({ true, "tea" }, busy:wait_for("seen"))
+  end)
+end)
