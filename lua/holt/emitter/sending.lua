@@ -235,12 +235,18 @@ function M.publish(self, event, bytes)
     absent = self._detector:find_absent(receivers.others, self._absence_max, core.cap_timeout(self.timeout))
   end
   local queue = #receivers == 1 and only.send_queue
-  local is_direct = queue and queue:can_publish(size)
+  local is_own_only = receivers.own and #receivers == 1 and not self.inbox.has_had_serial
+  local is_direct = is_own_only or (queue and queue:can_publish(size))
   if absent or deadline or not is_direct then
     return publish_to_all(self, receivers, fields, size, absent, deadline)
-  end ---@cast queue holt.SendQueue
-  -- For one other node this task makes the call itself, at three quarters of the cost.
-  local is_heard, err = queue:publish(fields, size, self.timeout, self._absence_max)
+  end
+  -- For one node this task makes the call itself, at three quarters of the cost.
+  local is_heard, err
+  if queue then
+    is_heard, err = queue:publish(fields, size, self.timeout, self._absence_max)
+  else
+    is_heard, err = self.inbox:publish(event, bytes, nil, fields[6])
+  end
   local handled = is_heard and { only.name } or {}
   if is_heard then
     self.sent = self.sent + 1

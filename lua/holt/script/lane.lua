@@ -12,8 +12,8 @@ local M = {}
 
 local HOLD_UP_MAX = 5 -- seconds; runtime/scripting/dispatch/inbox.c has the same limit for subscribers
 
----@class holt.Spawned
----@field lane? holt.Lane In which it has a turn.
+local NO_CALL = {}
+local all = setmetatable({}, { __mode = "k" }) ---@type table<holt.Lane, true>
 
 ---Closing it ends the turn of one call.
 ---@class holt.Lane
@@ -94,7 +94,9 @@ end
 ---@param on_hold_up fun(f: function, seconds: number) A call of `f` has held up a later call for that long. It must not wait.
 ---@return holt.Lane
 function M.new(concurrency, on_hold_up)
-  return setmetatable({ free = concurrency, waiters = wait_queue.new(), latest = {}, on_hold_up = on_hold_up }, Lane)
+  local lane = setmetatable({ free = concurrency, waiters = wait_queue.new(), latest = NO_CALL, on_hold_up = on_hold_up }, Lane)
+  all[lane] = true
+  return lane
 end
 
 ---Make a listener's calls take turns in the lane. This sets its `call`, and counts the calls that wait in its `waiting`.
@@ -114,7 +116,6 @@ function M.join(lane, listener)
     local is_cut = own.is_canceled or lane.latest.is_canceled -- No call follows one that a stop has canceled.
     if not listener.is_off and not is_cut then
       lane.latest = own
-      own.lane = lane
       invoke.call(...)
     end
   end
@@ -127,13 +128,16 @@ function M.end_turn(node)
   for _, inbox in pairs(node.inboxes or {}) do
     core.inbox_end_turn(inbox.box)
   end
-  local own = scope.context() --[[@as holt.Spawned|nil]]
-  local lane = own and own.lane
-  if own and lane and own.group.node == node then
-    own.lane = nil
-    Lane.__close(lane)
-    lane.early_ends = lane.early_ends or {}
-    lane.early_ends[own] = true
+  local own = scope.context()
+  if not (own and own.group and own.group.node == node) then
+    return
+  end
+  for lane in pairs(all) do
+    if lane.latest == own then
+      Lane.__close(lane) -- It does nothing the second time.
+      lane.early_ends = lane.early_ends or {}
+      lane.early_ends[own] = true
+    end
   end
 end
 
