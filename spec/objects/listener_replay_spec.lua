@@ -107,6 +107,19 @@ describe("the listeners of a restarted member", function()
     end)
   end)
 
+  it("hear one resync at a remote map", function()
+    local code = [[
+      local entries = {}
+      local store = { get = function(key) return entries[key] end, set = function(key, value) entries[key] = value end,
+        remove = error, clear = error, size = error, keys = error }
+      remote = node:remote_map("remote", { store = store }):on("insert", hear):on("resync", function() hear("resync") end)]]
+    simulate({ members = 1, code = code }, function(s)
+      s:eval("n1", "assert(remote:set('old', 1))")
+      restart(s, "n1")
+      assert.same({ "resync", "new" }, s:eval("n1", "assert(remote:set('new', 1)) holt.sleep(0.1) return heard"))
+    end)
+  end)
+
   it("cause no warning if they come after ready, or are holt's own", function()
     local code = "map:on('close', print) node:presence('map') assert(map:ready(60)) map:on('insert', hear)"
     simulate({ members = 1, code = code }, function(s)
@@ -130,5 +143,26 @@ describe("the listeners of a new cluster", function()
         end
       end)
     end
+  end)
+end)
+
+describe("the subscriber of a restarted member", function()
+  it("gets the events that have waited for its script before the later ones of their publisher", function()
+    local code = [[
+      news = node:emitter("news")
+      if node.name == "n2" then
+        assert(node:ready(60))
+        holt.sleep(0.5)
+        assert(news:subscribe("x", function(name, seconds) holt.sleep(seconds) hear(name) end))
+      end]]
+    simulate({ code = code }, function(s)
+      s:stop("n2")
+      s:eval("n1", "assert(news:notify('x', 'early', 3))")
+      s:restart("n2")
+      s:run(2)
+      s:eval("n1", "assert(news:notify('x', 'later', 0))")
+      s:run(5)
+      assert.same({ "early", "later" }, s:eval("n2", "heard"))
+    end)
   end)
 end)
