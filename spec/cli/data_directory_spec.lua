@@ -1,4 +1,5 @@
 -- Where a node keeps its state, outside a spec: the nodes of this file have HOLT_TEST_MEMORY=0.
+-- Tags: sample=2
 local holt = require("holt")
 local test = require("holt.test")
 
@@ -155,6 +156,14 @@ describe("a node without `data`", function()
     local journal = "assert(node:journal('sales', { codec = 'json' }))"
     assert.equal(0, (run(("cluster = { join = ':%d' }"):format(test.free_port()), journal)))
     assert.equal(0, (run("name = 'n1', transport = 'memory', cluster = { members = 1 }", journal)))
+  end)
+
+  it("takes its certificate for a name, unless it has given up its vote", function()
+    output_of { "keys", "init" }
+    output_of { "keys", "issue", "till" }
+    local options = ("keys = 'keys/till.keys', cluster = { join = ':%d', voter = %%s }"):format(test.free_port())
+    assert.matches(BOTH_MENDS, select(2, run(options:format(nil), "")))
+    assert.equal(0, (run(options:format(false), "")))
   end)
 
   it("learns of both mends if its directory cannot be written", function()

@@ -23,12 +23,15 @@ local function has_any(addresses)
   return type(addresses) == "string" or type(addresses) == "table" and addresses[1] ~= nil
 end
 
--- A one-off script dials other nodes, and has no name or address under which it could return.
+-- A one-off script dials other nodes, and has no name or address under which it could return. A certificate gives it a name, unless it
+-- has declared itself short-lived by cluster.voter = false.
 ---@param settings table
 ---@return boolean
 local function is_one_off(settings)
-  local has_seeds = has_any(settings.connect) or has_any(settings.cluster and settings.cluster.join)
-  return has_seeds and not settings.name and not has_any(settings.listen)
+  local cluster = settings.cluster or {}
+  local has_seeds = has_any(settings.connect) or has_any(cluster.join)
+  local has_name = settings.name or (settings.keys and cluster.voter ~= false)
+  return has_seeds and not has_name and not has_any(settings.listen)
 end
 
 ---Whether a node has to say where its state lives, before it may hold any.
