@@ -54,6 +54,65 @@ describe("an owner", function()
 
   local ALL_METERS = METERS:gsub('node.name ~= "n1"', "true")
 
+  local CLOSING = [[
+    function begin_job(seconds)
+      node:queue("alarms"):work(function()
+        holt.sleep(seconds)
+        local total, err = rooms:call(1, 7)
+        print("the job gets " .. (total or err.code))
+      end)
+      assert(node:queue("alarms"):put(true))
+      holt.sleep(0.1)
+    end
+  ]]
+
+  for _, change in ipairs({ changes[1], changes[#changes] }) do
+    local shape = { script = METERS .. CLOSING, clients = 1 }
+    scenario("without a successor answers its node's job at " .. change[1] .. ", and then saves", shape, function(s)
+      add_to_all(s, 1)
+      s:eval("c1", "begin_job(0.5)")
+      change[2](s)
+      s:run(1)
+      assert.matches("the job gets 14", s:output("c1"))
+      assert.equal(14, s:eval("n1", "(states:get(1))"))
+    end)
+  end
+
+  scenario("without a successor saves also after a job that outlasts drain_timeout", {
+    script = METERS .. CLOSING,
+    clients = 1,
+  }, function(s)
+    add_to_all(s, 50)
+    s:delay(0.05)
+    s:eval("c1", "begin_job(60)")
+    s:stop("c1")
+    assert.equal(50, s:eval("n1", "#states"))
+  end)
+
+  scenario("hands its key over in the middle of a stop when a successor comes", { script = METERS .. CLOSING, clients = 2 }, function(s)
+    s:stop("c2")
+    add_to_all(s, 20)
+    s:eval("c1", "begin_job(4)")
+    s:go("c1", "node:close()")
+    s:restart("c2")
+    local began = s:now()
+    assert.same({ 14, 14 }, { add_to_all(s, 20) })
+    assert.is_true(s:now() < began + 3)
+  end)
+
+  local CALLED = METERS:gsub("total %+ amount", "%0 holt.sleep(0.01)") .. [[
+    if node.name == "c1" then
+      for key = 1, 5 do holt.go(function() repeat rooms:call(key, 0) holt.sleep(0.001 * key) until false end) end
+    end
+  ]]
+
+  scenario("holds up no stop because background tasks keep calling it", { script = CALLED, clients = 1 }, function(s)
+    add_to_all(s, 5)
+    local began = s:now()
+    s:stop("c1")
+    assert.is_true(s:now() < began + 1)
+  end)
+
   scenario("saves in its cleanup when its member leaves the cluster", { script = ALL_METERS, members = 3 }, function(s)
     add_to_all(s, 20)
     s:remove("n3")
@@ -92,7 +151,9 @@ describe("an owner", function()
     end)
     s:go("n1", "rooms:call('account-1', 600)")
     s:run(1)
+    local began = s:now()
     s:stop("c1")
+    assert.is_true(s:now() < began + 10)
     assert.equal("saved", s:eval("n1", "states:get('account-657')"))
   end)
 

@@ -15,6 +15,7 @@ local backoff = require("holt.util.backoff")
 local claims = require("holt.owners.claims")
 local core = require("holt.core")
 local defer = require("holt.util.defer")
+local drain = require("holt.script.drain")
 local errors = require("holt.errors")
 local failures = require("holt.owners.failures")
 local indexed_list = require("holt.util.indexed_list")
@@ -88,6 +89,18 @@ end
 ---@return boolean
 function Host:wants_keys()
   return self.registration ~= nil and self.may_serve and not self.is_withdrawn
+end
+
+---Whether another node offers to take keys, as far as this one knows.
+---@return boolean
+function Host:has_successor()
+  for key, entry in pairs(self.register_copy and self.register_copy.entries or {}) do
+    local is_open_offer = type(key) == "string" and entry.value
+    if is_open_offer and entry.value ~= self.node.name then
+      return true
+    end
+  end
+  return false
 end
 
 ---Hand all keys over, or with false take a share again.
@@ -398,8 +411,9 @@ function Host:close_partition(partition)
   end
   partition.state = "closing"
   self:request_ends(partition)
+  local seconds = math.min(busy.registration.drain_timeout, drain.work_deadline_of(self.node) - core.now())
   partition.timer = core.go(function()
-    core.sleep(busy.registration.drain_timeout)
+    core.sleep(math.max(0, seconds))
     partition.timer = nil
     if partition.state == "closing" then
       finish_closing(self, partition)

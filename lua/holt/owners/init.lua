@@ -135,6 +135,9 @@ local OWNER = scope.kind({
       table.insert(self.entry.scope.notes, ("map '%s' has no owners here: %s"):format(self.map.name, self.start_error))
     end
   end,
+  is_needed = function(self) -- Without a successor, no other node would answer the calls of that work.
+    return self.host ~= nil and not self.is_detached and not self.host:has_successor()
+  end,
   drain = detach,
   work = visit_work,
   cancel = function(self, spared, reason)

@@ -42,6 +42,7 @@ local REFUSAL_PAUSE = 0.1 -- seconds; a loop around a call that is refused must 
 ---@field is_passive? boolean It does nothing by itself, and its owner loses nothing when it ends.
 ---@field is_fed_by_hooks? boolean A hook may give it work, so a stop or reload waits for it once more after the hooks.
 ---@field start? fun(resource: any) Begin to take events, jobs or due times.
+---@field is_needed? fun(resource: any): boolean At a stop or close, `drain` must wait until the node's other work has ended.
 ---@field drain? fun(resource: any, reason: holt.EndReason) Take nothing new. Also called without a `start` before.
 ---@field work? fun(resource: any, visit: holt.WorkVisitor, is_serving?: boolean): boolean? Show its work and its canceled tasks, until
 ---`visit` returns true. `is_serving` is that of holt.Drain.
