@@ -1,5 +1,5 @@
 -- A named listener learns whether its start continues the last one. Two hubs are linked, and each other node dials one of them.
--- Tags: asan sample=3
+-- Tags: asan sample=4
 local lists = require("holt.util.lists")
 local seeds = require("spec.helper.seeds")
 local test = require("holt.test")

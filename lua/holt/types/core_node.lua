@@ -248,7 +248,7 @@ function core.node_resumed(node) end
 ---@return holt.Error? err
 function core.node_await_resumed(node, timeout) end
 
----A handler of an event or of a gap has not come to its end, so the next start of this node does not resume.
+---Work that an event or a gap may have caused has not come to its end, so the next start of this node does not resume.
 ---@param node table
 function core.node_note_unfinished(node) end
 

@@ -123,8 +123,8 @@ function Node:flush(options) end
 ---Whether this start [continues where the last one stopped](../use/reconnects.md#restart-a-listener). If so, each event of the former
 ---subscriptions is handled once or counted by a `gap`. If not, reload the state that you derive from events.
 ---
----It waits for the first link. A client, an unnamed node, and a node that neither listens nor connects get `false` at once. The answer
----never changes, unless its reason is `"no_link"`.
+---It waits for the first link, and for a round trip through all hubs. A client, an unnamed node, and a node that neither listens nor
+---connects get `false` at once. The answer never changes, unless its reason is `"no_link"`.
 ---@param options? holt.Timeout Default timeout: 30.
 ---@return boolean|nil has_resumed
 ---@return holt.NotResumed|holt.Error|nil reason [Why not](event-delivery.md#why-a-start-has-not-resumed); after `nil`, `closed`.
