@@ -269,6 +269,17 @@ for language, driver in pairs(DRIVERS) do
       assert.matches("^" .. ("%x"):rep(32) .. "$", key)
     end)
 
+    it("is sent the field idempotency_key of a run's job, which the library of 0.9.0 reads", function()
+      open("wire")
+      nodes.n1:eval([[
+        local queue = node:queue("wire")
+        assert(node:workflow("wired", function(w) w:put("tell", queue, 1) end):start("r"))]])
+      local request = { method = "POST", body = { wait = 20 }, timeout = PATIENCE }
+      local job = assert(holt.http.request(env.url:match("[^,]+") .. "/v1/queues/wire/reserve", request)):json().jobs[1]
+      assert.matches("^%x+$", job.idempotency_key)
+      assert.equal(job.unique_key, job.idempotency_key)
+    end)
+
     it("gives a handler the unique key that Lua sees, and begins no job that has expired", function()
       open("unique", "concurrency = 1")
       local body = { tells_unique_key = true }

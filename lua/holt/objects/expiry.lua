@@ -163,10 +163,10 @@ function M.update_if(map, key, value, expected, opts, rule)
   end
   return codecs.write_if_equal(expected, function(wanted)
     local is_done, found = swap(map, key, value, wanted, rule == "refuse", deadline)
-    if is_done then
-      return true
-    elseif is_done == nil or found == nil then
-      return is_done, found
+    if is_done == nil then
+      return nil, found
+    elseif is_done or found == nil then
+      return is_done
     elseif not has_same_bytes(found, wanted) then
       return false, found
     end
