@@ -48,7 +48,7 @@ local CONSTANTS = {
   { "changes of other objects that wait at a member for a slow client", "runtime/consensus/server/sessions/feeds.c", "HELD_BYTES" },
   { "changes that a member keeps for watches", "runtime/objects/collections", "PAST_MAX" },
   { "changes that wait for the listeners of a handle", "runtime/scripting/binding", "CHANGES_MAX" },
-  { "listeners of a handle that run at once", "runtime/scripting/dispatch/inbox.c", "CALLS_MAX" },
+  { "calls of an emitter's subscribers, of all its handles", "runtime/scripting/dispatch/inbox.c", "CALLS_MAX" },
   { "events of an emitter on their way to a member", "lua/holt/emitter/send_queue/init.lua", "BYTES_MAX" },
   { "copies that `notify` sends to three or more nodes without a wait", "lua/holt/emitter/send_queue/progress.lua", "STEP_BYTES" },
   { "unsent bytes of a closed socket", "runtime/env/uv_stream.c", "CLOSE_MS" },
