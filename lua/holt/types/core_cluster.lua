@@ -433,9 +433,26 @@ function core.object_get_at_once(box, key) end
 ---@return integer|nil number Nil if it has declined.
 function core.object_number_at_once(box, place) end
 
+---Whether this member may answer a read that is not stale.
 ---@param node holt.Node
----@return holt.Error|nil refusal Why this member may answer only stale reads now.
-function core.read_refusal(node) end
+---@return boolean
+function core.member_is_fresh(node) end
+
+---Why it may not. Only a starting member waits, for at most `timeout`.
+---@param node holt.Node
+---@param subject string It begins the message.
+---@param timeout number
+---@return true|nil
+---@return holt.Error? err
+function core.member_await_fresh(node, subject, timeout) end
+
+---At a member, wait until it has applied each write that the messages on its links may have told of. The wait is bounded.
+---@param node holt.Node
+function core.hold_bus_input(node) end
+
+---The same for a request from outside the bus, which takes a barrier.
+---@param node holt.Node
+function core.hold_outside_input(node) end
 
 ---@param box holt.Box
 ---@param key any
