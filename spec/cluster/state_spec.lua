@@ -112,8 +112,8 @@ describe("a node without the state of its cluster", function()
     each_is("no_quorum", read_all(nodes[2], LONG))
     local map = nodes[2]:map("map")
     for _, answer in ipairs({
-      { map:get("a") },
-      { map:get("a", { linearizable = true, timeout = LONG }) },
+      { map:get("a", { try = true }) },
+      { map:get("a", { linearizable = true, timeout = LONG, try = true }) },
       { map:set("a", 2, { timeout = LONG }) },
     }) do
       assert.is_nil(answer[1])

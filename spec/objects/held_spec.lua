@@ -1,3 +1,4 @@
+local at_once = require("spec.helper.at_once")
 local cluster = require("spec.helper.cluster")
 local nodes = require("holt.test")
 local seeds = require("spec.helper.seeds")
@@ -249,7 +250,7 @@ describe("what members hold while they are killed, paused and cut off", function
     for _, ask in ipairs({ "queue:reserve({ timeout = 0.05 })", "node:lock('later', { timeout = 0.05, try = true })" }) do
       hosts[others[1]]:pause()
       hosts[others[2]]:pause()
-      local code = leader:eval("held, err = " .. ask .. " return err.code")
+      local code = at_once(leader, "held, err = " .. ask .. " return err.code")
       hosts[others[1]]:resume()
       hosts[others[2]]:resume()
       assert.equal("unknown", code)
