@@ -139,7 +139,7 @@ end)
 describe("map:owner", function()
   local NAMES = [[
     if node.name ~= "n1" then
-      rooms:own(function(_, owner) owner:serve(function(seconds) holt.sleep(seconds) return node.name end) end)
+      owners = rooms:own(function(_, owner) owner:serve(function(seconds) holt.sleep(seconds) return node.name end) end)
     end
   ]]
 
@@ -155,11 +155,11 @@ describe("map:owner", function()
     end
   end)
 
-  scenario("is nil while the node is leaving, and without owners", { script = NAMES, clients = 1 }, function(s)
+  scenario("is nil while the node hands its keys over, and without owners", { script = NAMES, clients = 1 }, function(s)
     s:go("n1", "rooms:set(1, true) rooms:call(1, 3)")
     s:run(0.5)
     assert.equal("c1", s:eval("n1", "rooms:owner(1)"))
-    s:go("c1", "node:close()")
+    s:go("c1", "owners:close()")
     s:run(0.5)
     assert.same({}, s:eval("n1", "{ rooms:owner(1) }"))
     assert.same({}, s:eval("n1", "{ states:owner(1, { linearizable = true }) }"))
