@@ -380,6 +380,10 @@ function core.object_watch(box, self, f, most, topic, marks_replay) end
 ---@type fun(box: holt.Box, number: integer, fence: integer): boolean
 function core.lease_has_ended(box, number, fence) end
 
+---The stored options that still have the value which `declarer` has declared, at a member.
+---@type fun(node: holt.Node, name: string, declarer: string): holt.QueueValues|nil, holt.Error?
+function core.queue_declared_options(node, name, declarer) end
+
 ---Whether the operation `declare` with these texts would change nothing, at a member.
 ---@type fun(node: holt.Node, name: string, dead: string, numbers: string, declarer: string): boolean|nil, holt.Error?
 function core.queue_has_declaration(node, name, dead, numbers, declarer) end
