@@ -154,10 +154,10 @@ describe("a client that moves to a member that lags", function()
     s:cut("c1")
     s:heal("c1", behind)
     for _ = 1, 10 do
-      assert.not_equal("old", (s:eval("c1", "node:map('own'):get('key')")))
+      assert.not_equal("old", (s:eval("c1", "node:map('own'):get('key', { stale = true, try = true })")))
       s:run(1)
     end
-    assert.equal("old", s:eval(behind, "node:map('own'):get('key')"))
+    assert.equal("old", s:eval(behind, "node:map('own'):get('key', { stale = true })"))
     s:heal(behind, MEMBERS)
     s:run(10)
     assert.same({ "new", behind }, { s:eval("c1", "node:map('own'):get('key'), node:status().cluster.via") })
