@@ -353,15 +353,15 @@ describe("a client", function()
       function() return map:is_empty() end,
       function() return map:ttl_of("a") end,
       function() return map:export() end,
-      function() return pcall(map.pairs, map) end,
+      function() return map:pairs() end,
       function() return queue:peek() end,
       function() return queue:get("id") end,
       function() return queue:counts() end,
       function() return record:get_all() end,
       function() return client:counter("n", { request_timeout = 600 }):get({ timeout = 0.02 }) end,
     }) do
-      local result, err = read()
-      assert.same({ i, true, "no_quorum" }, { i, not result, err.code })
+      local has_returned, err = pcall(read)
+      assert.same({ i, false, "no_quorum" }, { i, has_returned, err.code })
       assert.matches("^%l+ '%l': ", err.message)
     end
     assert.equal("connecting", client:status().cluster.state)

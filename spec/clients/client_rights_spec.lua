@@ -42,7 +42,7 @@ describe("a client with rules", function()
     hub:eval([[assert(node:map("open"):set("a", 1) and node:map("secret"):set("a", 2))]])
     assert.same({ a = 1 }, (panel:eval([[node:map("open"):get_all { "a" }]])))
     for _, name in ipairs({ "secret", "absent" }) do
-      for _, read in ipairs({ "get('a')", "entry('a')", "get_all { 'a' }" }) do
+      for _, read in ipairs({ "get('a', { try = true })", "entry('a', { try = true })", "get_all({ 'a' }, { try = true })" }) do
         assert.equal("denied", panel:eval(("select(2, node:map(%q):%s).code"):format(name, read)))
       end
     end

@@ -103,8 +103,8 @@ describe("a client in a process", function()
     for _, node in ipairs({ hub, clerk }) do
       assert.same({ "clerk", "hub" }, node:eval([[node:barrier() and node:emitter("alarms"):publish("fire")]]))
     end
-    for _, call in ipairs({ "queue('secrets'):pop { wait = 600 }", "lock('door', { wait = 600 })", "holders('door')",
-      "emitter('news'):has_subscribers('sport')" }) do
+    for _, call in ipairs({ "queue('secrets'):pop { wait = 600 }", "lock('door', { wait = 600, try = true })",
+      "holders('door', { try = true })", "emitter('news'):has_subscribers('sport', { try = true })" }) do
       assert.equal("denied", clerk:eval(("select(2, node:%s).code"):format(call)))
     end
   end)

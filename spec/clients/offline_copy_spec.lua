@@ -124,8 +124,8 @@ describe("an offline copy", function()
       return { prices:ready(), prices:get("apple"), prices:size(), prices:get_all { "fig", "kiwi" },
         prices:page { limit = 2 }.has_more }]]))
     assert.same({}, s:eval("c1", "return { prices:get('kiwi') }"))
-    for _, call in ipairs({ "prices:set('a', 1)", "prices:get('fig', { linearizable = true })", "prices:export()",
-      "node:txn(function(t) return t:get(prices, 'fig') end)" }) do
+    for _, call in ipairs({ "prices:set('a', 1)", "prices:get('fig', { linearizable = true, try = true })",
+      "prices:export({ try = true })", "node:txn(function(t) return t:get(prices, 'fig') end)" }) do
       assert.equal("no_quorum", s:eval("c1", "return code(" .. call .. ")"), call)
     end
   end)

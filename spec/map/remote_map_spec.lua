@@ -353,7 +353,7 @@ describe("a remote map", function()
   it("says that a remote map is no map", function()
     local node = cluster.start(1)[1]
     node:map("users"):set(1, 1)
-    local _, err = node:remote_map("users", { store = redis.start().client }):get(1)
+    local _, err = node:remote_map("users", { store = redis.start().client }):get(1, { try = true })
     assert.equal("wrong_kind", err.code)
     test.wait_until("the node", function()
       return node:is_open()

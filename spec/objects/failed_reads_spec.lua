@@ -154,3 +154,37 @@ describe("the error of a read or a lock", function()
     assert.error_matches(function() test.wait_until(function() return prices:get("apple") end, { timeout = 0.01 }) end, "is closed")
   end)
 end)
+
+describe("without a quorum", function()
+  local SCRIPT = [[
+    holt = require "holt"
+    node = holt.node { cluster = { members = 3 } }
+    banned, tolerant = node:map("banned", {}), node:map("banned", { stale = true })
+    function outcome(handle, opts)
+      local has_returned, value, err = pcall(handle.get, handle, "mallory", opts)
+      return has_returned and (err and "returned " .. err.code or value) or "raised " .. value.code
+    end
+  ]]
+
+  it("only a stale read answers, and a call's option overrides its handle's", function()
+    local nodes = { { name = "n1" }, { name = "n2", connect = { "n1" } }, { name = "n3", connect = { "n1" } },
+      { name = "c1", connect = { "n1" }, client = true } }
+    test.sim("stale", { script = test.write("node.lua", SCRIPT), nodes = nodes, seeds = 1 }, function(s)
+      s:run(3)
+      assert(s:eval("n1", "banned:set('mallory', 'banned')"))
+      s:crash("n2")
+      s:crash("n3")
+      s:run(3)
+      for _, name in ipairs({ "n1", "c1" }) do
+        assert.matches("^raised ", s:eval(name, "outcome(banned)"))
+        assert.matches("^returned ", s:eval(name, "outcome(banned, { try = true })"))
+        assert.matches("^raised ", s:eval(name, "outcome(tolerant, { stale = false })"))
+        assert.matches("^raised ", s:eval(name, "outcome(tolerant, { linearizable = true })"))
+      end
+      assert.equal("banned", s:eval("n1", "outcome(banned, { stale = true })"))
+      assert.equal("banned", s:eval("n1", "outcome(tolerant)"))
+      assert.equal("mallory", s:eval("n1", "banned:export({ stale = true }).entries[1][1]"))
+      s:wait_until("a predicate reads", function() return s:eval("n1", "banned:get('mallory')") == "banned" end, { timeout = 1 })
+    end)
+  end)
+end)

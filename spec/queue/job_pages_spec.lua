@@ -116,7 +116,7 @@ describe("the pages of a queue's jobs", function()
   it("refuse the cursor of another state, and survive damaged ones", function()
     fail(queue, "a1")
     put(queue, "a2")
-    assert.equal("invalid", select(2, queue:page({ state = "ready", after = queue:page({ try = true }).cursor })).code)
+    assert.equal("invalid", select(2, queue:page({ state = "ready", after = queue:page().cursor, try = true })).code)
     assert.has_error(function() queue:page({ tenant = "" }) end)
     assert.has_error(function() queue:page({ limit = 0 }) end)
     local pieces, seed = { "", ".", "f", "00", "\0", "\255", ("f"):rep(16), ("f"):rep(48) }, 1

@@ -114,7 +114,8 @@ describe("the jobs of a queue", function()
       assert.matches("job_steering_spec.lua:%d+: " .. message, select(2, pcall(f)))
     end
     mail:close()
-    for _, method in ipairs({ "get", "cancel", "promote" }) do
+    assert.equal("closed", select(2, mail:get("timed", { try = true })).code)
+    for _, method in ipairs({ "cancel", "promote" }) do
       assert.equal("closed", select(2, mail[method](mail, "timed")).code)
     end
     assert.equal("closed", select(2, mail:counts({ try = true })).code)

@@ -52,8 +52,8 @@ describe("the option timeout", function()
         assert_times_out(s, name, { "unknown:outcome(T)", "node:barrier(T)", "map:ready(T)", "map:touch('k', T)", "job:extend(T)",
           "lock:close(T)", "node:extend_lock('b', lease, 5, T)", "node:release_lock('b', lease, T)" })
         if name == "c1" then
-          assert_times_out(s, name, { "map:export(T)", "map:ttl_of('k', T)", "queue:first_of('k', T)", "queue:remembers('i', T)",
-            "node:holders('a', T)" })
+          assert_times_out(s, name, { "pcall(map.export, map, T)", "pcall(map.ttl_of, map, 'k', T)",
+            "pcall(queue.first_of, queue, 'k', T)", "pcall(queue.remembers, queue, 'i', T)", "pcall(node.holders, node, 'a', T)" })
         end
       end)
     end)
@@ -63,7 +63,9 @@ describe("the option timeout", function()
     simulate(function(s)
       s:crash("n2")
       s:crash("n3")
-      assert_times_out(s, "n1", { "node:ready(T)", "node:map('m'):get('k', T)", "node:map('m'):export(T)", "node:holders('a', T)" })
+      s:eval("n1", "map = node:map('m')")
+      assert_times_out(s, "n1", { "node:ready(T)", "pcall(map.get, map, 'k', T)", "pcall(map.export, map, T)",
+        "pcall(node.holders, node, 'a', T)" })
     end)
   end)
 end)

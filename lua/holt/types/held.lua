@@ -146,6 +146,7 @@ function Workers:pause(seconds) end
 ---@field wait? number Seconds to wait for the lock. Default 0.
 ---@field ttl? number Seconds until the lock is free if this node dies. Default 10.
 ---@field cancel? boolean If the lock is lost, cancel the task that took it.
+---@field try? boolean If the lock is not acquired, return `nil, err`. By default the error is raised.
 ---@field timeout? number Seconds.
 
 ---What a lock tells.

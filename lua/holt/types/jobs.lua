@@ -181,8 +181,10 @@ function Queue:page(options) end
 ---@return holt.Error? err no_quorum, timeout, closed
 function Queue:counts(options) end
 
----@class holt.ResultOptions: holt.ReadOptions
+---@class holt.ResultOptions
 ---@field wait? number Seconds to wait for the end of a job. Default 0.
+---@field linearizable? boolean See every write that was acknowledged anywhere before.
+---@field timeout? number Seconds.
 
 ---Returns true and the result of a job, or false and why the job is dead, canceled or expired. The queue needs `keep`. A third result is
 ---"expired" for an expired job, or says why the result of a job that is done was not kept.
