@@ -328,7 +328,7 @@ describe("bad input to a cluster of processes", function()
     local one, other = words:match("^" .. who .. "start them, or repair the network$")
     assert.is_truthy(one == "n2" and other == "n3" or one == "n3" and other == "n2", words)
     assert.equal("no_quorum", (a:eval("return refusal(map:get('k', { linearizable = true, timeout = 0.2, try = true }))")))
-    assert.equal(1, a:eval("return map:get('k')"))
+    assert.equal(1, a:eval("return map:get('k', { stale = true })"))
     b:restart()
     c:restart()
     for _, node in ipairs { a, b, c } do

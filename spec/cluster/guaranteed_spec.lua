@@ -204,7 +204,7 @@ describe("a member", function()
     for _, case in ipairs({
       { "set('apple', 2, { timeout = 3 })", "unknown" },
       { "set('apple', 3, { timeout = 3 })", "no_quorum" },
-      { "get('apple', { linearizable = true, timeout = 3 })", "no_quorum" },
+      { "get('apple', { linearizable = true, timeout = 3, try = true })", "no_quorum" },
     }) do
       local code, seconds = s:eval("n1", FAIL:format(case[1]))
       assert.equal(case[2], code)
