@@ -17,6 +17,7 @@ local all = setmetatable({}, { __mode = "k" }) ---@type table<holt.Lane, true>
 
 ---Closing it ends the turn of one call.
 ---@class holt.Lane
+---@field package concurrency integer
 ---@field package free integer How many more calls may run.
 ---@field package waiters holt.WaitQueue Each has a `turn`, which is a gate.
 ---@field package latest holt.Spawned|table The call that has got its turn last.
@@ -49,6 +50,9 @@ function Lane:__close()
     return pass_turn(self)
   end
   self.free = self.free + 1
+  if self.free == self.concurrency and not self.latest.is_canceled then
+    self.latest = NO_CALL -- The call would keep the function of a removed listener alive.
+  end
 end
 
 -- A canceled call leaves the queue, or passes on the turn that it has just got.
@@ -94,7 +98,8 @@ end
 ---@param on_hold_up fun(f: function, seconds: number) A call of `f` has held up a later call for that long. It must not wait.
 ---@return holt.Lane
 function M.new(concurrency, on_hold_up)
-  local lane = setmetatable({ free = concurrency, waiters = wait_queue.new(), latest = NO_CALL, on_hold_up = on_hold_up }, Lane)
+  local lane = { concurrency = concurrency, free = concurrency, waiters = wait_queue.new(), latest = NO_CALL, on_hold_up = on_hold_up }
+  setmetatable(lane, Lane)
   all[lane] = true
   return lane
 end
