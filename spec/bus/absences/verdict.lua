@@ -42,7 +42,7 @@ function readers.finished(_, node, time)
 end
 
 function readers.moves(_, node, _, hub)
-  node.start.hubs = { hub }
+  node.start.last_hubs = { hub }
 end
 
 -- The hubs are cut off from each other, or linked again.
@@ -117,6 +117,18 @@ local function accounted_until(node, run)
   return time
 end
 
+-- A running listener may get no gap for a publisher that has begun behind a cut, since it has never heard that origin.
+local function has_begun_behind_cut(history, node, event)
+  return lists.any(history.cuts, function(cut)
+    if event.start.time < cut.from - LINKING or event.time > cut.to then
+      return false
+    end
+    return lists.any(node.starts, function(start)
+      return start.time < cut.from and (start.stopped or start.killed or math.huge) > event.time
+    end)
+  end)
+end
+
 local function judge_losses(breach, history, node, run)
   local from = math.max(run[1].subscribed or math.huge, run[1].taken_back or 0)
   local to = accounted_until(node, run)
@@ -134,7 +146,7 @@ local function judge_losses(breach, history, node, run)
     local is_owed = event.time > from and event.time < to and lists.find(node.role.hears, event.subject)
     if is_owed and not is_handled[event.key] and not event.start.has_backlog then
       gaps[event.publisher] = (gaps[event.publisher] or 0) - 1
-      if gaps[event.publisher] < 0 then
+      if gaps[event.publisher] < 0 and not has_begun_behind_cut(history, node, event) then
         breach("silent loss", "%s, sent at %.3f", event.key, event.time)
       end
     end
@@ -172,7 +184,7 @@ local function must_resume(history, node, former, start)
   if has_slow_work or was_cut or history.has_slow_hubs then
     return false
   end
-  local has_left_checkpoint = lists.any(former.hubs, function(name) return not history.nodes[name].role.allow end)
+  local has_left_checkpoint = lists.any(former.last_hubs or former.hubs, function(name) return not history.nodes[name].role.allow end)
   local lacks_witness = lists.any(start.hubs, function(name)
     return not has_run_through(history.nodes[name], former.stopped, start.answered)
   end)
