@@ -89,6 +89,25 @@ describe("an owner", function()
     assert.equal(50, s:eval("n1", "#states"))
   end)
 
+  scenario("without a successor saves before the majority has gone, although a job outlasts drain_timeout", {
+    script = METERS:gsub('node.name ~= "n1"', 'node.name == "n2"') .. CLOSING,
+    members = 3,
+  }, function(s)
+    local names = { "n1", "n2", "n3" }
+    add_to_all(s, 50)
+    s:eval("n2", "begin_job(60)")
+    s:delay(0.02)
+    for _, name in ipairs(names) do
+      s:at(s:now() + 0.1, function() s:stop(name) end)
+    end
+    s:run(20)
+    for _, name in ipairs(names) do
+      s:restart(name)
+    end
+    s:ready()
+    assert.equal(50, s:eval("n1", "#states"))
+  end)
+
   scenario("hands its key over in the middle of a stop when a successor comes", { script = METERS .. CLOSING, clients = 2 }, function(s)
     s:stop("c2")
     add_to_all(s, 20)

@@ -98,18 +98,37 @@ local function grace_of(child, grace)
   return child.drain_timeout and math.max(grace, child.drain_timeout + AFTER_DRAIN) or grace
 end
 
+---@param child table
+---@return boolean
+local function has_begun_stop(child)
+  return child.stop_marker ~= nil and paths.exists(child.stop_marker)
+end
+
 -- A second SIGTERM would end a node at once.
 local function ask_to_end(child)
-  local is_stopping = child.stop_marker and paths.exists(child.stop_marker)
-  if child.is_running and not (child.is_asked or is_stopping) then
+  if child.is_running and not (child.is_asked or has_begun_stop(child)) then
     child.is_asked = true
     child.process:kill("TERM")
   end
 end
 
-local function kill_late(child, grace)
-  child.killed_because = ("it did not stop within %g s"):format(grace_of(child, grace))
-  child.process:kill("KILL")
+-- Wait for its end, and kill it if it is late. Unless it is frozen, it gets a second drain_timeout, which its owners' cleanups may need.
+---@param child table
+---@param grace number
+---@param since number
+local function await_end(child, grace, since)
+  local seconds = grace_of(child, grace)
+  local function ends_in_time()
+    return child.process:wait(math.max(0, since + seconds - core.now()))
+  end
+  if not ends_in_time() and has_begun_stop(child) then
+    seconds = seconds + (child.drain_timeout or 0)
+  end
+  if not ends_in_time() then
+    child.killed_because = ("it did not stop within %g s"):format(seconds)
+    child.process:kill("KILL")
+  end
+  child.ended:wait()
 end
 
 ---Ask one to end with SIGTERM; after `grace` seconds, and after its drain, it gets SIGKILL. Returns when it has ended.
@@ -117,10 +136,7 @@ end
 ---@param grace number
 function M.end_one(child, grace)
   ask_to_end(child)
-  if not child.process:wait(grace_of(child, grace)) then
-    kill_late(child, grace)
-  end
-  child.ended:wait()
+  await_end(child, grace, core.now())
 end
 
 local function end_all(list, grace)
@@ -134,12 +150,7 @@ local function end_all(list, grace)
   end
   for _, child in ipairs(list) do
     if child.is_running then
-      local deadline = (paused[child] and resumed or asked) + grace_of(child, grace)
-      local code = child.process:wait(math.max(0, deadline - core.now()))
-      if not code then
-        kill_late(child, grace)
-      end
-      child.ended:wait()
+      await_end(child, grace, paused[child] and resumed or asked)
     end
   end
 end
