@@ -253,6 +253,46 @@ describe("the events of a client's notify", function()
   end)
 end)
 
+describe("os.exit on the main thread of plain Lua", function()
+  local function exit_after(statement)
+    local address, heard = "127.0.0.1:" .. test.free_port(), {}
+    local peer <close> = holt.node({ name = "peer", listen = address })
+    peer:on("sport", function(number) table.insert(heard, number) end)
+    local program = test.lua(([[
+      local holt = require "holt"
+      local node = holt.node { connect = %q, listen = "127.0.0.1:0" }
+      assert(node:ready(30) and node:flush())
+      function stop_a_listener()
+        local other = holt.node { name = "other", connect = node:status().listen[1] }
+        other:on("sport", print)
+        assert(other:ready(30) and other:flush() and other:close())
+      end
+      %s
+      for n = 1, 100 do assert(node:emit("sport", n)) end
+      holt.go(print, "it runs")
+      os.exit(0)
+    ]]):format(address, statement))
+    return program:wait(), program:output(), heard
+  end
+
+  it("delivers emitted events, and lets no task run", function()
+    local code, output, heard = exit_after("")
+    assert.same({ 0, "", numbers(100) }, { code, output, heard })
+  end)
+
+  it("turns the code 0 into 1 if events remain", function()
+    local code, output = exit_after("stop_a_listener()")
+    assert.equal(1, code)
+    assert.matches("100 events to 'other'", output)
+  end)
+
+  it("keeps the status of a run of busted", function()
+    local code, output = exit_after("stop_a_listener() package.loaded['busted.core'] = {}")
+    assert.equal(0, code)
+    assert.matches("may be lost", output)
+  end)
+end)
+
 describe("the events of a transport in Lua", function()
   for _, exit in ipairs({ "holt.exit", "os.exit" }) do
     it("arrive at " .. exit .. ", also through a task that the transport has started", function()
@@ -303,9 +343,8 @@ describe("an exit that does not wait", function()
 
   for name, case in pairs({
     ["os.exit where Lua cannot wait"] = { run, "xpcall(error, function() os.exit(0) end)" },
-    ["os.exit that closes the state"] = { test.lua, "os.exit(0, true)" },
+    ["os.exit that closes the state"] = { run, "xpcall(error, function() os.exit(0, true) end)" },
     ["an error at the top level"] = { run, "error('planted')" },
-    ["os.exit in plain Lua"] = { test.lua, "os.exit(0)" },
     ["the end of plain Lua"] = { test.lua, "" },
   }) do
     it("warns once of emitted events at " .. name, function()
@@ -314,7 +353,7 @@ describe("an exit that does not wait", function()
     end)
   end
 
-  it("warns of events for a peer that has stopped cleanly, and fails if it is in a task", function()
+  it("warns of events for a peer that has stopped cleanly, and fails", function()
     local source = [[
       local holt = require "holt"
       local node = holt.node { transport = "memory", listen = "shop" }
@@ -324,11 +363,9 @@ describe("an exit that does not wait", function()
       repeat holt.sleep(0.01) until not node:peers()[1]:status().up
       assert(node:emit("sport"))
       xpcall(error, function() os.exit(0) end)]]
-    for start, code in pairs({ [run] = 1, [test.lua] = 0 }) do
-      local program = start(source)
-      assert.equal(code, (program:wait()))
-      assert.matches("events of node:emit may be lost", program:output("stderr"))
-    end
+    local program = run(source)
+    assert.equal(1, (program:wait()))
+    assert.matches("events of node:emit may be lost", program:output("stderr"))
   end)
 
   it("is quiet if no event is in flight", function()
@@ -339,7 +376,7 @@ describe("an exit that does not wait", function()
   end)
 
   it("keeps its warnings for later if os.exit refuses the code", function()
-    assert.matches("may be lost", log_of(test.lua, "assert(not pcall(os.exit, {})) assert(node:emit('sport')) os.exit(0)"))
+    assert.matches("may be lost", log_of(test.lua, "assert(not pcall(os.exit, {})) assert(node:emit('sport'))"))
   end)
 
   it("names os.exit and the script's line if it refuses the code", function()

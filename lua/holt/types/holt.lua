@@ -140,7 +140,8 @@ function holt.array(t) end
 function holt.require(name) end
 
 ---End the process without a graceful shutdown. It waits up to two seconds until the events of `node:emit` and `emitter:notify` are
----acknowledged, and no code of the script runs meanwhile. With tracing on, it first sends the queued spans, for at most two seconds.
+---acknowledged, and no code of the script runs meanwhile. If some remain, the code 0 becomes 1.
+---With tracing on, it first sends the queued spans, for at most two seconds.
 ---@param code? integer 0 to 255. Default 0.
 function holt.exit(code) end
 
