@@ -361,11 +361,11 @@ describe("a channel in a reload", function()
     end)
   end
 
-  it("is closed, so its sender goes on, and the log has what it has lost", function()
+  it("is worked off beside the new script, with the value of a handler that waited for room", function()
     play("holt.channel(2)", function(got, log)
-      assert.same({ 1, 5, 6 }, got)
-      assert.matches("moves.lua:4: a reload has dropped 2 values that were in this channel", log, 1, true)
-      assert.matches("returned an error: channel:send: a reload has closed the channel", log, 1, true)
+      table.sort(got)
+      assert.same({ 1, 2, 3, 4, 5, 6 }, got)
+      assert.not_matches("channel", log)
     end)
   end)
 
