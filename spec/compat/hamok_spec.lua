@@ -113,7 +113,8 @@ describe("as Hamok's examples show:", function()
     local emitter = first:emitter("e", { request_timeout = 0.1 })
     local _, err = emitter:subscribe("x", print)
     assert.equal("no_quorum", err.code)
-    for _, method in ipairs({ "has_subscribers", "publish", "notify" }) do -- it cannot know who listens
+    assert.equal("no_quorum", select(2, emitter:has_subscribers("x", { try = true })).code)
+    for _, method in ipairs({ "publish", "notify" }) do -- it cannot know who listens
       local answer, why = emitter[method](emitter, "x")
       assert.same({ nil, "no_quorum" }, { answer, why.code })
     end

@@ -221,7 +221,7 @@ describe("a client with a narrow certificate", function()
     for _, call in ipairs { "start('new')", "signal('signal', 'go')", "cancel('sleep')", "retry('stuck')" } do
       assert.matches("may not write 'workflow%.order%..*%[denied%]", refusal(reader, "orders:" .. call))
     end
-    for _, call in ipairs { "get('sleep')", "result('sleep')", "counts()", "start('new')" } do
+    for _, call in ipairs { "get('sleep', { try = true })", "result('sleep')", "counts { try = true }", "start('new')" } do
       assert.matches("may not %a+ 'workflow%.order%..*%[denied%]", refusal(stranger, "orders:" .. call))
     end
   end)
