@@ -115,7 +115,7 @@ function M.set_default_data(directory)
   default_data = directory
 end
 
----That directory, until a node has taken the layers.
+---The default data directory. It is only for the first node of the process, so it is nil once that node is open.
 ---@return string|nil
 function M.default_data()
   return not is_taken and default_data or nil

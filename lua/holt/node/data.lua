@@ -34,7 +34,7 @@ local function is_one_off(settings)
   return has_seeds and not has_name and not has_any(settings.listen)
 end
 
----Whether a node has to say where its state lives, before it may hold any.
+---Whether a node lacks the option `data`, and so must not hold state.
 ---@param settings table
 ---@return boolean
 function M.is_undecided(settings)
@@ -85,7 +85,7 @@ function M.is_new(settings)
 end
 
 ---Where a node keeps its state, in words. Nil for a node that has no directory, and no state of a cluster or a journal.
----@param status table Of the node. That of 0.9.0 names no directory.
+---@param status table The result of `node:status()`. A node of 0.9.0 leaves out `data`.
 ---@return string|nil
 function M.describe(status)
   if status.data then

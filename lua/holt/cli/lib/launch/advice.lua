@@ -28,7 +28,7 @@ function M.misplaced_data(node)
   end
 end
 
----The same for the file's `authority`, where holt would make a second certificate authority.
+---Why holt must not make a certificate authority beside the file: `authority`, taken from the working directory, has one. Otherwise nil.
 ---@param node holt.PlannedNode
 ---@return string|nil
 function M.misplaced_authority(node)

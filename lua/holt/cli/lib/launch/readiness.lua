@@ -47,7 +47,7 @@ local function clusters_of(keepers)
   return clusters
 end
 
--- A voter that is linked runs elsewhere, and is no mistake.
+-- The voters that are neither in the file nor linked. A linked one runs elsewhere, which is no mistake.
 ---@param cluster holt.LaunchedCluster
 ---@param is_in_file table<string, true>
 ---@return string[] names

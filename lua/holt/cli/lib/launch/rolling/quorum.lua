@@ -219,7 +219,8 @@ function M.stop_problem(step, keepers)
   if loss or not M.is_voter(view, step.name) then
     return loss
   end ---@cast view -nil
-  local is_frozen = not own and not view.cluster.quorum -- A node whose script only computes may not answer either, but it votes.
+  -- Silence alone does not show that it is frozen: a node whose script computes may not answer, yet its vote may keep the quorum.
+  local is_frozen = not own and not view.cluster.quorum
   if is_frozen and returns_with_state(step) then
     return nil -- The cluster has no quorum to lose, and may need this restart to regain it.
   end
