@@ -28,6 +28,64 @@ local function abandon(queue, unknown)
 end
 
 ---@param queue holt.Queue
+---@param is_taken boolean|nil
+---@param found any The bytes of the item, or an error.
+---@return boolean|nil is_taken
+---@return any item_or_error
+local function decoded(queue, is_taken, found)
+  if is_taken then
+    return core.object_decode(queue[1], found)
+  elseif is_taken == false then
+    return false
+  end
+  return object.later(found, function(...) return decoded(queue, ...) end)
+end
+
+---By handle: copies of the errors of pops that have failed with `unknown`, and whose callers have not learnt the outcome.
+---@type table<holt.Queue, table<holt.Error, true>>
+local unresolved = setmetatable({}, { __mode = "k" })
+
+---Let the caller ask for the outcome until the handle's next pop. That pop takes the item over, so the outcome then has none.
+---@param queue holt.Queue
+---@param unknown holt.Error Its outcome has the bytes of the item.
+---@return nil
+---@return holt.Error unknown Its outcome has the item.
+local function offer_outcome(queue, unknown)
+  local pop = tables.merged(unknown)
+  local function keep()
+    unresolved[queue] = unresolved[queue] or {}
+    unresolved[queue][pop] = true
+  end
+  local function outcome(_, timeout)
+    if not pop.outcome then
+      return false
+    elseif unresolved[queue] then
+      unresolved[queue][pop] = nil
+    end
+    local unless_known <close> = defer(keep)
+    local is_taken, found = pop:outcome(timeout)
+    if is_taken ~= nil then
+      unless_known:dismiss()
+    elseif found.outcome then
+      found.outcome = outcome
+    end
+    return is_taken, found
+  end
+  keep()
+  unknown.outcome = outcome
+  return decoded(queue, nil, unknown)
+end
+
+---@param queue holt.Queue
+local function take_over_unresolved(queue)
+  local pops = unresolved[queue]
+  unresolved[queue] = nil
+  for pop in pairs(pops) do
+    abandon(queue, pop)
+  end
+end
+
+---@param queue holt.Queue
 ---@param send function `core.object_write`, or `core.object_claim`, which the leader may decline without an entry of the log.
 ---@param timeout number
 ---@return boolean|nil is_taken
@@ -47,22 +105,10 @@ local function pop_plain(queue, send, timeout)
   returns.end_pop(queue, task)
   if not has_returned then
     error(result, 0)
+  elseif result == nil and found.outcome then
+    return offer_outcome(queue, found)
   end
   return result --[[@as boolean|nil]], found
-end
-
----@param queue holt.Queue
----@param is_taken boolean|nil
----@param found any The bytes of the item, or an error.
----@return boolean|nil is_taken
----@return any item_or_error
-local function decoded(queue, is_taken, found)
-  if is_taken then
-    return core.object_decode(queue[1], found)
-  elseif is_taken == false then
-    return false
-  end
-  return object.later(found, function(...) return decoded(queue, ...) end)
 end
 
 ---@param is_taken boolean
@@ -129,6 +175,8 @@ local function pop_fenced(queue, timeout, fence)
   local has_returned, is_taken, found = table.unpack(pop.results, 1, 3)
   if not has_returned then
     error(is_taken, 0)
+  elseif is_taken == nil and found.outcome then
+    return offer_outcome(queue, found)
   end
   return decoded(queue, is_taken, found)
 end
@@ -266,6 +314,9 @@ function M.pop(self, opts)
   end
   core.before_take()
   popped.finish()
+  if unresolved[self] then
+    take_over_unresolved(self)
+  end
   timeout = queue_options.after_initial(self, timeout)
   if opts and (opts.wait or 0) > 0 then
     deadline = core.now() + opts.wait

@@ -233,8 +233,8 @@ static bool is_take(enum shape shape) {
   return shape == SHAPE_JOB || shape == SHAPE_POP;
 }
 
-/* The shape of an outcome that no caller waits for. */
-static enum shape orphaned(enum shape shape) {
+/* The item of a pop stays encoded in an outcome, since Lua may have to give it back to its queue. */
+static enum shape outcome_shape(enum shape shape) {
   return shape == SHAPE_POP || shape == SHAPE_PUT ? SHAPE_BYTES : shape;
 }
 
@@ -269,9 +269,9 @@ static int call_finish(lua_State *L, struct holt_wait *wait) {
     blame.is_answer_lost = cluster == NULL || !holt_cluster_tracks(cluster, number);
   }
   if (code == HOLT_EUNKNOWN && number != 0)
-    return fail_with_outcome(L, node, &blame, shape == SHAPE_PUT ? SHAPE_BYTES : shape, number, code);
+    return fail_with_outcome(L, node, &blame, outcome_shape(shape), number, code);
   if (code == HOLT_ECLOSED && is_take(shape) && number != 0) /* Lua gives back what it gets. */
-    return fail_with_outcome(L, node, &blame, orphaned(shape), number, code);
+    return fail_with_outcome(L, node, &blame, outcome_shape(shape), number, code);
   blame.words = answer;
   if (code == HOLT_ENOTFOUND && strcmp(blame.what, "outcome") == 0)
     blame.words = holt_buf_text("the outcome is not known any more; it may have been done");
@@ -311,7 +311,7 @@ static void call_abandon(lua_State *L, struct holt_wait *wait) {
   struct blame blame = {.object = call->object};
   struct lua_node *node = call->node;
   uint64_t number = call->request.number;
-  enum shape shape = orphaned(call->shape);
+  enum shape shape = outcome_shape(call->shape);
   bool is_answered = !call->is_open && call->code == 0 && call->object != NULL;
   struct holt_buf answer = take_answer(L, call);
   call_free(call); /* the box at 1 keeps node and object */
@@ -347,7 +347,7 @@ struct cluster_call *holt__call_new(struct lua_node *node, struct lua_object *ob
 int holt__call_park(lua_State *L, struct cluster_call *call) {
   holt_wait_init(&call->wait, L, call_finish, call_cancel);
   call->wait.is_take = is_take(call->shape);
-  if (call->wait.is_take || orphaned(call->shape) == SHAPE_BYTES) call->wait.abandon = call_abandon;
+  if (call->wait.is_take || outcome_shape(call->shape) == SHAPE_BYTES) call->wait.abandon = call_abandon;
   return holt_wait_park(L, &call->wait);
 }
 

@@ -11,7 +11,7 @@
 enum shape {
   SHAPE_NOTHING, /* true */
   SHAPE_WRITE,   /* true, old | false, found */
-  SHAPE_POP,     /* the same; for a caller that has left, the outcome has SHAPE_BYTES */
+  SHAPE_POP,     /* the same, but its outcome has SHAPE_BYTES */
   SHAPE_REVISED, /* done, old or found or nil, revision or nil */
   SHAPE_IF,      /* true | false, found */
   SHAPE_REPLY,   /* bytes */
