@@ -73,8 +73,11 @@ describe("a loop over jobs", function()
       eval("fill(mail, 999, 1, 'y', 'w1')")
       assert.same({ "canceled", "w1" }, eval([[
         local next_job = mail:jobs { prefix = "w" }
-        local task = holt.go(function() return select(2, pcall(next_job)).code end)
-        holt.go(task.cancel, task)
+        local task
+        task = holt.go(function()
+          task:cancel() -- It takes effect at the next wait.
+          return select(2, pcall(next_job)).code
+        end)
         return { select(2, task:join()), ids(next_job) }]]))
     end)
   end)
