@@ -37,7 +37,9 @@ function Story:meet(node)
   local opens = {}
   for _, object in ipairs(self.world.objects) do
     local options = { attempts = object.attempts, dead = object.dead, backoff = { min = steps.HOUR, max = steps.HOUR } }
-    opens[#opens + 1] = object.kind == "queue" and ("(queue(%q, %s):options { try = true } or true)"):format(object.name, values.text(options)) or nil
+    if object.kind == "queue" then
+      opens[#opens + 1] = ("(queue(%q, %s):options { try = true } or true)"):format(object.name, values.text(options))
+    end
     local may_store = rules.allow(node.rules, "write", object.name) and rules.allow(node.rules, "write", object.dead or object.name)
     object.exists, self.fresh = object.exists or object.kind == "queue" and may_store, false
   end
