@@ -5,7 +5,6 @@
 
 #include "base/assert.h"
 #include "base/log.h"
-#include "scripting/script/returned.h"
 #include "scripting/script/script_impl.h"
 #include "scripting/script/traceback.h"
 

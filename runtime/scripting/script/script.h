@@ -295,8 +295,8 @@ void holt_script_report(struct holt_script *script, lua_State *co, const char *w
 void holt_script_set_sink(lua_State *L);
 
 /* The hooks for failures that do not go to the sink are the table on top of L's stack, which is popped:
- * returned(err, what), for_caller(err), joined(err, traceback, what) and unsendable(err). While the table has
- * a string `inner_traceback`, the traceback of a failed task continues that. No hook may wait. */
+ * returned(err, what), as_returned(value), for_caller(err), joined(err, traceback, what) and unsendable(err).
+ * While it has a string `inner_traceback`, a failed task's traceback continues that. No hook may wait. */
 void holt_script_set_failure_hooks(lua_State *L);
 /* As holt_script_report, for a task whose failure goes to the task that joins it. */
 void holt_script_note_joined(struct holt_script *script, lua_State *co, const char *what);
@@ -312,6 +312,9 @@ void holt_script_log_failure(struct holt_script *script, lua_State *co, int coun
 void holt_lua_note_unsendable(lua_State *L);
 /* Replace the error at `at`, which a handler has returned, by the one for its caller. May raise. */
 void holt_lua_pass_error(lua_State *L, int at);
+/* Whether the raised value on top is the error of a read or lock, which counts as returned by the handler
+ * that it ends. If so, its returned form takes its place. May raise. */
+bool holt_lua_to_returned(lua_State *L);
 
 /* Push a text for the raised value at `at`: for a table its message and code, or its fields if it has
  * neither. Runs its __tostring in a protected call. Raises only when memory is out. */

@@ -22,7 +22,6 @@
 #include "scripting/binding/script/task.h"
 #include "scripting/binding/script/trace_handlers.h"
 #include "scripting/script/record.h"
-#include "scripting/script/returned.h"
 
 #define BATCH    256 /* handlers begun between two turns of the loop */
 #define REPLY_MS 250 /* kept for the reply, when an operation of a handler fails */
