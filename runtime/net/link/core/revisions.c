@@ -58,8 +58,8 @@ static void extend_unknown(struct holt_links *links, uint64_t recent_ms) {
   unknown->changed_at = ++links->revision_changes;
 }
 
-/* A place for a further cluster, or NULL. An old revision replaces none, or two nodes would keep telling
- * each other of the clusters that they have just dropped. */
+/* The entry for a further cluster, or NULL. Only a recent revision may displace an entry. Otherwise two nodes
+ * would keep telling each other of the clusters that they have just dropped. */
 static struct entry *make_room(struct holt_links *links, bool is_new_recent) {
   struct holt__revisions *table = links->revisions;
   if (table->count < HOLT_WIRE_CLUSTERS_MAX) return &table->entries[table->count++];
@@ -72,6 +72,9 @@ static struct entry *make_room(struct holt_links *links, bool is_new_recent) {
 static void hear(struct holt_links *links, uint64_t cluster, uint64_t revision, uint64_t recent_ms) {
   struct entry *entry = find(links->revisions, cluster);
   if (entry != NULL && entry->revision >= revision) return;
+  uint64_t until_ms = holt_env_now_ms(links->env) + recent_ms;
+  /* A peer cannot age an entry, or further clusters would displace a revision that still matters. */
+  if (entry != NULL) until_ms = holt_max(until_ms, entry->recent_until_ms);
   if (entry == NULL) entry = make_room(links, recent_ms > 0);
   if (entry == NULL) {
     extend_unknown(links, recent_ms);
@@ -79,7 +82,7 @@ static void hear(struct holt_links *links, uint64_t cluster, uint64_t revision, 
   }
   *entry = (struct entry){.cluster = cluster,
                           .revision = revision,
-                          .recent_until_ms = holt_env_now_ms(links->env) + recent_ms,
+                          .recent_until_ms = until_ms,
                           .changed_at = ++links->revision_changes};
 }
 

@@ -80,6 +80,19 @@ static void a_further_cluster_replaces_one_that_is_idle(void **state) {
   assert_int_equal(revision_at(&n2, 1), 11);
 }
 
+static void a_higher_but_older_revision_does_not_let_a_cluster_be_displaced(void **state) {
+  (void)state;
+  start_pair();
+  holt_sim_run(room, 20000); /* The messages of the start are over, so n0 does not hear this yet. */
+  note(&n1, 7, 101);
+  holt_sim_run(room, 61000);
+  note(&n0, 7, 100);
+  assert_int_equal(revision_at(&n0, 7), 100);
+  emit_and_run(&n1);
+  for (uint64_t i = 0; i < HOLT_WIRE_CLUSTERS_MAX; i++) note(&n0, 100 + i, 10);
+  assert_true(revision_at(&n0, 7) >= 101);
+}
+
 static void revisions_before_each_message_are_no_flood(void **state) {
   (void)state;
   start_pair();
@@ -126,6 +139,7 @@ int main(void) {
       STORY(a_resent_event_brings_its_revision_to_a_new_boot),
       STORY(too_many_clusters_are_unknown_for_a_minute),
       STORY(a_further_cluster_replaces_one_that_is_idle),
+      STORY(a_higher_but_older_revision_does_not_let_a_cluster_be_displaced),
       STORY(revisions_before_each_message_are_no_flood),
       STORY(a_peer_without_the_extension_gets_none),
   };
