@@ -14,14 +14,14 @@ enum {
 };
 
 struct holt__freshness {
-  bool is_fresh; /* Reads need no closer look. False may be outdated, and true never is. */
+  bool is_fresh; /* judge() has said HOLT_FRESH, and that still holds. If false, each read judges anew. */
   struct holt_list held[HOLT_INPUT_SOURCES]; /* struct holt_input. Each source keeps its own order. */
 
   /* A stamp of zeros is always met. */
-  struct holt_stamp overdue; /* Nothing waits until it is met. */
-  struct holt_stamp owed;    /* It covers all that were let through. Reads fail until it is met. */
+  struct holt_stamp overdue; /* Its input has waited too long. While it is unmet, no input waits. */
+  struct holt_stamp owed;    /* The maximum of the stamps that were let through. Reads fail while unmet. */
   uint64_t too_high;         /* A barrier has ended below this heard revision. */
-  uint64_t started_as;       /* The id under which reads have begun; 0: none. */
+  uint64_t started_as;       /* The member id under which the start has ended; 0 until then. */
 
   uint64_t free_ms;     /* A clock that stands still while Lua holds the loop. */
   uint64_t ticked_ms;   /* When the last tick came, by the env's clock. */
@@ -181,7 +181,7 @@ void holt__freshness_turn(struct holt_cluster *c) {
   if (f->is_fresh && holt__freshness_is_idle(c)) return;
   for (int source = 0; source < HOLT_INPUT_SOURCES; source++) advance(c, &f->held[source]);
   if (!do_inputs_wait(c)) holt_freshness_release_all(c);
-  /* While inputs are let through, `owed` keeps moving, and a barrier for it would never be the last. */
+  /* `overdue` comes first. While it is unmet, each new input raises `owed`, so no barrier could meet that. */
   if (has_passed_barrier(c))
     ask_for_barrier(c, is_met(c, f->overdue) ? f->owed : f->overdue);
   else if (c->is_joined)

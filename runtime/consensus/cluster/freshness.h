@@ -1,7 +1,7 @@
 /* freshness.h - lets a member's script read locally, and still see each write that it has heard of.
  *
  * A read never waits, because other tasks would run in the middle of an expression. The script's *inputs*
- * wait instead: events, calls, replies and journal entries.
+ * wait instead: events, gaps, calls, replies and journal entries.
  *
  * - Each input gets a *stamp*: the highest revision that the links have heard of (net/link/revisions.h).
  *   Inputs are released in order, once that revision is applied.
@@ -22,7 +22,8 @@
 
 enum holt_input_source { HOLT_INPUT_BUS, HOLT_INPUT_OUTSIDE, HOLT_INPUT_SOURCES };
 
-/* It is met by this revision, by a barrier with a higher tag, or by an own operation from this number on. */
+/* A stamp is *met* once the member has applied `revision`, or has passed a barrier with a higher tag than
+ * `tag`, or has applied an own operation whose number is at least `operation`. */
 struct holt_stamp {
   uint64_t revision, tag, operation;
 };

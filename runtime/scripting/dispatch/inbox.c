@@ -2,16 +2,16 @@
  *
  * - An event becomes a message for the subscribers that it has now. Between turns they are called in order,
  *   in a coroutine of the pool.
- * - A call of notify parks: it takes a turn in a *lane*, which belongs to its publisher and to its
- * subscriber's `lane_id`. While `concurrency` calls have a turn, later ones wait there, and are no tasks yet.
- * A call of publish waits there too, but takes no turn.
- * - Subscribers that publish could wait for each other, also across nodes. So a nested publication does not
- * wait in a lane in which a call has published.
+ * - A *lane* orders the calls of one publisher for the subscribers of one `lane_id`. A call of notify that
+ *   parks takes a turn in its lane. While `concurrency` calls have a turn, later calls wait in the lane, and
+ *   have no task yet. A call of publish waits there too, but takes no turn.
+ * - A *nested* publication is one that a subscriber makes. Subscribers that publish could wait for each
+ *   other, also across nodes. So a nested publication does not wait in a lane in which a call has published.
  * - A message has more than BATCH subscribers: the loop turns between their calls, and later messages wait.
  *   An exit leaves no further turn, so then all are called at once.
- * - CALLS_MAX calls are parked, or WAITING_MAX calls or BYTES_MAX bytes wait in lanes: the inbox is crowded,
- * and events of notify stay in the queue. A publication passes them, unless one is from its own publisher. A
- * nested one always does, since the parked calls may need it.
+ * - The inbox is *crowded* while CALLS_MAX calls are parked, or WAITING_MAX calls or BYTES_MAX bytes wait in
+ *   lanes. Events of notify then stay in the queue. A publication passes them, unless one of them is from its
+ *   own publisher. A nested publication always passes, since the parked calls may need it.
  * - The sender waits until its messages have left the queue; for publish, until their calls have ended. That
  *   bounds the queue. This node's own notify waits only at the same limits.
  * - The sender's time is over, or it is canceled: its events of notify that are in the queue are removed. */

@@ -12,8 +12,8 @@
 
 enum {
   SLOW_MS = 30000,
-  /* A peer that has acknowledged within this time is no part of a deadlock. This node thus reports for a
-   * little longer than it waits, so a frozen peer stalls here before this node stalls at its senders. */
+  /* An emit counts as waiting for a peer only after this time without an acknowledgement. Until then this
+   * node still reports progress. So it gives up on a frozen peer before its own senders give up on it. */
   WAIT_MS = HOLT_STALLED_MS / 2,
 };
 
