@@ -110,6 +110,62 @@ describe("a member that lags", function()
     assert.same({ "early", "late" }, field_of_seen(s, "key"))
   end)
 
+  scenario("handles a held event once, although a reload changes the pattern of its handler", function(s)
+    s:delay(0.4, "n3", OTHERS)
+    s:eval("r", "node:emit('run.now', store('n1', 'a'))")
+    s:run(0.05)
+    s:reload("n3")
+    s:eval("r", "node:emit('run.now', store('n1', 'b'))")
+    s:run(3)
+    assert.same({ "a", "b" }, field_of_seen(s, "key"))
+    assert.same({ "found", "found" }, field_of_seen(s, "result"))
+  end)
+
+  scenario("does not hold its own events, which no sender would keep at a stop", function(s)
+    s:eval("n3", "node:subscribe('mine', function(key) look(key) end, { own = true })")
+    s:delay(0.4, "n3", OTHERS)
+    s:eval("n3", "holt.after(0.3, function() node:emit('mine', 'own') end)")
+    s:eval("r", "node:emit('stored.n3', store('n1', 'a'))")
+    s:run(2)
+    assert.same({ "own", "a" }, field_of_seen(s, "key"))
+  end)
+
+  -- n3 misses the event about the write "a", and has not applied that write when it learns of the gap.
+  local function miss_an_event(s)
+    s:eval("n3", "node.events:on('gap', function() look('a') end)")
+    s:hang_disk("n3")
+    s:eval("p", "store('n1', 'a')")
+    s:drop("p")
+    s:cut("p")
+    s:run(0.05)
+    s:eval("p", "node:emit('stored.n3', 'a') node:emit('stored.n3', 'later')")
+    s:heal()
+    s:wait_until("p is back", function() return s:eval("p", "node:status().peers[1].up") end)
+    s:run(0.3)
+  end
+
+  scenario("reports a gap once it has the writes that the lost events may have told of", function(s)
+    miss_an_event(s)
+    s:heal_disk("n3")
+    s:run(3)
+    assert.same({ "a", "later" }, field_of_seen(s, "key"))
+    assert.same({ "found", "missing" }, field_of_seen(s, "result"))
+  end, { name = "p", connect = { "n3" } })
+
+  for _, is_reported in ipairs { true, false } do
+    scenario(is_reported and "resumes after a gap that it has reported" or "does not resume if it stops with a held gap", function(s)
+      miss_an_event(s)
+      if is_reported then
+        s:heal_disk("n3")
+        s:run(3)
+      end
+      s:at(s:now() + 0.2, function() s:heal_disk("n3") end)
+      s:stop("n3")
+      s:restart("n3")
+      assert.equal(is_reported, (s:eval("n3", "node:resumed()")))
+    end, { name = "p", connect = { "n3" } })
+  end
+
   scenario("closes with held inputs", function(s)
     s:delay(0.4, "n3", OTHERS)
     s:go("n3", "node:call('forward.r', { member = 'n1', key = 'a' })")

@@ -1,12 +1,13 @@
 -- A script for scenarios: nodes pass on the key of a write, and note in `seen` what a read of it gives, and when.
 -- The first letter of a node's name is its cluster: "n" has three members and "b" has one. Other nodes are in no cluster.
+-- The node "p" buffers only one event. Each run of the script subscribes to "run.*" or "run.>", in turns.
 -- luacheck: globals node orders seen look store
 local holt = require("holt")
 
 local CLUSTERS = { n = { name = "shop", members = 3 }, b = { name = "bank", members = 1 } }
 
 local cluster = CLUSTERS[os.getenv("NAME"):sub(1, 1)]
-node = holt.node { cluster = cluster }
+node = holt.node { cluster = cluster, buffer_max = os.getenv("NAME") == "p" and 1 or nil }
 orders = cluster and node:map("orders")
 seen = {}
 
@@ -30,6 +31,9 @@ node:serve("store." .. node.name, function(key) return assert(orders:set(key, tr
 node:serve("look." .. node.name, function(key) return look(key) end)
 node:serve("forward." .. node.name, function(request) return store(request.member, request.key) end)
 node:on("stored." .. node.name, function(key) look(key) end)
+
+holt.stash.is_odd_run = not holt.stash.is_odd_run
+node:on(holt.stash.is_odd_run and "run.*" or "run.>", function(key) look(key) end)
 
 local web = node:http { listen = ":8080", insecure = true, monitor = true }
 web:get("/orders/:key", function(request) return look(request.params.key) end)

@@ -156,7 +156,7 @@ local function await_chosen(node, run, deadline)
   until core.now() - core.node_group_lag(node, run) > known + QUIET / 10 or core.now() >= deadline
 end
 
--- The next run is active: take away the handlers that it has not replaced.
+-- The next run is active: take away the handlers that it has not replaced. They first handle the events that a member has held for them.
 ---@param group holt.ResourceGroup
 local function retire_handlers(group)
   local node, run = assert(group.node), group.scope.number

@@ -185,8 +185,8 @@ function core.node_reserve(node, number, f, concurrency, run, counters) end
 ---Take away all subscriptions of one run of the script.
 ---@param node table
 ---@param run integer
----@param spares_groups? boolean Handlers with a group stay.
-function core.node_off_run(node, run, spares_groups) end
+---@param spares_awaited? boolean Handlers stay if they have a group, or if a member has held events for them.
+function core.node_off_run(node, run, spares_awaited) end
 
 ---The handlers of one run of the script that are under way: for each its task (false: a request that waits) and its subject.
 ---@param node table

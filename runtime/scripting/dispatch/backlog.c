@@ -25,8 +25,9 @@ void holt_dispatcher_count_backlogs(struct holt_dispatcher *dispatcher) {
 }
 
 static bool is_leaving(const struct subscription *sub, int64_t run) {
-  if (sub->state == SUB_OFF || !holt__sub_is_member(sub, run)) return false;
-  return sub->sub->membership->is_leaving;
+  if (sub->state == SUB_OFF || !holt__sub_is_of_run(sub, run)) return false;
+  if (sub->is_retired) return true;
+  return sub->handler.group[0] != '\0' && sub->sub->membership->is_leaving;
 }
 
 /* The age of the oldest event in the queue for a leaving handler, if that is more than `lag_ms`. */

@@ -145,9 +145,11 @@ void holt_handler_off(struct holt_handler *handler);
 
 /* Turn off the handlers that resigned up to this batch. Returns whether later batches have some. */
 bool holt_dispatcher_off_batch(struct holt_dispatcher *dispatcher, int64_t batch);
-void holt_dispatcher_off_run(struct holt_dispatcher *dispatcher, int64_t run, bool spares_groups);
+/* Turn off the handlers of this run. `spares_awaited` leaves those on which events may still depend: one with
+ * a group, and one whose events the member has held. The latter is *retired*, and takes no new event. */
+void holt_dispatcher_off_run(struct holt_dispatcher *dispatcher, int64_t run, bool spares_awaited);
 /* Origins prefer other members of a group to the handlers of this run, or below 0 of all runs. Returns
- * whether there are any. */
+ * whether there are such handlers, or retired ones. */
 bool holt_dispatcher_leave_groups(struct holt_dispatcher *dispatcher, int64_t run);
 
 /* --- Running -------------------------------------------------------------------------------------------- */
@@ -168,8 +170,8 @@ const struct holt_event *holt_dispatch_event_of(const struct holt_task *task);
 size_t holt_dispatcher_queued(const struct holt_dispatcher *dispatcher);
 /* Add the events that wait to the backlogs of their records. */
 void holt_dispatcher_count_backlogs(struct holt_dispatcher *dispatcher);
-/* The age of the oldest event that waits for a handler which leaves its group (`run` as above), or that a
- * group has heard since the last call. */
+/* The age of the oldest event that waits for a handler which is retired or leaves its group (`run` as above),
+ * or that a group has heard since the last call. */
 uint64_t holt_dispatcher_group_lag_ms(struct holt_dispatcher *dispatcher, int64_t run);
 
 #endif /* HOLT_DISPATCH_DISPATCH_H */

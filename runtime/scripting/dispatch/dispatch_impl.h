@@ -36,8 +36,9 @@ struct subscription {
   struct holt_dispatcher *dispatcher; /* counted */
   struct holt_sub *sub;               /* of the bus; NULL when off */
   enum sub_state state;
-  unsigned refs; /* the dispatcher's list, deliveries that wait, and handlers that run */
-  int64_t batch; /* in which it has resigned */
+  bool is_retired; /* A reload has ended it. It takes no new event, but handles those that wait for it. */
+  unsigned refs;   /* the dispatcher's list, deliveries that wait, and handlers that run */
+  int64_t batch;   /* in which it has resigned */
   const void *function;
   uint64_t key;              /* the hash of its pattern and its function */
   struct holt_list same_key; /* a ring without a head, in the order of age */
@@ -68,8 +69,8 @@ void holt__handler_ended(struct holt_dispatcher *dispatcher);
 
 /* subscription.c */
 void holt__sub_release(struct subscription *sub);
-/* Whether it is in a group, and of this run of the script; `run` below 0: of any. */
-bool holt__sub_is_member(const struct subscription *sub, int64_t run);
+/* Whether it is of this run of the script. A `run` below 0 stands for any. */
+bool holt__sub_is_of_run(const struct subscription *sub, int64_t run);
 /* The event is done, and the delivery lets go of its subscription. */
 void holt__delivery_end(struct holt_delivery delivery);
 struct lane *holt__lane_find(struct subscription *sub, uint64_t boot); /* or NULL */

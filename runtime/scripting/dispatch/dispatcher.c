@@ -65,7 +65,7 @@ void holt_dispatcher_hold(struct holt_dispatcher *dispatcher, bool is_held) {
 }
 
 void holt_dispatcher_begin_gap(struct holt_dispatcher *dispatcher) {
-  if (!dispatcher->has_gap) dispatcher->before_gap = dispatcher->queue.count + dispatcher->early.count;
+  if (!dispatcher->has_gap) dispatcher->before_gap = dispatcher->queue.count;
   dispatcher->has_gap = true;
 }
 

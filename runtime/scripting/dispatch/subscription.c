@@ -121,7 +121,8 @@ struct holt_handler *holt_dispatcher_find_id(struct holt_dispatcher *dispatcher,
 
 /* --- Turning on ----------------------------------------------------------------------------------------- */
 
-/* The member releases its inputs in order, so this stands for the oldest early delivery. */
+/* One for each delivery in `early`. The member releases its inputs in order, so the one that it releases
+ * belongs to the oldest delivery. */
 struct early_event {
   struct holt_input input;
   struct holt_dispatcher *dispatcher;
@@ -142,12 +143,21 @@ static HOLT_NOINLINE void hold(struct holt_dispatcher *dispatcher, struct holt_d
   holt_freshness_hold(dispatcher->config.member, HOLT_INPUT_BUS, &early->input, on_caught_up);
 }
 
+/* An echo tells the script only of writes that it knows, and no sender would keep it at a stop. */
+static bool is_early(struct holt_cluster *member, const struct holt_event *event) {
+  if (member == NULL || holt_event_is_echo(event)) return false;
+  return !holt_freshness_admit(member, HOLT_INPUT_BUS);
+}
+
 static void on_event(void *arg, struct holt_event *event) {
   struct subscription *sub = arg;
-  struct holt_cluster *member = sub->dispatcher->config.member;
+  if (sub->is_retired) {
+    holt_event_done(event);
+    return;
+  }
   struct holt_delivery delivery = {.handler = &sub->handler, .event = event};
   sub->refs++;
-  if (member != NULL && !holt_freshness_admit(member, HOLT_INPUT_BUS)) {
+  if (is_early(sub->dispatcher->config.member, event)) {
     hold(sub->dispatcher, delivery);
     return;
   }
@@ -221,6 +231,7 @@ void holt_handler_replace(struct holt_handler *handler, const struct holt_handle
   struct subscription *sub = holt__sub_of(handler);
   HOLT_ASSERT(sub->state == SUB_ON);
   if (has_group(sub)) holt_events_set_leaving(sub->dispatcher->config.events, sub->sub, false);
+  sub->is_retired = false;
   index_remove(sub);
   configure(handler, config);
   index_add(sub);
@@ -244,17 +255,17 @@ struct holt_handler *holt_dispatcher_next_of(struct holt_dispatcher *dispatcher,
 
 /* --- Turning off ---------------------------------------------------------------------------------------- */
 
-bool holt__sub_is_member(const struct subscription *sub, int64_t run) {
-  return has_group(sub) && (run < 0 || sub->handler.run == run);
+bool holt__sub_is_of_run(const struct subscription *sub, int64_t run) {
+  return run < 0 || sub->handler.run == run;
 }
 
 bool holt_dispatcher_leave_groups(struct holt_dispatcher *dispatcher, int64_t run) {
   bool has_any = false;
   HOLT_LIST_EACH(&dispatcher->subs, at, next) {
     const struct subscription *sub = HOLT_CONTAINER(at, struct subscription, node);
-    if (!holt__sub_is_member(sub, run)) continue;
-    holt_events_set_leaving(dispatcher->config.events, sub->sub, true);
-    has_any = true;
+    if (!holt__sub_is_of_run(sub, run)) continue;
+    if (has_group(sub)) holt_events_set_leaving(dispatcher->config.events, sub->sub, true);
+    if (has_group(sub) || sub->is_retired) has_any = true;
   }
   return has_any;
 }
@@ -306,10 +317,21 @@ bool holt_dispatcher_off_batch(struct holt_dispatcher *dispatcher, int64_t batch
   return has_more;
 }
 
-void holt_dispatcher_off_run(struct holt_dispatcher *dispatcher, int64_t run, bool spares_groups) {
+static void retire_awaited(const struct delivery_queue *queue, int64_t run) {
+  for (size_t i = 0; i < queue->count; i++) {
+    struct subscription *sub = holt__sub_of(holt__queue_at(queue, i)->handler);
+    if (sub->handler.run == run && !has_group(sub)) sub->is_retired = true;
+  }
+}
+
+void holt_dispatcher_off_run(struct holt_dispatcher *dispatcher, int64_t run, bool spares_awaited) {
+  if (spares_awaited && dispatcher->config.member != NULL) {
+    retire_awaited(&dispatcher->early, run);
+    retire_awaited(&dispatcher->queue, run); /* The member may have released these in this turn. */
+  }
   HOLT_LIST_EACH(&dispatcher->subs, at, next) {
     struct subscription *sub = HOLT_CONTAINER(at, struct subscription, node);
-    bool is_spared = spares_groups && has_group(sub);
+    bool is_spared = spares_awaited && (has_group(sub) || sub->is_retired);
     if (sub->handler.run == run && !is_spared) holt_handler_off(&sub->handler);
   }
 }

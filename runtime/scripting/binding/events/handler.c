@@ -166,7 +166,7 @@ static int l_off_batch(lua_State *L) {
   return 1;
 }
 
-/* off_run(node, run, spares_groups): take away the subscriptions of that run of the script */
+/* off_run(node, run, spares_awaited): see holt_dispatcher_off_run */
 static int l_off_run(lua_State *L) {
   struct lua_node *node = holt__check_node(L, 1);
   holt_dispatcher_off_run(node->dispatcher, luaL_checkinteger(L, 2), lua_toboolean(L, 3));

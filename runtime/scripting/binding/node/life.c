@@ -208,6 +208,7 @@ static int l_close(lua_State *L) {
   bool is_waiting = lua_isnoneornil(L, 2) || lua_toboolean(L, 2);
   uint64_t most_ms = lua_isnoneornil(L, 3) ? UINT64_MAX : holt_lua_check_seconds(L, 3);
   if (node->node != NULL && is_waiting) holt_wait_check(L);
+  if (holt__notices_hold_gap(node)) holt_events_note_unfinished(holt_node_events(node->node));
   if (node->node != NULL) holt_node_close_within(node->node, most_ms);
   if (node->node == NULL || !is_waiting) {
     lua_pushboolean(L, 1);

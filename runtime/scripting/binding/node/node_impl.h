@@ -21,6 +21,8 @@ void holt__limits_read(lua_State *L, struct lua_node *node);
 /* notice.c */
 extern const struct holt_node_ops holt__node_ops;
 void holt__notices_init(struct lua_node *node);
+/* Whether the member holds a gap that the script has yet to hear of. */
+bool holt__notices_hold_gap(const struct lua_node *node);
 void holt__notices_run(struct lua_node *node);
 void holt__notices_drop(struct lua_node *node);
 

@@ -28,6 +28,7 @@ struct notice {
 
 struct node_notices {
   struct holt_list waiting; /* struct notice */
+  size_t held_gaps;         /* They join `waiting` when the member releases them. */
   bool wants_acks;          /* The script listens to `acknowledge`. */
   bool wants_commits;       /* The script listens to `commit`. */
 };
@@ -83,9 +84,39 @@ static void push_gap(struct lua_node *node, bool is_repeated, const char *origin
   notice->number = count;
 }
 
-static void on_gap(void *node, const char *origin, uint64_t boot, uint64_t count) {
+struct held_gap {
+  struct holt_input input;
+  struct lua_node *node;
+  uint64_t count;
+  char origin[HOLT_NAME_MAX + 1];
+};
+
+static void on_gap_released(struct holt_input *input) {
+  struct held_gap *gap = HOLT_CONTAINER(input, struct held_gap, input);
+  gap->node->notices->held_gaps--;
+  push_gap(gap->node, false, gap->origin, gap->count);
+  free(gap);
+}
+
+/* A listener of gaps reads again what the lost events have told of, so a member holds a gap as it holds an
+ * event (cluster/freshness.h). */
+static void on_gap(void *arg, const char *origin, uint64_t boot, uint64_t count) {
   (void)boot;
-  push_gap(node, false, origin, count);
+  struct lua_node *node = arg;
+  if (node->member == NULL || holt_node_is_closing(node->node) || !holt__is_input_early(node)) {
+    push_gap(node, false, origin, count);
+    return;
+  }
+  struct held_gap *gap = holt_alloc(sizeof *gap);
+  gap->node = node;
+  gap->count = count;
+  snprintf(gap->origin, sizeof gap->origin, "%s", origin);
+  node->notices->held_gaps++;
+  holt_freshness_hold(node->member, HOLT_INPUT_BUS, &gap->input, on_gap_released);
+}
+
+bool holt__notices_hold_gap(const struct lua_node *node) {
+  return node->notices->held_gaps > 0;
 }
 
 static void on_no_peer(void *arg, uint64_t count) {
