@@ -61,6 +61,17 @@ describe("a client's read", function()
     end).failure)
   end)
 
+  it("sees that write with linearizable, also through a stale handle", function()
+    assert.is_nil(test.sim.run(options(3), function(s)
+      local leader, member = serve_by_follower(s)
+      s:delay(0.3, leader, member)
+      s:eval(leader, "assert(map:set('k', 1))")
+      assert.equal(1, s:eval("c1", "node:map('map', { stale = true }):get('k', { linearizable = true })"))
+      s:eval(leader, "assert(queue:put(1))")
+      assert.equal(1, s:eval("c1", "queue:counts({ linearizable = true }).ready"))
+    end).failure)
+  end)
+
   it("does not wait for that write if the call or the handle is stale", function()
     assert.is_nil(test.sim.run(options(3), function(s)
       local leader, member = serve_by_follower(s)
@@ -77,8 +88,10 @@ describe("a client's read", function()
         s:ready()
         s:eval("c1", "assert(map:set('k', 1))")
         s:delay(0.1, "c1")
-        local took = s:eval("c1", "local began = holt.now() assert(map:get('k') == 1) return holt.now() - began")
-        assert.near(0.2, took, 0.05)
+        for _, read in ipairs { "map:get('k')", "map:get('k', { linearizable = true })", "map:size({ linearizable = true })" } do
+          local took = s:eval("c1", ("local began = holt.now() assert(%s == 1) return holt.now() - began"):format(read))
+          assert.near(0.2, took, 0.05, read)
+        end
       end).failure)
     end)
   end
@@ -104,5 +117,32 @@ describe("a client's read", function()
       s:at(s:now() + 0.2, function() s:crash(member) end)
       assert.equal(1, s:eval("c1", "map:get('k')"))
     end).failure)
+  end)
+end)
+
+-- The third member writes, and then tells the client. That news reaches the client's member before the leader's entry does.
+describe("a client that has heard of a write", function()
+  local function after_news(write, reaction)
+    local seen
+    assert.is_nil(test.sim.run(options(3), function(s)
+      local leader, member = serve_by_follower(s)
+      local writer = member == "n3" and "n2" or "n3"
+      s:eval(writer, "jobs = node:queue('jobs', { keep = 60 }) assert(jobs:put(1, { id = 'j' }))")
+      s:eval("c1", ("node:on('news', function() seen = { %s } end)"):format(reaction))
+      s:run(1)
+      s:delay(0.4, leader, member)
+      s:eval(writer, write .. " node:emit('news')")
+      s:run(3)
+      seen = s:eval("c1", "seen")
+    end).failure)
+    return seen
+  end
+
+  it("gets the result of the job that has ended", function()
+    assert.same({ true, 42 }, after_news("assert(jobs:reserve():ack({ result = 42 }))", "node:queue('jobs'):result('j')"))
+  end)
+
+  it("reaches the new subscriber", function()
+    assert.same({ true, 1 }, after_news("assert(emitter:subscribe('e', function() end))", "emitter:notify('e'), #emitter:publish('e')"))
   end)
 end)

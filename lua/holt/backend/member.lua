@@ -34,7 +34,7 @@ local M = {
 ---While it may lack such a write, the result is `nil, err`. Only at a starting member the read waits.
 ---@type fun(readable: holt.Readable, opts: holt.ReadOptions, read: function, ...: any): ...
 function M.read_fresh(readable, opts, read, ...)
-  if core.member_is_fresh(readable.node) then
+  if opts.linearizable or core.member_is_fresh(readable.node) then -- A linearizable `read` begins with `await_barrier`.
     return read(...)
   end
   local subject = readable.name == "" and "a read" or ("%s '%s'"):format(readable.kind, readable.name)
@@ -45,6 +45,12 @@ function M.read_fresh(readable, opts, read, ...)
     err.message = err.message .. "; a read with stale = true returns what this member has"
   end
   return nil, err
+end
+
+---Before a linearizable read: make sure that it will see every write that has been acknowledged anywhere.
+---@type fun(node: holt.Node, timeout: number): boolean|nil, holt.Error?
+function M.await_barrier(node, timeout)
+  return core.cluster_wait(node, "barrier", timeout)
 end
 
 ---Give the next read of this task a time-out. A local read takes no time.

@@ -26,11 +26,16 @@ function M.take_barrier()
   return is_wanted
 end
 
----The backend's `read_fresh`.
----@param _ holt.Node
+---Whether a barrier will precede the answer to this coroutine's next question.
+---@return boolean
+function M.has_barrier()
+  return wants_barrier[coroutine.running()] == true
+end
+
+---Run `read(...)`, whose first question asks the member for a barrier.
 ---@param read function
 ---@return any ...
-function M.read_fresh(_, read, ...)
+function M.read_fresh(read, ...)
   wants_barrier[coroutine.running()] = true
   local _ <close> = defer(M.take_barrier)
   return read(...)

@@ -23,8 +23,14 @@ return {
   },
 
   readers = reads,
-  read_fresh = function(readable, _, read, ...)
-    return ask.read_fresh(readable.node, read, ...)
+  read_fresh = function(_, _, read, ...)
+    return ask.read_fresh(read, ...)
+  end,
+  await_barrier = function(node, timeout)
+    if ask.has_barrier() and not snapshots.of(node) then -- A snapshot read may repeat an earlier reply, and ask nothing.
+      return true
+    end
+    return core.cluster_wait(node, "barrier", timeout)
   end,
   limit_read = snapshots.limit,
   await_state = function()

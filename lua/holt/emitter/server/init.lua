@@ -55,6 +55,7 @@ end
 ---@return any[]|"unchanged"|nil
 ---@return holt.Error? err
 function M.later.list(asker, name, agreement, only)
+  core.hold_bus_input(asker.node) -- This member may have passed news of a subscription on to the client before applying it.
   local box = wait_queues.box(asker, RULES, name, agreement)
   if not only.unless then
     return namesakes.list(box, only)

@@ -50,7 +50,7 @@ end
 function M.prepare(self, opts)
   local began, ok, err = core.now(), true, nil
   if opts.linearizable and not self.closed then
-    ok, err = core.cluster_wait(self.node, "barrier", opts.timeout or core.cap_timeout(self.timeout))
+    ok, err = self.node.backend.await_barrier(self.node, opts.timeout or core.cap_timeout(self.timeout))
   elseif opts.timeout and not self.closed then
     ok, err = self.node.backend.await_state(self.node, opts.timeout)
   end
@@ -114,13 +114,15 @@ end
 ---@param opts holt.ReadOptions
 ---@return boolean
 local function is_stale(self, opts)
-  if opts.stale == nil then
+  if opts.linearizable then
+    return false
+  elseif opts.stale == nil then
     return self.is_stale or M.is_observing
   end
   return opts.stale == true
 end
 
----As `read_checked`, for a function that sees to `linearizable` and `timeout` itself.
+---As `read_checked`, for a `read` that calls `M.prepare` itself.
 ---@param self holt.Readable
 ---@param method string
 ---@param opts holt.ReadOptions
@@ -128,7 +130,7 @@ end
 ---@return any ...
 function M.read_composed(self, method, opts, read, ...)
   M.check_freshness(self.kind, method, opts)
-  if is_stale(self, opts) or opts.linearizable or self.closed then -- A linearizable read has its own barrier.
+  if is_stale(self, opts) or self.closed then
     return M.conclude(self, opts, read(...))
   end
   return M.conclude(self, opts, self.node.backend.read_fresh(self, opts, read, ...))

@@ -36,6 +36,7 @@ function M.later.wait(asker, name, ids, wait, timeout, target, ...)
   if not asker:may_produce(name, true) then
     must(asker:may_read(name))
   end
+  core.hold_bus_input(asker.node) -- This member may have passed news of a job on to the client before applying it.
   local list = results.await(asker.node, name, ids, wait, timeout)
   if target and list[1].state == "unknown" then
     local is_read, bytes = pcall(first_entry, asker, target, ...) -- After an error the client reads for itself, and hears the reason.
