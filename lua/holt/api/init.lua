@@ -165,7 +165,7 @@ local function check_and_run(call, request, problem, entry)
   if ok then
     return result
   end
-  result = errors.as_returned(result) or result -- Its caller cannot pass `try`.
+  result = errors.as_returned(result) or result -- This drops the advice to pass `try`, which is for scripts.
   if operation.statuses and errors.is(result) then
     result.http_status = result.http_status or operation.statuses[result.code]
   end

@@ -139,7 +139,7 @@ end
 --- Lanes ---------------------------------------------------------------------------------------------------------------
 
 ---@class holt.SharedEmitter
----@field _lane_id? integer That of its subscribers without `concurrency`.
+---@field _lane_id? integer The lane that the handle's subscribers without `concurrency` share.
 
 local lane_count = 0
 

@@ -304,7 +304,7 @@ end
 
 --- For scripts ---------------------------------------------------------------------------------------------------------
 
--- Run `f(emitter, ...)` as a read of the emitter. It raises its errors.
+-- Run `f(emitter, ...)` as a read of the emitter. `f` may raise its errors.
 local function read(self, method, opts, f, ...)
   opts = options.check_trailing("subscriptions:" .. method, opts, object.READ_RULES)
   return object.read_checked(self.emitter, "subscriptions:" .. method, opts, object.catch, f, self.emitter, ...)

@@ -101,7 +101,7 @@ local function steer(node, name, op, id, timeout, keeps_id, fence)
     if done[1] or op ~= OP.cancel then
       return done[1]
     end
-    local letter, holder = lookup.try(lookup.find_letter, node, name, id)
+    local letter, holder = object.catch(lookup.find_letter, node, name, id)
     if letter then
       return cancel_letter(node, holder, letter, core.now() + timeout, keeps_id, fence)
     elseif holder then

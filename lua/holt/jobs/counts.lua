@@ -99,7 +99,7 @@ end
 ---@return holt.JobCounts[]|nil
 ---@return holt.Error? err
 function M.queues(node, prefix)
-  return lookup.try(overview, node, ALL, prefix)
+  return object.catch(overview, node, ALL, prefix)
 end
 
 ---@param text string
@@ -212,7 +212,7 @@ local function read_counts(queue, opts)
   elseif opts.tenant then
     return of_tenant(queue, figures, opts.tenant)
   end
-  return lookup.try(of_queue, queue.node, queue.name, figures)
+  return object.catch(of_queue, queue.node, queue.name, figures)
 end
 
 ---@param self holt.Queue

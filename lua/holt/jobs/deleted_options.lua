@@ -99,7 +99,7 @@ local function opened_by(node, run)
   return by_run[run]
 end
 
----This run has asked for the handle. Only a request of the script starts a check, and none of a prompt or of holt's own tasks.
+---Record the options of a handle that this run has opened. Plan the queue's check, unless a prompt or holt itself has opened it.
 ---@param queue holt.Queue
 ---@param run holt.Scope
 function M.note(queue, run)

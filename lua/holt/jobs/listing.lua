@@ -195,7 +195,7 @@ function M.jobs(self, opts)
   if opts.tenant then
     tenants.check("queue:jobs", opts.tenant)
   end
-  return object.opened(opts, object.read_composed(self, "jobs", opts, lookup.try, open_loop, self, opts))
+  return object.opened(opts, object.read_composed(self, "jobs", opts, object.catch, open_loop, self, opts))
 end
 
 ---@param self holt.Queue
@@ -207,7 +207,7 @@ function M.page(self, opts)
   if opts.tenant then
     tenants.check("queue:page", opts.tenant)
   end
-  return object.read_composed(self, "page", opts, lookup.try, M.read_page, self, opts)
+  return object.read_composed(self, "page", opts, object.catch, M.read_page, self, opts)
 end
 
 return M

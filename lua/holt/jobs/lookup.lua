@@ -1,4 +1,5 @@
 --- Finding one job by its id, its number or its key, and what users see of it: `get`, `first_of` and `remembers` of a queue.
+-- A reader fails when the node is closed, and at a client that no member serves. The functions of this module raise that error.
 -- @module holt.jobs.lookup
 local arguments = require("holt.util.arguments")
 local clock = require("holt.cluster.clock")
@@ -19,14 +20,6 @@ local ID_MAX = core.constants.limit.job_text -- bytes; a longer text names no jo
 local ALL = math.maxinteger
 
 M.GET_RULES = tables.merged(object.READ_RULES, { or_bytes = { "boolean" } })
-
--- A reader fails when the node is closed, and at a client that no member serves. The functions of this module raise that error.
--- Call `f`, and return the error of a reader that it raises.
----@param f function
----@return any ...
-function M.try(f, ...)
-  return object.catch(f, ...)
-end
 
 -- A job is named by its number, or by a text: its id, which for a job without one is its number in digits.
 ---@param id string|integer
@@ -172,7 +165,7 @@ end
 function M.get(self, id, opts)
   M.check_id("queue:get", id)
   opts = options.check("queue:get", opts, M.GET_RULES)
-  return object.read_composed(self, "get", opts, M.try, function()
+  return object.read_composed(self, "get", opts, object.catch, function()
     must(M.prepare(self, opts))
     local job, holder = M.locate(self.node, self.name, id)
     return job and M.with_body(self, opts, M.info_of(job, self.name, holder, clock.now(self.node)), job.bytes)

@@ -339,7 +339,7 @@ local function put_in_turn(queue, opts, encoded, context, sender)
   end
 end
 
----It lets the loop turn, or a caller that tries again at once would keep the waiting puts from going on.
+---Fail with `busy` after one turn of the loop. Without that turn, a caller that retries at once would starve the waiting puts.
 ---@param queue holt.Queue
 ---@return nil
 ---@return holt.Error

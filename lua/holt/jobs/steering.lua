@@ -72,7 +72,7 @@ function M.dead_letter_queue(self, opts)
   return dead_of_policy(self)
 end
 
----The same for holt itself. If the stored options cannot be read, those that the handle knows hold.
+---As `dead_letter_queue`, for holt's own use. It never fails: if the stored options cannot be read, it uses those that the handle knows.
 ---@param self holt.Queue
 ---@return string|nil
 function M.find_dead_letter_queue(self)

@@ -41,7 +41,8 @@ function M.rule_of(map, opts)
   return "refuse"
 end
 
----The rule for an entry that the caller has just read, in a transaction or in `with_keys`, under the rule "refuse".
+---Decide by the entry, if the call and the handle say nothing: only an entry that expires is refused.
+---The caller must have read the entry just before, in a transaction or in `with_keys`.
 ---@param map table
 ---@param key any
 ---@return holt.ExpiryRule|nil
@@ -53,12 +54,12 @@ function M.rule_of_entry(map, key)
   elseif expiry == "none" then
     return "keep"
   elseif expiry == "no_ttl" then
-    return "replace" -- A lease that the member cannot report must not end the new value.
+    return "replace" -- A member of 0.9.0 does not report a lease. Keeping one unseen could make the new value expire.
   end
   return "refuse"
 end
 
----Read an entry, and its rule under the rule "refuse".
+---Read an entry, together with its `rule_of_entry`.
 ---@param map table
 ---@param keys any[] One key.
 ---@return integer|nil revision
@@ -76,7 +77,7 @@ local function read_with_rule(map, keys)
   return revision, found, rule
 end
 
----The results of `update_if` for those of a swap's command.
+---Convert the results of a swap's command to those of `update_if`.
 ---@param map table
 ---@param key any
 ---@param ok boolean|nil
@@ -89,7 +90,7 @@ local function swapped(map, key, ok, done, bytes)
     return object.later(done, function(...) return swapped(map, key, ...) end)
   elseif ok and done[1] then
     return true
-  elseif ok then -- A client's member has added the value.
+  elseif ok then -- At a client, the member has put the present value into its refusal.
     return false, object.decode(map[1], assert(bytes)[1])
   end
   local revision, found = core.object_item(map[1], key)

@@ -23,7 +23,7 @@ local MISORDERED = "%s: pages would skip or repeat keys, because the first page 
 
 ---A task's last loop or page on one handle.
 ---@class holt.TaskScan
----@field is_live? fun(): boolean Later tasks may reuse the coroutine of this one. Nil on the main thread.
+---@field is_live? fun(): boolean Whether the task still runs, since a later task may reuse its coroutine. Nil on the main thread.
 ---@field unordered? holt.UnorderedLoop Nil if it has read in key order.
 
 local scans = setmetatable({}, WEAK_KEYS) ---@type table<table, table<thread, holt.TaskScan>> By handle and task.

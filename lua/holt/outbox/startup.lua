@@ -8,7 +8,6 @@ local hold = require("holt.workflow.store.outbox_hold")
 local lists = require("holt.util.lists")
 local must = require("holt.util.must")
 local object = require("holt.objects.object")
-local reading = require("holt.objects.object.reading")
 local states = require("holt.outbox.state")
 local store = require("holt.workflow.store")
 
@@ -31,7 +30,7 @@ Startup.__index = Startup
 ---@param state holt.outbox.State
 ---@return boolean
 local function is_settled_elsewhere(node, name, state)
-  local relay = must(node:holders(states.lock_name(name), reading.OWN_READ))[1]
+  local relay = must(node:holders(states.lock_name(name), object.OWN_READ))[1]
   if not relay or relay == node.name then
     return false
   elseif state.problem then

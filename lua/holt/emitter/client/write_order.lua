@@ -48,7 +48,8 @@ end
 
 Hold.__close = Hold.release
 
--- Whether a subscriber of this client is in a call. Its write may be what other clients wait for, so this one must not wait for theirs.
+-- Whether a subscriber of this client is running. Such a client must not wait for the subscribers of other clients, because those may be
+-- waiting for its subscriber in the same way.
 ---@param node holt.Node
 ---@return boolean
 local function has_busy_subscriber(node)

@@ -46,7 +46,7 @@ function M.count_listeners(self, event, count)
   end
 end
 
----The script adds a listener. One that comes before this member has the state may expect the earlier changes.
+---Note a listener that the script adds before this member has the state. It may expect the replayed changes, so it can cause a warning.
 function M.note_listener(self, event)
   if event ~= "close" and not core.cluster_has_state(self.node) then
     self.anchor.has_early_listener = true

@@ -88,7 +88,7 @@ function M.conclude(self, opts, ...)
   errors.raise_returnable(err, errors.TRY_ADVICE)
 end
 
----As `must`, for a later step of a loop, whose failure no option can turn into a result.
+---Raise the error of a loop's later page. `try` does not apply here, because an iterator cannot return an error.
 ---@return any ...
 function M.continued(...)
   local result, err = ...

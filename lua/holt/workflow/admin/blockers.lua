@@ -6,6 +6,7 @@ local fit = require("holt.workflow.deploy.fit")
 local job_counts = require("holt.jobs.counts")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
+local object = require("holt.objects.object")
 local outbox_hold = require("holt.workflow.store.outbox_hold")
 local store = require("holt.workflow.store")
 local values = require("holt.jobs.option_values")
@@ -121,7 +122,7 @@ local function find_reply(self, step, state)
     return nil -- The member would log its refusal.
   end
   local view <close> = core.queue_view(self.node, name, state)
-  for _, reply in ipairs(view and lookup.try(view.jobs, view, REPLY_BYTES) or {}) do
+  for _, reply in ipairs(view and object.catch(view.jobs, view, REPLY_BYTES) or {}) do
     local is_decoded, body = pcall(store.unpack, reply.bytes)
     if is_decoded and type(body) == "table" and body.id == step.id then
       return reply

@@ -7,6 +7,7 @@ local core = require("holt.core")
 local links = require("holt.workflow.store.links")
 local lookup = require("holt.jobs.lookup")
 local must = require("holt.util.must")
+local object = require("holt.objects.object")
 local orphans = require("holt.workflow.store.orphans")
 local results = require("holt.jobs.results")
 local store = require("holt.workflow.store")
@@ -122,7 +123,7 @@ end
 ---@param order { letter: string, queue: string, fate: "cancel"|"promote" }
 ---@return any ...
 local function settle(self, order)
-  local _, err = lookup.try(function()
+  local _, err = object.catch(function()
     local letter, holder = lookup.find_letter(self.node, order.queue, order.letter)
     if letter and holder then
       must(admin.steer(self.node, holder, order.fate, letter.number))

@@ -5,6 +5,7 @@ local core = require("holt.core")
 local lookup = require("holt.jobs.lookup")
 local loop = require("holt.util.loop")
 local must = require("holt.util.must")
+local object = require("holt.objects.object")
 local store = require("holt.workflow.store")
 
 local M = {}
@@ -64,7 +65,7 @@ function M.is_suspect(self, id, record)
   elseif record.ended or record.lost or record.is_missing then
     return false
   end
-  local is_there, err = lookup.try(M.is_under_way, self, id, record)
+  local is_there, err = object.catch(M.is_under_way, self, id, record)
   if err and err.code ~= "denied" then
     error(err, 0)
   end

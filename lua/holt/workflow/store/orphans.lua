@@ -222,7 +222,7 @@ end
 ---@param self holt.workflow.Store
 ---@param job holt.Job
 function M.heed_reminder(self, job)
-  local is_importing, err = lookup.try(import_pause.is_held, self)
+  local is_importing, err = object.catch(import_pause.is_held, self)
   if is_importing or err or not try_collect(self) then
     job:snooze(SEARCH_AGAIN)
   end

@@ -44,7 +44,8 @@ static int l_object_get(lua_State *L) {
   return 1;
 }
 
-/* Whether a read may take the short way, which never waits and leaves every failure to the general one. */
+/* Whether a read may take the fast path. That never waits, and declines on any failure, so that Lua repeats
+ * the read on the general path, which reports the error. */
 static bool may_read_at_once(const struct lua_object *object) {
   struct holt_cluster *member = object->node->member;
   return member != NULL && holt_freshness_of(member) == HOLT_FRESH;

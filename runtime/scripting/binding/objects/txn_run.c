@@ -84,7 +84,7 @@ static int l_begin(lua_State *L) {
   return 1;
 }
 
-/* Whether the value on top is an error with that code. It stays there. */
+/* Whether the value on top of the stack is an error with the code `too_large`. The stack is unchanged. */
 static bool is_too_large_error(lua_State *L) {
   if (!lua_istable(L, -1)) return false;
   lua_pushliteral(L, "code");
