@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "bus/events/send/send.h"
 #include "bus/events/startup/startup_impl.h"
+#include "net/link/role.h"
 
 /* These count from the first exchange of adverts. */
 enum {

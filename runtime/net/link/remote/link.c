@@ -1,6 +1,7 @@
 /* link.c - the states of a link, what is known of its remote, and the walks over all links. */
 #include "base/state.h"
 #include "net/link/failover.h"
+#include "net/link/outage.h"
 #include "net/link/remote/remote_impl.h"
 #include "net/link/seeds.h"
 
